@@ -12,7 +12,10 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { Client } from 'pg';
 import { format, resolveConfig } from 'prettier';
-import { type ParameterForm, type ParameterForms } from '../src/core/spec/parameter-forms';
+import {
+  type ParameterDefinition,
+  type ParameterDefinitions,
+} from '../src/core/spec/parameter-definitions';
 
 const FILE = join(__dirname, 'postgresql-parameters.json');
 /** Excludes `internal` parameters, which are read-only. */
@@ -22,14 +25,17 @@ select lower(name) as name, vartype as type, unit, min_val::float8 as min, max_v
   from pg_settings where context <> 'internal' and name not like '%.%' order by 1`;
 
 type Row = {
-  readonly [Key in keyof Omit<ParameterForm, 'versions'>]: ParameterForm[Key] | null;
+  readonly [Key in keyof Omit<ParameterDefinition, 'versions'>]: ParameterDefinition[Key] | null;
 } & {
   readonly name: string;
   readonly version: number;
 };
 
 /** Adds a version's definition, merging it with identical definitions of other versions. */
-function withRow(forms: readonly ParameterForm[], { version, ...form }: Row): ParameterForm[] {
+function withRow(
+  forms: readonly ParameterDefinition[],
+  { version, ...form }: Row,
+): ParameterDefinition[] {
   const { type, unit, min, max, values } = form;
   const known = Object.entries({ type, unit, min, max, values }).filter(
     ([, value]) => value !== null,
@@ -42,7 +48,7 @@ function withRow(forms: readonly ParameterForm[], { version, ...form }: Row): Pa
   const versions = [...(same?.versions ?? []), version].toSorted((a, b) => a - b);
   return [
     ...others.filter((each) => each !== same),
-    { versions, ...plain } as unknown as ParameterForm,
+    { versions, ...plain } as unknown as ParameterDefinition,
   ].toSorted((a, b) => Math.min(...a.versions) - Math.min(...b.versions));
 }
 
@@ -51,7 +57,9 @@ async function main(connectionString: string): Promise<void> {
   await client.connect();
   const { rows } = await client.query<Row>(QUERY);
   await client.end();
-  const known = existsSync(FILE) ? (JSON.parse(readFileSync(FILE, 'utf8')) as ParameterForms) : {};
+  const known = existsSync(FILE)
+    ? (JSON.parse(readFileSync(FILE, 'utf8')) as ParameterDefinitions)
+    : {};
   const forms = { ...known };
   for (const row of rows) forms[row.name] = withRow(forms[row.name] ?? [], row);
   const sorted = Object.fromEntries(Object.entries(forms).toSorted(([a], [b]) => (a < b ? -1 : 1)));

@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type AnyStateNode } from 'xstate';
 import { RULES } from '../src/core/decide';
-import { type Rule, type Section } from '../src/core/rules/rule';
+import { type Rule, type RuleSection } from '../src/core/rules/rule';
 import { renderCliReference } from '../src/cli/reference';
 import { clusterMachine } from '../src/operator/cluster/cluster-machine';
 import { lifecycleMachine } from '../src/instance/lifecycle-machine';
@@ -28,7 +28,7 @@ export const generateDocuments = (): readonly GeneratedDocument[] => [
   { path: 'docs/reference/metrics.md', text: renderMetrics() },
 ];
 
-const SECTIONS: Readonly<Record<Section, string>> = {
+const SECTIONS: Readonly<Record<RuleSection, string>> = {
   deletion: 'These rules delete a cluster. No other rules act during a deletion.',
   safety: 'These rules check the preconditions for all other actions.',
   failover: 'These rules detect a failed primary and choose its replacement.',
@@ -51,7 +51,7 @@ const SECTIONS: Readonly<Record<Section, string>> = {
 
 /** Consecutive rules that belong to the same section. */
 interface Group {
-  readonly section: Section;
+  readonly section: RuleSection;
   readonly rules: readonly Rule[];
 }
 

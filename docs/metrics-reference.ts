@@ -1,9 +1,9 @@
 /** Generates the metrics reference from the metric definitions. */
-import { clusterFamilies } from '../src/core/metrics/cluster';
-import { type Families } from '../src/core/metrics/family';
-import { instanceEventFamilies, instanceFamilies } from '../src/core/metrics/instance';
-import { operatorEventFamilies, operatorFamilies } from '../src/core/metrics/operator';
-import { processFamilies } from '../src/core/metrics/process';
+import { clusterMetricFamilies } from '../src/core/metrics/cluster';
+import { type MetricFamilies } from '../src/core/metrics/family';
+import { instanceEventMetricFamilies, instanceMetricFamilies } from '../src/core/metrics/instance';
+import { operatorEventMetricFamilies, operatorMetricFamilies } from '../src/core/metrics/operator';
+import { processMetricFamilies } from '../src/core/metrics/process';
 
 export const renderMetrics = (): string => `# Metrics
 
@@ -15,27 +15,27 @@ omitted rather than reported as 0.
 
 Every operator exports these metrics about itself.
 
-${renderTable({ ...operatorFamilies, ...operatorEventFamilies })}
+${renderTable({ ...operatorMetricFamilies, ...operatorEventMetricFamilies })}
 
 The leading operator exports these metrics for each cluster. They match \`pgswarm status\`.
 
-${renderTable(clusterFamilies)}
+${renderTable(clusterMetricFamilies)}
 
 ## Instance manager
 
 Every instance manager exports these metrics with the labels \`cluster\` and \`server\`, even if
 no operator is running.
 
-${renderTable({ ...instanceFamilies, ...instanceEventFamilies })}
+${renderTable({ ...instanceMetricFamilies, ...instanceEventMetricFamilies })}
 
 ## Process metrics
 
 Operators and instance managers both export these metrics.
 
-${renderTable(processFamilies)}
+${renderTable(processMetricFamilies)}
 `;
 
-function renderTable(families: Families): string {
+function renderTable(families: MetricFamilies): string {
   const rows = Object.entries(families).map(([name, { kind, labels, help }]) => {
     const shown = labels.map((label) => `\`${label}\``).join(', ');
     return `| \`${name}\` | ${kind} | ${shown} | ${help} |`;

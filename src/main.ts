@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /** Dispatches to the four entry points, loaded on demand to save memory and startup time. */
 import type * as Cli from './cli/main';
-import { messageOf } from './core/errors';
+import { errorMessage } from './core/errors';
 import type * as Endpoint from './endpoint/main';
 import type * as InstanceManager from './instance/main';
 import type * as Operator from './operator/main';
@@ -33,7 +33,7 @@ main(process.argv.slice(2)).then(
     process.exitCode = code;
   },
   (error: unknown) => {
-    process.stderr.write(`pgswarm: ${messageOf(error)}\n`);
+    process.stderr.write(`pgswarm: ${errorMessage(error)}\n`);
     process.exitCode = 1;
   },
 );

@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 bash test/object-stores.sh
 # The tests mostly wait, so four files can share two CPUs. The slowest files start first: the two
 # that wait longest, then the rest by size.
-waiting=$(ls test/integration/{restore-quiet,contents}.test.ts)
+waiting=$(ls test/integration/{restore-idle,contents}.test.ts)
 [ $# -gt 0 ] || set -- $waiting $(ls -S test/integration/*.test.ts | grep -vF "$waiting")
 # Replace initdb inside the test container, because it dominates the cost of creating a server.
 copying='

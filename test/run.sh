@@ -95,8 +95,8 @@ end_to_end() { # LAB FILE [again]
 export -f end_to_end
 # The longest first, each in the lab that is free next.
 {
-  ls test/e2e/{pages-,tutorial}*.test.ts
-  ls -S test/e2e/*.test.ts | grep -vE '/(pages-|tutorial)'
+  ls test/e2e/{documented-,tutorial}*.test.ts
+  ls -S test/e2e/*.test.ts | grep -vE '/(documented-|tutorial)'
 } |
   LABS="${labs[*]}" xargs -P ${#labs[@]} -n 1 --process-slot-var=SLOT bash -c '
     labs=($LABS) log=.build/logs/$(basename "$0" .test.ts)

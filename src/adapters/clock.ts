@@ -12,11 +12,11 @@ const SUSPENDED_MIN_MS = 50;
  * A delay between reading the two clocks can only lower the result, so take the maximum of several
  * samples.
  */
-const FIRST_READINGS = 5;
+const INITIAL_SAMPLES = 5;
 const NS_PER_MS = 1_000_000;
 
 /** Cache lifetime, so that a burst of calls reads `/proc/uptime` only once. */
-const FRESH_MS = 1;
+const CACHE_TTL_MS = 1;
 
 const buffer = Buffer.alloc(64);
 let uptime: number | null = null;
@@ -24,22 +24,22 @@ let suspended: number | null = null;
 let readAtMs = -Infinity;
 
 /** Total time the machine has been suspended since boot. All its processes see the same value. */
-export function suspendedMs(): number {
+export function totalSuspendedMs(): number {
   if (suspended === null) {
-    uptime = open();
-    suspended = Math.max(0, ...Array.from({ length: FIRST_READINGS }, difference));
+    uptime = openUptimeFile();
+    suspended = Math.max(0, ...Array.from({ length: INITIAL_SAMPLES }, measureSuspendedMs));
   }
-  if (performance.now() - readAtMs < FRESH_MS) return suspended;
-  const ms = difference();
+  if (performance.now() - readAtMs < CACHE_TTL_MS) return suspended;
+  const ms = measureSuspendedMs();
   readAtMs = performance.now();
   if (ms > suspended + SUSPENDED_MIN_MS) suspended = ms;
   return suspended;
 }
 
 /** `performance.now()` plus the time the machine has been suspended. */
-export const elapsedMs = (): number => performance.now() + suspendedMs();
+export const elapsedMs = (): number => performance.now() + totalSuspendedMs();
 
-function open(): number | null {
+function openUptimeFile(): number | null {
   try {
     return openSync('/proc/uptime', 'r');
   } catch {
@@ -48,7 +48,7 @@ function open(): number | null {
   }
 }
 
-function difference(): number {
+function measureSuspendedMs(): number {
   if (uptime === null) return 0;
   const length = readSync(uptime, buffer, 0, buffer.length, 0);
   const seconds = Number.parseFloat(buffer.toString('latin1', 0, length));

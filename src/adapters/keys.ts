@@ -5,7 +5,7 @@
  */
 import { createHash, createHmac, hkdfSync } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { messageOf, OperatingError } from '../core/errors';
+import { errorMessage, OperatingError } from '../core/errors';
 import {
   ENDPOINT_ROLE,
   ROOT_KEY_FILE,
@@ -41,7 +41,7 @@ export const deriveEndpointKey = (control: Buffer): Buffer =>
   createHmac('sha256', control).update('pgswarm/endpoint').digest();
 
 /** Derives the password of a role declared in the spec. `number` counts password rotations. */
-export const rolePassword = (control: Buffer, role: string, number = 0): string =>
+export const deriveRolePassword = (control: Buffer, role: string, number = 0): string =>
   createHmac('sha256', control)
     // The input is unambiguous because role names cannot contain a slash.
     .update(`pgswarm/role/${role}${number === 0 ? '' : `/${number}`}`)
@@ -49,7 +49,7 @@ export const rolePassword = (control: Buffer, role: string, number = 0): string 
     .slice(0, 2 * PASSWORD_BYTES);
 
 /** Derives the password of the temporary superuser login with the given id. */
-export const superuserPassword = (control: Buffer, id: string): string =>
+export const deriveSuperuserPassword = (control: Buffer, id: string): string =>
   createHmac('sha256', control)
     .update(`pgswarm/superuser/${id}`)
     .digest('hex')
@@ -64,7 +64,7 @@ export interface EndpointLogin {
  * Derives the login that an endpoint uses to look up role passwords. Each key has its own role, so
  * both logins work during key rotation.
  */
-export const endpointLogin = (endpointKey: Buffer): EndpointLogin => {
+export const deriveEndpointLogin = (endpointKey: Buffer): EndpointLogin => {
   const derive = (what: string, digits: number): string =>
     createHmac('sha256', endpointKey).update(what).digest('hex').slice(0, digits);
   return {
@@ -112,11 +112,11 @@ export function fingerprints(
  * Serializes the next set of secrets into one file for the servers. The endpoint key is omitted
  * because it can be derived from the control key.
  */
-export const nextSecretText = ({ control, replication, owner }: ClusterSecrets): string =>
+export const serializeNextSecrets = ({ control, replication, owner }: ClusterSecrets): string =>
   JSON.stringify({ control, replication, owner });
 
 /** Returns a secret's fingerprint. The `next` secret uses the fingerprint of its control key. */
-export const markOf = (purpose: SecretPurpose, text: string): string =>
+export const secretFingerprint = (purpose: SecretPurpose, text: string): string =>
   fingerprint(purpose === 'next' ? (JSON.parse(text) as ClusterSecrets).control : text);
 
 /** Returns the root key, or null if Swarm has not mounted it yet. */
@@ -126,7 +126,7 @@ export function readRootKey(file: string = ROOT_KEY_FILE): Buffer | null {
     text = readFileSync(file, 'utf8').trim();
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
-    const message = `Could not read the root key from ${file}: ${messageOf(error)}.`;
+    const message = `Could not read the root key from ${file}: ${errorMessage(error)}.`;
     throw new OperatingError('fatal', 'RootKeyUnreadable', message, error);
   }
   if (/^[0-9a-f]{64}$/i.test(text)) return Buffer.from(text, 'hex');

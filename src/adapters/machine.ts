@@ -1,9 +1,9 @@
 /** Reads the MTU and disk space of a node, which are only available locally. */
 import { readFile, statfs } from 'node:fs/promises';
 import { hostname, networkInterfaces } from 'node:os';
-import { type MachineExamined } from '../core/doctor/examined';
+import { type HostDiagnostics } from '../core/doctor/diagnostics';
 
-export interface NodeSought {
+export interface NodeToInspect {
   readonly hostname: string;
   /** The node's address in the Swarm. */
   readonly address: string;
@@ -15,14 +15,14 @@ export interface NodeSought {
  * Returns null unless this process runs directly on `node`, outside a container. Otherwise the
  * local interfaces and directories would not be the node's.
  */
-export async function examineMachine(node: NodeSought): Promise<MachineExamined | null> {
-  const name = interfaceWith(node.address);
+export async function inspectLocalMachine(node: NodeToInspect): Promise<HostDiagnostics | null> {
+  const name = findInterface(node.address);
   if (name === null || hostname() !== node.hostname) return null;
-  return { link: await linkOf(name), disk: await diskOf(node.folder) };
+  return { link: await readLinkInfo(name), disk: await readDiskUsage(node.folder) };
 }
 
 /** Ignores loopback addresses, which would match on every machine. */
-function interfaceWith(address: string): string | null {
+function findInterface(address: string): string | null {
   const found = Object.entries(networkInterfaces()).find(([, all = []]) =>
     all.some((each) => !each.internal && each.address === address),
   );
@@ -30,7 +30,7 @@ function interfaceWith(address: string): string | null {
 }
 
 /** Reads an interface's MTU from sysfs (Linux: `Documentation/ABI/testing/sysfs-class-net`). */
-async function linkOf(name: string): Promise<MachineExamined['link']> {
+async function readLinkInfo(name: string): Promise<HostDiagnostics['link']> {
   try {
     const mtu = Number(await readFile(`/sys/class/net/${name}/mtu`, 'utf8'));
     return mtu > 0 ? { name, mtu } : null;
@@ -40,7 +40,7 @@ async function linkOf(name: string): Promise<MachineExamined['link']> {
   }
 }
 
-async function diskOf(folder: string): Promise<MachineExamined['disk']> {
+async function readDiskUsage(folder: string): Promise<HostDiagnostics['disk']> {
   try {
     const { blocks, bavail, bsize } = await statfs(folder);
     return { folder, sizeBytes: blocks * bsize, freeBytes: bavail * bsize };

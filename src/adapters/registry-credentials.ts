@@ -8,13 +8,13 @@ import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { messageOf, OperatingError } from '../core/errors';
-import { registryOf } from '../core/swarm/image-name';
+import { errorMessage, OperatingError } from '../core/errors';
+import { imageRegistry } from '../core/swarm/image-name';
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Corresponds to `AuthConfig` in the Docker API. */
-export interface Credentials {
+export interface RegistryCredentials {
   readonly username?: string;
   readonly password?: string;
   readonly identitytoken?: string;
@@ -47,7 +47,7 @@ const DOCKER_HUB = 'https://index.docker.io/v1/';
 const TOKEN_USER = '<token>';
 
 /** Header value that clears the credentials Swarm has stored for a service. */
-export const NO_CREDENTIALS = headerOf({ serveraddress: '' });
+export const NO_CREDENTIALS = encodeRegistryAuth({ serveraddress: '' });
 
 /**
  * Returns the X-Registry-Auth value, or null if the user is not logged in to the image's registry.
@@ -56,25 +56,28 @@ export async function registryAuth(
   image: string,
   environment: Environment = process.env,
 ): Promise<string | null> {
-  const found = await loginOf(registryOf(image), environment);
-  return found === null ? null : headerOf(found);
+  const found = await findRegistryCredentials(imageRegistry(image), environment);
+  return found === null ? null : encodeRegistryAuth(found);
 }
 
 /** Returns the credentials that `docker login` saved for the registry, or null. */
-export async function loginOf(
+export async function findRegistryCredentials(
   registry: string,
   environment: Environment = process.env,
-): Promise<Credentials | null> {
+): Promise<RegistryCredentials | null> {
   const config = readConfig(environment);
-  const server = serverOf(registry);
+  const server = registryServer(registry);
   const helper = config.credHelpers?.[server] ?? config.credsStore ?? '';
-  return helper === '' ? storedIn(config, registry) : await askHelper(helper, server, environment);
+  return helper === ''
+    ? findStoredCredentials(config, registry)
+    : await queryCredentialHelper(helper, server, environment);
 }
 
-const serverOf = (registry: string): string => (registry === 'docker.io' ? DOCKER_HUB : registry);
+const registryServer = (registry: string): string =>
+  registry === 'docker.io' ? DOCKER_HUB : registry;
 
 /** Keeps the padding, which Docker's decoder (Go's `base64.URLEncoding`) requires. */
-export function headerOf(credentials: Credentials): string {
+export function encodeRegistryAuth(credentials: RegistryCredentials): string {
   const base64 = Buffer.from(JSON.stringify(credentials)).toString('base64');
   return base64.replaceAll('+', '-').replaceAll('/', '_');
 }
@@ -92,14 +95,17 @@ function readConfig(environment: Environment): DockerConfig {
 }
 
 /** Returns the credentials stored directly in config.json, or null. */
-export function storedIn({ auths = {} }: DockerConfig, registry: string): Credentials | null {
-  const server = serverOf(registry);
+export function findStoredCredentials(
+  { auths = {} }: DockerConfig,
+  registry: string,
+): RegistryCredentials | null {
+  const server = registryServer(registry);
   // Older clients used URLs as keys, such as https://registry.example.com/v1/.
   const name = server in auths ? server : Object.keys(auths).find((key) => hostOf(key) === server);
   const { auth = '', ...tokens } = auths[name ?? server] ?? {};
   const { identitytoken, registrytoken } = tokens;
   const found = {
-    ...passwordIn(auth),
+    ...decodeBasicAuth(auth),
     ...(identitytoken === undefined ? {} : { identitytoken }),
     ...(registrytoken === undefined ? {} : { registrytoken }),
   };
@@ -107,7 +113,7 @@ export function storedIn({ auths = {} }: DockerConfig, registry: string): Creden
   return Object.keys(found).length === 0 ? null : { ...found, serveraddress: server };
 }
 
-function passwordIn(auth: string): Pick<Credentials, 'username' | 'password'> {
+function decodeBasicAuth(auth: string): Pick<RegistryCredentials, 'username' | 'password'> {
   const text = Buffer.from(auth, 'base64').toString();
   const end = text.indexOf(':');
   return end < 1 ? {} : { username: text.slice(0, end), password: text.slice(end + 1) };
@@ -117,7 +123,7 @@ const hostOf = (address: string): string => address.replace(/^\w+:\/\//, '').rep
 
 // ── helpers ──────────────────────────────────────────────────────────────────────────────────
 
-interface Answer {
+interface HelperOutput {
   readonly Username: string;
   readonly Secret: string;
 }
@@ -125,39 +131,39 @@ interface Answer {
 /**
  * Runs `docker-credential-NAME get`, which reads the server from standard input and prints JSON.
  */
-async function askHelper(
+async function queryCredentialHelper(
   name: string,
   server: string,
   environment: Environment,
-): Promise<Credentials | null> {
+): Promise<RegistryCredentials | null> {
   const program = `docker-credential-${name}`;
   const { status, output } = await run(program, server, environment);
   if (status !== 0) {
     if (output.includes('credentials not found')) return null;
-    throw failed(program, server, output.trim() || `the helper failed (${status})`);
+    throw helperError(program, server, output.trim() || `the helper failed (${status})`);
   }
   try {
-    const { Username: username, Secret: secret } = JSON.parse(output) as Answer;
+    const { Username: username, Secret: secret } = JSON.parse(output) as HelperOutput;
     return username === TOKEN_USER
       ? { identitytoken: secret, serveraddress: server }
       : { username, password: secret, serveraddress: server };
   } catch {
     // Omit the helper's output, which could contain a password.
-    throw failed(program, server, "the helper's output is not valid JSON");
+    throw helperError(program, server, "the helper's output is not valid JSON");
   }
 }
 
-const failed = (program: string, server: string, why: string): OperatingError => {
+const helperError = (program: string, server: string, why: string): OperatingError => {
   const text = `Could not get credentials for ${server} from ${program}, the credential helper set in Docker's config.json: ${why}.`;
   return new OperatingError('refused', 'CredentialHelperFailed', text);
 };
 
-interface Ended {
+interface HelperResult {
   readonly status: number | string;
   readonly output: string;
 }
 
-function run(program: string, input: string, env: Environment): Promise<Ended> {
+function run(program: string, input: string, env: Environment): Promise<HelperResult> {
   const child = spawn(program, ['get'], {
     stdio: ['pipe', 'pipe', 'ignore'],
     env: { ...env },
@@ -175,7 +181,7 @@ function run(program: string, input: string, env: Environment): Promise<Ended> {
       resolve({ status, output });
     };
     const late = `timed out after ${HELPER_TIMEOUT_MS / 1000} s`;
-    child.once('error', (error) => end(messageOf(error)));
+    child.once('error', (error) => end(errorMessage(error)));
     child.once('close', (code) => end(code ?? late));
     // A background process started by the helper may keep the output pipe open.
     child.once('exit', (code) => setTimeout(() => end(code ?? late), OUTPUT_LEFT_MS).unref());

@@ -6,10 +6,15 @@
 import { scryptSync } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isLocal, registryOf } from '../core/swarm/image-name';
+import { isLocalImage, imageRegistry } from '../core/swarm/image-name';
 import { REGISTRY_FILE, registrySecretName } from '../core/names';
-import { headerOf, storedIn, type Credentials, type DockerConfig } from './registry-credentials';
-import { ifMissing } from './files/missing';
+import {
+  encodeRegistryAuth,
+  findStoredCredentials,
+  type RegistryCredentials,
+  type DockerConfig,
+} from './registry-credentials';
+import { fallbackIfMissing } from './files/missing';
 
 /** Returns the X-Registry-Auth value for an image, or null if its registry has no credentials. */
 export type RegistryAuth = (image: string) => string | null;
@@ -17,13 +22,16 @@ export type RegistryAuth = (image: string) => string | null;
 const FOLDER = '/run/secrets';
 const FINGERPRINT_BYTES = 4;
 
-export interface LoginSecret {
+export interface RegistrySecret {
   readonly name: string;
   readonly text: string;
 }
 
 /** Builds a secret in the format of Docker's config.json. Equal credentials yield the same name. */
-export function secretFor({ serveraddress: server, ...login }: Credentials): LoginSecret {
+export function buildRegistrySecret({
+  serveraddress: server,
+  ...login
+}: RegistryCredentials): RegistrySecret {
   const { username, password = '', ...tokens } = login;
   const basic = username === undefined ? {} : { auth: base64(`${username}:${password}`) };
   const text = JSON.stringify({ auths: { [server]: { ...basic, ...tokens } } });
@@ -38,13 +46,13 @@ const base64 = (text: string): string => Buffer.from(text).toString('base64');
  * Loads the mounted credentials once, as they cannot change. Calls `onBroken` for each invalid
  * file.
  */
-export function mountedLogins(
+export function loadMountedRegistryAuth(
   onBroken: (file: string) => void,
   folder: string = FOLDER,
 ): RegistryAuth {
   // Generated per-registry secrets have longer names and take precedence over a user-supplied file,
   // which may cover several registries.
-  const configs = filesIn(folder)
+  const configs = listSecretFiles(folder)
     .toSorted((a, b) => b.length - a.length)
     .flatMap((file) => {
       const config = read(file);
@@ -52,21 +60,21 @@ export function mountedLogins(
       return config ?? [];
     });
   return (image) => {
-    if (isLocal(image)) return null;
-    const registry = registryOf(image);
-    const [found] = configs.flatMap((config) => storedIn(config, registry) ?? []);
-    return found === undefined ? null : headerOf(found);
+    if (isLocalImage(image)) return null;
+    const registry = imageRegistry(image);
+    const [found] = configs.flatMap((config) => findStoredCredentials(config, registry) ?? []);
+    return found === undefined ? null : encodeRegistryAuth(found);
   };
 }
 
-function filesIn(folder: string): readonly string[] {
+function listSecretFiles(folder: string): readonly string[] {
   try {
     return readdirSync(folder)
       .filter((name) => name === REGISTRY_FILE || name.startsWith(`${REGISTRY_FILE}.`))
       .map((name) => join(folder, name));
   } catch (error) {
     // The directory does not exist if no secret is mounted.
-    return ifMissing([])(error);
+    return fallbackIfMissing([])(error);
   }
 }
 

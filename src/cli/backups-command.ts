@@ -1,23 +1,23 @@
 /** The options of `pgswarm backups`, which lists either a running cluster or its off-site store. */
 import { type Command } from 'commander';
-import { format } from './arguments';
+import { outputFormatOption } from './arguments';
 import { type StoreBackupsOptions } from './commands/store-backups';
 import { type ExitCode } from './exit';
-import { lazy } from './lazy';
+import { lazyCommands } from './lazy';
 import { type CliPorts } from './ports';
-import { describe } from './text/describe';
+import { createCommandWithHelp } from './text/describe';
 
 export function backupsCommand(ports: CliPorts, finished: (code: ExitCode) => void): Command {
-  return describe('backups')
+  return createCommandWithHelp('backups')
     .argument('<CLUSTER>', 'name of the cluster')
-    .addOption(format('json', 'yaml'))
+    .addOption(outputFormatOption('json', 'yaml'))
     .option('--key-file <FILE>', 'list the off-site store, using this copy of its secret')
     .option('-f, --file <FILE>', 'with --key-file: the cluster file that names the bucket')
     .option('--directory <PATH>', 'with --key-file: where the off-site volume is mounted')
     .option('--verify', 'with --key-file: read every object that a restore needs')
     .action(async (cluster: string, options: StoreBackupsOptions) => {
       const isStore = Object.keys(options).some((name) => name !== 'output');
-      const list = isStore ? lazy.storeBackups().run : lazy.backup().backups;
+      const list = isStore ? lazyCommands.storeBackups().run : lazyCommands.backup().runBackups;
       finished(await list(ports, cluster, options));
     });
 }

@@ -6,33 +6,33 @@
 import { performance } from 'node:perf_hooks';
 import { randomUUID } from 'node:crypto';
 import { decide } from '../core/decide';
-import { messageOf } from '../core/errors';
-import { nearest } from '../core/spec/nearest';
-import { type Feeds } from '../core/memory/feeds';
+import { errorMessage } from '../core/errors';
+import { findClosestMatch } from '../core/spec/suggestions';
+import { type UpstreamConnections } from '../core/memory/upstream-connections';
 import { specRecordName, stateRecordName, type KeyPurpose } from '../core/names';
-import { type Observation, type SwarmSeen } from '../core/observation';
-import { viewOf, type Situation, type View } from '../core/situation';
+import { type Observation, type ObservedSwarm } from '../core/observation';
+import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../core/situation';
 import { type SpecRecord } from '../core/spec/spec';
 import { initialState, type ClusterState } from '../core/state';
-import { statusOf, type Status } from '../core/status';
-import { type ClusterAnswer } from '../operator/operator';
+import { buildClusterStatus, type Status } from '../core/status';
+import { type ClusterStatusResponse } from '../operator/operator';
 import { type Store, type StoredRecord } from '../core/ports';
-import { refusal } from './exit';
+import { commandError } from './exit';
 import { type CliPorts, type SwarmAccess } from './ports';
 
 /** The ports needed to load a cluster. */
-type Ways = Pick<CliPorts, 'connect' | 'now'>;
+type ClusterLoadPorts = Pick<CliPorts, 'connect' | 'now'>;
 
-export interface Known {
-  readonly situation: Situation;
-  readonly view: View;
+export interface LoadedCluster {
+  readonly situation: ClusterSnapshot;
+  readonly view: ClusterView;
   readonly status: Status;
   /** Why the operator could not be queried for reports, or null if it responded. */
   readonly silence: string | null;
 }
 
 /** Returns the names of all clusters, sorted. */
-export async function clusterNames(store: Store): Promise<readonly string[]> {
+export async function listClusterNames(store: Store): Promise<readonly string[]> {
   const records = await store.list();
   return records.flatMap(({ name }) => /^pgswarm\.([^.]+)\.spec$/.exec(name)?.[1] ?? []);
 }
@@ -41,14 +41,14 @@ export async function clusterNames(store: Store): Promise<readonly string[]> {
 export async function readSpec(store: Store, cluster: string): Promise<StoredRecord<SpecRecord>> {
   const record = await store.read<SpecRecord>(specRecordName(cluster));
   if (record !== null) return record;
-  const known = await clusterNames(store);
-  const meant = nearest(cluster, known);
+  const known = await listClusterNames(store);
+  const suggestion = findClosestMatch(cluster, known);
   const advice =
     known.length === 0
       ? 'Create a cluster with: pgswarm apply -f FILE'
       : `Existing clusters: ${known.join(', ')}.`;
-  const question = meant === null ? '' : ` Did you mean ${meant}?`;
-  throw refusal('UnknownCluster', `Cluster ${cluster} does not exist.${question} ${advice}`);
+  const question = suggestion === null ? '' : ` Did you mean ${suggestion}?`;
+  throw commandError('UnknownCluster', `Cluster ${cluster} does not exist.${question} ${advice}`);
 }
 
 /**
@@ -64,46 +64,57 @@ export async function readState(
 }
 
 /** Loads a cluster using its stored spec. */
-export async function loadCluster(ports: Ways, cluster: string): Promise<Known> {
+export async function loadCluster(
+  ports: ClusterLoadPorts,
+  cluster: string,
+): Promise<LoadedCluster> {
   const access = ports.connect();
   const { value: record } = await readSpec(access.store, cluster);
-  return loadSituation(ports, record);
+  return loadClusterWithSpec(ports, record);
 }
 
 /** Loads a cluster using the given spec, which need not have been applied yet. */
-export async function loadSituation(ports: Ways, record: SpecRecord): Promise<Known> {
+export async function loadClusterWithSpec(
+  ports: ClusterLoadPorts,
+  record: SpecRecord,
+): Promise<LoadedCluster> {
   const access = ports.connect();
   const { cluster } = record.spec;
-  const [state, swarm, heard, image] = await Promise.all([
+  const [state, swarm, queryResult, image] = await Promise.all([
     readState(access.store, cluster),
     access.observe(cluster),
-    hear(access, cluster),
+    queryOperator(access, cluster),
     access.operatorImage(),
   ]);
   const nowMs = performance.now();
-  const situation: Situation = {
+  const situation: ClusterSnapshot = {
     record,
     state: state?.value ?? null,
-    observation: observationOf({ ...swarm, seenAtMs: nowMs }, heard.answer, nowMs),
+    observation: toLocalObservation({ ...swarm, seenAtMs: nowMs }, queryResult.answer, nowMs),
     nowMs,
     now: ports.now().toISOString(),
     leaderEpoch: state?.value.leaderEpoch ?? 0,
     newUid: randomUUID(),
     image: image ?? 'pgswarm',
     fingerprints:
-      state === null ? null : (heard.answer?.fingerprints ?? fingerprintsOf(cluster, swarm)),
+      state === null
+        ? null
+        : (queryResult.answer?.fingerprints ?? extractFingerprints(cluster, swarm)),
   };
-  const view = viewOf(situation, situation.state ?? initialState(cluster, '', 0));
-  const told = heard.answer?.status ?? null;
-  const status = told === null ? statusOf(view, decide(situation)) : { ...ADDED, ...told };
-  return { situation, view, status, silence: heard.silence };
+  const view = buildClusterView(situation, situation.state ?? initialState(cluster, '', 0));
+  const reportedStatus = queryResult.answer?.status ?? null;
+  const status =
+    reportedStatus === null
+      ? buildClusterStatus(view, decide(situation))
+      : { ...STATUS_DEFAULTS, ...reportedStatus };
+  return { situation, view, status, silence: queryResult.silence };
 }
 
 /** Defaults for status fields that older operators omit. */
-const ADDED: Partial<Status> = { givenUp: [] };
+const STATUS_DEFAULTS: Partial<Status> = { givenUp: [] };
 
-interface Heard {
-  readonly answer: ClusterAnswer | null;
+interface OperatorQueryResult {
+  readonly answer: ClusterStatusResponse | null;
   readonly silence: string | null;
 }
 
@@ -111,22 +122,25 @@ interface Heard {
  * Queries the leading operator. A failure is returned rather than thrown, so that the command can
  * still show the data from the store and Swarm.
  */
-async function hear({ operator }: SwarmAccess, cluster: string): Promise<Heard> {
+async function queryOperator(
+  { operator }: SwarmAccess,
+  cluster: string,
+): Promise<OperatorQueryResult> {
   try {
     return { answer: await operator.cluster(cluster), silence: null };
   } catch (error) {
     const isNew = error instanceof Error && 'code' in error && error.code === 'UnknownCluster';
-    return { answer: null, silence: isNew ? null : messageOf(error) };
+    return { answer: null, silence: isNew ? null : errorMessage(error) };
   }
 }
 
 /** Converts the times in the leading operator's observation to the local monotonic clock. */
-export function observationOf(
-  swarm: SwarmSeen,
-  answer: ClusterAnswer | null,
+export function toLocalObservation(
+  swarm: ObservedSwarm,
+  answer: ClusterStatusResponse | null,
   nowMs: number,
 ): Observation {
-  if (answer === null) return { ...NOTHING_HEARD, swarm, leadingSinceMs: nowMs };
+  if (answer === null) return { ...EMPTY_OBSERVATION, swarm, leadingSinceMs: nowMs };
   const { observation } = answer;
   const shift = (timeMs: number): number => timeMs + nowMs - answer.nowMs;
   const shiftAll = (times: Readonly<Record<string, number>>): Record<string, number> =>
@@ -148,13 +162,16 @@ export function observationOf(
     acceptedAtMs: shiftIfAny(observation.acceptedAtMs),
     obeyingSinceMs: shiftIfAny(observation.obeyingSinceMs),
     streamingSinceMs: shiftAll(observation.streamingSinceMs),
-    ...(observation.feeds === undefined ? {} : { feeds: feedsShifted(observation.feeds, shift) }),
+    ...(observation.feeds === undefined ? {} : { feeds: shiftFeedTimes(observation.feeds, shift) }),
     lateSinceMs: shiftAll(observation.lateSinceMs),
     leadingSinceMs: shift(observation.leadingSinceMs),
   };
 }
 
-const feedsShifted = (feeds: Feeds, shift: (timeMs: number) => number): Feeds =>
+const shiftFeedTimes = (
+  feeds: UpstreamConnections,
+  shift: (timeMs: number) => number,
+): UpstreamConnections =>
   Object.fromEntries(
     Object.entries(feeds).map(([server, { failure, ...feed }]) => [
       server,
@@ -166,7 +183,7 @@ const feedsShifted = (feeds: Feeds, shift: (timeMs: number) => number): Feeds =>
     ]),
   );
 
-const NOTHING_HEARD = {
+const EMPTY_OBSERVATION = {
   reports: {},
   phaseSinceMs: null,
   writeGapMs: null,
@@ -179,7 +196,10 @@ const NOTHING_HEARD = {
 };
 
 /** Extracts the key fingerprints from the secret names, because older operators omit them. */
-function fingerprintsOf(cluster: string, { secrets }: SwarmSeen): Situation['fingerprints'] {
+function extractFingerprints(
+  cluster: string,
+  { secrets }: ObservedSwarm,
+): ClusterSnapshot['fingerprints'] {
   const of = (purpose: KeyPurpose): string => {
     const start = `pgswarm.${cluster}.${purpose}.`;
     return secrets.find(({ name }) => name.startsWith(start))?.name.slice(start.length) ?? 'new';

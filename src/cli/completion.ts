@@ -5,64 +5,64 @@
 import { type Argument, type Command, type Option } from 'commander';
 
 /** Name lookups that require access to the Swarm. */
-export interface Names {
+export interface NameLookup {
   readonly clusters: () => Promise<readonly string[]>;
   readonly servers: (cluster: string) => Promise<readonly string[]>;
   readonly nodes: (cluster: string) => Promise<readonly string[]>;
 }
 
-export interface Candidate {
+export interface CompletionCandidate {
   readonly text: string;
   readonly about: string;
 }
 
 export type Completion =
-  | { readonly kind: 'candidates'; readonly candidates: readonly Candidate[] }
+  | { readonly kind: 'candidates'; readonly candidates: readonly CompletionCandidate[] }
   /** Use the shell's own file name completion. */
   | { readonly kind: 'files' };
 
 /** `words` are the arguments after the program name. The last is the one being completed. */
-export async function complete(
+export async function completeCommandLine(
   program: Command,
   words: readonly string[],
-  names: Names,
+  names: NameLookup,
 ): Promise<Completion> {
   const current = words.at(-1) ?? '';
-  const found = await possible(program, words.slice(0, -1), current, names);
+  const found = await findCandidates(program, words.slice(0, -1), current, names);
   if (found === 'files') return { kind: 'files' };
   const candidates = found.filter(({ text }) => text.startsWith(current));
   return { kind: 'candidates', candidates };
 }
 
-async function possible(
+async function findCandidates(
   program: Command,
   before: readonly string[],
   current: string,
-  names: Names,
-): Promise<readonly Candidate[] | 'files'> {
+  names: NameLookup,
+): Promise<readonly CompletionCandidate[] | 'files'> {
   const [name, ...rest] = before;
   if (name === undefined) return program.commands.flatMap(asCandidate);
   const command = program.commands.find((each) => each.name() === name);
   // Arguments after `--` belong to another program.
   if (command === undefined || rest.includes('--')) return [];
-  const awaited = optionAwaiting(command, rest.at(-1));
+  const awaited = findValueOption(command, rest.at(-1));
   const given = positionals(command, rest);
-  if (awaited !== undefined) return valuesOf(awaited, given, current, names);
+  if (awaited !== undefined) return optionValues(awaited, given, current, names);
   if (current.startsWith('-')) return command.options.map(optionCandidate);
   const argument = argumentAt(command, given.length);
   return argument === undefined ? [] : argumentValues(argument, given, names);
 }
 
-const asCandidate = (command: Command): readonly Candidate[] =>
+const asCandidate = (command: Command): readonly CompletionCandidate[] =>
   command.name().startsWith('__') ? [] : [{ text: command.name(), about: command.summary() }];
 
-const optionCandidate = ({ long, short, description }: Option): Candidate => ({
+const optionCandidate = ({ long, short, description }: Option): CompletionCandidate => ({
   text: long ?? short ?? '',
   about: description,
 });
 
 /** Returns the option named by `word`, if that option takes a value. */
-function optionAwaiting({ options }: Command, word: string | undefined): Option | undefined {
+function findValueOption({ options }: Command, word: string | undefined): Option | undefined {
   const option = options.find(
     ({ long, short }) => word !== undefined && (word === long || word === short),
   );
@@ -72,7 +72,7 @@ function optionAwaiting({ options }: Command, word: string | undefined): Option 
 function positionals(command: Command, words: readonly string[]): readonly string[] {
   return words.filter(
     (word, index) =>
-      !word.startsWith('-') && optionAwaiting(command, words[index - 1]) === undefined,
+      !word.startsWith('-') && findValueOption(command, words[index - 1]) === undefined,
   );
 }
 
@@ -81,32 +81,32 @@ function argumentAt({ registeredArguments }: Command, index: number): Argument |
   return registeredArguments[index] ?? (last?.variadic === true ? last : undefined);
 }
 
-const plain = (texts: readonly string[]): readonly Candidate[] =>
+const toCandidates = (texts: readonly string[]): readonly CompletionCandidate[] =>
   texts.map((text) => ({ text, about: '' }));
 
-async function valuesOf(
+async function optionValues(
   option: Option,
   [cluster = '']: readonly string[],
   current: string,
-  names: Names,
-): Promise<readonly Candidate[] | 'files'> {
-  if (option.argChoices !== undefined) return plain(option.argChoices);
+  names: NameLookup,
+): Promise<readonly CompletionCandidate[] | 'files'> {
+  if (option.argChoices !== undefined) return toCandidates(option.argChoices);
   if (option.flags.includes('<FILE>')) return 'files';
-  if (option.flags.includes('<SERVER>')) return plain(await names.servers(cluster));
+  if (option.flags.includes('<SERVER>')) return toCandidates(await names.servers(cluster));
   if (option.long !== '--lose') return [];
   const known = [...(await names.nodes(cluster)), ...(await names.servers(cluster))];
   const begun = current.slice(0, current.lastIndexOf(',') + 1);
-  return plain(known.map((name) => `${begun}${name}`));
+  return toCandidates(known.map((name) => `${begun}${name}`));
 }
 
 async function argumentValues(
   argument: Argument,
   given: readonly string[],
-  names: Names,
-): Promise<readonly Candidate[]> {
-  if (argument.argChoices !== undefined) return plain(argument.argChoices);
-  if (argument.name() === 'CLUSTER') return plain(await names.clusters());
-  return argument.name() === 'SERVER' ? plain(await names.servers(given.at(-1) ?? '')) : [];
+  names: NameLookup,
+): Promise<readonly CompletionCandidate[]> {
+  if (argument.argChoices !== undefined) return toCandidates(argument.argChoices);
+  if (argument.name() === 'CLUSTER') return toCandidates(await names.clusters());
+  return argument.name() === 'SERVER' ? toCandidates(await names.servers(given.at(-1) ?? '')) : [];
 }
 
 // ── shell scripts ────────────────────────────────────────────────────────────────────────────
@@ -114,14 +114,14 @@ async function argumentValues(
 export type Shell = 'bash' | 'zsh' | 'fish';
 
 /** Formats the result for the scripts: one candidate per line, then a tab and its description. */
-export const completionText = (completion: Completion): string =>
+export const formatCompletion = (completion: Completion): string =>
   completion.kind === 'files'
     ? ':files'
     : completion.candidates
         .map(({ text, about }) => (about === '' ? text : `${text}\t${about}`))
         .join('\n');
 
-export const SCRIPTS: Readonly<Record<Shell, string>> = {
+export const COMPLETION_SCRIPTS: Readonly<Record<Shell, string>> = {
   bash: `# pgswarm completion bash > /etc/bash_completion.d/pgswarm
 _pgswarm() {
   local IFS=$'\\n' current="\${COMP_WORDS[COMP_CWORD]}"

@@ -1,5 +1,5 @@
 /** Confirmation prompt for irreversible actions. */
-import { refusal } from './exit';
+import { commandError } from './exit';
 import { type CliPorts } from './ports';
 
 /** Throws unless the user types `word`. Without a terminal, the command requires `--yes`. */
@@ -10,9 +10,10 @@ export async function confirm(
   output.note(warning);
   const answer = await output.ask(`Type ${word} to continue: `);
   if (answer === null)
-    throw refusal(
+    throw commandError(
       'NotConfirmed',
       'Cannot ask for confirmation without a terminal. Use --yes to confirm.',
     );
-  if (answer.trim() !== word) throw refusal('NotConfirmed', 'Cancelled. No changes were made.');
+  if (answer.trim() !== word)
+    throw commandError('NotConfirmed', 'Cancelled. No changes were made.');
 }

@@ -1,12 +1,12 @@
 /** Reads and validates cluster files, and prints the findings. */
-import { type OtherCluster } from '../core/spec/others';
-import { type Around } from '../core/spec/free-subnet';
+import { type ExistingCluster } from '../core/spec/existing-clusters';
+import { type ValidationContext } from '../core/spec/free-subnet';
 import { formatFindings, type Finding } from '../core/spec/findings';
 import { type Spec } from '../core/spec/spec';
-import { readDocument, readStandardInput, validate } from '../adapters/files/documents';
-import { type Output } from './text/output';
+import { readDocument, readStandardInput, validateDocument } from '../adapters/files/documents';
+import { type CliOutput } from './text/output';
 
-export interface Checked {
+export interface FileValidationResult {
   /** The path as given on the command line. */
   readonly file: string;
   /** Null if and only if one of the findings is an error. */
@@ -16,19 +16,23 @@ export interface Checked {
 }
 
 /** Reads and checks one file; `-` is standard input. */
-export function checkFile(file: string, others: readonly OtherCluster[], around?: Around): Checked {
+export function validateClusterFile(
+  file: string,
+  others: readonly ExistingCluster[],
+  around?: ValidationContext,
+): FileValidationResult {
   const { document, findings } = file === '-' ? readStandardInput() : readDocument(file);
   if (document === undefined) return { file, spec: null, document, findings };
-  return { file, ...validate(document, others, around) };
+  return { file, ...validateDocument(document, others, around) };
 }
 
-export function showFindings(output: Output, { file, findings }: Checked): void {
+export function printFindings(output: CliOutput, { file, findings }: FileValidationResult): void {
   if (findings.length === 0) return;
   output.note(`${file}:`);
   output.note(paintFindings(output, findings));
 }
 
-function paintFindings({ paint }: Output, findings: readonly Finding[]): string {
+function paintFindings({ paint }: CliOutput, findings: readonly Finding[]): string {
   return formatFindings(findings)
     .split('\n')
     .map((line) => {

@@ -1,9 +1,14 @@
 /** Defines `doctor` and the commands that generate or read cluster files. */
 import { type Command } from 'commander';
-import { collect, count, format, seconds } from './arguments';
-import { describe } from './text/describe';
+import {
+  collectOptionValues,
+  parseCountOption,
+  outputFormatOption,
+  parseSecondsOption,
+} from './arguments';
+import { createCommandWithHelp } from './text/describe';
 import { type ExitCode } from './exit';
-import { lazy } from './lazy';
+import { lazyCommands } from './lazy';
 import { type CliPorts } from './ports';
 import { type ApplyOptions } from './commands/apply';
 import { type DoctorOptions } from './commands/doctor';
@@ -12,51 +17,59 @@ import { type ValidateOptions } from './commands/validate';
 
 export function fileCommands(ports: CliPorts, finished: (code: ExitCode) => void): Command[] {
   return [
-    describe('doctor')
-      .addOption(format('json', 'yaml'))
+    createCommandWithHelp('doctor')
+      .addOption(outputFormatOption('json', 'yaml'))
       .action(async (options: DoctorOptions) => {
-        finished(await lazy.doctor().run(ports, options));
+        finished(await lazyCommands.doctor().run(ports, options));
       }),
-    describe('init')
+    createCommandWithHelp('init')
       .argument('<NAME>', 'name of the new cluster')
       .action(async (name: string) => {
-        finished(await lazy.init().run(ports, name));
+        finished(await lazyCommands.init().run(ports, name));
       }),
-    aboutFiles('validate')
-      .addOption(format('json', 'yaml'))
+    createFileCommand('validate')
+      .addOption(outputFormatOption('json', 'yaml'))
       .action(async (files: string[], options: ValidateOptions, command: Command) => {
-        const all = { ...options, file: filesOf(files, options, command) };
-        finished(await lazy.validate().run(ports, all));
+        const all = { ...options, file: requireFiles(files, options, command) };
+        finished(await lazyCommands.validate().run(ports, all));
       }),
-    aboutFiles('plan')
-      .addOption(format('json', 'yaml'))
+    createFileCommand('plan')
+      .addOption(outputFormatOption('json', 'yaml'))
       .action(async (files: string[], options: PlanOptions, command: Command) => {
-        const all = { ...options, file: filesOf(files, options, command) };
-        finished(await lazy.plan().run(ports, all));
+        const all = { ...options, file: requireFiles(files, options, command) };
+        finished(await lazyCommands.plan().run(ports, all));
       }),
-    aboutFiles('apply')
-      .option('--wait [SECONDS]', 'wait until the cluster is ready; default 300 s', seconds)
+    createFileCommand('apply')
+      .option(
+        '--wait [SECONDS]',
+        'wait until the cluster is ready; default 300 s',
+        parseSecondsOption,
+      )
       .option('--dry-run', 'validate the file without applying it')
       .option(
         '--if-generation <NUMBER>',
         'apply only if the cluster is at this generation; 0 requires a new cluster',
-        count,
+        parseCountOption,
       )
       .option('-w, --watch', 'apply the file whenever it is saved, until Ctrl-C')
       .action(async (files: string[], options: ApplyOptions, command: Command) => {
-        const all = { ...options, file: filesOf(files, options, command) };
-        finished(await lazy.apply().run(ports, all));
+        const all = { ...options, file: requireFiles(files, options, command) };
+        finished(await lazyCommands.apply().run(ports, all));
       }),
   ];
 }
 
-const aboutFiles = (name: 'validate' | 'plan' | 'apply'): Command =>
-  describe(name)
+const createFileCommand = (name: 'validate' | 'plan' | 'apply'): Command =>
+  createCommandWithHelp(name)
     .argument('[FILES...]', 'cluster files; equivalent to --file')
-    .option('-f, --file <FILE>', 'cluster file, or - for standard input; can be repeated', collect);
+    .option(
+      '-f, --file <FILE>',
+      'cluster file, or - for standard input; can be repeated',
+      collectOptionValues,
+    );
 
 /** Combines the `--file` options and positional files. At least one file is required. */
-function filesOf(
+function requireFiles(
   files: readonly string[],
   { file = [] }: { readonly file?: readonly string[] },
   command: Command,

@@ -1,10 +1,10 @@
 /** Loads a cluster's event history from all reachable sources. */
-import { messageOf, OperatingError } from '../core/errors';
-import { mergedHistory, type HistoryEntry } from '../core/history';
+import { errorMessage, OperatingError } from '../core/errors';
+import { mergeHistories, type HistoryEntry } from '../core/history';
 import { readState } from './cluster';
 import { type CliPorts } from './ports';
 
-export interface Told {
+export interface HistoryResult {
   readonly entries: readonly HistoryEntry[];
   /** Why the history on the operators' volumes could not be read, or null on success. */
   readonly silence: string | null;
@@ -14,19 +14,19 @@ export interface Told {
  * Merges the operators' history with the recent events in the state record, which are available
  * even if no operator responds. `since` is an ISO 8601 timestamp.
  */
-export async function historyOf(
+export async function loadEventHistory(
   { connect }: CliPorts,
   cluster: string,
   since: string | null,
-): Promise<Told> {
+): Promise<HistoryResult> {
   const { store, operator } = connect();
   let silence: string | null = null;
   const kept = operator.history(cluster, since).catch((error: unknown) => {
     if (!(error instanceof OperatingError)) throw error;
-    silence = messageOf(error);
+    silence = errorMessage(error);
     return [];
   });
   const state = await readState(store, cluster);
   const events = state?.value.events.filter(({ at }) => since === null || at >= since) ?? [];
-  return { entries: mergedHistory(await kept, events), silence };
+  return { entries: mergeHistories(await kept, events), silence };
 }

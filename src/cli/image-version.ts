@@ -1,7 +1,7 @@
 /** Checks an image's PostgreSQL major version, which must match the data directory. */
-import { postgresIn } from '../core/building/base';
+import { postgresVersionFromEnv } from '../core/building/base';
 import { type Spec } from '../core/spec/spec';
-import { refusal } from './exit';
+import { commandError } from './exit';
 import { type CliPorts } from './ports';
 
 /**
@@ -9,14 +9,14 @@ import { type CliPorts } from './ports';
  * Docker daemon does not have cannot be checked. In that case, the first server to run it reports
  * any mismatch and the rollout stops.
  */
-export async function requireItsPostgres(
+export async function assertImagePostgresVersion(
   { connect, signal }: CliPorts,
   image: string,
   { cluster, postgres: { version } }: Spec,
 ): Promise<void> {
   const seen = await connect().images(signal).find(image);
-  const present = seen === null ? null : postgresIn(seen.environment);
+  const present = seen === null ? null : postgresVersionFromEnv(seen.environment);
   if (present === null || present === version) return;
   const text = `Cannot use ${image} for ${cluster}: the image contains PostgreSQL ${present}, but spec.postgres.version is ${version}. Build a matching image with: pgswarm image build --postgres ${version}`;
-  throw refusal('VersionMismatch', text);
+  throw commandError('VersionMismatch', text);
 }

@@ -1,28 +1,41 @@
 /** Defines the commands that install and maintain the operators. */
 import { Argument, type Command, Option } from 'commander';
-import { count, names, port, portOrOff, seconds } from './arguments';
-import { describe } from './text/describe';
+import {
+  parseCountOption,
+  collectNameList,
+  parsePortOption,
+  parsePortOrOff,
+  parseSecondsOption,
+} from './arguments';
+import { createCommandWithHelp } from './text/describe';
 import { type ExitCode } from './exit';
-import { lazy } from './lazy';
+import { lazyCommands } from './lazy';
 import { type CliPorts } from './ports';
 import { type ImageOptions } from './commands/image';
 import { type RootKeyOptions } from './commands/root-key';
 import { type InstallOptions, type UpgradeOptions } from './commands/install';
 
-type Finished = (code: ExitCode) => void;
+type ExitCodeHandler = (code: ExitCode) => void;
 
-export const installationCommands = (ports: CliPorts, finished: Finished): readonly Command[] => [
-  describe('image')
+export const installationCommands = (
+  ports: CliPorts,
+  finished: ExitCodeHandler,
+): readonly Command[] => [
+  createCommandWithHelp('image')
     .addArgument(new Argument('<ACTION>', 'build, push or load').choices(['build', 'push', 'load']))
     .argument('[NAME]', 'image to push or load; defaults to the image that build creates')
-    .option('--postgres <VERSION>', 'build: major version of PostgreSQL; default 17', count)
+    .option(
+      '--postgres <VERSION>',
+      'build: major version of PostgreSQL; default 17',
+      parseCountOption,
+    )
     .option('--from <IMAGE>', 'build: base image that provides PostgreSQL and extensions')
     .option('--tag <NAME>', 'build: name of the new image; default pgswarm:VERSION-pg17')
     .option('--network <MODE>', 'build: network mode, as for docker build')
     .option(
       '--to <HOSTS>',
       'load: comma-separated target nodes, such as n2, ada@n2 or tcp://n2:2376',
-      names,
+      collectNameList,
     )
     .action(
       async (
@@ -30,52 +43,52 @@ export const installationCommands = (ports: CliPorts, finished: Finished): reado
         name: string | undefined,
         options: ImageOptions,
       ) => {
-        finished(await lazy.image()[action](ports, name, options));
+        finished(await lazyCommands.image()[action](ports, name, options));
       },
     ),
-  withChoices(describe('install'))
-    .option('--wait <SECONDS>', 'how long to wait', seconds, 300)
+  addInstallOptions(createCommandWithHelp('install'))
+    .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 300)
     .action(async (options: InstallOptions) => {
-      finished(await lazy.install().install(ports, options));
+      finished(await lazyCommands.install().runInstall(ports, options));
     }),
-  describe('root-key')
+  createCommandWithHelp('root-key')
     .addOption(
       new Option('--rotate', 'create a new root key; the previous key remains valid').conflicts(
         'finish',
       ),
     )
     .option('--finish', 'revoke the previous root key')
-    .option('--wait <SECONDS>', 'how long to wait', seconds, 1800)
+    .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 1800)
     .action(async (options: RootKeyOptions) => {
-      finished(await lazy.rootKey().run(ports, options));
+      finished(await lazyCommands.rootKey().run(ports, options));
     }),
-  describe('upgrade')
+  createCommandWithHelp('upgrade')
     .argument('[CLUSTER]', 'upgrade the servers of this cluster')
     .option('--image <NAME>', 'image to upgrade to')
-    .option('--wait <SECONDS>', 'how long to wait', seconds, 600)
+    .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 600)
     .action(async (cluster: string | undefined, options: UpgradeOptions) => {
       const done =
         cluster === undefined
-          ? lazy.install().upgrade(ports, options)
-          : lazy.upgradeServers().run(ports, cluster, options);
+          ? lazyCommands.install().runUpgrade(ports, options)
+          : lazyCommands.upgradeServers().run(ports, cluster, options);
       finished(await done);
     }),
 ];
 
 /** Adds the installation options. An omitted option keeps its current value. */
-const withChoices = (install: Command): Command =>
+const addInstallOptions = (install: Command): Command =>
   install
     .option(
       '--image <NAME>',
       'operator image; defaults to the image that pgswarm image build creates',
     )
-    .option('--page [PORT]', 'enable the web page; default port 7780', port)
+    .option('--page [PORT]', 'enable the web page; default port 7780', parsePortOption)
     .option('--no-page', 'disable the web page')
     .option('--git <REPOSITORY>', 'apply the cluster files in this Git repository')
     .option('--git-branch <BRANCH>', 'branch to track; default main')
     .option('--git-path <PATH>', 'directory or file in the repository')
     .option('--git-poll <DURATION>', 'polling interval for new commits; default 30s')
-    .option('--git-webhook [PORT]', 'listen for webhooks; default port 7703', port)
+    .option('--git-webhook [PORT]', 'listen for webhooks; default port 7703', parsePortOption)
     .option('--no-git-webhook', 'disable the webhook listener')
     .option('--git-status <URL>', 'post the status of each commit to this URL')
     .option('--no-git-status', 'do not post commit statuses')
@@ -99,7 +112,7 @@ const withChoices = (install: Command): Command =>
     )
     .option('--move-swarm-lead', 'move Swarm leadership away from nodes that run a primary')
     .option('--no-move-swarm-lead', 'do not move Swarm leadership (default)')
-    .option('--metrics-port <PORT>', 'metrics port, or off; default 7701', portOrOff)
+    .option('--metrics-port <PORT>', 'metrics port, or off; default 7701', parsePortOrOff)
     .addOption(
       new Option('--log-level <LEVEL>', 'log level; default info').choices([
         'error',
@@ -108,4 +121,8 @@ const withChoices = (install: Command): Command =>
         'debug',
       ]),
     )
-    .option('--mtu <BYTES>', 'MTU of the network between the nodes, if less than 1500', count);
+    .option(
+      '--mtu <BYTES>',
+      'MTU of the network between the nodes, if less than 1500',
+      parseCountOption,
+    );

@@ -39,7 +39,7 @@ import type * as Why from './commands/why';
 import type * as Access from './operator/swarm-access';
 import { type SwarmAccess } from './ports';
 
-export const lazy = {
+export const lazyCommands = {
   apply: (): typeof Apply => require('./commands/apply') as typeof Apply,
   archive: (): typeof Archive => require('./commands/archive') as typeof Archive,
   backup: (): typeof Backup => require('./commands/backup') as typeof Backup,

@@ -1,11 +1,11 @@
 /** CLI entry point: parses the arguments, runs one command and prints any error. */
 import { userInfo } from 'node:os';
 import { CommanderError } from 'commander';
-import { messageOf } from '../core/errors';
+import { errorMessage } from '../core/errors';
 import { createClock } from './clock';
-import { DONE, FAILED, WRONG_USAGE, type ExitCode } from './exit';
+import { EXIT_SUCCESS, EXIT_FAILURE, EXIT_USAGE, type ExitCode } from './exit';
 import { openSwarm } from './lazy';
-import { standardOutput } from './text/output';
+import { createStandardOutput } from './text/output';
 import { type CliPorts, type SwarmAccess } from './ports';
 import { buildProgram } from './program';
 
@@ -23,7 +23,7 @@ export async function runCli(
   argv: readonly string[],
   ports = createDefaultPorts(),
 ): Promise<number> {
-  let code: number = DONE;
+  let code: number = EXIT_SUCCESS;
   const program = buildProgram(ports, (result) => {
     code = result;
   });
@@ -32,7 +32,7 @@ export async function runCli(
     else await program.parseAsync(resolveCommandAlias(argv), { from: 'user' });
     return code;
   } catch (error) {
-    if (error instanceof CommanderError) return error.exitCode === 0 ? DONE : WRONG_USAGE;
+    if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT_SUCCESS : EXIT_USAGE;
     return reportError(error, ports);
   }
 }
@@ -47,15 +47,15 @@ function resolveCommandAlias([name = '', ...rest]: readonly string[]): string[] 
 function reportError(error: unknown, { output }: CliPorts): ExitCode {
   const text =
     process.env['PGSWARM_LOG_LEVEL'] === 'debug' && error instanceof Error ? error.stack : null;
-  output.note(`${output.paint('bad', 'pgswarm:')} ${text ?? messageOf(error)}`);
-  return FAILED;
+  output.note(`${output.paint('bad', 'pgswarm:')} ${text ?? errorMessage(error)}`);
+  return EXIT_FAILURE;
 }
 
 function createDefaultPorts(): CliPorts {
   let access: SwarmAccess | null = null;
   const signal = createInterruptSignal();
   return {
-    output: standardOutput(),
+    output: createStandardOutput(),
     connect: () => (access ??= openSwarm()),
     signal,
     now: () => new Date(),

@@ -1,19 +1,19 @@
 /** The external dependencies of the commands, injected so that tests can replace them. */
 import { type Recording } from '../core/memory/recording';
 import { type HistoryEntry } from '../core/history';
-import { type SwarmSeen } from '../core/observation';
-import { type ClusterAnswer } from '../operator/operator';
+import { type ObservedSwarm } from '../core/observation';
+import { type ClusterStatusResponse } from '../operator/operator';
 import { type PageAccess } from '../operator/page';
 import { type Store } from '../core/ports';
-import { type SwarmExamined } from '../adapters/swarm/examine';
-import { type Images } from '../adapters/swarm/images';
-import { type Installation } from '../adapters/swarm/installation';
+import { type SwarmDiagnostics } from '../adapters/swarm/diagnostics';
+import { type ImageClient } from '../adapters/swarm/images';
+import { type InstallationClient } from '../adapters/swarm/installation';
 import { type CliClock } from './clock';
-import { type Execution } from './operator/docker-exec';
-import { type Output } from './text/output';
+import { type ExecRequest } from './operator/docker-exec';
+import { type CliOutput } from './text/output';
 
 export interface CliPorts {
-  readonly output: Output;
+  readonly output: CliOutput;
   /** Returns a client for the Swarm that the environment selects. It connects on first use. */
   readonly connect: () => SwarmAccess;
   /** Aborted by Ctrl-C. */
@@ -31,27 +31,27 @@ export interface SwarmAccess {
   readonly store: Store;
   readonly operator: OperatorClient;
   /** Manages the operator service. */
-  installation(): Pick<Installation, keyof Installation>;
+  installation(): Pick<InstallationClient, keyof InstallationClient>;
   /** Manages images on this daemon, or on the one at `address`. `signal` aborts long operations. */
-  images(signal: AbortSignal, address?: string): Images;
-  observe(cluster: string): Promise<SwarmSeen>;
+  images(signal: AbortSignal, address?: string): ImageClient;
+  observe(cluster: string): Promise<ObservedSwarm>;
   /** Returns the image of the operator service, or null if the service does not exist. */
   operatorImage(): Promise<string | null>;
   /** Returns a service's log as a multiplexed Docker stream (see `operator/frames.ts`). */
   serviceLog(service: string, options: LogOptions): Promise<NodeJS.ReadableStream>;
   /** Collects raw Docker data on the daemon and the cluster's services for a support bundle. */
-  facts(cluster: string): Promise<readonly Fact[]>;
+  facts(cluster: string): Promise<readonly SupportBundleQuery[]>;
   /** Inspects the whole Swarm, including its nodes and unrelated services. */
-  examine(): Promise<SwarmExamined>;
+  examine(): Promise<SwarmDiagnostics>;
   /** Throws if a secret with this name already exists. */
   createSecret(name: string, value: string): Promise<void>;
   /** Lists the non-pgswarm services on a network. Returns null if the network does not exist. */
   attachedTo(network: string): Promise<readonly string[] | null>;
   /** Runs a program in the operator's container on this daemon's node. */
-  execute(execution: Execution): Promise<number>;
+  execute(execution: ExecRequest): Promise<number>;
 }
 
-export interface Fact {
+export interface SupportBundleQuery {
   readonly name: string;
   readonly collect: () => Promise<unknown>;
 }
@@ -65,7 +65,7 @@ export interface LogOptions {
 
 /** Requests to the leading operator, forwarded by the operator that the CLI connects to. */
 export interface OperatorClient {
-  cluster(name: string): Promise<ClusterAnswer>;
+  cluster(name: string): Promise<ClusterStatusResponse>;
   /** `since` is an ISO 8601 timestamp, or null for the entire retained history. */
   history(name: string, since: string | null): Promise<readonly HistoryEntry[]>;
   /** Returns the leading operator's recent observations and decisions. */

@@ -1,14 +1,21 @@
 /** Defines the commands with their arguments and options. `commands/` implements them. */
-import { FORMS } from './text/connection-forms';
+import { CONNECTION_FORMATS } from './text/connection-formats';
 import { Argument, Command, Option } from 'commander';
-import { count, format, names, role, seconds, since } from './arguments';
+import {
+  parseCountOption,
+  outputFormatOption,
+  collectNameList,
+  sessionRoleOption,
+  parseSecondsOption,
+  parseSinceOption,
+} from './arguments';
 import { backupsCommand } from './backups-command';
-import { describe } from './text/describe';
+import { createCommandWithHelp } from './text/describe';
 import { version } from '../adapters/version';
 import { type ExitCode } from './exit';
 import { fileCommands } from './file-commands';
 import { installationCommands } from './installation-commands';
-import { lazy } from './lazy';
+import { lazyCommands } from './lazy';
 import { type CliPorts } from './ports';
 import { type Shell } from './completion';
 import { type ConnectOptions } from './commands/connect';
@@ -28,10 +35,10 @@ import { type WhyOptions } from './commands/why';
 import { archiveCommands, restoreCommands } from './recovery-commands';
 import { addVerboseOption, hasVerboseOption } from './verbose';
 
-type Finished = (code: ExitCode) => void;
+type ExitCodeHandler = (code: ExitCode) => void;
 
 /** Builds the command-line parser. `finished` receives the exit code of the command that ran. */
-export function buildProgram(basePorts: CliPorts, finished: Finished): Command {
+export function buildProgram(basePorts: CliPorts, finished: ExitCodeHandler): Command {
   const ports: CliPorts = { ...basePorts, isVerbose: () => hasVerboseOption(program) };
   const program = new Command('pgswarm')
     .description(
@@ -49,14 +56,14 @@ export function buildProgram(basePorts: CliPorts, finished: Finished): Command {
     .helpCommand('help [COMMAND]', 'show help for a command');
   const commands = [
     ...fileCommands(ports, finished),
-    ...lookingCommands(ports, finished),
-    ...tellingCommands(ports, finished),
-    ...actingCommands(ports, finished),
+    ...inspectionCommands(ports, finished),
+    ...reportingCommands(ports, finished),
+    ...actionCommands(ports, finished),
     ...archiveCommands(ports, finished),
     ...restoreCommands(ports, finished),
     ...maintenanceCommands(ports, finished),
     ...installationCommands(ports, finished),
-    describe('completion')
+    createCommandWithHelp('completion')
       .addArgument(
         new Argument('<SHELL>', 'shell to generate the script for').choices([
           'bash',
@@ -64,12 +71,14 @@ export function buildProgram(basePorts: CliPorts, finished: Finished): Command {
           'fish',
         ]),
       )
-      .action((shell: Shell) => ports.output.print(lazy.completion().SCRIPTS[shell])),
-    describe('version').action(() => ports.output.print(`pgswarm ${version()}`)),
+      .action((shell: Shell) =>
+        ports.output.print(lazyCommands.completion().COMPLETION_SCRIPTS[shell]),
+      ),
+    createCommandWithHelp('version').action(() => ports.output.print(`pgswarm ${version()}`)),
   ];
   commands.forEach(addVerboseOption);
   for (const command of commands) program.addCommand(command.copyInheritedSettings(program));
-  program.addCommand(completing(ports, finished), { hidden: true });
+  program.addCommand(hiddenCompletionCommand(ports, finished), { hidden: true });
   program.addHelpText('after', `\n${ENVIRONMENT}`);
   return program;
 }
@@ -81,119 +90,119 @@ const ENVIRONMENT = `Environment:
 Exit codes: 0 success, 1 failure (see standard error), 2 invalid usage.`;
 
 /** The hidden completion command. The words after `--` are the command line typed so far. */
-const completing = (ports: CliPorts, finished: Finished): Command =>
+const hiddenCompletionCommand = (ports: CliPorts, finished: ExitCodeHandler): Command =>
   new Command('__complete')
     .argument('[WORDS...]')
     .action(async (words: string[], _, command: Command) => {
       if (command.parent === null) return;
-      finished(await lazy.complete().run(ports, command.parent, words));
+      finished(await lazyCommands.complete().run(ports, command.parent, words));
     });
 
 // ── inspection ───────────────────────────────────────────────────────────────────────────────
 
-function lookingCommands(ports: CliPorts, finished: Finished): Command[] {
+function inspectionCommands(ports: CliPorts, finished: ExitCodeHandler): Command[] {
   return [
-    describe('status')
+    createCommandWithHelp('status')
       .argument('[CLUSTER]', 'name of the cluster')
-      .addOption(format('json', 'yaml'))
+      .addOption(outputFormatOption('json', 'yaml'))
       .option('-w, --watch', 'refresh the status until interrupted')
       .option('--replication', 'show the WAL positions and replication lag of each standby')
       .action(async (cluster: string | undefined, options: StatusOptions) => {
-        finished(await lazy.status().run(ports, cluster, options));
+        finished(await lazyCommands.status().run(ports, cluster, options));
       }),
-    describe('why')
+    createCommandWithHelp('why')
       .argument('<CLUSTER>', 'name of the cluster')
-      .addOption(format('json', 'yaml'))
+      .addOption(outputFormatOption('json', 'yaml'))
       .action(async (cluster: string, options: WhyOptions) => {
-        finished(await lazy.why().run(ports, cluster, options));
+        finished(await lazyCommands.why().run(ports, cluster, options));
       }),
-    describe('simulate')
+    createCommandWithHelp('simulate')
       .argument('<CLUSTER>', 'name of the cluster')
       .requiredOption(
         '--lose <NAMES>',
         'nodes or servers, separated by commas; can be repeated',
-        names,
+        collectNameList,
       )
-      .addOption(format('json', 'yaml'))
+      .addOption(outputFormatOption('json', 'yaml'))
       .action(async (cluster: string, options: SimulateOptions) => {
-        finished(await lazy.simulate().run(ports, cluster, options));
+        finished(await lazyCommands.simulate().run(ports, cluster, options));
       }),
-    describe('connect')
+    createCommandWithHelp('connect')
       .argument('<CLUSTER>', 'name of the cluster')
-      .addOption(role())
+      .addOption(sessionRoleOption())
       .option('--with-password', "include the role's password")
       .option('--as <ROLE>', 'connect as this role from the cluster file; default: the owner')
       .option('--database <NAME>', 'database to connect to')
       .addOption(
         new Option('--format <FORM>', 'format of the connection settings; default: uri').choices(
-          Object.keys(FORMS),
+          Object.keys(CONNECTION_FORMATS),
         ),
       )
       .option('--secret <NAME>', 'store the URI in a Docker secret, for services in the Swarm')
       .option('--ca', 'print the CA certificate for sslmode=verify-full')
       .option('--direct', 'connect directly to the servers, bypassing the endpoint')
       .action(async (cluster: string, options: ConnectOptions) => {
-        finished(await lazy.connect().run(ports, cluster, options));
+        finished(await lazyCommands.connect().run(ports, cluster, options));
       }),
   ];
 }
 
-function tellingCommands(ports: CliPorts, finished: Finished): Command[] {
+function reportingCommands(ports: CliPorts, finished: ExitCodeHandler): Command[] {
   return [
-    describe('events')
+    createCommandWithHelp('events')
       .argument('<CLUSTER>', 'name of the cluster')
       .option(
         '-n, --number <N>',
         'number of events to show; default 20, or all with --since',
-        count,
+        parseCountOption,
       )
       .option(
         '--since <TIME>',
         'show events newer than a duration (2h) or timestamp (2026-11-21T17:00:00Z)',
-        since,
+        parseSinceOption,
       )
       .option('-l, --long', 'show details, durations, and who applied the file')
       .option('-w, --watch', 'print new events until interrupted')
-      .addOption(format('json', 'yaml'))
+      .addOption(outputFormatOption('json', 'yaml'))
       .action(async (cluster: string, options: EventsOptions) => {
-        finished(await lazy.events().run(ports, cluster, options));
+        finished(await lazyCommands.events().run(ports, cluster, options));
       }),
-    describe('page').action(async () => {
-      finished(await lazy.page().run(ports));
+    createCommandWithHelp('page').action(async () => {
+      finished(await lazyCommands.page().run(ports));
     }),
     backupsCommand(ports, finished),
-    describe('logs')
+    createCommandWithHelp('logs')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument('[SERVER]', 'show only the log of this server')
       .option('-f, --follow', 'print new log lines until interrupted')
-      .option('--tail <N>', 'number of recent lines to show per server', count, 100)
+      .option('--tail <N>', 'number of recent lines to show per server', parseCountOption, 100)
       .action(async (cluster: string, server: string | undefined, options: LogsOptions) => {
-        finished(await lazy.logs().run(ports, cluster, server, options));
+        finished(await lazyCommands.logs().run(ports, cluster, server, options));
       }),
-    describe('report')
+    createCommandWithHelp('report')
       .argument('<CLUSTER>', 'name of the cluster')
       .option(
         '-o, --output <FILE>',
         'output file; default: a timestamped file in the current directory',
       )
       .action(async (cluster: string, options: ReportOptions) => {
-        finished(await lazy.report().run(ports, cluster, options));
+        finished(await lazyCommands.report().run(ports, cluster, options));
       }),
   ];
 }
 
 // ── actions ──────────────────────────────────────────────────────────────────────────────────
 
-function actingCommands(ports: CliPorts, finished: Finished): Command[] {
+function actionCommands(ports: CliPorts, finished: ExitCodeHandler): Command[] {
   return [
-    describe('psql')
+    createCommandWithHelp('psql')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument(
         '[ARGS...]',
         'arguments for psql; put -- before any that conflict with pgswarm options',
       )
       .allowUnknownOption()
-      .addOption(role())
+      .addOption(sessionRoleOption())
       .option('--preview', 'connect to the copy created by pgswarm restore --preview')
       .addOption(
         new Option(
@@ -202,16 +211,16 @@ function actingCommands(ports: CliPorts, finished: Finished): Command[] {
         ).conflicts('preview'),
       )
       .action(async (cluster: string, args: string[], options: PsqlOptions) => {
-        finished(await lazy.psql().run(ports, cluster, args, options));
+        finished(await lazyCommands.psql().run(ports, cluster, args, options));
       }),
-    describe('delete')
+    createCommandWithHelp('delete')
       .argument('<CLUSTER>', 'name of the cluster')
       .option('--volumes', 'also delete the data and archive volumes; all data will be lost')
       .option('--yes', 'do not ask for confirmation')
       .action(async (cluster: string, options: DeleteOptions) => {
-        finished(await lazy.delete().run(ports, cluster, options));
+        finished(await lazyCommands.delete().run(ports, cluster, options));
       }),
-    describe('promote')
+    createCommandWithHelp('promote')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument('<SERVER>', 'server to promote')
       .option(
@@ -220,28 +229,28 @@ function actingCommands(ports: CliPorts, finished: Finished): Command[] {
       )
       .option('--primary-is-dead', 'confirm that the old primary is no longer running')
       .option('--yes', 'do not ask for confirmation')
-      .option('--wait <SECONDS>', 'withdraw the request after this timeout', seconds, 60)
+      .option('--wait <SECONDS>', 'withdraw the request after this timeout', parseSecondsOption, 60)
       .action(async (cluster: string, server: string, options: PromoteOptions) => {
-        finished(await lazy.promote().run(ports, cluster, server, options));
+        finished(await lazyCommands.promote().run(ports, cluster, server, options));
       }),
   ];
 }
 
 // ── maintenance ──────────────────────────────────────────────────────────────────────────────
 
-function maintenanceCommands(ports: CliPorts, finished: Finished): Command[] {
+function maintenanceCommands(ports: CliPorts, finished: ExitCodeHandler): Command[] {
   return [
-    describe('pause')
+    createCommandWithHelp('pause')
       .argument('<CLUSTER>', 'name of the cluster')
       .action(async (cluster: string) => {
-        finished(await lazy.pause().pause(ports, cluster));
+        finished(await lazyCommands.pause().runPause(ports, cluster));
       }),
-    describe('resume')
+    createCommandWithHelp('resume')
       .argument('<CLUSTER>', 'name of the cluster')
       .action(async (cluster: string) => {
-        finished(await lazy.pause().resume(ports, cluster));
+        finished(await lazyCommands.pause().runResume(ports, cluster));
       }),
-    describe('password')
+    createCommandWithHelp('password')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument('<ROLE>', 'the database owner, or another role declared in the cluster file')
       .addOption(
@@ -252,36 +261,36 @@ function maintenanceCommands(ports: CliPorts, finished: Finished): Command[] {
       )
       .option('--finish', 'revoke the previous password')
       .action(async (cluster: string, name: string, options: PasswordOptions) => {
-        finished(await lazy.password().run(ports, cluster, name, options));
+        finished(await lazyCommands.password().run(ports, cluster, name, options));
       }),
-    describe('fence')
+    createCommandWithHelp('fence')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument('<SERVER>', 'server to fence')
       .option('--yes', 'do not ask for confirmation')
       .action(async (cluster: string, server: string, options: FenceOptions) => {
-        finished(await lazy.fence().fence(ports, cluster, server, options));
+        finished(await lazyCommands.fence().runFence(ports, cluster, server, options));
       }),
-    describe('unfence')
+    createCommandWithHelp('unfence')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument('<SERVER>', 'server to unfence')
       .action(async (cluster: string, server: string) => {
-        finished(await lazy.fence().unfence(ports, cluster, server));
+        finished(await lazyCommands.fence().runUnfence(ports, cluster, server));
       }),
-    describe('restart')
+    createCommandWithHelp('restart')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument('[SERVER]', 'restart only this server')
-      .option('--wait <SECONDS>', 'how long to wait', seconds, 600)
+      .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 600)
       .action(async (cluster: string, server: string | undefined, options: RestartOptions) => {
-        finished(await lazy.restart().run(ports, cluster, server, options));
+        finished(await lazyCommands.restart().run(ports, cluster, server, options));
       }),
-    describe('reclone')
+    createCommandWithHelp('reclone')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument('<SERVER>', 'standby to reclone')
       .option('--replace-data', "replace the standby's existing data")
       .option('--cancel', 'cancel the reclone and keep the existing data')
       .option('--yes', 'do not ask for confirmation')
       .action(async (cluster: string, server: string, options: RecloneOptions) => {
-        finished(await lazy.reclone().run(ports, cluster, server, options));
+        finished(await lazyCommands.reclone().run(ports, cluster, server, options));
       }),
   ];
 }

@@ -1,23 +1,23 @@
 /** Compares the spec in a file with the current spec to determine what `apply` would change. */
 import { statSync } from 'node:fs';
-import { sourceText } from '../core/history';
+import { describeSpecSource } from '../core/history';
 import { isSameSpec } from '../core/spec/compare';
-import { consequencesOf, type Consequence } from '../core/spec/consequences';
+import { listChangeConsequences, type SpecChangeConsequence } from '../core/spec/consequences';
 import { hasErrors } from '../core/spec/findings';
 import { NO_CLUSTER, specRecordName } from '../core/names';
 import { type Spec, type SpecRecord } from '../core/spec/spec';
-import { otherClusters } from '../operator/accept-spec';
-import { checkFile, showFindings } from './documents';
-import { fold, type Paint } from './text/output';
+import { listExistingClusters } from '../operator/accept-spec';
+import { validateClusterFile, printFindings } from './documents';
+import { wrapText, type TextStyler } from './text/output';
 import { type CliPorts } from './ports';
-import { specChanges, type SpecChange } from './text/spec-changes';
+import { listSpecChanges, type SpecChange } from './text/spec-changes';
 
-export interface Proposal {
+export interface SpecProposal {
   readonly outcome: 'created' | 'changed' | 'unchanged';
   /** The current generation, or null for a new cluster. */
   readonly before: number | null;
   readonly changes: readonly SpecChange[];
-  readonly consequences: readonly Consequence[];
+  readonly consequences: readonly SpecChangeConsequence[];
   /** The current spec, or null for a new cluster. */
   readonly present: Spec | null;
   /** The spec record as it would be stored. */
@@ -28,34 +28,44 @@ export interface Proposal {
  * Validates a file and compares it with the current spec. Prints the findings, and returns null if
  * any of them is an error.
  */
-export async function propose(ports: CliPorts, file: string): Promise<Proposal | null> {
+export async function buildSpecProposal(
+  ports: CliPorts,
+  file: string,
+): Promise<SpecProposal | null> {
   const access = ports.connect();
   const { store } = access;
-  const [others, around] = await Promise.all([otherClusters(store), access.observe(NO_CLUSTER)]);
-  const checked = checkFile(file, others, around);
-  showFindings(ports.output, checked);
+  const [others, around] = await Promise.all([
+    listExistingClusters(store),
+    access.observe(NO_CLUSTER),
+  ]);
+  const checked = validateClusterFile(file, others, around);
+  printFindings(ports.output, checked);
   const { spec, document, findings } = checked;
   if (spec === null || hasErrors(findings)) return null;
   const present = await store.read<SpecRecord>(specRecordName(spec.cluster));
-  if (present === null) return compare(null, offered(spec, document, ports));
+  if (present === null) return compare(null, buildSpecRecord(spec, document, ports));
   const record = present.value;
-  const proposal = compare(record, offered(spec, document, ports));
-  const consequences = [...overtaken(file, record), ...proposal.consequences];
+  const proposal = compare(record, buildSpecRecord(spec, document, ports));
+  const consequences = [...staleFileWarnings(file, record), ...proposal.consequences];
   return proposal.outcome === 'changed' ? { ...proposal, consequences } : proposal;
 }
 
 /** Tolerated clock skew between machines. */
-const CLOCKS_DIFFER_MS = 2000;
+const CLOCK_SKEW_TOLERANCE_MS = 2000;
 
 /** Warns if the current spec was applied after this file was last saved. */
-function overtaken(file: string, { appliedAt, source }: SpecRecord): readonly Consequence[] {
+function staleFileWarnings(
+  file: string,
+  { appliedAt, source }: SpecRecord,
+): readonly SpecChangeConsequence[] {
   const saved = file === '-' ? undefined : statSync(file, { throwIfNoEntry: false })?.mtime;
-  if (saved === undefined || saved.getTime() + CLOCKS_DIFFER_MS >= Date.parse(appliedAt)) return [];
-  const text = `${file} is older than the current spec, which came from ${sourceText(source)} at ${appliedAt}, and may revert that change. Update your copy of the file, or use --if-generation to specify the generation to replace`;
+  if (saved === undefined || saved.getTime() + CLOCK_SKEW_TOLERANCE_MS >= Date.parse(appliedAt))
+    return [];
+  const text = `${file} is older than the current spec, which came from ${describeSpecSource(source)} at ${appliedAt}, and may revert that change. Update your copy of the file, or use --if-generation to specify the generation to replace`;
   return [{ isFinal: false, text }];
 }
 
-const offered = (spec: Spec, document: unknown, { now, user }: CliPorts): SpecRecord => ({
+const buildSpecRecord = (spec: Spec, document: unknown, { now, user }: CliPorts): SpecRecord => ({
   generation: 1,
   spec,
   document,
@@ -65,13 +75,13 @@ const offered = (spec: Spec, document: unknown, { now, user }: CliPorts): SpecRe
   deletion: null,
 });
 
-function compare(present: SpecRecord | null, offer: SpecRecord): Proposal {
+function compare(present: SpecRecord | null, offer: SpecRecord): SpecProposal {
   if (present === null) {
     const nothing = { changes: [], consequences: [] };
     return { outcome: 'created', before: null, present: null, ...nothing, record: offer };
   }
   const { generation: before, deletion, spec } = present;
-  const changes = specChanges(spec, offer.spec);
+  const changes = listSpecChanges(spec, offer.spec);
   if (isSameSpec(spec, offer.spec)) {
     return {
       outcome: 'unchanged',
@@ -83,12 +93,15 @@ function compare(present: SpecRecord | null, offer: SpecRecord): Proposal {
     };
   }
   const record = { ...offer, generation: before + 1, deletion };
-  const consequences = consequencesOf(spec, offer.spec);
+  const consequences = listChangeConsequences(spec, offer.spec);
   return { outcome: 'changed', before, present: spec, changes, consequences, record };
 }
 
 /** One line for each field that changes: `~ spec.primary  pg1 → pg2`. */
-export function changeLines(changes: readonly SpecChange[], paint: Paint): readonly string[] {
+export function formatSpecChanges(
+  changes: readonly SpecChange[],
+  paint: TextStyler,
+): readonly string[] {
   const width = Math.max(0, ...changes.map(({ path }) => path.length));
   return changes.map(({ path, from, to, effect }) => {
     const name = path.padEnd(width);
@@ -100,13 +113,13 @@ export function changeLines(changes: readonly SpecChange[], paint: Paint): reado
 }
 
 /** Formats the consequences of a change, if there are any, preceded by a blank line. */
-export function consequenceLines(
-  consequences: readonly Consequence[],
-  paint: Paint,
+export function formatConsequences(
+  consequences: readonly SpecChangeConsequence[],
+  paint: TextStyler,
 ): readonly string[] {
   const lines = consequences.map(({ isFinal, text }) => {
     const title = isFinal ? paint('bad', 'cannot be undone:') : paint('warn', 'warning:');
-    return `  ${fold(`${title} ${text}`, 4).trimStart()}`;
+    return `  ${wrapText(`${title} ${text}`, 4).trimStart()}`;
   });
   return lines.length === 0 ? [] : ['', ...lines];
 }

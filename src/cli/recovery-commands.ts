@@ -1,11 +1,11 @@
 /** Defines the commands for WAL archiving, backups and restores. */
 import { Argument, Command, Option } from 'commander';
-import { duration, seconds, size } from './arguments';
-import { describe } from './text/describe';
+import { parseDurationOption, parseSecondsOption, parseSizeOption } from './arguments';
+import { createCommandWithHelp } from './text/describe';
 import { type ExitCode } from './exit';
-import { lazy } from './lazy';
+import { lazyCommands } from './lazy';
 import { type CliPorts } from './ports';
-import { withTargetOptions } from './restore-target';
+import { addRecoveryTargetOptions } from './restore-target';
 import { type ArchiveOptions } from './commands/archive';
 import { type BackupOptions } from './commands/backup';
 import { type DrillOptions } from './commands/drill';
@@ -14,19 +14,19 @@ import { type RestoreOptions } from './commands/restore';
 
 export function archiveCommands(ports: CliPorts, finished: (code: ExitCode) => void): Command[] {
   return [
-    describe('archive')
+    createCommandWithHelp('archive')
       .addArgument(new Argument('<ACTION>', 'pause or resume').choices(['pause', 'resume']))
       .argument('<CLUSTER>', 'name of the cluster')
       .option('--server <SERVER>', 'pause or resume archiving only on this server')
       .addOption(
         new Option('--for <DURATION>', 'duration of the pause, at most 24h')
-          .argParser(duration)
+          .argParser(parseDurationOption)
           .default(30 * 60_000, '30m'),
       )
       .action(async (action: 'pause' | 'resume', cluster: string, options: ArchiveOptions) => {
-        finished(await lazy.archive()[action](ports, cluster, options));
+        finished(await lazyCommands.archive()[action](ports, cluster, options));
       }),
-    describe('backup')
+    createCommandWithHelp('backup')
       .argument('<CLUSTER>', 'name of the cluster')
       .option('--server <SERVER>', 'server to take the backup on')
       .addOption(
@@ -39,46 +39,48 @@ export function archiveCommands(ports: CliPorts, finished: (code: ExitCode) => v
       )
       .option('--incremental', "back up only the changes since the server's last backup")
       .option('--plain', 'store an uncompressed copy of the data directory')
-      .option('--max-rate <SIZE>', 'maximum read rate per second, such as 50MB', size)
-      .option('--wait <SECONDS>', 'how long to wait', seconds, 86_400)
+      .option('--max-rate <SIZE>', 'maximum read rate per second, such as 50MB', parseSizeOption)
+      .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
       .option('--cancel', 'cancel the running backup')
       .action(async (cluster: string, options: BackupOptions) => {
-        finished(await lazy.backup().backup(ports, cluster, options));
+        finished(await lazyCommands.backup().runBackup(ports, cluster, options));
       }),
-    describe('drill')
+    createCommandWithHelp('drill')
       .argument('<CLUSTER>', 'name of the cluster')
       .option('--server <SERVER>', 'server to run the restore drill on')
-      .option('--wait <SECONDS>', 'how long to wait', seconds, 86_400)
+      .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
       .option('--remote', 'restore from the off-site store, as if all nodes were lost')
       .option('--cancel', 'cancel the running restore drill')
       .action(async (cluster: string, options: DrillOptions) => {
-        finished(await lazy.drill().run(ports, cluster, options));
+        finished(await lazyCommands.drill().run(ports, cluster, options));
       }),
   ];
 }
 
 export function restoreCommands(ports: CliPorts, finished: (code: ExitCode) => void): Command[] {
   return [
-    withTargetOptions(describe('restore').argument('<CLUSTER>', 'name of the cluster'))
+    addRecoveryTargetOptions(
+      createCommandWithHelp('restore').argument('<CLUSTER>', 'name of the cluster'),
+    )
       .option('--accept', 'keep the restored data')
       .option('--undo', 'discard the restored data and return to the previous data')
       .option('--preview', 'restore a temporary copy for inspection without changing the cluster')
       .option('--server <SERVER>', 'with --preview: server to create the copy on')
       .option('--end-preview', 'delete the preview')
       .option('--yes', 'do not ask for confirmation')
-      .option('--wait <SECONDS>', 'how long to wait', seconds, 86_400)
+      .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
       .action(async (cluster: string, options: RestoreOptions) => {
-        finished(await lazy.restore().restore(ports, cluster, options));
+        finished(await lazyCommands.restore().restore(ports, cluster, options));
       }),
-    describe('load')
+    createCommandWithHelp('load')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument('<BACKUP>', 'ID of the dump; see pgswarm backups')
       .option('--database <NAME>', 'database to load; default: spec.postgres.database')
       .option('--replace', 'replace an existing database')
       .option('--yes', 'do not ask for confirmation')
-      .option('--wait <SECONDS>', 'how long to wait', seconds, 86_400)
+      .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
       .action(async (cluster: string, backup: string, options: LoadOptions) => {
-        finished(await lazy.load().run(ports, cluster, backup, options));
+        finished(await lazyCommands.load().run(ports, cluster, backup, options));
       }),
   ];
 }

@@ -1,15 +1,15 @@
 /** Generates the command reference from the command-line parser. */
 import { type Argument, type Command, type Option } from 'commander';
-import { COMMANDS } from './text/descriptions';
-import { refusal } from './exit';
-import { plain } from './text/output';
+import { COMMAND_DESCRIPTIONS } from './text/descriptions';
+import { commandError } from './exit';
+import { plainTextStyler } from './text/output';
 import { type CliPorts } from './ports';
 import { buildProgram } from './program';
 
 /** Returns the contents of `docs/reference/cli.md`. */
 export function renderCliReference(): string {
-  const program = buildProgram(NOWHERE, () => undefined);
-  const commands = program.commands.filter((command) => command.name() in COMMANDS);
+  const program = buildProgram(NOOP_CLI_PORTS, () => undefined);
+  const commands = program.commands.filter((command) => command.name() in COMMAND_DESCRIPTIONS);
   return [
     '# Command-line reference',
     '<!-- Generated from src/cli/program.ts by `npm run generate`; do not edit. -->',
@@ -32,7 +32,7 @@ function commandTable(commands: readonly Command[]): string {
 
 function section(command: Command): string {
   const usage = `pgswarm ${command.name()} ${command.usage()}`.trim();
-  const { examples } = COMMANDS[command.name() as keyof typeof COMMANDS];
+  const { examples } = COMMAND_DESCRIPTIONS[command.name() as keyof typeof COMMAND_DESCRIPTIONS];
   return [
     `## ${command.name()}`,
     command.description(),
@@ -70,17 +70,20 @@ function optionRow({
 }
 
 /** No-op ports, for building a parser that is inspected but never run. */
-export const NOWHERE: CliPorts = {
+export const NOOP_CLI_PORTS: CliPorts = {
   output: {
     isTerminal: false,
     print: () => undefined,
     note: () => undefined,
     redraw: () => undefined,
     ask: () => Promise.resolve(null),
-    paint: plain,
+    paint: plainTextStyler,
   },
   connect: () => {
-    throw refusal('NoSwarm', 'Cannot connect to a Swarm while generating the command reference.');
+    throw commandError(
+      'NoSwarm',
+      'Cannot connect to a Swarm while generating the command reference.',
+    );
   },
   signal: new AbortController().signal,
   now: () => new Date(0),

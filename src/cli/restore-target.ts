@@ -1,14 +1,14 @@
 /** Command-line options for the recovery target. */
 import { type Command } from 'commander';
 import { parseTarget, type RestoreTarget, type TargetDocument } from '../core/restore/target';
-import { refusal } from './exit';
+import { commandError } from './exit';
 
-export interface TargetOptions extends Omit<TargetDocument, 'action'> {
+export interface RecoveryTargetOptions extends Omit<TargetDocument, 'action'> {
   /** ID of the backup to restore from. */
   readonly backup?: string;
 }
 
-export const withTargetOptions = (command: Command): Command =>
+export const addRecoveryTargetOptions = (command: Command): Command =>
   command
     .option('--time <TIME>', 'recover to this timestamp, such as 2026-11-21T17:14:59Z')
     .option('--lsn <LSN>', 'recover to this LSN')
@@ -25,11 +25,11 @@ export const withTargetOptions = (command: Command): Command =>
  * always `promote`. A server paused at the target would keep the locks of transactions in progress
  * at that point, notably on a table that was about to be dropped, and block inspection.
  */
-export function targetOf(options: TargetOptions): RestoreTarget {
+export function parseTargetOptions(options: RecoveryTargetOptions): RestoreTarget {
   const { time, lsn, xid, name, immediate, latest, exclusive, timeline } = options;
   const point = { time, lsn, xid, name, immediate, latest, exclusive, timeline };
   const parsed = parseTarget({ ...point, action: 'promote' }, '');
   if (parsed.kind === 'target') return parsed.target;
   const words = parsed.findings.map(({ message, hint }) => `${message}: ${hint}`).join('; ');
-  throw refusal('TargetInvalid', `Invalid recovery target: ${words}`);
+  throw commandError('TargetInvalid', `Invalid recovery target: ${words}`);
 }

@@ -1,22 +1,22 @@
 /** Checks for a server named on the command line. */
-import { nearest } from '../core/spec/nearest';
+import { findClosestMatch } from '../core/spec/suggestions';
 import { type ServerSpec, type Spec } from '../core/spec/spec';
 import { type ClusterState } from '../core/state';
-import { refusal } from './exit';
+import { commandError } from './exit';
 
 /** Returns the named server. If it does not exist, the error lists the cluster's servers. */
-export function serverNamed({ cluster, servers }: Spec, name: string): ServerSpec {
+export function requireServer({ cluster, servers }: Spec, name: string): ServerSpec {
   const server = servers.find((each) => each.name === name);
   if (server !== undefined) return server;
   const names = servers.map((each) => each.name);
-  const meant = nearest(name, names);
+  const meant = findClosestMatch(name, names);
   const question = meant === null ? '' : ` Did you mean ${meant}?`;
   const sentence = `Cluster ${cluster} has no server named ${name}.${question} Available servers: ${names.join(', ')}.`;
-  throw refusal('UnknownServer', sentence);
+  throw commandError('UnknownServer', sentence);
 }
 
 /** Explains why commits would block without this standby, or returns null if they would not. */
-export function whyCommitsWait(
+export function explainBlockedCommits(
   state: ClusterState,
   { replication: { synchronous }, servers }: Spec,
   server: string,

@@ -3,17 +3,17 @@
  * across records, so a command holds a record named after the subnet until its spec is stored.
  * A claim left by a killed command blocks nothing: other clusters take the next subnet.
  */
-import { messageOf, OperatingError } from '../core/errors';
+import { errorMessage, OperatingError } from '../core/errors';
 import { NO_CLUSTER } from '../core/names';
 import { type Store, type StoredRecord } from '../core/ports';
 import { withDefaults } from '../core/spec/defaults';
-import { subnetFor } from '../core/spec/free-subnet';
+import { chooseClusterSubnet } from '../core/spec/free-subnet';
 import { type PostgresCluster } from '../core/spec/generated';
 import {
   acceptSpec,
-  otherClusters,
-  type Acceptance,
-  type SpecOffer,
+  listExistingClusters,
+  type AcceptSpecResult,
+  type SpecSubmission,
 } from '../operator/accept-spec';
 import { type CliPorts } from './ports';
 
@@ -25,7 +25,10 @@ interface Claim {
 const ATTEMPTS_MAX = 100;
 
 /** Stores the spec of a new cluster, with a different subnet if its default has been taken. */
-export async function acceptNewCluster(ports: CliPorts, offer: SpecOffer): Promise<Acceptance> {
+export async function acceptNewCluster(
+  ports: CliPorts,
+  offer: SpecSubmission,
+): Promise<AcceptSpecResult> {
   const access = ports.connect();
   const { store } = access;
   const document = offer.document as PostgresCluster;
@@ -41,7 +44,11 @@ export async function acceptNewCluster(ports: CliPorts, offer: SpecOffer): Promi
     if (!isOurs) rivals.push(claim.value);
     try {
       // Read after claiming: the previous holder has stored its spec by now.
-      const free = subnetFor(cluster, [...(await otherClusters(store)), ...rivals], around);
+      const free = chooseClusterSubnet(
+        cluster,
+        [...(await listExistingClusters(store)), ...rivals],
+        around,
+      );
       if (free === subnet) {
         return await acceptSpec(store, { ...offer, spec: withDefaults(document, subnet) });
       }
@@ -50,7 +57,7 @@ export async function acceptNewCluster(ports: CliPorts, offer: SpecOffer): Promi
       if (isOurs) {
         await store.remove(claim).catch((error: unknown) => {
           ports.output.note(
-            `Could not remove the temporary Docker config ${claim.name}: ${messageOf(error)}`,
+            `Could not remove the temporary Docker config ${claim.name}: ${errorMessage(error)}`,
           );
         });
       }

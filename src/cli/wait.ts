@@ -1,57 +1,57 @@
 /** Polls a cluster until it reaches a goal, and shows the progress. */
-import { messageOf, OperatingError } from '../core/errors';
+import { errorMessage, OperatingError } from '../core/errors';
 import { isServing, unmetRequirement, type Condition, type Status } from '../core/status';
-import { loadCluster, type Known } from './cluster';
-import { DONE, refusal, type ExitCode } from './exit';
+import { loadCluster, type LoadedCluster } from './cluster';
+import { EXIT_SUCCESS, commandError, type ExitCode } from './exit';
 import { type CliPorts } from './ports';
 import { formatRuleSuffix } from './verbose';
-import { createProgress } from './text/progress';
+import { createProgressPrinter } from './text/progress';
 
-export interface Goal {
+export interface WaitGoal {
   readonly cluster: string;
   readonly seconds: number;
   /** Completes "Timed out waiting for …", for example `orders to become ready`. */
   readonly missed: string;
-  readonly isReached: (known: Known) => boolean;
+  readonly isReached: (known: LoadedCluster) => boolean;
   /** Returns a problem that waiting cannot resolve, or null to keep waiting. */
-  readonly refused: (known: Known) => Refused | null;
+  readonly refused: (known: LoadedCluster) => BlockingProblem | null;
 }
 
-export type Refused = Pick<Condition, 'reason' | 'message'>;
+export type BlockingProblem = Pick<Condition, 'reason' | 'message'>;
 
-const LOOK_EVERY_MS = 500;
+const POLL_INTERVAL_MS = 500;
 /** Grace period for refusals that may be temporary, such as for a slightly lagging standby. */
-const REFUSAL_PATIENCE_MS = 10_000;
+const REFUSAL_GRACE_PERIOD_MS = 10_000;
 
 /** Returns the cluster as it was when the goal was reached. Throws on refusal or timeout. */
-export async function waitFor(ports: CliPorts, goal: Goal): Promise<Known> {
+export async function waitForCluster(ports: CliPorts, goal: WaitGoal): Promise<LoadedCluster> {
   const startedMs = ports.clock.monotonicMs();
-  const show = createProgress(ports);
+  const show = createProgressPrinter(ports);
   for (;;) {
-    const seen = await look(ports, goal.cluster);
+    const seen = await pollCluster(ports, goal.cluster);
     if (seen.known !== null && goal.isReached(seen.known)) return seen.known;
     // Do not show `steady`: the leading operator may not have read the request yet.
     if (seen.known?.status.decision.rule !== 'steady') show(seen.sentence);
     const refused = seen.known === null ? null : goal.refused(seen.known);
-    if (refused !== null) throw refusal(refused.reason, `${goal.cluster}: ${refused.message}`);
+    if (refused !== null) throw commandError(refused.reason, `${goal.cluster}: ${refused.message}`);
     if (ports.clock.monotonicMs() - startedMs >= goal.seconds * 1000) {
       const text = `Timed out after ${goal.seconds} s waiting for ${goal.missed}: ${seen.sentence}`;
-      throw refusal('NotReachedInTime', text);
+      throw commandError('NotReachedInTime', text);
     }
-    if (!(await ports.clock.pause(LOOK_EVERY_MS))) {
-      throw refusal('Interrupted', 'Interrupted');
+    if (!(await ports.clock.pause(POLL_INTERVAL_MS))) {
+      throw commandError('Interrupted', 'Interrupted');
     }
   }
 }
 
-interface Seen {
+interface PollResult {
   /** Null if the cluster could not be loaded in this poll. */
-  readonly known: Known | null;
+  readonly known: LoadedCluster | null;
   readonly sentence: string;
 }
 
 /** Polls the cluster once. Tolerates transient errors, such as during a Swarm leader election. */
-async function look(ports: CliPorts, cluster: string): Promise<Seen> {
+async function pollCluster(ports: CliPorts, cluster: string): Promise<PollResult> {
   try {
     const known = await loadCluster(ports, cluster);
     const { rule, because } = known.status.decision;
@@ -63,13 +63,13 @@ async function look(ports: CliPorts, cluster: string): Promise<Seen> {
     };
   } catch (error) {
     if (!(error instanceof OperatingError) || error.kind !== 'transient') throw error;
-    return { known: null, sentence: messageOf(error) };
+    return { known: null, sentence: errorMessage(error) };
   }
 }
 
 // ── ready ────────────────────────────────────────────────────────────────────────────────────
 
-export interface Wait {
+export interface ReadinessWaitOptions {
   readonly cluster: string;
   /** Generation that was applied. */
   readonly generation: number;
@@ -82,39 +82,42 @@ export interface Wait {
 }
 
 /** Waits until the cluster is ready. Throws with the reason on refusal or timeout. */
-export async function waitUntilReady(ports: CliPorts, wait: Wait): Promise<ExitCode> {
+export async function waitUntilReady(
+  ports: CliPorts,
+  wait: ReadinessWaitOptions,
+): Promise<ExitCode> {
   const { cluster, generation, seconds, hasNewSettings } = wait;
-  const patience = createPatience(ports);
-  const lasts = createDuration(ports, hasNewSettings ? HEARD_MS : 0);
+  const patience = createGracePeriodFilter(ports);
+  const lasts = createStabilityCheck(ports, hasNewSettings ? SETTINGS_PROPAGATION_MS : 0);
   try {
-    const { status } = await waitFor(ports, {
+    const { status } = await waitForCluster(ports, {
       cluster,
       seconds,
       missed: `${cluster} to become ready`,
       isReached: (known) => lasts(isReady(known.status, generation)),
       refused: ({ status }) =>
-        patience(refusedCondition(status), stateOf(status, status.declaredPrimary)),
+        patience(findBlockingCondition(status), getServerState(status, status.declaredPrimary)),
     });
-    return ready(ports, status);
+    return printReady(ports, status);
   } catch (error) {
-    throw goesOn(error, cluster);
+    throw addStillRunningHint(error, cluster);
   }
 }
 
 /** Adds to a timeout or Ctrl-C error that the operation continues in the background. */
-export function goesOn(error: unknown, cluster: string): unknown {
+export function addStillRunningHint(error: unknown, cluster: string): unknown {
   if (!(error instanceof OperatingError)) return error;
   if (error.code !== 'NotReachedInTime' && error.code !== 'Interrupted') return error;
   const sentence = `${error.message}. The operation continues in the background. See: pgswarm why ${cluster}`;
-  return refusal(error.code, sentence);
+  return commandError(error.code, sentence);
 }
 
-function ready({ output }: CliPorts, { cluster, primary, servers }: Status): ExitCode {
+function printReady({ output }: CliPorts, { cluster, primary, servers }: Status): ExitCode {
   const count = servers.length - 1;
   const standbys = count === 1 ? '1 standby streaming' : `${count} standbys streaming`;
   const others = count === 0 ? '' : `, ${standbys}`;
   output.print(`${cluster} is ${output.paint('good', 'ready')}: primary ${primary ?? ''}${others}`);
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
 function isReady(status: Status, generation: number): boolean {
@@ -122,20 +125,20 @@ function isReady(status: Status, generation: number): boolean {
     status.generation >= generation &&
     isServing(status) &&
     status.primary === status.declaredPrimary &&
-    !isMakingDatabases(status) &&
+    !isCreatingDatabases(status) &&
     // A separate condition checks whether a delayed standby keeps up.
     status.servers.every(({ state, streaming, late }) => state === 'running' || streaming || late)
   );
 }
 
-const isMakingDatabases = ({ conditions }: Status): boolean =>
+const isCreatingDatabases = ({ conditions }: Status): boolean =>
   conditions.some(({ reason, status }) => status === 'False' && reason === 'BeingMade');
 
 /** Time for the servers to receive new settings and report whether they need a restart. */
-const HEARD_MS = 4000;
+const SETTINGS_PROPAGATION_MS = 4000;
 
 /** Returns a function that checks whether its argument has been true continuously for `ms`. */
-function createDuration({ clock }: CliPorts, ms: number): (isTrue: boolean) => boolean {
+function createStabilityCheck({ clock }: CliPorts, ms: number): (isTrue: boolean) => boolean {
   let sinceMs: number | null = null;
   return (isTrue) => {
     sinceMs = isTrue ? (sinceMs ?? clock.monotonicMs()) : null;
@@ -147,24 +150,24 @@ function createDuration({ clock }: CliPorts, ms: number): (isTrue: boolean) => b
  * Returns a filter that suppresses a refusal until both its reason and the related `state` have
  * been unchanged for the grace period.
  */
-export function createPatience({
+export function createGracePeriodFilter({
   clock,
-}: CliPorts): (refused: Refused | null, state: string) => Refused | null {
+}: CliPorts): (refused: BlockingProblem | null, state: string) => BlockingProblem | null {
   let before = '';
   let sinceMs = clock.monotonicMs();
   return (refused, state) => {
     const now = `${refused?.reason ?? ''} ${state}`;
     if (now !== before) sinceMs = clock.monotonicMs();
     before = now;
-    return clock.monotonicMs() - sinceMs >= REFUSAL_PATIENCE_MS ? refused : null;
+    return clock.monotonicMs() - sinceMs >= REFUSAL_GRACE_PERIOD_MS ? refused : null;
   };
 }
 
-export const stateOf = ({ servers }: Status, server: string): string =>
+export const getServerState = ({ servers }: Status, server: string): string =>
   servers.find(({ name }) => name === server)?.state ?? 'unknown';
 
 /** Reasons for a false `PrimaryAsDeclared` condition that resolve without intervention. */
-const PASSING: readonly string[] = [
+const TRANSIENT_REASONS: readonly string[] = [
   'SwitchoverUnderWay',
   'SwitchoverPending',
   'RestartUnderWay',
@@ -173,14 +176,14 @@ const PASSING: readonly string[] = [
 ];
 
 /** Returns the `PrimaryAsDeclared` condition if it is false for a lasting reason, else null. */
-export const disputeOver = ({ conditions }: Status): Condition | null =>
+export const findPrimaryMismatch = ({ conditions }: Status): Condition | null =>
   conditions.find(
     ({ type, status, reason }) =>
-      type === 'PrimaryAsDeclared' && status === 'False' && !PASSING.includes(reason),
+      type === 'PrimaryAsDeclared' && status === 'False' && !TRANSIENT_REASONS.includes(reason),
   ) ?? null;
 
 /** Condition reasons that require user intervention. */
-const REFUSALS: ReadonlySet<string> = new Set([
+const BLOCKING_REASONS: ReadonlySet<string> = new Set([
   'Fenced',
   'HbaRefused',
   'KeptVolumesRefused',
@@ -200,9 +203,9 @@ const REFUSALS: ReadonlySet<string> = new Set([
 ]);
 
 /** Returns a condition that waiting cannot resolve, or null if there is none. */
-export function refusedCondition(status: Status): Condition | null {
+export function findBlockingCondition(status: Status): Condition | null {
   const refused = status.conditions.find(
-    (each) => each.status === 'False' && REFUSALS.has(each.reason),
+    (each) => each.status === 'False' && BLOCKING_REASONS.has(each.reason),
   );
-  return refused ?? disputeOver(status);
+  return refused ?? findPrimaryMismatch(status);
 }

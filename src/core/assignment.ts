@@ -3,37 +3,46 @@
  * reported volumes, so a new leading operator issues the same ones as its predecessor. The upstream
  * of a cascading standby is chosen from the reports (`replication/cascade.ts`).
  */
-import { namesOfNode } from './swarm/nodes';
+import { nodeHostNames } from './swarm/nodes';
 import { endpointSettings } from './endpoint/settings';
-import { assignedContract } from './failover/contract';
-import { type BackupOrder } from './backup/backup';
-import { orderOf, type LoadOrder } from './backup/load';
-import { cascaded, cascadedPositions, followedBy } from './replication/cascade';
-import { isDelayed, isShipped } from './replication/delayed';
+import { assignedLeaseContract } from './failover/contract';
+import { type BackupInstruction } from './backup/backup';
+import { buildLoadInstruction, type DumpLoadInstruction } from './backup/load';
+import { cascadingStandbys, cascadingStandbyLsns, chooseUpstream } from './replication/cascade';
+import { isDelayed, usesLogShipping } from './replication/delayed';
 import { type Lsn } from './postgres/lsn';
 import { POSTGRES_PORT, slotName } from './names';
 import {
   HEARTBEAT_MS,
-  PROTOCOL_OF_CASCADING,
-  PROTOCOL_OF_FOLLOWING,
-  PROTOCOL_OF_LOGICAL,
+  MIN_PROTOCOL_CASCADING,
+  MIN_PROTOCOL_EARLY_REJOIN,
+  MIN_PROTOCOL_LOGICAL_REPLICATION,
   type Assignment,
   type InstanceSettings,
-  type Place,
+  type ServerLocation,
   type Task,
   type Upstream,
 } from './protocol';
-import { remoteCopier } from './remote/copier';
-import { recloneOrder } from './replication/reclone';
-import { type TrialOrder } from './restore/trial';
-import { copiesAwaited, outdatedSlots, subscribersAwait } from './replication/subscribers';
-import { slotsGivenUp } from './replication/abandoned-slots';
+import { chooseOffSiteUploader } from './remote/uploader';
+import { activeRecloneId } from './replication/reclone';
+import { type ScratchRestoreInstruction } from './restore/scratch-restore';
+import {
+  slotsAwaitingSync,
+  outdatedSlots,
+  synchronizedStandbySlots,
+} from './replication/subscribers';
+import { serversWithAbandonedSlots } from './replication/abandoned-slots';
 import { volumeObstacle } from './servers/volume';
-import { syncOfNewPrimary } from './replication/sync-candidates';
-import { restartOrder } from './restarts/rollout';
-import { fillingId, idleTask, isShared, takingOver } from './shared-storage/shared-storage';
-import { unlistedPrimary, type ServerView, type View } from './situation';
-import { type LateSpec, type ServerSpec, type Spec } from './spec/spec';
+import { syncStateForNewPrimary } from './replication/sync-candidates';
+import { activeRestartId } from './restarts/rollout';
+import {
+  volumeIdForTerm,
+  idleTask,
+  usesSharedStorage,
+  buildTakeoverTask,
+} from './shared-storage/shared-storage';
+import { unlistedPrimary, type ServerView, type ClusterView } from './situation';
+import { type DelayedStandbySpec, type ServerSpec, type Spec } from './spec/spec';
 import { type ClusterState } from './state';
 
 /**
@@ -45,11 +54,11 @@ const REPORT_WHILE_CHECKPOINTING_MS = 250;
 const REPORT_WHILE_ELECTING_MS = 250;
 
 /** Whether servers should use the next key. A server that no longer has one uses its only key. */
-const usesNextKey = ({ state, situation: { fingerprints } }: View): boolean =>
+const usesNextKey = ({ state, situation: { fingerprints } }: ClusterView): boolean =>
   state.key !== undefined && (fingerprints?.next === undefined || fingerprints.next === state.key);
 
 /** The complete assignment for one server in the spec. */
-export function assignmentFor(view: View, server: ServerView): Assignment {
+export function buildAssignment(view: ClusterView, server: ServerView): Assignment {
   const { spec, state } = view;
   return {
     cluster: spec.cluster,
@@ -58,26 +67,26 @@ export function assignmentFor(view: View, server: ServerView): Assignment {
     term: state.term,
     task: taskFor(view, server),
     settings: {
-      ...settingsOf(spec, server.name === state.primary ? undefined : server.spec.late),
+      ...buildInstanceSettings(spec, server.name === state.primary ? undefined : server.spec.late),
       ...(state.logins === undefined ? {} : { logins: state.logins }),
-      ...logicalOf(spec, server),
+      ...buildLogicalSettings(spec, server),
       ...(usesNextKey(view) ? { usesNextKey: true as const } : {}),
-      ...(isOnTrial(state, server.name) ? { isIsolated: true } : {}),
+      ...(runsRestoredCopy(state, server.name) ? { isIsolated: true } : {}),
     },
     generation: view.generation,
     // A restarted instance manager has forgotten its promises, so it must wait for the longest
     // lease that could apply.
     ttlMs: Math.max(spec.failover.ttlMs, state.contract?.ttlMs ?? 0),
-    rollCall: rollCallOf(state),
-    ...(isLastCall(state) ? { leaveUpstream: true } : {}),
-    ...namesOf(view, server),
+    rollCall: activeRollCall(state),
+    ...(isFinalRollCall(state) ? { leaveUpstream: true } : {}),
+    ...nodeNamesField(view, server),
     others: spec.servers.map(({ name }) => name).filter((name) => name !== server.name),
     backup: backupOrder(view, server),
-    rehearsal: trialOrder(view, server),
+    rehearsal: scratchRestoreOrder(view, server),
     prospect: state.restore?.server === server.name ? state.restore.wanted : null,
     load: loadOrder(view, server),
     reportEveryMs: reportEveryMs(state, server.name),
-    ...(remoteCopier(view) === server.name ? { copiesOffSite: true as const } : {}),
+    ...(chooseOffSiteUploader(view) === server.name ? { copiesOffSite: true as const } : {}),
   };
 }
 
@@ -86,7 +95,7 @@ export function assignmentFor(view: View, server: ServerView): Assignment {
  * at the last checkpoint it has replayed. For an incremental backup, that checkpoint must not be
  * older than the parent backup, so the primary creates a new one first.
  */
-function checkpointForBackup({ state, servers }: View): string | null {
+function checkpointForBackup({ state, servers }: ClusterView): string | null {
   const begun = state.backup?.begun ?? null;
   if (begun === null || begun.order.parent === null || begun.server === state.primary) return null;
   const { report } = servers.find(({ name }) => name === begun.server) ?? { report: null };
@@ -98,7 +107,10 @@ function checkpointForBackup({ state, servers }: View): string | null {
  * The backup order is withheld until PostgreSQL is running and any required checkpoint is done.
  * Once the backup has started, the order stays in the assignment.
  */
-function backupOrder(view: View, { name, report, ...server }: ServerView): BackupOrder | null {
+function backupOrder(
+  view: ClusterView,
+  { name, report, ...server }: ServerView,
+): BackupInstruction | null {
   const begun = view.state.backup?.begun ?? null;
   if (begun?.server !== name) return null;
   const { order } = begun;
@@ -112,45 +124,53 @@ function backupOrder(view: View, { name, report, ...server }: ServerView): Backu
  * A restore drill or preview starts only on a running server. The order is withdrawn if the server
  * is changing role or is fenced, and during an in-place restore.
  */
-function trialOrder({ state }: View, server: ServerView): TrialOrder | null {
+function scratchRestoreOrder(
+  { state }: ClusterView,
+  server: ServerView,
+): ScratchRestoreInstruction | null {
   const { name, report, asPrimary, asStandby } = server;
   const begun = state.rehearsal?.begun;
-  if (begun?.server !== name || hasBetterToDo(state, name)) return null;
+  if (begun?.server !== name || hasHigherPriorityWork(state, name)) return null;
   const isUnderWay = report?.rehearsal?.id === begun.order.id;
   return isUnderWay || (asPrimary ?? asStandby) !== null ? begun.order : null;
 }
 
-const hasBetterToDo = ({ change, restore, fenced }: ClusterState, server: string): boolean =>
-  restore !== null || [change?.from, change?.to, ...fenced].includes(server);
+const hasHigherPriorityWork = (
+  { change, restore, fenced }: ClusterState,
+  server: string,
+): boolean => restore !== null || [change?.from, change?.to, ...fenced].includes(server);
 
 /** A load order is valid only for the boot in which it began, so a load never starts twice. */
-function loadOrder({ state: { load, primary } }: View, server: ServerView): LoadOrder | null {
+function loadOrder(
+  { state: { load, primary } }: ClusterView,
+  server: ServerView,
+): DumpLoadInstruction | null {
   if (load === null || load.begun?.server !== server.name || primary !== server.name) return null;
-  return server.report?.bootId === load.begun.bootId ? orderOf(load.request) : null;
+  return server.report?.bootId === load.begun.bootId ? buildLoadInstruction(load.request) : null;
 }
 
 /** The host names and addresses of the node on which the server's port is published. */
-function namesOf({ swarm }: View, { nodeId }: ServerView): Pick<Assignment, 'names'> {
+function nodeNamesField({ swarm }: ClusterView, { nodeId }: ServerView): Pick<Assignment, 'names'> {
   const node = swarm?.nodes.find(({ id }) => id === nodeId);
-  return node === undefined ? {} : { names: namesOfNode(node) };
+  return node === undefined ? {} : { names: nodeHostNames(node) };
 }
 
 /**
  * Looks up an assignment by server name. Returns null for a server that is not in the spec, unless
  * it is the primary.
  */
-export function assignmentIn(view: View | null, name: string): Assignment | null {
+export function findAssignment(view: ClusterView | null, name: string): Assignment | null {
   if (view === null) return null;
   const unlisted = name === view.state.primary ? unlistedPrimary(view) : null;
   const server = view.servers.find((each) => each.name === name) ?? unlisted;
-  return server === null ? null : assignmentFor(view, server);
+  return server === null ? null : buildAssignment(view, server);
 }
 
 /**
  * The flush LSN of each server, from the primary's last report. Cascading standbys are not visible
  * to the primary, so their own reports are used.
  */
-export function positionsIn(view: View): Readonly<Record<string, Lsn>> {
+export function collectFlushLsns(view: ClusterView): Readonly<Record<string, Lsn>> {
   const { primary } = view;
   const postgres = primary?.lastReport?.postgres;
   if (primary === null || postgres?.state !== 'primary') return {};
@@ -158,7 +178,7 @@ export function positionsIn(view: View): Readonly<Record<string, Lsn>> {
     flushedLsn === null ? [] : [[server, flushedLsn] as const],
   );
   return {
-    ...cascadedPositions(view),
+    ...cascadingStandbyLsns(view),
     ...Object.fromEntries([...flushed, [primary.name, postgres.lsn]]),
   };
 }
@@ -167,7 +187,7 @@ export function positionsIn(view: View): Readonly<Record<string, Lsn>> {
  * Callers must omit `late` for the primary, because a promoted delayed standby must accept
  * connections.
  */
-function settingsOf(spec: Spec, late: LateSpec | undefined): InstanceSettings {
+function buildInstanceSettings(spec: Spec, late: DelayedStandbySpec | undefined): InstanceSettings {
   const { version, parameters, hba, database, owner } = spec.postgres;
   const { network, archive, backup } = spec;
   const { retention } = backup;
@@ -178,7 +198,7 @@ function settingsOf(spec: Spec, late: LateSpec | undefined): InstanceSettings {
     ...own,
     subnet,
     archive,
-    ...(spec.servers.some(isFedFromArchives) ? {} : { leavesSegmentsOpen: true as const }),
+    ...(spec.servers.some(usesArchiveReplication) ? {} : { leavesSegmentsOpen: true as const }),
     retention,
     ...(roles === undefined ? {} : { roles }),
     ...(databases === undefined ? {} : { databases }),
@@ -192,11 +212,11 @@ function settingsOf(spec: Spec, late: LateSpec | undefined): InstanceSettings {
  * Empty lists are sent too, so that the instance manager drops the publications and subscriptions
  * that pgswarm created earlier.
  */
-function logicalOf(
+function buildLogicalSettings(
   { publications = [], subscriptions = [], replication }: Spec,
   { lastReport }: ServerView,
 ): Pick<InstanceSettings, 'logical'> {
-  if ((lastReport?.protocol ?? 1) < PROTOCOL_OF_LOGICAL) return {};
+  if ((lastReport?.protocol ?? 1) < MIN_PROTOCOL_LOGICAL_REPLICATION) return {};
   const isSynchronous = subscriptions.length > 0 && replication.synchronous !== null;
   return {
     logical: { publications, subscriptions, ...(isSynchronous ? { isSynchronous: true } : {}) },
@@ -207,20 +227,20 @@ function logicalOf(
  * Only standbys that replicate from the archive need complete WAL segments. Other standbys and
  * their archives receive the open segment.
  */
-const isFedFromArchives = ({ late }: ServerSpec): boolean => late?.replication === 'archive';
+const usesArchiveReplication = ({ late }: ServerSpec): boolean => late?.replication === 'archive';
 
 /**
  * While the old primary is being replaced, every server must report its WAL position (the roll
  * call) and must stop extending the old primary's lease.
  */
-const rollCallOf = ({ change }: ClusterState): string | null =>
+const activeRollCall = ({ change }: ClusterState): string | null =>
   change?.phase === 'electing' || change?.phase === 'stopping' ? change.id : null;
 
 /**
  * Standbys disconnect only once the old primary can no longer write. Until then they keep
  * streaming, so that its last writes are not lost.
  */
-const isLastCall = ({ change }: ClusterState): boolean =>
+const isFinalRollCall = ({ change }: ClusterState): boolean =>
   change?.phase === 'electing' && change.harmless !== null;
 
 function reportEveryMs({ change }: ClusterState, server: string): number {
@@ -232,10 +252,10 @@ function reportEveryMs({ change }: ClusterState, server: string): number {
 
 const wait = (because: string): Task => ({ kind: 'wait', because });
 
-function taskFor(view: View, server: ServerView): Task {
+function taskFor(view: ClusterView, server: ServerView): Task {
   const { state } = view;
   if (view.situation.record.deletion !== null) return wait('the cluster is being deleted');
-  if (state.systemIdentifier === null) return firstTask(view, server);
+  if (state.systemIdentifier === null) return bootstrapTask(view, server);
   if (state.fenced.includes(server.name)) {
     return { kind: 'stop', because: 'the server is fenced by `pgswarm fence`' };
   }
@@ -244,7 +264,7 @@ function taskFor(view: View, server: ServerView): Task {
   return restoreTask(state, server.name) ?? taskInRole(view, server);
 }
 
-const taskInRole = (view: View, server: ServerView): Task =>
+const taskInRole = (view: ClusterView, server: ServerView): Task =>
   server.name === view.state.primary ? primaryTask(view, server) : standbyTask(view, server);
 
 /**
@@ -260,22 +280,22 @@ function restoreTask({ restore }: ClusterState, server: string): Task | null {
   return isUndecided ? { kind: 'restored', order: restore.current } : null;
 }
 
-const isOnTrial = (state: ClusterState, server: string): boolean =>
+const runsRestoredCopy = (state: ClusterState, server: string): boolean =>
   restoreTask(state, server)?.kind === 'restored';
 
 /** During bootstrap, one server initialises its volume while the others wait. */
-function firstTask({ state, spec }: View, { name, volume }: ServerView): Task {
+function bootstrapTask({ state, spec }: ClusterView, { name, volume }: ServerView): Task {
   if (state.initialising !== name) return wait('the cluster has no primary yet');
   return volume?.kind === 'empty'
-    ? { kind: 'initialise', volumeId: fillingId(state, name), ...spec.bootstrap }
+    ? { kind: 'initialise', volumeId: volumeIdForTerm(state, name), ...spec.bootstrap }
     : wait('the server is initialized and is about to become the first primary');
 }
 
-function primaryTask(view: View, server: ServerView): Task {
+function primaryTask(view: ClusterView, server: ServerView): Task {
   const { volume } = server;
   const { state } = view;
   const { change } = state;
-  const taking = isShared(view) ? takingOver(state, server.name) : null;
+  const taking = usesSharedStorage(view) ? buildTakeoverTask(state, server.name) : null;
   if (volume?.kind === 'empty' && taking === null) {
     return wait("the primary's data volume is empty");
   }
@@ -290,18 +310,18 @@ function primaryTask(view: View, server: ServerView): Task {
   }
   if (taking !== null) return taking;
   const slots = slotsOfOthers(view, server);
-  const isAboutToStop = change?.phase === 'checkpointing' && copiesAwaited(view).length === 0;
+  const isAboutToStop = change?.phase === 'checkpointing' && slotsAwaitingSync(view).length === 0;
   return {
     kind: 'primary',
     slots,
     ...idleSlots(view, server),
     checkpointFor: isAboutToStop ? change.id : checkpointForBackup(view),
     ...(isAboutToStop ? { isAboutToStop } : {}),
-    contract: assignedContract(view),
+    contract: assignedLeaseContract(view),
     sync: state.sync.wanted,
-    ...subscribersAwait(view, server, slots),
-    restartFor: restartOrder(view, server),
-    ...(hasStoppedForIt(state) ? { isHandedOver: true } : {}),
+    ...synchronizedStandbySlots(view, server, slots),
+    restartFor: activeRestartId(view, server),
+    ...(hasOldPrimaryShutDown(state) ? { isHandedOver: true } : {}),
     ...acceptedRestore(state),
   };
 }
@@ -310,7 +330,7 @@ function primaryTask(view: View, server: ServerView): Task {
  * Whether the old primary has reported that it shut down for this switchover and will stay down
  * until the leading operator starts it.
  */
-const hasStoppedForIt = ({ change }: ClusterState): boolean =>
+const hasOldPrimaryShutDown = ({ change }: ClusterState): boolean =>
   change?.phase === 'promoting' && change.kind === 'switchover' && change.shutdownLsn !== null;
 
 const acceptedRestore = ({ restore }: ClusterState): { readonly accepted?: string } =>
@@ -318,30 +338,30 @@ const acceptedRestore = ({ restore }: ClusterState): { readonly accepted?: strin
     ? { accepted: restore.current.id }
     : {};
 
-function standbyTask(view: View, server: ServerView): Task {
+function standbyTask(view: ClusterView, server: ServerView): Task {
   const { name, spec, volume } = server;
   const { state, primary } = view;
-  if (isShared(view)) return idleTask(view, name);
+  if (usesSharedStorage(view)) return idleTask(view, name);
   // Keep the old primary down until the new one is up, so that it does not compete with the
   // promotion for resources. The exception is when the new primary needs it to acknowledge commits.
   const { change } = state;
-  const isSucceeded = change?.phase === 'promoting' && name === change.from;
-  if (isSucceeded && primary?.report !== null && !isAwaited(view, server)) {
+  const isOldPrimary = change?.phase === 'promoting' && name === change.from;
+  if (isOldPrimary && primary?.report !== null && !isNeededAsSyncStandby(view, server)) {
     return wait(`${change.to ?? 'another server'} is being promoted`);
   }
-  const upstream = upstreamOf(view, server);
+  const upstream = buildUpstream(view, server);
   if (volume?.kind !== 'empty') {
-    const recloneFor = recloneOrder(view, server);
+    const recloneFor = activeRecloneId(view, server);
     // A delayed standby is not a failover candidate, so it needs no slots for other servers.
     const slots = isDelayed(spec) ? [] : slotsOfOthers(view, server);
     return {
       kind: 'standby',
       upstream,
       slots,
-      sync: syncOfNewPrimary(view, name).wanted,
-      ...subscribersAwait(view, server, slots),
+      sync: syncStateForNewPrimary(view, name).wanted,
+      ...synchronizedStandbySlots(view, server, slots),
       ...outdatedSlots(view, server),
-      restartFor: restartOrder(view, server),
+      restartFor: activeRestartId(view, server),
       ...(recloneFor === null ? {} : { recloneFor }),
       ...endOfOldPrimary(state, name),
       ...(isRoleChanging(state) ? { isRoleChanging: true } : {}),
@@ -349,7 +369,11 @@ function standbyTask(view: View, server: ServerView): Task {
   }
   return primary?.asPrimary == null
     ? wait(`cloning cannot start until ${upstream.server} accepts connections`)
-    : { kind: 'clone', volumeId: fillingId(state, name), from: primaryFor(view, spec) };
+    : {
+        kind: 'clone',
+        volumeId: volumeIdForTerm(state, name),
+        from: primaryAsUpstream(view, spec),
+      };
 }
 
 /** Standbys are told of a role change only once the new primary has been chosen. */
@@ -375,11 +399,14 @@ function endOfOldPrimary(
  * Whether the old primary should start as a standby during the promotion: too few other synchronous
  * standbys are running, and its instance manager can wait for the new primary.
  */
-function isAwaited({ state, servers }: View, { name, report }: ServerView): boolean {
+function isNeededAsSyncStandby(
+  { state, servers }: ClusterView,
+  { name, report }: ServerView,
+): boolean {
   const { wanted } = state.sync;
   if (state.change?.kind !== 'switchover' || state.change.shutdownLsn === null) return false;
   if (wanted?.names.includes(name) !== true) return false;
-  if ((report?.protocol ?? 1) < PROTOCOL_OF_FOLLOWING) return false;
+  if ((report?.protocol ?? 1) < MIN_PROTOCOL_EARLY_REJOIN) return false;
   const others = servers.filter(
     (other) => other.name !== name && other.asStandby !== null && wanted.names.includes(other.name),
   );
@@ -390,38 +417,43 @@ function isAwaited({ state, servers }: View, { name, report }: ServerView): bool
  * The replication slots to keep for the other servers. A standby keeps them too, in case it is
  * promoted.
  */
-function slotsOfOthers(view: View, server: ServerView): readonly string[] {
-  const without = [server.name, ...slotsGivenUp(view, server)];
+function slotsOfOthers(view: ClusterView, server: ServerView): readonly string[] {
+  const without = [server.name, ...serversWithAbandonedSlots(view, server)];
   return view.spec.servers
-    .filter((other) => !without.includes(other.name) && !isShipped(other, view.state))
+    .filter((other) => !without.includes(other.name) && !usesLogShipping(other, view.state))
     .map(({ name }) => slotName(name));
 }
 
 /** The primary's slots that are unused because their standbys stream from another standby. */
-function idleSlots(view: View, { report }: ServerView): { readonly idleSlots?: readonly string[] } {
-  const idle = cascaded(view).map(({ name }) => slotName(name));
-  const isUnderstood = (report?.protocol ?? 1) >= PROTOCOL_OF_CASCADING;
+function idleSlots(
+  view: ClusterView,
+  { report }: ServerView,
+): { readonly idleSlots?: readonly string[] } {
+  const idle = cascadingStandbys(view).map(({ name }) => slotName(name));
+  const isUnderstood = (report?.protocol ?? 1) >= MIN_PROTOCOL_CASCADING;
   return idle.length > 0 && isUnderstood ? { idleSlots: idle } : {};
 }
 
-function upstreamOf(view: View, server: ServerView): Upstream {
-  const primary = primaryFor(view, server.spec);
-  const followed = followedBy(view, server).server;
-  return followed === primary.server ? primary : { ...primary, through: placeOf(view, followed) };
+function buildUpstream(view: ClusterView, server: ServerView): Upstream {
+  const primary = primaryAsUpstream(view, server.spec);
+  const followed = chooseUpstream(view, server).server;
+  return followed === primary.server
+    ? primary
+    : { ...primary, through: serverLocation(view, followed) };
 }
 
-function primaryFor(view: View, server: ServerSpec): Upstream {
+function primaryAsUpstream(view: ClusterView, server: ServerSpec): Upstream {
   const { primary, systemIdentifier } = view.state;
   if (primary === null || systemIdentifier === null) throw new Error('there is no primary yet');
   return {
-    ...placeOf(view, primary),
-    slot: isShipped(server, view.state) ? null : slotName(server.name),
+    ...serverLocation(view, primary),
+    slot: usesLogShipping(server, view.state) ? null : slotName(server.name),
     systemIdentifier,
   };
 }
 
 /** Uses the last reported address, regardless of the age of the report. */
-function placeOf({ situation }: View, server: string): Place {
+function serverLocation({ situation }: ClusterView, server: string): ServerLocation {
   const { address, isEncrypted } = situation.observation.reports[server]?.report ?? {};
   return {
     server,

@@ -7,34 +7,34 @@
 import { describeCommit } from './git/source';
 import { type Step } from './steps';
 import { initialState } from './state';
-import { viewOf, type Situation, type View } from './situation';
-import { type ConditionRaised, type Rule } from './rules/rule';
+import { buildClusterView, type ClusterSnapshot, type ClusterView } from './situation';
+import { type RaisedCondition, type Rule } from './rules/rule';
 import { archiveRules } from './rules/archive';
 import { backupRules } from './rules/backup';
 import { bootstrapRules } from './rules/bootstrap';
 import { collationRules } from './rules/collations';
 import { configurationRules } from './rules/configuration';
-import { contractRules } from './rules/contract';
+import { leaseContractRules } from './rules/contract';
 import { certificateRules } from './rules/certificates';
 import { databaseRules } from './rules/databases';
 import { deletionRules } from './rules/deletion';
 import { endpointRules } from './rules/endpoints';
 import { failoverRules } from './rules/failover';
 import { keyRules } from './rules/keys';
-import { loadRules } from './rules/load';
+import { dumpLoadRules } from './rules/load';
 import { lossRules } from './rules/losses';
 import { maintenanceRules } from './rules/maintenance';
-import { objectRules } from './rules/objects';
-import { promotionRules, promotionWaits } from './rules/promotion';
+import { swarmObjectRules } from './rules/objects';
+import { promotionRules, promotionWaitRules } from './rules/promotion';
 import { scheduleRules } from './rules/schedules';
 import { diskSpaceRules } from './rules/disk-space';
 import { safetyRules } from './rules/safety';
 import { serverRules } from './rules/servers';
 import { sharedStorageRules } from './rules/shared-storage';
 import { imageRules } from './rules/image';
-import { restoreTestScheduleRules } from './rules/restore-test-schedule';
-import { trialRules } from './rules/trial-restores';
-import { requestRules } from './rules/request';
+import { drillScheduleRules } from './rules/drill-schedule';
+import { scratchRestoreRules } from './rules/scratch-restores';
+import { switchoverRequestRules } from './rules/request';
 import { restoreRules } from './rules/restore';
 import { switchoverRules } from './rules/switchover';
 import { synchronousRules } from './rules/synchronous';
@@ -48,13 +48,13 @@ export const RULES: readonly Rule[] = [
   ...sharedStorageRules,
   ...promotionRules,
   ...failoverRules,
-  ...promotionWaits,
+  ...promotionWaitRules,
   ...switchoverRules,
-  ...contractRules,
+  ...leaseContractRules,
   ...synchronousRules,
   ...lossRules,
   ...imageRules,
-  ...objectRules,
+  ...swarmObjectRules,
   ...keyRules,
   ...bootstrapRules,
   ...configurationRules,
@@ -68,10 +68,10 @@ export const RULES: readonly Rule[] = [
   ...diskSpaceRules,
   ...scheduleRules,
   ...backupRules,
-  ...trialRules,
-  ...restoreTestScheduleRules,
-  ...loadRules,
-  ...requestRules,
+  ...scratchRestoreRules,
+  ...drillScheduleRules,
+  ...dumpLoadRules,
+  ...switchoverRequestRules,
 ];
 
 export interface Decision {
@@ -87,17 +87,17 @@ export interface Decision {
 export interface RuleFinding {
   readonly rule: string;
   readonly because: string;
-  readonly condition: ConditionRaised | null;
+  readonly condition: RaisedCondition | null;
 }
 
 /** Decides the next action. The function is pure: equal situations give equal decisions. */
-export function decide(situation: Situation): Decision {
+export function decide(situation: ClusterSnapshot): Decision {
   const { state } = situation;
-  return state === null ? declare(situation) : decideOn(viewOf(situation, state));
+  return state === null ? registerCluster(situation) : decideOn(buildClusterView(situation, state));
 }
 
 /** The first decision for a new cluster, which creates its state record. */
-function declare(situation: Situation): Decision {
+function registerCluster(situation: ClusterSnapshot): Decision {
   const { record, newUid, leaderEpoch } = situation;
   const { image } = situation;
   const first = {
@@ -105,10 +105,10 @@ function declare(situation: Situation): Decision {
     image,
     imageEpoch: leaderEpoch,
   };
-  const view = viewOf(situation, first);
+  const view = buildClusterView(situation, first);
   const because = `cluster ${view.spec.cluster} is new and has no state record yet`;
   if (situation.record.deletion !== null) {
-    return { rule: 'delete-records', because, steps: forget(view), findings: [] };
+    return { rule: 'delete-records', because, steps: removeRecordsSteps(view), findings: [] };
   }
   const { source } = record;
   const by = source.kind === 'git' ? ` (${describeCommit(source.commit)})` : '';
@@ -118,9 +118,11 @@ function declare(situation: Situation): Decision {
   return { rule: 'declare', because, steps: [{ kind: 'record', next, summary }], findings: [] };
 }
 
-const forget = (view: View): readonly Step[] => [{ kind: 'forget', cluster: view.spec.cluster }];
+const removeRecordsSteps = (view: ClusterView): readonly Step[] => [
+  { kind: 'forget', cluster: view.spec.cluster },
+];
 
-function decideOn(view: View): Decision {
+function decideOn(view: ClusterView): Decision {
   const { paused } = view.state;
   const decision = evaluate(view);
   if (paused === null) return decision;
@@ -130,7 +132,7 @@ function decideOn(view: View): Decision {
 }
 
 /** For a paused cluster, reports findings but returns no steps. */
-function evaluate(view: View): Decision {
+function evaluate(view: ClusterView): Decision {
   const rules = view.situation.record.deletion === null ? RULES : deletionRules;
   const findings: RuleFinding[] = [];
   for (const { id, evaluate } of rules) {
@@ -154,7 +156,7 @@ function evaluate(view: View): Decision {
  * blocks. This is separate from `decide`, which is on the failover path and must return as early as
  * possible.
  */
-export function diagnose(view: View, decision: Decision | null): readonly RuleFinding[] {
+export function diagnose(view: ClusterView, decision: Decision | null): readonly RuleFinding[] {
   const isDeleting = view.situation.record.deletion !== null;
   const wasReached = (id: string): boolean =>
     decision?.findings.some(({ rule }) => rule === id) === true;

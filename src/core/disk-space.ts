@@ -8,7 +8,7 @@
  */
 import { formatDuration, formatSize } from './spec/quantities';
 
-export type SpaceStage = 'ample' | 'tight' | 'short' | 'full';
+export type DiskSpaceLevel = 'ample' | 'tight' | 'short' | 'full';
 
 /** A volume's disk space, as reported by its server. */
 export interface VolumeSpace {
@@ -19,10 +19,10 @@ export interface VolumeSpace {
    * is no forecast.
    */
   readonly fullInMs: number | null;
-  readonly stage: SpaceStage;
+  readonly stage: DiskSpaceLevel;
 }
 
-export interface VolumeSeen {
+export interface VolumeMeasurement {
   readonly sizeBytes: number;
   readonly freeBytes: number;
   /** Growth rate of the used space; null if unknown. */
@@ -37,39 +37,42 @@ const STAGES = ['full', 'short', 'tight'] as const;
  * Hysteresis: a stage ends only when free space exceeds its threshold by this factor, so that
  * settings do not flap.
  */
-const RELIEF = 1.5;
+const HYSTERESIS_FACTOR = 1.5;
 /** Time allowed for the response to a stage to take effect. */
 const REACTION_MS = 5000;
 /** Warn if the volume is forecast to fill up within this time. */
-const WARNED_MS = 60 * 60_000;
+const FORECAST_WARNING_MS = 60 * 60_000;
 /**
  * No forecast is made while more than this fraction is free, because a new server's disk usage
  * grows quickly and then levels off.
  */
-const NEARLY_EMPTY = 0.75;
+const NEARLY_EMPTY_FRACTION = 0.75;
 
 /** The free-space threshold of each stage, in bytes, for a volume of this size. */
-export function limitsOf(sizeBytes: number): Readonly<Record<(typeof STAGES)[number], number>> {
-  const full = within(0.02 * sizeBytes, 64 * MEGABYTE, GIGABYTE);
+export function freeSpaceThresholds(
+  sizeBytes: number,
+): Readonly<Record<(typeof STAGES)[number], number>> {
+  const full = clamp(0.02 * sizeBytes, 64 * MEGABYTE, GIGABYTE);
   return {
     full,
-    short: within(0.05 * sizeBytes, 1.5 * full, 5 * GIGABYTE),
-    tight: within(0.1 * sizeBytes, 2 * full, 10 * GIGABYTE),
+    short: clamp(0.05 * sizeBytes, 1.5 * full, 5 * GIGABYTE),
+    tight: clamp(0.1 * sizeBytes, 2 * full, 10 * GIGABYTE),
   };
 }
 
 /** Computes the current stage, applying hysteresis to the previous stage `before`. */
-export function spaceOf(seen: VolumeSeen, before: SpaceStage): VolumeSpace {
+export function classifyVolumeSpace(seen: VolumeMeasurement, before: DiskSpaceLevel): VolumeSpace {
   const { sizeBytes, freeBytes, bytesPerSecond } = seen;
   const growth = bytesPerSecond ?? 0;
-  const isNearlyEmpty = before === 'ample' && freeBytes > NEARLY_EMPTY * sizeBytes;
+  const isNearlyEmpty = before === 'ample' && freeBytes > NEARLY_EMPTY_FRACTION * sizeBytes;
   const fullInMs = growth > 0 && !isNearlyEmpty ? Math.round((freeBytes * 1000) / growth) : null;
-  const limits = limitsOf(sizeBytes);
+  const limits = freeSpaceThresholds(sizeBytes);
   const lost = (growth * REACTION_MS) / 1000;
   const isIn = (stage: (typeof STAGES)[number]): boolean => {
     const wasIn = STAGES.findIndex((each) => each === before) <= STAGES.indexOf(stage);
-    const relief = wasIn && before !== 'ample' ? RELIEF : 1;
-    const isSoon = stage === 'tight' && fullInMs !== null && fullInMs < WARNED_MS * relief;
+    const relief = wasIn && before !== 'ample' ? HYSTERESIS_FACTOR : 1;
+    const isSoon =
+      stage === 'tight' && fullInMs !== null && fullInMs < FORECAST_WARNING_MS * relief;
     return isSoon || freeBytes - Math.min(lost, limits.tight) < limits[stage] * relief;
   };
   return { sizeBytes, freeBytes, fullInMs, stage: STAGES.find(isIn) ?? 'ample' };
@@ -77,24 +80,26 @@ export function spaceOf(seen: VolumeSeen, before: SpaceStage): VolumeSpace {
 
 /** Formats disk space, such as `512MB of 20GB free, full in about 40m at the current rate`. */
 export function describeSpace({ freeBytes, sizeBytes, fullInMs }: VolumeSpace): string {
-  const free = `${rough(freeBytes)} of ${rough(sizeBytes)} free`;
-  return fullInMs === null ? free : `${free}, full in about ${spell(fullInMs)} at the current rate`;
+  const free = `${formatRoughSize(freeBytes)} of ${formatRoughSize(sizeBytes)} free`;
+  return fullInMs === null
+    ? free
+    : `${free}, full in about ${formatRoughDuration(fullInMs)} at the current rate`;
 }
 
 /** Whether disk space is low enough to drop unused slots that retain WAL. */
-export const isShort = (room: VolumeSpace | null | undefined): boolean =>
-  room?.stage === 'short' || room?.stage === 'full';
+export const isLowOnSpace = (space: VolumeSpace | null | undefined): boolean =>
+  space?.stage === 'short' || space?.stage === 'full';
 
 /** Rounds down to whole MB or GB, because the lower digits change constantly. */
-function rough(bytes: number): string {
+function formatRoughSize(bytes: number): string {
   const unit = bytes >= 10 * GIGABYTE ? GIGABYTE : MEGABYTE;
   return formatSize(Math.floor(bytes / unit) * unit);
 }
 
-function spell(ms: number): string {
+function formatRoughDuration(ms: number): string {
   const unit = ms >= 10 * 3_600_000 ? 3_600_000 : ms >= 60_000 ? 60_000 : 1000;
   return formatDuration(Math.round(ms / unit) * unit);
 }
 
-const within = (value: number, least: number, most: number): number =>
+const clamp = (value: number, least: number, most: number): number =>
   Math.min(Math.max(value, least), Math.max(least, most));

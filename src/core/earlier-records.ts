@@ -5,10 +5,10 @@
  */
 /* eslint-disable no-restricted-syntax */
 import { type BackupResult } from './backup/task';
-import { withinSizeLimit } from './record-size';
+import { truncateToSizeLimit } from './record-size';
 import { type Spec, type SpecRecord } from './spec/spec';
 import { initialState, type ClusterState, type RoleChange } from './state';
-import { withoutStoredContract, withStoredContract } from './stored-contract';
+import { decodeStoredContract, encodeStoredContract } from './stored-contract';
 import { withLosses } from './transitions/losses';
 
 /**
@@ -23,7 +23,7 @@ function withCause(change: RoleChange): RoleChange {
   return isTurn ? { ...change, cause: 'turn' } : change;
 }
 
-const withCalledOff = (result: BackupResult): BackupResult =>
+const withCancelledFlag = (result: BackupResult): BackupResult =>
   result.isCalledOff === undefined && result.problem?.startsWith('called off by ') === true
     ? { ...result, isCalledOff: true }
     : result;
@@ -48,18 +48,18 @@ function withLossVerdict(state: ClusterState): ClusterState {
 }
 
 /** Fills in the fields that are missing from a state record written by an earlier version. */
-function upgradedState(record: ClusterState): ClusterState {
+function upgradeState(record: ClusterState): ClusterState {
   const { cluster, uid, leaderEpoch } = record;
-  const state = { ...initialState(cluster, uid, leaderEpoch), ...withoutStoredContract(record) };
+  const state = { ...initialState(cluster, uid, leaderEpoch), ...decodeStoredContract(record) };
   const { change, lastBackup } = state;
   return {
     ...withLossVerdict(state),
     change: change === null ? null : withCause(change),
-    lastBackup: lastBackup === null ? null : withCalledOff(lastBackup),
+    lastBackup: lastBackup === null ? null : withCancelledFlag(lastBackup),
   };
 }
 
-function upgradedSpec(record: SpecRecord): SpecRecord {
+function upgradeSpec(record: SpecRecord): SpecRecord {
   const since: Pick<Spec, 'backup' | 'update'> = {
     backup: { retention: { keep: null, maxAgeMs: null }, schedules: [] },
     update: { primary: 'automatic' },
@@ -69,16 +69,16 @@ function upgradedSpec(record: SpecRecord): SpecRecord {
 
 const STATE = '.state';
 const UPGRADES: readonly (readonly [suffix: string, upgrade: (record: never) => unknown])[] = [
-  ['.spec', upgradedSpec],
-  [STATE, upgradedState],
+  ['.spec', upgradeSpec],
+  [STATE, upgradeState],
 ];
 
 /** Converts a stored record of any supported version to the current form. */
-export function upgradedRecord(name: string, record: unknown): unknown {
+export function upgradeRecord(name: string, record: unknown): unknown {
   const [, upgrade] = UPGRADES.find(([suffix]) => name.endsWith(suffix)) ?? [];
   return upgrade === undefined ? record : upgrade(record as never);
 }
 
 /** Converts a record to its stored form, which earlier versions cannot misinterpret. */
-export const recordToStore = (name: string, record: unknown): unknown =>
-  name.endsWith(STATE) ? withStoredContract(withinSizeLimit(record as ClusterState)) : record;
+export const toStoredRecord = (name: string, record: unknown): unknown =>
+  name.endsWith(STATE) ? encodeStoredContract(truncateToSizeLimit(record as ClusterState)) : record;

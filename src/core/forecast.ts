@@ -3,11 +3,11 @@
  * plan therefore contains only decisions that the operator itself would make.
  */
 import { decide, type Decision } from './decide';
-import { afterInstances, afterStep } from './model';
-import { leftBehindBy } from './replication/subscribers';
-import { viewOf, type Situation } from './situation';
+import { simulateInstances, simulateStep } from './model';
+import { describeSwitchoverLosses } from './replication/subscribers';
+import { buildClusterView, type ClusterSnapshot } from './situation';
 import { type LastChange } from './state';
-import { describe } from './steps';
+import { describeStep } from './steps';
 
 export interface Forecast {
   readonly lines: readonly ForecastLine[];
@@ -33,16 +33,16 @@ const SWITCHOVER_GAP = 'about 0.4 s (measured: 0.3 to 1.8 s; no transaction is l
 const IN_PLACE_GAP = 'as long as PostgreSQL takes to restart';
 const RESTART_GAP = "about 10 s (Swarm replaces the primary's container)";
 
-export function forecast(situation: Situation): Forecast {
+export function forecast(situation: ClusterSnapshot): Forecast {
   const lines: ForecastLine[] = [];
   let now = situation;
   for (let round = 0; round < ROUNDS_MAX; round += 1) {
     const decision = decide(now);
     for (const step of decision.steps) {
-      lines.push({ rule: decision.rule, text: describe(step) });
-      now = afterStep(now, step);
+      lines.push({ rule: decision.rule, text: describeStep(step) });
+      now = simulateStep(now, step);
     }
-    const acted = afterInstances(now);
+    const acted = simulateInstances(now);
     for (const { text } of acted.deeds) {
       // Omit an action that the preceding step already describes.
       if (text !== null && text !== lines.at(-1)?.text) lines.push({ rule: null, text });
@@ -51,8 +51,10 @@ export function forecast(situation: Situation): Forecast {
     const isForgotten = decision.steps.some(({ kind }) => kind === 'forget');
     const isIdle = decision.steps.length === 0 && acted.deeds.length === 0;
     if (isIdle || isForgotten) {
-      const writeGap = gapOf(lines, situation);
-      const lost = isSwitchedOver(lines) ? lostWith(situation, now.state?.primary) : [];
+      const writeGap = estimateWriteDowntime(lines, situation);
+      const lost = includesSwitchover(lines)
+        ? describeMissingObjects(situation, now.state?.primary)
+        : [];
       return { lines, end: decision, writeGap, leftBehind: lost };
     }
   }
@@ -61,25 +63,31 @@ export function forecast(situation: Situation): Forecast {
   );
 }
 
-const isSwitchedOver = (lines: readonly ForecastLine[]): boolean =>
+const includesSwitchover = (lines: readonly ForecastLine[]): boolean =>
   lines.some(({ rule }) => rule === 'switchover-stop');
 
 /**
  * What the successor will lack. If the primary switches over only to restart and then takes the
  * role back, another server's current state is used.
  */
-function lostWith(situation: Situation, successor: string | null | undefined): readonly string[] {
+function describeMissingObjects(
+  situation: ClusterSnapshot,
+  successor: string | null | undefined,
+): readonly string[] {
   if (situation.state === null) return [];
-  const view = viewOf(situation, situation.state);
+  const view = buildClusterView(situation, situation.state);
   const others = view.servers.filter(({ name }) => name !== view.state.primary);
   const target = others.find(({ name }) => name === successor) ?? others[0];
-  return leftBehindBy(view, target?.name ?? '');
+  return describeSwitchoverLosses(view, target?.name ?? '');
 }
 
-function gapOf(lines: readonly ForecastLine[], { state, record }: Situation): string | null {
+function estimateWriteDowntime(
+  lines: readonly ForecastLine[],
+  { state, record }: ClusterSnapshot,
+): string | null {
   const switchovers = lines.filter(({ rule }) => rule === 'switchover-stop').length;
   if (switchovers > 0) {
-    return `${switchoverGap(state?.lastChange)}${switchovers > 1 ? `, ${switchovers} times` : ''}`;
+    return `${estimateSwitchoverDowntime(state?.lastChange)}${switchovers > 1 ? `, ${switchovers} times` : ''}`;
   }
   const primary = state?.primary;
   if (lines.some(({ text }) => text === `restart PostgreSQL on ${primary ?? ''}`)) {
@@ -92,7 +100,7 @@ function gapOf(lines: readonly ForecastLine[], { state, record }: Situation): st
   return isRestarted ? RESTART_GAP : null;
 }
 
-function switchoverGap(last: LastChange | null | undefined): string {
+function estimateSwitchoverDowntime(last: LastChange | null | undefined): string {
   const gapMs = last?.kind === 'switchover' ? last.writeGapMs : null;
   return gapMs == null
     ? SWITCHOVER_GAP

@@ -4,7 +4,7 @@
  */
 import { describeCommit } from './git/source';
 import { lagBytes } from './postgres/lsn';
-import { type ServerView, type View } from './situation';
+import { type ServerView, type ClusterView } from './situation';
 import { type SpecSource } from './spec/spec';
 import { type ClusterEvent } from './state';
 
@@ -14,16 +14,16 @@ export interface HistoryEntry extends ClusterEvent {
 }
 
 /** The deduplication key. A decision can appear in both the state record and a journal. */
-export const keyOfEntry = ({ at, rule, message }: ClusterEvent): string =>
+export const historyEntryKey = ({ at, rule, message }: ClusterEvent): string =>
   `${at} ${rule} ${message}`;
 
 /** Merges histories, oldest entry first. For duplicates, the earlier list takes precedence. */
-export function mergedHistory(
-  ...tellings: readonly (readonly HistoryEntry[])[]
+export function mergeHistories(
+  ...histories: readonly (readonly HistoryEntry[])[]
 ): readonly HistoryEntry[] {
   const byKey = new Map<string, HistoryEntry>();
-  for (const entry of tellings.flat()) {
-    if (!byKey.has(keyOfEntry(entry))) byKey.set(keyOfEntry(entry), entry);
+  for (const entry of histories.flat()) {
+    if (!byKey.has(historyEntryKey(entry))) byKey.set(historyEntryKey(entry), entry);
   }
   return [...byKey.values()].toSorted((a, b) => a.at.localeCompare(b.at));
 }
@@ -32,7 +32,7 @@ export function mergedHistory(
  * Describes the origin of a spec: `ada`, `/etc/pgswarm/orders.yaml` or `commit 1a2b3c4 by Ada,
  * orders.yaml`.
  */
-export function sourceText(source: SpecSource): string {
+export function describeSpecSource(source: SpecSource): string {
   switch (source.kind) {
     case 'apply':
       return source.by;
@@ -44,10 +44,13 @@ export function sourceText(source: SpecSource): string {
 }
 
 /** The observed state of each server at the time of a decision, one line per server. */
-export const evidenceOf = (view: View): readonly string[] =>
-  view.servers.map((server) => `${server.name}: ${seenOf(server, view)}`);
+export const describeServerStates = (view: ClusterView): readonly string[] =>
+  view.servers.map((server) => `${server.name}: ${describeServerState(server, view)}`);
 
-function seenOf({ report, lastSeenMs, asPrimary, asStandby }: ServerView, view: View): string {
+function describeServerState(
+  { report, lastSeenMs, asPrimary, asStandby }: ServerView,
+  view: ClusterView,
+): string {
   if (report === null) {
     return lastSeenMs === null
       ? 'no report received'
@@ -61,5 +64,5 @@ function seenOf({ report, lastSeenMs, asPrimary, asStandby }: ServerView, view: 
   return `standby, timeline ${timeline}, at ${received}${behind}`;
 }
 
-const secondsSince = (sinceMs: number, { nowMs }: View): string =>
+const secondsSince = (sinceMs: number, { nowMs }: ClusterView): string =>
   ((nowMs - sinceMs) / 1000).toFixed(1);

@@ -3,12 +3,12 @@
  * is applied and after every instance has carried out its assignment. `plan` runs the operator's
  * `decide` against the model; the tests do so from every intermediate state.
  */
-import { assignmentFor } from './assignment';
-import { keepTheirs } from './swarm/kept';
+import { buildAssignment } from './assignment';
+import { mergeUserSettings } from './swarm/user-settings';
 import { type Lsn } from './postgres/lsn';
-import { type SwarmSeen, type TaskSeen } from './observation';
+import { type ObservedSwarm, type ObservedTask } from './observation';
 import {
-  PROTOCOL,
+  PROTOCOL_VERSION,
   type PostgresReport,
   type Report,
   type StreamingStandby,
@@ -16,11 +16,16 @@ import {
   type VolumeReport,
   type VolumeTag,
 } from './protocol';
-import { describeOrder } from './restore/bootstrap';
-import { heldBackOn, pendingOf } from './restarts/pending';
-import { viewOf, type ServerView, type Situation, type View } from './situation';
+import { describeBootstrapRestore } from './restore/bootstrap';
+import { deferredParameters, pendingRestartParameters } from './restarts/pending';
+import {
+  buildClusterView,
+  type ServerView,
+  type ClusterSnapshot,
+  type ClusterView,
+} from './situation';
 import { type Step } from './steps';
-import { followedBy } from './replication/cascade';
+import { chooseUpstream } from './replication/cascade';
 import { renderSyncNames } from './replication/sync';
 
 /** The system identifier of a database cluster that the model has initialised. */
@@ -29,7 +34,7 @@ const NEW_SYSTEM_IDENTIFIER = '7000000000000000001';
 const FIRST_LSN: Lsn = '0/3000000';
 
 /** The situation after `step` has been applied. */
-export function afterStep(situation: Situation, step: Step): Situation {
+export function simulateStep(situation: ClusterSnapshot, step: Step): ClusterSnapshot {
   if (step.kind === 'record') {
     const fingerprints = situation.fingerprints ?? NO_FINGERPRINTS;
     return { ...situation, state: step.next, fingerprints };
@@ -41,7 +46,7 @@ export function afterStep(situation: Situation, step: Step): Situation {
   switch (step.kind) {
     case 'create-service':
       if (step.service.isEndpoint === true) return after;
-      return withReport(after, step.service.server, newborn(situation, step.service.server));
+      return withReport(after, step.service.server, initialReport(situation, step.service.server));
     case 'remove-service':
       return withoutReport(after, step.name);
     case 'remove-volumes': {
@@ -56,7 +61,7 @@ export function afterStep(situation: Situation, step: Step): Situation {
 /** Keys that do not exist yet have no fingerprint. */
 const NO_FINGERPRINTS = { control: 'new', replication: 'new', owner: 'new', endpoint: 'new' };
 
-function swarmAfter(swarm: SwarmSeen, step: Exclude<Step, { kind: 'record' }>): SwarmSeen {
+function swarmAfter(swarm: ObservedSwarm, step: Exclude<Step, { kind: 'record' }>): ObservedSwarm {
   switch (step.kind) {
     case 'create-network': {
       const { subnet, ...rest } = step.network;
@@ -78,13 +83,13 @@ function swarmAfter(swarm: SwarmSeen, step: Exclude<Step, { kind: 'record' }>): 
       return {
         ...swarm,
         services,
-        tasks: isEndpoint === true ? [...swarm.tasks, running(name)] : swarm.tasks,
+        tasks: isEndpoint === true ? [...swarm.tasks, runningTask(name)] : swarm.tasks,
       };
     }
     case 'update-service': {
       const services = swarm.services.map((service) =>
         service.id === step.id
-          ? { ...service, spec: keepTheirs(step.service.spec, service.spec) }
+          ? { ...service, spec: mergeUserSettings(step.service.spec, service.spec) }
           : service,
       );
       // Assume that the update fixes the previous container's error.
@@ -110,7 +115,7 @@ function swarmAfter(swarm: SwarmSeen, step: Exclude<Step, { kind: 'record' }>): 
 }
 
 /** A task that starts running immediately. */
-const running = (service: string): TaskSeen => ({
+const runningTask = (service: string): ObservedTask => ({
   id: service,
   service,
   nodeId: null,
@@ -121,13 +126,13 @@ const running = (service: string): TaskSeen => ({
 });
 
 /** The first report of a new instance manager, which keeps any existing volume contents. */
-function newborn({ record, observation }: Situation, server: string): Report {
+function initialReport({ record, observation }: ClusterSnapshot, server: string): Report {
   const before = observation.reports[server]?.report;
   return {
     cluster: record.spec.cluster,
     server,
     bootId: 'model',
-    protocol: PROTOCOL,
+    protocol: PROTOCOL_VERSION,
     sequence: 1,
     obeys: null,
     volume: before?.volume ?? { kind: 'empty' },
@@ -151,13 +156,13 @@ function newborn({ record, observation }: Situation, server: string): Report {
   };
 }
 
-function withReport(situation: Situation, server: string, report: Report): Situation {
+function withReport(situation: ClusterSnapshot, server: string, report: Report): ClusterSnapshot {
   const { observation, nowMs } = situation;
   const reports = { ...observation.reports, [server]: { report, seenAtMs: nowMs } };
   return { ...situation, observation: { ...observation, reports } };
 }
 
-function withoutReport(situation: Situation, service: string): Situation {
+function withoutReport(situation: ClusterSnapshot, service: string): ClusterSnapshot {
   const gone = situation.record.spec.servers.find(({ name }) => service.endsWith(`-${name}`));
   if (gone === undefined) return situation;
   const { [gone.name]: _, ...reports } = situation.observation.reports;
@@ -165,7 +170,7 @@ function withoutReport(situation: Situation, service: string): Situation {
 }
 
 /** Standbys stop deferring their lowered limits once the primary has restarted with them. */
-function withLimitsReplayed(situation: Situation, { postgres }: Report): Situation {
+function withLimitsReplayed(situation: ClusterSnapshot, { postgres }: Report): ClusterSnapshot {
   if (postgres.state !== 'primary' || postgres.pendingRestart.length > 0) return situation;
   return Object.entries(situation.observation.reports).reduce(
     (after, [name, { report }]) =>
@@ -176,25 +181,25 @@ function withLimitsReplayed(situation: Situation, { postgres }: Report): Situati
   );
 }
 
-export interface Deed {
+export interface SimulatedAction {
   readonly server: string;
   /** A user-facing description; null if the action is omitted from plans. */
   readonly text: string | null;
 }
 
 /** Lets every reporting instance carry out its assignment once. */
-export function afterInstances(situation: Situation): {
-  readonly situation: Situation;
-  readonly deeds: readonly Deed[];
+export function simulateInstances(situation: ClusterSnapshot): {
+  readonly situation: ClusterSnapshot;
+  readonly deeds: readonly SimulatedAction[];
 } {
   if (situation.state === null) return { situation, deeds: [] };
   let after = situation;
-  const deeds: Deed[] = [];
+  const deeds: SimulatedAction[] = [];
   for (const { name } of situation.record.spec.servers) {
-    const view = viewOf(after, situation.state);
+    const view = buildClusterView(after, situation.state);
     const server = view.servers.find((each) => each.name === name);
     if (server?.report == null) continue;
-    const done = obey(view, server, server.report);
+    const done = simulateAssignment(view, server, server.report);
     if (done === null) continue;
     deeds.push({ server: name, text: done.text });
     after = withReport(after, name, done.report);
@@ -203,18 +208,22 @@ export function afterInstances(situation: Situation): {
   return { situation: after, deeds };
 }
 
-interface Obeyed {
+interface AssignmentResult {
   readonly report: Report;
   readonly text: string | null;
 }
 
 /** Returns null if the instance already matches its assignment. */
-function obey(view: View, server: ServerView, report: Report): Obeyed | null {
-  const { task, term, leaderEpoch, rollCall } = assignmentFor(view, server);
+function simulateAssignment(
+  view: ClusterView,
+  server: ServerView,
+  report: Report,
+): AssignmentResult | null {
+  const { task, term, leaderEpoch, rollCall } = buildAssignment(view, server);
   const requests = requestsDone(task, report);
   const isRestarted = requests.restartedFor !== report.restartedFor;
   const contract = task.kind === 'primary' ? task.contract : null;
-  const done = waiting(doneTask(view, server, task), { view, server, isRestarted });
+  const done = withPendingRestart(simulateTask(view, server, task), { view, server, isRestarted });
   if (done === null) return null;
   const { postgres, volume, checkpointedFor } = done;
   const obeys = { term, leaderEpoch, task: task.kind, contract, rollCall };
@@ -227,10 +236,10 @@ function obey(view: View, server: ServerView, report: Report): Obeyed | null {
     obeys,
     ...(through === undefined ? {} : { follows: through.server }),
     ...requests,
-    ...declaredOf(view, report),
-    ...copiesOf(view, server, task),
-    ...logicalOf(view, report),
-    ...sharedOf(view, task),
+    ...simulateDeclaredObjects(view, report),
+    ...simulateSlotSync(view, server, task),
+    ...simulateLogicalReplication(view, report),
+    ...simulateSharedStorage(view, task),
   };
   const isSame =
     report.follows === through?.server &&
@@ -249,7 +258,10 @@ function obey(view: View, server: ServerView, report: Report): Obeyed | null {
 }
 
 /** Models the reconciliation of declared roles and databases, which runs alongside the task. */
-function declaredOf({ spec, state }: View, { declared }: Report): Pick<Report, 'declared'> {
+function simulateDeclaredObjects(
+  { spec, state }: ClusterView,
+  { declared }: Report,
+): Pick<Report, 'declared'> {
   const { logins } = state;
   if ((spec.roles ?? spec.databases ?? logins) === undefined) return {};
   const done = logins === undefined ? {} : { loginsDone: JSON.stringify(logins) };
@@ -257,8 +269,8 @@ function declaredOf({ spec, state }: View, { declared }: Report): Pick<Report, '
 }
 
 /** Models PostgreSQL's synchronization of the primary's failover slots to a standby. */
-function copiesOf(
-  { primary }: View,
+function simulateSlotSync(
+  { primary }: ClusterView,
   { report }: ServerView,
   task: Task,
 ): Pick<Report, 'logicalSlots'> {
@@ -272,14 +284,17 @@ function copiesOf(
 }
 
 /** Models shared storage on which every idle server can read the primary's data. */
-function sharedOf({ state }: View, task: Task): Pick<Report, 'shared'> {
+function simulateSharedStorage({ state }: ClusterView, task: Task): Pick<Report, 'shared'> {
   if (task.kind !== 'idle') return {};
   const volumeId = state.volumes[task.holder]?.volumeId ?? null;
   return { shared: { volumeId, canClone: true, bytes: 0 } };
 }
 
 /** Models the reconciliation of publications and subscriptions. */
-function logicalOf({ spec }: View, { logical }: Report): Pick<Report, 'logical'> {
+function simulateLogicalReplication(
+  { spec }: ClusterView,
+  { logical }: Report,
+): Pick<Report, 'logical'> {
   if ((spec.publications ?? spec.subscriptions) === undefined) return {};
   return { logical: { problem: null, subscriptions: [], ...logical, isDone: true } };
 }
@@ -301,19 +316,19 @@ function requestsDone(
  * Models `pendingRestart`. A start applies the pending parameters, except those that a standby
  * holds back until the primary has restarted.
  */
-function waiting(
+function withPendingRestart(
   done: Outcome | null,
-  on: { readonly view: View; readonly server: ServerView; readonly isRestarted: boolean },
+  on: { readonly view: ClusterView; readonly server: ServerView; readonly isRestarted: boolean },
 ): Outcome | null {
   if (done === null || !('pendingRestart' in done.postgres)) return done;
   const { view, server, isRestarted } = on;
-  const awaited = view.primary === null ? [] : pendingOf(view.primary);
+  const awaited = view.primary === null ? [] : pendingRestartParameters(view.primary);
   const isStart = isRestarted || (server.asPrimary ?? server.asStandby) === null;
   const pendingRestart = isStart
-    ? heldBackOn(server).filter(
+    ? deferredParameters(server).filter(
         (name) => done.postgres.state === 'standby' && awaited.includes(name),
       )
-    : pendingOf(server);
+    : pendingRestartParameters(server);
   return { ...done, postgres: { ...done.postgres, pendingRestart } };
 }
 
@@ -323,7 +338,7 @@ type Outcome = Pick<Report, 'volume' | 'postgres' | 'checkpointedFor'> & {
   readonly text: string | null;
 };
 
-function doneTask(view: View, server: ServerView, task: Task): Outcome | null {
+function simulateTask(view: ClusterView, server: ServerView, task: Task): Outcome | null {
   const { report } = server;
   const volume: VolumeReport = report?.volume ?? { kind: 'empty' };
   const checkpointedFor = report?.checkpointedFor ?? null;
@@ -333,14 +348,14 @@ function doneTask(view: View, server: ServerView, task: Task): Outcome | null {
     case 'restored':
       return null;
     case 'initialise': {
-      const filled = tagged(view, name, task.volumeId, NEW_SYSTEM_IDENTIFIER);
-      const text = fillText(task, name);
-      return { ...stopped(filled, null), checkpointedFor, text };
+      const filled = taggedVolume(view, name, task.volumeId, NEW_SYSTEM_IDENTIFIER);
+      const text = describeInitialization(task, name);
+      return { ...stoppedServer(filled, null), checkpointedFor, text };
     }
     case 'clone': {
-      const filled = tagged(view, name, task.volumeId, task.from.systemIdentifier);
+      const filled = taggedVolume(view, name, task.volumeId, task.from.systemIdentifier);
       const text = `clone ${name} from ${task.from.server} with pg_basebackup`;
-      return { ...stopped(filled, lsnOf(view.primary)), checkpointedFor, text };
+      return { ...stoppedServer(filled, lsnOf(view.primary)), checkpointedFor, text };
     }
     case 'primary': {
       const postgres = primaryReport(view, server);
@@ -359,21 +374,21 @@ function doneTask(view: View, server: ServerView, task: Task): Outcome | null {
         text: startText(server, 'standby'),
       };
     case 'stop':
-      return { ...stopped(volume, lsnOf(server)), checkpointedFor, text: null };
+      return { ...stoppedServer(volume, lsnOf(server)), checkpointedFor, text: null };
     case 'idle': {
       const kept: VolumeReport = task.isOutdated === true ? { kind: 'empty' } : volume;
-      return { ...stopped(kept, null), checkpointedFor, text: null };
+      return { ...stoppedServer(kept, null), checkpointedFor, text: null };
     }
     case 'take-over': {
-      const filled = tagged(view, name, task.volumeId, view.state.systemIdentifier ?? '');
+      const filled = taggedVolume(view, name, task.volumeId, view.state.systemIdentifier ?? '');
       const text = `copy the data directory of ${task.from} on the shared storage`;
-      return { ...stopped(filled, lsnOf(view.primary)), checkpointedFor, text };
+      return { ...stoppedServer(filled, lsnOf(view.primary)), checkpointedFor, text };
     }
   }
 }
 
-function tagged(
-  view: View,
+function taggedVolume(
+  view: ClusterView,
   server: string,
   volumeId: string,
   systemIdentifier: string,
@@ -382,7 +397,7 @@ function tagged(
   return { kind: 'tagged', tag };
 }
 
-function stopped(
+function stoppedServer(
   volume: VolumeReport,
   lsn: string | null,
 ): { readonly volume: VolumeReport; readonly postgres: PostgresReport } {
@@ -397,10 +412,13 @@ function stopped(
   return { volume, postgres: { state: 'stopped', control, standbySignal: false } };
 }
 
-const fillText = ({ restore }: Extract<Task, { kind: 'initialise' }>, server: string): string =>
+const describeInitialization = (
+  { restore }: Extract<Task, { kind: 'initialise' }>,
+  server: string,
+): string =>
   restore === undefined
     ? `run initdb on ${server}`
-    : `restore ${server} from ${describeOrder(restore)}, on a new timeline`;
+    : `restore ${server} from ${describeBootstrapRestore(restore)}, on a new timeline`;
 
 function startText(server: ServerView, role: 'primary' | 'standby'): string | null {
   const state = server.report?.postgres.state;
@@ -419,10 +437,14 @@ function lsnOf(server: ServerView | null): string | null {
   return postgres?.state === 'stopped' ? (postgres.control?.endLsn ?? null) : null;
 }
 
-const followersOf = (view: View, server: ServerView, lsn: Lsn): readonly StreamingStandby[] =>
+const downstreamStandbys = (
+  view: ClusterView,
+  server: ServerView,
+  lsn: Lsn,
+): readonly StreamingStandby[] =>
   view.servers
     .filter((other) => other !== server && other.asStandby !== null)
-    .filter((other) => followedBy(view, other).server === server.name)
+    .filter((other) => chooseUpstream(view, other).server === server.name)
     .map((other) => ({
       server: other.name,
       state: 'streaming' as const,
@@ -431,9 +453,9 @@ const followersOf = (view: View, server: ServerView, lsn: Lsn): readonly Streami
       replayedLsn: lsn,
     }));
 
-function primaryReport(view: View, server: ServerView): PostgresReport {
+function primaryReport(view: ClusterView, server: ServerView): PostgresReport {
   const lsn = lsnOf(server) ?? FIRST_LSN;
-  const standbys = followersOf(view, server, lsn);
+  const standbys = downstreamStandbys(view, server, lsn);
   const systemIdentifier = view.state.systemIdentifier ?? NEW_SYSTEM_IDENTIFIER;
   return {
     state: 'primary',
@@ -447,12 +469,12 @@ function primaryReport(view: View, server: ServerView): PostgresReport {
   };
 }
 
-function standbyReport(view: View, server: ServerView): PostgresReport {
+function standbyReport(view: ClusterView, server: ServerView): PostgresReport {
   const { primary, state } = view;
   const upstream = lsnOf(primary);
   const lsn = upstream ?? lsnOf(server) ?? FIRST_LSN;
-  const hasLeft = assignmentFor(view, server).leaveUpstream === true;
-  const standbys = followersOf(view, server, lsn);
+  const hasLeft = buildAssignment(view, server).leaveUpstream === true;
+  const standbys = downstreamStandbys(view, server, lsn);
   return {
     state: 'standby',
     systemIdentifier: state.systemIdentifier ?? NEW_SYSTEM_IDENTIFIER,
@@ -460,7 +482,7 @@ function standbyReport(view: View, server: ServerView): PostgresReport {
     receivedLsn: lsn,
     replayedLsn: lsn,
     upstreamLsn: lsn,
-    receiver: hasLeft ? null : { status: 'streaming', host: followedBy(view, server).server },
+    receiver: hasLeft ? null : { status: 'streaming', host: chooseUpstream(view, server).server },
     ...(standbys.length === 0 ? {} : { standbys }),
     pendingRestart: [],
   };

@@ -107,7 +107,7 @@ export const secretFile = (purpose: SecretPurpose): string => `/run/secrets/${pu
  * Whether a service or secret name has this cluster's prefix. The test is not exact: a service of
  * cluster `a-b` also matches cluster `a`.
  */
-export const mayBelongTo = (cluster: string, name: string): boolean =>
+export const hasClusterPrefix = (cluster: string, name: string): boolean =>
   name.startsWith(serviceName(cluster, '')) || name.startsWith(`pgswarm.${cluster}.`);
 
 /** Database role that standbys use for replication. */
@@ -117,7 +117,7 @@ export const ENDPOINT_ROLE = 'pgswarm_endpoint';
 /** Database role that users log in as for superuser access. */
 export const SUPERUSER_ROLE = 'pgswarm_superuser';
 /** Temporary database role that inserts the rows while a dump is loaded. */
-export const ROWS_ROLE = 'pgswarm_rows';
+export const DUMP_LOADER_ROLE = 'pgswarm_rows';
 /**
  * A standby's slot on its upstream. Server names contain no underscore, so slots cannot collide.
  */

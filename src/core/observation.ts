@@ -2,15 +2,15 @@
  * The observed state of a cluster. Observations are timestamped, and anything that was not observed
  * is absent rather than false.
  */
-import type { Feeds } from './memory/feeds';
+import type { UpstreamConnections } from './memory/upstream-connections';
 import type { Report } from './protocol';
 
 /** Times are in milliseconds on the observer's monotonic clock. */
 export interface Observation {
   /** Newest report of each instance, by server. */
-  readonly reports: Readonly<Record<string, SeenReport>>;
+  readonly reports: Readonly<Record<string, ReceivedReport>>;
   /** Null until the first response from Swarm. */
-  readonly swarm: SwarmSeen | null;
+  readonly swarm: ObservedSwarm | null;
   /** When this leader first saw the current phase of the role change. */
   readonly phaseSinceMs: number | null;
   /**
@@ -19,7 +19,7 @@ export interface Observation {
    */
   readonly writeGapMs: number | null;
   /** The leases that this term's primary may hold. Expired leases may be omitted. */
-  readonly grants: readonly Grant[];
+  readonly grants: readonly LeaseGrant[];
   /** When the primary last reported accepting writes to this leader; null if never in this term. */
   readonly acceptedAtMs: number | null;
   /** Since when the primary has continuously reported the `primary` task; null if it does not. */
@@ -27,11 +27,11 @@ export interface Observation {
   /** Since when this leader has seen each standby streaming without interruption. */
   readonly streamingSinceMs: Readonly<Record<string, number>>;
   /** Each standby's upstream; absent in recordings from earlier versions. */
-  readonly feeds?: Feeds;
+  readonly feeds?: UpstreamConnections;
   /** When each standby's current replay goal was set (`memory/archive-goals.ts`). */
   readonly lateSinceMs: Readonly<Record<string, number>>;
   /** Service updates by this leader, with the boot id reported at the time; absent if none. */
-  readonly updates?: Readonly<Record<string, UpdateMade>>;
+  readonly updates?: Readonly<Record<string, ServiceUpdateRecord>>;
   /**
    * When this leader learned that the user declared each server's data lost; absent if none. Volume
    * information in earlier reports from that server is invalid.
@@ -47,13 +47,13 @@ export interface Observation {
 }
 
 /** Identifies the old container, which keeps running briefly after a service update. */
-export interface UpdateMade {
+export interface ServiceUpdateRecord {
   readonly atMs: number;
   readonly bootId: string | null;
 }
 
 /** A lease as recorded by the operator that granted it. */
-export interface Grant {
+export interface LeaseGrant {
   /** On the leader's clock, never earlier than the primary's own deadline. */
   readonly endsAtMs: number;
   /** The Swarm task that holds the lease; null if unknown, as for a previous leader's grants. */
@@ -65,23 +65,23 @@ export interface Grant {
   readonly isConnected?: true;
 }
 
-export interface SeenReport {
+export interface ReceivedReport {
   readonly report: Report;
   readonly seenAtMs: number;
 }
 
 /** The Swarm objects that carry one cluster's label, and all nodes. */
-export interface SwarmSeen {
+export interface ObservedSwarm {
   readonly seenAtMs: number;
-  readonly nodes: readonly NodeSeen[];
-  readonly services: readonly ServiceSeen[];
+  readonly nodes: readonly ObservedNode[];
+  readonly services: readonly ObservedService[];
   /** This cluster's network and every other network with a subnet that might overlap. */
-  readonly networks: readonly NetworkSeen[];
-  readonly secrets: readonly SecretSeen[];
-  readonly tasks: readonly TaskSeen[];
+  readonly networks: readonly ObservedNetwork[];
+  readonly secrets: readonly ObservedSecret[];
+  readonly tasks: readonly ObservedTask[];
 }
 
-export interface NodeSeen {
+export interface ObservedNode {
   readonly id: string;
   readonly hostname: string;
   readonly labels: Readonly<Record<string, string>>;
@@ -97,7 +97,7 @@ export interface NodeSeen {
   readonly address: string;
 }
 
-export interface ServiceSeen {
+export interface ObservedService {
   readonly id: string;
   readonly name: string;
   /** Swarm's version index, the precondition of an update. */
@@ -106,7 +106,7 @@ export interface ServiceSeen {
   readonly spec: unknown;
 }
 
-export interface NetworkSeen {
+export interface ObservedNetwork {
   readonly id: string;
   readonly name: string;
   /** The value of the cluster label; null if the network has none. */
@@ -118,13 +118,13 @@ export interface NetworkSeen {
   readonly options?: Readonly<Record<string, string>>;
 }
 
-export interface SecretSeen {
+export interface ObservedSecret {
   readonly id: string;
   readonly name: string;
 }
 
 /** A current or former container of a service. Swarm retains the last five. */
-export interface TaskSeen {
+export interface ObservedTask {
   readonly id: string;
   readonly service: string;
   readonly nodeId: string | null;

@@ -4,7 +4,7 @@ import { type Decision, type RuleFinding } from './decide';
 import { offSiteSummary } from './remote/summary';
 import { type ClusterEvent, type ClusterState, type RoleChange } from './state';
 import { type Phase, type ServerStatus, type Status } from './status';
-import { describe } from './steps';
+import { describeStep } from './steps';
 
 export interface Overview {
   /** The current time on the leading operator, in ISO 8601 format. */
@@ -46,7 +46,7 @@ export interface ClusterDetail extends Status {
 }
 
 /** `status` is null until the cluster has been observed for the first time. */
-export function summaryOf(name: string, status: Status | null): ClusterSummary {
+export function buildClusterSummary(name: string, status: Status | null): ClusterSummary {
   if (status === null) return { name, phase: 'Creating', primary: null, servers: [], troubles: [] };
   const failed = status.conditions.filter((each) => each.status === 'False');
   return {
@@ -66,7 +66,7 @@ export function summaryOf(name: string, status: Status | null): ClusterSummary {
   };
 }
 
-export function detailOf(
+export function buildClusterDetail(
   status: Status,
   { events, change, sync }: ClusterState,
   { rule, steps, findings }: Pick<Decision, 'rule' | 'steps' | 'findings'>,
@@ -78,7 +78,7 @@ export function detailOf(
     change,
     synchronousStandbys: sync.wanted?.names ?? [],
     offSiteSummary: status.offSite === undefined ? null : offSiteSummary(status.offSite),
-    steps: steps.map(describe),
+    steps: steps.map(describeStep),
     findings: findings.flatMap((each) =>
       each.rule === rule ? [] : [{ rule: each.rule, because: each.because }],
     ),
@@ -108,7 +108,7 @@ export interface OverviewChange {
  * Computes an update with only the changed fields of the cluster. Usually only the lag and the
  * remaining lease time change.
  */
-export function overviewChange(before: Overview | null, after: Overview): OverviewChange {
+export function diffOverview(before: Overview | null, after: Overview): OverviewChange {
   const { at, clusters, cluster } = after;
   if (before === null) return after;
   return {

@@ -1,5 +1,5 @@
 /** The effects that the operator needs, as interfaces: adapters implement them, tests fake them. */
-import { type SwarmSeen } from './observation';
+import { type ObservedSwarm } from './observation';
 import { type SwarmStep } from './steps';
 
 /** A record in Swarm's Raft store. */
@@ -32,7 +32,7 @@ export interface Swarm {
    * Returns an observation at least as recent as the call. If `sinceMs` (monotonic) is given, an
    * observation of all clusters made since then may be reused.
    */
-  observe(cluster: string, sinceMs?: number): Promise<SwarmSeen>;
+  observe(cluster: string, sinceMs?: number): Promise<ObservedSwarm>;
   /** Whether a task's container has exited. This query is very cheap. */
   hasEnded(taskId: string): Promise<boolean>;
   apply(step: SwarmStep): Promise<void>;

@@ -3,31 +3,31 @@
  * actual state, and the assignment in the response describes its desired state. Both are complete
  * rather than incremental, so the next message corrects any that was lost, duplicated or delayed.
  */
-import type { Contents } from './postgres/contents';
+import type { DatabaseContentsReport } from './postgres/contents';
 import type { SegmentRange } from './archive/inventory';
-import type { WindowReport } from './archive/window-report';
-import type { BackupOrder } from './backup/backup';
-import type { LoadOrder, LoadWork } from './backup/load';
+import type { RecoveryWindowReport } from './archive/window-report';
+import type { BackupInstruction } from './backup/backup';
+import type { DumpLoadInstruction, DumpLoadProgress } from './backup/load';
 import type { EndpointSettings } from './endpoint/route';
-import type { BackupSummary, BackupWork } from './backup/task';
+import type { BackupSummary, BackupTaskProgress } from './backup/task';
 import type { VolumeSpace } from './disk-space';
 import type { LogicalSlotReport } from './postgres/logical-slots';
-import type { Logins } from './postgres/logins';
+import type { LoginRotations } from './postgres/logins';
 import type { Lsn } from './postgres/lsn';
 import type { StoreReport, UploadContext } from './remote/report';
-import type { RestoreOrder } from './restore/bootstrap';
-import type { TrialOrder, TrialWork } from './restore/trial';
+import type { BootstrapRestore } from './restore/bootstrap';
+import type { ScratchRestoreInstruction, ScratchRestoreProgress } from './restore/scratch-restore';
 import type {
   ArchiveSpec,
   DatabaseSpec,
-  LateSpec,
+  DelayedStandbySpec,
   PublicationSpec,
   RetentionSpec,
   RoleSpec,
   SubscriptionSpec,
 } from './spec/spec';
-import type { RestoreProgress, RestoreProspect, RestoreWish } from './restore/task';
-import type { TimelineLeft } from './replication/timelines';
+import type { RestoreProgress, RestoreFeasibility, InPlaceRestoreRequest } from './restore/task';
+import type { TimelineHistoryEntry } from './replication/timelines';
 import { type WorkerReport } from './workers';
 
 /**
@@ -47,40 +47,40 @@ import { type WorkerReport } from './workers';
  * - 12: `isRemote`
  * - 13: `idle` and `take-over`
  */
-export const PROTOCOL = 13;
+export const PROTOCOL_VERSION = 13;
 /** First version that can reclone a standby that still has data. */
-export const PROTOCOL_OF_RECLONE = 3;
+export const MIN_PROTOCOL_RECLONE = 3;
 /** First version that uploads to off-site storage. */
-export const PROTOCOL_OF_OFF_SITE = 7;
+export const MIN_PROTOCOL_OFF_SITE = 7;
 /**
  * First version that abandons a restored copy if the cluster was recreated, since the restore can
  * then no longer be accepted.
  */
-export const PROTOCOL_OF_GOING_BACK = 3;
+export const MIN_PROTOCOL_RESTORE_ROLLBACK = 3;
 
 /** First version that announces the primary to endpoints and lets them look up passwords. */
-export const PROTOCOL_OF_ENDPOINTS = 4;
+export const MIN_PROTOCOL_ENDPOINTS = 4;
 /**
  * First version that can be promoted despite active promises if the old primary has shut down for
  * the switchover.
  */
-export const PROTOCOL_OF_HANDOVER = 5;
+export const MIN_PROTOCOL_HANDOVER = 5;
 /** First version that holds two sets of keys during a rotation. */
-export const PROTOCOL_OF_KEYS = 6;
+export const MIN_PROTOCOL_KEY_ROTATION = 6;
 /** First version in which an old primary can follow its successor during the promotion. */
-export const PROTOCOL_OF_FOLLOWING = 6;
+export const MIN_PROTOCOL_EARLY_REJOIN = 6;
 /** First version that creates the roles and databases declared in the spec. */
-export const PROTOCOL_OF_DATABASES = 4;
+export const MIN_PROTOCOL_DATABASES = 4;
 /** First version in which a primary can extend its lease without reaching every peer. */
-export const PROTOCOL_OF_SKIPPING = 8;
+export const MIN_PROTOCOL_PEER_SKIPPING = 8;
 /** First version that can stream from another standby. */
-export const PROTOCOL_OF_CASCADING = 9;
+export const MIN_PROTOCOL_CASCADING = 9;
 /** First version that manages logical replication slots. */
-export const PROTOCOL_OF_SLOTS = 10;
+export const MIN_PROTOCOL_LOGICAL_SLOTS = 10;
 /** First version that creates publications and subscriptions. */
-export const PROTOCOL_OF_LOGICAL = 11;
+export const MIN_PROTOCOL_LOGICAL_REPLICATION = 11;
 /** First version that can run a restore drill from the off-site copy. */
-export const PROTOCOL_OF_REMOTE_TRIALS = 12;
+export const MIN_PROTOCOL_OFF_SITE_DRILLS = 12;
 
 /** The heartbeat interval when nothing changes. */
 export const HEARTBEAT_MS = 1000;
@@ -89,7 +89,7 @@ export const REPORT_AGE_MAX_MS = 3500;
 /** How long an instance manager waits for a response before also trying the other operators. */
 export const HEARTBEAT_TIMEOUT_MS = 1500;
 /** How long a late response is still accepted. The remainder of its lease is valid. */
-export const HEARTBEAT_LATE_MS = 3500;
+export const HEARTBEAT_RESPONSE_MAX_AGE_MS = 3500;
 /** A watch is answered after this long even when nothing changed. */
 export const WATCH_TIMEOUT_MS = 20_000;
 
@@ -100,7 +100,7 @@ export interface Report {
   readonly server: string;
   /** A random id, generated at each start of the instance manager. */
   readonly bootId: string;
-  /** The instance manager's `PROTOCOL`; absent means 1. */
+  /** The instance manager's `PROTOCOL_VERSION`; absent means 1. */
   readonly protocol?: number;
   /** Incremented for each report of a boot. Duplicate and out-of-order reports are ignored. */
   readonly sequence: number;
@@ -114,7 +114,7 @@ export interface Report {
     readonly term: number;
     readonly task: Task['kind'];
     /** The contract that the primary has adopted. */
-    readonly contract: Contract | null;
+    readonly contract: LeaseContract | null;
     /** The LSNs and state in this report were observed after this roll call was received. */
     readonly rollCall: string | null;
   } | null;
@@ -131,9 +131,9 @@ export interface Report {
   /** Primary only: whether a user has changed the owner's password; absent until checked. */
   readonly isPasswordChanged?: boolean;
   /** Primary only: the declared roles and databases; absent if none, or if unsupported. */
-  readonly declared?: DeclaredReport;
+  readonly declared?: DeclaredObjectsReport;
   /** Primary only: the publications and subscriptions; absent if none, or if unsupported. */
-  readonly logical?: LogicalReport;
+  readonly logical?: LogicalReplicationReport;
   /** The WAL that this server had and the new primary lacks, measured when it rejoined. */
   readonly divergence: Divergence | null;
   /**
@@ -176,28 +176,28 @@ export interface Report {
   /** Disk space of the data volume, even if PostgreSQL is stopped; null until measured. */
   readonly dataVolume: VolumeSpace | null;
   /** Absent unless this server uploads the off-site copy. */
-  readonly remote?: RemoteReport;
+  readonly remote?: OffSiteReport;
   /** Null until there is something to archive. */
   readonly archive: ArchiveReport | null;
   /** The state of the current or most recent backup order. */
-  readonly backup: BackupWork | null;
+  readonly backup: BackupTaskProgress | null;
   /** The state of the most recent dump load; absent if none, or if unsupported. */
-  readonly load?: LoadWork | null;
+  readonly load?: DumpLoadProgress | null;
   /** The backups in the archive volume, oldest first. */
   readonly backups: readonly BackupSummary[];
   /** The state of the current or most recent restore drill or preview. */
-  readonly rehearsal: TrialWork | null;
+  readonly rehearsal: ScratchRestoreProgress | null;
   /** The result of checking the current or most recent recovery target. */
-  readonly prospect: RestoreProspect | null;
+  readonly prospect: RestoreFeasibility | null;
   /** Set while a restored copy replaces the server's data and the original is kept beside it. */
   readonly restored: RestoreProgress | null;
   /**
    * This server's view of the data in another server's shared-storage folder; absent if not checked
    * yet or not applicable.
    */
-  readonly shared?: SharedReport;
+  readonly shared?: SharedStorageReport;
   /** Absent until the databases have been inspected, and in earlier versions. */
-  readonly contents?: Contents;
+  readonly contents?: DatabaseContentsReport;
   /** Absent if there are no logical slots, before the first check, and in earlier versions. */
   readonly logicalSlots?: readonly LogicalSlotReport[];
   /**
@@ -233,7 +233,7 @@ export type InterruptionReason =
   /** The container or machine stopped without a PostgreSQL shutdown. */
   | 'NotShutDown';
 
-export interface DeclaredReport {
+export interface DeclaredObjectsReport {
   /** All roles and databases in the current spec have been applied or rejected. */
   readonly isDone: boolean;
   /** PostgreSQL's error message; null if everything matches the spec. */
@@ -244,7 +244,7 @@ export interface DeclaredReport {
   readonly loginsDone?: string;
 }
 
-export interface LogicalReport {
+export interface LogicalReplicationReport {
   /** All publications and subscriptions in the current spec have been applied or rejected. */
   readonly isDone: boolean;
   /** An error concerning a publication or an object removed from the spec; null if none. */
@@ -302,14 +302,14 @@ export interface ArchiveReport {
   /** Disk space of the archive volume; null if it could not be measured. */
   readonly room: VolumeSpace | null;
   /** The recovery window; null until it has been computed. */
-  readonly window: WindowReport | null;
+  readonly window: RecoveryWindowReport | null;
   /** How long the server has had unarchived WAL; 0 if it has none. Absent in earlier versions. */
   readonly behindMs?: number;
   /** The first WAL file of a gap that repair has failed to close; absent if there is none. */
   readonly missingFile?: string;
 }
 
-export interface SharedReport {
+export interface SharedStorageReport {
   /** The volume id of the data; null if there is no data. */
   readonly volumeId: string | null;
   /** The file system can share blocks between copies, so copying is almost instant. */
@@ -320,7 +320,7 @@ export interface SharedReport {
 }
 
 /** The status of the off-site copy, reported by the server that uploads it. */
-export interface RemoteReport {
+export interface OffSiteReport {
   /** The number of WAL files and backups awaiting upload; null if not known yet. */
   readonly waiting: number | null;
   /** Time since the oldest WAL awaiting upload was archived; null if all WAL is uploaded. */
@@ -486,12 +486,12 @@ export interface Divergence {
 }
 
 /** The WAL that an archive volume holds for one database cluster. */
-export interface ArchiveHoldings {
+export interface ArchivedWalInventory {
   readonly systemIdentifier: string;
   /** Complete segments only. */
   readonly ranges: readonly SegmentRange[];
   /** The archived timeline histories, keyed by timeline. */
-  readonly histories: Readonly<Record<number, readonly TimelineLeft[]>>;
+  readonly histories: Readonly<Record<number, readonly TimelineHistoryEntry[]>>;
 }
 
 // ── leader → instance ────────────────────────────────────────────────────────────────────────
@@ -526,13 +526,13 @@ export interface Assignment {
   /** The other servers in the spec. Servers fill gaps in their archives from one another. */
   readonly others: readonly string[];
   /** A backup to take once. */
-  readonly backup: BackupOrder | null;
+  readonly backup: BackupInstruction | null;
   /** A restore drill or preview to run once. A preview is kept while the order is present. */
-  readonly rehearsal: TrialOrder | null;
+  readonly rehearsal: ScratchRestoreInstruction | null;
   /** A recovery target whose reachability the server should check against its archive. */
-  readonly prospect: RestoreWish | null;
+  readonly prospect: InPlaceRestoreRequest | null;
   /** A dump to load once. */
-  readonly load?: LoadOrder | null;
+  readonly load?: DumpLoadInstruction | null;
   /** The report interval, which is shorter while a role change is waiting for this instance. */
   readonly reportEveryMs: number;
   /** Set only for the server that uploads its archive to the configured off-site destination. */
@@ -545,7 +545,7 @@ export type Task =
   /**
    * Populate an empty volume with `initdb` or from an archive, and tag it. Do not start PostgreSQL.
    */
-  | { readonly kind: 'initialise'; readonly volumeId: string; readonly restore?: RestoreOrder }
+  | { readonly kind: 'initialise'; readonly volumeId: string; readonly restore?: BootstrapRestore }
   /** Clone into an empty volume and tag it. Do not start PostgreSQL. */
   | { readonly kind: 'clone'; readonly volumeId: string; readonly from: Upstream }
   /** Accept writes, by starting PostgreSQL or promoting a running standby. */
@@ -563,7 +563,7 @@ export type Task =
       /** Set if PostgreSQL will be stopped after that CHECKPOINT. */
       readonly isAboutToStop?: true;
       /** The lease settings, or null if no lease is required (`failover.mode: manual`). */
-      readonly contract: Contract | null;
+      readonly contract: LeaseContract | null;
       readonly sync: SyncSet | null;
       /** Restart PostgreSQL once for this request and report its completion. */
       readonly restartFor: string | null;
@@ -616,7 +616,7 @@ export type Task =
       readonly isRoleChanging?: true;
     }
   /** Set the data aside and run in isolation on a copy restored to the recovery target. */
-  | { readonly kind: 'restored'; readonly order: RestoreWish }
+  | { readonly kind: 'restored'; readonly order: InPlaceRestoreRequest }
   /**
    * Shared storage: another server holds the data. Stay stopped, and remove this server's copy if
    * it is outdated.
@@ -630,7 +630,7 @@ export type Task =
   | { readonly kind: 'stop'; readonly because: string };
 
 /** The conditions under which a primary may accept writes. */
-export interface Contract {
+export interface LeaseContract {
   /** The maximum duration of a lease or promise. */
   readonly ttlMs: number;
   /**
@@ -649,7 +649,7 @@ export interface SyncSet {
 }
 
 /** The response to a heartbeat. */
-export interface HeartbeatAnswer {
+export interface HeartbeatResponse {
   readonly assignment: Assignment;
   /** How long the primary may accept writes, from when it sent the report; null grants no lease. */
   readonly leaseMs: number | null;
@@ -669,7 +669,7 @@ export interface HeartbeatAnswer {
 }
 
 /** The network location of a server's PostgreSQL. */
-export interface Place {
+export interface ServerLocation {
   readonly server: string;
   /** Docker host name on the cluster's network. */
   readonly host: string;
@@ -681,9 +681,9 @@ export interface Place {
 }
 
 /** The primary, which a standby uses for divergence checks, rewinds and clones. */
-export interface Upstream extends Place {
+export interface Upstream extends ServerLocation {
   /** The standby to stream from; absent to stream directly from the primary. */
-  readonly through?: Place;
+  readonly through?: ServerLocation;
   /** This standby's slot on the server it streams from; null if it replays only archived WAL. */
   readonly slot: string | null;
   readonly systemIdentifier: string;
@@ -706,7 +706,7 @@ export interface InstanceSettings {
   readonly leavesSegmentsOpen?: true;
   readonly retention: RetentionSpec;
   /** The delayed-standby settings; absent while the server is primary. */
-  readonly late?: LateSpec;
+  readonly late?: DelayedStandbySpec;
   /** Only the superuser may connect, and only from inside the container. */
   readonly isIsolated?: true;
   /** The declared roles and databases other than the owner and its database; absent if none. */
@@ -715,7 +715,7 @@ export interface InstanceSettings {
   /** Absent from earlier operators, in which case no publication or subscription is dropped. */
   readonly logical?: LogicalSettings;
   /** Roles whose password was changed by `pgswarm password`; absent if none. */
-  readonly logins?: Logins;
+  readonly logins?: LoginRotations;
   /**
    * Set during a key rotation once every server has the next keys. If absent, the current keys are
    * used.
@@ -752,11 +752,11 @@ export interface PromiseRequest {
   readonly forMs: number;
 }
 
-export type PromiseAnswer =
+export type PromiseResponse =
   { readonly promised: true } | { readonly promised: false; readonly because: string };
 
 /** The response from an operator that is not the leader. */
-export interface NotLeader {
+export interface NotLeaderResponse {
   readonly notLeader: true;
   /** `host:port` of the leader, when known. */
   readonly leader: string | null;

@@ -13,12 +13,12 @@ const EVENTS_MIN_BYTES = 50_000;
 const VERBATIM: readonly string[] = ['.backup.begun.order.spec', '.rehearsal.begun.order.query'];
 
 /** Names, ids and LSNs are far too short to be truncated, so no decision is affected. */
-export function withinSizeLimit(state: ClusterState): ClusterState {
+export function truncateToSizeLimit(state: ClusterState): ClusterState {
   const truncated = truncateStrings(state, '') as ClusterState;
-  if (bytesOf(truncated) <= TARGET_BYTES) return truncated;
+  if (jsonByteLength(truncated) <= TARGET_BYTES) return truncated;
   const fields = { ...truncated, events: [] };
-  const kept = bytesOf(fields) <= TARGET_BYTES ? fields : withoutSpecCopy(fields);
-  const eventBytes = Math.max(EVENTS_MIN_BYTES, TARGET_BYTES - bytesOf(kept));
+  const kept = jsonByteLength(fields) <= TARGET_BYTES ? fields : withoutSpecCopy(fields);
+  const eventBytes = Math.max(EVENTS_MIN_BYTES, TARGET_BYTES - jsonByteLength(kept));
   return { ...kept, events: newestWithin(truncated.events, eventBytes) };
 }
 
@@ -43,10 +43,11 @@ function withoutSpecCopy(state: ClusterState): ClusterState {
 function newestWithin(events: readonly ClusterEvent[], maxBytes: number): readonly ClusterEvent[] {
   let bytes = 0;
   const lastDropped = events.findLastIndex((event) => {
-    bytes += bytesOf(event) + ','.length;
+    bytes += jsonByteLength(event) + ','.length;
     return bytes > maxBytes;
   });
   return events.slice(lastDropped + 1);
 }
 
-const bytesOf = (value: object): number => new TextEncoder().encode(JSON.stringify(value)).length;
+const jsonByteLength = (value: object): number =>
+  new TextEncoder().encode(JSON.stringify(value)).length;

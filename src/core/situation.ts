@@ -4,14 +4,14 @@
  */
 import { desiredObjects, resolveNode, type DesiredObjects } from './swarm/desired';
 import { desiredEndpoints, type DesiredEndpoints } from './swarm/endpoints';
-import { namesOfNode } from './swarm/nodes';
+import { nodeHostNames } from './swarm/nodes';
 import { recordedImage } from './swarm/image';
 import {
-  type NodeSeen,
+  type ObservedNode,
   type Observation,
-  type SwarmSeen,
-  type ServiceSeen,
-  type TaskSeen,
+  type ObservedSwarm,
+  type ObservedService,
+  type ObservedTask,
 } from './observation';
 import {
   REPORT_AGE_MAX_MS,
@@ -26,7 +26,7 @@ import { type NodeSelector, type ServerSpec, type Spec, type SpecRecord } from '
 import { type ClusterState } from './state';
 
 /** All inputs of `decide`, including the time, ids and key fingerprints. */
-export interface Situation {
+export interface ClusterSnapshot {
   readonly record: SpecRecord;
   /** null until the cluster's first record is written. */
   readonly state: ClusterState | null;
@@ -44,14 +44,14 @@ export interface Situation {
   readonly fingerprints: Fingerprints | null;
 }
 
-export interface View {
-  readonly situation: Situation;
+export interface ClusterView {
+  readonly situation: ClusterSnapshot;
   readonly spec: Spec;
   readonly generation: number;
   readonly state: ClusterState;
   /** Null if Swarm has not been observed yet or the observation is stale. */
-  readonly swarm: SwarmSeen | null;
-  readonly desired: Desired | null;
+  readonly swarm: ObservedSwarm | null;
+  readonly desired: DesiredSwarmState | null;
   /** The servers, in spec order. */
   readonly servers: readonly ServerView[];
   /** The primary according to the state record. */
@@ -59,7 +59,7 @@ export interface View {
   readonly nowMs: number;
 }
 
-export interface Desired extends DesiredObjects {
+export interface DesiredSwarmState extends DesiredObjects {
   /** Null if the spec declares no endpoint. */
   readonly endpoints: DesiredEndpoints | null;
 }
@@ -82,9 +82,9 @@ export interface ServerView {
   readonly volume: VolumeReport | null;
   readonly asPrimary: PrimaryReport | null;
   readonly asStandby: StandbyReport | null;
-  readonly service: ServiceSeen | null;
+  readonly service: ObservedService | null;
   /** The latest task of the server's service. */
-  readonly task: TaskSeen | null;
+  readonly task: ObservedTask | null;
   /** Docker's error message if Swarm cannot run the task. */
   readonly taskError: string | null;
 }
@@ -92,15 +92,15 @@ export interface ServerView {
 /** Swarm is observed at least this often. An older observation is treated as unknown. */
 export const SWARM_AGE_MAX_MS = 60_000;
 /** How long a new leading operator waits for reports before it considers a server unresponsive. */
-export const INTRODUCTION_MS = 4_000;
+export const INITIAL_REPORT_GRACE_MS = 4_000;
 
 /** Builds the view of a cluster that has a state record. */
-export function viewOf(situation: Situation, state: ClusterState): View {
+export function buildClusterView(situation: ClusterSnapshot, state: ClusterState): ClusterView {
   const { record, observation, nowMs } = situation;
   const seen = observation.swarm;
   const swarm = seen !== null && nowMs - seen.seenAtMs <= SWARM_AGE_MAX_MS ? seen : null;
   const servers = record.spec.servers.map((server) => serverView(situation, server, swarm));
-  let desired: Desired | null | undefined;
+  let desired: DesiredSwarmState | null | undefined;
   return {
     situation,
     spec: record.spec,
@@ -118,10 +118,10 @@ export function viewOf(situation: Situation, state: ClusterState): View {
 }
 
 function desiredFor(
-  situation: Situation,
+  situation: ClusterSnapshot,
   state: ClusterState,
   servers: readonly ServerView[],
-): Desired | null {
+): DesiredSwarmState | null {
   const { fingerprints } = situation;
   // Without the key that the servers use, this operator would derive the wrong objects.
   const isKnown =
@@ -137,7 +137,7 @@ function desiredFor(
     nodeNames: Object.fromEntries(
       servers.flatMap(({ name, nodeId }) => {
         const node = situation.observation.swarm?.nodes.find(({ id }) => id === nodeId);
-        return node === undefined ? [] : [[name, namesOfNode(node)]];
+        return node === undefined ? [] : [[name, nodeHostNames(node)]];
       }),
     ),
     ...(spec.endpoint?.nodes === undefined
@@ -145,32 +145,38 @@ function desiredFor(
       : { endpointNodes: endpointNodes(spec.endpoint.nodes, situation.observation.swarm) }),
     fingerprints,
     first:
-      state.systemIdentifier === null ? (initialisingOf({ state, servers }) ?? spec.primary) : null,
+      state.systemIdentifier === null
+        ? (serverBeingInitialized({ state, servers }) ?? spec.primary)
+        : null,
   };
   return { ...desiredObjects(spec, around), endpoints: desiredEndpoints(spec, around) };
 }
 
 export const endpointNodes = (
   selectors: readonly NodeSelector[],
-  swarm: SwarmSeen | null,
-): readonly NodeSeen[] =>
+  swarm: ObservedSwarm | null,
+): readonly ObservedNode[] =>
   selectors.flatMap((selector) => {
     const found = resolveNode(selector, swarm?.nodes ?? []);
     return 'problem' in found ? [] : (swarm?.nodes ?? []).filter(({ id }) => id === found.nodeId);
   });
 
-function serverView(situation: Situation, spec: ServerSpec, swarm: SwarmSeen | null): ServerView {
+function serverView(
+  situation: ClusterSnapshot,
+  spec: ServerSpec,
+  swarm: ObservedSwarm | null,
+): ServerView {
   return {
     name: spec.name,
     spec,
-    ...whatItReports(situation, spec.name),
-    ...whereItIs(spec, swarm),
-    ...howItRuns(serviceName(situation.record.spec.cluster, spec.name), swarm),
+    ...reportFields(situation, spec.name),
+    ...nodeFields(spec, swarm),
+    ...serviceFields(serviceName(situation.record.spec.cluster, spec.name), swarm),
   };
 }
 
-function whatItReports(
-  { observation, nowMs }: Situation,
+function reportFields(
+  { observation, nowMs }: ClusterSnapshot,
   server: string,
 ): Pick<ServerView, 'report' | 'lastReport' | 'lastSeenMs' | 'volume' | 'asPrimary' | 'asStandby'> {
   const seen = observation.reports[server];
@@ -190,9 +196,9 @@ function whatItReports(
   };
 }
 
-function whereItIs(
+function nodeFields(
   spec: ServerSpec,
-  swarm: SwarmSeen | null,
+  swarm: ObservedSwarm | null,
 ): Pick<ServerView, 'nodeId' | 'nodeName' | 'nodeProblem'> {
   if (swarm === null) return { nodeId: null, nodeName: null, nodeProblem: null };
   const resolved = resolveNode(spec.node, swarm.nodes);
@@ -203,9 +209,9 @@ function whereItIs(
   return { nodeId: resolved.nodeId, nodeName: node?.hostname ?? null, nodeProblem: null };
 }
 
-function howItRuns(
+function serviceFields(
   service: string,
-  swarm: SwarmSeen | null,
+  swarm: ObservedSwarm | null,
 ): Pick<ServerView, 'service' | 'task' | 'taskError'> {
   const tasks = swarm?.tasks.filter((task) => task.service === service) ?? [];
   return {
@@ -215,12 +221,12 @@ function howItRuns(
   };
 }
 
-function newest(tasks: readonly TaskSeen[]): TaskSeen | null {
+function newest(tasks: readonly ObservedTask[]): ObservedTask | null {
   return tasks.toSorted((a, b) => a.createdAt.localeCompare(b.createdAt)).at(-1) ?? null;
 }
 
 /** The error of the newest task, or of the one before it while the newest has not run yet. */
-function taskErrorOf(tasks: readonly TaskSeen[]): string | null {
+function taskErrorOf(tasks: readonly ObservedTask[]): string | null {
   const latest = newest(tasks);
   if (latest === null || latest.state === 'running') return null;
   return latest.error ?? newest(tasks.filter(({ error }) => error !== null))?.error ?? null;
@@ -229,7 +235,7 @@ function taskErrorOf(tasks: readonly TaskSeen[]): string | null {
 /**
  * Whether the primary reports the standby as streaming and the standby reports that it is running.
  */
-export function isStreaming(server: ServerView, view: View): boolean {
+export function isStreaming(server: ServerView, view: ClusterView): boolean {
   const stream = view.primary?.asPrimary?.standbys.find((row) => row.server === server.name);
   return server.asStandby !== null && stream?.state === 'streaming';
 }
@@ -238,7 +244,7 @@ export function isStreaming(server: ServerView, view: View): boolean {
  * The recorded primary, if it has been removed from the spec. It keeps running until another server
  * is primary. It has no declared node or port, so its placement is not reconciled.
  */
-export function unlistedPrimary({ primary, state, situation }: View): ServerView | null {
+export function unlistedPrimary({ primary, state, situation }: ClusterView): ServerView | null {
   if (primary !== null || state.primary === null) return null;
   return serverView(situation, { name: state.primary, node: { hostname: '' }, port: 0 }, null);
 }
@@ -247,17 +253,17 @@ export function unlistedPrimary({ primary, state, situation }: View): ServerView
  * The server being initialised. Null if it was removed from the spec, so that another can be
  * chosen.
  */
-export const initialisingOf = ({
+export const serverBeingInitialized = ({
   state: { initialising },
   servers,
-}: Pick<View, 'state' | 'servers'>): string | null =>
+}: Pick<ClusterView, 'state' | 'servers'>): string | null =>
   servers.some(({ name }) => name === initialising) ? initialising : null;
 
 /** Whether this operator has led long enough for a missing report to be meaningful. */
-export function isIntroduced(view: View): boolean {
-  return view.nowMs - view.situation.observation.leadingSinceMs > INTRODUCTION_MS;
+export function hasReportGraceElapsed(view: ClusterView): boolean {
+  return view.nowMs - view.situation.observation.leadingSinceMs > INITIAL_REPORT_GRACE_MS;
 }
 
 /** The tag of the server's volume; null if the volume is empty, foreign, unusable or unknown. */
-export const tagOf = (server: ServerView): VolumeTag | null =>
+export const serverVolumeTag = (server: ServerView): VolumeTag | null =>
   server.volume?.kind === 'tagged' ? server.volume.tag : null;

@@ -1,12 +1,12 @@
-import { type Logins } from './postgres/logins';
+import { type LoginRotations } from './postgres/logins';
 import type { ArchivePauses } from './archive/pause';
 import type { LoadResult, LoadTask } from './backup/load';
 import type { BackupResult, BackupTask } from './backup/task';
 import type { Lsn } from './postgres/lsn';
 import type { DrillFinding } from './remote/drill-finding';
-import type { TrialResult, TrialTask } from './restore/trial';
+import type { ScratchRestoreResult, ScratchRestoreTask } from './restore/scratch-restore';
 import type { RestoreResult, RestoreTask } from './restore/task';
-import type { Contract, Divergence, SyncSet } from './protocol';
+import type { LeaseContract, Divergence, SyncSet } from './protocol';
 
 /**
  * The cluster's state record. It holds everything that must survive an operator and cannot be
@@ -35,7 +35,7 @@ export interface ClusterState {
    * these peers. If null, it may be running without a lease, so missing heartbeats do not prove
    * that it has stopped.
    */
-  readonly contract: Contract | null;
+  readonly contract: LeaseContract | null;
   readonly sync: SyncState;
   /**
    * The servers' image, unless the spec sets one. It changes on request or during the spec's update
@@ -46,26 +46,26 @@ export interface ClusterState {
   /** The last `leaderEpoch` whose operator respected `image`. */
   readonly imageEpoch?: number;
   /** Keeps the operator from reverting a failover or manual promotion to match the spec. */
-  readonly override: Override | null;
+  readonly override: PrimaryOverride | null;
   /** The pending `pgswarm promote` request; null if there is none. */
   readonly request: PromotionRequest | null;
   /** The servers kept stopped by `pgswarm fence`, sorted. */
   readonly fenced: readonly string[];
   /** The logins of roles whose password was changed by `pgswarm password`; absent if none. */
-  readonly logins?: Logins;
+  readonly logins?: LoginRotations;
   /**
    * The fingerprint of the new control key during a root key rotation. Absent if no rotation is in
    * progress or the next keys are not in use yet.
    */
   readonly key?: string;
   /** While set, the operator takes no action but continues to grant leases. */
-  readonly paused: Pause | null;
+  readonly paused: ClusterPause | null;
   /** The rolling restart in progress. */
-  readonly restart: Restart | null;
+  readonly restart: RollingRestart | null;
   /** The pending reclone requests, keyed by server; absent if none. */
-  readonly reclones?: Readonly<Record<string, Reclone>>;
+  readonly reclones?: Readonly<Record<string, RecloneRequest>>;
   /** Counts the rollouts that the operator has started for one spec generation. */
-  readonly rollouts: Rollouts | null;
+  readonly rollouts: RolloutCounter | null;
   /** The servers on which archiving is paused, and when each pause expires. */
   readonly archivePauses: ArchivePauses;
   /** The requested or running load of a dump into the primary. */
@@ -77,13 +77,13 @@ export interface ClusterState {
   /** The active backup schedules, keyed by name. */
   readonly schedules: Readonly<Record<string, ScheduleState>>;
   /** The requested or running restore drill or preview. */
-  readonly rehearsal: TrialTask | null;
-  readonly lastDrill: TrialResult | null;
+  readonly rehearsal: ScratchRestoreTask | null;
+  readonly lastDrill: ScratchRestoreResult | null;
   /** The finding of the last conclusive off-site drill. Local drills do not replace it. */
   readonly offSiteFinding?: DrillFinding;
   /** The active restore drill schedule. */
   readonly drillSchedule: ScheduleState | null;
-  readonly lastPreview: TrialResult | null;
+  readonly lastPreview: ScratchRestoreResult | null;
   /** The requested or running in-place restore. */
   readonly restore: RestoreTask | null;
   readonly lastRestore: RestoreResult | null;
@@ -92,13 +92,13 @@ export interface ClusterState {
   /** Terms that ended in a failover covered by synchronous replication; at most LOSSES_MAX. */
   readonly synchronousTerms?: readonly number[];
   /** The recorded data losses, newest last and limited to `LOSSES_MAX` entries. */
-  readonly losses: readonly Loss[];
+  readonly losses: readonly DataLoss[];
   /** A counter that provides unique ids for role changes, rollouts and restores. */
   readonly changes: number;
   /** The role change in progress. */
   readonly change: RoleChange | null;
   /** The last aborted switchover, recorded to delay its retry. */
-  readonly refusal: Refusal | null;
+  readonly refusal: AbortedSwitchover | null;
   readonly lastChange: LastChange | null;
   /** The cluster's events, newest last and limited to `EVENTS_MAX` entries. */
   readonly events: readonly ClusterEvent[];
@@ -126,7 +126,7 @@ export interface SyncState {
   readonly barrier: Lsn | null;
 }
 
-export interface Override {
+export interface PrimaryOverride {
   /** The number of consecutive overrides. */
   readonly number: number;
   /**
@@ -149,12 +149,12 @@ export interface PromotionRequest {
   readonly primaryIsDead: boolean;
 }
 
-export interface Pause {
+export interface ClusterPause {
   readonly since: string;
   readonly by: string;
 }
 
-export interface Restart {
+export interface RollingRestart {
   readonly id: string;
   /** The servers that remain to be restarted, in order. */
   readonly servers: readonly string[];
@@ -163,7 +163,7 @@ export interface Restart {
 }
 
 /** A user's request to replace a standby's data. */
-export interface Reclone {
+export interface RecloneRequest {
   readonly id: string;
   readonly by: string;
 }
@@ -182,7 +182,7 @@ export interface Rollout {
   readonly primary: 'first' | 'relieved' | 'last';
 }
 
-export interface Rollouts {
+export interface RolloutCounter {
   readonly generation: number;
   /** When the first rollout began (ISO 8601). */
   readonly since: string;
@@ -204,7 +204,7 @@ export interface ScheduleState {
  * A known or possible data loss. It is unknown while `measured` is null. When the old primary
  * rejoins, the entry is completed, or removed if no commit is missing.
  */
-export interface Loss {
+export interface DataLoss {
   /** The term that ended with this loss. */
   readonly term: number;
   readonly server: string;
@@ -271,7 +271,7 @@ export interface RoleChange {
 /** `none` is used only if the new primary is proven to have every acknowledged commit. */
 export type LossVerdict = 'none' | 'unknown' | 'measured';
 
-export interface Refusal {
+export interface AbortedSwitchover {
   readonly generation: number;
   readonly to: string;
   readonly because: string;

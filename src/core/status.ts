@@ -1,44 +1,57 @@
 /** The cluster status shown to users. The format of `status -o json` is a stable interface. */
 import { type ArchiveStatus } from './archive/status';
 import { type BackupResult } from './backup/task';
-import { type TrialResult } from './restore/trial';
+import { type ScratchRestoreResult } from './restore/scratch-restore';
 import { type VolumeSpace } from './disk-space';
 import { isSameImage, recordedImage } from './swarm/image';
-import { backupsOf, schedulesOf, type BackupStatus, type ScheduleStatus } from './backup/status';
-import { archiveFigures, dataVolumeFigures } from './conditions/figures';
-import { AWAITING_EVIDENCE, conditionOf, type Condition } from './conditions/tracking';
-import { REQUIRED_FOR_SERVICE, verdictsOf } from './conditions/verdicts';
-import { warningsOf, type Warning } from './conditions/warnings';
+import {
+  buildBackupStatuses,
+  buildScheduleStatuses,
+  type BackupStatus,
+  type ScheduleStatus,
+} from './backup/status';
+import { archiveStatusForDisplay, dataVolumeForDisplay } from './conditions/measurements';
+import { AWAITING_EVIDENCE, verdictToCondition, type Condition } from './conditions/tracking';
+import { REQUIRED_CONDITION_TYPES, evaluateConditions } from './conditions/verdicts';
+import { collectWarnings, type Warning } from './conditions/warnings';
 import { type WorkerReport } from './workers';
-import { isFollowing } from './servers/following';
+import { isReplicatingAsDeclared } from './servers/following';
 import { volumeObstacle } from './servers/volume';
-import { followingOf, isFed, type Following } from './replication/cascade';
-import { describeFeed, isDelayed } from './replication/delayed';
+import {
+  buildUpstreamStatus,
+  isReceivingPrimaryData,
+  type UpstreamStatus,
+} from './replication/cascade';
+import { describeReplicationMode, isDelayed } from './replication/delayed';
 import { switchoverObstacle } from './failover/switchover-obstacle';
-import { type Followed } from './git/source';
+import { type AppliedGitRevision } from './git/source';
 import { lagBytes } from './postgres/lsn';
 import { type Connections } from './protocol';
 import { type Decision } from './decide';
 import { offSiteStatus, type OffSiteStatus } from './remote/status';
-import { isIdle, isShared, whyNotReady } from './shared-storage/shared-storage';
-import { endpointNodes, type ServerView, type View } from './situation';
+import {
+  isIdleOnSharedStorage,
+  usesSharedStorage,
+  sharedTakeoverObstacle,
+} from './shared-storage/shared-storage';
+import { endpointNodes, type ServerView, type ClusterView } from './situation';
 import { type SpecSource } from './spec/spec';
 import {
   type LastChange,
-  type Loss,
-  type Override,
-  type Pause,
+  type DataLoss,
+  type PrimaryOverride,
+  type ClusterPause,
   type PromotionRequest,
 } from './state';
-import { badlyPlacedLead } from './failover/swarm-lead';
-import { lossOf, type Subscription } from './replication/lost-changes';
-import { seenFromUpstream, type ReplicationStatus } from './replication/seen-from-upstream';
-import { describeSet } from './replication/sync';
-import { unsafeSlotsOf, type UnsafeSlot } from './replication/subscribers';
+import { findSwarmLeaderOnPrimaryNode } from './failover/swarm-lead';
+import { findSubscriptionLoss, type Subscription } from './replication/lost-changes';
+import { buildReplicationStatus, type ReplicationStatus } from './replication/replication-status';
+import { describeSyncSet } from './replication/sync';
+import { findUnsafeSlots, type UnsafeSlot } from './replication/subscribers';
 
 export type { BackupStatus, ScheduleStatus } from './backup/status';
 export type { Condition } from './conditions/tracking';
-export type { SourceTrouble } from './conditions/verdict';
+export type { SourceProblem } from './conditions/verdict';
 
 export interface Status {
   readonly cluster: string;
@@ -55,7 +68,7 @@ export interface Status {
   /** The origin of the current spec, and when it was applied. */
   readonly source: SpecSource & { readonly appliedAt: string };
   /** The last revision taken from the Git repository; null if there has been none. */
-  readonly followed: Followed | null;
+  readonly followed: AppliedGitRevision | null;
   readonly phase: Phase;
   readonly paused: boolean;
   readonly primary: string | null;
@@ -63,17 +76,17 @@ export interface Status {
   readonly term: number;
   readonly timeline: number | null;
   /** Why the primary intentionally differs from the declared one. */
-  readonly override: Override | null;
-  readonly pause: Pause | null;
+  readonly override: PrimaryOverride | null;
+  readonly pause: ClusterPause | null;
   /** The user's pending promotion request. */
   readonly request: PromotionRequest | null;
-  readonly synchronous: Synchronous | null;
+  readonly synchronous: SynchronousStatus | null;
   /** Null if the primary needs no lease. */
   readonly lease: Lease | null;
   /** Data lost in failovers, newest last. */
-  readonly losses: readonly Loss[];
+  readonly losses: readonly DataLoss[];
   /** Data discarded by accepted restores, newest last. */
-  readonly givenUp: readonly Loss[];
+  readonly givenUp: readonly DataLoss[];
   readonly servers: readonly ServerStatus[];
   readonly conditions: readonly Condition[];
   /** Absent if the operator predates 0.3.0. */
@@ -86,7 +99,7 @@ export interface Status {
   readonly lastBackup: BackupResult | null;
   /** A description of the requested or running restore drill or preview; null if there is none. */
   readonly rehearsalUnderWay: string | null;
-  readonly lastDrill: TrialResult | null;
+  readonly lastDrill: ScratchRestoreResult | null;
   /** The backups and their locations, oldest first. */
   readonly backups: readonly BackupStatus[];
   /** Absent if no off-site copy is configured. */
@@ -121,7 +134,7 @@ export type Phase =
   | 'Deleting';
 
 /** The synchronous sets as text, such as `1 of pg2, pg3`. */
-export interface Synchronous {
+export interface SynchronousStatus {
   /** The set assigned to the primary; null if commits wait for no standby. */
   readonly wanted: string | null;
   /** The set known to hold every acknowledged commit; null if there is no guarantee. */
@@ -152,7 +165,7 @@ export interface ServerStatus {
   /** Whether the standby is streaming, as confirmed by its upstream. */
   readonly streaming: boolean;
   /** Absent unless the server is running as a standby and has a declared upstream. */
-  readonly follows?: Following;
+  readonly follows?: UpstreamStatus;
   /** Whether this is a delayed standby. */
   readonly late: boolean;
   readonly timeline: number | null;
@@ -181,10 +194,10 @@ export interface ServerStatus {
 }
 
 /** The leader passes its tracked conditions, which include the grace period and `since`. */
-export function statusOf(
-  view: View,
+export function buildClusterStatus(
+  view: ClusterView,
   decision: Decision,
-  conditions: readonly Condition[] = verdictsOf(view, decision).map(conditionOf),
+  conditions: readonly Condition[] = evaluateConditions(view, decision).map(verdictToCondition),
 ): Status {
   const { spec, state } = view;
   return {
@@ -208,47 +221,53 @@ export function statusOf(
     givenUp: state.losses.filter(({ isGivenUp }) => isGivenUp === true),
     servers: view.servers.map((server) => serverStatus(view, server)),
     conditions,
-    warnings: warningsOf(view),
+    warnings: collectWarnings(view),
     endpoints: endpointsOf(view),
     lastChange: state.lastChange,
-    backupUnderWay: wordsOf('backup-waits', decision),
+    backupUnderWay: findingMessage('backup-waits', decision),
     lastBackup: state.lastBackup,
-    rehearsalUnderWay: wordsOf('rehearsal-waits', decision),
+    rehearsalUnderWay: findingMessage('rehearsal-waits', decision),
     lastDrill: state.lastDrill,
-    backups: backupsOf(view),
+    backups: buildBackupStatuses(view),
     ...offSiteStatus(view),
     ...swarmLeadOf(view),
     ...subscriptionsOf(view),
-    ...unsafeSlotsOf(view),
-    schedules: schedulesOf(view),
+    ...findUnsafeSlots(view),
+    schedules: buildScheduleStatuses(view),
     decision: { rule: decision.rule, because: decision.because },
   };
 }
 
-function subscriptionsOf({ primary, state }: View): Pick<Status, 'subscriptions'> {
+function subscriptionsOf({ primary, state }: ClusterView): Pick<Status, 'subscriptions'> {
   const { subscriptions = [] } = primary?.report?.logical ?? {};
   if (subscriptions.length === 0) return {};
   return {
     subscriptions: subscriptions.map((each) => {
-      const loss = lossOf(state.losses, each);
+      const loss = findSubscriptionLoss(state.losses, each);
       return loss === null ? each : { ...each, lacksSince: loss.at };
     }),
   };
 }
 
-function swarmLeadOf({ primary, swarm }: View): Pick<Status, 'swarmLead'> {
+function swarmLeadOf({ primary, swarm }: ClusterView): Pick<Status, 'swarmLead'> {
   const node = primary?.nodeId ?? null;
-  const lead = node === null ? null : badlyPlacedLead(swarm?.nodes ?? [], new Set([node]));
+  const lead =
+    node === null ? null : findSwarmLeaderOnPrimaryNode(swarm?.nodes ?? [], new Set([node]));
   return lead === null ? {} : { swarmLead: lead.hostname };
 }
 
-function imagesOf({ spec, state, swarm, situation }: View): Pick<Status, 'image' | 'upgrade'> {
+function imagesOf({
+  spec,
+  state,
+  swarm,
+  situation,
+}: ClusterView): Pick<Status, 'image' | 'upgrade'> {
   if (spec.image !== null) return { image: spec.image };
   const image = recordedImage(state, swarm?.services ?? [], situation.image);
   return isSameImage(image, situation.image) ? { image } : { image, upgrade: situation.image };
 }
 
-function phaseOf(view: View, conditions: readonly Condition[]): Phase {
+function phaseOf(view: ClusterView, conditions: readonly Condition[]): Phase {
   if (view.situation.record.deletion !== null) return 'Deleting';
   if (view.state.systemIdentifier === null) return 'Creating';
   const { change, paused } = view.state;
@@ -258,18 +277,18 @@ function phaseOf(view: View, conditions: readonly Condition[]): Phase {
   return conditions.every(({ status }) => status === 'True') ? 'Ready' : 'Degraded';
 }
 
-function synchronousOf({ state, spec }: View): Synchronous | null {
+function synchronousOf({ state, spec }: ClusterView): SynchronousStatus | null {
   const { wanted, guaranteed } = state.sync;
   const isConcerned =
     wanted !== null || guaranteed !== null || spec.replication.synchronous !== null;
   if (!isConcerned) return null;
   return {
-    wanted: wanted === null ? null : describeSet(wanted),
-    guaranteed: guaranteed === null ? null : describeSet(guaranteed),
+    wanted: wanted === null ? null : describeSyncSet(wanted),
+    guaranteed: guaranteed === null ? null : describeSyncSet(guaranteed),
   };
 }
 
-function leaseOf({ state, situation, nowMs }: View): Lease | null {
+function leaseOf({ state, situation, nowMs }: ClusterView): Lease | null {
   if (state.contract === null) return null;
   const ends = situation.observation.grants.map(({ endsAtMs }) => endsAtMs - nowMs);
   const leftMs = ends.length === 0 ? null : Math.max(0, Math.round(Math.max(...ends)));
@@ -284,43 +303,43 @@ export const isServing = (status: Status): boolean =>
 /** The first condition that prevents a waiting command from reporting success. */
 export const unmetRequirement = ({ conditions }: Status): Condition | undefined =>
   conditions
-    .filter(({ type }) => REQUIRED_FOR_SERVICE.includes(type))
+    .filter(({ type }) => REQUIRED_CONDITION_TYPES.includes(type))
     .find(({ status, reason }) => status === 'False' || reason === AWAITING_EVIDENCE);
 
-function endpointsOf({ spec: { endpoint, servers }, swarm }: View): readonly string[] {
+function endpointsOf({ spec: { endpoint, servers }, swarm }: ClusterView): readonly string[] {
   if (endpoint === undefined) return [];
   const nodes = endpointNodes(endpoint.nodes ?? servers.map(({ node }) => node), swarm);
   return [...new Set(nodes.map(({ address }) => `${address}:${endpoint.port}`))];
 }
 
-function serverStatus(view: View, server: ServerView): ServerStatus {
-  const follows = followingOf(view, server);
+function serverStatus(view: ClusterView, server: ServerView): ServerStatus {
+  const follows = buildUpstreamStatus(view, server);
   const { workers, certificateExpiresAt } = server.report ?? {};
   return {
     name: server.name,
     node: server.nodeName,
     address: addressOf(view, server),
-    role: isIdle(server, view) ? 'standby' : roleOf(server),
+    role: isIdleOnSharedStorage(server, view) ? 'standby' : roleOf(server),
     state: stateOf(view, server),
     known: server.report !== null,
-    streaming: isFed(server, view),
+    streaming: isReceivingPrimaryData(server, view),
     ...(follows === null ? {} : { follows }),
     late: isDelayed(server.spec),
     ...positionsOf(view, server),
     ...replicationOf(view, server),
     connections: (server.asPrimary ?? server.asStandby)?.connections ?? null,
-    dataVolume: dataVolumeFigures(server.report),
-    archive: archiveFigures(server.report, view.situation.now),
+    dataVolume: dataVolumeForDisplay(server.report),
+    archive: archiveStatusForDisplay(server.report, view.situation.now),
     ...(workers === undefined ? {} : { workers }),
     ...(certificateExpiresAt === undefined ? {} : { certificateExpiresAt }),
-    ...eligibility(view, server),
+    ...switchoverEligibility(view, server),
   };
 }
 
-const wordsOf = (wanted: string, { findings }: Decision): string | null =>
+const findingMessage = (wanted: string, { findings }: Decision): string | null =>
   findings.find(({ rule }) => rule === wanted)?.because ?? null;
 
-function addressOf(view: View, { nodeId, spec }: ServerView): string | null {
+function addressOf(view: ClusterView, { nodeId, spec }: ServerView): string | null {
   const node = view.swarm?.nodes.find(({ id }) => id === nodeId);
   return node === undefined ? null : `${node.address}:${String(spec.port)}`;
 }
@@ -331,7 +350,7 @@ function roleOf({ asPrimary, asStandby }: ServerView): ServerStatus['role'] {
 }
 
 function positionsOf(
-  view: View,
+  view: ClusterView,
   { asPrimary, asStandby }: ServerView,
 ): Pick<ServerStatus, 'timeline' | 'receivedLsn' | 'replayedLsn' | 'lagBytes'> {
   if (asPrimary !== null) {
@@ -348,10 +367,10 @@ function positionsOf(
 }
 
 function replicationOf(
-  view: View,
+  view: ClusterView,
   server: ServerView,
 ): Pick<ServerStatus, 'replication' | 'replayHeldBy'> {
-  const replication = seenFromUpstream(view, server);
+  const replication = buildReplicationStatus(view, server);
   const heldBy = server.asStandby?.heldBy;
   return {
     ...(replication === null ? {} : { replication }),
@@ -359,31 +378,37 @@ function replicationOf(
   };
 }
 
-function stateOf(view: View, server: ServerView): string {
+function stateOf(view: ClusterView, server: ServerView): string {
   const { report } = server;
   if (report === null) return 'unknown';
   if (report.busy !== null) return report.busy;
   if (server.asPrimary !== null) return 'running';
   if (server.asStandby !== null) return standbyState(server, view);
-  if (isIdle(server, view) && report.problem === null && report.postgres.state === 'stopped') {
-    return whyNotReady(server, view) === null ? 'ready to take over' : 'not ready';
+  if (
+    isIdleOnSharedStorage(server, view) &&
+    report.problem === null &&
+    report.postgres.state === 'stopped'
+  ) {
+    return sharedTakeoverObstacle(server, view) === null ? 'ready to take over' : 'not ready';
   }
   return report.problem === null
     ? report.postgres.state
     : `${report.postgres.state} (${report.problem.reason})`;
 }
 
-function standbyState(server: ServerView, view: View): string {
-  const streams = isFed(server, view);
+function standbyState(server: ServerView, view: ClusterView): string {
+  const streams = isReceivingPrimaryData(server, view);
   if (!isDelayed(server.spec)) return streams ? 'streaming' : 'not streaming';
-  return isFollowing(server, view) ? describeFeed(server.spec, streams) : 'behind the archive';
+  return isReplicatingAsDeclared(server, view)
+    ? describeReplicationMode(server.spec, streams)
+    : 'behind the archive';
 }
 
 /**
  * Whether a switchover to this server could begin now and, if not, the reason that the rule gives.
  */
-export function eligibility(
-  view: View,
+export function switchoverEligibility(
+  view: ClusterView,
   server: ServerView,
 ): { readonly eligible: boolean; readonly because: string } {
   if (server.name === view.state.primary)
@@ -392,7 +417,7 @@ export function eligibility(
   return because === null
     ? {
         eligible: true,
-        because: isShared(view)
+        because: usesSharedStorage(view)
           ? 'the server can read the data on the shared storage'
           : 'the standby is streaming and its lag is within the limit',
       }

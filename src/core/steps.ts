@@ -6,15 +6,15 @@
 import type { SecretPurpose } from './names';
 import type { ClusterState } from './state';
 
-export type Step = SwarmStep | RecordStep | ForgetStep;
+export type Step = SwarmStep | RecordStep | RemoveRecordsStep;
 
 export type SwarmStep =
-  | { readonly kind: 'create-network'; readonly network: NetworkDesired }
-  | { readonly kind: 'create-secret'; readonly secret: SecretDesired }
-  | { readonly kind: 'create-service'; readonly service: ServiceDesired }
+  | { readonly kind: 'create-network'; readonly network: DesiredNetwork }
+  | { readonly kind: 'create-secret'; readonly secret: DesiredSecret }
+  | { readonly kind: 'create-service'; readonly service: DesiredService }
   | {
       readonly kind: 'update-service';
-      readonly service: ServiceDesired;
+      readonly service: DesiredService;
       readonly id: string;
       readonly version: number;
       /** The paths that differ, for display. */
@@ -47,7 +47,7 @@ export interface RecordStep {
   readonly summary: string;
 }
 
-export interface NetworkDesired {
+export interface DesiredNetwork {
   readonly name: string;
   readonly cluster: string;
   /** If absent, Docker chooses the subnet. */
@@ -57,29 +57,29 @@ export interface NetworkDesired {
 }
 
 /** Removes the cluster's records. This is the last step of a deletion. */
-export interface ForgetStep {
+export interface RemoveRecordsStep {
   readonly kind: 'forget';
   readonly cluster: string;
 }
 
 /** Describes a secret without its value, which the adapter derives from the root key. */
-export interface SecretDesired {
+export interface DesiredSecret {
   readonly name: string;
   readonly cluster: string;
   readonly purpose: SecretPurpose;
 }
 
-export interface ServiceDesired {
+export interface DesiredService {
   readonly name: string;
   readonly server: string;
   /** The service is an endpoint on the node of `server`, rather than the server itself. */
   readonly isEndpoint?: true;
   /** Docker's `ServiceSpec`, with network and secret names still to be replaced by their ids. */
-  readonly spec: ServiceSpecDesired;
+  readonly spec: DesiredServiceSpec;
 }
 
 /** The part of Docker's ServiceSpec that pgswarm decides (Docker API v1.41, `ServiceCreate`). */
-export interface ServiceSpecDesired {
+export interface DesiredServiceSpec {
   readonly Name: string;
   readonly Labels: Readonly<Record<string, string>>;
   readonly TaskTemplate: {
@@ -97,7 +97,7 @@ export interface ServiceSpecDesired {
 }
 
 /** A one-line description of a step, used in plans, events and logs. */
-export function describe(step: Step): string {
+export function describeStep(step: Step): string {
   switch (step.kind) {
     case 'create-network':
       return `create the overlay network ${step.network.name}${step.network.subnet === undefined ? '' : ` (${step.network.subnet})`}`;

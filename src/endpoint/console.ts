@@ -11,7 +11,7 @@ export interface ConsoleAddress {
 
 const CONNECT_MAX_MS = 2000;
 
-export async function openConsole({ directory, port }: ConsoleAddress): Promise<Client> {
+export async function openAdminConsole({ directory, port }: ConsoleAddress): Promise<Client> {
   const client = new Client({
     host: directory,
     port,

@@ -41,7 +41,7 @@ export function parseEnvironment(variables: NodeJS.ProcessEnv): EndpointEnvironm
 }
 
 /** Reads the hex-encoded endpoint key from its mounted secret. */
-export async function readKey({ secretsDirectory }: EndpointEnvironment): Promise<Buffer> {
+export async function readEndpointKey({ secretsDirectory }: EndpointEnvironment): Promise<Buffer> {
   const key = Buffer.from(
     (await readFile(join(secretsDirectory, 'endpoint'), 'utf8')).trim(),
     'hex',

@@ -12,10 +12,14 @@ import { type Client } from 'pg';
 import { type EndpointLogin } from '../adapters/keys';
 import { type Log } from '../adapters/log';
 import { type TlsFiles } from '../adapters/tls/certificates';
-import { renderPooler, versionOf, type PoolerMachine } from '../core/endpoint/pgbouncer';
+import {
+  renderPgBouncerConfig,
+  parsePgBouncerVersion,
+  type PoolerEnvironment,
+} from '../core/endpoint/pgbouncer';
 import { type Route, type RouteReport } from '../core/endpoint/route';
-import { messageOf } from '../core/errors';
-import { openConsole } from './console';
+import { errorMessage } from '../core/errors';
+import { openAdminConsole } from './console';
 
 export interface PoolerOptions {
   readonly directory: string;
@@ -39,17 +43,17 @@ const END_MAX_MS = 8000;
 
 export class Pooler {
   readonly #options: PoolerOptions;
-  readonly #machine: PoolerMachine;
+  readonly #machine: PoolerEnvironment;
   readonly #child: ChildProcess;
   readonly exited: Promise<void>;
   #console: Client;
   /** A separate connection for PAUSE, which blocks while any transaction is open. */
-  #pausing: Client;
-  #wanted: Route = { kind: 'held', because: 'no server has reported its status yet' };
+  #pauseConnection: Client;
+  #desiredRoute: Route = { kind: 'held', because: 'no server has reported its status yet' };
   #applied: Route | null = null;
   #isApplying = false;
   #isPaused = false;
-  #isHeld = false;
+  #isDrained = false;
   #hasEnded = false;
 
   static async begin(options: PoolerOptions): Promise<Pooler> {
@@ -62,7 +66,9 @@ export class Pooler {
       hba: join(directory, 'hba.conf'),
       tls,
     };
-    const version = versionOf(execFileSync(PROGRAM, ['--version'], { encoding: 'utf8' }));
+    const version = parsePgBouncerVersion(
+      execFileSync(PROGRAM, ['--version'], { encoding: 'utf8' }),
+    );
     const machine = { port, role: login.role, files, version };
     await writeFile(files.users, `"${login.role}" "${login.password}"\n`, { mode: 0o600 });
     await writeSettings(machine, []);
@@ -71,18 +77,18 @@ export class Pooler {
     });
     const exited = once(child, 'exit').then(() => undefined);
     const address = { directory, port };
-    const first = await untilOpen(async () => await openConsole(address), exited);
+    const first = await retryUntilListening(async () => await openAdminConsole(address), exited);
     return new Pooler(options, machine, {
       child,
       exited,
       first,
-      second: await openConsole(address),
+      second: await openAdminConsole(address),
     });
   }
 
   private constructor(
     options: PoolerOptions,
-    machine: PoolerMachine,
+    machine: PoolerEnvironment,
     started: {
       readonly child: ChildProcess;
       readonly exited: Promise<void>;
@@ -97,7 +103,7 @@ export class Pooler {
       this.#hasEnded = true;
     });
     this.#console = started.first;
-    this.#pausing = started.second;
+    this.#pauseConnection = started.second;
     for (const stream of [started.child.stdout, started.child.stderr]) {
       if (stream === null) continue;
       createInterface(stream).on('line', (line) => options.log.info('PgBouncer', { line }));
@@ -107,13 +113,13 @@ export class Pooler {
 
   /** Whether no transaction is open on the server and none will start. */
   hasLeft(server: string): boolean {
-    if (this.#isHeld) return true;
+    if (this.#isDrained) return true;
     const route = this.#applied;
     return route?.kind === 'open' && route.to.every((each) => each.server !== server);
   }
 
   send(route: Route): void {
-    this.#wanted = route;
+    this.#desiredRoute = route;
     void this.#apply();
   }
 
@@ -136,17 +142,17 @@ export class Pooler {
   async #apply(): Promise<void> {
     if (this.#isApplying) return;
     this.#isApplying = true;
-    while (this.#applied !== this.#wanted) {
-      const route = this.#wanted;
+    while (this.#applied !== this.#desiredRoute) {
+      const route = this.#desiredRoute;
       try {
-        if (route.kind === 'held') await this.#hold();
+        if (route.kind === 'held') await this.#pause();
         else await this.#open(route.to);
         this.#applied = route;
         if (route.kind === 'open') this.#options.onLeft();
       } catch (error) {
         this.#options.log.error('Could not update the routing in PgBouncer; retrying', {
           route: route.kind,
-          error: messageOf(error),
+          error: errorMessage(error),
         });
         await sleep(START_POLL_MS);
       }
@@ -154,39 +160,39 @@ export class Pooler {
     this.#isApplying = false;
   }
 
-  async #hold(): Promise<void> {
+  async #pause(): Promise<void> {
     if (this.#isPaused) return;
     this.#isPaused = true;
-    const pausing = this.#pausing;
+    const pausing = this.#pauseConnection;
     void pausing.query('PAUSE').then(
-      () => this.#held(pausing),
+      () => this.#markDrained(pausing),
       (error: unknown) => {
         // Expected if the connection was replaced because the pause was cancelled.
-        if (pausing !== this.#pausing) return;
-        this.#options.log.warn('Could not pause PgBouncer', { error: messageOf(error) });
+        if (pausing !== this.#pauseConnection) return;
+        this.#options.log.warn('Could not pause PgBouncer', { error: errorMessage(error) });
       },
     );
     // With session pooling, a client holds its server connection until it disconnects. Close those
     // that are not in a transaction.
     await this.#console.query('RECONNECT');
-    void this.#untilHeld();
+    void this.#waitUntilDrained();
   }
 
   /**
    * Wakes PgBouncer repeatedly. When idle, it checks whether a pause is complete only three times
    * per second.
    */
-  async #untilHeld(): Promise<void> {
-    while (this.#isPaused && !this.#isHeld && !this.#hasEnded) {
+  async #waitUntilDrained(): Promise<void> {
+    while (this.#isPaused && !this.#isDrained && !this.#hasEnded) {
       // Only a wake-up call. If the console is broken, the next route change logs the error.
       await this.#console.query('SHOW VERSION').catch(() => undefined);
       await sleep(HELD_POLL_MS);
     }
   }
 
-  #held(pausing: Client): void {
-    if (pausing !== this.#pausing || !this.#isPaused) return;
-    this.#isHeld = true;
+  #markDrained(pausing: Client): void {
+    if (pausing !== this.#pauseConnection || !this.#isPaused) return;
+    this.#isDrained = true;
     this.#options.onLeft();
   }
 
@@ -195,21 +201,23 @@ export class Pooler {
     await this.#console.query('RELOAD');
     if (this.#isPaused) {
       await this.#console.query('RESUME');
-      const wasHeld = this.#isHeld;
+      const wasHeld = this.#isDrained;
       this.#isPaused = false;
-      this.#isHeld = false;
-      if (!wasHeld) await this.#renewPausing();
+      this.#isDrained = false;
+      if (!wasHeld) await this.#reopenPauseConnection();
     }
-    await this.#endOthers(to.map(({ address }) => address));
+    await this.#closeStaleSessions(to.map(({ address }) => address));
   }
 
   /** Replaces the PAUSE connection, which is still blocked on the cancelled command. */
-  async #renewPausing(): Promise<void> {
-    const given = this.#pausing;
+  async #reopenPauseConnection(): Promise<void> {
+    const given = this.#pauseConnection;
     const { directory, port } = this.#options;
-    this.#pausing = await openConsole({ directory, port });
+    this.#pauseConnection = await openAdminConsole({ directory, port });
     void given.end().catch((error: unknown) => {
-      this.#options.log.warn('Could not close a console connection', { error: messageOf(error) });
+      this.#options.log.warn('Could not close a console connection', {
+        error: errorMessage(error),
+      });
     });
   }
 
@@ -217,7 +225,7 @@ export class Pooler {
    * Disconnects clients of servers that are no longer in the route. If a server is down, they would
    * otherwise hang until TCP times out.
    */
-  async #endOthers(addresses: readonly string[]): Promise<void> {
+  async #closeStaleSessions(addresses: readonly string[]): Promise<void> {
     const { rows: servers } = await this.#console.query<ServerRow>('SHOW SERVERS');
     const left = servers.filter(({ addr, link }) => link !== '' && !addresses.includes(addr));
     if (left.length === 0) return;
@@ -227,7 +235,9 @@ export class Pooler {
       if (client?.id === undefined) continue;
       await this.#console.query(`KILL_CLIENT ${client.id}`).catch((error: unknown) => {
         // The client may have disconnected in the meantime.
-        this.#options.log.warn('Could not close a client connection', { error: messageOf(error) });
+        this.#options.log.warn('Could not close a client connection', {
+          error: errorMessage(error),
+        });
       });
     }
     this.#options.log.info('Closed client sessions on a server that is no longer in use', {
@@ -248,15 +258,19 @@ interface ClientRow {
   readonly id?: string;
 }
 
-const settingsFile = ({ files }: PoolerMachine): string => join(files.directory, 'pgbouncer.ini');
+const settingsFile = ({ files }: PoolerEnvironment): string =>
+  join(files.directory, 'pgbouncer.ini');
 
-async function writeSettings(machine: PoolerMachine, to: readonly RouteReport[]): Promise<void> {
+async function writeSettings(
+  machine: PoolerEnvironment,
+  to: readonly RouteReport[],
+): Promise<void> {
   const hba = to[0]?.settings.hba;
-  if (hba !== undefined) await writeWhole(machine.files.hba, `${hba.join('\n')}\n`);
-  await writeWhole(settingsFile(machine), renderPooler(to, machine));
+  if (hba !== undefined) await writeAtomically(machine.files.hba, `${hba.join('\n')}\n`);
+  await writeAtomically(settingsFile(machine), renderPgBouncerConfig(to, machine));
 }
 
-async function writeWhole(path: string, text: string): Promise<void> {
+async function writeAtomically(path: string, text: string): Promise<void> {
   await writeFile(`${path}.new`, text, { mode: 0o600 });
   await rename(`${path}.new`, path);
 }
@@ -264,7 +278,7 @@ async function writeWhole(path: string, text: string): Promise<void> {
 /**
  * Retries `open` until PgBouncer is listening. Throws if PgBouncer exits or START_MAX_MS passes.
  */
-async function untilOpen<T>(open: () => Promise<T>, exited: Promise<void>): Promise<T> {
+async function retryUntilListening<T>(open: () => Promise<T>, exited: Promise<void>): Promise<T> {
   const giveUpAtMs = performance.now() + START_MAX_MS;
   const gone = new AbortController();
   void exited.then(() => gone.abort());

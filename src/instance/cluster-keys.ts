@@ -8,20 +8,20 @@ import { join } from 'node:path';
 import { OperatingError } from '../core/errors';
 import { REPLICATION_ROLE } from '../core/names';
 
-export interface Secrets {
+export interface ServerSecrets {
   readonly control: Buffer;
   readonly replication: string;
   readonly owner: string;
 }
 
-export class ClusterKeys implements Secrets {
-  readonly #present: Secrets;
-  readonly #next: Secrets | null;
+export class ClusterKeys implements ServerSecrets {
+  readonly #present: ServerSecrets;
+  readonly #next: ServerSecrets | null;
   #isNextInUse = false;
   /** Paths of existing password files to update on rotation. */
   readonly #passfiles: string[] = [];
 
-  constructor(present: Secrets, next: Secrets | null) {
+  constructor(present: ServerSecrets, next: ServerSecrets | null) {
     this.#present = present;
     this.#next = next;
   }
@@ -52,23 +52,23 @@ export class ClusterKeys implements Secrets {
   }
 
   /** Registers password files to be rewritten when the active password changes. */
-  keepIn(...passfiles: readonly string[]): void {
+  registerPasswordFiles(...passfiles: readonly string[]): void {
     this.#passfiles.push(...passfiles);
   }
 
   use(isNext: boolean): void {
     if (isNext === this.#isNextInUse) return;
     this.#isNextInUse = isNext;
-    for (const path of this.#passfiles) rewrite(path, passwordLine(this));
+    for (const path of this.#passfiles) rewrite(path, formatPgpassEntry(this));
   }
 
-  get #inUse(): Secrets {
+  get #inUse(): ServerSecrets {
     return this.#isNextInUse ? (this.#next ?? this.#present) : this.#present;
   }
 }
 
 /** A password file entry for the replication role (manual: "The Password File"). */
-export const passwordLine = ({ replication }: Pick<Secrets, 'replication'>): string =>
+export const formatPgpassEntry = ({ replication }: Pick<ServerSecrets, 'replication'>): string =>
   `*:*:*:${REPLICATION_ROLE}:${replication}\n`;
 
 /**
@@ -102,16 +102,16 @@ export async function readClusterKeys(directory: string): Promise<ClusterKeys> {
     owner: await read('owner'),
   };
   return new ClusterKeys(
-    secretsOf(present),
-    next === null ? null : secretsOf(JSON.parse(next) as typeof present),
+    parseSecrets(present),
+    next === null ? null : parseSecrets(JSON.parse(next) as typeof present),
   );
 }
 
-const secretsOf = ({
+const parseSecrets = ({
   control,
   replication,
   owner,
-}: Readonly<Record<keyof Secrets, string>>): Secrets => ({
+}: Readonly<Record<keyof ServerSecrets, string>>): ServerSecrets => ({
   control: Buffer.from(control, 'hex'),
   replication,
   owner,

@@ -2,7 +2,7 @@
 import { type RouteReport } from '../core/endpoint/route';
 import { type Assignment, type PostgresReport } from '../core/protocol';
 
-export interface SeenForEndpoints {
+export interface RouteReportInput {
   readonly assignment: Assignment | null;
   readonly postgres: PostgresReport;
   /** The server is isolated from clients, and writes to it may be discarded. */
@@ -13,7 +13,7 @@ export interface SeenForEndpoints {
 }
 
 /** Returns null if no endpoint is configured or this server's address is unknown. */
-export function reportForEndpoints(seen: SeenForEndpoints): RouteReport | null {
+export function buildRouteReport(seen: RouteReportInput): RouteReport | null {
   const { assignment, address, port } = seen;
   const endpoint = assignment?.settings.endpoint;
   if (assignment === null || endpoint === undefined || address === null) return null;
@@ -21,7 +21,7 @@ export function reportForEndpoints(seen: SeenForEndpoints): RouteReport | null {
   return {
     server,
     term,
-    serves: whatItServes(seen, assignment),
+    serves: determineServedTraffic(seen, assignment),
     isEnding: task.kind === 'stop',
     address,
     port,
@@ -31,8 +31,8 @@ export function reportForEndpoints(seen: SeenForEndpoints): RouteReport | null {
   };
 }
 
-function whatItServes(
-  { postgres, isSecluded }: SeenForEndpoints,
+function determineServedTraffic(
+  { postgres, isSecluded }: RouteReportInput,
   { settings }: Assignment,
 ): RouteReport['serves'] {
   if (isSecluded) return 'nothing';

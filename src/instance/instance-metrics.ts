@@ -1,12 +1,16 @@
 /** The instance manager's Prometheus metrics: current state and event counters. */
 import { type ControlPort } from '../adapters/control/client';
-import { Exposition } from '../adapters/metrics/exposition';
-import { processSource } from '../adapters/metrics/process-source';
-import { instanceEventFamilies, instanceFamilies, instanceSamples } from '../core/metrics/instance';
-import { judgeHealth, type Health } from './health-server';
+import { MetricsRegistry } from '../adapters/metrics/exposition';
+import { processMetricSource } from '../adapters/metrics/process-source';
+import {
+  instanceEventMetricFamilies,
+  instanceMetricFamilies,
+  collectInstanceSamples,
+} from '../core/metrics/instance';
+import { checkInstanceHealth, type InstanceHealth } from './health-server';
 
 /** Records PostgreSQL lifecycle events. */
-export interface PostgresMeter {
+export interface PostgresMetricsRecorder {
   started(): void;
   /** The postmaster exited unexpectedly. */
   crashed(): void;
@@ -14,31 +18,31 @@ export interface PostgresMeter {
 }
 
 /** Records the results of WAL archiving. */
-export interface ArchiveMeter {
+export interface ArchiveMetricsRecorder {
   /** `bytes` of WAL, before compression. */
   archived(bytes: number, durationMs: number): void;
   archiveFailed(): void;
 }
 
-export class InstanceMetrics implements PostgresMeter, ArchiveMeter {
-  readonly exposition: Exposition;
+export class InstanceMetrics implements PostgresMetricsRecorder, ArchiveMetricsRecorder {
+  readonly exposition: MetricsRegistry;
   readonly #events;
 
   constructor({ cluster, server }: { readonly cluster: string; readonly server: string }) {
-    this.exposition = new Exposition({ cluster, server });
-    this.#events = this.exposition.events(instanceEventFamilies);
+    this.exposition = new MetricsRegistry({ cluster, server });
+    this.#events = this.exposition.events(instanceEventMetricFamilies);
   }
 
   /** Adds the state and process metrics. Until this is called, only event metrics are exposed. */
-  show(health: () => Health): void {
+  show(health: () => InstanceHealth): void {
     this.exposition.add({
-      families: instanceFamilies,
+      families: instanceMetricFamilies,
       read: () => {
         const seen = health();
-        return instanceSamples({ ...seen, isHealthy: judgeHealth(seen).ok });
+        return collectInstanceSamples({ ...seen, isHealthy: checkInstanceHealth(seen).ok });
       },
     });
-    this.exposition.add(processSource);
+    this.exposition.add(processMetricSource);
   }
 
   started(): void {

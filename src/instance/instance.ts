@@ -3,24 +3,32 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createActor, waitFor } from 'xstate';
-import { type ControlAnswer } from '../adapters/control/client';
-import { messageOf } from '../core/errors';
-import { answerPromise, promisedUntil, promiseLeftMs } from '../core/failover/promise';
+import { type ControlResponse } from '../adapters/control/client';
+import { errorMessage } from '../core/errors';
+import {
+  answerPromiseRequest,
+  extendPromiseDeadline,
+  promiseLeftMs,
+} from '../core/failover/promise';
 import {
   type Assignment,
-  type PromiseAnswer,
+  type PromiseResponse,
   type PromiseRequest,
   type Report,
 } from '../core/protocol';
-import { Heartbeats } from './lease/heartbeats';
-import { type Health } from './health-server';
+import { HeartbeatSender } from './lease/heartbeats';
+import { type InstanceHealth } from './health-server';
 import { lifecycleMachine, type LifecyclePorts } from './lifecycle-machine';
 import { LocalState } from './local-state';
-import { isSuperseded, type Action } from './next-action/action';
+import { isActionSuperseded, type InstanceAction } from './next-action/action';
 import { type LocalFacts } from './next-action/facts';
 import { nextAction } from './next-action/next-action';
-import { disobedience, isPremature, understood } from './lease/obedience';
-import { type InstanceOptions, type InstanceParts } from './ports';
+import {
+  assignmentRejectionReason,
+  shouldDeferAssignment,
+  replaceUnknownTask,
+} from './lease/assignment-validation';
+import { type InstanceOptions, type InstanceRuntime } from './ports';
 import { LeaseKeeper } from './lease/lease-keeper';
 
 /**
@@ -37,9 +45,9 @@ const URGENT_POLL_MS = 5;
 
 /** How long a terminating primary waits for a switchover. */
 const HANDOVER_MAX_MS = 15_000;
-const ROOM_MOVING: readonly string[] = ['freeBytes', 'fullInMs'];
+const VOLATILE_SPACE_FIELDS: readonly string[] = ['freeBytes', 'fullInMs'];
 /** Report fields that change with every WAL file. */
-const ARCHIVE_MOVING: readonly string[] = [
+const VOLATILE_ARCHIVE_FIELDS: readonly string[] = [
   'last',
   'waiting',
   'forMs',
@@ -56,7 +64,7 @@ const isRoutine = (field: string): boolean =>
   field === 'workers' || field === 'remote' || field.endsWith('AgeMs');
 
 /** Actions that abort a restore drill or preview, so that it cannot delay them. */
-const RIVALS: Readonly<Partial<Record<Action['kind'], string>>> = {
+const PREEMPTING_ACTIONS: Readonly<Partial<Record<InstanceAction['kind'], string>>> = {
   promote: 'the server is being promoted',
   stop: 'the server is being stopped',
   restart: 'the server is being restarted',
@@ -65,17 +73,17 @@ const RIVALS: Readonly<Partial<Record<Action['kind'], string>>> = {
 export class Instance {
   readonly #options: InstanceOptions;
   readonly #state: LocalState;
-  readonly #parts: InstanceParts;
-  readonly #tenure: LeaseKeeper;
-  readonly #heart: Heartbeats;
-  readonly #life;
+  readonly #parts: InstanceRuntime;
+  readonly #lease: LeaseKeeper;
+  readonly #heartbeats: HeartbeatSender;
+  readonly #lifecycle;
   readonly #bootedAtMs = performance.now();
   #promisedUntilMs: number | null = null;
   #handover: NodeJS.Timeout | null = null;
-  #pictured = '';
+  #lastFingerprint = '';
   /** True while an assignment is being applied. Decisions are deferred until every part has it. */
   #isAccepting = false;
-  #isLookDue = false;
+  #isReconcileDue = false;
 
   constructor(options: InstanceOptions) {
     this.#options = options;
@@ -94,7 +102,7 @@ export class Instance {
     });
     this.#parts = options.assemble(this.#state, () => this.#changed());
     const { postgres, guard } = this.#parts;
-    this.#tenure = new LeaseKeeper({
+    this.#lease = new LeaseKeeper({
       identity,
       postgres,
       guard,
@@ -103,27 +111,27 @@ export class Instance {
       onChange: () => this.#changed(),
       onFence: (reason, message) => this.#state.interrupted(reason, message),
     });
-    this.#heart = new Heartbeats({
+    this.#heartbeats = new HeartbeatSender({
       identity,
       control,
       log,
       report: () => this.#state.report(postgres.announced),
       accept: (answer, sentAtMs) => this.#accept(answer, sentAtMs),
     });
-    this.#life = createActor(lifecycleMachine, { input: this.#lifePorts() });
+    this.#lifecycle = createActor(lifecycleMachine, { input: this.#lifePorts() });
   }
 
   /** Runs until `terminate` has been called and PostgreSQL has stopped. */
   async run(): Promise<void> {
     if (this.#state.values.volume.kind === 'tagged') await this.#inspect();
-    this.#life.start();
-    const beating = this.#heart.run();
-    await waitFor(this.#life, ({ status }) => status === 'done', { timeout: Infinity });
-    this.#heart.stop();
+    this.#lifecycle.start();
+    const beating = this.#heartbeats.run();
+    await waitFor(this.#lifecycle, ({ status }) => status === 'done', { timeout: Infinity });
+    this.#heartbeats.stop();
     await beating;
     // Send a final best-effort report with the stopped state and the end of WAL.
-    await this.#heart.beat();
-    this.#tenure.close();
+    await this.#heartbeats.beat();
+    this.#lease.close();
     this.#options.control.close();
   }
 
@@ -134,7 +142,7 @@ export class Instance {
     } catch (error) {
       // The lifecycle machine retries the inspection and reports the problem.
       this.#options.log.error("Could not read PostgreSQL's control data and final LSN", {
-        error: messageOf(error),
+        error: errorMessage(error),
       });
       return;
     }
@@ -150,7 +158,7 @@ export class Instance {
    * shutdown does not cause a failover. A second call stops PostgreSQL without waiting.
    */
   terminate(): void {
-    if (this.#handover !== null || !this.#hasPeersToRelieveIt) {
+    if (this.#handover !== null || !this.#canSwitchOver) {
       this.#end();
       return;
     }
@@ -162,10 +170,10 @@ export class Instance {
   /**
    * Handles a peer's promise request. The promise is granted and recorded in one event loop turn.
    */
-  promise(request: PromiseRequest): PromiseAnswer {
+  promise(request: PromiseRequest): PromiseResponse {
     const { identity, log } = this.#options;
     const assignment = this.#state.values.assignment;
-    const answer = answerPromise(request, {
+    const answer = answerPromiseRequest(request, {
       ...identity,
       term: assignment?.term ?? 0,
       task: assignment?.task.kind ?? null,
@@ -182,7 +190,7 @@ export class Instance {
         log.info("Extended the primary's lease; this standby cannot be promoted until it expires", {
           from: request.from,
         });
-      this.#promisedUntilMs = promisedUntil(
+      this.#promisedUntilMs = extendPromiseDeadline(
         this.#promisedUntilMs,
         performance.now(),
         request.forMs,
@@ -191,48 +199,48 @@ export class Instance {
     return answer;
   }
 
-  health(): Health {
+  health(): InstanceHealth {
     return {
-      report: this.#state.picture(this.#parts.postgres.announced),
+      report: this.#state.snapshot(this.#parts.postgres.announced),
       task: this.#state.values.assignment?.task ?? null,
-      contactAgeMs: this.#heart.contactAgeMs,
-      heartAgeMs: this.#heart.ageMs,
-      leaseLeftMs: this.#tenure.leftMs,
+      contactAgeMs: this.#heartbeats.contactAgeMs,
+      heartAgeMs: this.#heartbeats.ageMs,
+      leaseLeftMs: this.#lease.leftMs,
     };
   }
 
-  #accept(received: ControlAnswer, sentAtMs: number): number {
+  #accept(received: ControlResponse, sentAtMs: number): number {
     const { log, identity } = this.#options;
-    const assignment = understood(received.assignment);
+    const assignment = replaceUnknownTask(received.assignment);
     const answer = { ...received, assignment };
     const before = this.#state.values.assignment;
-    const because = disobedience(assignment, before, identity);
+    const because = assignmentRejectionReason(assignment, before, identity);
     if (because !== null) {
       log.warn('Ignored an assignment from the operator', { because });
       return assignment.reportEveryMs;
     }
-    if (isPremature(assignment, before, answer.leaseMs)) return assignment.reportEveryMs;
+    if (shouldDeferAssignment(assignment, before, answer.leaseMs)) return assignment.reportEveryMs;
     const { task, term, leaderEpoch, reportEveryMs, rollCall } = assignment;
     this.#isAccepting = true;
     try {
-      this.#spread(answer, sentAtMs);
+      this.#distribute(answer, sentAtMs);
       if (rollCall !== (before?.rollCall ?? null)) void this.#answerRollCall(rollCall);
     } finally {
       this.#isAccepting = false;
     }
     if (before !== null && isSameWork(before, assignment)) {
-      if (this.#isLookDue) this.#look();
+      if (this.#isReconcileDue) this.#reconcile();
       return reportEveryMs;
     }
     log.info('Received a new assignment', { term, leaderEpoch, task });
     if (this.#handover !== null && task.kind !== 'primary' && task.kind !== 'stop') this.#end();
-    else if (this.#isAlive) this.#life.send({ type: 'ASSIGNED' });
+    else if (this.#isAlive) this.#lifecycle.send({ type: 'ASSIGNED' });
     this.#changed();
     return reportEveryMs;
   }
 
   /** Passes the operator's response to every component. */
-  #spread(answer: ControlAnswer, sentAtMs: number): void {
+  #distribute(answer: ControlResponse, sentAtMs: number): void {
     const { assignment, archivePauseMs, now, offSite } = answer;
     const { reportEveryMs } = assignment;
     const { postgres, others } = this.#parts;
@@ -243,7 +251,7 @@ export class Instance {
     for (const part of others) {
       part.follow?.({ assignment, archivePauseMs, leaderMs, offSite, postgres: report });
     }
-    this.#tenure.answered(answer, sentAtMs);
+    this.#lease.answered(answer, sentAtMs);
   }
 
   /**
@@ -260,7 +268,7 @@ export class Instance {
         await sleep(ms);
         if (!isAsked()) return;
       }
-      const isAboutToLeave = this.#isToLeave && !this.#state.values.hasLeft;
+      const isAboutToLeave = this.#mustDetach && !this.#state.values.hasLeft;
       if (!isAboutToLeave) await this.#parts.postgres.look();
     }
     if (isAsked()) this.#state.set({ rollCall });
@@ -272,51 +280,58 @@ export class Instance {
   }
 
   /** A standby keeps streaming while its promise lasts, because the old primary is still valid. */
-  get #isToLeave(): boolean {
+  get #mustDetach(): boolean {
     return this.#state.values.assignment?.leaveUpstream === true && this.#promiseLeftMs === null;
   }
 
-  get #hasPeersToRelieveIt(): boolean {
+  get #canSwitchOver(): boolean {
     const task = this.#state.values.assignment?.task;
     const isPrimary = task?.kind === 'primary' && this.#parts.postgres.report.state === 'primary';
     return isPrimary && (task.contract?.peers.length ?? 0) > 0;
   }
 
   get #isAlive(): boolean {
-    return this.#life.getSnapshot().status === 'active';
+    return this.#lifecycle.getSnapshot().status === 'active';
   }
 
   #end(): void {
     if (this.#handover !== null) clearTimeout(this.#handover);
-    if (this.#isAlive) this.#life.send({ type: 'TERMINATE' });
+    if (this.#isAlive) this.#lifecycle.send({ type: 'TERMINATE' });
   }
 
   /**
    * Re-evaluates the next action, and sends a heartbeat immediately if the change is significant.
    */
   #changed(): void {
-    this.#tenure.refresh();
-    const picture = this.#noteworthy(this.#state.picture(this.#parts.postgres.announced));
-    const isDifferent = picture !== this.#pictured;
-    this.#pictured = picture;
-    if (isDifferent) this.#heart.beatNow();
-    this.#look();
+    this.#lease.refresh();
+    const picture = this.#fingerprint(this.#state.snapshot(this.#parts.postgres.announced));
+    const isDifferent = picture !== this.#lastFingerprint;
+    this.#lastFingerprint = picture;
+    if (isDifferent) this.#heartbeats.beatNow();
+    this.#reconcile();
   }
 
-  #look(): void {
-    this.#isLookDue = this.#isAccepting;
-    if (!this.#isAccepting && this.#isAlive) this.#life.send({ type: 'LOOK' });
+  #reconcile(): void {
+    this.#isReconcileDue = this.#isAccepting;
+    if (!this.#isAccepting && this.#isAlive) this.#lifecycle.send({ type: 'LOOK' });
   }
 
   /**
    * Serializes the fields whose change triggers a heartbeat. LSNs advance constantly, so they count
    * only while a role change is waiting for them.
    */
-  #noteworthy(picture: Omit<Report, 'sequence'>): string {
+  #fingerprint(picture: Omit<Report, 'sequence'>): string {
     const { postgres } = picture;
     const isUrgent = (this.#state.values.assignment?.reportEveryMs ?? Infinity) < URGENT_REPORT_MS;
     const positions: readonly string[] = isUrgent
-      ? ['lsn', 'sentLsn', 'upstreamLsn', 'promiseLeftMs', ...ROOM_MOVING, ...ARCHIVE_MOVING]
+      ? [
+          'lsn',
+          'sentLsn',
+          'upstreamLsn',
+          'promiseLeftMs',
+          ...VOLATILE_SPACE_FIELDS,
+          ...VOLATILE_ARCHIVE_FIELDS,
+        ]
       : [
           'lsn',
           'sentLsn',
@@ -325,8 +340,8 @@ export class Instance {
           'receivedLsn',
           'upstreamLsn',
           'promiseLeftMs',
-          ...ROOM_MOVING,
-          ...ARCHIVE_MOVING,
+          ...VOLATILE_SPACE_FIELDS,
+          ...VOLATILE_ARCHIVE_FIELDS,
         ];
     const hide = (name: string, value: unknown): unknown =>
       positions.includes(name) || isRoutine(name) ? undefined : value;
@@ -338,33 +353,33 @@ export class Instance {
       decide: (heldBack) => nextAction(this.#facts(), heldBack),
       isSuperseded: (action) => {
         const task = this.#state.values.assignment?.task;
-        return task !== undefined && isSuperseded(action, task);
+        return task !== undefined && isActionSuperseded(action, task);
       },
       perform: async (action, signal) => await this.#perform(action, signal),
-      stopForGood: async () => await this.#stopForGood(),
+      stopForGood: async () => await this.#shutDown(),
       tell: (problem) => this.#state.set({ problem }),
       monotonicMs: () => performance.now(),
     };
   }
 
   #facts(): LocalFacts {
-    const { mayBegin } = this.#tenure;
+    const { mayBegin } = this.#lease;
     const task = this.#state.values.assignment?.task;
     const isHandedOver = task?.kind === 'primary' && task.isHandedOver === true;
     const isPromised = this.#promisedUntilMs !== null && this.#promiseLeftMs !== null;
     // Without leases, no promise can have been lost in a restart, so a recent boot does not block
     // promotion.
-    const needsLease = this.#tenure.leftMs !== null;
+    const needsLease = this.#lease.leftMs !== null;
     const isFree = needsLease ? this.#promiseLeftMs === null : !isPromised;
     const mayPromote = mayBegin && (isHandedOver || isFree);
     return this.#state.facts(this.#parts.postgres, {
       mayBegin,
       mayPromote,
-      isToLeave: this.#isToLeave,
+      isToLeave: this.#mustDetach,
     });
   }
 
-  async #perform(action: Action, signal: AbortSignal): Promise<void> {
+  async #perform(action: InstanceAction, signal: AbortSignal): Promise<void> {
     const { log } = this.#options;
     const beganAtMs = performance.now();
     const fields = {
@@ -373,8 +388,8 @@ export class Instance {
     };
     const durationMs = (): number => Math.round(performance.now() - beganAtMs);
     log.info('Action started', fields);
-    const rival = RIVALS[action.kind];
-    if (rival !== undefined) this.#giveWay(rival);
+    const preemptionReason = PREEMPTING_ACTIONS[action.kind];
+    if (preemptionReason !== undefined) this.#preemptBackgroundWork(preemptionReason);
     try {
       await this.#parts.perform(action, signal);
       log.info('Action completed', { ...fields, durationMs: durationMs() });
@@ -390,13 +405,13 @@ export class Instance {
     }
   }
 
-  #giveWay(because: string): void {
+  #preemptBackgroundWork(because: string): void {
     for (const part of this.#parts.others) part.giveWay?.(because);
   }
 
-  async #stopForGood(): Promise<void> {
+  async #shutDown(): Promise<void> {
     const { stopGraceMs } = this.#options;
-    this.#giveWay('the instance manager is shutting down');
+    this.#preemptBackgroundWork('the instance manager is shutting down');
     await this.#parts.postgres.stop({
       fastMs: Math.max(stopGraceMs - ESCALATION_MS, FAST_MIN_MS),
       immediateMs: IMMEDIATE_MS,

@@ -5,18 +5,18 @@
  */
 import { backoffMs } from '../core/backoff';
 import { assign, fromPromise, setup } from 'xstate';
-import { OperatingError, messageOf } from '../core/errors';
+import { OperatingError, errorMessage } from '../core/errors';
 import { type Problem } from '../core/protocol';
-import { type Action } from './next-action/action';
-import { type Decision } from './next-action/next-action';
+import { type InstanceAction } from './next-action/action';
+import { type ActionDecision } from './next-action/next-action';
 
 export interface LifecyclePorts {
-  decide(heldBack: readonly Action['kind'][]): Decision;
+  decide(heldBack: readonly InstanceAction['kind'][]): ActionDecision;
   /** Rejects with an AbortError if `signal` is aborted before the action completes. */
-  perform(action: Action, signal: AbortSignal): Promise<void>;
+  perform(action: InstanceAction, signal: AbortSignal): Promise<void>;
   /** Aborts work in progress and shuts PostgreSQL down within the grace period. */
   stopForGood(): Promise<void>;
-  isSuperseded(action: Action): boolean;
+  isSuperseded(action: InstanceAction): boolean;
   /** Reports the problem that blocks the task, or null if there is none. */
   tell(problem: Problem | null): void;
   monotonicMs(): number;
@@ -29,45 +29,48 @@ export type LifecycleEvent =
   | { readonly type: 'ASSIGNED' }
   | { readonly type: 'TERMINATE' };
 
-interface Held {
+interface ActionBackoff {
   readonly failures: number;
   readonly untilMs: number;
   readonly problem: Problem;
 }
 
-interface LifeContext {
+interface LifecycleContext {
   readonly ports: LifecyclePorts;
-  readonly action: Action | null;
+  readonly action: InstanceAction | null;
   readonly problem: Problem | null;
   /** The action that just completed, used to detect actions without effect. Cleared when idle. */
-  readonly done: Action | null;
+  readonly done: InstanceAction | null;
   readonly aborter: AbortController;
-  readonly held: Readonly<Partial<Record<Action['kind'], Held>>>;
+  readonly held: Readonly<Partial<Record<InstanceAction['kind'], ActionBackoff>>>;
 }
 
 /** Initial delay before retrying a failed action. It doubles with each consecutive failure. */
 const RETRY_MS = 1000;
 const RETRY_MAX_MS = 30_000;
 /** `compare` is retried sooner, because it is cheap and a rejoin cannot start without it. */
-const RETRY_MAX_OF: Readonly<Partial<Record<Action['kind'], number>>> = { compare: 2000 };
+const RETRY_MAX_MS_BY_ACTION: Readonly<Partial<Record<InstanceAction['kind'], number>>> = {
+  compare: 2000,
+};
 /**
  * Fallback poll for changes that raised no event. Slightly longer than the observation interval.
  */
-const LOOK_EVERY_MS = 1200;
+const POLL_INTERVAL_MS = 1200;
 
 export const lifecycleMachine = setup({
   types: {
-    context: {} as LifeContext,
+    context: {} as LifecycleContext,
     events: {} as LifecycleEvent,
     input: {} as LifecyclePorts,
   },
   actors: {
-    perform: fromPromise<true, { ports: LifecyclePorts; action: Action; aborter: AbortController }>(
-      async ({ input }) => {
-        await input.ports.perform(input.action, input.aborter.signal);
-        return true;
-      },
-    ),
+    perform: fromPromise<
+      true,
+      { ports: LifecyclePorts; action: InstanceAction; aborter: AbortController }
+    >(async ({ input }) => {
+      await input.ports.perform(input.action, input.aborter.signal);
+      return true;
+    }),
     stopForGood: fromPromise<true, LifecyclePorts>(async ({ input }) => {
       await input.stopForGood();
       return true;
@@ -86,7 +89,7 @@ export const lifecycleMachine = setup({
       if (action === null || !isSameAction(action, context.done)) {
         return { action, problem, aborter };
       }
-      const withHeld = { ...context, held: held(context, new WithoutEffect(action)) };
+      const withHeld = { ...context, held: held(context, new NoEffectError(action)) };
       return { ...context.ports.decide(heldBack(withHeld)), held: withHeld.held, aborter };
     }),
     tell: ({ context }) => context.ports.tell(context.problem ?? heldProblem(context)),
@@ -107,7 +110,7 @@ export const lifecycleMachine = setup({
     untilNextLook: ({ context }) => {
       const nowMs = context.ports.monotonicMs();
       const waits = Object.values(context.held).map(({ untilMs }) => untilMs - nowMs);
-      return Math.max(0, Math.min(LOOK_EVERY_MS, ...waits.filter((ms) => ms > 0)));
+      return Math.max(0, Math.min(POLL_INTERVAL_MS, ...waits.filter((ms) => ms > 0)));
     },
   },
 }).createMachine({
@@ -174,37 +177,40 @@ export const lifecycleMachine = setup({
  * An action succeeded but is immediately needed again. Treating this as a failure avoids a busy
  * loop.
  */
-class WithoutEffect extends OperatingError {
-  constructor(action: Action) {
+class NoEffectError extends OperatingError {
+  constructor(action: InstanceAction) {
     super('transient', 'WithoutEffect', `action ${action.kind} completed but had no effect`);
   }
 }
 
-const isSameAction = (a: Action, b: Action | null): boolean =>
+const isSameAction = (a: InstanceAction, b: InstanceAction | null): boolean =>
   JSON.stringify(a) === JSON.stringify(b);
 
-function heldBack({ held, ports }: LifeContext): readonly Action['kind'][] {
+function heldBack({ held, ports }: LifecycleContext): readonly InstanceAction['kind'][] {
   const nowMs = ports.monotonicMs();
   return Object.entries(held)
     .filter(([, { untilMs }]) => untilMs > nowMs)
-    .map(([kind]) => kind as Action['kind']);
+    .map(([kind]) => kind as InstanceAction['kind']);
 }
 
 /** The problem of a failed action that is backing off or being retried. */
-function heldProblem(context: LifeContext): Problem | null {
+function heldProblem(context: LifecycleContext): Problem | null {
   const kinds = [...heldBack(context), context.action?.kind];
   const failed = kinds.find((kind) => kind !== undefined && context.held[kind] !== undefined);
   return failed === undefined ? null : (context.held[failed]?.problem ?? null);
 }
 
-function held({ action, held: before, ports }: LifeContext, error: unknown): LifeContext['held'] {
+function held(
+  { action, held: before, ports }: LifecycleContext,
+  error: unknown,
+): LifecycleContext['held'] {
   if (action === null) return before;
   const failures = (before[action.kind]?.failures ?? 0) + 1;
-  const delayMaxMs = RETRY_MAX_OF[action.kind] ?? RETRY_MAX_MS;
+  const delayMaxMs = RETRY_MAX_MS_BY_ACTION[action.kind] ?? RETRY_MAX_MS;
   const delayMs = backoffMs(failures, RETRY_MS, delayMaxMs);
   const problem = {
     reason: error instanceof OperatingError ? error.code : 'ActionFailed',
-    message: messageOf(error),
+    message: errorMessage(error),
   };
   return {
     ...before,

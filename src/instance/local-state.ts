@@ -1,14 +1,14 @@
 /** The instance manager's in-memory state, combined with PostgreSQL's state to build reports. */
 import {
-  PROTOCOL,
+  PROTOCOL_VERSION,
   type Assignment,
-  type Contract,
-  type DeclaredReport,
+  type LeaseContract,
+  type DeclaredObjectsReport,
   type Divergence,
   type InstanceSettings,
   type Interruption,
   type InterruptionReason,
-  type LogicalReport,
+  type LogicalReplicationReport,
   type LogicalSettings,
   type PostgresReport,
   type Problem,
@@ -17,24 +17,24 @@ import {
   type VolumeReport,
 } from '../core/protocol';
 import { INTERRUPTIONS_MAX } from '../core/interruptions';
-import { type Contents } from '../core/postgres/contents';
+import { type DatabaseContentsReport } from '../core/postgres/contents';
 import { type Lsn } from '../core/postgres/lsn';
-import { type Provision, type RareFacts } from '../adapters/postgres/observe';
-import { type LocalFacts, type Permission } from './next-action/facts';
-import { type InstancePart, type PartsReport } from './instance-part';
-import { type Rejoin } from './rejoin/ladder';
-import { NO_MARKS, type VolumeMarks } from './volume/volume';
+import { type InitialDatabase, type ServerDetails } from '../adapters/postgres/observe';
+import { type LocalFacts, type LeasePermissions } from './next-action/facts';
+import { type InstanceComponent, type ComponentReportFields } from './instance-component';
+import { type RejoinState } from './rejoin/rejoin-method';
+import { EMPTY_VOLUME_MARKERS, type VolumeMarkers } from './volume/volume';
 
-export interface Identity {
+export interface InstanceIdentity {
   readonly cluster: string;
   readonly server: string;
   readonly bootId: string;
 }
 
 /** The observations that `LocalPostgres` provides. */
-export interface SeenOfPostgres {
+export interface PostgresObservation {
   readonly report: PostgresReport;
-  readonly rare: RareFacts | null;
+  readonly rare: ServerDetails | null;
   readonly silence: Problem | null;
   readonly streamProblem: Problem | null;
   readonly isOutOfReach: boolean;
@@ -44,14 +44,14 @@ export interface SeenOfPostgres {
   readonly isUnreadable?: boolean;
 }
 
-interface Values {
+interface LocalStateValues {
   readonly assignment: Assignment | null;
   /** The flush LSN of each standby, as known to the leading operator. */
   readonly positions: Readonly<Record<string, Lsn>>;
   readonly volume: VolumeReport;
-  readonly marks: VolumeMarks;
+  readonly marks: VolumeMarkers;
   /** Progress of rejoining the upstream, or null if there is nothing to remember. */
-  readonly rejoin: Rejoin | null;
+  readonly rejoin: RejoinState | null;
   /** The upstream configured since the instance manager started. */
   readonly upstream: Upstream | null;
   /** The running standby has detached from its upstream and from the archives. */
@@ -73,11 +73,13 @@ interface Values {
   /** Networks from which a superuser may log in. Empty until a user requests access. */
   readonly superusersFrom: readonly string[];
   /** Result of reconciling the roles and databases declared in `of`. Null before the first pass. */
-  readonly declared: (Omit<DeclaredReport, 'isDone'> & { readonly of: InstanceSettings }) | null;
+  readonly declared:
+    (Omit<DeclaredObjectsReport, 'isDone'> & { readonly of: InstanceSettings }) | null;
   /**
    * Result of reconciling the publications and subscriptions in `of`. Null before the first pass.
    */
-  readonly logical: (Omit<LogicalReport, 'isDone'> & { readonly of: LogicalSettings }) | null;
+  readonly logical:
+    (Omit<LogicalReplicationReport, 'isDone'> & { readonly of: LogicalSettings }) | null;
   readonly checkpointedFor: string | null;
   readonly restartedFor: string | null;
   /** The roll call for which PostgreSQL has been freshly observed. */
@@ -93,26 +95,26 @@ interface Values {
   readonly busy: string | null;
   readonly problem: Problem | null;
   /** Null until the databases have been inspected. */
-  readonly contents: Contents | null;
+  readonly contents: DatabaseContentsReport | null;
   /** The most recent interruptions, oldest first. */
   readonly interruptions: readonly Interruption[];
 }
 
-export interface Remembered {
-  readonly marks: VolumeMarks;
+export interface PersistedVolumeState {
+  readonly marks: VolumeMarkers;
   readonly divergence: Divergence | null;
 }
 
 export interface LocalStateOptions {
-  readonly identity: Identity;
+  readonly identity: InstanceIdentity;
   readonly taskId: string | null;
   readonly volume: VolumeReport;
   /** State that earlier runs persisted on the volume. */
-  readonly remembered?: Remembered;
+  readonly remembered?: PersistedVolumeState;
   readonly onChange: () => void;
   /** Optional hook for counting interruptions. */
   readonly onInterruption?: (reason: InterruptionReason) => void;
-  readonly parts: () => readonly Pick<InstancePart, 'report'>[];
+  readonly parts: () => readonly Pick<InstanceComponent, 'report'>[];
   /** How long promises still forbid promoting this server, or null if they do not. */
   readonly promiseLeftMs: () => number | null;
   /** Whether the parameters pending a restart have been read since the last reload. */
@@ -122,7 +124,7 @@ export interface LocalStateOptions {
 }
 
 /** Defaults for fields that no part reports. */
-const IDLE: PartsReport = {
+const IDLE: ComponentReportFields = {
   dataVolume: null,
   archive: null,
   backup: null,
@@ -142,7 +144,7 @@ function withPending(postgres: PostgresReport, assignment: Assignment | null): P
 }
 
 /** The lease contract that this instance acknowledges in its report. */
-const contractOf = ({ task }: Assignment): Contract | null =>
+const contractOf = ({ task }: Assignment): LeaseContract | null =>
   task.kind === 'primary' ? task.contract : null;
 
 const isSame = (a: unknown, b: unknown): boolean =>
@@ -152,7 +154,7 @@ export class LocalState {
   readonly #options: LocalStateOptions;
   #sequence = 0;
   #interruptions = 0;
-  #values: Values;
+  #values: LocalStateValues;
 
   constructor(options: LocalStateOptions) {
     this.#options = options;
@@ -160,7 +162,7 @@ export class LocalState {
       assignment: null,
       positions: {},
       volume: options.volume,
-      marks: options.remembered?.marks ?? NO_MARKS,
+      marks: options.remembered?.marks ?? EMPTY_VOLUME_MARKERS,
       rejoin: null,
       upstream: null,
       hasLeft: false,
@@ -189,11 +191,11 @@ export class LocalState {
     };
   }
 
-  get values(): Values {
+  get values(): LocalStateValues {
     return this.#values;
   }
 
-  set(changes: Partial<Omit<Values, 'assignment' | 'positions'>>): void {
+  set(changes: Partial<Omit<LocalStateValues, 'assignment' | 'positions'>>): void {
     const known: Readonly<Record<string, unknown>> = { ...this.#values };
     const isNew = Object.entries(changes).some(([name, value]) => !isSame(known[name], value));
     this.#values = { ...this.#values, ...changes };
@@ -217,18 +219,20 @@ export class LocalState {
   }
 
   /** Does not call `onChange`, because the caller announces the new assignment. */
-  assign(told: Assignment, positions: Readonly<Record<string, Lsn>>): void {
+  assign(received: Assignment, positions: Readonly<Record<string, Lsn>>): void {
     const before = this.#values.assignment?.settings;
     // Keep the same object for equal settings, because they are compared many times a second.
-    const settings = isSame(before, told.settings) ? (before ?? told.settings) : told.settings;
-    this.#values = { ...this.#values, assignment: { ...told, settings }, positions };
+    const settings = isSame(before, received.settings)
+      ? (before ?? received.settings)
+      : received.settings;
+    this.#values = { ...this.#values, assignment: { ...received, settings }, positions };
   }
 
   /**
    * The database and owner that may still need creating. Null without an assignment, or once they
    * have been created: a user who drops them later does so deliberately.
    */
-  get provision(): Provision | null {
+  get provision(): InitialDatabase | null {
     const { assignment, rolesEnsured } = this.#values;
     if (assignment === null) return null;
     const { database, owner } = assignment.settings;
@@ -237,7 +241,10 @@ export class LocalState {
   }
 
   /** The input of `nextAction`. */
-  facts(seen: SeenOfPostgres, tenure: Permission & Pick<LocalFacts, 'isToLeave'>): LocalFacts {
+  facts(
+    seen: PostgresObservation,
+    tenure: LeasePermissions & Pick<LocalFacts, 'isToLeave'>,
+  ): LocalFacts {
     const { assignment, volume, upstream, checkpointedFor } = this.#values;
     const { report, rare, silence, streamProblem, isOutOfReach } = seen;
     return {
@@ -288,7 +295,7 @@ export class LocalState {
   }
 
   /** A problem is reported even if the spec no longer declares any publication or subscription. */
-  #logical(): { readonly logical?: LogicalReport } {
+  #logical(): { readonly logical?: LogicalReplicationReport } {
     const { logical, assignment } = this.#values;
     const { publications = [], subscriptions = [] } = assignment?.settings.logical ?? {};
     const problem = logical?.problem ?? null;
@@ -298,7 +305,7 @@ export class LocalState {
     return { logical: { ...found, isDone, problem } };
   }
 
-  #declared(): { readonly declared?: DeclaredReport } {
+  #declared(): { readonly declared?: DeclaredObjectsReport } {
     const { declared, assignment } = this.#values;
     const { roles, databases, logins } = assignment?.settings ?? {};
     if ((roles ?? databases ?? logins) === undefined) return {};
@@ -324,7 +331,7 @@ export class LocalState {
     return address === null ? {} : { address };
   }
 
-  #told(): { readonly generation?: number | null } {
+  #appliedGeneration(): { readonly generation?: number | null } {
     const { assignment, settingsApplied } = this.#values;
     if (assignment?.generation === undefined) return {};
     const isTold = this.#isOfAssignment(settingsApplied) && this.#options.hasSeenReload();
@@ -342,7 +349,7 @@ export class LocalState {
   }
 
   /** The current report, without a sequence number. */
-  picture(postgres: PostgresReport): Omit<Report, 'sequence'> {
+  snapshot(postgres: PostgresReport): Omit<Report, 'sequence'> {
     const { assignment, volume, busy, problem, checkpointedFor } = this.#values;
     const { restartedFor, isLeaving, divergence, heldBack, refused, contents } = this.#values;
     const { isPasswordChanged, interruptions, awaited } = this.#values;
@@ -360,7 +367,7 @@ export class LocalState {
           };
     return {
       ...this.#options.identity,
-      protocol: PROTOCOL,
+      protocol: PROTOCOL_VERSION,
       obeys,
       ...(strayLsn === undefined ? {} : { strayLsn }),
       ...(reclonedFor === undefined ? {} : { reclonedFor }),
@@ -368,7 +375,7 @@ export class LocalState {
       volume,
       ...this.#address(),
       postgres: withPending(postgres, assignment),
-      settings: { heldBack, refused: refused?.problem ?? null, ...this.#told() },
+      settings: { heldBack, refused: refused?.problem ?? null, ...this.#appliedGeneration() },
       busy,
       problem,
       checkpointedFor,
@@ -390,6 +397,6 @@ export class LocalState {
   /** The current report, with the next sequence number. */
   report(postgres: PostgresReport): Report {
     this.#sequence += 1;
-    return { ...this.picture(postgres), sequence: this.#sequence };
+    return { ...this.snapshot(postgres), sequence: this.#sequence };
   }
 }

@@ -1,26 +1,26 @@
 import { writeDurably } from '../adapters/postgres/durable-files';
 import { majorVersion } from '../adapters/postgres/new-data-directory';
-import { streamPassfile, type Machine } from '../core/postgres/settings';
+import { streamPassfile, type ServerEnvironment } from '../core/postgres/settings';
 import { mkdir, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TlsFiles } from '../adapters/tls/certificates';
-import { passwordLine, type ClusterKeys } from './cluster-keys';
+import { formatPgpassEntry, type ClusterKeys } from './cluster-keys';
 import { type InstanceEnvironment } from './environment';
 
 /**
  * Collects facts about the machine, and writes the password files to the memory-backed directory.
  */
-export async function prepareMachine(
+export async function prepareHost(
   environment: InstanceEnvironment,
   keys: ClusterKeys,
   tls: TlsFiles | null = null,
-): Promise<Machine> {
+): Promise<ServerEnvironment> {
   const { runDirectory, memoryDirectory, dataVolume } = environment;
   await mkdir(memoryDirectory, { recursive: true, mode: 0o700 });
   const passfile = join(memoryDirectory, 'passfile');
   const passfiles = [passfile, streamPassfile({ passfile })];
-  for (const path of passfiles) await writeDurably(path, passwordLine(keys));
-  keys.keepIn(...passfiles);
+  for (const path of passfiles) await writeDurably(path, formatPgpassEntry(keys));
+  keys.registerPasswordFiles(...passfiles);
   // The manager must start without a usable volume, so that it can report the problem.
   const volume = await statfs(dataVolume).catch(() => ({ blocks: 0, bsize: 0 }));
   return {

@@ -8,46 +8,46 @@ import { createPeerServer } from '../adapters/control/peer-server';
 import { deriveEndpointKey } from '../adapters/keys';
 import { createLog, type Log } from '../adapters/log';
 import { preloadS3Client } from '../adapters/remote/s3-loader';
-import { openRemote } from '../adapters/remote/remote';
-import { baseBackupsOf } from '../core/archive/backups';
-import { walEndOf } from '../core/archive/behind';
+import { openOffSiteRepository } from '../adapters/remote/off-site-repository';
+import { selectBaseBackups } from '../core/archive/backups';
+import { reportedWalEnd } from '../core/archive/archive-lag';
 import { type Upstream, type VolumeReport } from '../core/protocol';
-import { type Machine } from '../core/postgres/settings';
+import { type ServerEnvironment } from '../core/postgres/settings';
 import { Archive } from './archive/archive';
-import { Backups } from './backup/backups';
-import { RemoteCopies } from './remote/remote-copies';
+import { BackupManager } from './backup/backups';
+import { OffSiteUploader } from './remote/off-site-uploader';
 import { readClusterKeys, type ClusterKeys } from './cluster-keys';
 import { parseEnvironment, type InstanceEnvironment } from './environment';
-import { EndpointDesk } from './endpoint-desk';
-import { reportForEndpoints } from './endpoint-report';
-import { ContentsWatch } from './postgres/contents-watch';
-import { startGuard } from './lease/guard';
+import { EndpointCoordinator } from './endpoint-coordinator';
+import { buildRouteReport } from './endpoint-report';
+import { DatabaseInspector } from './postgres/database-inspector';
+import { startWatchdog } from './lease/guard';
 import { serveHealth } from './health-server';
 import { Instance } from './instance';
 import { InstanceMetrics } from './instance-metrics';
 import { LocalPostgres } from './postgres/local-postgres';
-import { prepareMachine } from './machine';
+import { prepareHost } from './machine';
 import { type LocalState } from './local-state';
-import { perform } from './perform';
-import { partsOf } from './parts';
-import { type InstanceParts } from './ports';
-import { scratchFolder } from './restore/copy';
-import { TrialRestores } from './restore/trials';
-import { Present } from './restore/present';
-import { rolesWorker } from './postgres/roles';
-import { DeclaredWatch } from './postgres/declared-watch';
-import { LogicalWatch } from './postgres/logical-watch';
+import { performAction } from './perform';
+import { createInstanceComponents } from './components';
+import { type InstanceRuntime } from './ports';
+import { scratchFolder } from './restore/scratch-copy';
+import { ScratchRestoreRunner } from './restore/scratch-restores';
+import { WalSwitcher } from './restore/wal-switcher';
+import { createRolesWorker } from './postgres/roles';
+import { DeclaredObjectsReconciler } from './postgres/declared-objects-reconciler';
+import { LogicalReplicationReconciler } from './postgres/logical-reconciler';
 import { ServerCertificate } from './server-certificate';
-import { DiskSpaceKeeper } from './volume/disk-space-keeper';
-import { Restoring } from './restore/restoring';
-import { SharedData } from './shared-storage/shared-data';
-import { OwnAddress } from './own-address';
-import { LimitsWatch } from './postgres/limits-watch';
-import { StrayWatch } from './postgres/stray-watch';
+import { DiskSpaceMonitor } from './volume/disk-space-monitor';
+import { RestoreMonitor } from './restore/restore-monitor';
+import { SharedStorageMonitor } from './shared-storage/shared-storage-monitor';
+import { LocalAddressResolver } from './local-address';
+import { ParameterLimitsMonitor } from './postgres/limits-monitor';
+import { WalConsistencyMonitor } from './postgres/wal-consistency-monitor';
 import { SuperuserAccess } from './postgres/superuser-access';
-import { admitSuperusers } from './postgres/configuration';
-import { Summaries } from './postgres/summaries';
-import { examineVolume, isRefused, volumeCheck } from './volume/startup';
+import { allowSuperuserLogins } from './postgres/configuration';
+import { WalSummarizerController } from './postgres/wal-summarizer';
+import { examineVolume, isVolumeRejected, createVolumeCheckWorker } from './volume/startup';
 import { dataDirectory, spoolFolder } from './volume/volume';
 import { Supervisor } from './workers/supervisor';
 
@@ -60,20 +60,20 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
   await preloadS3Client(environment.secretsDirectory, log);
   const keys = await readClusterKeys(environment.secretsDirectory);
   const certificate = new ServerCertificate(environment, keys, log);
-  const machine = await prepareMachine(environment, keys, await certificate.prepare());
+  const machine = await prepareHost(environment, keys, await certificate.prepare());
   const { volume, remembered } = await examineVolume(environment, log);
   log.info('Instance manager started', { volume: volume.kind, postgres: machine.majorVersion });
   const metrics = new InstanceMetrics(environment);
   const { operators, operatorPort } = environment;
   const peers = new PeerClient({ cluster, key: keys.controls, port: environment.peerPort });
-  const ownAddress = new OwnAddress();
+  const ownAddress = new LocalAddressResolver();
   const superusers = new SuperuserAccess({ address: machine, secrets: keys, log });
-  const endpoints = new EndpointDesk(keys.controls.map(deriveEndpointKey), log);
+  const endpoints = new EndpointCoordinator(keys.controls.map(deriveEndpointKey), log);
   const base = {
     ...{ environment, keys, machine, certificate },
     ...{ metrics, ownAddress, endpoints, superusers, supervisor, log },
   };
-  const surroundings = { ...base, ...(await openArchives(base, peers)) };
+  const dependencies = { ...base, ...(await openArchives(base, peers)) };
   const instance = new Instance({
     identity: { cluster, server, bootId: randomUUID() },
     taskId: environment.taskId,
@@ -87,37 +87,37 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
     log,
     ownAddress: (subnet) => ownAddress.in(subnet),
     onInterruption: (reason) => metrics.interrupted(reason),
-    assemble: (state, onChange) => assemble(surroundings, state, onChange),
+    assemble: (state, onChange) => assemble(dependencies, state, onChange),
   });
   metrics.show(() => instance.health());
   const servers = [
-    servePeers(surroundings, instance),
+    servePeers(dependencies, instance),
     await serveHealth(environment.httpPort, () => instance.health(), metrics.exposition, log),
   ];
-  await untilEnded(instance, volume, base);
-  await surroundings.archive.finish();
+  await runUntilShutdown(instance, volume, base);
+  await dependencies.archive.finish();
   for (const each of servers) {
     each.closeAllConnections();
     each.close();
   }
   supervisor.stop();
-  surroundings.archive.close();
-  surroundings.backups.close();
-  surroundings.remote.close();
-  await surroundings.trials.close();
+  dependencies.archive.close();
+  dependencies.backups.close();
+  dependencies.remote.close();
+  await dependencies.trials.close();
   peers.close();
   log.info('Instance manager stopped');
   return 0;
 }
 
-interface Base {
+interface BaseDependencies {
   readonly environment: InstanceEnvironment;
   readonly keys: ClusterKeys;
-  readonly machine: Machine;
+  readonly machine: ServerEnvironment;
   readonly metrics: InstanceMetrics;
   readonly certificate: ServerCertificate;
-  readonly ownAddress: OwnAddress;
-  readonly endpoints: EndpointDesk;
+  readonly ownAddress: LocalAddressResolver;
+  readonly endpoints: EndpointCoordinator;
   readonly superusers: SuperuserAccess;
   readonly supervisor: Supervisor;
   readonly log: Log;
@@ -125,16 +125,16 @@ interface Base {
 
 interface Archives {
   readonly archive: Archive;
-  readonly backups: Backups;
-  readonly remote: RemoteCopies;
-  readonly trials: TrialRestores;
+  readonly backups: BackupManager;
+  readonly remote: OffSiteUploader;
+  readonly trials: ScratchRestoreRunner;
 }
 
-type Assembly = Base & Archives;
+type Dependencies = BaseDependencies & Archives;
 
 /** Creates the components that use the archive volume. */
 async function openArchives(
-  { environment, machine, metrics, supervisor, log }: Base,
+  { environment, machine, metrics, supervisor, log }: BaseDependencies,
   peers: PeerClient,
 ): Promise<Archives> {
   const { archiveVolume, dataVolume, binDirectory, runDirectory } = environment;
@@ -144,12 +144,12 @@ async function openArchives(
     walDirectory: join(dataDirectory(dataVolume), 'pg_wal'),
     spoolDirectory: spoolFolder(dataVolume),
     peers,
-    backups: () => baseBackupsOf(backups.listed),
+    backups: () => selectBaseBackups(backups.listed),
     meter: metrics,
     log,
   });
   await archive.listen();
-  const backups: Backups = new Backups({
+  const backups: BackupManager = new BackupManager({
     cluster: environment.cluster,
     machine,
     volume: archiveVolume,
@@ -161,21 +161,22 @@ async function openArchives(
     log,
   });
   const { cluster, secretsDirectory, remoteVolume } = environment;
-  const remote = new RemoteCopies({
+  const remote = new OffSiteUploader({
     ...{ cluster, archive, backups, supervisor, log },
     spoolDirectory: spoolFolder(dataVolume),
     listEveryMs: environment.remoteListMs,
-    connect: async (spec) => await openRemote({ spec, secretsDirectory, volume: remoteVolume }),
+    connect: async (spec) =>
+      await openOffSiteRepository({ spec, secretsDirectory, volume: remoteVolume }),
   });
   const { walCommand, previewPort } = environment;
   const places = { volume: archiveVolume, runDirectory, walCommand, previewPort, binDirectory };
   const offSite = { cluster, secretsDirectory, volume: remoteVolume };
-  const trials = new TrialRestores({ ...places, archive, backups, remote: offSite, log });
+  const trials = new ScratchRestoreRunner({ ...places, archive, backups, remote: offSite, log });
   return { archive, backups, remote, trials };
 }
 
 function servePeers(
-  { environment, keys, archive, backups, endpoints, superusers, log }: Assembly,
+  { environment, keys, archive, backups, endpoints, superusers, log }: Dependencies,
   instance: Instance,
 ): Server {
   const { cluster, server, peerPort, volumeProblem } = environment;
@@ -202,25 +203,29 @@ function servePeers(
  * Runs until a signal arrives or a rejected volume becomes usable, which requires rerunning the
  * entrypoint.
  */
-async function untilEnded(
+async function runUntilShutdown(
   instance: Instance,
   volume: VolumeReport,
-  { environment, supervisor, log }: Base,
+  { environment, supervisor, log }: BaseDependencies,
 ): Promise<void> {
   const terminate = (signal: NodeJS.Signals): void => {
     log.info('Received a shutdown signal; stopping PostgreSQL', { signal });
     instance.terminate();
   };
   process.on('SIGTERM', terminate).on('SIGINT', terminate);
-  if (isRefused(volume)) {
-    supervisor.start(volumeCheck(environment, log, () => instance.terminate()));
+  if (isVolumeRejected(volume)) {
+    supervisor.start(createVolumeCheckWorker(environment, log, () => instance.terminate()));
   }
   await instance.run();
   process.off('SIGTERM', terminate).off('SIGINT', terminate);
 }
 
 /** Wires up PostgreSQL, its guard, the workers and the action handlers. */
-function assemble(surroundings: Assembly, state: LocalState, onChange: () => void): InstanceParts {
+function assemble(
+  dependencies: Dependencies,
+  state: LocalState,
+  onChange: () => void,
+): InstanceRuntime {
   const {
     environment,
     keys: secrets,
@@ -230,8 +235,8 @@ function assemble(surroundings: Assembly, state: LocalState, onChange: () => voi
     trials,
     metrics,
     log,
-  } = surroundings;
-  const { certificate, endpoints, ownAddress, supervisor } = surroundings;
+  } = dependencies;
+  const { certificate, endpoints, ownAddress, supervisor } = dependencies;
   const directory = dataDirectory(environment.dataVolume);
   const { binDirectory, startTimeoutMs } = environment;
   const postgres = new LocalPostgres({
@@ -253,12 +258,12 @@ function assemble(surroundings: Assembly, state: LocalState, onChange: () => voi
     },
   });
   certificate.startRenewal(supervisor, async () => await postgres.reload());
-  surroundings.superusers.include(async () => {
-    await admitSuperusers({ environment, postgres, state });
+  dependencies.superusers.setHbaUpdater(async () => {
+    await allowSuperuserLogins({ environment, postgres, state });
   });
-  endpoints.include(() => {
+  endpoints.setReportSource(() => {
     const { assignment } = state.values;
-    return reportForEndpoints({
+    return buildRouteReport({
       assignment,
       postgres: postgres.report,
       isSecluded: postgres.isSecluded,
@@ -267,24 +272,26 @@ function assemble(surroundings: Assembly, state: LocalState, onChange: () => voi
     });
   });
   const { majorVersion } = machine;
-  const room = new DiskSpaceKeeper({
+  const room = new DiskSpaceMonitor({
     volume: environment.dataVolume,
     postgres,
     walPilingUp: () => archive.walPilingUp,
     log,
     onChange,
   });
-  const summaries = new Summaries({ directory, majorVersion, postgres, log });
-  const strays = new StrayWatch({ environment, secrets, postgres, state, log });
+  const summaries = new WalSummarizerController({ directory, majorVersion, postgres, log });
+  const strays = new WalConsistencyMonitor({ environment, secrets, postgres, state, log });
   const restored = (): string | null => state.values.marks.restored;
   // Do not copy the open segment of an unaccepted restore, whose WAL may still be discarded.
-  archive.startWorkers(supervisor, () => (restored() === null ? walEndOf(postgres.report) : null));
+  archive.startWorkers(supervisor, () =>
+    restored() === null ? reportedWalEnd(postgres.report) : null,
+  );
   const missed = (): string | null => state.values.missed;
   const upstream = (): Upstream | null => state.values.upstream;
   const password = (): string => secrets.replication;
-  const present = new Present({ archive, postgres, upstream, password, log });
-  trials.include(present);
-  const restoring = new Restoring({
+  const present = new WalSwitcher({ archive, postgres, upstream, password, log });
+  trials.setWalSwitcher(present);
+  const restoring = new RestoreMonitor({
     archive,
     present,
     backups,
@@ -302,11 +309,11 @@ function assemble(surroundings: Assembly, state: LocalState, onChange: () => voi
     summaries,
     strays,
     restoring,
-    rolesWorker({ machine, secrets, state, postgres }),
-    new ContentsWatch({ state, postgres, address: machine }),
-    new LimitsWatch({ state, machine, directory, binDirectory }),
-    new DeclaredWatch({ machine, secrets, secretsDirectory, state, postgres, log }),
-    new LogicalWatch({
+    createRolesWorker({ machine, secrets, state, postgres }),
+    new DatabaseInspector({ state, postgres, address: machine }),
+    new ParameterLimitsMonitor({ state, machine, directory, binDirectory }),
+    new DeclaredObjectsReconciler({ machine, secrets, secretsDirectory, state, postgres, log }),
+    new LogicalReplicationReconciler({
       ...{ cluster, machine, binDirectory, secretsDirectory, state, postgres, log },
       isLoading: () => backups.report().load?.state === 'running',
     }),
@@ -315,21 +322,21 @@ function assemble(surroundings: Assembly, state: LocalState, onChange: () => voi
   }
   return {
     postgres,
-    others: partsOf({
-      ...sharedDataOf(surroundings, onChange),
+    others: createInstanceComponents({
+      ...createSharedStorageMonitor(dependencies, onChange),
       supervisor,
       keys: secrets,
       diskSpace: room,
       archive,
       backups,
-      remote: surroundings.remote,
+      remote: dependencies.remote,
       trials,
       restoring,
       endpoints,
       certificate,
       postgres,
     }),
-    guard: startGuard({
+    guard: startWatchdog({
       directory,
       log,
       onEnd: onChange,
@@ -341,7 +348,7 @@ function assemble(surroundings: Assembly, state: LocalState, onChange: () => voi
         ),
     }),
     perform: async (action, signal) =>
-      await perform(
+      await performAction(
         {
           environment,
           secrets,
@@ -363,10 +370,10 @@ function assemble(surroundings: Assembly, state: LocalState, onChange: () => voi
 }
 
 /** Returns an empty object for node-local storage. */
-const sharedDataOf = (
-  { environment: { sharedFolder, dataVolume }, supervisor }: Base,
+const createSharedStorageMonitor = (
+  { environment: { sharedFolder, dataVolume }, supervisor }: BaseDependencies,
   onChange: () => void,
-): { readonly shared?: SharedData } =>
+): { readonly shared?: SharedStorageMonitor } =>
   sharedFolder === null
     ? {}
-    : { shared: new SharedData({ sharedFolder, dataVolume, supervisor, onChange }) };
+    : { shared: new SharedStorageMonitor({ sharedFolder, dataVolume, supervisor, onChange }) };

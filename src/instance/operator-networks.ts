@@ -4,14 +4,14 @@
 import { networkInterfaces } from 'node:os';
 import { OperatorDirectory } from '../adapters/control/operator-directory';
 import { OPERATOR_PORT } from '../core/names';
-import { contains, formatSubnet, parseSubnet, type Subnet } from '../core/spec/subnet';
+import { containsSubnet, formatSubnet, parseSubnet, type Subnet } from '../core/spec/subnet';
 
 /** Returns CIDR blocks, or an empty list if the operators cannot currently be resolved. */
-export async function operatorNetworks(operators: string): Promise<readonly string[]> {
+export async function findOperatorNetworks(operators: string): Promise<readonly string[]> {
   const found = await new OperatorDirectory(operators, OPERATOR_PORT).endpoints();
   const addresses = found.flatMap(({ host }) => subnetOf(`${host}/32`));
   return ownNetworks()
-    .filter((network) => addresses.some((address) => contains(network, address)))
+    .filter((network) => addresses.some((address) => containsSubnet(network, address)))
     .map(formatSubnet);
 }
 

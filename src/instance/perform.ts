@@ -3,86 +3,105 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { explainFailure } from '../adapters/postgres/failures';
-import { releaseRows } from '../adapters/postgres/feedback';
+import { clearSlotXmins } from '../adapters/postgres/feedback';
 import { LocalConnection } from '../adapters/postgres/local-connection';
 import { initialiseDirectory } from '../adapters/postgres/new-data-directory';
-import { advanceSlots, dropFormerSlots, ensureSlots } from '../adapters/postgres/slots';
-import { CHECKPOINT, FILL_SEGMENT } from '../adapters/postgres/sql';
-import { messageOf } from '../core/errors';
+import { advanceSlots, dropStaleLogicalSlots, ensureSlots } from '../adapters/postgres/slots';
+import { CHECKPOINT_SQL, FILL_SEGMENT_SQL } from '../adapters/postgres/sql';
+import { errorMessage } from '../core/errors';
 import { renderSettings } from '../core/postgres/settings';
 import { renderSyncNames } from '../core/replication/sync';
 import {
-  reconfigure,
-  renderAccess,
-  settingsOf,
-  writeCheckedSettings,
+  reconfigurePostgres,
+  renderAssignedHba,
+  getAssignedSettings,
+  validateAndWriteSettings,
 } from './postgres/configuration';
-import { writeHba, writeRecovery, writeSubscribers, writeSync } from './postgres/data-directory';
-import { copy, fill, committing } from './postgres/filling';
-import { type Action } from './next-action/action';
-import { type Performer, type Using } from './performer';
-import { compare } from './rejoin/compare';
+import {
+  writeHba,
+  writeRecoveryConfig,
+  writeSynchronizedSlots,
+  writeSyncStandbyConfig,
+} from './postgres/data-directory';
+import {
+  cloneFromUpstream,
+  populateDataDirectory,
+  createVolumeCommitter,
+} from './postgres/populate';
+import { type InstanceAction } from './next-action/action';
+import { type ActionContext, type ActionDependencies } from './action-context';
+import { runUpstreamComparison } from './rejoin/compare';
 import { reclone } from './rejoin/reclone';
 import { rewind } from './rejoin/rewind';
-import { settle } from './rejoin/settle';
-import { forgetTarget } from './restore/in-place';
-import { restoring } from './restore/new-cluster';
+import { completeRejoin } from './rejoin/complete-rejoin';
+import { clearRecoveryTarget } from './restore/in-place';
+import { createRestoreInitializer } from './restore/new-cluster';
 import {
-  keepRestored,
-  leaveRestored,
-  openRestored,
-  restoreCopy,
-  startRestored,
+  acceptRestoredData,
+  discardRestoredData,
+  prepareRestoredPrimary,
+  restoreDataDirectory,
+  startRestoredServer,
 } from './restore/restore-copy';
-import { provideRoles } from './postgres/roles';
-import { discard, takeOver } from './shared-storage/take-over';
-import { openArchive, start, startStandby } from './postgres/starting';
-import { configureUpstream, leaveUpstream } from './postgres/upstream';
-import { dataDirectory, notePrimaryTerm, readMarks } from './volume/volume';
+import { reconcileRoles } from './postgres/roles';
+import { discardOutdatedData, takeOverSharedData } from './shared-storage/take-over';
+import { openArchive, startPostgres, startStandby } from './postgres/starting';
+import { configureUpstream, detachFromUpstream } from './postgres/upstream';
+import { dataDirectory, recordPrimaryTerm, readVolumeMarkers } from './volume/volume';
 
 /** Timeouts for escalating a shutdown. A switchover is abandoned long before they expire. */
 const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };
 const CHECKPOINT_MAX_MS = 60 * 60_000;
 const FILL_MAX_MS = 10_000;
 
-type Perform<Kind extends Action['kind']> = (
-  performer: Performer,
-  action: Extract<Action, { kind: Kind }>,
+type ActionHandler<Kind extends InstanceAction['kind']> = (
+  performer: ActionContext,
+  action: Extract<InstanceAction, { kind: Kind }>,
   signal: AbortSignal,
 ) => Promise<void>;
 
-const PERFORM: { readonly [Kind in Action['kind']]: Perform<Kind> } = {
+const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandler<Kind> } = {
   initialise: async (performer, { volumeId, restore }, signal) => {
-    const write = restore === undefined ? initialiseDirectory : restoring(performer, restore);
-    await fill(performer, signal, write, committing(performer, volumeId));
+    const write =
+      restore === undefined ? initialiseDirectory : createRestoreInitializer(performer, restore);
+    await populateDataDirectory(
+      performer,
+      signal,
+      write,
+      createVolumeCommitter(performer, volumeId),
+    );
   },
   clone: async (performer, { volumeId, from }, signal) =>
-    await copy(performer, { from, commit: committing(performer, volumeId) }, signal),
-  'take-over': takeOver,
-  'discard-data': discard,
-  compare,
+    await cloneFromUpstream(
+      performer,
+      { from, commit: createVolumeCommitter(performer, volumeId) },
+      signal,
+    ),
+  'take-over': takeOverSharedData,
+  'discard-data': discardOutdatedData,
+  compare: runUpstreamComparison,
   rewind,
   reclone: async (performer, action, signal) =>
     await reclone(
       performer,
       action,
       signal,
-      async (copying) => await copy(performer, copying, signal),
+      async (copying) => await cloneFromUpstream(performer, copying, signal),
     ),
-  settle,
+  settle: completeRejoin,
   'start-primary': async (performer, _, signal) => {
     if (performer.state.values.marks.restored !== null) {
       await openArchive(performer);
-      await openRestored(performer);
-    } else await forgetTarget(dataDirectory(performer.environment.dataVolume));
-    await start(performer, signal);
+      await prepareRestoredPrimary(performer);
+    } else await clearRecoveryTarget(dataDirectory(performer.environment.dataVolume));
+    await startPostgres(performer, signal);
   },
   'start-standby': startStandby,
   promote: async ({ environment, postgres, archive, summaries, state }) => {
     await archive.whilePromoting(
       async () => await summaries.whilePromoting(async () => await postgres.promote()),
     );
-    await writeRecovery(dataDirectory(environment.dataVolume), { isPrimary: true });
+    await writeRecoveryConfig(dataDirectory(environment.dataVolume), { isPrimary: true });
     await postgres.reload();
     state.set({ isReadyToChange: false });
     // Reapply the settings, because a primary is not bound by an upstream's limits.
@@ -91,11 +110,11 @@ const PERFORM: { readonly [Kind in Action['kind']]: Perform<Kind> } = {
   'get-ready': async ({ environment, postgres, summaries, state, log }, { isAboutToChange }) => {
     const isPrimary = postgres.report.state === 'primary';
     const directory = dataDirectory(environment.dataVolume);
-    await writeRecovery(directory, { isPrimary, isAboutToChange });
+    await writeRecoveryConfig(directory, { isPrimary, isAboutToChange });
     await postgres.reload({ isReported: false });
     state.set({ isReadyToChange: isAboutToChange });
     await summaries.stayAwake(isAboutToChange && !isPrimary).catch((error: unknown) => {
-      log.info('Could not query the WAL summarizer', { error: messageOf(error) });
+      log.info('Could not query the WAL summarizer', { error: errorMessage(error) });
     });
   },
   stop: async ({ postgres }) => await postgres.stop(STOP_LIMITS),
@@ -107,13 +126,13 @@ const PERFORM: { readonly [Kind in Action['kind']]: Perform<Kind> } = {
     performer.postgres.forgetStreamFailures();
   },
   'note-term': async ({ environment, state }, { term }) => {
-    await notePrimaryTerm(environment.dataVolume, term);
-    state.set({ marks: await readMarks(environment.dataVolume) });
+    await recordPrimaryTerm(environment.dataVolume, term);
+    state.set({ marks: await readVolumeMarkers(environment.dataVolume) });
   },
-  'leave-upstream': leaveUpstream,
-  reconfigure,
+  'leave-upstream': detachFromUpstream,
+  reconfigure: reconfigurePostgres,
   'ensure-roles': async (performer) => {
-    await provideRoles(performer);
+    await reconcileRoles(performer);
     // Report the new database immediately, because a user may be waiting for it.
     await performer.postgres.observe();
   },
@@ -126,7 +145,7 @@ const PERFORM: { readonly [Kind in Action['kind']]: Perform<Kind> } = {
     await postgres.observe();
   },
   'release-rows': async ({ machine, postgres }, { slots }) => {
-    await releaseRows(machine, slots);
+    await clearSlotXmins(machine, slots);
     await postgres.observe();
   },
   'set-sync': setSync,
@@ -134,12 +153,12 @@ const PERFORM: { readonly [Kind in Action['kind']]: Perform<Kind> } = {
     // Report removed slots before applying the change, so that the operator stops relying on them
     // first.
     state.set({ awaited: state.values.awaited?.filter((name) => slots?.includes(name)) ?? null });
-    await writeSubscribers(dataDirectory(environment.dataVolume), slots);
+    await writeSynchronizedSlots(dataDirectory(environment.dataVolume), slots);
     await postgres.reload();
     state.set({ awaited: slots });
   },
   'drop-outdated-slots': async ({ log, postgres }, { slots }) => {
-    await dropFormerSlots(postgres.connection, slots);
+    await dropStaleLogicalSlots(postgres.connection, slots);
     log.info(
       'Dropped outdated logical replication slots that are superseded by slots on the primary',
       { slots },
@@ -154,30 +173,38 @@ const PERFORM: { readonly [Kind in Action['kind']]: Perform<Kind> } = {
   checkpoint,
   restore: async (performer, action, signal) => {
     const { environment, machine, state } = performer;
-    const settings = settingsOf(state);
+    const settings = getAssignedSettings(state);
     await openArchive(performer);
-    await restoreCopy(performer, action, signal, async (directory) => {
-      await writeCheckedSettings({ environment }, directory, renderSettings(settings, machine));
-      await writeHba(directory, await renderAccess(performer), async () => await Promise.resolve());
+    await restoreDataDirectory(performer, action, signal, async (directory) => {
+      await validateAndWriteSettings({ environment }, directory, renderSettings(settings, machine));
+      await writeHba(
+        directory,
+        await renderAssignedHba(performer),
+        async () => await Promise.resolve(),
+      );
     });
   },
   'start-restored': async (performer, action, signal) => {
-    await startRestored(performer, action, signal, async () => {
-      await start(performer, signal, { isSecluded: true });
+    await startRestoredServer(performer, action, signal, async () => {
+      await startPostgres(performer, signal, { isSecluded: true });
     });
   },
-  'leave-restored': leaveRestored,
-  'keep-restored': keepRestored,
+  'leave-restored': discardRestoredData,
+  'keep-restored': acceptRestoredData,
 };
 
 /** Runs an action. Rejects with an AbortError if `signal` is aborted before it completes. */
-export async function perform(
-  performer: Performer,
-  action: Action,
+export async function performAction(
+  performer: ActionContext,
+  action: InstanceAction,
   signal: AbortSignal,
 ): Promise<void> {
   // The compiler cannot see that the entry and the action are of the same kind.
-  await (PERFORM[action.kind] as Perform<Action['kind']>)(performer, action, signal);
+  await (ACTION_HANDLERS[action.kind] as ActionHandler<InstanceAction['kind']>)(
+    performer,
+    action,
+    signal,
+  );
 }
 
 /**
@@ -185,52 +212,57 @@ export async function perform(
  * "pg_reload_conf").
  */
 async function setSync(
-  { environment, postgres, state }: Using<'environment' | 'postgres' | 'state'>,
-  { sync }: Extract<Action, { kind: 'set-sync' }>,
+  { environment, postgres, state }: ActionDependencies<'environment' | 'postgres' | 'state'>,
+  { sync }: Extract<InstanceAction, { kind: 'set-sync' }>,
 ): Promise<void> {
-  await writeSync(dataDirectory(environment.dataVolume), sync);
+  await writeSyncStandbyConfig(dataDirectory(environment.dataVolume), sync);
   await postgres.reload();
   await postgres.untilSetting('synchronous_standby_names', renderSyncNames(sync));
   state.set({ syncApplied: renderSyncNames(sync) });
 }
 
 /** Time for the leading operator to receive a report and respond. */
-const HEARD_MS = 1500;
+const OPERATOR_ROUND_TRIP_MS = 1500;
 
 /**
  * Gives the operator time to learn about failover slots created in the last few seconds. It then
  * withdraws the order to prepare for a stop until the next primary has copies of those slots.
  */
-async function tellNewSlots({ postgres }: Using<'postgres'>, signal: AbortSignal): Promise<void> {
+async function reportNewSlots(
+  { postgres }: ActionDependencies<'postgres'>,
+  signal: AbortSignal,
+): Promise<void> {
   const failoverSlots = (): readonly string[] =>
     (postgres.rare?.logicalSlots ?? []).filter(({ failover }) => failover).map(({ name }) => name);
   const known = failoverSlots();
   await postgres.observe();
   const isNew = failoverSlots().some((name) => !known.includes(name));
-  if (isNew) await sleep(HEARD_MS, undefined, { signal });
+  if (isNew) await sleep(OPERATOR_ROUND_TRIP_MS, undefined, { signal });
 }
 
 /** Uses a separate connection, so that observation continues during a long CHECKPOINT. */
 async function checkpoint(
-  performer: Using<'environment' | 'log' | 'machine' | 'postgres' | 'state'>,
-  { changeId, isAboutToStop }: Extract<Action, { kind: 'checkpoint' }>,
+  performer: ActionDependencies<'environment' | 'log' | 'machine' | 'postgres' | 'state'>,
+  { changeId, isAboutToStop }: Extract<InstanceAction, { kind: 'checkpoint' }>,
   signal: AbortSignal,
 ): Promise<void> {
   const { environment, log, machine, state } = performer;
-  if (isAboutToStop === true) await tellNewSlots(performer, signal);
+  if (isAboutToStop === true) await reportNewSlots(performer, signal);
   const { socketDirectory, port } = machine;
   const connection = new LocalConnection({ socketDirectory, port });
-  const breakOff = (): void => connection.close();
-  signal.addEventListener('abort', breakOff, { once: true });
+  const onAbort = (): void => connection.close();
+  signal.addEventListener('abort', onAbort, { once: true });
   try {
-    await connection.query(CHECKPOINT, { timeoutMs: CHECKPOINT_MAX_MS });
+    await connection.query(CHECKPOINT_SQL, { timeoutMs: CHECKPOINT_MAX_MS });
     if (isAboutToStop === true) {
-      await connection.query(FILL_SEGMENT, { timeoutMs: FILL_MAX_MS }).catch((error: unknown) => {
-        // Not fatal: the shutdown only takes slightly longer.
-        log.info('Could not pad the current WAL segment before shutdown', {
-          error: messageOf(error),
+      await connection
+        .query(FILL_SEGMENT_SQL, { timeoutMs: FILL_MAX_MS })
+        .catch((error: unknown) => {
+          // Not fatal: the shutdown only takes slightly longer.
+          log.info('Could not pad the current WAL segment before shutdown', {
+            error: errorMessage(error),
+          });
         });
-      });
     }
     state.set({ checkpointedFor: changeId });
   } catch (error) {
@@ -240,7 +272,7 @@ async function checkpoint(
       otherwise: 'CheckpointFailed',
     });
   } finally {
-    signal.removeEventListener('abort', breakOff);
+    signal.removeEventListener('abort', onAbort);
     connection.close();
   }
 }

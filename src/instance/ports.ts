@@ -3,10 +3,10 @@ import { type Log } from '../adapters/log';
 import { type ControlPort } from '../adapters/control/client';
 import { type InterruptionReason, type PromiseRequest, type VolumeReport } from '../core/protocol';
 import { type LocalPostgres } from './postgres/local-postgres';
-import { type Identity, type LocalState, type Remembered } from './local-state';
-import { type InstancePart } from './instance-part';
-import { type Guard } from './lease/guard';
-import { type Action } from './next-action/action';
+import { type InstanceIdentity, type LocalState, type PersistedVolumeState } from './local-state';
+import { type InstanceComponent } from './instance-component';
+import { type Watchdog } from './lease/guard';
+import { type InstanceAction } from './next-action/action';
 
 /** The subset of `LocalPostgres` needed to observe, stop and fence the server. */
 export type PostgresPort = Pick<
@@ -32,7 +32,7 @@ export type PostgresPort = Pick<
 export interface PeersPort {
   /** Resolves the peers' addresses ahead of a failure. Cheap to call repeatedly. */
   prepare(peers: readonly string[]): void;
-  askPeers(
+  requestPromises(
     request: Omit<PromiseRequest, 'to'>,
     peers: readonly string[],
     maySkip: number,
@@ -43,20 +43,20 @@ export interface PeersPort {
 }
 
 /** The components that have side effects on this machine. */
-export interface InstanceParts {
+export interface InstanceRuntime {
   readonly postgres: PostgresPort;
-  readonly others: readonly InstancePart[];
-  readonly guard: Guard;
+  readonly others: readonly InstanceComponent[];
+  readonly guard: Watchdog;
   /** Runs an action. Rejects with an AbortError if `signal` is aborted before it completes. */
-  readonly perform: (action: Action, signal: AbortSignal) => Promise<void>;
+  readonly perform: (action: InstanceAction, signal: AbortSignal) => Promise<void>;
 }
 
 export interface InstanceOptions {
-  readonly identity: Identity;
+  readonly identity: InstanceIdentity;
   /** The container's Swarm task ID, or null outside Swarm. */
   readonly taskId: string | null;
   readonly volume: VolumeReport;
-  readonly remembered?: Remembered;
+  readonly remembered?: PersistedVolumeState;
   readonly stopGraceMs: number;
   readonly control: ControlPort;
   readonly peers: PeersPort;
@@ -66,5 +66,5 @@ export interface InstanceOptions {
   /** Optional hook for counting interruptions. */
   readonly onInterruption?: (reason: InterruptionReason) => void;
   /** Creates the parts, which must call `onChange` whenever their state may have changed. */
-  readonly assemble: (state: LocalState, onChange: () => void) => InstanceParts;
+  readonly assemble: (state: LocalState, onChange: () => void) => InstanceRuntime;
 }

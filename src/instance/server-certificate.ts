@@ -3,11 +3,15 @@
  * expires.
  */
 import { join } from 'node:path';
-import { CERTIFICATE_DAYS, writeCertificate, type TlsFiles } from '../adapters/tls/certificates';
-import { ownCertificate } from '../adapters/tls/own-certificate';
+import {
+  CERTIFICATE_VALIDITY_DAYS,
+  writeCertificate,
+  type TlsFiles,
+} from '../adapters/tls/certificates';
+import { loadCustomCertificate } from '../adapters/tls/custom-certificate';
 import { deriveEndpointKey } from '../adapters/keys';
 import { type Log } from '../adapters/log';
-import { messageOf } from '../core/errors';
+import { errorMessage } from '../core/errors';
 import { CERTIFICATE_FILE } from '../core/names';
 import { type Report } from '../core/protocol';
 import { type ClusterKeys } from './cluster-keys';
@@ -16,9 +20,9 @@ import { type SupervisedWorker, type Supervisor } from './workers/supervisor';
 
 const DAY_MS = 24 * 60 * 60_000;
 /** Renew when a third of the validity period remains. */
-const RENEW_AFTER_MS = (CERTIFICATE_DAYS * DAY_MS * 2) / 3;
+const RENEW_AFTER_MS = (CERTIFICATE_VALIDITY_DAYS * DAY_MS * 2) / 3;
 /** Expiry is checked daily, because Node's timers do not support delays of several months. */
-const LOOK_EVERY_MS = DAY_MS;
+const CHECK_INTERVAL_MS = DAY_MS;
 
 export class ServerCertificate {
   readonly #write: (names: readonly string[]) => Promise<TlsFiles>;
@@ -43,7 +47,7 @@ export class ServerCertificate {
     this.#log = log;
     const own = join(secretsDirectory, CERTIFICATE_FILE);
     this.#write = async (names) =>
-      (await this.#useOwn(own, directory)) ??
+      (await this.#loadUserCertificate(own, directory)) ??
       (await writeCertificate({ cluster, secret, directory, names }));
   }
 
@@ -61,7 +65,7 @@ export class ServerCertificate {
       return files;
     } catch (error) {
       this.#log.warn('Could not create a TLS certificate; connections will not be encrypted', {
-        error: messageOf(error),
+        error: errorMessage(error),
       });
       return null;
     }
@@ -76,14 +80,14 @@ export class ServerCertificate {
   }
 
   /** Loads the user-supplied certificate. Returns null if there is none or it is unusable. */
-  async #useOwn(file: string, directory: string): Promise<TlsFiles | null> {
+  async #loadUserCertificate(file: string, directory: string): Promise<TlsFiles | null> {
     try {
-      const files = await ownCertificate(file, directory);
+      const files = await loadCustomCertificate(file, directory);
       this.#problem = null;
       this.#expiresAt = files?.expiresAt ?? null;
       return files;
     } catch (error) {
-      this.#problem = messageOf(error);
+      this.#problem = errorMessage(error);
       this.#log.error('Could not load the TLS certificate specified in the cluster file', {
         error: this.#problem,
       });
@@ -95,7 +99,7 @@ export class ServerCertificate {
   startRenewal(supervisor: Supervisor, reload: () => Promise<void>): void {
     this.#worker = supervisor.start({
       name: 'certificate',
-      intervalMs: LOOK_EVERY_MS,
+      intervalMs: CHECK_INTERVAL_MS,
       isEnabled: () => this.#isOffered,
       run: () => this.#renewIfDue(reload),
     });

@@ -1,15 +1,15 @@
 /** The single path by which specs from `pgswarm apply`, watched files and Git enter the store. */
 import { isDeepStrictEqual } from 'node:util';
 import { isSameSpec } from '../core/spec/compare';
-import { type OtherCluster } from '../core/spec/others';
+import { type ExistingCluster } from '../core/spec/existing-clusters';
 import { OperatingError } from '../core/errors';
-import { type Followed } from '../core/git/source';
+import { type AppliedGitRevision } from '../core/git/source';
 import { CLUSTER_LABEL, specRecordName, stateRecordName } from '../core/names';
 import { type Spec, type SpecRecord, type SpecSource } from '../core/spec/spec';
 import { type ClusterState } from '../core/state';
 import { type Store, type StoredRecord } from '../core/ports';
 
-export interface SpecOffer {
+export interface SpecSubmission {
   readonly spec: Spec;
   readonly document: unknown;
   readonly source: SpecSource;
@@ -20,13 +20,16 @@ export interface SpecOffer {
    * commit order was checked against `after`, so the offer is valid only while the record still
    * contains it.
    */
-  readonly commit?: { readonly from: Followed; readonly after: Followed | null };
+  readonly commit?: {
+    readonly from: AppliedGitRevision;
+    readonly after: AppliedGitRevision | null;
+  };
   /** The expected current generation, or 0 for a new cluster. If absent, any is accepted. */
   readonly replaces?: number;
   readonly now: string;
 }
 
-export interface Acceptance {
+export interface AcceptSpecResult {
   readonly outcome: 'created' | 'changed' | 'unchanged';
   readonly generation: number;
 }
@@ -40,10 +43,10 @@ const TRIES_MAX = 5;
  * Stores the offered spec as the next generation if it differs from the current spec. Throws a
  * `refused` OperatingError while the cluster is being deleted.
  */
-export async function acceptSpec(store: Store, offer: SpecOffer): Promise<Acceptance> {
+export async function acceptSpec(store: Store, offer: SpecSubmission): Promise<AcceptSpecResult> {
   for (let attempt = 1; ; attempt += 1) {
     try {
-      return await offerOnce(store, offer);
+      return await trySubmit(store, offer);
     } catch (error) {
       const isStale = error instanceof OperatingError && error.kind === 'stale';
       if (!isStale || attempt >= TRIES_MAX) throw error;
@@ -51,13 +54,13 @@ export async function acceptSpec(store: Store, offer: SpecOffer): Promise<Accept
   }
 }
 
-async function offerOnce(store: Store, offer: SpecOffer): Promise<Acceptance> {
+async function trySubmit(store: Store, offer: SpecSubmission): Promise<AcceptSpecResult> {
   const { cluster } = offer.spec;
   const present = await store.read<SpecRecord>(specRecordName(cluster));
   requireOrder(offer, present?.value ?? null);
   requireGeneration(offer, present?.value.generation ?? 0);
   if (present === null) {
-    await store.create(specRecordName(cluster), recordOf(offer, 1, null), {
+    await store.create(specRecordName(cluster), buildRecord(offer, 1, null), {
       [CLUSTER_LABEL]: cluster,
     });
     return { outcome: 'created', generation: 1 };
@@ -68,15 +71,15 @@ async function offerOnce(store: Store, offer: SpecOffer): Promise<Acceptance> {
     throw new OperatingError('refused', 'BeingDeleted', message);
   }
   if (isSameSpec(present.value.spec, offer.spec)) {
-    await remember(store, present, offer);
+    await updateSourceHistory(store, present, offer);
     return { outcome: 'unchanged', generation };
   }
-  await store.update(present, recordOf(offer, generation + 1, present.value));
+  await store.update(present, buildRecord(offer, generation + 1, present.value));
   return { outcome: 'changed', generation: generation + 1 };
 }
 
 /** Detects that another leading operator has applied a commit since the offer was prepared. */
-function requireOrder({ commit }: SpecOffer, present: SpecRecord | null): void {
+function requireOrder({ commit }: SpecSubmission, present: SpecRecord | null): void {
   if (commit === undefined || isDeepStrictEqual(commit.after, present?.followed ?? null)) return;
   const message = 'another commit was applied concurrently; retrying';
   throw new OperatingError('stale', 'CommitOutrun', message);
@@ -84,7 +87,7 @@ function requireOrder({ commit }: SpecOffer, present: SpecRecord | null): void {
 
 /** Enforces `--if-generation`, which protects against overwriting another user's change. */
 export function requireGeneration(
-  { spec: { cluster }, replaces }: Pick<SpecOffer, 'spec' | 'replaces'>,
+  { spec: { cluster }, replaces }: Pick<SpecSubmission, 'spec' | 'replaces'>,
   present: number,
 ): void {
   if (replaces === undefined || replaces === present) return;
@@ -95,7 +98,7 @@ export function requireGeneration(
 }
 
 /** Returns all clusters for cross-cluster validation, including the one being validated. */
-export async function otherClusters(store: Store): Promise<readonly OtherCluster[]> {
+export async function listExistingClusters(store: Store): Promise<readonly ExistingCluster[]> {
   const records = await store.list();
   const valueOf = (wanted: string): unknown => records.find(({ name }) => name === wanted)?.value;
   return records.flatMap(({ name, value }) => {
@@ -108,15 +111,19 @@ export async function otherClusters(store: Store): Promise<readonly OtherCluster
   });
 }
 
-function recordOf(offer: SpecOffer, generation: number, before: SpecRecord | null): SpecRecord {
+function buildRecord(
+  offer: SpecSubmission,
+  generation: number,
+  before: SpecRecord | null,
+): SpecRecord {
   const { spec, document, source, now } = offer;
-  const known = knownOf(offer, before);
+  const known = sourceHistory(offer, before);
   return { generation, spec, document, source, appliedAt: now, ...known, deletion: null };
 }
 
 /** Returns the file digests and Git origin, which are kept even if the spec's source changes. */
-function knownOf(
-  { digest, commit }: SpecOffer,
+function sourceHistory(
+  { digest, commit }: SpecSubmission,
   before: SpecRecord | null,
 ): Pick<SpecRecord, 'appliedDigests' | 'followed'> {
   const followed = commit?.from ?? before?.followed;
@@ -129,11 +136,11 @@ function knownOf(
 const withDigest = (digests: readonly string[], digest: string | null): readonly string[] =>
   digest === null || digests.includes(digest) ? digests : [...digests, digest].slice(-DIGESTS_MAX);
 
-async function remember(
+async function updateSourceHistory(
   store: Store,
   present: StoredRecord<SpecRecord>,
-  offer: SpecOffer,
+  offer: SpecSubmission,
 ): Promise<void> {
-  const next = { ...present.value, ...knownOf(offer, present.value) };
+  const next = { ...present.value, ...sourceHistory(offer, present.value) };
   if (!isDeepStrictEqual(next, present.value)) await store.update(present, next);
 }

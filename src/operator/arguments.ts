@@ -1,31 +1,34 @@
 /** Translates the options of `pgswarm operator` into the equivalent environment variables. */
 import { parseArgs } from 'node:util';
-import { messageOf, OperatingError } from '../core/errors';
+import { errorMessage, OperatingError } from '../core/errors';
 
 export const OPERATOR_USAGE =
   'Usage: pgswarm operator [--watch DIR]\n\n' +
   'Runs the operator in the foreground on a Swarm manager until it receives SIGTERM.\n\n' +
   '  --watch DIR   apply each *.yaml file in DIR when it changes (PGSWARM_WATCH)\n';
 
-export type OperatorCall =
+export type OperatorInvocation =
   { readonly kind: 'run'; readonly environment: NodeJS.ProcessEnv } | { readonly kind: 'usage' };
 
 /** Throws `UsageError` for invalid arguments. */
-export function operatorCall(
+export function parseOperatorArguments(
   args: readonly string[],
   environment: NodeJS.ProcessEnv,
-): OperatorCall {
-  const { watch, help } = optionsIn(args);
+): OperatorInvocation {
+  const { watch, help } = parseOptions(args);
   if (help === true) return { kind: 'usage' };
   if (watch === undefined) return { kind: 'run', environment };
   return { kind: 'run', environment: { ...environment, PGSWARM_WATCH: watch } };
 }
 
-function optionsIn(args: readonly string[]): { readonly watch?: string; readonly help?: boolean } {
+function parseOptions(args: readonly string[]): {
+  readonly watch?: string;
+  readonly help?: boolean;
+} {
   try {
     const options = { watch: { type: 'string' }, help: { type: 'boolean', short: 'h' } } as const;
     return parseArgs({ args: [...args], options }).values;
   } catch (error) {
-    throw new OperatingError('refused', 'UsageError', `${messageOf(error)}\n${OPERATOR_USAGE}`);
+    throw new OperatingError('refused', 'UsageError', `${errorMessage(error)}\n${OPERATOR_USAGE}`);
   }
 }

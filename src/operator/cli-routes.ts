@@ -2,16 +2,16 @@
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Question, type Route } from '../adapters/control/routes';
-import { controlKey, rolePassword } from '../adapters/keys';
-import { authorityOf } from '../adapters/tls/certificates';
+import { type ApiRequest, type ApiRoute } from '../adapters/control/routes';
+import { controlKey, deriveRolePassword } from '../adapters/keys';
+import { generateCaCertificate } from '../adapters/tls/certificates';
 import { version } from '../adapters/version';
 import { OperatingError } from '../core/errors';
 import { loginName } from '../core/postgres/logins';
 import { type Keyring } from './keyring';
 import { type Operator } from './operator';
 import { type PageAccess } from './page';
-import { openSuperuserLogin } from './superuser-access';
+import { requestSuperuserLogin } from './superuser-access';
 
 /** Login details for a database role. `owner` is the login name. */
 export interface Credentials {
@@ -27,7 +27,7 @@ export const cliRoutes = (
   operator: Operator,
   keyring: Keyring,
   page: PageAccess | null,
-): readonly Route[] => [
+): readonly ApiRoute[] => [
   { method: 'GET', path: '/v1/clusters', answer: () => operator.clusters() },
   {
     method: 'GET',
@@ -66,7 +66,7 @@ export const cliRoutes = (
   {
     method: 'GET',
     path: '/v1/clusters/:cluster/authority',
-    answer: async ({ cluster = '' }) => await authority(operator, keyring, cluster),
+    answer: async ({ cluster = '' }) => await caCertificates(operator, keyring, cluster),
   },
   {
     method: 'GET',
@@ -86,18 +86,22 @@ function refusePage(): never {
  * Returns the ID of the secret with the next root key. The operator generates the key, so it is
  * never exposed on the CLI's connection to Docker.
  */
-export const nextKeyRoute = (make: () => Promise<string>): Route => ({
+export const nextRootKeyRoute = (make: () => Promise<string>): ApiRoute => ({
   method: 'GET',
   path: '/v1/next-root-key',
   answer: async () => ({ id: await make() }),
 });
 
 /** The request that notifies the leading operator of a Git push. */
-export const PUSHED: Question = { method: 'POST', path: '/v1/git/look', body: null };
-
-export const pushRoute = (look: () => void): Route => ({
+export const GIT_PUSH_NOTIFICATION: ApiRequest = {
   method: 'POST',
-  path: PUSHED.path,
+  path: '/v1/git/look',
+  body: null,
+};
+
+export const gitPushRoute = (look: () => void): ApiRoute => ({
+  method: 'POST',
+  path: GIT_PUSH_NOTIFICATION.path,
   answer: look,
 });
 
@@ -122,7 +126,7 @@ function credentialsOfRole(
   return {
     owner: loginName(role, login),
     database: databases.find(({ owner }) => owner === role)?.name ?? postgres.database,
-    password: rolePassword(controlKey(secrets), role, login?.number),
+    password: deriveRolePassword(controlKey(secrets), role, login?.number),
     isChanged:
       declared.password === 'none' ||
       declared.passwordSecret !== undefined ||
@@ -140,13 +144,13 @@ async function credentialsOfSuperuser(
   const secrets = uid === null ? null : keyring.secrets(cluster, uid, key);
   const primary = operator.answer(cluster).status?.primary ?? null;
   if (spec === null || secrets === null || primary === null) throw notCreatedYet(cluster);
-  const login = await openSuperuserLogin({ cluster, primary, control: secrets.control, by });
+  const login = await requestSuperuserLogin({ cluster, primary, control: secrets.control, by });
   const { database } = spec.value.spec.postgres;
   return { owner: login.role, database, password: login.password, isChanged: false };
 }
 
 /** Returns the CA certificates with which clients verify the cluster's certificates. */
-async function authority(
+async function caCertificates(
   operator: Operator,
   keyring: Keyring,
   cluster: string,
@@ -161,7 +165,7 @@ async function authority(
   if (secrets.length === 0) throw notCreatedYet(cluster);
   const all = secrets.map(async (secret) => {
     const directory = await mkdtemp(join(tmpdir(), 'pgswarm-ca-'));
-    return await authorityOf({ cluster, secret, directory });
+    return await generateCaCertificate({ cluster, secret, directory });
   });
   return { pem: (await Promise.all(all)).join('') };
 }
@@ -182,7 +186,7 @@ function credentials(operator: Operator, keyring: Keyring, cluster: string): Cre
   return {
     owner: loginName(owner, login),
     database,
-    password: rolePassword(controlKey(secrets), owner, login.number),
+    password: deriveRolePassword(controlKey(secrets), owner, login.number),
     isChanged: controller.passwordsChanged.includes(owner),
   };
 }

@@ -1,7 +1,7 @@
 /** The operator's configuration, read from environment variables at startup. */
-import { parseGitSettings, type Parsed as GitSource } from '../core/git/settings';
-import { parseAllowed, type Allowed } from '../core/spec/allowed';
-import { metricsPort } from './metrics-port';
+import { parseGitSettings, type GitSettingsResult as GitSource } from '../core/git/settings';
+import { parseAllowlists, type SpecAllowlists } from '../core/spec/allowlists';
+import { parseMetricsPort } from './metrics-port';
 import { parsePageSettings, type PageSettings } from './page';
 
 export interface OperatorEnvironment {
@@ -23,7 +23,7 @@ export interface OperatorEnvironment {
   /** Whether to move the Swarm leadership away from nodes that run a primary. */
   readonly movesSwarmLead: boolean;
   /** Restrictions on cluster files from the watched folder and Git. */
-  readonly allowed: Allowed;
+  readonly allowed: SpecAllowlists;
 }
 
 export function parseEnvironment(variables: NodeJS.ProcessEnv): OperatorEnvironment {
@@ -32,26 +32,26 @@ export function parseEnvironment(variables: NodeJS.ProcessEnv): OperatorEnvironm
   return {
     node: variables['PGSWARM_NODE'] ?? 'node',
     image: variables['PGSWARM_IMAGE'] ?? null,
-    metricsPort: metricsPort(variables['PGSWARM_METRICS_PORT']),
+    metricsPort: parseMetricsPort(variables['PGSWARM_METRICS_PORT']),
     history: variables['PGSWARM_HISTORY'] ?? null,
     watch: variables['PGSWARM_WATCH'] ?? null,
     git,
     gitCache: variables['PGSWARM_GIT_CACHE'] ?? '/var/lib/pgswarm/git',
     page,
     movesSwarmLead: variables['PGSWARM_MOVE_SWARM_LEAD'] === 'on',
-    allowed: parseAllowed(
+    allowed: parseAllowlists(
       {
         images: variables['PGSWARM_ALLOW_IMAGES'],
         sources: variables['PGSWARM_ALLOW_SOURCES'],
         secrets: variables['PGSWARM_ALLOW_SECRETS'],
       },
-      portsOf(git, page),
+      publishedPorts(git, page),
     ),
   };
 }
 
 /** Returns the ports that the operator service publishes on every manager. */
-const portsOf = (git: GitSource, page: PageSettings | null): readonly number[] => [
+const publishedPorts = (git: GitSource, page: PageSettings | null): readonly number[] => [
   ...(page === null ? [] : [page.port]),
   ...(git.kind === 'settings' && git.settings.webhook !== null ? [git.settings.webhook.port] : []),
 ];

@@ -5,11 +5,11 @@
  */
 import { appendFile, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { messageOf, OperatingError } from '../core/errors';
-import { withoutVersion, withVersion } from '../core/format-version';
-import { keyOfEntry, type HistoryEntry } from '../core/history';
+import { errorMessage, OperatingError } from '../core/errors';
+import { stripFormatVersion, withFormatVersion } from '../core/format-version';
+import { historyEntryKey, type HistoryEntry } from '../core/history';
 import { type Log } from '../adapters/log';
-import { answerWithin } from '../adapters/time-limit';
+import { awaitWithTimeout } from '../adapters/timeout';
 
 export interface Journal {
   /** Appends entries in the background, skipping duplicates. */
@@ -39,7 +39,7 @@ const WAITING_MAX = 100;
 const DAY_MS = 86_400_000;
 const TIDY_EVERY_MS = DAY_MS;
 /** How long a deleted cluster's history is kept after its last event. */
-const KEPT_MS = 30 * DAY_MS;
+const RETENTION_MS = 30 * DAY_MS;
 const FILE = /^(?<cluster>[^.]+)\.jsonl(\.1)?$/;
 
 export class FileJournal implements Journal {
@@ -52,7 +52,7 @@ export class FileJournal implements Journal {
   readonly #keys = new Map<string, Set<string>>();
   /** Clusters whose last append succeeded, so that their files end with a complete line. */
   readonly #written = new Set<string>();
-  #trouble: string | null = null;
+  #lastError: string | null = null;
 
   constructor(folder: string, log: Log) {
     this.#folder = folder;
@@ -60,8 +60,8 @@ export class FileJournal implements Journal {
   }
 
   add(cluster: string, entries: readonly HistoryEntry[]): void {
-    this.#inTurn(() => this.#append(cluster, entries)).catch((error: unknown) => {
-      this.#complain(messageOf(error));
+    this.#enqueue(() => this.#append(cluster, entries)).catch((error: unknown) => {
+      this.#logError(errorMessage(error));
     });
   }
 
@@ -70,12 +70,12 @@ export class FileJournal implements Journal {
     const late = (): Error =>
       new Error(`reading from the disk timed out after ${READ_MS / 1000} s`);
     try {
-      const read = this.#inTurn(() => (isAwaited ? this.#entries(cluster) : NOTHING));
-      const entries = await answerWithin(READ_MS, read, late);
+      const read = this.#enqueue(() => (isAwaited ? this.#entries(cluster) : NOTHING));
+      const entries = await awaitWithTimeout(READ_MS, read, late);
       return entries.filter(({ at }) => at >= since).slice(-ENTRIES_READ_MAX);
     } catch (error) {
-      this.#complain(messageOf(error));
-      const text = `could not read the event history from the leading operator's volume: ${messageOf(error)}`;
+      this.#logError(errorMessage(error));
+      const text = `could not read the event history from the leading operator's volume: ${errorMessage(error)}`;
       throw new OperatingError('transient', 'HistoryUnreadable', text, error);
     } finally {
       isAwaited = false;
@@ -86,8 +86,8 @@ export class FileJournal implements Journal {
     const nowMs = Date.now();
     if (nowMs - this.#tidiedAtMs < TIDY_EVERY_MS) return;
     this.#tidiedAtMs = nowMs;
-    this.#inTurn(() => this.#removeOld(new Set(clusters), nowMs - KEPT_MS)).catch(
-      (error: unknown) => this.#complain(messageOf(error)),
+    this.#enqueue(() => this.#removeOld(new Set(clusters), nowMs - RETENTION_MS)).catch(
+      (error: unknown) => this.#logError(errorMessage(error)),
     );
   }
 
@@ -95,7 +95,7 @@ export class FileJournal implements Journal {
    * Serializes the file operations of all clusters. A hung disk then blocks only part of the small
    * thread pool that Node.js uses for both file access and DNS lookups.
    */
-  async #inTurn<T>(work: () => Promise<T>): Promise<T> {
+  async #enqueue<T>(work: () => Promise<T>): Promise<T> {
     if (this.#waiting >= WAITING_MAX) throw new Error('the disk is not responding');
     this.#waiting += 1;
     const done = this.#last.then(work).finally(() => (this.#waiting -= 1));
@@ -106,18 +106,20 @@ export class FileJournal implements Journal {
 
   async #append(cluster: string, entries: readonly HistoryEntry[]): Promise<void> {
     const keys = this.#keys.get(cluster) ?? (await this.#open(cluster));
-    const news = entries.filter((entry) => !keys.has(keyOfEntry(entry)));
-    if (news.length === 0) return;
-    await this.#turnPage(cluster);
-    const lines = news.map((entry) => `${JSON.stringify(withVersion(entry))}\n`).join('');
+    const newEntries = entries.filter((entry) => !keys.has(historyEntryKey(entry)));
+    if (newEntries.length === 0) return;
+    await this.#rotate(cluster);
+    const lines = newEntries
+      .map((entry) => `${JSON.stringify(withFormatVersion(entry))}\n`)
+      .join('');
     // Start a new line if a crash or a full volume may have truncated the last one.
     const start = this.#written.has(cluster) ? '' : '\n';
     this.#written.delete(cluster);
     await appendFile(this.#file(cluster), `${start}${lines}`, { mode: 0o600 });
     this.#written.add(cluster);
-    for (const entry of news) keys.add(keyOfEntry(entry));
+    for (const entry of newEntries) keys.add(historyEntryKey(entry));
     this.#keys.set(cluster, new Set([...keys].slice(-KEYS_MAX)));
-    this.#trouble = null;
+    this.#lastError = null;
   }
 
   async #removeOld(clusters: ReadonlySet<string>, beforeMs: number): Promise<void> {
@@ -132,7 +134,7 @@ export class FileJournal implements Journal {
 
   async #open(cluster: string): Promise<Set<string>> {
     await mkdir(this.#folder, { recursive: true, mode: 0o700 });
-    return new Set((await this.#entries(cluster)).slice(-KEYS_MAX).map(keyOfEntry));
+    return new Set((await this.#entries(cluster)).slice(-KEYS_MAX).map(historyEntryKey));
   }
 
   async #entries(cluster: string): Promise<readonly HistoryEntry[]> {
@@ -140,20 +142,20 @@ export class FileJournal implements Journal {
     return (await Promise.all(files.map(readEntries))).flat();
   }
 
-  async #turnPage(cluster: string): Promise<void> {
+  async #rotate(cluster: string): Promise<void> {
     const file = this.#file(cluster);
-    if ((await bytesOf(file)) >= FILE_BYTES_MAX) await rename(file, `${file}.1`);
+    if ((await fileSize(file)) >= FILE_BYTES_MAX) await rename(file, `${file}.1`);
   }
 
-  #complain(message: string): void {
-    if (message !== this.#trouble) {
+  #logError(message: string): void {
+    if (message !== this.#lastError) {
       const fields = { folder: this.#folder, message };
       this.#log.warn(
         'Could not access the event history volume; recent events are still kept in the state record',
         fields,
       );
     }
-    this.#trouble = message;
+    this.#lastError = message;
   }
 
   #file(cluster: string): string {
@@ -163,7 +165,7 @@ export class FileJournal implements Journal {
 
 const NOTHING: Promise<readonly HistoryEntry[]> = Promise.resolve([]);
 
-async function bytesOf(file: string): Promise<number> {
+async function fileSize(file: string): Promise<number> {
   try {
     return (await stat(file)).size;
   } catch (error) {
@@ -183,7 +185,7 @@ async function readEntries(file: string): Promise<readonly HistoryEntry[]> {
   }
   return text.split('\n').flatMap((line) => {
     try {
-      return line === '' ? [] : [withoutVersion(JSON.parse(line) as HistoryEntry, file)];
+      return line === '' ? [] : [stripFormatVersion(JSON.parse(line) as HistoryEntry, file)];
     } catch (error) {
       if (error instanceof SyntaxError || error instanceof OperatingError) return [];
       throw error;

@@ -8,7 +8,7 @@ import {
   derivePageToken,
   deriveSecrets,
   fingerprints,
-  nextSecretText,
+  serializeNextSecrets,
   readRootKey,
   type ClusterSecrets,
 } from '../adapters/keys';
@@ -25,7 +25,7 @@ import { type Clock, type Store } from '../core/ports';
 /** Cache lifetime of a uid. Limits how long followers use the old uid of a recreated cluster. */
 const UID_AGE_MAX_MS = 5_000;
 /** Limits concurrent lookups of unknown cluster names, so that they cannot overload Docker. */
-const STRANGERS_AT_ONCE = 32;
+const UNKNOWN_LOOKUPS_MAX = 32;
 
 /** A valid cluster name, as defined by the schema. */
 const NAME = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
@@ -56,7 +56,7 @@ export class Keyring {
   readonly #ports: { readonly store: Store; readonly clock: Clock };
   /** Caches only existing clusters, because unauthenticated requests can contain any name. */
   readonly #uids = new Map<string, KnownUid>();
-  #strangers = 0;
+  #unknownLookups = 0;
   /** Cached because the secrets are needed for every report. */
   readonly #secrets = new Map<string, KnownSecrets>();
 
@@ -86,14 +86,14 @@ export class Keyring {
    * shows that the cluster has switched to it.
    */
   secrets(cluster: string, uid: string, key?: string): ClusterSecrets | null {
-    const known = this.#known(cluster, uid);
+    const known = this.#cachedSecrets(cluster, uid);
     if (known === null) return null;
     return key !== undefined && key === known.fingerprints.next ? known.next : known.secrets;
   }
 
   /** Returns the CA secret for each root key that may be in use, so that clients trust both. */
   authorities(cluster: string, uid: string): readonly Buffer[] {
-    const known = this.#known(cluster, uid);
+    const known = this.#cachedSecrets(cluster, uid);
     return [known?.secrets, known?.next].flatMap((secrets) =>
       secrets == null ? [] : [Buffer.from(secrets.endpoint, 'hex')],
     );
@@ -101,19 +101,19 @@ export class Keyring {
 
   /** Returns the contents of a secret, or null if the root key that it needs does not exist. */
   valueOf(cluster: string, uid: string, purpose: SecretPurpose): string | null {
-    const known = this.#known(cluster, uid);
+    const known = this.#cachedSecrets(cluster, uid);
     if (purpose !== 'next') return known?.secrets[purpose] ?? null;
-    return known?.next == null ? null : nextSecretText(known.next);
+    return known?.next == null ? null : serializeNextSecrets(known.next);
   }
 
   fingerprints(cluster: string, uid: string): Fingerprints | null {
-    return this.#known(cluster, uid)?.fingerprints ?? null;
+    return this.#cachedSecrets(cluster, uid)?.fingerprints ?? null;
   }
 
   /** Returns the control keys. The leader passes `knownUid`; followers read it from the store. */
   async controlKeys(cluster: string, knownUid: string | null): Promise<readonly Buffer[] | null> {
-    const uid = knownUid ?? (await this.#uidOf(cluster));
-    return uid === null ? null : (this.#known(cluster, uid)?.controlKeys ?? null);
+    const uid = knownUid ?? (await this.#lookUpUid(cluster));
+    return uid === null ? null : (this.#cachedSecrets(cluster, uid)?.controlKeys ?? null);
   }
 
   /**
@@ -122,11 +122,11 @@ export class Keyring {
    */
   knownControlKeys(cluster: string, knownUid: string | null): readonly Buffer[] | null {
     const uid = knownUid ?? this.#uids.get(cluster)?.uid;
-    if (uid === undefined) void this.#uidOf(cluster);
-    return uid === undefined ? null : (this.#known(cluster, uid)?.controlKeys ?? null);
+    if (uid === undefined) void this.#lookUpUid(cluster);
+    return uid === undefined ? null : (this.#cachedSecrets(cluster, uid)?.controlKeys ?? null);
   }
 
-  #known(cluster: string, uid: string): KnownSecrets | null {
+  #cachedSecrets(cluster: string, uid: string): KnownSecrets | null {
     if (this.rootKey === null) return null;
     const name = `${cluster} ${uid}`;
     const before = this.#secrets.get(name);
@@ -143,12 +143,12 @@ export class Keyring {
     return known;
   }
 
-  async #uidOf(cluster: string): Promise<string | null> {
+  async #lookUpUid(cluster: string): Promise<string | null> {
     const nowMs = this.#ports.clock.monotonicMs();
     const known = this.#uids.get(cluster);
     if (known !== undefined && nowMs - known.readAtMs < UID_AGE_MAX_MS) return known.uid;
     const uid =
-      known === undefined ? await this.#uidOfStranger(cluster) : await this.#read(cluster);
+      known === undefined ? await this.#lookUpUnknownCluster(cluster) : await this.#read(cluster);
     // Keep the cached uid while the store is unavailable, for example during a Raft election.
     const present = uid === undefined ? known?.uid : uid;
     if (present == null) this.#uids.delete(cluster);
@@ -156,13 +156,13 @@ export class Keyring {
     return present ?? null;
   }
 
-  async #uidOfStranger(cluster: string): Promise<string | null | undefined> {
-    if (this.#strangers >= STRANGERS_AT_ONCE || !NAME.test(cluster)) return null;
-    this.#strangers += 1;
+  async #lookUpUnknownCluster(cluster: string): Promise<string | null | undefined> {
+    if (this.#unknownLookups >= UNKNOWN_LOOKUPS_MAX || !NAME.test(cluster)) return null;
+    this.#unknownLookups += 1;
     try {
       return await this.#read(cluster);
     } finally {
-      this.#strangers -= 1;
+      this.#unknownLookups -= 1;
     }
   }
 

@@ -4,31 +4,31 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Log } from '../adapters/log';
-import { answerWithin } from '../adapters/time-limit';
-import { messageOf, OperatingError } from '../core/errors';
+import { awaitWithTimeout } from '../adapters/timeout';
+import { errorMessage, OperatingError } from '../core/errors';
 import {
   decideLeadership,
-  lastEpochIn,
+  highestLeaderEpoch,
   LEADERSHIP_TIMING,
-  leadershipLeftMs,
-  released,
-  renewed,
-  takenOver,
+  remainingLeadershipMs,
+  releaseLeaderRecord,
+  renewLeaderRecord,
+  claimLeaderRecord,
   type LeaderRecord,
   type LeadershipTiming,
-  type Reign,
-  type Self,
+  type LeadershipPeriod,
+  type OperatorIdentity,
 } from '../core/failover/leadership';
 import { LEADER_RECORD } from '../core/names';
 import { type Clock, type Store, type StoredRecord } from '../core/ports';
 import { ignoreAbort } from '../adapters/abort';
 
-export interface LeadershipPorts {
+export interface LeaderElectionPorts {
   readonly store: Store;
   readonly clock: Clock;
   readonly log: Log;
   /** The holder ID is unique per process, so a restarted operator counts as a different one. */
-  readonly self: Self;
+  readonly self: OperatorIdentity;
   readonly onLead: (epoch: number, areLeasesOver: boolean) => void;
   /** The operator must have stopped acting as leader by the time this returns. */
   readonly onLose: (because: string) => void;
@@ -39,28 +39,28 @@ export interface LeadershipPorts {
 const LOST_RACE_PAUSE_MS = 50;
 
 /** The latest leader record that this operator read or wrote. */
-interface Seen {
+interface ObservedRecord {
   readonly record: StoredRecord<LeaderRecord> | null;
   readonly firstSeenMs: number;
 }
 
-export class Leadership {
-  readonly #ports: LeadershipPorts;
+export class LeaderElection {
+  readonly #ports: LeaderElectionPorts;
   readonly #timing: LeadershipTiming;
   readonly #stop = new AbortController();
   #loop: Promise<void> = Promise.resolve();
   /** Null if the record must be read again. */
-  #seen: Seen | null = null;
-  #reign: Reign | null = null;
+  #seen: ObservedRecord | null = null;
+  #leadership: LeadershipPeriod | null = null;
   /** The highest epoch in any leader record that this operator read or wrote. */
   #lastEpoch = 0;
   /** The latest time at which leases from the previous period of leadership can expire. */
   #leasesEndMs = 0;
   #handTo: { readonly node: string; readonly isStillFit: () => boolean } | null = null;
   #deadline: NodeJS.Timeout | null = null;
-  #trouble: string | null = null;
+  #lastError: string | null = null;
 
-  constructor(ports: LeadershipPorts) {
+  constructor(ports: LeaderElectionPorts) {
     this.#ports = ports;
     this.#timing = ports.timing ?? LEADERSHIP_TIMING;
   }
@@ -76,17 +76,17 @@ export class Leadership {
 
   /** Returns the remaining time as leader if all further renewals fail. No lease may exceed it. */
   leftMs(): number {
-    if (this.#reign === null) return 0;
-    return Math.max(0, leadershipLeftMs(this.#reign, this.#nowMs(), this.#timing));
+    if (this.#leadership === null) return 0;
+    return Math.max(0, remainingLeadershipMs(this.#leadership, this.#nowMs(), this.#timing));
   }
 
   /** Returns the last known `host:port` of the leader, or null if there is none. */
   leaderAddress(): string | null {
     if (this.isLeading()) return this.#ports.self.address;
     const record = this.#seen?.record?.value;
-    const isNobody =
+    const isVacant =
       record === undefined || record.released || record.holder === this.#ports.self.holder;
-    return isNobody ? null : record.address;
+    return isVacant ? null : record.address;
   }
 
   /**
@@ -94,7 +94,7 @@ export class Leadership {
    */
   async release(): Promise<void> {
     this.#stop.abort();
-    const reign = this.#reign;
+    const reign = this.#leadership;
     this.#lose('This operator is shutting down.');
     await this.#loop;
     await this.#releaseRecord(reign, null);
@@ -107,16 +107,16 @@ export class Leadership {
     this.#handTo = { node, isStillFit };
   }
 
-  async #releaseRecord(reign: Reign | null, handedTo: string | null): Promise<void> {
+  async #releaseRecord(reign: LeadershipPeriod | null, handedTo: string | null): Promise<void> {
     const { store, log } = this.#ports;
     const record = this.#seen?.record;
     if (reign === null || record?.value.epoch !== reign.epoch) return;
     this.#seen = null;
     try {
-      await this.#bounded(store.update(record, released(record.value, handedTo)));
+      await this.#withTimeout(store.update(record, releaseLeaderRecord(record.value, handedTo)));
     } catch (error) {
       // A follower will take over when the leadership expires.
-      log.info('Could not release the leadership', { message: messageOf(error) });
+      log.info('Could not release the leadership', { message: errorMessage(error) });
     }
   }
 
@@ -124,25 +124,25 @@ export class Leadership {
     const { signal } = this.#stop;
     while (!signal.aborted) {
       const startedMs = this.#nowMs();
-      await this.#turn();
-      const waitMs = Math.max(LOST_RACE_PAUSE_MS, startedMs + this.#beatMs() - this.#nowMs());
+      await this.#runIteration();
+      const waitMs = Math.max(LOST_RACE_PAUSE_MS, startedMs + this.#intervalMs() - this.#nowMs());
       await pause(waitMs, undefined, { signal }).catch(ignoreAbort);
     }
   }
 
-  #beatMs(): number {
-    if (this.#seen === null && this.#trouble === null) return LOST_RACE_PAUSE_MS;
-    return this.#reign === null ? this.#timing.lookEveryMs : this.#timing.renewEveryMs;
+  #intervalMs(): number {
+    if (this.#seen === null && this.#lastError === null) return LOST_RACE_PAUSE_MS;
+    return this.#leadership === null ? this.#timing.lookEveryMs : this.#timing.renewEveryMs;
   }
 
-  async #turn(): Promise<void> {
+  async #runIteration(): Promise<void> {
     try {
-      await this.#leaveIfAsked();
+      await this.#handOverIfRequested();
       if (this.#stop.signal.aborted) return;
       // The leader already has the current record. Skipping the read makes its renewal earlier.
-      if (this.#seen === null || this.#reign === null) await this.#look();
+      if (this.#seen === null || this.#leadership === null) await this.#readRecord();
       await this.#move();
-      this.#trouble = null;
+      this.#lastError = null;
     } catch (error) {
       if (!(error instanceof OperatingError) || error.kind !== 'stale') {
         this.#report(error);
@@ -150,7 +150,7 @@ export class Leadership {
       }
       // The conflicting write was another operator's, or our own whose response was lost.
       this.#seen = null;
-      this.#trouble = null;
+      this.#lastError = null;
     }
   }
 
@@ -162,7 +162,7 @@ export class Leadership {
         self,
         record: record?.value ?? null,
         firstSeenMs: this.#seen?.firstSeenMs ?? 0,
-        reign: this.#reign,
+        reign: this.#leadership,
         ownLeasesEndMs: this.#leasesEndMs,
         nowMs: clock.monotonicMs(),
       },
@@ -188,23 +188,23 @@ export class Leadership {
    * Performs a requested handover, unless the store is failing. The release could not be written
    * then, which would leave no operator leading.
    */
-  async #leaveIfAsked(): Promise<void> {
+  async #handOverIfRequested(): Promise<void> {
     const asked = this.#handTo;
     this.#handTo = null;
-    if (asked === null || this.#trouble !== null || this.#seen === null) return;
-    if (asked.isStillFit()) await this.#leaveTo(asked.node);
+    if (asked === null || this.#lastError !== null || this.#seen === null) return;
+    if (asked.isStillFit()) await this.#handOverTo(asked.node);
   }
 
-  async #leaveTo(node: string): Promise<void> {
-    const reign = this.#reign;
+  async #handOverTo(node: string): Promise<void> {
+    const reign = this.#leadership;
     this.#lose(
       `Handing over leadership to the operator on ${node}, which is a more suitable node.`,
     );
     await this.#releaseRecord(reign, node);
   }
 
-  async #look(): Promise<void> {
-    const record = await this.#bounded(this.#ports.store.read<LeaderRecord>(LEADER_RECORD));
+  async #readRecord(): Promise<void> {
+    const record = await this.#withTimeout(this.#ports.store.read<LeaderRecord>(LEADER_RECORD));
     this.#lastEpoch = Math.max(this.#lastEpoch, record?.value.epoch ?? 0);
     // Read the clock after the response arrives, so that the timestamp is never earlier than the
     // start of the observed renewal.
@@ -215,10 +215,13 @@ export class Leadership {
 
   async #renew(record: StoredRecord<LeaderRecord>): Promise<void> {
     const startedMs = this.#nowMs();
-    const written = await this.#bounded(this.#ports.store.update(record, renewed(record.value)));
+    const written = await this.#withTimeout(
+      this.#ports.store.update(record, renewLeaderRecord(record.value)),
+    );
     this.#seen = { record: written, firstSeenMs: this.#nowMs() };
     // If leadership expired while the write was in flight, the renewal does not restore it.
-    if (this.#reign !== null) this.#reignFrom({ ...this.#reign, renewedAtMs: startedMs });
+    if (this.#leadership !== null)
+      this.#extendLeadership({ ...this.#leadership, renewedAtMs: startedMs });
   }
 
   async #takeOver(
@@ -232,39 +235,42 @@ export class Leadership {
     if (!areLeasesOver) {
       this.#leasesEndMs = Math.max(this.#leasesEndMs, startedMs + this.#timing.leaseMs);
     }
-    const others = record === null ? await this.#bounded(store.list()) : [];
-    const lastEpoch = Math.max(this.#lastEpoch, lastEpochIn(others.map(({ value }) => value)));
-    const next = takenOver(record?.value ?? null, self, lastEpoch);
-    const written = await this.#bounded(
+    const others = record === null ? await this.#withTimeout(store.list()) : [];
+    const lastEpoch = Math.max(
+      this.#lastEpoch,
+      highestLeaderEpoch(others.map(({ value }) => value)),
+    );
+    const next = claimLeaderRecord(record?.value ?? null, self, lastEpoch);
+    const written = await this.#withTimeout(
       record === null ? store.create(LEADER_RECORD, next) : store.update(record, next),
     );
     this.#seen = { record: written, firstSeenMs: this.#nowMs() };
     if (this.#stop.signal.aborted) return;
     this.#lastEpoch = next.epoch;
-    this.#reignFrom({ epoch: next.epoch, renewedAtMs: startedMs });
+    this.#extendLeadership({ epoch: next.epoch, renewedAtMs: startedMs });
     log.info('This operator is now the leader', { leaderEpoch: next.epoch });
     onLead(next.epoch, areLeasesOver);
   }
 
-  #reignFrom(reign: Reign): void {
-    this.#reign = reign;
+  #extendLeadership(reign: LeadershipPeriod): void {
+    this.#leadership = reign;
     if (this.#deadline !== null) clearTimeout(this.#deadline);
     this.#deadline = setTimeout(
       () => {
         // Timers can fire slightly early, so check the clock.
-        if (this.isLeading()) this.#reignFrom(reign);
+        if (this.isLeading()) this.#extendLeadership(reign);
         else this.#lose('The leadership expired before it could be renewed.');
       },
-      leadershipLeftMs(reign, this.#nowMs(), this.#timing),
+      remainingLeadershipMs(reign, this.#nowMs(), this.#timing),
     );
   }
 
   #lose(because: string): void {
     if (this.#deadline !== null) clearTimeout(this.#deadline);
     this.#deadline = null;
-    if (this.#reign === null) return;
-    this.#leasesEndMs = this.#reign.renewedAtMs + this.#timing.leaseMs;
-    this.#reign = null;
+    if (this.#leadership === null) return;
+    this.#leasesEndMs = this.#leadership.renewedAtMs + this.#timing.leaseMs;
+    this.#leadership = null;
     this.#handTo = null;
     this.#ports.log.info('This operator is no longer the leader', { because });
     this.#ports.onLose(because);
@@ -272,16 +278,16 @@ export class Leadership {
 
   /** Logs an error only when it changes, because a Raft outage can last for many iterations. */
   #report(error: unknown): void {
-    const message = messageOf(error);
-    if (message !== this.#trouble) {
+    const message = errorMessage(error);
+    if (message !== this.#lastError) {
       this.#ports.log.warn('Could not access the leader record; retrying', { message });
     }
-    this.#trouble = message;
+    this.#lastError = message;
   }
 
-  async #bounded<T>(answer: Promise<T>): Promise<T> {
+  async #withTimeout<T>(answer: Promise<T>): Promise<T> {
     const { callTimeoutMs } = this.#timing;
-    return await answerWithin(callTimeoutMs, answer, () => {
+    return await awaitWithTimeout(callTimeoutMs, answer, () => {
       const text = `The request to the Swarm store timed out after ${callTimeoutMs} ms.`;
       return new OperatingError('transient', 'StoreTimeout', text);
     });

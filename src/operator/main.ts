@@ -4,43 +4,46 @@ import { type Server } from 'node:http';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { elapsedMs } from '../adapters/clock';
-import { openLocalServer, type LocalPorts } from '../adapters/control/local-server';
-import { type Route } from '../adapters/control/routes';
-import { createControlServer, OPERATORS } from '../adapters/control/server';
+import { openLocalServer, type LocalServerPorts } from '../adapters/control/local-server';
+import { type ApiRoute } from '../adapters/control/routes';
+import { createControlServer, OPERATOR_IDENTITY } from '../adapters/control/server';
 import { createLog, type Log } from '../adapters/log';
 import { serveMetrics } from '../adapters/metrics/metrics-server';
-import { mountedLogins, type RegistryAuth } from '../adapters/registry-secrets';
+import { loadMountedRegistryAuth, type RegistryAuth } from '../adapters/registry-secrets';
 import { openDocker, requireManager, type Docker } from '../adapters/swarm/docker';
-import { finishMove, moveLead } from '../adapters/swarm/lead';
-import { type SecretValue } from '../adapters/swarm/apply';
+import {
+  finishLeadershipTransfer,
+  transferSwarmLeadership,
+} from '../adapters/swarm/leadership-transfer';
+import { type SecretValueProvider } from '../adapters/swarm/apply';
 import {
   ensureNextRootKey,
   mountRootKey,
-  settleRootKey,
-  type Mounted,
+  finishRootKeyRotation,
+  type RootKeyMountResult,
 } from '../adapters/swarm/root-key';
 import { createStore } from '../adapters/swarm/store';
 import { createSwarm } from '../adapters/swarm/swarm';
-import { messageOf } from '../core/errors';
-import { type Parsed as GitSource } from '../core/git/settings';
+import { errorMessage } from '../core/errors';
+import { type GitSettingsResult as GitSource } from '../core/git/settings';
 import { OPERATOR_PORT, OPERATOR_SOCKET } from '../core/names';
-import { operatorCall, OPERATOR_USAGE } from './arguments';
-import { cliRoutes, nextKeyRoute, pushRoute } from './cli-routes';
+import { parseOperatorArguments, OPERATOR_USAGE } from './arguments';
+import { cliRoutes, nextRootKeyRoute, gitPushRoute } from './cli-routes';
 import { parseEnvironment, type OperatorEnvironment } from './environment';
-import { followGit } from './git/source';
+import { createGitPoller } from './git/source';
 import { serveWebhook } from './git/webhook';
 import { FileJournal } from './journal';
 import { Keyring } from './keyring';
-import { Leadership } from './leadership';
-import { measuredStore } from './measured';
+import { LeaderElection } from './leadership';
+import { instrumentStore } from './instrumentation';
 import { Operator } from './operator';
 import { OperatorMetrics } from './operator-metrics';
-import { SwarmLead } from './swarm-lead';
+import { SwarmLeaderMover } from './swarm-leader-mover';
 import { pageAccess, servePage, type PageAccess } from './page';
 import { type Clock, type Swarm } from '../core/ports';
-import { instanceImage, ownAddress, untilItWorks } from './surroundings';
+import { instanceImage, findControlAddress, retryUntilSuccess } from './startup';
 import { watchFolder } from './folder/watched-folder';
-import { keepMounted } from './root-key-mount';
+import { keepRootKeyMounted } from './root-key-mount';
 
 const clock: Clock = { monotonicMs: () => elapsedMs(), now: () => new Date() };
 
@@ -52,7 +55,7 @@ export async function runOperator(
   args: readonly string[],
   surroundings: NodeJS.ProcessEnv,
 ): Promise<number> {
-  const call = operatorCall(args, surroundings);
+  const call = parseOperatorArguments(args, surroundings);
   if (call.kind === 'usage') {
     process.stdout.write(OPERATOR_USAGE);
     return 0;
@@ -60,15 +63,15 @@ export async function runOperator(
   const environment = parseEnvironment(call.environment);
   const log = createLog({ component: 'operator', node: environment.node });
   const docker = openDocker();
-  await untilItWorks(log, () => requireManager(docker));
-  const address = await untilItWorks(log, ownAddress);
-  const image = await untilItWorks(log, () => instanceImage(docker, environment.image));
+  await retryUntilSuccess(log, () => requireManager(docker));
+  const address = await retryUntilSuccess(log, findControlAddress);
+  const image = await retryUntilSuccess(log, () => instanceImage(docker, environment.image));
   const parts = assemble(docker, log, { address, image, environment });
   const close = await serve(parts, { address, metricsAt: environment.metricsPort });
   parts.leadership.start();
   log.info('Operator started', { address, image });
 
-  await terminated();
+  await waitForTermination();
   log.info('Shutting down; another operator will take over');
   for (const source of parts.sources) source.stop();
   parts.operator.lose();
@@ -77,15 +80,15 @@ export async function runOperator(
   return 0;
 }
 
-interface Parts {
+interface Components {
   readonly operator: Operator;
-  readonly leadership: Leadership;
+  readonly leadership: LeaderElection;
   readonly keyring: Keyring;
   readonly swarm: Swarm;
   /** The spec sources, which run only on the leading operator. */
   readonly sources: readonly Source[];
   readonly git: GitSource;
-  readonly routes: readonly Route[];
+  readonly routes: readonly ApiRoute[];
   readonly page: PageAccess | null;
   readonly metrics: OperatorMetrics;
   readonly log: Log;
@@ -102,18 +105,18 @@ interface Settings {
   readonly environment: OperatorEnvironment;
 }
 
-function assemble(docker: Docker, log: Log, settings: Settings): Parts {
+function assemble(docker: Docker, log: Log, settings: Settings): Components {
   const { address, image, environment } = settings;
   const { node, history, git } = environment;
   const metrics = new OperatorMetrics();
-  const store = measuredStore(createStore(docker), metrics);
+  const store = instrumentStore(createStore(docker), metrics);
   const keyring = new Keyring({ store, clock });
-  const valueOf: SecretValue = ({ cluster, purpose }) => {
+  const valueOf: SecretValueProvider = ({ cluster, purpose }) => {
     const uid = operator.uidOf(cluster);
     return uid === null ? null : keyring.valueOf(cluster, uid, purpose);
   };
   const swarm = createSwarm(docker, clock, valueOf, registryLogins(log));
-  const leadership: Leadership = new Leadership({
+  const leadership: LeaderElection = new LeaderElection({
     store,
     clock,
     log,
@@ -135,7 +138,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Parts {
     leadership,
     newUid: randomUUID,
     meter: metrics,
-    swarmLead: swarmLeadOf(docker, log, environment.movesSwarmLead),
+    swarmLead: createSwarmLeaderMover(docker, log, environment.movesSwarmLead),
     ...(history === null ? {} : { journal: new FileJournal(history, log) }),
     fingerprints: (cluster, uid) => keyring.fingerprints(cluster, uid),
   });
@@ -144,19 +147,19 @@ function assemble(docker: Docker, log: Log, settings: Settings): Parts {
   const folder = watchFolder(environment.watch, surroundings);
   const run = join(dirname(OPERATOR_SOCKET), 'git');
   const folders = { cache: environment.gitCache, run };
-  const repository = followGit(git, { ...surroundings, folders });
+  const repository = createGitPoller(git, { ...surroundings, folders });
   const sources = [folder, repository].filter((source) => source !== null);
   const page = pageAccess(environment.page, keyring);
   const routes = [
     ...cliRoutes(operator, keyring, page),
-    nextKeyRoute(async () => await ensureNextRootKey(docker)),
-    pushRoute(() => repository?.look()),
+    nextRootKeyRoute(async () => await ensureNextRootKey(docker)),
+    gitPushRoute(() => repository?.look()),
   ];
   const lead = async (epoch: number, areLeasesOver: boolean): Promise<void> => {
     if (keyring.rootKey === null) {
-      const mount = async (): Promise<Mounted> => await mountRootKey(docker);
+      const mount = async (): Promise<RootKeyMountResult> => await mountRootKey(docker);
       const isLeading = (): boolean => leadership.isLeading();
-      await keepMounted({ mount, isLeading, log, everyMs: SETTLE_EVERY_MS });
+      await keepRootKeyMounted({ mount, isLeading, log, everyMs: SETTLE_EVERY_MS });
       return;
     }
     await operator.lead(epoch, areLeasesOver);
@@ -166,9 +169,9 @@ function assemble(docker: Docker, log: Log, settings: Settings): Parts {
   };
   const settleKeys = async (rootKey: Buffer): Promise<void> => {
     while (leadership.isLeading()) {
-      const isDone = await settleRootKey(docker, rootKey).catch((error: unknown) => {
+      const isDone = await finishRootKeyRotation(docker, rootKey).catch((error: unknown) => {
         log.warn('Could not check or clean up the root key secrets; retrying', {
-          error: messageOf(error),
+          error: errorMessage(error),
         });
         return false;
       });
@@ -184,23 +187,23 @@ function assemble(docker: Docker, log: Log, settings: Settings): Parts {
   return { operator, leadership, keyring, swarm, sources, git, routes, page, metrics, log };
 }
 
-const swarmLeadOf = (docker: Docker, log: Log, isWanted: boolean): SwarmLead =>
-  new SwarmLead({
+const createSwarmLeaderMover = (docker: Docker, log: Log, isWanted: boolean): SwarmLeaderMover =>
+  new SwarmLeaderMover({
     isWanted,
-    move: async (id) => await moveLead(docker, id),
-    finish: async (id) => await finishMove(docker, id),
+    move: async (id) => await transferSwarmLeadership(docker, id),
+    finish: async (id) => await finishLeadershipTransfer(docker, id),
     log,
   });
 
 /** Loads registry credentials for cluster services. An invalid secret only causes a warning. */
 const registryLogins = (log: Log): RegistryAuth =>
-  mountedLogins((file) =>
+  loadMountedRegistryAuth((file) =>
     log.warn('Ignoring a registry secret that is not a Docker config.json file with credentials', {
       file,
     }),
   );
 
-interface Listening {
+interface ListenOptions {
   readonly address: string;
   /** The metrics port, or null if metrics are disabled. */
   readonly metricsAt: number | null;
@@ -210,15 +213,20 @@ interface Listening {
  * Starts the listeners for instance managers, other operators, the CLI, metrics, the web page and
  * webhooks. Returns a function that closes them all.
  */
-async function serve(parts: Parts, { address, metricsAt }: Listening): Promise<() => void> {
+async function serve(
+  parts: Components,
+  { address, metricsAt }: ListenOptions,
+): Promise<() => void> {
   const { operator, keyring, swarm, metrics, page, git, log } = parts;
   const local = localPorts(parts);
   const { routes, notLeader, operatorKey } = local;
   const control = createControlServer({
     keyOf: async (cluster) =>
-      cluster === OPERATORS ? operatorKey() : keyring.controlKeys(cluster, operator.uidOf(cluster)),
+      cluster === OPERATOR_IDENTITY
+        ? operatorKey()
+        : keyring.controlKeys(cluster, operator.uidOf(cluster)),
     knownKeyOf: (cluster) =>
-      cluster === OPERATORS
+      cluster === OPERATOR_IDENTITY
         ? operatorKey()
         : keyring.knownControlKeys(cluster, operator.uidOf(cluster)),
     onReport: (report) => operator.report(report),
@@ -229,7 +237,7 @@ async function serve(parts: Parts, { address, metricsAt }: Listening): Promise<(
   });
   const host = address.split(':')[0] ?? '';
   control.listen(OPERATOR_PORT, host);
-  const exposed = await expose(metrics, { port: metricsAt, host }, log);
+  const exposed = await startMetricsServer(metrics, { port: metricsAt, host }, log);
   const socket = await openLocalServer(local);
   const closePage = servePage(page, local);
   const closeWebhook = serveWebhook(git, local);
@@ -247,7 +255,7 @@ async function serve(parts: Parts, { address, metricsAt }: Listening): Promise<(
 }
 
 /** Starts the metrics server. Failure is not fatal, because the clusters must still be managed. */
-async function expose(
+async function startMetricsServer(
   { exposition }: OperatorMetrics,
   { port, host }: { readonly port: number | null; readonly host: string },
   log: Log,
@@ -256,12 +264,12 @@ async function expose(
   try {
     return await serveMetrics({ port, host }, exposition, log);
   } catch (error) {
-    log.error('Could not start the metrics server', { host, port, message: messageOf(error) });
+    log.error('Could not start the metrics server', { host, port, message: errorMessage(error) });
     return null;
   }
 }
 
-const localPorts = ({ leadership, keyring, routes, log }: Parts): LocalPorts => ({
+const localPorts = ({ leadership, keyring, routes, log }: Components): LocalServerPorts => ({
   routes,
   notLeader: () =>
     leadership.isLeading() ? null : { notLeader: true, leader: leadership.leaderAddress() },
@@ -269,7 +277,7 @@ const localPorts = ({ leadership, keyring, routes, log }: Parts): LocalPorts => 
   log,
 });
 
-function terminated(): Promise<void> {
+function waitForTermination(): Promise<void> {
   return new Promise((resolve) => {
     for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => resolve());
   });

@@ -2,7 +2,7 @@
 import { OperatingError } from '../core/errors';
 import { METRICS_PORT } from '../core/names';
 
-export function metricsPort(given: string | undefined): number | null {
+export function parseMetricsPort(given: string | undefined): number | null {
   if (given === undefined || given === '') return METRICS_PORT;
   if (given === 'off') return null;
   const port = Number(given);

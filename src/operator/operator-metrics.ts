@@ -1,10 +1,10 @@
 /** Prometheus metrics for the status of the clusters and for the operator itself. */
-import { Exposition } from '../adapters/metrics/exposition';
-import { processSource } from '../adapters/metrics/process-source';
+import { MetricsRegistry } from '../adapters/metrics/exposition';
+import { processMetricSource } from '../adapters/metrics/process-source';
 import { type ErrorKind } from '../core/errors';
-import { clusterFamilies, clusterSamples } from '../core/metrics/cluster';
-import { sampled } from '../core/metrics/family';
-import { operatorEventFamilies, operatorFamilies } from '../core/metrics/operator';
+import { clusterMetricFamilies, collectClusterSamples } from '../core/metrics/cluster';
+import { buildSamples } from '../core/metrics/family';
+import { operatorEventMetricFamilies, operatorMetricFamilies } from '../core/metrics/operator';
 import { type Status } from '../core/status';
 
 /** Receives the events to be measured. */
@@ -19,7 +19,7 @@ export interface OperatorMeter {
 export type WriteOutcome = 'done' | 'stale' | 'failed';
 
 /** Values that are read at scrape time. */
-export interface OperatorSeen {
+export interface OperatorGaugeSources {
   /** The guaranteed remaining time as leader. */
   readonly leadingLeftMs: () => number;
   /** Names of the clusters that this operator manages. */
@@ -29,16 +29,16 @@ export interface OperatorSeen {
 }
 
 export class OperatorMetrics implements OperatorMeter {
-  readonly exposition = new Exposition();
-  readonly #events = this.exposition.events(operatorEventFamilies);
+  readonly exposition = new MetricsRegistry();
+  readonly #events = this.exposition.events(operatorEventMetricFamilies);
 
   /** Registers the scrape-time metrics. Until this is called, only event metrics are exposed. */
-  show({ leadingLeftMs, clusters, statusOf }: OperatorSeen): void {
+  show({ leadingLeftMs, clusters, statusOf }: OperatorGaugeSources): void {
     this.exposition.add({
-      families: operatorFamilies,
+      families: operatorMetricFamilies,
       read: () => {
         const leftMs = leadingLeftMs();
-        return sampled(
+        return buildSamples(
           {},
           {
             pgswarm_operator_leader: leftMs > 0,
@@ -49,14 +49,14 @@ export class OperatorMetrics implements OperatorMeter {
       },
     });
     this.exposition.add({
-      families: clusterFamilies,
+      families: clusterMetricFamilies,
       read: () =>
         clusters().flatMap((cluster) => {
           const status = statusOf(cluster);
-          return status === null ? [] : clusterSamples(status);
+          return status === null ? [] : collectClusterSamples(status);
         }),
     });
-    this.exposition.add(processSource);
+    this.exposition.add(processMetricSource);
   }
 
   round(durationMs: number, failure: ErrorKind | null): void {

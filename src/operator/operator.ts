@@ -4,21 +4,25 @@
  */
 import { type WatchRequest } from '../adapters/control/server';
 import { type Observation } from '../core/observation';
-import { OperatingError, messageOf } from '../core/errors';
-import { summaryOf, type Overview } from '../core/overview';
-import { type NodeSeen } from '../core/observation';
-import { mayBelongTo, type Fingerprints } from '../core/names';
-import { betterPlace, stillness, type Stillness } from '../core/failover/placement';
-import { type HeartbeatAnswer, type NotLeader, type Report } from '../core/protocol';
+import { OperatingError, errorMessage } from '../core/errors';
+import { buildClusterSummary, type Overview } from '../core/overview';
+import { type ObservedNode } from '../core/observation';
+import { hasClusterPrefix, type Fingerprints } from '../core/names';
+import {
+  findBetterLeaderNode,
+  trackTopologyStability,
+  type TopologyStability,
+} from '../core/failover/placement';
+import { type HeartbeatResponse, type NotLeaderResponse, type Report } from '../core/protocol';
 import { type SpecRecord } from '../core/spec/spec';
-import { type SourceTrouble, type Status } from '../core/status';
-import { type SwarmLead } from './swarm-lead';
+import { type SourceProblem, type Status } from '../core/status';
+import { type SwarmLeaderMover } from './swarm-leader-mover';
 import { ClusterController, type ControllerPorts } from './cluster/controller';
 
 /** Records are listed at least this often, even when Docker has announced no change. */
 const LIST_EVERY_MS = 10_000;
 /** Maximum number of clusters taken over concurrently. */
-const TAKEN_AT_ONCE = 8;
+const TAKEOVER_CONCURRENCY = 8;
 /**
  * How long the clusters must be stable before a leadership handover. The delay doubles after each
  * attempt, because a handover may not succeed.
@@ -37,13 +41,13 @@ export interface OperatorPorts extends Omit<
     handOver(node: string, isStillFit: () => boolean): void;
   };
   /** If absent, the Swarm leadership is never moved. */
-  readonly swarmLead?: Pick<SwarmLead, 'consider'>;
+  readonly swarmLead?: Pick<SwarmLeaderMover, 'consider'>;
   /** Host name of the operator's node. */
   readonly node: string;
 }
 
 /** The response to the CLI's cluster query. Times in `observation` are compared with `nowMs`. */
-export interface ClusterAnswer {
+export interface ClusterStatusResponse {
   readonly status: Status | null;
   readonly observation: Observation;
   /** The leader's monotonic clock at the time of the answer. */
@@ -61,7 +65,7 @@ export class Operator {
   #areLeasesOver = false;
   /** The last listing of the store's clusters. Null until the first one after becoming leader. */
   #listed: Set<string> | null = null;
-  #stillness: Stillness | null = null;
+  #stablePeriod: TopologyStability | null = null;
   #settledAfterMs = SETTLED_AFTER_MS;
   #listTimer: NodeJS.Timeout | null = null;
 
@@ -73,7 +77,7 @@ export class Operator {
   async lead(epoch: number, areLeasesOver: boolean): Promise<void> {
     this.#epoch = epoch;
     this.#areLeasesOver = areLeasesOver;
-    this.#stillness = null;
+    this.#stablePeriod = null;
     this.#listed = null;
     await this.#list();
   }
@@ -90,21 +94,21 @@ export class Operator {
   changed(what: { readonly type: string; readonly name: string }): void {
     if (this.#epoch === null) return;
     if (what.type !== 'config') {
-      for (const controller of this.#concerned(what)) controller.look('swarm');
+      for (const controller of this.#affectedControllers(what)) controller.reconcile('swarm');
       return;
     }
     const cluster = SPEC_RECORD.exec(what.name)?.groups?.['cluster'];
     if (cluster === undefined) return;
     const controller = this.#controllers.get(cluster);
-    if (controller === undefined) void this.#take(cluster);
-    else controller.look('records');
+    if (controller === undefined) void this.#takeOver(cluster);
+    else controller.reconcile('records');
   }
 
   /**
    * Returns the controllers affected by an event. A cluster's own service or secret affects only
    * that cluster; any other object may affect them all.
    */
-  #concerned({
+  #affectedControllers({
     type,
     name,
   }: {
@@ -113,11 +117,11 @@ export class Operator {
   }): ClusterController[] {
     const all = [...this.#controllers.values()];
     if (type !== 'service' && type !== 'secret') return all;
-    const own = all.filter(({ cluster }) => mayBelongTo(cluster, name));
+    const own = all.filter(({ cluster }) => hasClusterPrefix(cluster, name));
     return own.length === 0 ? all : own;
   }
 
-  report(report: Report): HeartbeatAnswer | NotLeader {
+  report(report: Report): HeartbeatResponse | NotLeaderResponse {
     const answer = this.#isLeading() ? this.#controllers.get(report.cluster)?.report(report) : null;
     return answer ?? { notLeader: true, leader: this.#ports.leadership.leaderAddress() };
   }
@@ -126,10 +130,10 @@ export class Operator {
     cluster: string,
     request: WatchRequest,
     signal: AbortSignal,
-  ): Promise<HeartbeatAnswer | null> {
+  ): Promise<HeartbeatResponse | null> {
     const controller = this.#controllers.get(cluster);
     await controller?.waitForChange(request, signal);
-    return this.#isLeading() ? (controller?.news(request) ?? null) : null;
+    return this.#isLeading() ? (controller?.changedAssignment(request) ?? null) : null;
   }
 
   /** Returns the uid for key derivation, or null if this operator does not manage the cluster. */
@@ -163,8 +167,8 @@ export class Operator {
   }
 
   /** Records a problem with a cluster's Git source, or clears it with null. */
-  troubleSource(cluster: string, trouble: SourceTrouble | null): void {
-    this.#controllers.get(cluster)?.troubleSource(trouble);
+  troubleSource(cluster: string, trouble: SourceProblem | null): void {
+    this.#controllers.get(cluster)?.setSourceProblem(trouble);
   }
 
   /** Returns the current spec from the controller's cache. */
@@ -174,10 +178,10 @@ export class Operator {
 
   /** Notifies a cluster's controller that its records have changed. */
   written(cluster: string): void {
-    this.#controllers.get(cluster)?.look('records');
+    this.#controllers.get(cluster)?.reconcile('records');
   }
 
-  answer(cluster: string): ClusterAnswer {
+  answer(cluster: string): ClusterStatusResponse {
     const controller = this.controller(cluster);
     return {
       status: controller.status(),
@@ -195,7 +199,7 @@ export class Operator {
     const chosen = cluster === '' && others.length === 0 ? only : cluster;
     return {
       at: this.#ports.clock.now().toISOString(),
-      clusters: names.map((name) => summaryOf(name, this.controller(name).status())),
+      clusters: names.map((name) => buildClusterSummary(name, this.controller(name).status())),
       cluster: this.#controllers.get(chosen ?? '')?.detail() ?? null,
     };
   }
@@ -213,14 +217,14 @@ export class Operator {
       );
       this.#ports.journal?.tidy(clusters);
       this.#listed = new Set(clusters);
-      await this.#takeAll(clusters);
+      await this.#takeOverAll(clusters);
     } catch (error) {
       this.#ports.log.warn('Could not list the records in the Swarm store; retrying', {
-        message: messageOf(error),
+        message: errorMessage(error),
       });
     }
     if (this.#epoch === null) return;
-    this.#considerPlace();
+    this.#considerHandover();
     this.#listTimer = setTimeout(() => void this.#list(), LIST_EVERY_MS);
   }
 
@@ -229,14 +233,14 @@ export class Operator {
    * during a handover, and this gap can last seconds if Raft holds an election, as it may after a
    * node or network recovers.
    */
-  #considerPlace(): void {
+  #considerHandover(): void {
     const { clock, node, leadership } = this.#ports;
     const nowMs = clock.monotonicMs();
-    const now = stillness(this.#stillness, this.#formation(), nowMs);
-    this.#stillness = now;
+    const now = trackTopologyStability(this.#stablePeriod, this.#formation(), nowMs);
+    this.#stablePeriod = now;
     const controllers = [...this.#controllers.values()];
     const primaryNodes = new Set(controllers.flatMap(({ primaryNode }) => primaryNode ?? []));
-    const better = betterPlace(node, this.#nodes(), primaryNodes);
+    const better = findBetterLeaderNode(node, this.#nodes(), primaryNodes);
     const isQuiet = now !== null && nowMs - now.sinceMs >= SETTLED_AFTER_MS;
     void this.#ports.swarmLead?.consider(this.#nodes(), primaryNodes, isQuiet && better === null);
     if (now === null || nowMs - now.sinceMs < this.#settledAfterMs || better === null) return;
@@ -252,7 +256,7 @@ export class Operator {
     return [...formations, ...nodes.toSorted()].join('; ');
   }
 
-  #nodes(): readonly NodeSeen[] {
+  #nodes(): readonly ObservedNode[] {
     const [controller] = this.#controllers.values();
     return controller?.observation().swarm?.nodes ?? [];
   }
@@ -261,19 +265,19 @@ export class Operator {
    * Takes over several clusters at a time. Each takeover requires a Raft write, and the cluster is
    * unmanaged until it completes.
    */
-  async #takeAll(clusters: readonly string[]): Promise<void> {
+  async #takeOverAll(clusters: readonly string[]): Promise<void> {
     const left = clusters.values();
     const takeOneByOne = async (): Promise<void> => {
-      for (const cluster of left) await this.#take(cluster);
+      for (const cluster of left) await this.#takeOver(cluster);
     };
-    await Promise.all(Array.from({ length: TAKEN_AT_ONCE }, takeOneByOne));
+    await Promise.all(Array.from({ length: TAKEOVER_CONCURRENCY }, takeOneByOne));
   }
 
-  async #take(cluster: string): Promise<void> {
+  async #takeOver(cluster: string): Promise<void> {
     const epoch = this.#epoch;
     if (epoch === null || this.#controllers.has(cluster)) return;
-    const reign = { epoch, areLeasesOver: this.#areLeasesOver };
-    const controller = new ClusterController(cluster, reign, {
+    const leadership = { epoch, areLeasesOver: this.#areLeasesOver };
+    const controller = new ClusterController(cluster, leadership, {
       ...this.#ports,
       isLeading: () => this.#isLeading() && this.#epoch === epoch,
       leadingLeftMs: () => (this.#epoch === epoch ? this.#ports.leadership.leftMs() : 0),
@@ -293,7 +297,7 @@ export class Operator {
       if (this.#controllers.get(cluster) === controller) this.#controllers.delete(cluster);
       this.#ports.log.warn('Could not take over a cluster; retrying', {
         cluster,
-        message: messageOf(error),
+        message: errorMessage(error),
       });
     }
   }

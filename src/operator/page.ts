@@ -1,5 +1,5 @@
 /** The optional web page, which every operator serves on a separate port. */
-import { askLeader, type LocalPorts } from '../adapters/control/local-server';
+import { createLeaderDispatcher, type LocalServerPorts } from '../adapters/control/local-server';
 import { createPageServer } from '../adapters/page/server';
 import { OperatingError } from '../core/errors';
 import { type Keyring } from './keyring';
@@ -35,11 +35,11 @@ export function pageAccess(settings: PageSettings | null, keyring: Keyring): Pag
  * Starts the web server and returns a function that stops it. Failure to bind the port is not
  * fatal.
  */
-export function servePage(access: PageAccess | null, ports: LocalPorts): () => void {
+export function servePage(access: PageAccess | null, ports: LocalServerPorts): () => void {
   if (access === null) return () => undefined;
   const { log } = ports;
   const { port, token } = access;
-  const server = createPageServer({ token, ask: askLeader(ports), log });
+  const server = createPageServer({ token, ask: createLeaderDispatcher(ports), log });
   server.on('error', (error) => {
     log.error('Could not serve the web page', { port, message: error.message });
   });

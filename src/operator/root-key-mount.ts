@@ -5,25 +5,25 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Log } from '../adapters/log';
-import { type Mounted } from '../adapters/swarm/root-key';
-import { messageOf } from '../core/errors';
+import { type RootKeyMountResult } from '../adapters/swarm/root-key';
+import { errorMessage } from '../core/errors';
 
 export interface RootKeyMountPorts {
-  readonly mount: () => Promise<Mounted>;
+  readonly mount: () => Promise<RootKeyMountResult>;
   readonly isLeading: () => boolean;
   readonly log: Pick<Log, 'info' | 'warn'>;
   readonly everyMs: number;
 }
 
 /** Returns when this operator is no longer the leader. */
-export async function keepMounted(ports: RootKeyMountPorts): Promise<void> {
+export async function keepRootKeyMounted(ports: RootKeyMountPorts): Promise<void> {
   const { mount, isLeading, log, everyMs } = ports;
   while (isLeading()) {
     try {
       const isNew = (await mount()) === 'mounted';
       if (isNew) log.info('Mounted the root key; Swarm will restart the operators once');
     } catch (error) {
-      log.warn('Could not mount the root key; retrying', { error: messageOf(error) });
+      log.warn('Could not mount the root key; retrying', { error: errorMessage(error) });
     }
     await sleep(everyMs);
   }

@@ -4,12 +4,12 @@
  */
 import { randomUUID } from 'node:crypto';
 import { SUPERUSER_PATH } from '../adapters/control/peer-server';
-import { SignedExchange } from '../adapters/control/signed-exchange';
-import { controlKey, superuserPassword } from '../adapters/keys';
-import { messageOf, OperatingError } from '../core/errors';
+import { SignedHttpClient } from '../adapters/control/signed-client';
+import { controlKey, deriveSuperuserPassword } from '../adapters/keys';
+import { errorMessage, OperatingError } from '../core/errors';
 import { PEER_PORT, serviceName, SUPERUSER_ROLE } from '../core/names';
 
-export interface LoginWanted {
+export interface SuperuserLoginRequest {
   readonly cluster: string;
   readonly primary: string;
   readonly control: string;
@@ -18,14 +18,14 @@ export interface LoginWanted {
 
 const TIMEOUT_MS = 4_000;
 
-export async function openSuperuserLogin({
+export async function requestSuperuserLogin({
   cluster,
   primary,
   control,
   by,
-}: LoginWanted): Promise<{ readonly role: string; readonly password: string }> {
+}: SuperuserLoginRequest): Promise<{ readonly role: string; readonly password: string }> {
   const key = controlKey({ control });
-  const exchange = new SignedExchange(cluster, key);
+  const exchange = new SignedHttpClient(cluster, key);
   const id = randomUUID();
   const attempted = `could not request a superuser login from ${primary}`;
   try {
@@ -33,14 +33,14 @@ export async function openSuperuserLogin({
     const body = JSON.stringify({ to: primary, id, by });
     const answer = await exchange.ask(at, { path: SUPERUSER_PATH, body, timeoutMs: TIMEOUT_MS });
     if (answer.status === 200) {
-      return { role: SUPERUSER_ROLE, password: superuserPassword(key, id) };
+      return { role: SUPERUSER_ROLE, password: deriveSuperuserPassword(key, id) };
     }
     const { message } = JSON.parse(answer.body) as { readonly message: string };
     const remedy = answer.status === 404 ? `. Upgrade the servers: pgswarm upgrade ${cluster}` : '';
     throw new OperatingError('refused', 'NoSuperuserLogin', `${attempted}: ${message}${remedy}`);
   } catch (error) {
     if (error instanceof OperatingError && error.code === 'NoSuperuserLogin') throw error;
-    const text = `${attempted}: ${messageOf(error)}`;
+    const text = `${attempted}: ${errorMessage(error)}`;
     throw new OperatingError('transient', 'NoSuperuserLogin', text, error);
   } finally {
     exchange.close();

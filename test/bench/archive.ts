@@ -12,9 +12,9 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Command } from 'commander';
 import { type Compression } from '../../src/core/archive/stored-files';
-import { nameOfSegment } from '../../src/core/archive/wal-files';
+import { formatSegmentName } from '../../src/core/archive/wal-files';
 import { availableCompressions } from '../../src/instance/archive/filters';
-import { ArchiveHands, childrenMs } from '../integration/support/archive-hands';
+import { ArchiverProcess, childCpuTimeMs } from '../integration/support/archiver-process';
 import { seconds, step } from '../lab/progress';
 import { PgBackRest } from './pgbackrest';
 import { summarise } from './statistics';
@@ -96,7 +96,7 @@ async function writeWal(place: string, count: number): Promise<readonly string[]
     ]).flat(),
   );
   const names = Array.from({ length: count }, (_, number) =>
-    nameOfSegment({ timeline: 1, number }, segmentBytes),
+    formatSegmentName({ timeline: 1, number }, segmentBytes),
   );
   for (const [number, name] of names.entries()) {
     segment.writeUInt32LE(number);
@@ -132,7 +132,7 @@ async function archiveBurst(
   await mkdir(volume);
   const socket = join(place, 'wal.sock');
   const directories = { walDirectory: join(place, 'pg_wal'), spoolDirectory: join(place, 'spool') };
-  const hands = await ArchiveHands.begin(
+  const hands = await ArchiverProcess.begin(
     { ...{ volume, compression, segmentBytes, socket }, ...directories },
     {},
   );
@@ -166,14 +166,14 @@ async function burstOf(
 ): Promise<Speed> {
   await makeReady(place, names);
   const status = join(place, 'pg_wal', 'archive_status');
-  const [sinceMs, processorMs] = [performance.now(), childrenMs('self')];
+  const [sinceMs, processorMs] = [performance.now(), childCpuTimeMs('self')];
   for (const name of names) {
     await run(place, commandOf(name));
     await rename(join(status, `${name}.ready`), join(status, `${name}.done`));
   }
   return {
     segmentsPerSecond: (names.length * 1000) / (performance.now() - sinceMs),
-    processorMs: (childrenMs('self') - processorMs) / names.length,
+    processorMs: (childCpuTimeMs('self') - processorMs) / names.length,
   };
 }
 

@@ -6,7 +6,7 @@
 import { Command, Option } from 'commander';
 import { spawn } from 'node:child_process';
 import { type Deployment } from '../e2e/deployment';
-import { joinShare, rootGroup, takeShare } from '../lab/host-docker';
+import { joinLabCgroup, rootGroup, setLabCpuWeight } from '../lab/host-docker';
 import { productImage } from '../lab/images';
 import { resourceName } from '../lab/nodes';
 import { note, step } from '../lab/progress';
@@ -14,7 +14,7 @@ import { LabError, pause } from '../lab/shell';
 import { MatrixCluster } from '../matrix/cluster';
 import { openLab } from '../matrix/open';
 import { WritingClient } from '../support/client';
-import { HandMadePair } from './hand-made-pair';
+import { UnmanagedPair } from './unmanaged-pair';
 import { PeerPair } from './peers/pair';
 import { table } from './table';
 
@@ -68,7 +68,7 @@ async function main(options: Options): Promise<void> {
   try {
     const cluster = await MatrixCluster.create(deployment, { servers: 2, sync: 'none' });
     const place = placeOf(deployment);
-    const plain = await HandMadePair.start(place);
+    const plain = await UnmanagedPair.start(place);
     const patroni = options.patroni ? await PeerPair.start(place, 'patroni') : null;
     const servers = [
       { what: 'pgswarm', uri: cluster.uri },
@@ -80,9 +80,9 @@ async function main(options: Options): Promise<void> {
       for (const busy of options.busy.split(',').map(Number)) {
         await step(`${busy} busy processes for ${options.seconds} s`, async () => {
           // Give the lab half of the CPU time, as systemd does for system services.
-          await takeShare(options.share ?? busy);
+          await setLabCpuWeight(options.share ?? busy);
           // A client starved of CPU time would report pauses that the servers did not cause.
-          await joinShare();
+          await joinLabCgroup();
           await cluster.settled();
           await pause(options.rest * 1000);
           rows.push(...(await run(busy, options.seconds, servers)));
@@ -146,7 +146,7 @@ async function beBusy(seconds: number): Promise<void> {
   await new Promise((resolve) => child.once('exit', resolve));
 }
 
-const placeOf = ({ lab }: Deployment): Parameters<typeof HandMadePair.start>[0] => ({
+const placeOf = ({ lab }: Deployment): Parameters<typeof UnmanagedPair.start>[0] => ({
   daemon: lab.hostDocker,
   network: resourceName(lab.name),
   image: productImage,

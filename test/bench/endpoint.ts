@@ -10,7 +10,7 @@ import { LabError } from '../lab/shell';
 import { repository } from '../lab/stage';
 import { PlainClient } from '../support/plain-client';
 import { Writer } from '../support/writer';
-import { serveThisFirst } from './first-served';
+import { useRealtimePriority } from './realtime-priority';
 import { Installation } from './installation';
 import { ManagedPair } from './managed-pair';
 import { summarise } from './statistics';
@@ -72,7 +72,7 @@ async function main(options: Options): Promise<void> {
 }
 
 async function measure(installation: Installation, options: Options): Promise<readonly Seen[]> {
-  await serveThisFirst();
+  await useRealtimePriority();
   const pair = new ManagedPair(installation, fileWith(options.pooling));
   await pair.create();
   const uri = await pair.uri();

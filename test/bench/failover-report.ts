@@ -1,7 +1,7 @@
 /** Formats the results of the failover benchmark for the terminal and the documentation. */
 import { columns, summaryHead, summaryRows } from '../matrix/report';
 import { type Result } from '../matrix/result';
-import { type CrashLimit } from './crash-limit';
+import { type CrashLimit } from './crash-baseline';
 import { table } from './table';
 
 const answers: Readonly<Record<CrashLimit['answer'], string>> = {

@@ -18,7 +18,7 @@ import { MatrixCluster, type Shape } from '../matrix/cluster';
 import { openLab } from '../matrix/open';
 import { violations } from '../matrix/result';
 import { runMatrix, type Outcome } from '../matrix/run-matrix';
-import { measureCrashLimit, type CrashLimit } from './crash-limit';
+import { measureCrashLimit, type CrashLimit } from './crash-baseline';
 import { measureIdle } from './idle';
 import { failoverTable, failoverMarkdown } from './failover-report';
 

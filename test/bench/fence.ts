@@ -7,7 +7,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Command } from 'commander';
-import { killProcessesIn } from '../../src/adapters/postgres/processes';
+import { killServerProcesses } from '../../src/adapters/postgres/processes';
 import { type BareManager } from '../integration/support/bare-manager';
 import { BareServer, signal } from '../integration/support/bare-server';
 import { findBinDirectory, runAs } from '../integration/support/instance-process';
@@ -39,14 +39,14 @@ const WAYS: Readonly<Record<string, (scene: Scene) => Promise<number>>> = {
   'SIGQUIT: immediate shutdown': (scene) => timeOf(scene, 'SIGQUIT'),
   'SIGKILL, time to signal all processes': async ({ server }) => {
     const beganAtMs = performance.now();
-    const gone = killProcessesIn(server.directory);
+    const gone = killServerProcesses(server.directory);
     const sentAtMs = performance.now();
     await gone;
     return sentAtMs - beganAtMs;
   },
   'SIGKILL to every process': async ({ server }) => {
     const beganAtMs = performance.now();
-    await killProcessesIn(server.directory);
+    await killServerProcesses(server.directory);
     return performance.now() - beganAtMs;
   },
   'the guard, from its deadline': async ({ server, manager }) => {

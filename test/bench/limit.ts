@@ -7,7 +7,7 @@ import { Command, Option } from 'commander';
 import { listNodes, removeAll, ensureNetwork, resourceName } from '../lab/nodes';
 import { ensureDaemon } from '../lab/host-docker';
 import { productImage } from '../lab/images';
-import { HandMadePair } from './hand-made-pair';
+import { UnmanagedPair } from './unmanaged-pair';
 import { type LoadOptions, type Place } from './load';
 import { runPhase, type Phase } from './phase';
 import { loadName } from './results';
@@ -21,7 +21,7 @@ export async function measureLimit(
   n: number,
   loads: readonly (LoadOptions | null)[],
 ): Promise<Phase<SwitchTimes>[]> {
-  const pair = await HandMadePair.start(place);
+  const pair = await UnmanagedPair.start(place);
   const subject = { name: 'baseline', uri: pair.uri, switchOver: () => pair.switchOver() };
   try {
     const phases: Phase<SwitchTimes>[] = [];

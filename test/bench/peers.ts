@@ -6,7 +6,7 @@ import { Command, Option } from 'commander';
 import { join } from 'node:path';
 import { step } from '../lab/progress';
 import { repository } from '../lab/stage';
-import { HandMadePair } from './hand-made-pair';
+import { UnmanagedPair } from './unmanaged-pair';
 import { Installation } from './installation';
 import { type Place } from './load';
 import { ManagedPair } from './managed-pair';
@@ -45,7 +45,7 @@ async function managed(installation: Installation, file: string): Promise<Pair> 
 }
 
 async function byHand(place: Place, options: { readonly archive: boolean }): Promise<Pair> {
-  const pair = await HandMadePair.start(place, options);
+  const pair = await UnmanagedPair.start(place, options);
   return {
     uri: pair.uri,
     switchOver: () => pair.switchOver(),

@@ -11,13 +11,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Command } from 'commander';
-import { type BackupOrder } from '../../src/core/backup/backup';
+import { type BackupInstruction } from '../../src/core/backup/backup';
 import { type Report } from '../../src/core/protocol';
-import { restoreOrder } from '../../src/core/restore/bootstrap';
+import { buildBootstrapRestore } from '../../src/core/restore/bootstrap';
 import { FakeLeader } from '../integration/support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from '../integration/support/instance-process';
 import { isPrimary } from '../integration/support/reports';
-import { primaryWith, settingsWith } from '../integration/support/told';
+import { primaryWith, settingsWith } from '../integration/support/assignments';
 import { seconds, step } from '../lab/progress';
 import { eventually } from '../support/eventually';
 import { summarise } from './statistics';
@@ -42,7 +42,7 @@ const patienceMs = 30 * 60_000;
 const segmentBytes = 16 * 1024 ** 2;
 const parameters = { shared_buffers: '256MB', max_wal_size: '2GB', checkpoint_timeout: '1h' };
 const settings = settingsWith({ parameters, archive: { compression: 'zstd', timeoutMs: 300_000 } });
-const order: BackupOrder = {
+const order: BackupInstruction = {
   ...{ id: backupId, method: 'base', parent: null, format: 'tar', compression: 'zstd' },
   ...{ bytesPerSecondMax: null, because: 'benchmark' },
 };
@@ -143,7 +143,10 @@ async function restore(
   const server = copy.home.split('/').at(-1) ?? '';
   copies.assign(server, { kind: 'wait', because: 'benchmark' });
   await copies.until(server, ({ obeys }) => obeys?.task === 'wait');
-  const source = restoreOrder({ volume: 'pgswarm.orders.pg1.archive', target: { latest: true } });
+  const source = buildBootstrapRestore({
+    volume: 'pgswarm.orders.pg1.archive',
+    target: { latest: true },
+  });
   const sinceMs = performance.now();
   copies.assign(server, { kind: 'initialise', volumeId: 'v1', restore: source });
   await copies.until(server, isFilled, patienceMs);

@@ -10,7 +10,7 @@ import { DockerStandIn } from './scale/docker';
 import * as programs from './scale/programs';
 import { type Round, type Watched } from './scale/programs';
 import { head, row, type Figures, type FullRound } from './scale/report';
-import { furnish, runAlone } from './scale/room';
+import { prepareOperatorEnvironment, rerunInNamespaces } from './scale/namespaces';
 
 interface Options {
   readonly n: readonly number[];
@@ -34,7 +34,7 @@ async function measure(clusters: number, options: Options): Promise<Figures> {
   };
   try {
     const bare = started(programs.startPart('bare', clusters));
-    await programs.word(fleet);
+    await programs.waitForMessage(fleet);
     const baseline = await programs.watch(bare, options.seconds);
     await programs.end(bare);
     const operator = started(
@@ -43,7 +43,7 @@ async function measure(clusters: number, options: Options): Promise<Figures> {
         nodeFlags: profiling(options.profile),
       }),
     );
-    const { wallMs: startMs } = (await programs.word(operator, START_MAX_MS)) as Round;
+    const { wallMs: startMs } = (await programs.waitForMessage(operator, START_MAX_MS)) as Round;
     note(`${clusters} clusters: decided after ${seconds(startMs)}`);
     await programs.watch(operator, options.seconds);
     const [steady, rounds]: [Watched[], FullRound[]] = [[], []];
@@ -64,11 +64,11 @@ const profiling = (folder: string | undefined): readonly string[] =>
 
 /** Announces a node change, which makes the operator observe and reconcile every cluster. */
 async function fullRound(operator: ChildProcess, docker: DockerStandIn): Promise<FullRound> {
-  const armed = programs.word(operator);
+  const armed = programs.waitForMessage(operator);
   operator.send('count from now');
   await armed;
   const before = docker.requests;
-  const over = programs.word(operator);
+  const over = programs.waitForMessage(operator);
   docker.announce('node', 'n1');
   const round = (await over) as Round;
   return { ...round, requests: docker.requests - before };
@@ -87,12 +87,12 @@ async function main(): Promise<void> {
     .option('--profile <folder>', 'write a CPU profile of the operator for Chromium DevTools')
     .parse()
     .opts<Options>();
-  const alone = runAlone();
+  const alone = rerunInNamespaces();
   if (alone !== null) {
     process.exitCode = alone;
     return;
   }
-  furnish(ROOT_KEY);
+  prepareOperatorEnvironment(ROOT_KEY);
   console.log(head);
   for (const clusters of options.n) console.log(row(await measure(clusters, options)));
 }

@@ -10,10 +10,10 @@ import { repository } from '../lab/stage';
 import { PlainClient } from '../support/plain-client';
 import { Writer } from '../support/writer';
 import { type Gap } from '../support/writes';
-import { serveThisFirst } from './first-served';
+import { useRealtimePriority } from './realtime-priority';
 import { Installation } from './installation';
 import { ManagedPair } from './managed-pair';
-import { ProcessorTime } from './processor-time';
+import { CpuTimeSampler } from './cpu-time';
 import { table } from './table';
 
 interface Options {
@@ -51,7 +51,7 @@ const program = new Command('trace:switchover')
   );
 
 async function main({ lab, file, before, after, clients: count }: Options): Promise<void> {
-  await serveThisFirst();
+  await useRealtimePriority();
   const installation = await Installation.find(lab);
   const pair = new ManagedPair(installation, file);
   await pair.create();
@@ -71,7 +71,7 @@ async function main({ lab, file, before, after, clients: count }: Options): Prom
   await Promise.all(clients.map(async (client) => await client.untilWritten(SETTLED_ROWS)));
   await writer.waitForWrites(SETTLED_WRITES);
   const sinceMs = writer.now();
-  const time = new ProcessorTime();
+  const time = new CpuTimeSampler();
   // Delay status polling, because spawning the CLI would stall the clients in this process.
   const isOver = writer
     .waitForOtherServer(writer.server)

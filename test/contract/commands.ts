@@ -2,7 +2,7 @@
 import { Option, type Argument } from 'commander';
 import { runCli } from '../../src/cli/main';
 import { buildProgram } from '../../src/cli/program';
-import { NOWHERE } from '../../src/cli/reference';
+import { NOOP_CLI_PORTS } from '../../src/cli/reference';
 
 export type Commands = Readonly<Record<string, Taking>>;
 
@@ -23,7 +23,7 @@ interface Taken {
 
 export const commandsOffered = (): Commands =>
   Object.fromEntries(
-    buildProgram(NOWHERE, () => undefined).commands.flatMap((command) => {
+    buildProgram(NOOP_CLI_PORTS, () => undefined).commands.flatMap((command) => {
       const taking = {
         arguments: Object.fromEntries(
           command.registeredArguments.map((each) => [signOf(each), takenBy(each)]),
@@ -59,7 +59,7 @@ function isCollected({ parseArg }: Argument | Option): boolean {
 /** Returns the exit codes of sample invocations, keyed by their arguments. */
 export async function exitsOffered(): Promise<Readonly<Record<string, number>>> {
   const lines = ['', 'version', '--help', 'status orders', 'nothing', 'status --nothing', 'why'];
-  const codes = lines.map((line) => runCli(line === '' ? [] : line.split(' '), NOWHERE));
+  const codes = lines.map((line) => runCli(line === '' ? [] : line.split(' '), NOOP_CLI_PORTS));
   const found = await Promise.all(codes);
   return Object.fromEntries(lines.map((line, index) => [line, found[index]!]));
 }

@@ -1,7 +1,7 @@
 /** Checks the supported environment variables against the code that parses them. */
 import { createLog } from '../../src/adapters/log';
-import { findDocker } from '../../src/adapters/swarm/endpoint';
-import { messageOf } from '../../src/core/errors';
+import { findDockerEndpoint } from '../../src/adapters/swarm/endpoint';
+import { errorMessage } from '../../src/core/errors';
 import { parseEnvironment as parseEndpoint } from '../../src/endpoint/environment';
 import { parseEnvironment as parseInstance } from '../../src/instance/environment';
 import { parseEnvironment as parseOperator } from '../../src/operator/environment';
@@ -38,7 +38,7 @@ const READERS: Readonly<Record<string, (variables: Variables) => unknown>> = {
   operator: parseOperator,
   'instance manager': parseInstance,
   endpoint: parseEndpoint,
-  'command line': findDocker,
+  'command line': findDockerEndpoint,
   log: logLevel,
 };
 
@@ -70,6 +70,6 @@ function result(read: (variables: Variables) => unknown, variables: Variables): 
   try {
     return JSON.stringify(read(variables));
   } catch (error) {
-    return messageOf(error);
+    return errorMessage(error);
   }
 }

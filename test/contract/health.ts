@@ -1,6 +1,6 @@
 /** Builds the health data of an instance manager in a healthy two-server cluster. */
 import { type Task } from '../../src/core/protocol';
-import { type Health } from '../../src/instance/health-server';
+import { type InstanceHealth } from '../../src/instance/health-server';
 import { running } from '../support/world';
 
 const TASK: Task = {
@@ -12,7 +12,7 @@ const TASK: Task = {
   restartFor: null,
 };
 
-export function healthOf(server: 'pg1' | 'pg2'): Health {
+export function healthOf(server: 'pg1' | 'pg2'): InstanceHealth {
   const { sequence: _, ...report } = running().observation.reports[server]!.report;
   const task = server === 'pg1' ? TASK : null;
   return { report, task, contactAgeMs: 0, heartAgeMs: 0, leaseLeftMs: null };

@@ -6,15 +6,15 @@ import { once } from 'node:events';
 import { type Server } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { createLogger } from 'winston';
-import { answerOf } from '../../src/adapters/control/json-http';
-import { answerQuestion } from '../../src/adapters/control/routes';
+import { jsonResponse } from '../../src/adapters/control/json-http';
+import { dispatchRequest } from '../../src/adapters/control/routes';
 import { createWebhookServer } from '../../src/adapters/git/webhook';
-import { Exposition } from '../../src/adapters/metrics/exposition';
+import { MetricsRegistry } from '../../src/adapters/metrics/exposition';
 import { serveMetrics } from '../../src/adapters/metrics/metrics-server';
 import { createPageServer } from '../../src/adapters/page/server';
 import { OperatingError, type ErrorKind } from '../../src/core/errors';
-import { serveHealth, type Health } from '../../src/instance/health-server';
-import { cliRoutes, nextKeyRoute, pushRoute } from '../../src/operator/cli-routes';
+import { serveHealth, type InstanceHealth } from '../../src/instance/health-server';
+import { cliRoutes, nextRootKeyRoute, gitPushRoute } from '../../src/operator/cli-routes';
 import { type Keyring } from '../../src/operator/keyring';
 import { type Operator } from '../../src/operator/operator';
 import { running } from '../support/world';
@@ -38,18 +38,18 @@ const HEALTH = ['/healthz', '/primary', '/replica', '/replica?lag=0', '/replica?
 
 /** Returns the responses, keyed by server. */
 export async function answersOffered(): Promise<Readonly<Record<string, Answers>>> {
-  const manager = (health: Health): Promise<Server> =>
-    serveHealth(0, () => health, new Exposition(), LOG);
-  const metrics = await serveMetrics({ port: 0, host: '127.0.0.1' }, new Exposition(), LOG);
+  const manager = (health: InstanceHealth): Promise<Server> =>
+    serveHealth(0, () => health, new MetricsRegistry(), LOG);
+  const metrics = await serveMetrics({ port: 0, host: '127.0.0.1' }, new MetricsRegistry(), LOG);
   const webhook = createWebhookServer({
     secret: () => Promise.resolve(TOKEN),
-    pushed: () => Promise.resolve(answerOf({})),
+    pushed: () => Promise.resolve(jsonResponse({})),
     refused: () => undefined,
     log: LOG,
   });
   const page = createPageServer({
     token: TOKEN,
-    ask: () => Promise.resolve(answerOf({})),
+    ask: () => Promise.resolve(jsonResponse({})),
     log: LOG,
   });
   return {
@@ -100,8 +100,8 @@ function answered(status: number, body: string): Answered {
 async function questioned(): Promise<Answers> {
   const routes = [
     ...cliRoutes(OPERATOR, KEYRING, { port: 1, token: TOKEN }),
-    pushRoute(nothing),
-    nextKeyRoute(() => Promise.resolve('id')),
+    gitPushRoute(nothing),
+    nextRootKeyRoute(() => Promise.resolve('id')),
   ];
   const kinds: readonly ErrorKind[] = ['refused', 'stale', 'transient', 'fatal'];
   const questions = [
@@ -113,7 +113,7 @@ async function questioned(): Promise<Answers> {
   const answers = questions.map(async (question) => {
     const [method = '', path = ''] = question.split(' ');
     const request = { method, path: path.replace(':role', 'app'), body: null };
-    const { status, body } = await answerQuestion(routes, request, nothing);
+    const { status, body } = await dispatchRequest(routes, request, nothing);
     return [question, answered(status, body)] as const;
   });
   return Object.fromEntries(await Promise.all(answers));

@@ -1,10 +1,16 @@
 /** Captures the metrics that are exposed to Prometheus. */
-import { type Exposition } from '../../src/adapters/metrics/exposition';
-import { clusterFamilies } from '../../src/core/metrics/cluster';
-import { type Families } from '../../src/core/metrics/family';
-import { instanceEventFamilies, instanceFamilies } from '../../src/core/metrics/instance';
-import { operatorEventFamilies, operatorFamilies } from '../../src/core/metrics/operator';
-import { processFamilies } from '../../src/core/metrics/process';
+import { type MetricsRegistry } from '../../src/adapters/metrics/exposition';
+import { clusterMetricFamilies } from '../../src/core/metrics/cluster';
+import { type MetricFamilies } from '../../src/core/metrics/family';
+import {
+  instanceEventMetricFamilies,
+  instanceMetricFamilies,
+} from '../../src/core/metrics/instance';
+import {
+  operatorEventMetricFamilies,
+  operatorMetricFamilies,
+} from '../../src/core/metrics/operator';
+import { processMetricFamilies } from '../../src/core/metrics/process';
 import { InstanceMetrics } from '../../src/instance/instance-metrics';
 import { OperatorMetrics } from '../../src/operator/operator-metrics';
 import { healthOf } from './health';
@@ -18,13 +24,13 @@ export interface Metric {
 
 export type Metrics = Readonly<Record<string, Metric>>;
 
-const FAMILIES: Families = {
-  ...clusterFamilies,
-  ...operatorFamilies,
-  ...operatorEventFamilies,
-  ...instanceFamilies,
-  ...instanceEventFamilies,
-  ...processFamilies,
+const FAMILIES: MetricFamilies = {
+  ...clusterMetricFamilies,
+  ...operatorMetricFamilies,
+  ...operatorEventMetricFamilies,
+  ...instanceMetricFamilies,
+  ...instanceEventMetricFamilies,
+  ...processMetricFamilies,
 };
 
 /** Returns the metrics, keyed by the program that exposes them. */
@@ -41,7 +47,7 @@ export async function metricsOffered(): Promise<Readonly<Record<string, Metrics>
 }
 
 /** The `labels` parameter lists the labels that all metrics share. */
-async function exposed(exposition: Exposition, labels: readonly string[]): Promise<Metrics> {
+async function exposed(exposition: MetricsRegistry, labels: readonly string[]): Promise<Metrics> {
   const types = (await exposition.text()).matchAll(/^# TYPE (?<name>\S+) (?<type>\S+)$/gm);
   return Object.fromEntries(
     [...types].map(({ groups: { name = '', type = '' } = {} }) => {

@@ -87,7 +87,7 @@ class Reader {
 
   /** Finds the types that are serialized as machine-readable output. */
   printed(node: ts.Node): readonly ts.Type[] {
-    const isPrinted = ts.isCallExpression(node) && node.expression.getText() === 'serialised';
+    const isPrinted = ts.isCallExpression(node) && node.expression.getText() === 'serializeOutput';
     return isPrinted ? [this.#checker.getTypeAtLocation(node.arguments[0]!)] : [];
   }
 
@@ -106,7 +106,7 @@ class Reader {
 
   /** Finds the type of an instance manager's report. */
   reported(node: ts.Node): readonly Named[] {
-    if (!ts.isInterfaceDeclaration(node) || node.name.text !== 'Health') return [];
+    if (!ts.isInterfaceDeclaration(node) || node.name.text !== 'InstanceHealth') return [];
     const report = this.#checker.getTypeAtLocation(node).getProperty('report')!;
     return [['GET /status', [this.#checker.getTypeOfSymbol(report)]]];
   }

@@ -1,7 +1,7 @@
 /** Extracts the supported fields of a cluster file from the schema. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { checkFile } from '../../src/cli/documents';
+import { validateClusterFile } from '../../src/cli/documents';
 import { formatFindings } from '../../src/core/spec/findings';
 import { type Spec } from '../../src/core/spec/spec';
 import { recordFolder } from './recorded';
@@ -45,7 +45,7 @@ export function specsRead(version: string): Readonly<Record<string, Spec>> {
   const files = readdirSync(folder).filter((name) => name.endsWith('.yaml'));
   return Object.fromEntries(
     files.map((name) => {
-      const { spec, findings } = checkFile(join(folder, name), []);
+      const { spec, findings } = validateClusterFile(join(folder, name), []);
       if (spec === null) throw new Error(`could not load ${name}: ${formatFindings(findings)}`);
       return [name, spec];
     }),

@@ -51,7 +51,7 @@ describeInTurn(2, 'a cascading standby', function () {
     const file = deployment.file('cascade.yaml', spec(primary));
     await deployment.mustPgswarm('apply', '-f', file, '--wait=120');
   };
-  const goesOn = async (): Promise<void> => writer.waitForWrites(20, 120_000);
+  const expectWritesContinue = async (): Promise<void> => writer.waitForWrites(20, 120_000);
 
   before(async function () {
     this.timeout(900_000);
@@ -80,19 +80,19 @@ describeInTurn(2, 'a cascading standby', function () {
     const { synchronous } = (await deployment.status(CLUSTER))!;
     expect(synchronous?.guaranteed).to.equal('pg2');
     expect(await deployment.mustPgswarm('status', CLUSTER)).to.include('pg3 replicates from pg2');
-    await goesOn();
+    await expectWritesContinue();
   });
 
   it('streams from the primary while its upstream is down, then switches back', async () => {
     const sinceMs = writer.now();
     const killed = deployment.killContainer(`pgswarm-${CLUSTER}-pg2`);
     await pg3Follows('pg1');
-    await goesOn();
+    await expectWritesContinue();
     await killed;
     const { servers } = (await deployment.status(CLUSTER))!;
     expect(servers.find(({ name }) => name === 'pg3')?.follows?.because).to.match(/pg2/);
     await pg3Follows('pg2');
-    await goesOn();
+    await expectWritesContinue();
     // Commits block until pg3 streams directly from pg1.
     expect(writer.longestGap(sinceMs).durationMs).to.be.below(30_000);
   });
@@ -101,12 +101,12 @@ describeInTurn(2, 'a cascading standby', function () {
     await apply('pg2');
     await deployment.ready(CLUSTER, 'pg2');
     await pg3Follows('pg2');
-    await goesOn();
+    await expectWritesContinue();
     await apply('pg1');
     await deployment.ready(CLUSTER, 'pg1');
     await pg3Follows('pg2');
     expect(await standbysOf('pg1')).to.equal('pg2');
-    await goesOn();
+    await expectWritesContinue();
   });
 
   it('has every row at the end and was never recloned', async () => {

@@ -7,7 +7,7 @@ import { CLUSTER, Terminal } from './terminal';
 import { describeInTurn, type Turn } from '../support/turns';
 
 /** The documented commands, ordered so that the preconditions of each command are met. */
-export const STORY: Readonly<Record<string, readonly string[]>> = {
+export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = {
   'cluster files': [
     'pgswarm validate -f pair.yaml',
     'pgswarm validate -f examples/pair.yaml',
@@ -151,14 +151,14 @@ const ROWS_AFTER: Readonly<Record<string, string>> = {
   'pgswarm restore orders --accept': '0',
 };
 /** These commands need a registry, a bucket, an external repository or SSH access to the nodes. */
-const ELSEWHERE =
+const NEEDS_EXTERNAL_RESOURCES =
   /^pgswarm image |registry\.example\.com|git\.example\.com|--watch \/etc|DOCKER_HOST=ssh|--key-file/;
 
-export const linesToldBut = (tutorial: string): readonly string[] =>
+export const listDocumentedCommandsExcept = (tutorial: string): readonly string[] =>
   PAGES.filter((page) => page !== tutorial)
     .flatMap((page) => shellLines(readPage(page)))
     .filter((line) => /\bpgswarm [a-z]/.test(line) && !line.startsWith('docker '))
-    .filter((line) => !ELSEWHERE.test(line));
+    .filter((line) => !NEEDS_EXTERNAL_RESOURCES.test(line));
 
 /** The spec fields that the manual page on connections assumes. */
 const APPLICATION = `  endpoint: {}
@@ -167,7 +167,7 @@ const APPLICATION = `  endpoint: {}
 `;
 
 /** Defines a suite that runs the given chapters on a new cluster. */
-export function tell(turn: Turn, ...chapters: readonly string[]): void {
+export function describeChapters(turn: Turn, ...chapters: readonly string[]): void {
   describeInTurn(turn, `documented commands: ${chapters.join(', ')}`, function () {
     this.timeout(900_000);
     let deployment: Deployment;
@@ -191,8 +191,8 @@ export function tell(turn: Turn, ...chapters: readonly string[]): void {
 
     for (const chapter of chapters) {
       it(chapter, async () => {
-        if (chapter === 'restores') await terminal.remember();
-        for (const line of STORY[chapter]!) {
+        if (chapter === 'restores') await terminal.createRecoveryTargets();
+        for (const line of DOCUMENTED_COMMANDS[chapter]!) {
           const said = await terminal.type(line);
           if (line.includes('--method dump')) {
             terminal.known.dump = /^Backup (\S+)/m.exec(said)![1]!;

@@ -1,6 +1,6 @@
 /** Checks that the fault matrix client can detect split-brain and data loss. */
 import { expect } from 'chai';
-import { HandMadePair } from '../bench/hand-made-pair';
+import { UnmanagedPair } from '../bench/unmanaged-pair';
 import { productImage } from '../lab/images';
 import { resourceName } from '../lab/nodes';
 import { WritingClient } from '../support/client';
@@ -9,7 +9,7 @@ import { describeInTurn } from '../support/turns';
 
 describeInTurn(3, 'the client of the fault matrix', function () {
   this.timeout(60_000);
-  let pair: HandMadePair;
+  let pair: UnmanagedPair;
   let daemon: Deployment['lab']['hostDocker'];
 
   before(async function () {
@@ -17,7 +17,7 @@ describeInTurn(3, 'the client of the fault matrix', function () {
     const { lab } = await Deployment.open();
     daemon = lab.hostDocker;
     const network = resourceName(lab.name);
-    pair = await HandMadePair.start({ daemon, network, image: productImage });
+    pair = await UnmanagedPair.start({ daemon, network, image: productImage });
   });
 
   after(() => pair.remove());

@@ -48,7 +48,11 @@ export async function whileClientsWrite(
 }
 
 /** Runs one query. With `ca`, the connection uses TLS and verifies the server certificate. */
-export async function ask(connectionString: string, query: string, ca?: string): Promise<unknown> {
+export async function queryOnce(
+  connectionString: string,
+  query: string,
+  ca?: string,
+): Promise<unknown> {
   const client = new Client({ connectionString, ...(ca === undefined ? {} : { ssl: { ca } }) });
   await client.connect();
   try {

@@ -59,7 +59,7 @@ describeInTurn(4, 'settings of three servers', function () {
     });
     await deployment.ready(CLUSTER, 'pg1');
   };
-  const goesOn = async (): Promise<void> => writer.waitForWrites(20, 120_000);
+  const expectWritesContinue = async (): Promise<void> => writer.waitForWrites(20, 120_000);
 
   before(async function () {
     this.timeout(900_000);
@@ -87,7 +87,7 @@ describeInTurn(4, 'settings of three servers', function () {
     const { term, lastChange } = (await deployment.status(CLUSTER))!;
     expect(term).to.equal(before + 2);
     expect(lastChange).to.include({ kind: 'switchover', to: 'pg1', lostBytes: 0 });
-    await goesOn();
+    await expectWritesContinue();
   });
 
   it('lowers a limit by restarting the primary first, in place', async () => {
@@ -95,7 +95,7 @@ describeInTurn(4, 'settings of three servers', function () {
     await apply('{ max_connections: 50 }');
     await rolledOut('max_connections', '50');
     expect((await deployment.status(CLUSTER))!.term).to.equal(before);
-    await goesOn();
+    await expectWritesContinue();
   });
 
   it('reloads parameters that need no restart', async () => {
@@ -112,7 +112,7 @@ describeInTurn(4, 'settings of three servers', function () {
       /could not access file "no_such_library"/,
     );
     expect(await Promise.all(SERVERS.map(startOf))).to.deep.equal(before);
-    await goesOn();
+    await expectWritesContinue();
   });
 
   it('rolls back settings that keep a standby from starting, without restarting the primary', async () => {
@@ -123,7 +123,7 @@ describeInTurn(4, 'settings of three servers', function () {
       servers.slice(1).every(({ state }) => state === 'streaming'),
     );
     expect(await startOf('pg1')).to.equal(before);
-    await goesOn();
+    await expectWritesContinue();
     await apply('{ max_connections: 50 }');
     await rolledOut('huge_pages', 'try');
   });
@@ -144,7 +144,7 @@ describeInTurn(4, 'settings of three servers', function () {
     expect(await startOf('pg1')).to.equal(before);
     await deployment.mustPgswarm('restart', CLUSTER, 'pg1');
     await rolledOut('max_connections', '70');
-    await goesOn();
+    await expectWritesContinue();
   });
 
   it('updates the image on the standbys, then on the primary after a switchover', async () => {
@@ -161,7 +161,7 @@ describeInTurn(4, 'settings of three servers', function () {
     const { term, lastChange } = await deployment.ready(CLUSTER, 'pg1');
     expect(term).to.equal(before + 2);
     expect(lastChange).to.include({ kind: 'switchover', to: 'pg1', lostBytes: 0 });
-    await goesOn();
+    await expectWritesContinue();
   });
 
   it('loses no acknowledged writes', async () => {

@@ -4,10 +4,10 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { messageOf } from '../../src/core/errors';
+import { errorMessage } from '../../src/core/errors';
 import { eventually } from '../support/eventually';
 import { describeInTurn } from '../support/turns';
-import { ask, whileClientsWrite } from './clients-writing';
+import { queryOnce, whileClientsWrite } from './clients-writing';
 import { Deployment } from './deployment';
 
 const CLUSTER = 'orders';
@@ -51,8 +51,8 @@ describeInTurn(3, 'the credentials of a cluster', function () {
     const ca = await deployment.mustPgswarm('connect', CLUSTER, '--ca');
     expect(uri).not.to.equal(before.uri);
     const query = 'select count(*)::int as rows from rekeyed';
-    const rows = await ask(before.uri, query, before.ca);
-    expect(await ask(uri, query, ca)).to.deep.equal(rows);
+    const rows = await queryOnce(before.uri, query, before.ca);
+    expect(await queryOnce(uri, query, ca)).to.deep.equal(rows);
 
     await deployment.mustPgswarm('root-key', '--finish', '--wait=240');
     const secrets = async (): Promise<readonly string[]> =>
@@ -67,11 +67,11 @@ describeInTurn(3, 'the credentials of a cluster', function () {
       ]);
     });
     await deployment.ready(CLUSTER, 'pg1');
-    expect(await ask(uri, query, ca)).to.deep.equal(rows);
+    expect(await queryOnce(uri, query, ca)).to.deep.equal(rows);
     expect(await refusalOf(before.uri, query, ca)).to.match(/authentication failed/);
     const last = (await deployment.mustPgswarm('connect', CLUSTER, '--ca')).trim();
     expect(last.match(/BEGIN/g)).to.have.length(1);
-    expect(await ask(uri, query, last)).to.deep.equal(rows);
+    expect(await queryOnce(uri, query, last)).to.deep.equal(rows);
   });
 
   it('can come from user-supplied secrets, even for an endpoint on a separate node', async () => {
@@ -87,15 +87,15 @@ describeInTurn(3, 'the credentials of a cluster', function () {
     const own = `postgresql://web:${encodeURIComponent('it’s mine')}@${address}:6432/app`;
     const query = 'select current_user as me';
     await eventually(async () => {
-      expect(await ask(own, query, authority)).to.deep.equal([{ me: 'web' }]);
+      expect(await queryOnce(own, query, authority)).to.deep.equal([{ me: 'web' }]);
     });
     expect(await refusalOf(own, query)).to.match(/SSL required/);
   });
 });
 
 /** Returns the error message of a query, or null if it succeeds. */
-const refusalOf = async (...question: Parameters<typeof ask>): Promise<string | null> =>
-  await ask(...question).then(() => null, messageOf);
+const refusalOf = async (...question: Parameters<typeof queryOnce>): Promise<string | null> =>
+  await queryOnce(...question).then(() => null, errorMessage);
 
 interface OwnCertificate {
   /** The certificate and key in one file, as `tls.secret` requires. */

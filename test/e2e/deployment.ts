@@ -2,7 +2,7 @@
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { FILL_SEGMENT } from '../../src/adapters/postgres/sql';
+import { FILL_SEGMENT_SQL } from '../../src/adapters/postgres/sql';
 import { type LeaderRecord } from '../../src/core/failover/leadership';
 import { LEADER_RECORD } from '../../src/core/names';
 import { type ClusterState } from '../../src/core/state';
@@ -10,16 +10,24 @@ import { type Status } from '../../src/core/status';
 import { productImage } from '../lab/images';
 import { Lab, type UpOptions } from '../lab/lab';
 import { attempt, pause, run, waitFor, type Result } from '../lab/shell';
-import { Onlooker, type Container } from './onlooker';
+import { LabObserver, type Container } from './lab-observer';
 
 export const ROOT = join(__dirname, '../..');
 const LAB = process.env['PGSWARM_TEST_LAB'] ?? 'test';
 /** Whether the lab already has the current image. */
 const HAS_IMAGE = process.env['PGSWARM_TEST_IMAGE'] === 'existing';
 
-const LOOKING: readonly string[] = ['connect', 'events', 'page', 'psql', 'status', 'plan', 'why'];
+const INSPECTION_COMMANDS: readonly string[] = [
+  'connect',
+  'events',
+  'page',
+  'psql',
+  'status',
+  'plan',
+  'why',
+];
 /** The longest time that any operation should take in a healthy lab. */
-const PATIENCE_MS = 120_000;
+const DEFAULT_TIMEOUT_MS = 120_000;
 
 /** The second wording comes from operators before 0.3.0, which the upgrade tests run. */
 const NO_LEADER = /currently no leading operator|No operator leads/;
@@ -29,12 +37,12 @@ export class Deployment {
   static readonly #opened = new Set<string>();
   readonly lab: Lab;
   readonly #folder = mkdtempSync(join(tmpdir(), 'pgswarm-'));
-  readonly #onlooker: Onlooker;
+  readonly #observer: LabObserver;
   #movesSwarmLead = false;
 
   private constructor(lab: Lab) {
     this.lab = lab;
-    this.#onlooker = new Onlooker(lab);
+    this.#observer = new LabObserver(lab);
   }
 
   /** Starts the lab, deploys the stack and deletes clusters left by an earlier run. */
@@ -127,7 +135,7 @@ export class Deployment {
   }
 
   async manager(): Promise<string> {
-    const manager = await this.#onlooker.manager();
+    const manager = await this.#observer.manager();
     if (manager === null) throw new Error('no manager in the lab is reachable');
     return manager;
   }
@@ -143,7 +151,7 @@ export class Deployment {
    * operator, because the operators restart shortly after deployment.
    */
   async mustPgswarm(...args: readonly string[]): Promise<string> {
-    const { code, stdout, stderr } = LOOKING.includes(args[0] ?? '')
+    const { code, stdout, stderr } = INSPECTION_COMMANDS.includes(args[0] ?? '')
       ? await waitFor('a leading operator', 30_000, async () => {
           const result = await this.pgswarm(...args);
           return NO_LEADER.test(result.stderr) ? undefined : result;
@@ -163,7 +171,7 @@ export class Deployment {
   }
 
   async status(cluster: string): Promise<Status | null> {
-    return await this.#onlooker.status(cluster);
+    return await this.#observer.status(cluster);
   }
 
   /** Waits until the status satisfies `isReached`. The timeout error includes the last status. */
@@ -171,14 +179,14 @@ export class Deployment {
     cluster: string,
     what: string,
     isReached: (status: Status) => boolean,
-    patienceMs = PATIENCE_MS,
+    patienceMs = DEFAULT_TIMEOUT_MS,
   ): Promise<Status> {
     const signal = AbortSignal.timeout(patienceMs);
     let last: Status | null = null;
     while (!signal.aborted) {
       last = await this.status(cluster).catch(() => null);
       if (last !== null && isReached(last)) return last;
-      for await (const seen of this.#onlooker.changes(cluster, signal)) {
+      for await (const seen of this.#observer.changes(cluster, signal)) {
         last = seen;
         if (isReached(seen)) return seen;
       }
@@ -218,7 +226,7 @@ export class Deployment {
 
   /** Reads a record from the store. */
   async record<T>(name: string): Promise<T> {
-    return await this.#onlooker.record<T>(name);
+    return await this.#observer.record<T>(name);
   }
 
   /** Returns the node of the leading operator. */
@@ -252,7 +260,7 @@ export class Deployment {
   async replacing(service: string, what: (old: Container) => Promise<void>): Promise<void> {
     const [old] = await this.containers(service);
     await what(old!);
-    await waitFor(`another container of ${service}`, PATIENCE_MS, async () => {
+    await waitFor(`another container of ${service}`, DEFAULT_TIMEOUT_MS, async () => {
       const [now] = await this.containers(service);
       return now === undefined || now.id === old!.id ? undefined : true;
     });
@@ -260,7 +268,7 @@ export class Deployment {
 
   /** Waits for a line in a service's log. */
   async untilLogged(service: string, pattern: RegExp): Promise<void> {
-    await waitFor(`${String(pattern)} in the log of ${service}`, PATIENCE_MS, async () =>
+    await waitFor(`${String(pattern)} in the log of ${service}`, DEFAULT_TIMEOUT_MS, async () =>
       pattern.test(await this.logs(service)) ? true : undefined,
     );
   }
@@ -320,7 +328,7 @@ export class Deployment {
     const { primary } = await this.ready(cluster);
     const ask = async (server: string, query: string): Promise<string> =>
       (await this.asSuperuser(cluster, server, query)).trim();
-    await ask(primary ?? '', FILL_SEGMENT);
+    await ask(primary ?? '', FILL_SEGMENT_SQL);
     await ask(primary ?? '', 'checkpoint');
     const end = await ask(primary ?? '', 'select pg_current_wal_flush_lsn()');
     const replayed = `select pg_last_wal_replay_lsn() >= '${end}'`;
@@ -333,7 +341,7 @@ export class Deployment {
   async inside(service: string, argv: readonly string[]): Promise<string> {
     const [container] = await this.containers(service);
     if (container === undefined) throw new Error(`${service} has no running container`);
-    const { code, stdout, stderr } = await this.#onlooker.inside(container, argv);
+    const { code, stdout, stderr } = await this.#observer.inside(container, argv);
     if (code !== 0) throw new Error(`${argv.join(' ')} in ${service}: ${stderr}`);
     return stdout.trim();
   }
@@ -349,6 +357,6 @@ export class Deployment {
 
   /** Lists the running containers of a service and their nodes. */
   async containers(service: string): Promise<readonly Container[]> {
-    return await this.#onlooker.containers(service);
+    return await this.#observer.containers(service);
   }
 }

@@ -6,7 +6,7 @@ import { Client } from 'pg';
 import { type PlainClient } from '../support/plain-client';
 import { describeInTurn } from '../support/turns';
 import { Deployment } from './deployment';
-import { ask, whileClientsWrite, type Writing } from './clients-writing';
+import { queryOnce, whileClientsWrite, type Writing } from './clients-writing';
 
 const CLUSTER = 'orders';
 const PAIR = readFileSync(join(__dirname, '../../examples/pair.yaml'), 'utf8');
@@ -48,8 +48,10 @@ describeInTurn(2, 'the endpoint of a pair', function () {
   it('provides one address for the primary and one for the standby', async () => {
     expect(uri).to.match(/^postgresql:\/\/app:[0-9a-f]+@[\d.]+:6432\/app$/);
     const query = 'select pg_is_in_recovery() as "isStandby"';
-    expect(await ask(uri, query)).to.deep.equal([{ isStandby: false }]);
-    expect(await ask(uri.replace(':6432', ':6433'), query)).to.deep.equal([{ isStandby: true }]);
+    expect(await queryOnce(uri, query)).to.deep.equal([{ isStandby: false }]);
+    expect(await queryOnce(uri.replace(':6432', ':6433'), query)).to.deep.equal([
+      { isStandby: true },
+    ]);
   });
 
   it('offers TLS with a certificate that is valid for its address', async () => {
@@ -75,7 +77,9 @@ describeInTurn(2, 'the endpoint of a pair', function () {
     ] as const) {
       await deployment.asSuperuser(CLUSTER, 'pg1', statement);
       const address = `postgresql://reader:${password}@${new URL(uri).host}/app`;
-      expect(await ask(address, 'select current_user as me')).to.deep.equal([{ me: 'reader' }]);
+      expect(await queryOnce(address, 'select current_user as me')).to.deep.equal([
+        { me: 'reader' },
+      ]);
     }
   });
 

@@ -51,7 +51,7 @@ describe('infrastructure faults', function () {
   };
 
   /** Waits for a false condition whose reason and message match the pattern. */
-  const complains = async (pattern: RegExp): Promise<void> => {
+  const waitForFailedCondition = async (pattern: RegExp): Promise<void> => {
     await deployment.until(CLUSTER, `a condition like ${String(pattern)}`, ({ conditions }) =>
       conditions.some(
         ({ status, reason, message }) =>
@@ -103,17 +103,19 @@ describe('infrastructure faults', function () {
 
     itInTurn(1, 'reports the node that lacks the image', async () => {
       await apply({ image: 'pgswarm:none' });
-      await complains(/pg1 on n1 is not running: .*pgswarm:none.*copy the image to n1/);
+      await waitForFailedCondition(
+        /pg1 on n1 is not running: .*pgswarm:none.*copy the image to n1/,
+      );
       await apply();
       await deployment.ready(CLUSTER);
     });
 
     itInTurn(2, 'reports a label that matches no node or several nodes', async () => {
       await apply({ node: '{ labels: { rack: z } }' });
-      await complains(/NodeUnresolved: pg2: .*rack/);
+      await waitForFailedCondition(/NodeUnresolved: pg2: .*rack/);
       await deployment.docker(['node', 'update', '--label-add', 'rack=z', 'n2']);
       await deployment.docker(['node', 'update', '--label-add', 'rack=z', 'n3']);
-      await complains(/NodeUnresolved: pg2: .*n2.*n3/);
+      await waitForFailedCondition(/NodeUnresolved: pg2: .*n2.*n3/);
       await deployment.docker(['node', 'update', '--label-rm', 'rack', 'n3']);
       await deployment.ready(CLUSTER);
       await remove();
@@ -140,7 +142,7 @@ describe('infrastructure faults', function () {
         'EXEC:true',
       ]);
       await apply({ port: 5441 });
-      await complains(/pg2 on n2 is not running: .*port 5441 is already in use on n2/);
+      await waitForFailedCondition(/pg2 on n2 is not running: .*port 5441 is already in use on n2/);
       await deployment.lab.exec('n2', ['docker', 'rm', '-f', 'taken']);
       await deployment.ready(CLUSTER);
     });
@@ -148,7 +150,7 @@ describe('infrastructure faults', function () {
     itInTurn(4, 'rejects a volume that contains unrelated files', async () => {
       await onVolume('touch /v/precious && chown 999:999 /v');
       await apply();
-      await complains(/VolumeForeign: .*could not use .*pg2 on n2: .*precious/);
+      await waitForFailedCondition(/VolumeForeign: .*could not use .*pg2 on n2: .*precious/);
       await onVolume('rm /v/precious');
       await deployment.ready(CLUSTER);
     });
@@ -157,7 +159,7 @@ describe('infrastructure faults', function () {
       // The volume must not be empty, or Docker would change its owner to the image's user.
       await onVolume('mkdir /v/lost+found && chown 0:0 /v && chmod 700 /v');
       await apply();
-      await complains(/VolumeUnusable: .*could not use .*pg2 on n2: .*owner/i);
+      await waitForFailedCondition(/VolumeUnusable: .*could not use .*pg2 on n2: .*owner/i);
       await onVolume('chown 999:999 /v');
       await deployment.ready(CLUSTER);
     });
@@ -178,7 +180,7 @@ describe('infrastructure faults', function () {
       });
       await deployment.lab.exec('n2', ['docker', 'volume', 'create', ...tmpfs, VOLUME]);
       await apply();
-      await complains(/DataVolumeFull: pg2: .*free (?:up )?disk space/s);
+      await waitForFailedCondition(/DataVolumeFull: pg2: .*free (?:up )?disk space/s);
       expect((await deployment.status(CLUSTER))!.primary).to.equal('pg1');
     });
 

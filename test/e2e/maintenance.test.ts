@@ -79,7 +79,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
   });
 
   /** Checks that writes continue after a maintenance operation. */
-  const goesOn = async (): Promise<void> => writer.waitForWrites(20, 120_000);
+  const expectWritesContinue = async (): Promise<void> => writer.waitForWrites(20, 120_000);
 
   it('adds a third server as a synchronous standby with a slot on every other server', async () => {
     await apply();
@@ -88,7 +88,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
     );
     expect(await slots('pg1')).to.deep.equal(['pgswarm_pg2', 'pgswarm_pg3']);
     expect(await slots('pg2')).to.include('pgswarm_pg3');
-    await goesOn();
+    await expectWritesContinue();
   });
 
   it('keeps a fenced server stopped until it is unfenced', async () => {
@@ -100,7 +100,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
     expect(because).to.match(/fence/);
     await must('unfence', CLUSTER, 'pg3');
     await deployment.ready(CLUSTER, 'pg1');
-    await goesOn();
+    await expectWritesContinue();
   });
 
   it('reclones a standby while writes continue', async () => {
@@ -108,7 +108,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
     await eventually(async () => {
       expect(await must('events', CLUSTER)).to.include('pg3 was recloned and is replicating');
     });
-    await goesOn();
+    await expectWritesContinue();
     const rowsOn = async (name: string): Promise<number> => {
       const count = ['-d', 'app', '-qAtc', 'select count(*) from pgswarm_writer'];
       const psql = ['psql', '-h', '/run/pgswarm', '-U', 'postgres', ...count];
@@ -134,7 +134,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
     await must('resume', CLUSTER);
     await deployment.ready(CLUSTER, 'pg2');
     await apply({ primary: 'pg1' });
-    await goesOn();
+    await expectWritesContinue();
   });
 
   it('restarts every server, the primary last', async () => {
@@ -145,7 +145,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
     after.forEach((time, index) => expect(time).to.not.equal(before[index]));
     const times = after.map((time) => Date.parse(time));
     expect(Math.max(...times)).to.equal(times[0]);
-    await goesOn();
+    await expectWritesContinue();
   });
 
   it('moves the primary off a drained node and does not fail back automatically', async () => {
@@ -164,7 +164,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
     expect((await deployment.status(CLUSTER))!.primary).to.equal(primary);
     await must('promote', CLUSTER, 'pg1');
     await deployment.ready(CLUSTER, 'pg1');
-    await goesOn();
+    await expectWritesContinue();
   });
 
   it('changes a standby to archive-only, then delayed, then normal replication', async () => {
@@ -186,7 +186,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
     await mark('shipped');
     await eventually(async () => expect(await has('shipped')).to.equal('t'));
     expect(await onPg3('select count(*) from pg_stat_wal_receiver')).to.equal('0');
-    await goesOn();
+    await expectWritesContinue();
 
     await apply({ late: 'applyDelay: 1h' });
     await pg3Is('streaming, delayed by 1h on purpose');
@@ -204,7 +204,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
     await apply();
     await pg3Is('streaming');
     await eventually(async () => expect(await has('delayed')).to.equal('t'));
-    await goesOn();
+    await expectWritesContinue();
   });
 
   it('removes the service and slot of a removed server but keeps its volume', async () => {
@@ -219,7 +219,7 @@ describeInTurn(3, 'maintenance of three servers', function () {
     await eventually(async () => {
       expect(await slots('pg1')).to.deep.equal(['pgswarm_pg2']);
     });
-    await goesOn();
+    await expectWritesContinue();
   });
 
   it('loses no acknowledged writes', async () => {

@@ -11,7 +11,7 @@ import { eventually } from '../support/eventually';
 import { Writer } from '../support/writer';
 import { Deployment } from './deployment';
 import { openPage } from './page-visitor';
-import { prometheusIn } from './prometheus-in';
+import { deployPrometheus } from './deploy-prometheus';
 import { describeInTurn, itInTurn } from '../support/turns';
 
 const PAIR = readFileSync(join(__dirname, '../../examples/pair.yaml'), 'utf8');
@@ -110,7 +110,7 @@ describe('a pair on a real Swarm', function () {
     it('is discovered and scraped by Prometheus with the supplied configuration', async function () {
       const programs = findPrometheus();
       if (programs === null) this.skip();
-      const prometheus = await prometheusIn(deployment, programs);
+      const prometheus = await deployPrometheus(deployment, programs);
       await eventually(async () => {
         expect(await prometheus.value('count(pgswarm_instance_up == 1)')).to.equal(2);
         expect(

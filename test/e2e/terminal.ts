@@ -20,7 +20,7 @@ const REFUSALS: Readonly<Record<string, RegExp>> = {
   'pgswarm promote orders pg2 --primary-is-dead --yes': /Cannot use --primary-is-dead: pg1 reports/,
 };
 /** Temporary errors while a dump is copied, the operators restart or a server is cloned. */
-const PASSING =
+const TEMPORARY_ERRORS =
   /but not on the primary|currently no leading operator|the web page is disabled|has no data yet/;
 /** Shell functions that stand in for the programs used in the documentation. */
 const SHELL = `
@@ -74,7 +74,7 @@ export class Terminal {
       180_000,
       async () => {
         const result = await attempt(['bash', '-c', `${SHELL} ${once}`], { env, cwd });
-        return PASSING.test(result.stderr) ? undefined : result;
+        return TEMPORARY_ERRORS.test(result.stderr) ? undefined : result;
       },
     );
     const refusal = code === 1 ? REFUSALS[line] : undefined;
@@ -88,7 +88,7 @@ export class Terminal {
   }
 
   /** Creates recovery targets and a cluster file that restores to one of them. */
-  async remember(): Promise<void> {
+  async createRecoveryTargets(): Promise<void> {
     const write = 'insert into marks values (1) returning pg_current_xact_id()';
     this.known.xid = await this.#deployment.sql(CLUSTER, write);
     this.known.moment = new Date().toISOString();

@@ -28,13 +28,13 @@ describe('the tutorial', function () {
   });
 
   /** The states that the reader waits for: pg1 is promoted, then pg2 rejoins. */
-  const sights = [({ primary }: Status) => primary === 'pg1', isSettled];
+  const expectedStates = [({ primary }: Status) => primary === 'pg1', isSettled];
 
   /**
    * If the lost node was the Swarm leader, the status is unavailable until a new one is elected.
    */
   async function watch(): Promise<void> {
-    const sight = sights.shift()!;
+    const sight = expectedStates.shift()!;
     const see = (): Promise<Status> =>
       deployment.until(CLUSTER, 'the state described in the tutorial', sight);
     await see().catch(async (error: unknown) => {

@@ -12,7 +12,7 @@ import { eventually } from '../support/eventually';
 import { RELEASES, type Release, type ReleaseVersion } from '../support/releases';
 import { describeInTurn, type Turn } from '../support/turns';
 import { Writer } from '../support/writer';
-import { ask } from './clients-writing';
+import { queryOnce } from './clients-writing';
 import { Deployment } from './deployment';
 import { buildRelease, deployRelease } from './earlier-release';
 
@@ -91,7 +91,7 @@ function testUpgrade(release: Release): void {
   const expectEndpointServes = async (): Promise<void> => {
     if (isFirst) return;
     const uri = (await must('connect', CLUSTER, '--with-password')).trim();
-    const rows = await eventually(() => ask(uri, 'select pg_is_in_recovery() as standby'));
+    const rows = await eventually(() => queryOnce(uri, 'select pg_is_in_recovery() as standby'));
     expect(rows).to.deep.equal([{ standby: false }]);
   };
 

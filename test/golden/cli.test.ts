@@ -5,9 +5,9 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { checkFile } from '../../src/cli/documents';
+import { validateClusterFile } from '../../src/cli/documents';
 import { runCli } from '../../src/cli/main';
-import { type Situation } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
 import { type Spec } from '../../src/core/spec/spec';
 import { acts, portsOf, recordingOutput, running, world, type World } from '../support/cli-ports';
 import { withReport, withState } from '../support/world';
@@ -23,15 +23,15 @@ interface Transcript {
 }
 
 function specOf(file: string): Spec {
-  const { spec } = checkFile(join(ROOT, file), []);
+  const { spec } = validateClusterFile(join(ROOT, file), []);
   if (spec === null) throw new Error(`${file} has errors`);
   return spec;
 }
 
-const pair = (): Situation => running(specOf('examples/pair.yaml'));
+const pair = (): ClusterSnapshot => running(specOf('examples/pair.yaml'));
 
 /** Removes the report of one server. */
-function without(situation: Situation, server: string): Situation {
+function without(situation: ClusterSnapshot, server: string): ClusterSnapshot {
   const { [server]: _, ...reports } = situation.observation.reports;
   return { ...situation, observation: { ...situation.observation, reports } };
 }
@@ -39,13 +39,13 @@ function without(situation: Situation, server: string): Situation {
 /**
  * Creates a world in which the operator and instance managers make progress while a command waits.
  */
-const living = async (situation: Situation): Promise<World> => ({
+const activeWorld = async (situation: ClusterSnapshot): Promise<World> => ({
   ...(await world(situation)),
   acts,
 });
 
 /** The primary has stopped reporting, and the standby lags by more than `failover.maxLag`. */
-function primaryGone(): Situation {
+function primaryGone(): ClusterSnapshot {
   const spec = specOf('examples/pair.yaml');
   const situation = running({ ...spec, failover: { ...spec.failover, lagBytesMax: 1024 } });
   const { observation, nowMs } = situation;
@@ -146,12 +146,12 @@ const transcripts: readonly Transcript[] = [
   },
   {
     name: 'earlier-servers',
-    world: () => living(withReport(pair(), 'pg2', { protocol: 2 })),
+    world: () => activeWorld(withReport(pair(), 'pg2', { protocol: 2 })),
     commands: ['reclone orders pg2 --replace-data --yes'],
   },
   {
     name: 'promote',
-    world: () => living(pair()),
+    world: () => activeWorld(pair()),
     commands: [
       'promote orders pg1',
       'promote orders pg3',
@@ -162,7 +162,7 @@ const transcripts: readonly Transcript[] = [
   },
   {
     name: 'promote-when-the-primary-is-gone',
-    world: () => living(primaryGone()),
+    world: () => activeWorld(primaryGone()),
     commands: [
       'status orders',
       'why orders',
@@ -173,7 +173,7 @@ const transcripts: readonly Transcript[] = [
   },
   {
     name: 'maintenance',
-    world: () => living(pair()),
+    world: () => activeWorld(pair()),
     commands: [
       'pause orders',
       'resume orders',
@@ -186,7 +186,7 @@ const transcripts: readonly Transcript[] = [
   },
   {
     name: 'fenced',
-    world: () => living(acts(withState(pair(), { fenced: ['pg2'] }))),
+    world: () => activeWorld(acts(withState(pair(), { fenced: ['pg2'] }))),
     commands: [
       'status',
       'why orders',
@@ -201,7 +201,7 @@ const transcripts: readonly Transcript[] = [
     name: 'paused',
     world: () => {
       const paused = { since: '2026-01-01T00:05:00.000Z', by: 'grace' };
-      return living(withState(without(pair(), 'pg2'), { paused }));
+      return activeWorld(withState(without(pair(), 'pg2'), { paused }));
     },
     commands: [
       'status',
@@ -226,13 +226,16 @@ async function transcribe({ world: make, commands }: Transcript): Promise<string
     const output = recordingOutput();
     const argv = command.split(' ').filter((word) => word !== '');
     const code = await runCli(argv, portsOf(await make(), output));
-    parts.push(`$ pgswarm ${command}\n${RULER}\n${timeless(output.text())}\n[exit ${code}]\n`);
+    parts.push(
+      `$ pgswarm ${command}\n${RULER}\n${normalizeElapsed(output.text())}\n[exit ${code}]\n`,
+    );
   }
   return parts.join('\n');
 }
 
 /** Normalizes the elapsed time in progress lines, which depends on the machine. */
-const timeless = (text: string): string => text.replaceAll(/^ +\d+\.\d s {2}/gm, '  0.0 s  ');
+const normalizeElapsed = (text: string): string =>
+  text.replaceAll(/^ +\d+\.\d s {2}/gm, '  0.0 s  ');
 
 describe('CLI transcripts', () => {
   const before = process.cwd();

@@ -18,7 +18,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { parseWalFile } from '../../src/core/archive/wal-files';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
-import { ArchiveHands } from './support/archive-hands';
+import { ArchiverProcess } from './support/archiver-process';
 import { freePort } from '../support/free-port';
 import { findBinDirectory, runAs } from './support/instance-process';
 
@@ -34,9 +34,9 @@ describe('WAL archiving with PostgreSQL', function () {
   const binDirectory = findBinDirectory();
   const identity = runAs();
   let root = '';
-  let primary: Place;
-  let hands: ArchiveHands | null = null;
-  const running = new Set<Place>();
+  let primary: TestServer;
+  let hands: ArchiverProcess | null = null;
+  const running = new Set<TestServer>();
 
   before(async function () {
     if (binDirectory === null || identity === null || !hasSocat()) {
@@ -47,7 +47,7 @@ describe('WAL archiving with PostgreSQL', function () {
     own(root);
     chmodSync(root, 0o755);
     ['archive', 'spool', 'run'].forEach((name) => directory(name));
-    primary = new Place('primary', await freePort());
+    primary = new TestServer('primary', await freePort());
     primary.program('initdb', [
       ...['-D', primary.directory, '-U', 'postgres', '--auth=trust', '--no-instructions'],
       ...['--wal-segsize=1', '--no-sync'],
@@ -108,7 +108,7 @@ describe('WAL archiving with PostgreSQL', function () {
     const sums = `select count(*), sum(hashtext(words)) from entries where id <= ${last}`;
     const expected = primary.sql(sums);
     await untilArchived(primary.switchWal());
-    const copy = new Place('copy', await freePort());
+    const copy = new TestServer('copy', await freePort());
     copy.configure([
       'archive_mode = off',
       `restore_command = '${script} ${socket()} recover %f %p'`,
@@ -131,7 +131,7 @@ describe('WAL archiving with PostgreSQL', function () {
   });
 
   /** A PostgreSQL server with its own data directory and port. */
-  class Place {
+  class TestServer {
     readonly directory: string;
     readonly #port: number;
     readonly #logFile: string;
@@ -246,8 +246,8 @@ describe('WAL archiving with PostgreSQL', function () {
 
   const socket = (): string => join(root, 'run', 'wal.sock');
 
-  async function newHands(): Promise<ArchiveHands> {
-    return await ArchiveHands.begin({
+  async function newHands(): Promise<ArchiverProcess> {
+    return await ArchiverProcess.begin({
       ...{ volume: join(root, 'archive'), spoolDirectory: join(root, 'spool') },
       ...{ compression: 'zstd', segmentBytes: SEGMENT_BYTES, socket: socket() },
       walDirectory: join(primary.directory, 'pg_wal'),

@@ -24,13 +24,13 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { expect } from 'chai';
 import {
-  type BackupOrder,
+  type BackupInstruction,
   type CataloguedBackup,
-  type Verification,
+  type BackupVerification,
 } from '../../src/core/backup/backup';
-import { sealOf } from '../../src/core/backup/manifest';
+import { renderManifestChecksum } from '../../src/core/backup/manifest';
 import { formatLsn, lsnBytes } from '../../src/core/postgres/lsn';
-import { type Listing } from '../../src/instance/backup/catalogue';
+import { type BackupListing } from '../../src/instance/backup/catalogue';
 import { unmount } from '../support/unmount';
 import { BackupProcess, type Failure } from './support/backup-process';
 import { BackupServer } from './support/backup-server';
@@ -108,7 +108,7 @@ describe('base backups', function () {
     return begun;
   }
 
-  const order = (changes: Partial<BackupOrder>): BackupOrder => {
+  const order = (changes: Partial<BackupInstruction>): BackupInstruction => {
     ids += 1;
     return {
       id: `20261121T18${String(ids).padStart(4, '0')}Z`,
@@ -190,9 +190,9 @@ describe('base backups', function () {
         expect(taken.bytes).to.be.above(1_000_000);
         expect(taken.wal?.timeline).to.equal(1);
 
-        const { problem } = await backups.run<Verification>({ kind: 'verify', id: taken.id });
+        const { problem } = await backups.run<BackupVerification>({ kind: 'verify', id: taken.id });
         expect(problem).to.equal(null);
-        const { backups: listed } = await backups.run<Listing>({ kind: 'list' });
+        const { backups: listed } = await backups.run<BackupListing>({ kind: 'list' });
         expect(listed.find(({ id }) => id === taken.id)?.verification?.problem).to.equal(null);
 
         const copy = await BackupServer.create(root, `copy-${taken.id}`, binDirectory ?? '');
@@ -234,8 +234,8 @@ describe('base backups', function () {
       .replace(/("End-LSN": ")[^"]+/, `$1${formatLsn(next + 40n)}`)
       .replace(/"Manifest-Checksum".*\n$/, '');
     const sha256 = createHash('sha256').update(lines).digest('hex');
-    writeFileSync(manifest, lines + sealOf(sha256));
-    expect((await backups.run<Verification>({ kind: 'verify', id })).problem).to.equal(null);
+    writeFileSync(manifest, lines + renderManifestChecksum(sha256));
+    expect((await backups.run<BackupVerification>({ kind: 'verify', id })).problem).to.equal(null);
     await backups.run({ kind: 'remove', id });
   });
 
@@ -265,10 +265,12 @@ describe('base backups', function () {
     ];
     for (const [{ id }, path, at, words] of damages) {
       flip(path, at);
-      const found = await backups.run<Verification>({ kind: 'verify', id });
+      const found = await backups.run<BackupVerification>({ kind: 'verify', id });
       expect(found.problem, path).to.contain(words);
       flip(path, at);
-      expect((await backups.run<Verification>({ kind: 'verify', id })).problem).to.equal(null);
+      expect((await backups.run<BackupVerification>({ kind: 'verify', id })).problem).to.equal(
+        null,
+      );
     }
     for (const { id } of [plain, tar, snapshot]) await backups.run({ kind: 'remove', id });
   });
@@ -287,7 +289,7 @@ describe('base backups', function () {
       order: order({ method: 'dump', compression: 'zstd' }),
     });
     expect(taken).to.deep.include({ method: 'dump', wal: null, compression: 'gzip' });
-    expect((await backups.run<Verification>({ kind: 'verify', id })).problem).to.equal(null);
+    expect((await backups.run<BackupVerification>({ kind: 'verify', id })).problem).to.equal(null);
     const globals = readFileSync(folder(primary, 'backups', id, 'data/globals.sql'), 'utf8');
     expect(globals).to.contain('CREATE ROLE keeper');
 
@@ -317,7 +319,7 @@ describe('base backups', function () {
 
     const dump = folder(primary, 'backups', id, 'data/globals.sql');
     flip(dump, 100);
-    const { problem } = await backups.run<Verification>({ kind: 'verify', id });
+    const { problem } = await backups.run<BackupVerification>({ kind: 'verify', id });
     expect(problem).to.equal('data/globals.sql does not match its checksum');
     await backups.run({ kind: 'remove', id });
     primary.sql(`drop database if exists ${quoted}`);
@@ -335,7 +337,7 @@ describe('base backups', function () {
       taking.cancel();
       expect((await failure(taking.done)).name).to.equal('AbortError');
       nothingIsLeft(primary);
-      expect(await backups.run<Listing>({ kind: 'list' })).to.deep.equal({
+      expect(await backups.run<BackupListing>({ kind: 'list' })).to.deep.equal({
         backups: [],
         broken: [],
       });
@@ -357,10 +359,12 @@ describe('base backups', function () {
           nothingIsLeft(primary);
           // A leftover slot would retain WAL indefinitely.
           await until(() => primary.sql('select count(*) from pg_replication_slots') === '0');
-          const { backups: listed, broken } = await next.run<Listing>({ kind: 'list' });
+          const { backups: listed, broken } = await next.run<BackupListing>({ kind: 'list' });
           expect(broken).to.deep.equal([]);
           for (const { id } of listed) {
-            expect((await next.run<Verification>({ kind: 'verify', id })).problem).to.equal(null);
+            expect((await next.run<BackupVerification>({ kind: 'verify', id })).problem).to.equal(
+              null,
+            );
             await next.run({ kind: 'remove', id });
           }
           outcomes.push(listed.length === 0 ? 'none' : 'whole');

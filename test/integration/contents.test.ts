@@ -3,10 +3,14 @@
  * primary would lack, in a real PostgreSQL server.
  */
 import { expect } from 'chai';
-import { leftBehind, repairOf, type Contents } from '../../src/core/postgres/contents';
+import {
+  describeUnreplicatedObjects,
+  buildCollationRepairSql,
+  type DatabaseContentsReport,
+} from '../../src/core/postgres/contents';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { Pair } from './support/pair';
-import { settingsWith } from './support/told';
+import { settingsWith } from './support/assignments';
 import { describeInTurn } from '../support/turns';
 
 describeInTurn(2, 'database inspection', function () {
@@ -34,8 +38,8 @@ describeInTurn(2, 'database inspection', function () {
 
   async function contentsOf(
     server: 'pg1' | 'pg2',
-    isSo: (contents: Contents) => boolean,
-  ): Promise<Contents> {
+    isSo: (contents: DatabaseContentsReport) => boolean,
+  ): Promise<DatabaseContentsReport> {
     const { report } = await there().leader.until(
       server,
       ({ contents }) => contents !== undefined && isSo(contents),
@@ -64,7 +68,7 @@ describeInTurn(2, 'database inspection', function () {
     await primary.sql(
       "update pg_collation set collversion = '1.2.3' where collname in ('de-x-icu', 'fr-x-icu')",
     );
-    const isFound = ({ collations }: Contents): boolean => collations.length > 0;
+    const isFound = ({ collations }: DatabaseContentsReport): boolean => collations.length > 0;
     const found = await contentsOf(primaryName, isFound);
     expect((await contentsOf(standbyName, isFound)).collations).to.deep.equal(found.collations);
     const [seen] = found.collations;
@@ -72,10 +76,10 @@ describeInTurn(2, 'database inspection', function () {
     expect(seen?.changed.map(({ recorded }) => recorded)).to.deep.equal(['1.2.3']);
     expect(seen?.indexes).to.deep.equal({ count: 1, names: ['public.item_name'] });
 
-    const repair = seen === undefined ? '' : repairOf(seen);
+    const repair = seen === undefined ? '' : buildCollationRepairSql(seen);
     expect(repair).to.match(/^REINDEX .*public\.item_name; ALTER COLLATION .* REFRESH VERSION;$/);
     for (const statement of repair.split(/(?<=;) /)) await primary.sql(statement);
-    const isWell = ({ collations }: Contents): boolean => collations.length === 0;
+    const isWell = ({ collations }: DatabaseContentsReport): boolean => collations.length === 0;
     await contentsOf(primaryName, isWell);
     await contentsOf(standbyName, isWell);
   });
@@ -86,12 +90,12 @@ describeInTurn(2, 'database inspection', function () {
       "create database sorted template template0 locale_provider icu icu_locale 'de-DE'",
     );
     await primary.sql("update pg_database set datcollversion = '1.2.3' where datname = 'sorted'");
-    const isFound = ({ collations }: Contents): boolean => collations.length > 0;
+    const isFound = ({ collations }: DatabaseContentsReport): boolean => collations.length > 0;
     const [seen] = (await contentsOf(primaryName, isFound)).collations;
     expect(seen?.changed.map(({ collation, recorded }) => [collation, recorded])).to.deep.equal([
       [null, '1.2.3'],
     ]);
-    expect(seen === undefined ? '' : repairOf(seen)).to.equal(
+    expect(seen === undefined ? '' : buildCollationRepairSql(seen)).to.equal(
       'ALTER DATABASE sorted REFRESH COLLATION VERSION;',
     );
     await primary.sql('drop database sorted');
@@ -104,7 +108,7 @@ describeInTurn(2, 'database inspection', function () {
     await primary.sql("select pg_create_logical_replication_slot('feed', 'test_decoding')");
     await primary.sql('insert into kept values (51), (52)');
     const contents = await contentsOf(primaryName, ({ slots }) => slots.length > 0);
-    expect(leftBehind(contents)).to.deep.equal([
+    expect(describeUnreplicatedObjects(contents)).to.deep.equal([
       'The change of primary empties an unlogged table (postgres: public.session).',
       'Some logical replication slots will not exist on the new primary (feed). Their consumers will fail until the slots are recreated.',
     ]);

@@ -1,8 +1,11 @@
 /** Tests the reconciliation of declared roles and databases with real PostgreSQL. */
 import { expect } from 'chai';
-import { ensureDeclared, type DeclaredOutcome } from '../../src/adapters/postgres/declared';
+import {
+  reconcileDeclaredObjects,
+  type DeclaredObjectsResult,
+} from '../../src/adapters/postgres/declared-objects';
 import { ensureLogins, type LoginsOutcome } from '../../src/adapters/postgres/logins';
-import { isVerifierOf } from '../../src/adapters/postgres/scram';
+import { verifierMatchesPassword } from '../../src/adapters/postgres/scram';
 import { type DatabaseSpec, type RoleSpec } from '../../src/core/spec/spec';
 import { BareServer } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
@@ -37,8 +40,8 @@ describe('declared roles and databases', () => {
     roles = ROLES,
     key = 'here',
     databases = DATABASES,
-  ): Promise<DeclaredOutcome> =>
-    await ensureDeclared(server.address, {
+  ): Promise<DeclaredObjectsResult> =>
+    await reconcileDeclaredObjects(server.address, {
       roles,
       databases,
       passwordOf: (name) => `${name} ${key}`,
@@ -70,7 +73,7 @@ describe('declared roles and databases', () => {
         select pg_get_userbyid(datdba), datconnlimit, pg_has_role('clerk', 'staff', 'member')
           from pg_database where datname = 'sales'`),
     ).to.equal('staff|9|t');
-    expect(isVerifierOf(passwordOf('clerk'), 'clerk here')).to.equal(true);
+    expect(verifierMatchesPassword(passwordOf('clerk'), 'clerk here')).to.equal(true);
     expect(passwordOf('staff')).to.equal('');
     const schema = "select extnamespace::regnamespace from pg_extension where extname = 'pgcrypto'";
     expect(server.sql(schema, 'sales')).to.equal('public');
@@ -79,7 +82,7 @@ describe('declared roles and databases', () => {
 
   it('get new passwords after a key change, unless a user has set the password', async () => {
     expect((await ensure(ROLES, 'elsewhere')).passwordsChanged).to.deep.equal([]);
-    expect(isVerifierOf(passwordOf('clerk'), 'clerk elsewhere')).to.equal(true);
+    expect(verifierMatchesPassword(passwordOf('clerk'), 'clerk elsewhere')).to.equal(true);
     for (const theirs of ["'mine'", 'null']) {
       server.sql(`alter role clerk password ${theirs}`);
       const before = passwordOf('clerk');
@@ -105,7 +108,7 @@ describe('declared roles and databases', () => {
   });
 
   it('have the declared extension versions', async () => {
-    const wanted = async (version: string): Promise<DeclaredOutcome> =>
+    const wanted = async (version: string): Promise<DeclaredObjectsResult> =>
       await ensure(ROLES, 'here', [{ ...DATABASES[1]!, extensions: [`pg_trgm=${version}`] }]);
     const present = (): string =>
       server.sql("select extversion from pg_extension where extname = 'pg_trgm'", 'lists');
@@ -117,7 +120,9 @@ describe('declared roles and databases', () => {
   });
 
   it('have the declared settings and keep settings made by a user', async () => {
-    const wanted = async (settings: Readonly<Record<string, string>>): Promise<DeclaredOutcome> =>
+    const wanted = async (
+      settings: Readonly<Record<string, string>>,
+    ): Promise<DeclaredObjectsResult> =>
       await ensure(ROLES, 'here', [{ ...DATABASES[1]!, settings }]);
     server.sql("alter database lists set work_mem = '5MB'");
     expect((await wanted({ synchronous_commit: 'local' })).problem).to.equal(null);
@@ -143,7 +148,7 @@ describe('declared roles and databases', () => {
     const fine = { problem: null, passwordsChanged: [] };
     expect(await change(1, true)).to.deep.equal(fine);
     expect(passwordOf('clerk')).to.equal(first);
-    expect(isVerifierOf(passwordOf('clerk_2'), 'clerk 1')).to.equal(true);
+    expect(verifierMatchesPassword(passwordOf('clerk_2'), 'clerk 1')).to.equal(true);
     // A session of the second login assumes the original role and its settings.
     const login =
       "select rolcanlogin, pg_has_role('clerk_2', 'clerk', 'set'), rolconfig from pg_roles";
@@ -155,8 +160,8 @@ describe('declared roles and databases', () => {
     expect(passwordOf('clerk')).to.equal('');
 
     expect(await change(2, true)).to.deep.equal(fine);
-    expect(isVerifierOf(passwordOf('clerk'), 'clerk 2')).to.equal(true);
-    expect(isVerifierOf(passwordOf('clerk_2'), 'clerk 1')).to.equal(true);
+    expect(verifierMatchesPassword(passwordOf('clerk'), 'clerk 2')).to.equal(true);
+    expect(verifierMatchesPassword(passwordOf('clerk_2'), 'clerk 1')).to.equal(true);
     expect(await change(2, false)).to.deep.equal(fine);
     expect(passwordOf('clerk_2')).to.equal('');
     server.sql("alter role clerk password 'mine'");
@@ -194,6 +199,6 @@ describe('declared roles and databases', () => {
       'could not execute grant "nobody" to "lost": role "nobody" does not exist',
     );
     expect(done).to.include('create role "found" login connection limit -1');
-    expect(isVerifierOf(passwordOf('found'), 'found here')).to.equal(true);
+    expect(verifierMatchesPassword(passwordOf('found'), 'found here')).to.equal(true);
   });
 });

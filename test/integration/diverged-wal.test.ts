@@ -2,9 +2,12 @@ import { cpSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { readWalBeyond, type WalBeyond } from '../../src/adapters/postgres/diverged-wal';
-import { nameOfSegment } from '../../src/core/archive/wal-files';
-import { messageOf } from '../../src/core/errors';
+import {
+  summarizeDivergedWal,
+  type DivergedWalSummary,
+} from '../../src/adapters/postgres/diverged-wal';
+import { formatSegmentName } from '../../src/core/archive/wal-files';
+import { errorMessage } from '../../src/core/errors';
 import { BareServer } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 
@@ -39,7 +42,7 @@ describe('counting the commits beyond a timeline fork', () => {
 
   function preallocate(first: number): void {
     for (let number = first; number < first + 50; number += 1) {
-      const path = join(walDirectory, nameOfSegment({ timeline: 1, number }, segmentBytes));
+      const path = join(walDirectory, formatSegmentName({ timeline: 1, number }, segmentBytes));
       writeFileSync(path, '');
       truncateSync(path, segmentBytes);
     }
@@ -55,8 +58,8 @@ describe('counting the commits beyond a timeline fork', () => {
   });
   afterEach(() => rmSync(walDirectory, { recursive: true }));
 
-  const read = (fromLsn = starts[0]!, endLsn: string | null = null): Promise<WalBeyond> =>
-    readWalBeyond([{ timeline: 1, fromLsn, endLsn }], {
+  const read = (fromLsn = starts[0]!, endLsn: string | null = null): Promise<DivergedWalSummary> =>
+    summarizeDivergedWal([{ timeline: 1, fromLsn, endLsn }], {
       walDirectory,
       segmentBytes,
       binDirectory: binDirectory!,
@@ -76,6 +79,6 @@ describe('counting the commits beyond a timeline fork', () => {
 
   it('fails if a segment cannot be read', async () => {
     truncateSync(join(walDirectory, segments[0]!), 100);
-    expect(await read().catch(messageOf)).to.include('could not read WAL');
+    expect(await read().catch(errorMessage)).to.include('could not read WAL');
   });
 });

@@ -14,12 +14,12 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { slotOf } from '../../src/adapters/postgres/subscriptions';
-import { type CataloguedBackup, type Verification } from '../../src/core/backup/backup';
+import { subscriptionSlotName } from '../../src/adapters/postgres/subscriptions';
+import { type CataloguedBackup, type BackupVerification } from '../../src/core/backup/backup';
 import { BackupProcess } from './support/backup-process';
 import { BackupServer } from './support/backup-server';
 import { findBinDirectory, runAs } from './support/instance-process';
-import { messageOf } from '../../src/core/errors';
+import { errorMessage } from '../../src/core/errors';
 import { describeInTurn } from '../support/turns';
 
 /** Summarizes everything that must survive a restore as one string. */
@@ -92,7 +92,7 @@ describeInTurn(1, 'dumps', function () {
   }
 
   const problemOf = async (id: string): Promise<string | null> =>
-    (await backups.run<Verification>({ kind: 'verify', id })).problem;
+    (await backups.run<BackupVerification>({ kind: 'verify', id })).problem;
 
   const fill = (database: string): void => {
     server.sql(
@@ -155,7 +155,7 @@ describeInTurn(1, 'dumps', function () {
     server.sql('create database feed');
     const sql = (text: string): string => server.sql(text, 'feed');
     const { systemIdentifier } = server;
-    const slot = slotOf(
+    const slot = subscriptionSlotName(
       { cluster: 'orders', systemIdentifier },
       { database: 'feed', name: 'sales' },
     );
@@ -175,7 +175,7 @@ describeInTurn(1, 'dumps', function () {
     const load = (): Promise<string> =>
       backups
         .run({ kind: 'load', id, database: 'feed', replace: true })
-        .then(() => 'loaded', messageOf);
+        .then(() => 'loaded', errorMessage);
 
     const refusal = await load();
     expect(refusal).to.include('subscription manual, subscription sales, replication slot reader');

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { Client, DatabaseError } from 'pg';
-import { renderPooler } from '../../src/core/endpoint/pgbouncer';
+import { renderPgBouncerConfig } from '../../src/core/endpoint/pgbouncer';
 import { endpointSettings } from '../../src/core/endpoint/settings';
 import { eventually } from '../support/eventually';
 import { freePort } from '../support/free-port';
@@ -62,7 +62,7 @@ describe('PgBouncer in front of PostgreSQL', () => {
       database: 'postgres',
       settings,
     } as const;
-    const ini = renderPooler([route], { port, role: 'postgres', files, version: [1, 24] });
+    const ini = renderPgBouncerConfig([route], { port, role: 'postgres', files, version: [1, 24] });
     writeFileSync(
       file('pgbouncer.ini'),
       `${ini}listen_addr = 127.0.0.1,::1\nadmin_users = postgres\n`,

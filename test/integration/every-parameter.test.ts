@@ -8,14 +8,14 @@ import { expect } from 'chai';
 import { Client } from 'pg';
 import { LocalConnection } from '../../src/adapters/postgres/local-connection';
 import {
-  BACKUP_FACTS,
-  DATABASES,
-  HBA_ERRORS,
-  OBSERVE,
-  OBSERVE_RARELY,
-  ROLE,
-  SETTING,
-  TIMELINE,
+  BACKUP_SOURCE_INFO_SQL,
+  DATABASES_TO_DUMP_SQL,
+  HBA_ERRORS_SQL,
+  SERVER_STATUS_SQL,
+  SERVER_DETAILS_SQL,
+  FIND_ROLE_SQL,
+  CURRENT_SETTING_SQL,
+  BACKUP_END_TIMELINE_SQL,
 } from '../../src/adapters/postgres/sql';
 import { eventually } from '../support/eventually';
 import { BareServer } from './support/bare-server';
@@ -70,12 +70,12 @@ const TEXTS: Readonly<Record<string, readonly string[]>> = {
 };
 
 const STATEMENTS: readonly (readonly [string, ...string[]])[] = [
-  [OBSERVE],
-  [OBSERVE_RARELY, 'app', 'app'],
-  [BACKUP_FACTS],
-  [DATABASES],
-  [TIMELINE],
-  [HBA_ERRORS],
+  [SERVER_STATUS_SQL],
+  [SERVER_DETAILS_SQL, 'app', 'app'],
+  [BACKUP_SOURCE_INFO_SQL],
+  [DATABASES_TO_DUMP_SQL],
+  [BACKUP_END_TIMELINE_SQL],
+  [HBA_ERRORS_SQL],
 ];
 const MOVING: readonly string[] = ['lsn', 'sync_names', 'sync_in_force', 'database_bytes'];
 const KINDS = `
@@ -130,7 +130,7 @@ describe('every parameter that a session inherits', function () {
       return rows.map((row) => Object.entries(row).filter(([name]) => !MOVING.includes(name)));
     };
     try {
-      const found: unknown[] = [await ask(ROLE, ['app']), await ask(KINDS)];
+      const found: unknown[] = [await ask(FIND_ROLE_SQL, ['app']), await ask(KINDS)];
       for (const [text, ...values] of STATEMENTS) found.push(await ask(text, values));
       return JSON.stringify(found);
     } finally {
@@ -183,7 +183,10 @@ describe('every parameter that a session inherits', function () {
     process.kill(server.postmasterPid, 'SIGHUP');
     await eventually(async () => {
       const connection = new LocalConnection(server.address);
-      const query = connection.query(SETTING, { values: ['geqo_seed'], timeoutMs: 2000 });
+      const query = connection.query(CURRENT_SETTING_SQL, {
+        values: ['geqo_seed'],
+        timeoutMs: 2000,
+      });
       const found = await query.finally(() => connection.close());
       expect(found).to.deep.equal([{ value: '0.5' }]);
     });

@@ -8,18 +8,18 @@ import { join } from 'node:path';
 import { Writable } from 'node:stream';
 import { expect } from 'chai';
 import { createLogger, transports } from 'winston';
-import { answerOf } from '../../src/adapters/control/json-http';
+import { jsonResponse } from '../../src/adapters/control/json-http';
 import { createWebhookServer } from '../../src/adapters/git/webhook';
 import { type GitSettings } from '../../src/core/git/settings';
 import { specRecordName, stateRecordName } from '../../src/core/names';
-import { type SwarmSeen } from '../../src/core/observation';
-import { parseAllowed } from '../../src/core/spec/allowed';
+import { type ObservedSwarm } from '../../src/core/observation';
+import { parseAllowlists } from '../../src/core/spec/allowlists';
 import { type SpecRecord } from '../../src/core/spec/spec';
 import { type ClusterState, initialState } from '../../src/core/state';
-import { type SourceTrouble } from '../../src/core/status';
+import { type SourceProblem } from '../../src/core/status';
 import { acceptSpec } from '../../src/operator/accept-spec';
-import { type GitFollower } from '../../src/operator/git/follower';
-import { followGit } from '../../src/operator/git/source';
+import { type GitPoller } from '../../src/operator/git/poller';
+import { createGitPoller } from '../../src/operator/git/source';
 import { MemoryStore } from '../support/memory-store';
 import {
   Colleague,
@@ -51,7 +51,7 @@ const other = (name: string, number: number, primary = 'pg1', more = ''): string
     .replace('.200.', `.20${number}.`)
     .replaceAll('5432', `543${number + 2}`);
 
-const EMPTY_SWARM: SwarmSeen = {
+const EMPTY_SWARM: ObservedSwarm = {
   seenAtMs: 0,
   ...{ nodes: [], services: [], networks: [], secrets: [], tasks: [] },
 };
@@ -104,7 +104,7 @@ describe('syncing with a Git repository', () => {
       secret: () => Promise.resolve('a long secret'),
       pushed: () => {
         world.look();
-        return Promise.resolve(answerOf({}));
+        return Promise.resolve(jsonResponse({}));
       },
       refused: () => undefined,
       log: createLogger({ silent: true }),
@@ -379,7 +379,7 @@ describe('syncing with a Git repository', () => {
 /** Simulates a leading operator with a store, and captures the problems that it reports. */
 class World {
   readonly store = new MemoryStore();
-  readonly troubles = new Map<string, SourceTrouble | null>();
+  readonly troubles = new Map<string, SourceProblem | null>();
   readonly refusals = new Map<string, string | null>();
   readonly #said: unknown[] = [];
   readonly log = createLogger({
@@ -396,7 +396,7 @@ class World {
   });
   readonly #folder: string;
   readonly #url: string;
-  #follower: GitFollower | null = null;
+  #follower: GitPoller | null = null;
   #count = 0;
 
   constructor(folder: string, url: string) {
@@ -424,7 +424,7 @@ class World {
       ...changes,
     };
     const own = join(this.#folder, `operator-${this.#count}`);
-    this.#follower = followGit(
+    this.#follower = createGitPoller(
       { kind: 'settings', settings },
       {
         store: this.store,
@@ -438,7 +438,7 @@ class World {
         },
         log: this.log,
         clock: { now: () => new Date() },
-        allowed: parseAllowed({ images: undefined, sources: undefined }, []),
+        allowed: parseAllowlists({ images: undefined, sources: undefined }, []),
         folders: { cache: join(own, 'cache'), run: join(own, 'run') },
       },
     );

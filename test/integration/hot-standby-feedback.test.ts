@@ -7,7 +7,7 @@ import { expect } from 'chai';
 import { eventually } from '../support/eventually';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { Pair } from './support/pair';
-import { settingsWith } from './support/told';
+import { settingsWith } from './support/assignments';
 
 const SETTINGS = settingsWith({
   parameters: {

@@ -18,7 +18,7 @@ import { type InstanceSettings, type Report, type Task } from '../../src/core/pr
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isFollowing, isPrimary, isStreaming } from './support/reports';
-import { settingsWith } from './support/told';
+import { settingsWith } from './support/assignments';
 
 const CLUSTER = 'orders';
 const SETTINGS = settingsWith({ archive: { compression: 'zstd', timeoutMs: 300_000 } });

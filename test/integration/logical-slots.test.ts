@@ -13,7 +13,7 @@ import { eventually } from '../support/eventually';
 import { BackupServer } from './support/backup-server';
 import { findBinDirectory, runAs, type InstanceProcess } from './support/instance-process';
 import { Pair, type PairName } from './support/pair';
-import { settingsWith } from './support/told';
+import { settingsWith } from './support/assignments';
 
 const PARAMETERS = { shared_buffers: '32MB', max_connections: '40', wal_level: 'logical' };
 const SETTINGS = `select string_agg(name || '=' || setting, ' ' order by name) from pg_settings

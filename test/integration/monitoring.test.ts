@@ -14,10 +14,10 @@ import { serveMetrics } from '../../src/adapters/metrics/metrics-server';
 import { eventually } from '../support/eventually';
 import { alertRules, metricsNamedIn, MONITORING, readMonitoring } from '../support/monitoring';
 import { empty, spec } from '../support/world';
-import { dockerOfTasks } from './support/docker-of-tasks';
+import { serveFakeTaskApi } from './support/fake-task-api';
 import { freePort } from '../support/free-port';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
-import { operatorHere, type OperatorHere } from './support/operator-here';
+import { startInProcessOperator, type InProcessOperator } from './support/in-process-operator';
 import { findPrometheus, Prometheus, promtool } from './support/prometheus';
 
 const CLUSTER = 'orders';
@@ -41,7 +41,7 @@ describe('monitoring with a real Prometheus', function () {
   const key = randomBytes(32);
   let root = '';
   let metricsPort = 0;
-  let operator: OperatorHere;
+  let operator: InProcessOperator;
   let instance: InstanceProcess;
   let prometheus: Prometheus;
   const servers: (Server | NetServer)[] = [];
@@ -54,7 +54,7 @@ describe('monitoring with a real Prometheus', function () {
     }
     root = mkdtempSync(join(tmpdir(), 'pgswarm-monitoring-'));
     chmodSync(root, 0o755);
-    operator = await operatorHere(empty(declared), key);
+    operator = await startInProcessOperator(empty(declared), key);
     const leaderPort = operator.port;
     instance = new InstanceProcess({
       ...{ root, cluster: CLUSTER, server: 'pg1', key, leaderPort, binDirectory },
@@ -72,7 +72,7 @@ describe('monitoring with a real Prometheus', function () {
     const socket = join(root, 'docker.sock');
     const own = { cluster: CLUSTER, name: 'pg1' };
     servers.push(
-      await dockerOfTasks(
+      await serveFakeTaskApi(
         socket,
         [
           ...[{ service: 'pgswarm_operator', address: OPERATOR_ADDRESS, server: null, port: null }],

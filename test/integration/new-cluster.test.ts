@@ -17,10 +17,10 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { type BackupOrder } from '../../src/core/backup/backup';
+import { type BackupInstruction } from '../../src/core/backup/backup';
 import { type InstanceSettings, type Report, type Task } from '../../src/core/protocol';
 import { compareLsn } from '../../src/core/postgres/lsn';
-import { restoreOrder } from '../../src/core/restore/bootstrap';
+import { buildBootstrapRestore } from '../../src/core/restore/bootstrap';
 import { type TargetDocument } from '../../src/core/restore/target';
 import { eventually } from '../support/eventually';
 import { FakeLeader } from './support/fake-leader';
@@ -48,7 +48,7 @@ const PRIMARY: Task = {
   sync: null,
   restartFor: null,
 };
-const ORDER: Omit<BackupOrder, 'id'> = {
+const ORDER: Omit<BackupInstruction, 'id'> = {
   method: 'base',
   parent: null,
   format: 'tar',
@@ -101,7 +101,7 @@ describeInTurn(4, "a new cluster restored from another cluster's archive", funct
   const restoring = (target: TargetDocument, backup?: string): Task => {
     const named = backup === undefined ? {} : { backup };
     const source = { volume: VOLUME, target: target as object, ...named };
-    return { kind: 'initialise', volumeId: 'v1', restore: restoreOrder(source) };
+    return { kind: 'initialise', volumeId: 'v1', restore: buildBootstrapRestore(source) };
   };
   const restored = async (server: string, target: TargetDocument): Promise<Report> => {
     copies.assign(server, restoring(target));
@@ -115,7 +115,10 @@ describeInTurn(4, "a new cluster restored from another cluster's archive", funct
     expect(report.volume.kind).to.equal('empty');
     return report.problem!.message;
   };
-  const takeBackup = async (id: string, changes: Partial<BackupOrder> = {}): Promise<void> => {
+  const takeBackup = async (
+    id: string,
+    changes: Partial<BackupInstruction> = {},
+  ): Promise<void> => {
     orders.assign('pg1', PRIMARY, { backup: { ...ORDER, id, ...changes } });
     const { report } = await orders.until(
       'pg1',

@@ -9,13 +9,13 @@ import { type ObjectStore } from '../../src/adapters/remote/object-store';
 import { loadS3Client } from '../../src/adapters/remote/s3-loader';
 import { S3_TIMING, S3Store } from '../../src/adapters/remote/s3-store';
 import { PART_BYTES } from '../../src/core/remote/parts';
-import { parseRemoteSecret } from '../../src/core/remote/secret';
-import { type S3Place } from '../../src/core/remote/spec';
+import { parseOffSiteSecret } from '../../src/core/remote/secret';
+import { type S3Location } from '../../src/core/remote/spec';
 import { BUCKET, BUCKET_KEYS, needsBucket, openBucket, type Bucket } from '../support/bucket';
 import { failureOf } from '../support/failure';
 
 const { signal } = new AbortController();
-const KEYS = parseRemoteSecret(`${BUCKET_KEYS}encryption-key = ${'0'.repeat(64)}`);
+const KEYS = parseOffSiteSecret(`${BUCKET_KEYS}encryption-key = ${'0'.repeat(64)}`);
 const DATA = Buffer.from('data');
 
 function conforms(open: () => ObjectStore): void {
@@ -78,7 +78,7 @@ describe('object store: directory', () => {
 for (const server of ['minio', 'seaweedfs'] as const) {
   describe(`object store: ${server}`, () => {
     let bucket: Bucket | undefined;
-    let place: S3Place;
+    let place: S3Location;
     before(async function () {
       needsBucket(this, server);
       bucket = await openBucket({ server });

@@ -7,11 +7,14 @@ import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { type BackupOrder } from '../../src/core/backup/backup';
+import { type BackupInstruction } from '../../src/core/backup/backup';
 import { type InstanceSettings, type Report, type Task } from '../../src/core/protocol';
 import { type RemoteSpec } from '../../src/core/remote/spec';
 import { type RestorePoint } from '../../src/core/restore/target';
-import { TEST_TARGET, type TrialOutcome } from '../../src/core/restore/trial';
+import {
+  DRILL_RECOVERY_TARGET,
+  type ScratchRestoreOutcome,
+} from '../../src/core/restore/scratch-restore';
 import { BUCKET, BUCKET_KEYS, needsBucket, openBucket, type Bucket } from '../support/bucket';
 import { eventually } from '../support/eventually';
 import { describeInTurn } from '../support/turns';
@@ -27,7 +30,7 @@ const PRIMARY: Task = {
   sync: null,
   restartFor: null,
 };
-const BACKUP: Omit<BackupOrder, 'id'> = {
+const BACKUP: Omit<BackupInstruction, 'id'> = {
   ...{ method: 'base', parent: null, format: 'tar', compression: 'gzip', bytesPerSecondMax: null },
   because: 'test',
 };
@@ -158,8 +161,13 @@ describeInTurn(2, 'an off-site copy', function () {
   const tested = async (
     id: string,
     { query = null as string | null, settings = settingsOf(place()) },
-  ): Promise<TrialOutcome | null> => {
-    const order = { kind: 'drill', target: TEST_TARGET, backup: null, isRemote: true } as const;
+  ): Promise<ScratchRestoreOutcome | null> => {
+    const order = {
+      kind: 'drill',
+      target: DRILL_RECOVERY_TARGET,
+      backup: null,
+      isRemote: true,
+    } as const;
     await run({ rehearsal: { ...order, id, query }, settings });
     const { report } = await orders.until(
       'pg1',

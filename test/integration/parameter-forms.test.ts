@@ -5,7 +5,10 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { Client, DatabaseError, escapeIdentifier, escapeLiteral } from 'pg';
-import { checkForms, type ParameterForms } from '../../src/core/spec/parameter-forms';
+import {
+  checkParameterValues,
+  type ParameterDefinitions,
+} from '../../src/core/spec/parameter-definitions';
 import { BareServer } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 
@@ -41,7 +44,7 @@ const REFUSED =
 
 describe('parameter values', () => {
   const binDirectory = findBinDirectory();
-  const forms = JSON.parse(readFileSync(FILE, 'utf8')) as ParameterForms;
+  const forms = JSON.parse(readFileSync(FILE, 'utf8')) as ParameterDefinitions;
   let server: BareServer;
   let client: Client;
 
@@ -79,7 +82,8 @@ describe('parameter values', () => {
       const own = (form?.values ?? []).flatMap((value) => [value, value.toUpperCase()]);
       for (const value of [...(VALUES[form?.type ?? ''] ?? []), ...own]) {
         const isTaken = await takes(name, value);
-        const isFine = checkForms('', { [name]: value }, { version: VERSION, forms }).length === 0;
+        const isFine =
+          checkParameterValues('', { [name]: value }, { version: VERSION, forms }).length === 0;
         count += 1;
         if (isTaken !== null && isTaken !== isFine) {
           differences.push(

@@ -27,7 +27,7 @@ import { type Divergence, type Report, type Task, type Upstream } from '../../sr
 import { FakeLeader, type TimedReport } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isPrimary, isStreaming } from './support/reports';
-import { settingsWith } from './support/told';
+import { settingsWith } from './support/assignments';
 import { itInTurn } from '../support/turns';
 
 const CLUSTER = 'orders';

@@ -1,7 +1,7 @@
 /** The current instance manager opens volumes that 0.2.0 wrote before its primary was killed. */
 import { expect } from 'chai';
 import { type Task } from '../../src/core/protocol';
-import { type RestoreOrder } from '../../src/core/restore/bootstrap';
+import { type BootstrapRestore } from '../../src/core/restore/bootstrap';
 import { BACKUP_ID, PRIMARY, Site, type Server } from '../contract/stored/site';
 import { itInTurn } from '../support/turns';
 import { findBinDirectory, runAs } from './support/instance-process';
@@ -14,7 +14,7 @@ const ROWS = [
   '4|open segment, second part',
 ];
 
-const restoreFrom = (source: Pick<RestoreOrder, 'volume' | 'remoteOf'>): Task => ({
+const restoreFrom = (source: Pick<BootstrapRestore, 'volume' | 'remoteOf'>): Task => ({
   kind: 'initialise',
   volumeId: 'v2',
   restore: {

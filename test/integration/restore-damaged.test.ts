@@ -5,7 +5,7 @@ import { expect } from 'chai';
 import { describeInTurn } from '../support/turns';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { RestoringServer } from './support/restoring-server';
-import { primaryWith } from './support/told';
+import { primaryWith } from './support/assignments';
 
 describeInTurn(2, 'an in-place restore with damaged backups', function () {
   let server: RestoringServer | undefined;

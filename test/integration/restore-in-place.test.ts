@@ -9,12 +9,12 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { type Report } from '../../src/core/protocol';
 import { type RestorePoint } from '../../src/core/restore/target';
-import { type RestoreWish } from '../../src/core/restore/task';
+import { type InPlaceRestoreRequest } from '../../src/core/restore/task';
 import { eventually } from '../support/eventually';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isPrimary } from './support/reports';
-import { primaryWith, settingsWith } from './support/told';
+import { primaryWith, settingsWith } from './support/assignments';
 import { describeInTurn } from '../support/turns';
 
 const CLUSTER = 'orders';
@@ -29,19 +29,25 @@ describeInTurn(2, 'an in-place restore with PostgreSQL', function () {
   let pg1: InstanceProcess;
   let orders = 0;
 
-  const orderTo = (point: RestorePoint, changes: Partial<RestoreWish['target']> = {}) => {
+  const orderTo = (point: RestorePoint, changes: Partial<InPlaceRestoreRequest['target']> = {}) => {
     orders += 1;
     const target = { point, isExclusive: false, timeline: 'latest', action: 'pause', ...changes };
-    return { id: `r${orders}`, target, backup: null, by: 'ann', at: now() } as RestoreWish;
+    return {
+      id: `r${orders}`,
+      target,
+      backup: null,
+      by: 'ann',
+      at: now(),
+    } as InPlaceRestoreRequest;
   };
   const now = (): string => new Date().toISOString();
   /** Asks the primary whether a recovery target is reachable, without changing any data. */
-  const ask = async (order: RestoreWish) => {
+  const ask = async (order: InPlaceRestoreRequest) => {
     leader.assign('pg1', primaryWith(), { prospect: order });
     const { report } = await leader.until('pg1', ({ prospect }) => prospect?.id === order.id);
     return report.prospect!;
   };
-  const restore = async (order: RestoreWish): Promise<Report> => {
+  const restore = async (order: InPlaceRestoreRequest): Promise<Report> => {
     leader.assign('pg1', { kind: 'restored', order }, ISOLATED);
     const { report } = await leader.until(
       'pg1',
@@ -54,7 +60,7 @@ describeInTurn(2, 'an in-place restore with PostgreSQL', function () {
     leader.assign('pg1', primaryWith());
     await leader.until('pg1', (report) => isPrimary(report) && report.restored === null);
   };
-  const accept = async ({ id }: RestoreWish): Promise<void> => {
+  const accept = async ({ id }: InPlaceRestoreRequest): Promise<void> => {
     leader.nextTerm();
     leader.assign('pg1', primaryWith({ accepted: id }));
     await leader.until('pg1', (report) => isPrimary(report) && report.restored === null);
@@ -176,7 +182,7 @@ describeInTurn(2, 'an in-place restore with PostgreSQL', function () {
   });
 
   it('starts a new timeline and admits clients once accepted', async () => {
-    await accept({ id: `r${orders}` } as RestoreWish);
+    await accept({ id: `r${orders}` } as InPlaceRestoreRequest);
     expect(existsSync(join(pg1.volume, 'pgdata.before-restore'))).to.equal(false);
     await write('third');
     expect(await rows()).to.equal('first third');

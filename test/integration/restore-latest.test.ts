@@ -5,17 +5,17 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSy
 import { basename, dirname, join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { expect } from 'chai';
-import { restoreOrder } from '../../src/core/restore/bootstrap';
-import { TEST_TARGET } from '../../src/core/restore/trial';
+import { buildBootstrapRestore } from '../../src/core/restore/bootstrap';
+import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
 import { eventually } from '../support/eventually';
 import { describeInTurn } from '../support/turns';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isPrimary } from './support/reports';
 import { RestoringServer } from './support/restoring-server';
-import { primaryWith, settingsWith } from './support/told';
+import { primaryWith, settingsWith } from './support/assignments';
 
-type Target = Parameters<typeof restoreOrder>[0]['target'];
+type Target = Parameters<typeof buildBootstrapRestore>[0]['target'];
 
 const ROWS = `select string_agg(n::text, ' ' order by n) from numbers`;
 const ARCHIVE = { archive: { compression: 'gzip', timeoutMs: 300_000 } } as const;
@@ -83,7 +83,7 @@ describeInTurn(3, 'a restore to latest', function () {
       binDirectory,
     });
     const restore = (target: Target): void => {
-      const order = restoreOrder({ volume: 'source', target });
+      const order = buildBootstrapRestore({ volume: 'source', target });
       leader.assign('pg1', { kind: 'initialise', volumeId: 'v1', restore: order });
     };
     try {
@@ -157,7 +157,7 @@ describeInTurn(3, 'a restore to latest', function () {
     const rehearsal = {
       id: 'd1',
       kind: 'drill',
-      target: TEST_TARGET,
+      target: DRILL_RECOVERY_TARGET,
       backup: null,
       query,
     } as const;

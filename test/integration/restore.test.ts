@@ -15,9 +15,9 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { processesIn } from '../../src/adapters/postgres/processes';
+import { findServerProcesses } from '../../src/adapters/postgres/processes';
 import { lagBytes } from '../../src/core/postgres/lsn';
-import { type Recovery } from '../../src/core/restore/recovery';
+import { type RecoveryResult } from '../../src/core/restore/recovery';
 import {
   parseTarget,
   type RestoreTarget,
@@ -206,7 +206,7 @@ describe('recovery on a temporary server', () => {
   async function recover(
     document: TargetDocument,
     changes: { readonly archive?: string; readonly walEndsAtLsn?: string } = {},
-  ): Promise<Recovery> {
+  ): Promise<RecoveryResult> {
     const { recovery } = await restorer.recover(copy, {
       target: targetOf(document),
       restoreCommand: from(changes.archive ?? original.archive),
@@ -224,7 +224,7 @@ describe('recovery on a temporary server', () => {
   }
 
   function expectNothingLeft(): void {
-    expect(processesIn(dataDirectory())).to.deep.equal([]);
+    expect(findServerProcesses(dataDirectory())).to.deep.equal([]);
     expect(readdirSync(copy.scratch)).to.deep.equal([]);
     expect(existsSync(copy.socket)).to.equal(false);
   }
@@ -238,7 +238,7 @@ describe('recovery on a temporary server', () => {
     interface Row {
       readonly name: string;
       readonly target: () => TargetDocument;
-      readonly end: Recovery['end'];
+      readonly end: RecoveryResult['end'];
       readonly numbers: string;
     }
     const rows: readonly Row[] = [
@@ -309,7 +309,7 @@ describe('recovery on a temporary server', () => {
     it('a restore point, followed by shutdown', async () => {
       const recovery = await recover({ name: story.restorePoint, action: 'shutdown' });
       expect(recovery).to.deep.include({ end: 'shut down', problem: null });
-      expect(processesIn(dataDirectory())).to.deep.equal([]);
+      expect(findServerProcesses(dataDirectory())).to.deep.equal([]);
       const control = original.run('pg_controldata', ['-D', dataDirectory()]);
       expect(control).to.match(/cluster state: +shut down in recovery/);
     });
@@ -367,7 +367,7 @@ describe('recovery on a temporary server', () => {
       readonly name: string;
       readonly target: () => TargetDocument;
       readonly archive?: (path: string) => void;
-      readonly end: Recovery['end'];
+      readonly end: RecoveryResult['end'];
       readonly reason: string;
       readonly says: () => readonly string[];
     }
@@ -561,9 +561,9 @@ describe('recovery on a temporary server', () => {
     ]) {
       it(`stops if the instance manager is killed while the server ${name}, and is cleaned up on restart`, async () => {
         await begin();
-        expect(processesIn(dataDirectory())).not.to.be.empty;
+        expect(findServerProcesses(dataDirectory())).not.to.be.empty;
         await restorer.kill();
-        await until(() => processesIn(dataDirectory()).length === 0);
+        await until(() => findServerProcesses(dataDirectory()).length === 0);
         restorer = await Restorer.begin();
         await restorer.clear(copy.scratch);
         expect(readdirSync(copy.scratch)).to.deep.equal([]);
@@ -579,7 +579,7 @@ describe('recovery on a temporary server', () => {
       const next = await Restorer.begin();
       await next.clear(copy.scratch);
       await next.kill();
-      expect(processesIn(dataDirectory())).to.deep.equal([]);
+      expect(findServerProcesses(dataDirectory())).to.deep.equal([]);
       await restorer.remove();
       expectNothingLeft();
     });

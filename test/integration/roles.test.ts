@@ -4,7 +4,7 @@
 import { expect } from 'chai';
 import { LocalConnection } from '../../src/adapters/postgres/local-connection';
 import { ensureRoles } from '../../src/adapters/postgres/roles';
-import { isVerifierOf } from '../../src/adapters/postgres/scram';
+import { verifierMatchesPassword } from '../../src/adapters/postgres/scram';
 import { BareServer } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 
@@ -99,8 +99,10 @@ describe("the owner's password", () => {
       await ensure(HERE);
       for (const text of then) server.sql(text);
       expect(await ensure(passwords)).to.equal(owner === "a person's");
-      expect(isVerifierOf(passwordOf('app'), owner), 'the password').to.equal(true);
-      expect(isVerifierOf(passwordOf('pgswarm_replication'), passwords.replication)).to.equal(true);
+      expect(verifierMatchesPassword(passwordOf('app'), owner), 'the password').to.equal(true);
+      expect(
+        verifierMatchesPassword(passwordOf('pgswarm_replication'), passwords.replication),
+      ).to.equal(true);
       const before = server.sql('select pg_snapshot_xmax(pg_current_snapshot())');
       await ensure(passwords);
       expect(

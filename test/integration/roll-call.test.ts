@@ -15,7 +15,7 @@ import { eventually } from '../support/eventually';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isPrimary, isStreaming } from './support/reports';
-import { primaryWith, settingsWith } from './support/told';
+import { primaryWith, settingsWith } from './support/assignments';
 
 const CLUSTER = 'orders';
 const PAGE_BYTES = 8192;

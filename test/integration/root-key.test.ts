@@ -4,7 +4,7 @@
 import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
 import { type Docker, openDocker, requireManager } from '../../src/adapters/swarm/docker';
-import { mountRootKey, ownImage } from '../../src/adapters/swarm/root-key';
+import { mountRootKey, findOwnServiceImage } from '../../src/adapters/swarm/root-key';
 import { ROOT_KEY_SECRET } from '../../src/core/names';
 import { eventually } from '../support/eventually';
 
@@ -62,7 +62,7 @@ describe('the root key in Swarm', () => {
 
   it('is created and mounted once, which restarts the operator', async () => {
     const first = await eventually(container);
-    expect(await ownImage(docker, first)).to.equal(IMAGE);
+    expect(await findOwnServiceImage(docker, first)).to.equal(IMAGE);
     expect(await mountRootKey(docker, first)).to.equal('mounted');
     expect(await mountRootKey(docker, first)).to.equal('was mounted already');
     expect(await mounts()).to.deep.equal([ROOT_KEY_SECRET]);
@@ -91,7 +91,7 @@ describe('the root key in Swarm', () => {
       let message = '';
       await mountRootKey(docker, made.Id).catch((error: unknown) => (message = String(error)));
       expect(message).to.match(/is not part of a Swarm service.*pgswarm install/);
-      expect(await ownImage(docker, made.Id)).to.equal(null);
+      expect(await findOwnServiceImage(docker, made.Id)).to.equal(null);
     } finally {
       await docker.delete(`/containers/${made.Id}`);
     }

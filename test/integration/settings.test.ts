@@ -8,12 +8,12 @@ import { majorVersion } from '../../src/adapters/postgres/new-data-directory';
 import { slotName } from '../../src/core/names';
 import { compareLsn } from '../../src/core/postgres/lsn';
 import { type Report, type Task } from '../../src/core/protocol';
-import { takesRestart } from '../../src/core/spec/parameter-changes';
+import { parameterRequiresRestart } from '../../src/core/spec/parameter-changes';
 import { eventually } from '../support/eventually';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isPrimary, isStreaming } from './support/reports';
-import { primaryWith, settingsWith } from './support/told';
+import { primaryWith, settingsWith } from './support/assignments';
 
 const CLUSTER = 'orders';
 const SMALL = { shared_buffers: '32MB', max_connections: '40' };
@@ -117,12 +117,12 @@ describe('changing the settings of running servers', () => {
       "select string_agg(name, ' ' order by name) from pg_settings where context = 'postmaster'",
     );
     const version = await majorVersion(binDirectory ?? '');
-    const missing = known.split(' ').filter((name) => !takesRestart(name, version));
+    const missing = known.split(' ').filter((name) => !parameterRequiresRestart(name, version));
     expect(missing).to.deep.equal([]);
     const others = await pg1.sql(
       "select string_agg(name, ' ') from pg_settings where context not in ('postmaster', 'internal')",
     );
-    const wrong = others.split(' ').filter((name) => takesRestart(name, version));
+    const wrong = others.split(' ').filter((name) => parameterRequiresRestart(name, version));
     expect(wrong).to.deep.equal([]);
   });
 

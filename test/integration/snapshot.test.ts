@@ -16,9 +16,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import {
-  type BackupOrder,
+  type BackupInstruction,
   type CataloguedBackup,
-  type Verification,
+  type BackupVerification,
 } from '../../src/core/backup/backup';
 import { eventually } from '../support/eventually';
 import { unmount } from '../support/unmount';
@@ -106,7 +106,7 @@ describe('snapshots', function () {
     return begun;
   }
 
-  const order = (changes: Partial<BackupOrder> = {}): BackupOrder => {
+  const order = (changes: Partial<BackupInstruction> = {}): BackupInstruction => {
     ids += 1;
     return {
       id: `20261121T18${String(ids).padStart(4, '0')}Z`,
@@ -159,7 +159,7 @@ describe('snapshots', function () {
     expect(taken.bytes).to.be.above(60 * MEGABYTE);
     // The WAL is reflinked too, but concurrent writes use some disk space.
     expect(took).to.be.below(taken.bytes / 2);
-    const { problem } = await backups.run<Verification>({ kind: 'verify', id: taken.id });
+    const { problem } = await backups.run<BackupVerification>({ kind: 'verify', id: taken.id });
     expect(problem).to.equal(null);
 
     const copy = await BackupServer.create(cloning, 'copy', binDirectory);

@@ -8,14 +8,14 @@ import { spawnSync } from 'node:child_process';
 import { closeSync, openSync, readdirSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { endOf } from '../../src/adapters/postgres/wal-record';
-import { nameOfSegmentAt, SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
+import { computeRecordEndLsn } from '../../src/adapters/postgres/wal-record';
+import { segmentNameAtLsn, SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
 import { lsnBytes, type Lsn } from '../../src/core/postgres/lsn';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { isPrimary, isStreaming } from './support/reports';
-import { ServersOfACluster } from './support/servers-of-a-cluster';
+import { LocalCluster } from './support/local-cluster';
 import { forgedRecord } from './support/forged-record';
-import { settingsWith } from './support/told';
+import { settingsWith } from './support/assignments';
 import { describeInTurn } from '../support/turns';
 
 /** These settings disable background activity that would write WAL. */
@@ -27,14 +27,14 @@ describeInTurn(3, 'a standby with WAL that its upstream never wrote', function (
   this.timeout(300_000);
 
   const binDirectory = findBinDirectory();
-  let servers: ServersOfACluster<'pg1' | 'pg2'>;
+  let servers: LocalCluster<'pg1' | 'pg2'>;
 
   before(async function () {
     if (binDirectory === null || runAs() === null) {
       console.log('    skipped: needs PostgreSQL under /usr/lib/postgresql and the user postgres');
       this.skip();
     }
-    servers = await ServersOfACluster.create(binDirectory, ['pg1', 'pg2'], SETTINGS);
+    servers = await LocalCluster.create(binDirectory, ['pg1', 'pg2'], SETTINGS);
     await servers.write(10);
   });
 
@@ -83,8 +83,8 @@ describeInTurn(3, 'a standby with WAL that its upstream never wrote', function (
       .flatMap((name) => lastRecordIn(join(wal, name)) ?? [])
       .at(-1);
     if (last === undefined) throw new Error('the standby has no WAL');
-    const end = endOf(last.start, last.length, SEGMENT_BYTES_DEFAULT);
-    const file = openSync(join(wal, nameOfSegmentAt(1, end, SEGMENT_BYTES_DEFAULT)), 'r+');
+    const end = computeRecordEndLsn(last.start, last.length, SEGMENT_BYTES_DEFAULT);
+    const file = openSync(join(wal, segmentNameAtLsn(1, end, SEGMENT_BYTES_DEFAULT)), 'r+');
     const offset = Number(lsnBytes(end) % BigInt(SEGMENT_BYTES_DEFAULT));
     const record = forgedRecord(kind, lsnBytes(last.start));
     writeSync(file, record, 0, record.length, offset);

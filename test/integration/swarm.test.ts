@@ -5,10 +5,14 @@ import { deriveSecrets, fingerprints } from '../../src/adapters/keys';
 import { openDocker, requireManager, type Docker } from '../../src/adapters/swarm/docker';
 import { createSwarm } from '../../src/adapters/swarm/swarm';
 import { desiredObjects, type DesiredObjects } from '../../src/core/swarm/desired';
-import { differences } from '../../src/core/swarm/diff';
+import { diffServiceSpec } from '../../src/core/swarm/diff';
 import { CONTROL_NETWORK } from '../../src/core/names';
-import { type ServiceSeen, type SwarmSeen, type TaskSeen } from '../../src/core/observation';
-import { type ServiceDesired } from '../../src/core/steps';
+import {
+  type ObservedService,
+  type ObservedSwarm,
+  type ObservedTask,
+} from '../../src/core/observation';
+import { type DesiredService } from '../../src/core/steps';
 import { type Swarm } from '../../src/core/ports';
 import { spec } from '../support/swarm-objects';
 import { eventually } from '../support/eventually';
@@ -25,7 +29,7 @@ describe('Swarm', () => {
   let docker: Docker;
   let swarm: Swarm;
   let objects: DesiredObjects;
-  let service: ServiceDesired;
+  let service: DesiredService;
   let isControlNetworkOurs = false;
 
   before(async function () {
@@ -85,12 +89,13 @@ describe('Swarm', () => {
     expect(after.map(({ Name: name }) => name)).to.not.include.members(volumes);
   }
 
-  const seenService = async (): Promise<ServiceSeen> => (await swarm.observe(cluster)).services[0]!;
-  const differencesNow = (seen: SwarmSeen): readonly string[] => {
+  const seenService = async (): Promise<ObservedService> =>
+    (await swarm.observe(cluster)).services[0]!;
+  const differencesNow = (seen: ObservedSwarm): readonly string[] => {
     const ids = Object.fromEntries(seen.networks.map(({ name, id }) => [name, id]));
-    return differences(service.spec, seen.services[0]!.spec, ids);
+    return diffServiceSpec(service.spec, seen.services[0]!.spec, ids);
   };
-  const update = async (spec: ServiceDesired['spec']): Promise<void> => {
+  const update = async (spec: DesiredService['spec']): Promise<void> => {
     const { id, version } = await seenService();
     await swarm.apply({
       kind: 'update-service',
@@ -177,7 +182,7 @@ describe('Swarm', () => {
   it('reports why a task cannot run', async () => {
     const broken = structuredClone(service.spec) as { TaskTemplate: { Placement: object } };
     broken.TaskTemplate.Placement = { Constraints: ['node.id==nowhere'] };
-    await update(broken as unknown as ServiceDesired['spec']);
+    await update(broken as unknown as DesiredService['spec']);
     const task = await taskWhere(({ state, error }) => state === 'pending' && error !== null);
     expect(task.error).to.match(/no suitable node/);
   });
@@ -203,7 +208,7 @@ describe('Swarm', () => {
     expect((await swarm.observe(cluster)).services).to.deep.equal([]);
   });
 
-  async function taskWhere(predicate: (task: TaskSeen) => boolean): Promise<TaskSeen> {
+  async function taskWhere(predicate: (task: ObservedTask) => boolean): Promise<ObservedTask> {
     return eventually(async () => {
       const { tasks } = await swarm.observe(cluster);
       const task = tasks.find(predicate);

@@ -5,16 +5,19 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { type BackupOrder } from '../../src/core/backup/backup';
+import { type BackupInstruction } from '../../src/core/backup/backup';
 import { DATA_PATH } from '../../src/core/swarm/desired';
-import { restoreOrder } from '../../src/core/restore/bootstrap';
-import { TEST_TARGET, type TrialOrder } from '../../src/core/restore/trial';
+import { buildBootstrapRestore } from '../../src/core/restore/bootstrap';
+import {
+  DRILL_RECOVERY_TARGET,
+  type ScratchRestoreInstruction,
+} from '../../src/core/restore/scratch-restore';
 import { type RestoreTarget } from '../../src/core/restore/target';
-import { type RestoreWish } from '../../src/core/restore/task';
+import { type InPlaceRestoreRequest } from '../../src/core/restore/task';
 import { findBinDirectory } from './support/instance-process';
 import { isPrimary } from './support/reports';
-import { ServersOfACluster } from './support/servers-of-a-cluster';
-import { primaryWith, settingsWith } from './support/told';
+import { LocalCluster } from './support/local-cluster';
+import { primaryWith, settingsWith } from './support/assignments';
 import { describeInTurn } from '../support/turns';
 
 const SETTINGS = settingsWith({
@@ -27,7 +30,7 @@ describeInTurn(4, 'restored tablespaces', function () {
   this.timeout(300_000);
 
   const binDirectory = findBinDirectory();
-  let servers: ServersOfACluster<Name>;
+  let servers: LocalCluster<Name>;
   let end = async (): Promise<void> => await Promise.resolve();
   let orders = 0;
 
@@ -36,7 +39,7 @@ describeInTurn(4, 'restored tablespaces', function () {
       console.log('    skipped: needs PostgreSQL under /usr/lib/postgresql, and namespaces');
       this.skip();
     }
-    servers = await ServersOfACluster.create<Name>(binDirectory, ['pg1'], SETTINGS, DATA_PATH);
+    servers = await LocalCluster.create<Name>(binDirectory, ['pg1'], SETTINGS, DATA_PATH);
     end = async () => await servers.end();
     await createTablespace('old');
     await sql('create table numbers_old tablespace old as select generate_series(1, 5000) n');
@@ -56,7 +59,7 @@ describeInTurn(4, 'restored tablespaces', function () {
 
   async function backUp(format: 'tar' | 'plain', parent: string | null): Promise<string> {
     orders += 1;
-    const backup: BackupOrder = {
+    const backup: BackupInstruction = {
       ...{ id: `b${orders}`, method: 'base', parent, format, compression: 'gzip' },
       ...{ bytesPerSecondMax: null, because: 'test' },
     };
@@ -88,8 +91,8 @@ describeInTurn(4, 'restored tablespaces', function () {
       const [count, sum] = wanted.split('|');
       const query = `select count(*) = ${count} and sum(n) = ${sum} and (select sum(n) = 7 from t_${format}) from numbers_old`;
       orders += 1;
-      const rehearsal: TrialOrder = {
-        ...{ id: `c${orders}`, kind: 'drill', target: TEST_TARGET, backup, query },
+      const rehearsal: ScratchRestoreInstruction = {
+        ...{ id: `c${orders}`, kind: 'drill', target: DRILL_RECOVERY_TARGET, backup, query },
       };
       servers.tell({ rehearsal });
       const { report } = await servers.until(
@@ -113,7 +116,7 @@ describeInTurn(4, 'restored tablespaces', function () {
       ...{ point, isExclusive: false, timeline: 'latest', action: 'promote' },
     };
     const at = new Date().toISOString();
-    const order: RestoreWish = { id: 'r1', target, backup: null, by: 'ann', at };
+    const order: InPlaceRestoreRequest = { id: 'r1', target, backup: null, by: 'ann', at };
     const settings = { ...SETTINGS, isIsolated: true } as const;
     servers.leader.assign('pg1', { kind: 'restored', order }, { settings });
     await servers.until('pg1', ({ restored }) => restored?.state === 'reached');
@@ -130,7 +133,7 @@ describeInTurn(4, 'restored tablespaces', function () {
     await archived();
     const PGSWARM_SOURCE_DIR = join(servers.at('pg1').home, 'archive');
     const fresh = await servers.add('fresh', { PGSWARM_SOURCE_DIR });
-    const restore = restoreOrder({ volume: 'archive', target: { latest: true } });
+    const restore = buildBootstrapRestore({ volume: 'archive', target: { latest: true } });
     servers.leader.assign('fresh', { kind: 'initialise', volumeId: 'v1', restore });
     await servers.until('fresh', ({ volume }) => volume.kind === 'tagged');
     servers.leader.assign('fresh', primaryWith());

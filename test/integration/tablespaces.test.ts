@@ -8,15 +8,19 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { DATA_PATH } from '../../src/core/swarm/desired';
-import { forgetLocations } from '../../src/adapters/postgres/tablespace-records';
-import { type BackupOrder } from '../../src/core/backup/backup';
-import { TEST_TARGET, type TrialOrder, type TrialWork } from '../../src/core/restore/trial';
+import { stripTablespaceLocations } from '../../src/adapters/postgres/tablespace-records';
+import { type BackupInstruction } from '../../src/core/backup/backup';
+import {
+  DRILL_RECOVERY_TARGET,
+  type ScratchRestoreInstruction,
+  type ScratchRestoreProgress,
+} from '../../src/core/restore/scratch-restore';
 import { type RestoreTarget } from '../../src/core/restore/target';
-import { type RestoreWish } from '../../src/core/restore/task';
+import { type InPlaceRestoreRequest } from '../../src/core/restore/task';
 import { findBinDirectory } from './support/instance-process';
 import { isPrimary, isStreaming } from './support/reports';
-import { eventually, ServersOfACluster } from './support/servers-of-a-cluster';
-import { settingsWith } from './support/told';
+import { eventually, LocalCluster } from './support/local-cluster';
+import { settingsWith } from './support/assignments';
 import { describeInTurn } from '../support/turns';
 
 const SETTINGS = settingsWith({ hba: [], database: 'postgres', owner: 'postgres' });
@@ -26,7 +30,7 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
   this.timeout(300_000);
 
   const binDirectory = findBinDirectory();
-  let servers: ServersOfACluster<Name>;
+  let servers: LocalCluster<Name>;
   let end = async (): Promise<void> => await Promise.resolve();
 
   before(async function () {
@@ -34,7 +38,7 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
       console.log('    skipped: needs PostgreSQL under /usr/lib/postgresql, and namespaces');
       this.skip();
     }
-    servers = await ServersOfACluster.create(binDirectory, ['pg1', 'pg2'], SETTINGS, DATA_PATH);
+    servers = await LocalCluster.create(binDirectory, ['pg1', 'pg2'], SETTINGS, DATA_PATH);
     end = async () => await servers.end();
   });
 
@@ -161,9 +165,9 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
   let orders = 0;
   const PRICES = "select string_agg(distinct v, ' ') || ' ' || count(*) from price3";
 
-  async function backUp(order: Partial<BackupOrder>): Promise<string> {
+  async function backUp(order: Partial<BackupInstruction>): Promise<string> {
     orders += 1;
-    const backup: BackupOrder = {
+    const backup: BackupInstruction = {
       ...{ id: `b${orders}`, method: 'base', parent: null, format: 'tar', compression: 'zstd' },
       ...{ bytesPerSecondMax: null, because: 'test', ...order },
     };
@@ -176,10 +180,18 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
     return backup.id;
   }
 
-  async function rehearse(order: Partial<TrialOrder>): Promise<TrialWork> {
+  async function rehearse(
+    order: Partial<ScratchRestoreInstruction>,
+  ): Promise<ScratchRestoreProgress> {
     orders += 1;
-    const rehearsal: TrialOrder = {
-      ...{ id: `c${orders}`, kind: 'drill', target: TEST_TARGET, backup: null, query: null },
+    const rehearsal: ScratchRestoreInstruction = {
+      ...{
+        id: `c${orders}`,
+        kind: 'drill',
+        target: DRILL_RECOVERY_TARGET,
+        backup: null,
+        query: null,
+      },
       ...order,
     };
     servers.tell({ rehearsal });
@@ -194,10 +206,10 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
     ...{ point: { kind: 'name', name }, isExclusive: false, timeline: 'latest', action: 'promote' },
   });
 
-  async function restore(target: RestoreTarget): Promise<RestoreWish> {
+  async function restore(target: RestoreTarget): Promise<InPlaceRestoreRequest> {
     orders += 1;
     const at = new Date().toISOString();
-    const order: RestoreWish = { id: `r${orders}`, target, backup: null, by: 'ann', at };
+    const order: InPlaceRestoreRequest = { id: `r${orders}`, target, backup: null, by: 'ann', at };
     servers.leader.assign(
       servers.primary,
       { kind: 'restored', order },
@@ -227,7 +239,7 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
     const segment = readFileSync(own);
     writeFileSync(join(folder, file), segment);
     const before = dump(join(folder, file));
-    const { tablespaces } = forgetLocations(segment, null);
+    const { tablespaces } = stripTablespaceLocations(segment, null);
     expect(tablespaces.map(({ location }) => location)).to.include(
       `${DATA_PATH}/tablespaces/fast4`,
     );

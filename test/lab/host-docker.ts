@@ -113,7 +113,7 @@ const isUnified = existsSync(join(cgroups, 'cgroup.controllers'));
 export const rootGroup = isUnified ? cgroups : join(cgroups, 'cpu');
 
 /** Sets the CPU weight of the nodes' cgroup. The setting persists after the daemon exits. */
-export async function takeShare(share: number): Promise<void> {
+export async function setLabCpuWeight(share: number): Promise<void> {
   if (isUnified) await writeFile(join(cgroups, 'cgroup.subtree_control'), '+cpu');
   const group = join(rootGroup, cgroup);
   await mkdir(group, { recursive: true });
@@ -122,7 +122,7 @@ export async function takeShare(share: number): Promise<void> {
 }
 
 /** Moves this process and its future children into the nodes' cgroup. */
-export async function joinShare(): Promise<void> {
+export async function joinLabCgroup(): Promise<void> {
   const group = join(rootGroup, cgroup, 'beside');
   await mkdir(group, { recursive: true });
   await writeFile(join(group, 'cgroup.procs'), String(process.pid));
@@ -130,7 +130,7 @@ export async function joinShare(): Promise<void> {
 
 async function startPrivateDaemon(): Promise<void> {
   await mkdir(stateDir, { recursive: true, mode: 0o711 });
-  await takeShare(SHARE).catch((error: unknown) =>
+  await setLabCpuWeight(SHARE).catch((error: unknown) =>
     note(`could not set the lab's CPU weight: ${String(error)}`),
   );
   if ((await privatePid()) === null) await rm(pidFile, { force: true });

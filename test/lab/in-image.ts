@@ -5,11 +5,12 @@
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { showDocker, type Docker } from './docker';
-import { powers } from './nodes';
+import { buildPrivilegeOptions } from './nodes';
 import { repository } from './stage';
 
 /** Matches the variables that configure tests. Host-specific variables are not forwarded. */
-const TOLD = /^(PGSWARM_|DOCKER_HOST$|CI$|KEEP$|TS_NODE_|MOCHA_|FORCE_COLOR$|NODE_OPTIONS$)/;
+const FORWARDED_VARIABLES =
+  /^(PGSWARM_|DOCKER_HOST$|CI$|KEEP$|TS_NODE_|MOCHA_|FORCE_COLOR$|NODE_OPTIONS$)/;
 
 /** Runs the command in the repository's directory and returns its exit code. */
 export async function runInImage(
@@ -19,13 +20,13 @@ export async function runInImage(
 ): Promise<number> {
   const folders = new Set([repository, realpathSync(join(repository, 'node_modules'))]);
   // Pass explicit values, because the Docker CLI itself runs with a different DOCKER_HOST.
-  const told = Object.entries(process.env).filter(([name]) => TOLD.test(name));
+  const told = Object.entries(process.env).filter(([name]) => FORWARDED_VARIABLES.test(name));
   const terminal = process.stdin.isTTY && process.stdout.isTTY ? ['--tty'] : [];
   // `none` gives the command its own loopback, so that concurrent runs do not compete for ports.
   const network = process.env['PGSWARM_RUN_NETWORK'] ?? 'host';
   return await showDocker(daemon, [
     ...['run', '--rm', '--interactive', ...terminal, '--network', network, '--user', '0'],
-    ...(await powers(daemon)),
+    ...(await buildPrivilegeOptions(daemon)),
     ...[...folders].flatMap((folder) => ['--volume', `${folder}:${folder}`]),
     // Tests need loop devices to create their own file systems.
     ...['--volume', '/dev:/dev', '--shm-size', '1g'],

@@ -103,7 +103,7 @@ export async function createNode(
       `LAB_ADDRESS=${address}`,
     ],
     ...['--volume', `${container}:/var/lib/docker`, '--tmpfs', '/run'],
-    ...(await powers(daemon)),
+    ...(await buildPrivilegeOptions(daemon)),
     ...[node.image],
   ]);
 }
@@ -112,7 +112,7 @@ export async function createNode(
  * Returns the options needed to run a Docker daemon in a container. Unlike --privileged, they also
  * work on hosts that lack CAP_SYS_RESOURCE.
  */
-export async function powers(daemon: Docker): Promise<string[]> {
+export async function buildPrivilegeOptions(daemon: Docker): Promise<string[]> {
   const version = await docker(daemon, ['info', '--format', '{{.CgroupVersion}}']);
   const cgroups =
     version === '2' ? ['--cgroupns', 'private'] : ['--volume', '/sys/fs/cgroup:/sys/fs/cgroup:rw'];

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
-import { contextParts, type ContextPart } from '../../src/adapters/package/context';
+import { listBuildContext, type BuildContextEntry } from '../../src/adapters/package/context';
 import { step } from './progress';
 import { LabError, run } from './shell';
 
@@ -29,7 +29,7 @@ export async function withContext<T>(
     await run(['cp', '-al', modules, join(context, 'node_modules')]);
     const compiled = join(context, 'dist');
     await placeProgram(program, compiled);
-    const parts = contextParts(
+    const parts = listBuildContext(
       { folder: repository, compiled, packages: [] },
       { kind: 'packages' },
     );
@@ -44,7 +44,7 @@ export async function withContext<T>(
   }
 }
 
-async function place(part: ContextPart, target: string): Promise<void> {
+async function place(part: BuildContextEntry, target: string): Promise<void> {
   await mkdir(dirname(target), { recursive: true });
   if ('text' in part) await writeFile(target, part.text);
   else if (part.source !== target) await cp(part.source, target, { recursive: true });

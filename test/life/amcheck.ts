@@ -1,5 +1,5 @@
 /** PostgreSQL's own look at tables and indexes (manual: "pg_amcheck"). */
-import { messageOf } from '../../src/core/errors';
+import { errorMessage } from '../../src/core/errors';
 import { type Random } from '../sim/kernel/random';
 import { Difference, type Life } from './life';
 
@@ -15,7 +15,7 @@ export async function checkStructure(life: Life, random: Random): Promise<void> 
       await place.program(server, 'pg_amcheck', ...options);
     } catch (error) {
       const { stdout = '' } = error as { readonly stdout?: string };
-      const found = stdout.trim() === '' ? messageOf(error) : stdout.trim();
+      const found = stdout.trim() === '' ? errorMessage(error) : stdout.trim();
       throw new Difference(`pg_amcheck finds on ${server}: ${found}`);
     }
   }

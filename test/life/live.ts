@@ -1,7 +1,7 @@
 /** Lives one life, step by step, and says how it ended. */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { messageOf } from '../../src/core/errors';
+import { errorMessage } from '../../src/core/errors';
 import { Random } from '../sim/kernel/random';
 import { checkStructure } from './amcheck';
 import { checkCopies, finalCopies } from './checks/copies';
@@ -118,4 +118,4 @@ function* following({ seed, length, steps }: Course, life: Life): Generator<Step
 
 /** PostgreSQL's own refusals count, too: what is asked of it is possible. */
 const trouble = (error: unknown): string =>
-  error instanceof Error ? (error.stack ?? messageOf(error)) : messageOf(error);
+  error instanceof Error ? (error.stack ?? errorMessage(error)) : errorMessage(error);

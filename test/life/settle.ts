@@ -1,7 +1,7 @@
 /** Waits until a cluster says that it is well, and looks whether that is so. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { isServing, type Status } from '../../src/core/status';
-import { messageOf } from '../../src/core/errors';
+import { errorMessage } from '../../src/core/errors';
 import { Difference, TIMEOUT_MS, type Life } from './life';
 import { differences, type Contents } from './model/contents';
 import { fed, withPrepared, type Model } from './model/model';
@@ -104,7 +104,9 @@ async function untilReplayed({ place }: Life, standby: string, lsn: string): Pro
   for (;;) {
     // It may have ended since it was said to stream.
     const asked = place.sessions.query(standby, 'postgres', question);
-    const [row] = await asked.catch((error: unknown) => [{ done: false, lsn: messageOf(error) }]);
+    const [row] = await asked.catch((error: unknown) => [
+      { done: false, lsn: errorMessage(error) },
+    ]);
     if (row?.['done'] === true) return;
     if (performance.now() - sinceMs > REPLAYED_WITHIN_MS) {
       const { text } = await place.type('status', CLUSTER);
@@ -151,6 +153,6 @@ async function read({ place }: Life, server: string): Promise<Contents> {
   try {
     return await readContents(place.sessions, server);
   } catch (error) {
-    throw new Difference(`${server} cannot be read: ${messageOf(error)}`);
+    throw new Difference(`${server} cannot be read: ${errorMessage(error)}`);
   }
 }

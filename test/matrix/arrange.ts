@@ -1,11 +1,11 @@
 /** Moves the leaders and the primary to the nodes that a cell requires, gracefully if possible. */
 import { type ClusterState } from '../../src/core/state';
 import { stateRecordName } from '../../src/core/names';
-import { LEAD_LABEL } from '../../src/core/failover/swarm-lead';
+import { SWARM_LEADER_LABEL } from '../../src/core/failover/swarm-lead';
 import { waitFor } from '../lab/shell';
 import { type Cell, type Leaders } from './cells';
 import { CLUSTER, type MatrixCluster, type Place } from './cluster';
-import { look, swarmLeader, type Scene } from './scene';
+import { captureScene, swarmLeader, type Scene } from './scene';
 
 const triesMax = 8;
 const armedMaxMs = 60_000;
@@ -21,9 +21,9 @@ export async function arrange(cluster: MatrixCluster, cell: Cell): Promise<Scene
     const status = await cluster.settled();
     const problem = await rearrange(cluster, cell, status.primary);
     if (problem === null) {
-      await armed(cluster);
+      await waitUntilFailoverReady(cluster);
       if (cell.leaders?.swarm === 'moved') await leadMoved(cluster);
-      return look(cluster, await cluster.settled());
+      return captureScene(cluster, await cluster.settled());
     }
   }
   throw new Error(`${cell.name}: could not move the leaders to the required nodes`);
@@ -69,7 +69,9 @@ async function leadMoved({ deployment }: MatrixCluster): Promise<void> {
   const { lab } = deployment;
   const before = await swarmLeader(lab);
   for (const node of lab.nodes()) {
-    await deployment.docker(['node', 'update', '--label-rm', LEAD_LABEL, node]).catch(() => null);
+    await deployment
+      .docker(['node', 'update', '--label-rm', SWARM_LEADER_LABEL, node])
+      .catch(() => null);
   }
   await deployment.letMoveSwarmLead(true);
   await waitFor('the operators to move the Swarm leader', leadMovedMaxMs, async () => {
@@ -90,7 +92,7 @@ async function deposeSwarmLeader({ deployment }: MatrixCluster, leader: string):
 }
 
 /** Waits until every standby is eligible for failover and, if configured, synchronous. */
-async function armed({ deployment, shape }: MatrixCluster): Promise<void> {
+async function waitUntilFailoverReady({ deployment, shape }: MatrixCluster): Promise<void> {
   await waitFor('every standby to be a safe candidate', armedMaxMs, async () => {
     const state = await deployment.record<ClusterState>(stateRecordName(CLUSTER));
     const standbys = shape.servers - 1;

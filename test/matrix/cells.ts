@@ -158,7 +158,7 @@ const nodes: readonly Cell[] = [
   },
 ];
 
-const cables: readonly Cell[] = [
+const networkCells: readonly Cell[] = [
   {
     name: 'node-cut',
     title: 'node fully isolated',
@@ -313,7 +313,7 @@ const compound: readonly Cell[] = [
 export const CELLS: readonly Cell[] = [
   ...processes,
   ...nodes,
-  ...cables,
+  ...networkCells,
   ...control,
   ...disks,
   ...compound,

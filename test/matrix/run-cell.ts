@@ -7,11 +7,11 @@ import { productImage } from '../lab/images';
 import { pause } from '../lab/shell';
 import { WritingClient, type ClientOptions } from '../support/client';
 import { arrange } from './arrange';
-import { breakAndHeal, timesOf, wayBack } from './course';
+import { breakAndHeal, timesOf, recoveryPeriod } from './fault-run';
 import { type Cell } from './cells';
 import { CLUSTER, type MatrixCluster } from './cluster';
 import { type Mark } from './evidence';
-import { heldUpMs } from './held-up';
+import { heldUpMs } from './docker-stalls';
 import { type Result } from './result';
 
 export interface Repetition {
@@ -53,7 +53,7 @@ export async function runCell(
     await client.stop();
     const judgement = await client.judge();
     const { primary, losses } = await stateOf(cluster);
-    const way = wayBack(course);
+    const way = recoveryPeriod(course);
     const loss = losses.find((each) => each.server === old.server && each.term === term);
     const result: Result = {
       ...{ cell, shape: cluster.shape, repetition: number, judgement, problems: course.problems },

@@ -1,6 +1,6 @@
 /** Runs the cells sequentially, each on a cluster with the required configuration. */
 import { eventually } from '../support/eventually';
-import { messageOf } from '../../src/core/errors';
+import { errorMessage } from '../../src/core/errors';
 import { note } from '../lab/progress';
 import { type Deployment } from '../e2e/deployment';
 import { shapeFor, type Cell } from './cells';
@@ -36,7 +36,7 @@ export async function runMatrix(deployment: Deployment, plan: Plan): Promise<Out
     for (const cell of cells) {
       for (let number = 1; number <= plan.repeat; number += 1) {
         const run = await course.run(cell, number).catch((error: unknown) => {
-          failures.push(`${cell.name} ${number} (${shapeName(shape)}): ${messageOf(error)}`);
+          failures.push(`${cell.name} ${number} (${shapeName(shape)}): ${errorMessage(error)}`);
           return null;
         });
         note(run === null ? `FAILED: ${failures.at(-1) ?? ''}` : line(run.result));
@@ -90,7 +90,7 @@ class ShapeCourse {
       if (!run.isSettled) await this.#abandon();
       return run;
     } catch (error) {
-      const marks = [{ atMs: performance.now(), what: messageOf(error) }];
+      const marks = [{ atMs: performance.now(), what: errorMessage(error) }];
       await saveEvidence(this.#plan.logs, name, cluster, marks).then(note, () => undefined);
       await this.#abandon();
       throw error;

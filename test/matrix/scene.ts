@@ -33,7 +33,7 @@ export interface Scene {
 }
 
 /** Captures the topology of a stable cluster. */
-export async function look(cluster: MatrixCluster, status: Status): Promise<Scene> {
+export async function captureScene(cluster: MatrixCluster, status: Status): Promise<Scene> {
   const { deployment } = cluster;
   const { lab } = deployment;
   const actors = await Promise.all(cluster.places.map((place) => actorAt(cluster, status, place)));

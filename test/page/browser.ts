@@ -4,8 +4,8 @@ import { type Server } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import puppeteer, { type Browser } from 'puppeteer-core';
 import { createLogger } from 'winston';
-import { answerOf, refusalOf } from '../../src/adapters/control/json-http';
-import { type Question } from '../../src/adapters/control/routes';
+import { jsonResponse, errorResponse } from '../../src/adapters/control/json-http';
+import { type ApiRequest } from '../../src/adapters/control/routes';
 import { createPageServer } from '../../src/adapters/page/server';
 import { type Overview } from '../../src/core/overview';
 
@@ -36,10 +36,10 @@ export async function servePage(
     port: wanted = 0,
   }: { readonly now?: () => number; readonly port?: number } = {},
 ): Promise<ServedPage> {
-  const ask = ({ path }: Question) => {
+  const ask = ({ path }: ApiRequest) => {
     const overview = page.say(decodeURIComponent(path.split('/').at(-1) ?? ''));
-    const silence = refusalOf(503, 'NoLeader', 'No leading operator is available.');
-    return Promise.resolve(overview === null ? silence : answerOf(overview));
+    const silence = errorResponse(503, 'NoLeader', 'No leading operator is available.');
+    return Promise.resolve(overview === null ? silence : jsonResponse(overview));
   };
   const server = createPageServer({
     token: TOKEN,

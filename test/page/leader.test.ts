@@ -1,9 +1,12 @@
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { askLeader } from '../../src/adapters/control/local-server';
-import { type Ask } from '../../src/adapters/page/shared-ask';
+import { createLeaderDispatcher } from '../../src/adapters/control/local-server';
+import { type ApiRequestHandler } from '../../src/adapters/page/request-coalescing';
 import { type Overview } from '../../src/core/overview';
-import { operatorHere, type OperatorHere } from '../integration/support/operator-here';
+import {
+  startInProcessOperator,
+  type InProcessOperator,
+} from '../integration/support/in-process-operator';
 import { eventually } from '../support/eventually';
 import { empty } from '../support/world';
 
@@ -11,15 +14,20 @@ const key = Buffer.alloc(32, 7);
 const log = createLogger({ silent: true });
 
 describe('overview requests from the web page', () => {
-  let operator: OperatorHere;
-  let leader: Ask;
-  let follower: Ask;
+  let operator: InProcessOperator;
+  let leader: ApiRequestHandler;
+  let follower: ApiRequestHandler;
 
   before(async () => {
-    operator = await operatorHere(empty(), key);
+    operator = await startInProcessOperator(empty(), key);
     const operatorKey = (): Buffer => key;
-    leader = askLeader({ routes: operator.routes, notLeader: () => null, operatorKey, log });
-    follower = askLeader({
+    leader = createLeaderDispatcher({
+      routes: operator.routes,
+      notLeader: () => null,
+      operatorKey,
+      log,
+    });
+    follower = createLeaderDispatcher({
       routes: [],
       notLeader: () => ({ notLeader: true, leader: `127.0.0.1:${operator.port}` }),
       operatorKey,
@@ -29,7 +37,7 @@ describe('overview requests from the web page', () => {
 
   after(() => operator.stop());
 
-  async function overview(ask: Ask, cluster: string): Promise<Overview> {
+  async function overview(ask: ApiRequestHandler, cluster: string): Promise<Overview> {
     const path = `/v1/overview/${cluster}`;
     const { status, body } = await ask({ method: 'GET', path, body: null });
     expect(status, body).to.equal(200);
@@ -57,7 +65,7 @@ describe('overview requests from the web page', () => {
   });
 
   it('fail with an explanation if there is no leading operator', async () => {
-    const nobody = askLeader({
+    const nobody = createLeaderDispatcher({
       routes: [],
       notLeader: () => ({ notLeader: true, leader: null }),
       operatorKey: () => key,

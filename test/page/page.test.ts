@@ -1,9 +1,14 @@
 import { expect } from 'chai';
 import { type Browser, type Page } from 'puppeteer-core';
-import { detailOf, summaryOf, type ClusterDetail, type Overview } from '../../src/core/overview';
-import { viewOf, type Situation } from '../../src/core/situation';
+import {
+  buildClusterDetail,
+  buildClusterSummary,
+  type ClusterDetail,
+  type Overview,
+} from '../../src/core/overview';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { errorAt, formatFindings } from '../../src/core/spec/findings';
-import { statusOf } from '../../src/core/status';
+import { buildClusterStatus } from '../../src/core/status';
 import { empty, running, settle, withSpec } from '../support/world';
 import {
   findChromium,
@@ -20,12 +25,12 @@ const FIRST_PAINT_MAX_MS = 300;
 const UPDATE_MAX_MS = 1_000;
 
 /** Runs the model until it settles, and returns the cluster details at each decision. */
-function simulateDetails(situation: Situation): readonly ClusterDetail[] {
+function simulateDetails(situation: ClusterSnapshot): readonly ClusterDetail[] {
   const seen: ClusterDetail[] = [];
   settle(situation, (now, decision) => {
     if (now.state === null) return;
-    const status = statusOf(viewOf(now, now.state), decision);
-    seen.push(detailOf(status, now.state, decision));
+    const status = buildClusterStatus(buildClusterView(now, now.state), decision);
+    seen.push(buildClusterDetail(status, now.state, decision));
   });
   return seen;
 }
@@ -343,7 +348,9 @@ describe('the web page in a browser', function () {
   }
 
   it('supports keyboard navigation in reading order', async () => {
-    const clusters = ['billing', 'orders'].map((name) => summaryOf(name, detail(Date.now())));
+    const clusters = ['billing', 'orders'].map((name) =>
+      buildClusterSummary(name, detail(Date.now())),
+    );
     served.say = () => ({ ...steady(), clusters });
     await open();
     const order: unknown[] = [];
@@ -375,7 +382,9 @@ describe('the web page in a browser', function () {
   });
 
   it('lists all clusters and opens the selected cluster', async () => {
-    const clusters = ['billing', 'orders'].map((name) => summaryOf(name, detail(Date.now())));
+    const clusters = ['billing', 'orders'].map((name) =>
+      buildClusterSummary(name, detail(Date.now())),
+    );
     served.say = (cluster) => ({
       ...changed({ cluster: 'billing' }),
       clusters,
@@ -395,7 +404,9 @@ describe('the web page in a browser', function () {
     served.say = () => ({ at: new Date().toISOString(), clusters: [], cluster: null });
     await open();
     expect(await text('#content')).to.include('pgswarm init orders > orders.yaml');
-    const clusters = ['billing', 'orders'].map((name) => summaryOf(name, detail(Date.now())));
+    const clusters = ['billing', 'orders'].map((name) =>
+      buildClusterSummary(name, detail(Date.now())),
+    );
     served.say = () => ({ at: new Date().toISOString(), clusters, cluster: null });
     await page.goto(`${served.url}#/nobody`);
     await shows('Cluster nobody not found');

@@ -2,7 +2,7 @@
 import { type ArchiveStatus } from '../../src/core/archive/status';
 import {
   buildConditionHeadlines,
-  summaryOf,
+  buildClusterSummary,
   type ClusterDetail,
   type Overview,
 } from '../../src/core/overview';
@@ -10,8 +10,8 @@ import { type ClusterEvent } from '../../src/core/state';
 import { type BackupStatus, type Condition, type ServerStatus } from '../../src/core/status';
 import { healthy } from '../support/healthy';
 import { decide } from '../../src/core/decide';
-import { viewOf } from '../../src/core/situation';
-import { statusOf } from '../../src/core/status';
+import { buildClusterView } from '../../src/core/situation';
+import { buildClusterStatus } from '../../src/core/status';
 
 const GB = 1024 ** 3;
 const MINUTE = 60_000;
@@ -23,7 +23,10 @@ const ago = (nowMs: number, ms: number): string => new Date(nowMs - ms).toISOStr
 function healthyConditions(): readonly Condition[] {
   const situation = healthy();
   if (situation.state === null) throw new Error('the model did not create a state record');
-  return statusOf(viewOf(situation, situation.state), decide(situation)).conditions.map((each) => ({
+  return buildClusterStatus(
+    buildClusterView(situation, situation.state),
+    decide(situation),
+  ).conditions.map((each) => ({
     ...each,
     status: 'True',
   }));
@@ -266,7 +269,7 @@ export function midFailover(cluster: ClusterDetail, nowMs: number): ClusterDetai
 export function overviewOf(cluster: ClusterDetail, nowMs: number): Overview {
   return {
     at: new Date(nowMs).toISOString(),
-    clusters: [summaryOf(cluster.cluster, cluster)],
+    clusters: [buildClusterSummary(cluster.cluster, cluster)],
     cluster: { ...cluster, headlines: buildConditionHeadlines(cluster) },
   };
 }

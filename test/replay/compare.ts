@@ -1,12 +1,12 @@
 /** Compares a replayed decision with one recorded by a release whose messages may be worded differently. */
-import { type Replayed } from '../../src/core/memory/recording';
+import { type ReplayedDecision } from '../../src/core/memory/recording';
 
 /** Extracts the words that contain a digit: LSNs, counts, durations and names such as `pg1`. */
 const extractValues = (message: string): string =>
   (message.match(/[\w/-]*\d[\w/-]*/g) ?? []).join(' ');
 
 /** Whether the rule, the number of steps and the values in the explanation are all unchanged. */
-export const isEquivalent = ({ noted, rule, because, steps }: Replayed): boolean =>
+export const isEquivalent = ({ noted, rule, because, steps }: ReplayedDecision): boolean =>
   noted.rule === rule &&
   noted.steps === steps &&
   extractValues(noted.because) === extractValues(because);

@@ -2,11 +2,11 @@
  * `npm run replay -- FILE` replays an operator's recorded decisions and prints those that this
  * version makes differently. FILE is a support report or its `recordings.jsonl`.
  */
-import { replay, type Replayed } from '../../src/core/memory/recording';
+import { replay, type ReplayedDecision } from '../../src/core/memory/recording';
 import { isEquivalent } from './compare';
 import { readRecordings } from './read';
 
-const described = ({ rule, because, steps }: Omit<Replayed, 'noted'>): string =>
+const described = ({ rule, because, steps }: Omit<ReplayedDecision, 'noted'>): string =>
   `${rule}${steps === 0 ? '' : `, ${steps} ${steps === 1 ? 'step' : 'steps'}`}: ${because}`;
 
 function main([file]: readonly string[]): number {

@@ -13,7 +13,7 @@ export interface FarmOptions {
   readonly onViolation: (violation: Violation) => void;
 }
 
-export interface Harvest {
+export interface BatchResult {
   readonly seeds: number;
   readonly violations: readonly Violation[];
   readonly events: number;
@@ -21,7 +21,7 @@ export interface Harvest {
 }
 
 /** The result of one seed, printed by a worker as one line. */
-export interface Line {
+export interface SeedResult {
   readonly violation: Violation | null;
   readonly events: number;
   readonly simulatedMs: number;
@@ -34,17 +34,17 @@ const WORKER = join(__dirname, 'worker.ts');
 const NODE_OPTIONS = ['--max-semi-space-size=64', ...LOADER];
 
 /** Worker `n` of `m` takes every `m`-th seed. */
-export async function harvest(options: FarmOptions): Promise<Harvest> {
+export async function runSeedsInParallel(options: FarmOptions): Promise<BatchResult> {
   const workers = Math.min(availableParallelism(), Math.max(1, Math.floor(options.seeds / 20)));
-  const lines: Line[] = [];
-  const take = (line: Line): void => {
+  const lines: SeedResult[] = [];
+  const take = (line: SeedResult): void => {
     lines.push(line);
     if (line.violation !== null) options.onViolation(line.violation);
   };
   await Promise.all(
     Array.from({ length: workers }, (_, index) => runWorker(options, index, workers, take)),
   );
-  const sum = (of: (line: Line) => number): number =>
+  const sum = (of: (line: SeedResult) => number): number =>
     lines.reduce((total, line) => total + of(line), 0);
   return {
     seeds: lines.length,
@@ -55,27 +55,30 @@ export async function harvest(options: FarmOptions): Promise<Harvest> {
 }
 
 /** Workers are replaced after this many seeds, because simulations leak memory. */
-const SEEDS_A_PROGRAM = 500;
+const SEEDS_PER_PROCESS = 500;
 
 async function runWorker(
   options: FarmOptions,
   index: number,
   workers: number,
-  take: (line: Line) => void,
+  take: (line: SeedResult) => void,
 ): Promise<void> {
   const end = options.from + options.seeds;
-  const step = SEEDS_A_PROGRAM * workers;
+  const step = SEEDS_PER_PROCESS * workers;
   for (let from = options.from + index; from < end; from += step) {
     await runProgram([from, Math.min(from + step, end), workers, options.servers ?? 0], take);
   }
 }
 
-async function runProgram(plan: readonly number[], take: (line: Line) => void): Promise<void> {
+async function runProgram(
+  plan: readonly number[],
+  take: (line: SeedResult) => void,
+): Promise<void> {
   const child = spawn(process.execPath, [...NODE_OPTIONS, WORKER, ...plan.map(String)], {
     stdio: ['ignore', 'pipe', 'inherit'],
     env: { ...process.env, TS_NODE_PROJECT: join(__dirname, 'tsconfig.json') },
   });
-  createInterface(child.stdout).on('line', (line) => take(JSON.parse(line) as Line));
+  createInterface(child.stdout).on('line', (line) => take(JSON.parse(line) as SeedResult));
   const code = await new Promise<number | null>((resolve, reject) => {
     child.once('error', reject);
     child.once('close', resolve);

@@ -2,9 +2,9 @@
  * The faults that the simulation injects. Starting a fault returns a function that heals it. That
  * function does nothing if recovery is automatic, as when Swarm restarts a killed process.
  */
-import { TTL_MAX_MS, ttlNeededMs } from '../../src/core/failover/lease';
-import { type TaskSeen } from '../../src/core/observation';
-import { type LateSpec, type SynchronousSpec } from '../../src/core/spec/spec';
+import { TTL_MAX_MS, requiredTtlMs } from '../../src/core/failover/lease';
+import { type ObservedTask } from '../../src/core/observation';
+import { type DelayedStandbySpec, type SynchronousSpec } from '../../src/core/spec/spec';
 import { beBusy } from './busy';
 import { type Channel } from './kernel/network';
 import { type Random } from './kernel/random';
@@ -46,7 +46,7 @@ const standbyNodes = (world: World): readonly SimNode[] =>
   world.nodes.filter(({ postgres }) => postgres?.role === 'standby' && postgres.process !== null);
 
 /** Returns the node's task, or null if the node's agent could not report it. */
-const taskOn = (world: World, node: SimNode | undefined): TaskSeen | null =>
+const taskOn = (world: World, node: SimNode | undefined): ObservedTask | null =>
   node?.container == null || !world.raft.isServing(node.name)
     ? null
     : world.swarm.task(node.container.taskId);
@@ -104,10 +104,10 @@ function changeAfterPromise(world: World): Heal {
   const isBound = ({ state }: World): boolean =>
     state?.contract?.ttlMs === LONG_TTL_MS && state.contract.peers.length === 1;
   changeTtl(world, LONG_TTL_MS);
-  if (hasThree) beLate(world, true);
+  if (hasThree) setDelayedStandby(world, true);
   const change = (): void => {
     healAll();
-    if (hasThree) beLate(world, false);
+    if (hasThree) setDelayedStandby(world, false);
     else changeTtl(world, 4_000);
     const isChanged = (): boolean => !isBound(world);
     once(world, isChanged, () => {
@@ -128,7 +128,7 @@ function changeAfterPromise(world: World): Heal {
     isOver = true;
     healAll();
     changeTtl(world, ttlMs);
-    if (hasThree) beLate(world, false);
+    if (hasThree) setDelayedStandby(world, false);
   };
 }
 
@@ -246,10 +246,14 @@ function cutNode(
 }
 
 /** The length of the delay is irrelevant, because no delayed standby may be relied on. */
-const DELAYED: LateSpec = { replication: 'streaming', hotStandby: true, applyDelayMs: 3_600_000 };
+const DELAYED: DelayedStandbySpec = {
+  replication: 'streaming',
+  hotStandby: true,
+  applyDelayMs: 3_600_000,
+};
 
 /** Sets whether pg3 is a delayed standby. The declared primary is never delayed. */
-export function beLate(world: World, isLate: boolean): void {
+export function setDelayedStandby(world: World, isLate: boolean): void {
   world.changeSpec((spec) => ({
     ...spec,
     servers: spec.servers.map(({ late: _, ...server }) =>
@@ -261,7 +265,7 @@ export function beLate(world: World, isLate: boolean): void {
 }
 
 /** The shortest valid lease. */
-const TTL_MIN_MS = ttlNeededMs(4_000);
+const TTL_MIN_MS = requiredTtlMs(4_000);
 
 /** Picks a valid lease duration, with a bias toward the default. */
 export function someTtlMs(random: Random): number {
@@ -579,8 +583,8 @@ export const FAULTS: readonly Fault[] = [
   }),
   fault('server becomes a delayed standby', 2, (world) => {
     if (world.spec.servers.length < 3) return NOTHING;
-    beLate(world, true);
-    return () => beLate(world, false);
+    setDelayedStandby(world, true);
+    return () => setDelayedStandby(world, false);
   }),
   fault('leases disabled', 1, (world) => {
     const be = (mode: 'manual' | 'automatic'): void =>
@@ -623,7 +627,7 @@ function someFault(random: Random, from: readonly Fault[]): Fault {
 }
 
 /** When a fault begins, and how long it lasts. */
-export interface Planned {
+export interface PlannedFault {
   readonly atMs: number;
   readonly forMs: number;
   readonly fault: Fault;
@@ -633,7 +637,7 @@ export function planFaults(
   random: Random,
   durationMs: number,
   names: readonly string[] | null,
-): readonly Planned[] {
+): readonly PlannedFault[] {
   const from = names === null ? FAULTS : FAULTS.filter(({ name }) => names.includes(name));
   const count = random.integer(2, 12);
   return Array.from({ length: count }, () => {

@@ -1,6 +1,6 @@
 /** `npm run sim` runs a range of seeds, or replays one seed with an optional trace. */
 import { parseArgs } from 'node:util';
-import { harvest } from './farm';
+import { runSeedsInParallel } from './farm';
 import { runSeed, type RunOptions, type Violation } from './run';
 
 async function main(): Promise<number> {
@@ -33,7 +33,12 @@ async function replay(seed: number, options: RunOptions): Promise<number> {
 async function runMany(from: number, seeds: number, servers: 2 | 3 | null): Promise<number> {
   const beganAtMs = performance.now();
   const onViolation = (violation: Violation): void => console.log(inWords(violation));
-  const { violations, events, simulatedMs } = await harvest({ from, seeds, servers, onViolation });
+  const { violations, events, simulatedMs } = await runSeedsInParallel({
+    from,
+    seeds,
+    servers,
+    onViolation,
+  });
   const seconds = (performance.now() - beganAtMs) / 1000;
   const [hours, perSeed] = [simulatedMs / 3_600_000, Math.round(events / seeds)];
   console.log(

@@ -2,13 +2,13 @@
  * Deliberately incorrect variants of the protocol. Each mutant breaks one rule by replacing a
  * function or method, and an invariant checker must detect it.
  */
-import { type Lineage } from '../../src/core/replication/timelines';
+import { type TimelineLineage } from '../../src/core/replication/timelines';
 import * as assignmentModule from '../../src/core/assignment';
 import { LEADERSHIP_TIMING } from '../../src/core/failover/leadership';
 import * as contractModule from '../../src/core/failover/contract';
 import * as lossProofModule from '../../src/core/failover/loss-proof';
-import * as ruleOutModule from '../../src/core/failover/rule-out';
-import * as endingsModule from '../../src/core/memory/endings';
+import * as ruleOutModule from '../../src/core/failover/fencing-quorum';
+import * as endingsModule from '../../src/core/memory/container-exits';
 import * as promiseModule from '../../src/core/failover/promise';
 import * as protocolModule from '../../src/core/protocol';
 import * as situationModule from '../../src/core/situation';
@@ -19,13 +19,13 @@ import { type Rule } from '../../src/core/rules/rule';
 import { RULES } from '../../src/core/decide';
 import {
   type Assignment,
-  type Contract,
+  type LeaseContract,
   type StandbyReport,
   type Task,
 } from '../../src/core/protocol';
 import { type SynchronousSpec } from '../../src/core/spec/spec';
-import { type ServerView, type View } from '../../src/core/situation';
-import { Leadership } from '../../src/operator/leadership';
+import { type ServerView, type ClusterView } from '../../src/core/situation';
+import { LeaderElection } from '../../src/operator/leadership';
 import { LeaseKeeper } from '../../src/instance/lease/lease-keeper';
 import { MachineClock } from './kernel/process';
 import { SimGuard } from './world/guard';
@@ -78,10 +78,11 @@ const together =
   };
 
 /** Makes the rules evaluate a modified view. */
-const seenAs = (change: (view: View) => View): (() => void) => {
-  const { viewOf } = situationModule;
+const seenAs = (change: (view: ClusterView) => ClusterView): (() => void) => {
+  const { buildClusterView } = situationModule;
   return replaced(situationModule, {
-    viewOf: (...[situation, state]: Parameters<typeof viewOf>) => change(viewOf(situation, state)),
+    buildClusterView: (...[situation, state]: Parameters<typeof buildClusterView>) =>
+      change(buildClusterView(situation, state)),
   });
 };
 
@@ -97,7 +98,7 @@ const heardAs = (change: (standby: StandbyReport) => StandbyReport): Undo =>
 /** Makes the operator trust every container exit that Swarm reports. */
 const believingSwarm = (): Undo =>
   together(
-    replaced(endingsModule, { isAtWork: () => false }),
+    replaced(endingsModule, { mayContainerBeRunning: () => false }),
     heardAs((standby) => ({ ...standby, receiver: null })),
   );
 
@@ -112,7 +113,7 @@ export const MUTANTS: readonly Mutant[] = [
     synchronous: null,
     seedsMax: 20,
     caughtBy: 2,
-    install: () => replaced(lossProofModule, { proofAtPromotion: () => 'clean-shutdown' }),
+    install: () => replaced(lossProofModule, { proveLosslessPromotion: () => 'clean-shutdown' }),
   },
   {
     name: 'an old copy on shared storage is deleted before the new primary has its own',
@@ -155,10 +156,10 @@ export const MUTANTS: readonly Mutant[] = [
     caughtBy: 8,
     seedsMax: 60,
     install: (): Undo => {
-      const leftMs = Object.getOwnPropertyDescriptor(Leadership.prototype, 'leftMs')
+      const leftMs = Object.getOwnPropertyDescriptor(LeaderElection.prototype, 'leftMs')
         ?.value as () => number;
-      return replaced(Leadership.prototype, {
-        leftMs(this: Leadership): number {
+      return replaced(LeaderElection.prototype, {
+        leftMs(this: LeaderElection): number {
           return leftMs.call(this) > 0 ? 60_000 : 0;
         },
       });
@@ -183,8 +184,8 @@ export const MUTANTS: readonly Mutant[] = [
     // Skipping is disabled, because a promise from one of two peers would otherwise be sufficient.
     install: () =>
       together(
-        replaced(promiseModule, { endsPromises: () => false }),
-        replaced(protocolModule, { PROTOCOL_OF_SKIPPING: Infinity }),
+        replaced(promiseModule, { invalidatesPromises: () => false }),
+        replaced(protocolModule, { MIN_PROTOCOL_PEER_SKIPPING: Infinity }),
       ),
   },
   {
@@ -194,7 +195,7 @@ export const MUTANTS: readonly Mutant[] = [
     servers: 2,
     ttlMs: 5_000,
     seedsMax: 20,
-    install: () => replaced(promiseModule, { endsPromises: () => false }),
+    install: () => replaced(promiseModule, { invalidatesPromises: () => false }),
   },
   {
     name: 'one answer is enough for a promotion, although the primary may skip one of its peers',
@@ -205,14 +206,15 @@ export const MUTANTS: readonly Mutant[] = [
     ttlMs: 5_000,
     seedsMax: 20,
     install: (): Undo => {
-      const { ruledOutNow, ruledOutFor } = ruleOutModule;
-      const asIfNone = (view: View): View => ({
+      const { currentFencingQuorum, rollCallFencingQuorum } = ruleOutModule;
+      const asIfNone = (view: ClusterView): ClusterView => ({
         ...view,
         state: { ...view.state, contract: needingAll(view.state.contract) },
       });
       return replaced(ruleOutModule, {
-        ruledOutNow: (view: View) => ruledOutNow(asIfNone(view)),
-        ruledOutFor: (rollCall: string, view: View) => ruledOutFor(rollCall, asIfNone(view)),
+        currentFencingQuorum: (view: ClusterView) => currentFencingQuorum(asIfNone(view)),
+        rollCallFencingQuorum: (rollCall: string, view: ClusterView) =>
+          rollCallFencingQuorum(rollCall, asIfNone(view)),
       });
     },
   },
@@ -225,14 +227,18 @@ export const MUTANTS: readonly Mutant[] = [
     ttlMs: 5_000,
     seedsMax: 20,
     install: (): Undo => {
-      const { assignedContract, wantedContract, narrowedContract, contractOfNewPrimary } =
-        contractModule;
+      const {
+        assignedLeaseContract,
+        desiredLeaseContract,
+        narrowLeaseContract,
+        initialLeaseContract,
+      } = contractModule;
       return replaced(contractModule, {
-        assignedContract: (view: View) => skippingOne(assignedContract(view)),
-        wantedContract: (view: View) => needingAll(wantedContract(view)),
-        narrowedContract: (view: View) => needingAll(narrowedContract(view)),
-        contractOfNewPrimary: (...given: Parameters<typeof contractOfNewPrimary>) =>
-          needingAll(contractOfNewPrimary(...given)),
+        assignedLeaseContract: (view: ClusterView) => skippingOne(assignedLeaseContract(view)),
+        desiredLeaseContract: (view: ClusterView) => needingAll(desiredLeaseContract(view)),
+        narrowLeaseContract: (view: ClusterView) => needingAll(narrowLeaseContract(view)),
+        initialLeaseContract: (...given: Parameters<typeof initialLeaseContract>) =>
+          needingAll(initialLeaseContract(...given)),
       });
     },
   },
@@ -269,10 +275,10 @@ export const MUTANTS: readonly Mutant[] = [
     servers: null,
     seedsMax: 20,
     install: (): Undo => {
-      const { nameNewPrimary } = transitionsModule;
+      const { recordNewPrimary } = transitionsModule;
       return replaced(transitionsModule, {
-        nameNewPrimary: (...given: Parameters<typeof nameNewPrimary>) => ({
-          ...nameNewPrimary(...given),
+        recordNewPrimary: (...given: Parameters<typeof recordNewPrimary>) => ({
+          ...recordNewPrimary(...given),
           term: given[0].term,
         }),
       });
@@ -298,14 +304,14 @@ export const MUTANTS: readonly Mutant[] = [
     ttlMs: 5_000,
     seedsMax: 40,
     install: (): Undo => {
-      const { assignmentIn } = assignmentModule;
-      const without = (...given: Parameters<typeof assignmentIn>): Assignment | null => {
-        const assignment = assignmentIn(...given);
+      const { findAssignment } = assignmentModule;
+      const without = (...given: Parameters<typeof findAssignment>): Assignment | null => {
+        const assignment = findAssignment(...given);
         if (assignment === null) return null;
         const { leaveUpstream: _, ...rest } = assignment;
         return rest;
       };
-      return together(believingSwarm(), replaced(assignmentModule, { assignmentIn: without }));
+      return together(believingSwarm(), replaced(assignmentModule, { findAssignment: without }));
     },
   },
   {
@@ -331,10 +337,10 @@ export const MUTANTS: readonly Mutant[] = [
     caughtBy: 13,
     seedsMax: 60,
     install: (): Undo => {
-      const { syncOfTerm } = syncModule;
+      const { initialSyncState } = syncModule;
       return replaced(syncModule, {
-        syncOfTerm: (wanted: Parameters<typeof syncOfTerm>[0]) => ({
-          ...syncOfTerm(wanted),
+        initialSyncState: (wanted: Parameters<typeof initialSyncState>[0]) => ({
+          ...initialSyncState(wanted),
           guaranteed: wanted,
         }),
       });
@@ -362,7 +368,7 @@ export const MUTANTS: readonly Mutant[] = [
       const { branchAt } = walModule;
       return replaced(walModule, {
         branchAt: (fork: Position): Branch => ({ ...branchAt(fork), timeline: 1 }),
-        lineageOf: (): Lineage => ({ timeline: 1, history: [] }),
+        lineageOf: (): TimelineLineage => ({ timeline: 1, history: [] }),
       });
     },
   },
@@ -410,16 +416,16 @@ export const MUTANTS: readonly Mutant[] = [
   },
 ];
 
-function needingAll(contract: Contract | null): Contract | null {
+function needingAll(contract: LeaseContract | null): LeaseContract | null {
   if (contract === null) return null;
   const { maySkip: _, ...rest } = contract;
   return rest;
 }
 
-const skippingOne = (contract: Contract | null): Contract | null =>
+const skippingOne = (contract: LeaseContract | null): LeaseContract | null =>
   contract === null || contract.peers.length < 2 ? contract : { ...contract, maySkip: 1 };
 
-function answered(server: ServerView, { state }: View): ServerView {
+function answered(server: ServerView, { state }: ClusterView): ServerView {
   const { report } = server;
   if (report?.obeys == null) return server;
   const obeys = { ...report.obeys, rollCall: state.change?.id ?? null };

@@ -2,10 +2,10 @@
 import * as decideModule from '../../src/core/decide';
 import * as diffModule from '../../src/core/swarm/diff';
 import { type Decision } from '../../src/core/decide';
-import { type Situation } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
 import { currentProcess } from './kernel/virtual-time';
 
-type Observer = (node: string, situation: Situation, decision: Decision) => void;
+type Observer = (node: string, situation: ClusterSnapshot, decision: Decision) => void;
 
 let observer: Observer | null = null;
 
@@ -18,7 +18,7 @@ export function observeDecisions(observe: Observer | null): void {
 export function installProbe(): void {
   const { decide } = decideModule;
   Object.assign(decideModule, {
-    decide: (situation: Situation): Decision => {
+    decide: (situation: ClusterSnapshot): Decision => {
       const decision = decide(situation);
       observer?.(currentProcess()?.host ?? '', situation, decision);
       return decision;
@@ -27,16 +27,18 @@ export function installProbe(): void {
 }
 
 /** Caches service comparisons, which rarely change but would take a quarter of the run time. */
-export function installMemory(): void {
-  const { differences } = diffModule;
+export function installDiffCache(): void {
+  const { diffServiceSpec } = diffModule;
   const known = new WeakMap<object, Map<string, readonly string[]>>();
   Object.assign(diffModule, {
-    differences: (...[desired, seen, ids]: Parameters<typeof differences>): readonly string[] => {
-      if (typeof seen !== 'object' || seen === null) return differences(desired, seen, ids);
+    diffServiceSpec: (
+      ...[desired, seen, ids]: Parameters<typeof diffServiceSpec>
+    ): readonly string[] => {
+      if (typeof seen !== 'object' || seen === null) return diffServiceSpec(desired, seen, ids);
       const answers = known.get(seen) ?? new Map<string, readonly string[]>();
       known.set(seen, answers);
       const question = JSON.stringify([desired, ids]);
-      const answer = answers.get(question) ?? differences(desired, seen, ids);
+      const answer = answers.get(question) ?? diffServiceSpec(desired, seen, ids);
       answers.set(question, answer);
       return answer;
     },

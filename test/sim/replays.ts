@@ -1,7 +1,7 @@
 /** Records entire leadership periods. The production recorder keeps only the most recent part. */
 import sinon from 'sinon';
 import { type Recording } from '../../src/core/memory/recording';
-import { Recorder } from '../../src/operator/cluster/recorder';
+import { DecisionRecorder } from '../../src/operator/cluster/recorder';
 
 interface Reel {
   readonly from: Recording['from'];
@@ -13,21 +13,21 @@ export function recordAll(): {
   readonly recordings: () => readonly Recording[];
   readonly end: () => void;
 } {
-  const reels = new Map<Recorder, Reel>();
-  const reelOf = (recorder: Recorder, from: Recording['from']): Reel => {
+  const reels = new Map<DecisionRecorder, Reel>();
+  const reelOf = (recorder: DecisionRecorder, from: Recording['from']): Reel => {
     const reel = reels.get(recorder) ?? { from, entries: [] };
     reels.set(recorder, reel);
     return reel;
   };
-  const noted = sinon.stub(Recorder.prototype, 'noted').callsFake(function (
-    this: Recorder,
-    ...[before, event, atMs]: Parameters<Recorder['noted']>
+  const noted = sinon.stub(DecisionRecorder.prototype, 'noted').callsFake(function (
+    this: DecisionRecorder,
+    ...[before, event, atMs]: Parameters<DecisionRecorder['noted']>
   ) {
     reelOf(this, before).entries.push({ atMs, event });
   });
-  const decided = sinon.stub(Recorder.prototype, 'decided').callsFake(function (
-    this: Recorder,
-    ...[memory, { rule, because, steps }, situation]: Parameters<Recorder['decided']>
+  const decided = sinon.stub(DecisionRecorder.prototype, 'decided').callsFake(function (
+    this: DecisionRecorder,
+    ...[memory, { rule, because, steps }, situation]: Parameters<DecisionRecorder['decided']>
   ) {
     const { nowMs: atMs, now, newUid, leaderEpoch, image, fingerprints } = situation;
     const given = { now, newUid, leaderEpoch, image, fingerprints };

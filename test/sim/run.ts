@@ -16,8 +16,15 @@ import { SharedData } from './checkers/shared-data';
 import { SinglePrimary } from './checkers/single-primary';
 import { Steadiness } from './checkers/steadiness';
 import { Terms } from './checkers/terms';
-import { beLate, planFaults, someTtlMs, SYNCHRONOUS, type Heal, type Planned } from './faults';
-import { installMemory, installProbe, observeDecisions } from './probe';
+import {
+  setDelayedStandby,
+  planFaults,
+  someTtlMs,
+  SYNCHRONOUS,
+  type Heal,
+  type PlannedFault,
+} from './faults';
+import { installDiffCache, installProbe, observeDecisions } from './probe';
 import { installExchange } from './world/exchange';
 import { onSharedStorage, World, type Tracer } from './world/world';
 import { ReportedLoss } from './checkers/reported-loss';
@@ -81,7 +88,7 @@ export function install(): void {
   installVirtualTime();
   installExchange();
   installProbe();
-  installMemory();
+  installDiffCache();
 }
 
 export async function runSeed(seed: number, options: RunOptions): Promise<Outcome> {
@@ -112,18 +119,18 @@ export async function runSeed(seed: number, options: RunOptions): Promise<Outcom
     }
   });
 
-  await untilWhole(world, SETTLE_MAX_MS, (what) =>
+  await waitForConvergence(world, SETTLE_MAX_MS, (what) =>
     fail('L1', `the cluster did not start: ${what}`),
   );
   const faultsMs = options.faultsMs ?? SAFETY_MS;
   const planned = planFaults(random, faultsMs, options.faults ?? null);
-  if (options.faults === undefined) keepLate(world, random.fork('late'));
-  await suffer(world, random, { planned, forMs: faultsMs });
+  if (options.faults === undefined) scheduleDelayedStandby(world, random.fork('late'));
+  await injectFaults(world, random, { planned, forMs: faultsMs });
   if (options.invariant === undefined || options.invariant === 'L1') {
     // A server that gave a promise or restarted must first wait for one lease duration.
     const hasTree = world.spec.servers.some(({ upstream }) => upstream !== undefined);
     const patienceMs = LIVENESS_MAX_MS + 2 * longestMs + (hasTree ? TREE_MAX_MS : 0);
-    await untilWhole(world, patienceMs, (what) => fail('L1', what));
+    await waitForConvergence(world, patienceMs, (what) => fail('L1', what));
   }
   observeDecisions(null);
   const { eventsRun: events, nowMs: simulatedMs } = world.scheduler;
@@ -144,7 +151,7 @@ const checkersOf = (world: World, isOnlyBusy: boolean): readonly Checker[] => [
   ...(world.spec.sharedStorage === undefined ? [] : [new SharedData(world)]),
 ];
 
-async function untilWhole(
+async function waitForConvergence(
   world: World,
   maxMs: number,
   fail: (what: string) => void,
@@ -165,19 +172,19 @@ async function untilWhole(
  * In some three-server runs, temporarily makes pg3 a delayed standby unless it is the declared
  * primary.
  */
-function keepLate(world: World, random: Random): void {
+function scheduleDelayedStandby(world: World, random: Random): void {
   if (world.spec.servers.length < 3 || !random.chance(LATE_SHARE)) return;
   const beginMs = random.between(0, SAFETY_MS / 2);
   world.trace('fault', () => `pg3 becomes a delayed standby after ${Math.round(beginMs)} ms`);
-  world.scheduler.after(beginMs, () => beLate(world, true));
-  world.scheduler.after(random.between(beginMs, SAFETY_MS), () => beLate(world, false));
+  world.scheduler.after(beginMs, () => setDelayedStandby(world, true));
+  world.scheduler.after(random.between(beginMs, SAFETY_MS), () => setDelayedStandby(world, false));
 }
 
 /** All faults are healed when this returns. */
-async function suffer(
+async function injectFaults(
   world: World,
   random: Random,
-  { planned, forMs: allMs }: { readonly planned: readonly Planned[]; readonly forMs: number },
+  { planned, forMs: allMs }: { readonly planned: readonly PlannedFault[]; readonly forMs: number },
 ): Promise<void> {
   const open = new Set<Heal>();
   const beganMs = world.scheduler.nowMs;

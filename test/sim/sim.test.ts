@@ -4,8 +4,8 @@
  * seed. `npm test` runs 100 seeds, which differ between runs.
  */
 import { expect } from 'chai';
-import { isSame, replay } from '../../src/core/memory/recording';
-import { harvest } from './farm';
+import { matchesRecordedDecision, replay } from '../../src/core/memory/recording';
+import { runSeedsInParallel } from './farm';
 import { recordAll } from './replays';
 import { runSeed } from './run';
 
@@ -38,12 +38,14 @@ describe('simulated clusters', () => {
     recorder.end();
     const decisions = recorder.recordings().flatMap(replay);
     expect(decisions.length).to.be.greaterThan(100);
-    expect(decisions.filter((each) => !isSame(each)).slice(0, 3)).to.deep.equal([]);
+    expect(decisions.filter((each) => !matchesRecordedDecision(each)).slice(0, 3)).to.deep.equal(
+      [],
+    );
   }).timeout(10 * MINUTE);
 
   it(`satisfy S1 to S8 and L1 with ${String(SEEDS)} seeds`, async () => {
     const onViolation = (): void => undefined;
-    const { violations, seeds } = await harvest({
+    const { violations, seeds } = await runSeedsInParallel({
       from: FROM,
       seeds: SEEDS,
       servers: null,

@@ -1,19 +1,19 @@
 /** Fake CLI dependencies, backed by an in-memory store and a simulated cluster. */
 import { Readable } from 'node:stream';
-import { examineSwarm, type Reader } from '../../src/adapters/swarm/examine';
-import { type Images } from '../../src/adapters/swarm/images';
+import { collectSwarmDiagnostics, type DockerReader } from '../../src/adapters/swarm/diagnostics';
+import { type ImageClient } from '../../src/adapters/swarm/images';
 import { version } from '../../src/adapters/version';
 import { OperatingError } from '../../src/core/errors';
 import { type HistoryEntry } from '../../src/core/history';
 import { specRecordName, stateRecordName } from '../../src/core/names';
-import { type NodeSeen, type SwarmSeen } from '../../src/core/observation';
-import { type Situation } from '../../src/core/situation';
+import { type ObservedNode, type ObservedSwarm } from '../../src/core/observation';
+import { type ClusterSnapshot } from '../../src/core/situation';
 import { type Spec } from '../../src/core/spec/spec';
 import { type ClusterState } from '../../src/core/state';
-import { plain, type Output } from '../../src/cli/text/output';
+import { plainTextStyler, type CliOutput } from '../../src/cli/text/output';
 import {
   type CliPorts,
-  type Fact,
+  type SupportBundleQuery,
   type OperatorClient,
   type SwarmAccess,
 } from '../../src/cli/ports';
@@ -24,18 +24,18 @@ import { empty, settle, withSwarm } from './world';
 /** The CLI's clock is two minutes later than the model's clock. */
 const NOW = new Date('2026-01-01T00:12:00.000Z');
 
-const NODES: readonly NodeSeen[] = [
+const NODES: readonly ObservedNode[] = [
   node({ id: 'id-n1', hostname: 'n1', address: '192.0.2.1', labels: { pgswarm: 'here' } }),
   node({ id: 'id-n2', hostname: 'n2', address: '192.0.2.2' }),
   node({ id: 'id-n3', hostname: 'n3', address: '192.0.2.3', labels: { rack: 'c' } }),
 ];
 
 /** Simulates a cluster on these nodes until it matches its spec. */
-export const running = (spec: Spec): Situation =>
+export const running = (spec: Spec): ClusterSnapshot =>
   settle(withSwarm(empty(spec), { nodes: NODES })).situation;
 
 /** Records stdout and stderr interleaved, as they would appear in a terminal. */
-export function recordingOutput(answer: string | null = null): Output & { text(): string } {
+export function recordingOutput(answer: string | null = null): CliOutput & { text(): string } {
   const lines: string[] = [];
   return {
     isTerminal: false,
@@ -43,7 +43,7 @@ export function recordingOutput(answer: string | null = null): Output & { text()
     note: (text) => void lines.push(text),
     redraw: (text) => void lines.push(text),
     ask: () => Promise.resolve(answer),
-    paint: plain,
+    paint: plainTextStyler,
     text: () => lines.join('\n'),
   };
 }
@@ -51,7 +51,7 @@ export function recordingOutput(answer: string | null = null): Output & { text()
 export interface World {
   readonly store: MemoryStore;
   /** Null simulates an unreachable operator. */
-  readonly situation: Situation | null;
+  readonly situation: ClusterSnapshot | null;
   /** The logs, keyed by service name. */
   readonly logs?: Readonly<Record<string, string>>;
   /** Returns the stored event history. If omitted, history requests fail. */
@@ -60,18 +60,18 @@ export interface World {
   /** The Docker secrets, keyed by name. */
   readonly secrets?: Map<string, string>;
   /** The Docker API for `doctor` and `init`. If omitted, their queries fail. */
-  readonly docker?: Reader;
+  readonly docker?: DockerReader;
   /** The environment variables of each local image. */
   readonly images?: Readonly<Record<string, readonly string[]>>;
   /** Advances the simulation between two status requests. If omitted, the cluster never changes. */
-  readonly acts?: (situation: Situation) => Situation;
+  readonly acts?: (situation: ClusterSnapshot) => ClusterSnapshot;
 }
 
 /** Advances the simulation until no work remains. */
-export const acts = (situation: Situation): Situation => settle(situation).situation;
+export const acts = (situation: ClusterSnapshot): ClusterSnapshot => settle(situation).situation;
 
 /** Creates a clock whose pauses return immediately. */
-function hasty(): CliPorts['clock'] {
+function createInstantClock(): CliPorts['clock'] {
   let nowMs = 0;
   return {
     monotonicMs: () => nowMs,
@@ -82,7 +82,7 @@ function hasty(): CliPorts['clock'] {
   };
 }
 
-const EMPTY_SWARM: SwarmSeen = {
+const EMPTY_SWARM: ObservedSwarm = {
   seenAtMs: 0,
   nodes: NODES,
   services: [],
@@ -92,7 +92,7 @@ const EMPTY_SWARM: SwarmSeen = {
 };
 
 /** Creates a Swarm that runs this cluster. Null creates an empty Swarm without an operator. */
-export async function world(situation: Situation | null): Promise<World> {
+export async function world(situation: ClusterSnapshot | null): Promise<World> {
   const store = new MemoryStore();
   if (situation !== null) {
     const { cluster } = situation.record.spec;
@@ -103,7 +103,7 @@ export async function world(situation: Situation | null): Promise<World> {
 }
 
 /** Advances the simulation from the stored state, which includes changes made by CLI commands. */
-async function actOn({ store, acts }: World, situation: Situation): Promise<Situation> {
+async function actOn({ store, acts }: World, situation: ClusterSnapshot): Promise<ClusterSnapshot> {
   const record = await store.read<ClusterState>(stateRecordName(situation.record.spec.cluster));
   if (acts === undefined || record === null) return situation;
   const after = acts({ ...situation, state: record.value });
@@ -119,7 +119,7 @@ function framed(text: string | undefined): Promise<NodeJS.ReadableStream> | unde
   return Promise.resolve(Readable.from([Buffer.concat([header, Buffer.from(text)])]));
 }
 
-const FACTS: readonly Fact[] = [
+const FACTS: readonly SupportBundleQuery[] = [
   { name: 'version', collect: () => Promise.resolve({ Version: '26.1.5' }) },
   {
     name: 'info',
@@ -127,7 +127,7 @@ const FACTS: readonly Fact[] = [
   },
 ];
 
-export function portsOf(world: World, output: Output): CliPorts {
+export function portsOf(world: World, output: CliOutput): CliPorts {
   const { store, credentials, history, secrets } = world;
   let { situation } = world;
   const silent = (): Promise<never> =>
@@ -137,7 +137,7 @@ export function portsOf(world: World, output: Output): CliPorts {
   const noSwarm = (): never => {
     throw new OperatingError('refused', 'NoSwarm', 'There is no Swarm here.');
   };
-  const find: Images['find'] = (name) => {
+  const find: ImageClient['find'] = (name) => {
     const environment = world.images?.[name];
     const seen = { createdAt: '', layers: [], environment: environment ?? [] };
     return Promise.resolve(environment === undefined ? null : seen);
@@ -164,7 +164,7 @@ export function portsOf(world: World, output: Output): CliPorts {
     createSecret: (name, value) => Promise.resolve(void secrets?.set(name, value)),
     attachedTo: () => Promise.resolve(null),
     installation: noSwarm,
-    images: () => ({ find }) as unknown as Images,
+    images: () => ({ find }) as unknown as ImageClient,
     observe: (cluster) => {
       const seen = situation?.observation.swarm ?? EMPTY_SWARM;
       const isOwn = situation?.record.spec.cluster === cluster;
@@ -173,9 +173,16 @@ export function portsOf(world: World, output: Output): CliPorts {
     operatorImage: () => Promise.resolve('pgswarm:test'),
     serviceLog: (service) => framed(world.logs?.[service]) ?? silent(),
     facts: () => Promise.resolve(FACTS),
-    examine: () => examineSwarm(world.docker ?? { get: silent }),
+    examine: () => collectSwarmDiagnostics(world.docker ?? { get: silent }),
     execute: silent,
   };
   const { signal } = new AbortController();
-  return { output, connect: () => access, signal, now: () => NOW, user: 'ada', clock: hasty() };
+  return {
+    output,
+    connect: () => access,
+    signal,
+    now: () => NOW,
+    user: 'ada',
+    clock: createInstantClock(),
+  };
 }

@@ -5,7 +5,7 @@
 import { gapOfAll, merged, twoWriters, type TwoWriters } from './history';
 import { parseLibpqUri } from './libpq-uri';
 import { raceForSession, serverOf } from './race';
-import { StubbornClient, type StubbornOptions } from './stubborn-client';
+import { PinnedClient, type PinnedClientOptions } from './stubborn-client';
 import { Writer, type WriterOptions } from './writer';
 import { countOf, gapsIn, type Attempt, type Gap } from './writes';
 
@@ -17,7 +17,7 @@ export interface ClientOptions {
   /** Longer timeouts for a busy machine. They increase the measured downtime. */
   readonly patience?: Pick<WriterOptions, 'connectTimeoutMs' | 'answerTimeoutMs'>;
   /** Options for the pinned client, or null to run without it. */
-  readonly stubborn: Pick<StubbornOptions, 'daemon' | 'image' | 'beside'> | null;
+  readonly stubborn: Pick<PinnedClientOptions, 'daemon' | 'image' | 'beside'> | null;
 }
 
 /** The outcome of all writes. */
@@ -40,7 +40,7 @@ const impatience = { intervalMs: 10, connectTimeoutMs: 300, answerTimeoutMs: 100
 export class WritingClient {
   readonly #options: ClientOptions;
   readonly #writers: readonly Writer[];
-  #stubborn: StubbornClient | null = null;
+  #stubborn: PinnedClient | null = null;
 
   constructor(options: ClientOptions) {
     this.#options = options;
@@ -143,17 +143,17 @@ export class WritingClient {
     }
   }
 
-  #clients(): (Writer | StubbornClient)[] {
+  #clients(): (Writer | PinnedClient)[] {
     return this.#stubborn === null ? [...this.#writers] : [...this.#writers, this.#stubborn];
   }
 
-  async #stay(): Promise<StubbornClient | null> {
+  async #stay(): Promise<PinnedClient | null> {
     const { stubborn, table } = this.#options;
     const { server } = this;
     if (stubborn === null || server === null) return null;
     const uri = parseLibpqUri(this.#options.uri);
     const hosts = uri.hosts.filter((host) => serverOf(host) === server);
-    return StubbornClient.start({ ...stubborn, table, uri: { ...uri, hosts } });
+    return PinnedClient.start({ ...stubborn, table, uri: { ...uri, hosts } });
   }
 }
 

@@ -1,4 +1,4 @@
-import { messageOf, OperatingError } from '../../src/core/errors';
+import { errorMessage, OperatingError } from '../../src/core/errors';
 
 /** Returns the OperatingError that the promise rejects with. Any other outcome fails the test. */
 export async function failureOf(effect: Promise<unknown>): Promise<OperatingError> {
@@ -6,7 +6,7 @@ export async function failureOf(effect: Promise<unknown>): Promise<OperatingErro
     await effect;
   } catch (error) {
     if (error instanceof OperatingError) return error;
-    throw new Error(`not an operating error: ${messageOf(error)}`, { cause: error });
+    throw new Error(`not an operating error: ${errorMessage(error)}`, { cause: error });
   }
   throw new Error('expected the operation to fail, but it succeeded');
 }

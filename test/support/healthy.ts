@@ -1,7 +1,7 @@
 /** A cluster whose servers report recent, positive evidence for every condition. */
 import { type BackupSummary } from '../../src/core/backup/task';
 import { type ArchiveReport, type Report } from '../../src/core/protocol';
-import { type Situation } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
 import { type WorkerReport } from '../../src/core/workers';
 import { running, withReport, withState } from './world';
 
@@ -50,10 +50,12 @@ export const WORKERS: readonly WorkerReport[] = [
   'off-site-wal',
 ].map((name) => ({ name, lastSuccessAgeMs: 500, failure: null }));
 
-export const withReports = (situation: Situation, changes: Partial<Report> | null): Situation =>
-  withReport(withReport(situation, 'pg1', changes), 'pg2', changes);
+export const withReports = (
+  situation: ClusterSnapshot,
+  changes: Partial<Report> | null,
+): ClusterSnapshot => withReport(withReport(situation, 'pg1', changes), 'pg2', changes);
 
-export function healthy(): Situation {
+export function healthy(): ClusterSnapshot {
   const nightly = { schedule: '0 3 * * *', timeZone: 'UTC', server: null };
   const pair = running({
     tls: { mode: 'offered', secret: 'orders-tls' },

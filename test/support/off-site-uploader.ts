@@ -7,19 +7,22 @@ import { Readable } from 'node:stream';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { createLogger } from 'winston';
 import { type ListedObject, type ObjectStore } from '../../src/adapters/remote/object-store';
-import { Remote } from '../../src/adapters/remote/remote';
-import { nameOfSegment, parseWalFile } from '../../src/core/archive/wal-files';
+import { OffSiteRepository } from '../../src/adapters/remote/off-site-repository';
+import { formatSegmentName, parseWalFile } from '../../src/core/archive/wal-files';
 import { OperatingError } from '../../src/core/errors';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
-import { type RemoteReport } from '../../src/core/protocol';
-import { type DrillSuspects, type TimedPosition } from '../../src/core/remote/report';
+import { type OffSiteReport } from '../../src/core/protocol';
+import { type DrillDamagedParts, type TimedPosition } from '../../src/core/remote/report';
 import {
   historyFile,
   parseTimelineHistory,
-  type Histories,
+  type TimelineHistories,
 } from '../../src/core/replication/timelines';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
-import { RemoteCopies, type RemoteCopiesOptions } from '../../src/instance/remote/remote-copies';
+import {
+  OffSiteUploader,
+  type OffSiteUploaderOptions,
+} from '../../src/instance/remote/off-site-uploader';
 import { Supervisor } from '../../src/instance/workers/supervisor';
 
 export const SEGMENT_BYTES = 1024 ** 2;
@@ -110,16 +113,16 @@ export class Uploader {
   });
   readonly backups = new Map<string, { description: Buffer; data: Buffer; sha256: string }>();
   clusterUid = 'first';
-  drill: DrillSuspects | undefined;
+  drill: DrillDamagedParts | undefined;
   repairedAtMs = 0;
   keep: number | null = null;
   primary: TimedPosition = { timeline: 1, lsn: lsnAt(1), at: new Date(0).toISOString() };
-  #histories: Histories = {};
-  #copies: RemoteCopies | null = null;
+  #histories: TimelineHistories = {};
+  #copies: OffSiteUploader | null = null;
   readonly #local = {
     database: DATABASE,
     isQuiet: false,
-    segmentInUse: null as RemoteCopiesOptions['archive']['segmentInUse'],
+    segmentInUse: null as OffSiteUploaderOptions['archive']['segmentInUse'],
     bring: this.archive.get.bind(this.archive),
     stored: async () => {
       await this.archive.open();
@@ -138,7 +141,7 @@ export class Uploader {
     this.stop();
     const log = createLogger({ silent: true });
     const supervisor = new Supervisor(log);
-    this.#copies = new RemoteCopies({
+    this.#copies = new OffSiteUploader({
       cluster: 'orders',
       archive: this.#local,
       backups: {
@@ -163,7 +166,7 @@ export class Uploader {
       supervisor: {
         start: (worker) => supervisor.start({ ...worker, intervalMs: 10, maxBackoffMs: 10 }),
       },
-      connect: async () => await Promise.resolve(new Remote(store, keys)),
+      connect: async () => await Promise.resolve(new OffSiteRepository(store, keys)),
       spoolDirectory: this.directory,
       listEveryMs,
       openEveryMs: 0,
@@ -225,7 +228,7 @@ export class Uploader {
   }
 
   /** Exchanges heartbeats until the report satisfies the predicate. */
-  async until(isExpected: (report: RemoteReport) => boolean): Promise<RemoteReport> {
+  async until(isExpected: (report: OffSiteReport) => boolean): Promise<OffSiteReport> {
     for (const endsAtMs = performance.now() + 20_000; ;) {
       const { clusterUid, primary, keep } = this;
       this.#copies!.follow({
@@ -246,12 +249,12 @@ export class Uploader {
     }
   }
 
-  async untilCurrent(): Promise<RemoteReport> {
+  async untilCurrent(): Promise<OffSiteReport> {
     return await this.until(({ store }) => store?.restorableUntil === this.primary.at);
   }
 
   /** Waits for a listing that starts after this call. */
-  async untilListed(): Promise<RemoteReport> {
+  async untilListed(): Promise<OffSiteReport> {
     const calledAtMs = performance.now();
     return await this.until(
       ({ store }) => performance.now() - (store?.listingAgeMs ?? Infinity) > calledAtMs + 10,
@@ -259,7 +262,7 @@ export class Uploader {
   }
 
   #nameOf(number: number): string {
-    return nameOfSegment({ timeline: this.primary.timeline, number }, SEGMENT_BYTES);
+    return formatSegmentName({ timeline: this.primary.timeline, number }, SEGMENT_BYTES);
   }
 
   async #archiveFile(name: string, content: Buffer): Promise<void> {

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { load } from 'js-yaml';
-import { validate } from '../../src/adapters/files/documents';
+import { validateDocument } from '../../src/adapters/files/documents';
 import { recordFolder } from '../contract/recorded';
 import { RELEASES } from './releases';
 
@@ -88,7 +88,7 @@ export function editOf({ path, schema }: SchemaField): readonly [before: unknown
   );
 }
 
-const isValid = (document: unknown): boolean => validate(document).spec !== null;
+const isValid = (document: unknown): boolean => validateDocument(document).spec !== null;
 
 /** Replaces each `*` with the keys that exist in the document. */
 function expand(node: unknown, [key, ...rest]: readonly string[]): readonly (readonly string[])[] {

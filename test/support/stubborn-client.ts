@@ -16,7 +16,7 @@ import { serverOf } from './race';
 import { type Line } from './stubborn-agent';
 import { type Attempt } from './writes';
 
-export interface StubbornOptions {
+export interface PinnedClientOptions {
   readonly daemon: Docker;
   /** The container whose network namespace the client shares. */
   readonly beside: string;
@@ -32,8 +32,8 @@ const startMaxMs = 20_000;
 const clockOffsetMs = Number(process.hrtime.bigint()) / 1e6 - performance.now();
 let started = 0;
 
-export class StubbornClient {
-  readonly #options: StubbornOptions;
+export class PinnedClient {
+  readonly #options: PinnedClientOptions;
   readonly #server: string;
   /** Distinguishes this client's rows from those of other clients. */
   readonly run: string;
@@ -41,7 +41,7 @@ export class StubbornClient {
   readonly #child: ChildProcessByStdio<Writable, Readable, null>;
   readonly #attempts: Attempt[] = [];
 
-  private constructor(options: StubbornOptions, program: string) {
+  private constructor(options: PinnedClientOptions, program: string) {
     this.#options = options;
     const [host] = options.uri.hosts;
     if (host === undefined) throw new Error('the pinned client requires a server');
@@ -60,10 +60,10 @@ export class StubbornClient {
   }
 
   /** Starts the client and resolves after its first write attempt. */
-  static async start(options: StubbornOptions): Promise<StubbornClient> {
+  static async start(options: PinnedClientOptions): Promise<PinnedClient> {
     const source = await readFile(join(__dirname, 'stubborn-agent.ts'), 'utf8');
     const compilerOptions = { module: ModuleKind.CommonJS, target: ScriptTarget.ES2022 };
-    const client = new StubbornClient(
+    const client = new PinnedClient(
       options,
       transpileModule(source, { compilerOptions }).outputText,
     );

@@ -1,8 +1,8 @@
 /** Builders for Swarm objects, so that each test specifies only the relevant fields. */
-import { desiredObjects, type DesiredFrom } from '../../src/core/swarm/desired';
-import { type NodeSeen } from '../../src/core/observation';
+import { desiredObjects, type DesiredObjectInputs } from '../../src/core/swarm/desired';
+import { type ObservedNode } from '../../src/core/observation';
 import { type Spec } from '../../src/core/spec/spec';
-import { type ServiceSpecDesired } from '../../src/core/steps';
+import { type DesiredServiceSpec } from '../../src/core/steps';
 
 export function spec(changes: Partial<Spec> = {}): Spec {
   return {
@@ -33,7 +33,7 @@ export function spec(changes: Partial<Spec> = {}): Spec {
   };
 }
 
-export const surroundings: DesiredFrom = {
+export const surroundings: DesiredObjectInputs = {
   uid: 'uid-1',
   image: 'pgswarm:dev',
   nodeIds: { pg1: 'node1', pg2: 'node2' },
@@ -41,11 +41,11 @@ export const surroundings: DesiredFrom = {
   first: null,
 };
 
-export function serviceSpec(changes: Partial<Spec> = {}): ServiceSpecDesired {
+export function serviceSpec(changes: Partial<Spec> = {}): DesiredServiceSpec {
   return desiredObjects(spec(changes), surroundings).services[0]!.spec;
 }
 
-export function node(changes: Partial<NodeSeen> & { readonly id: string }): NodeSeen {
+export function node(changes: Partial<ObservedNode> & { readonly id: string }): ObservedNode {
   return {
     hostname: changes.id,
     labels: {},

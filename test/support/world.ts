@@ -1,8 +1,8 @@
 /** Builders for simulated clusters. Unspecified values default to a healthy two-server cluster. */
-import { afterInstances, afterStep } from '../../src/core/model';
+import { simulateInstances, simulateStep } from '../../src/core/model';
 import { decide, type Decision } from '../../src/core/decide';
 import { type Report } from '../../src/core/protocol';
-import { type Situation } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
 import { type Spec } from '../../src/core/spec/spec';
 import { type ClusterState } from '../../src/core/state';
 
@@ -38,7 +38,7 @@ export function spec(changes: Partial<Spec> = {}): Spec {
 }
 
 /** Returns an empty three-node Swarm with a newly applied spec. */
-export function empty(changes: Partial<Spec> = {}): Situation {
+export function empty(changes: Partial<Spec> = {}): ClusterSnapshot {
   const nodes = ['n1', 'n2', 'n3'].map((hostname, index) => ({
     id: `id-${hostname}`,
     hostname,
@@ -82,25 +82,28 @@ export function empty(changes: Partial<Spec> = {}): Situation {
 }
 
 /** Simulates one decision of the operator and the instance managers' response. */
-export function round(situation: Situation): { situation: Situation; decision: Decision } {
+export function round(situation: ClusterSnapshot): {
+  situation: ClusterSnapshot;
+  decision: Decision;
+} {
   const decision = decide(situation);
-  const applied = decision.steps.reduce(afterStep, situation);
-  return { situation: afterInstances(applied).situation, decision };
+  const applied = decision.steps.reduce(simulateStep, situation);
+  return { situation: simulateInstances(applied).situation, decision };
 }
 
 /** Applies only the first step of the next decision, which must write the state record. */
-export function afterRecord(situation: Situation): Situation {
+export function afterRecord(situation: ClusterSnapshot): ClusterSnapshot {
   const { steps, rule, because } = decide(situation);
   if (steps[0]?.kind !== 'record')
     throw new Error(`${rule} did not write the state record: ${because}`);
-  return afterStep(situation, steps[0]);
+  return simulateStep(situation, steps[0]);
 }
 
 /** Simulates rounds until nothing changes, and calls `visit` for each round. */
 export function settle(
-  situation: Situation,
-  visit: (situation: Situation, decision: Decision) => void = () => undefined,
-): { situation: Situation; decision: Decision } {
+  situation: ClusterSnapshot,
+  visit: (situation: ClusterSnapshot, decision: Decision) => void = () => undefined,
+): { situation: ClusterSnapshot; decision: Decision } {
   let now = situation;
   for (let count = 0; count < 100; count += 1) {
     const next = round(now);
@@ -112,25 +115,29 @@ export function settle(
 }
 
 /** Returns a running cluster with the primary pg1 and the streaming standby pg2. */
-export const running = (changes: Partial<Spec> = {}): Situation => settle(empty(changes)).situation;
+export const running = (changes: Partial<Spec> = {}): ClusterSnapshot =>
+  settle(empty(changes)).situation;
 
-export function withSpec(situation: Situation, changes: Partial<Spec>): Situation {
+export function withSpec(situation: ClusterSnapshot, changes: Partial<Spec>): ClusterSnapshot {
   const { record } = situation;
   const generation = record.generation + 1;
   return { ...situation, record: { ...record, generation, spec: { ...record.spec, ...changes } } };
 }
 
-export function withState(situation: Situation, changes: Partial<ClusterState>): Situation {
+export function withState(
+  situation: ClusterSnapshot,
+  changes: Partial<ClusterState>,
+): ClusterSnapshot {
   if (situation.state === null) throw new Error('there is no state yet');
   return { ...situation, state: { ...situation.state, ...changes } };
 }
 
 /** Changes a server's report. Null removes the report. */
 export function withReport(
-  situation: Situation,
+  situation: ClusterSnapshot,
   server: string,
   changes: Partial<Report> | null,
-): Situation {
+): ClusterSnapshot {
   const { observation, nowMs } = situation;
   const { [server]: before, ...others } = observation.reports;
   if (changes === null) return { ...situation, observation: { ...observation, reports: others } };
@@ -141,9 +148,9 @@ export function withReport(
 }
 
 export function withSwarm(
-  situation: Situation,
-  changes: Partial<NonNullable<Situation['observation']['swarm']>>,
-): Situation {
+  situation: ClusterSnapshot,
+  changes: Partial<NonNullable<ClusterSnapshot['observation']['swarm']>>,
+): ClusterSnapshot {
   const { observation } = situation;
   if (observation.swarm === null) throw new Error('the Swarm has not been observed');
   return {
@@ -166,7 +173,7 @@ export const stoppedReport = (clusterState: string, endLsn = '0/3000000'): Repor
 
 /** Returns the situation in each phase of a switchover to pg2. */
 export function switchover(): Readonly<
-  Record<'pair' | 'asked' | 'checkpointing' | 'stopping' | 'promoting', Situation>
+  Record<'pair' | 'asked' | 'checkpointing' | 'stopping' | 'promoting', ClusterSnapshot>
 > {
   const pair = running();
   const asked = withSpec(pair, { primary: 'pg2' });

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import { buildProgram } from '../../src/cli/program';
-import { NOWHERE } from '../../src/cli/reference';
+import { NOOP_CLI_PORTS } from '../../src/cli/reference';
 import { PAGES, readPage } from '../support/doc-pages';
 
 /** Container entry points, which are not CLI commands. */
 const PROGRAMS = ['operator', 'instance'];
-const { commands } = buildProgram(NOWHERE, () => undefined);
+const { commands } = buildProgram(NOOP_CLI_PORTS, () => undefined);
 
 /** Extracts commands from code blocks and inline code. */
 function commandLines(text: string): readonly string[] {

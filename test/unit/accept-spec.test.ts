@@ -3,11 +3,15 @@ import { OperatingError } from '../../src/core/errors';
 import { specRecordName, stateRecordName } from '../../src/core/names';
 import { type Spec, type SpecRecord } from '../../src/core/spec/spec';
 import { initialState } from '../../src/core/state';
-import { acceptSpec, otherClusters, type SpecOffer } from '../../src/operator/accept-spec';
+import {
+  acceptSpec,
+  listExistingClusters,
+  type SpecSubmission,
+} from '../../src/operator/accept-spec';
 import { MemoryStore } from '../support/memory-store';
 import { spec } from '../support/world';
 
-const offer = (changes: Partial<Spec> = {}, digest: string | null = null): SpecOffer => ({
+const offer = (changes: Partial<Spec> = {}, digest: string | null = null): SpecSubmission => ({
   spec: spec(changes),
   document: {},
   source: { kind: 'apply', by: 'test' },
@@ -61,8 +65,8 @@ describe('accepting a spec', () => {
 
   it('lists the other clusters for cross-cluster validation', async () => {
     await acceptSpec(store, offer());
-    expect(await otherClusters(store)).to.have.length(1);
-    expect((await otherClusters(store))[0]).to.include({
+    expect(await listExistingClusters(store)).to.have.length(1);
+    expect((await listExistingClusters(store))[0]).to.include({
       cluster: 'orders',
       subnet: '10.0.200.0/24',
     });
@@ -70,9 +74,9 @@ describe('accepting a spec', () => {
 
   it('includes their PostgreSQL version once they are initialized', async () => {
     await acceptSpec(store, offer());
-    expect((await otherClusters(store))[0]).not.to.have.property('dataVersion');
+    expect((await listExistingClusters(store))[0]).not.to.have.property('dataVersion');
     const state = { ...initialState('orders', 'u1', 1), systemIdentifier: '7' };
     await store.create(stateRecordName('orders'), state);
-    expect((await otherClusters(store))[0]).to.include({ dataVersion: 17 });
+    expect((await listExistingClusters(store))[0]).to.include({ dataVersion: 17 });
   });
 });

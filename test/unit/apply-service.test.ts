@@ -6,8 +6,8 @@ import { expect } from 'chai';
 import { NO_CREDENTIALS } from '../../src/adapters/registry-credentials';
 import { applyStep } from '../../src/adapters/swarm/apply';
 import { Docker } from '../../src/adapters/swarm/docker';
-import { registryOf } from '../../src/core/swarm/image-name';
-import { type ServiceSpecDesired } from '../../src/core/steps';
+import { imageRegistry } from '../../src/core/swarm/image-name';
+import { type DesiredServiceSpec } from '../../src/core/steps';
 import { failureOf } from '../support/failure';
 import { serviceSpec } from '../support/swarm-objects';
 
@@ -17,8 +17,8 @@ describe('creating and updating a service', () => {
   let server: Server;
   let docker: Docker;
   let driver: string;
-  let seen: ServiceSpecDesired;
-  let written: ServiceSpecDesired;
+  let seen: DesiredServiceSpec;
+  let written: DesiredServiceSpec;
   /** The X-Registry-Auth header of the last write. */
   let sent: string | undefined;
 
@@ -34,7 +34,7 @@ describe('creating and updating a service', () => {
       if (method === 'POST') {
         sent = request.headers['x-registry-auth'] as string | undefined;
         void text(request).then((body) => {
-          written = JSON.parse(body) as ServiceSpecDesired;
+          written = JSON.parse(body) as DesiredServiceSpec;
           answer({ ID: 's' });
         });
       } else if (path.startsWith('/networks')) answer([{ Id: named(url), Name: named(url) }]);
@@ -52,11 +52,11 @@ describe('creating and updating a service', () => {
   beforeEach(() => (driver = 'json-file'));
 
   const authFor = (image: string): string | null =>
-    registryOf(image) === 'r.example.com' ? 'login' : null;
-  const service = (spec: ServiceSpecDesired) => ({ name: spec.Name, server: 'pg1', spec });
-  const create = (spec: ServiceSpecDesired): Promise<void> =>
+    imageRegistry(image) === 'r.example.com' ? 'login' : null;
+  const service = (spec: DesiredServiceSpec) => ({ name: spec.Name, server: 'pg1', spec });
+  const create = (spec: DesiredServiceSpec): Promise<void> =>
     applyStep(docker, { kind: 'create-service', service: service(spec) }, () => null, authFor);
-  const update = async (spec: ServiceSpecDesired): Promise<void> => {
+  const update = async (spec: DesiredServiceSpec): Promise<void> => {
     const found = { id: 's', version: 1, differences: [] };
     await applyStep(
       docker,

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { chooseBackup, type RestorableArchive } from '../../src/core/archive/choose-backup';
 import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
 import { parseTarget, type TargetDocument } from '../../src/core/restore/target';
-import { archive, backup, HOUR_MS, left, MORNING_MS, position } from './archive-world';
+import { archive, backup, HOUR_MS, timelineEnd, MORNING_MS, position } from './archive-world';
 
 const hour = (hours: number): string => new Date(MORNING_MS + hours * HOUR_MS).toISOString();
 
@@ -21,13 +21,13 @@ const FAILOVER = {
   ...WORLD,
   inventory: archive([1, 0, 12], [2, 10, 20]),
   backups: [backup('a', 1), backup('b', 4), backup('old', 9.5)],
-  histories: { 2: [left(1, 10.5)] },
+  histories: { 2: [timelineEnd(1, 10.5)] },
 };
 const BRANCHED = {
   ...WORLD,
   inventory: archive([1, 0, 9], [2, 10, 20], [3, 5, 8]),
   backups: [backup('a', 1), backup('b', 6), backup('c', 12, { timeline: 2 })],
-  histories: { 2: [left(1, 10.5)], 3: [left(1, 5.5)] },
+  histories: { 2: [timelineEnd(1, 10.5)], 3: [timelineEnd(1, 5.5)] },
 };
 
 const RANGE =

@@ -1,13 +1,13 @@
 import { expect } from 'chai';
 import {
   findGap,
-  isLasting,
+  isPersistentGap,
   trackGap,
-  type ComparedArchive,
+  type GapCheckInput,
   type TrackedGap,
 } from '../../src/core/archive/gap';
 import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
-import { archive, left, position } from './archive-world';
+import { archive, timelineEnd, position } from './archive-world';
 
 const BACKUP = {
   id: 'a',
@@ -19,7 +19,7 @@ const BACKUP = {
   stoppedAtMs: 0,
   hasOwnWal: true,
 };
-type Course = (step: number) => Partial<ComparedArchive>;
+type Course = (step: number) => Partial<GapCheckInput>;
 
 /** The file that is reported after 90 seconds. */
 function reported(course: Course, isPaused = false): string | null {
@@ -36,7 +36,7 @@ function reported(course: Course, isPaused = false): string | null {
     });
     tracked = trackGap(tracked, gap, { nowMs: step * 10_000, isPaused });
   }
-  return isLasting(tracked) ? tracked.file : null;
+  return isPersistentGap(tracked) ? tracked.file : null;
 }
 
 describe('a persistent gap in one archive', () => {
@@ -51,7 +51,11 @@ describe('a persistent gap in one archive', () => {
       () => ({ inventory: archive([1, 0, 63]) }),
       '000000010000000000000040',
     ],
-    ['a lost history file', () => ({ histories: { 2: [left(1, 65.5)] } }), '00000002.history'],
+    [
+      'a lost history file',
+      () => ({ histories: { 2: [timelineEnd(1, 65.5)] } }),
+      '00000002.history',
+    ],
     ['a complete archive', () => ({}), null],
     ['WAL before the oldest backup', () => ({ inventory: archive([1, 32, 64]) }), null],
     ['a standby that fetches old WAL', (step) => ({ inventory: archive([1, 0, step]) }), null],

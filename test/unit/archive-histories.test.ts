@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { historiesFolder } from '../../src/core/postgres/settings';
-import { KnownHistories } from '../../src/instance/archive/histories';
+import { timelineHistoryDirectory } from '../../src/core/postgres/settings';
+import { TimelineHistoryCache } from '../../src/instance/archive/histories';
 
 const FILE = { kind: 'history', timeline: 2 } as const;
 const TEXT = '1\t0/5000000\tno recovery target specified\n';
@@ -14,14 +14,14 @@ describe('the timeline history cache', () => {
   let root: string;
   let socket: string;
   let path: string;
-  let histories: KnownHistories;
+  let histories: TimelineHistoryCache;
 
   beforeEach(() => {
     root = mkdtempSync(join(tmpdir(), 'pgswarm-histories-'));
     socket = join(root, 'wal');
     path = join(root, '00000002.history');
     writeFileSync(path, TEXT);
-    histories = new KnownHistories({
+    histories = new TimelineHistoryCache({
       ...{ socket, spoolDirectory: root, peers: { holdings: [] } },
       log: createLogger({ silent: true }),
     });
@@ -30,21 +30,21 @@ describe('the timeline history cache', () => {
   afterEach(() => rmSync(root, { recursive: true, force: true }));
 
   const given = (): string =>
-    readFileSync(join(historiesFolder(socket), '00000002.history'), 'utf8');
+    readFileSync(join(timelineHistoryDirectory(socket), '00000002.history'), 'utf8');
 
   it("caches a history only after writing PostgreSQL's copy, so that a failed write is retried", async () => {
-    const failure = await histories.learn(FILE, path).catch(String);
+    const failure = await histories.load(FILE, path).catch(String);
     expect(failure).to.include('ENOENT');
     expect(histories.own).to.deep.equal({});
-    mkdirSync(historiesFolder(socket));
-    await histories.learn(FILE, path);
+    mkdirSync(timelineHistoryDirectory(socket));
+    await histories.load(FILE, path);
     expect(given()).to.equal(TEXT);
     expect(Object.keys(histories.own)).to.deep.equal(['2']);
   });
 
   it('supports concurrent loads of the same file', async () => {
-    mkdirSync(historiesFolder(socket));
-    await Promise.all([1, 2, 3].map(async () => await histories.learn(FILE, path)));
+    mkdirSync(timelineHistoryDirectory(socket));
+    await Promise.all([1, 2, 3].map(async () => await histories.load(FILE, path)));
     expect(given()).to.equal(TEXT);
   });
 });

@@ -1,16 +1,16 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {
-  contains,
+  containsSegment,
   countSegments,
-  describeRange,
-  fromNumber,
-  intersect,
-  inventoryOf,
-  lacking,
-  merge,
-  subtract,
-  type Inventory,
+  describeSegmentRange,
+  segmentsStartingAt,
+  intersectInventories,
+  buildInventory,
+  findMissingSegments,
+  mergeInventories,
+  subtractInventory,
+  type SegmentInventory,
   type SegmentRange,
 } from '../../src/core/archive/inventory';
 import { SEGMENT_BYTES_DEFAULT, type Segment } from '../../src/core/archive/wal-files';
@@ -25,7 +25,7 @@ describe('an inventory', () => {
   it('groups unordered and duplicate segments into ranges', () => {
     const numbers = [7, 3, 2, 4, 7, 9, 3];
     const segments = numbers.map((number) => ({ timeline: 1, number }));
-    expect(inventoryOf([{ timeline: 2, number: 5 }, ...segments])).to.deep.equal([
+    expect(buildInventory([{ timeline: 2, number: 5 }, ...segments])).to.deep.equal([
       range(1, 2, 4),
       range(1, 7, 7),
       range(1, 9, 9),
@@ -34,19 +34,19 @@ describe('an inventory', () => {
   });
 
   it('keeps timelines apart', () => {
-    const inventory = inventoryOf([
+    const inventory = buildInventory([
       { timeline: 1, number: 4 },
       { timeline: 2, number: 5 },
     ]);
     expect(inventory).to.have.length(2);
-    expect(contains(inventory, { timeline: 1, number: 5 })).to.equal(false);
-    expect(contains(inventory, { timeline: 2, number: 5 })).to.equal(true);
+    expect(containsSegment(inventory, { timeline: 1, number: 5 })).to.equal(false);
+    expect(containsSegment(inventory, { timeline: 2, number: 5 })).to.equal(true);
   });
 
   it('lists the segments above a cutoff that only a peer has', () => {
     const own = [range(1, 10, 20), range(2, 22, 25)];
     const peer = [range(1, 1, 22), range(2, 20, 30), range(3, 3, 40)];
-    expect(lacking(own, peer, 8)).to.deep.equal([
+    expect(findMissingSegments(own, peer, 8)).to.deep.equal([
       range(1, 8, 9),
       range(1, 21, 22),
       range(2, 20, 21),
@@ -57,8 +57,10 @@ describe('an inventory', () => {
 
   it('describes ranges by segment name', () => {
     const [one, more] = [range(1, 10, 10), range(2, 255, 257)];
-    expect(describeRange(one, SEGMENT_BYTES_DEFAULT)).to.equal('segment 00000001000000000000000A');
-    expect(describeRange(more, SEGMENT_BYTES_DEFAULT)).to.equal(
+    expect(describeSegmentRange(one, SEGMENT_BYTES_DEFAULT)).to.equal(
+      'segment 00000001000000000000000A',
+    );
+    expect(describeSegmentRange(more, SEGMENT_BYTES_DEFAULT)).to.equal(
       '3 segments from 0000000200000000000000FF to 000000020000000100000001',
     );
   });
@@ -69,9 +71,13 @@ describe('an inventory', () => {
       timeline: 1 + (at % 3),
       number: ((at * 7919) % 200_000) * 2,
     }));
-    const own = inventoryOf(segments);
-    const peer = merge([range(1, 0, 399_999), range(2, 0, 399_999), range(3, 0, 399_999)]);
-    expect(countSegments(subtract(peer, own))).to.equal(1_200_000 - countSegments(own));
+    const own = buildInventory(segments);
+    const peer = mergeInventories([
+      range(1, 0, 399_999),
+      range(2, 0, 399_999),
+      range(3, 0, 399_999),
+    ]);
+    expect(countSegments(subtractInventory(peer, own))).to.equal(1_200_000 - countSegments(own));
   });
 });
 
@@ -89,18 +95,22 @@ describe('inventory operations compared with set operations', () => {
 
   const operations: readonly {
     readonly name: string;
-    readonly clever: (a: Inventory, b: Inventory) => Inventory;
+    readonly clever: (a: SegmentInventory, b: SegmentInventory) => SegmentInventory;
     readonly dumb: (inA: boolean, inB: boolean, number: number) => boolean;
   }[] = [
-    { name: 'merge', clever: merge, dumb: (inA, inB) => inA || inB },
-    { name: 'subtract', clever: subtract, dumb: (inA, inB) => inA && !inB },
-    { name: 'intersect', clever: intersect, dumb: (inA, inB) => inA && inB },
+    { name: 'merge', clever: mergeInventories, dumb: (inA, inB) => inA || inB },
+    { name: 'subtract', clever: subtractInventory, dumb: (inA, inB) => inA && !inB },
+    { name: 'intersect', clever: intersectInventories, dumb: (inA, inB) => inA && inB },
     {
       name: 'lacking',
-      clever: (own, peer) => lacking(own, peer, 5),
+      clever: (own, peer) => findMissingSegments(own, peer, 5),
       dumb: (inOwn, inPeer, number) => inPeer && !inOwn && number >= 5,
     },
-    { name: 'fromNumber', clever: (a) => fromNumber(a, 6), dumb: (inA, _, n) => inA && n >= 6 },
+    {
+      name: 'fromNumber',
+      clever: (a) => segmentsStartingAt(a, 6),
+      dumb: (inA, _, n) => inA && n >= 6,
+    },
   ];
 
   for (const { name, clever, dumb } of operations) {
@@ -108,13 +118,13 @@ describe('inventory operations compared with set operations', () => {
       fc.assert(
         fc.property(segments, segments, (a, b) => {
           const [inA, inB] = [setOf(a), setOf(b)];
-          const result = clever(inventoryOf(a), inventoryOf(b));
+          const result = clever(buildInventory(a), buildInventory(b));
           const wanted = everywhere.filter((each) =>
             dumb(inA.has(key(each)), inB.has(key(each)), each.number),
           );
-          expect(everywhere.filter((each) => contains(result, each))).to.deep.equal(wanted);
+          expect(everywhere.filter((each) => containsSegment(result, each))).to.deep.equal(wanted);
           expect(countSegments(result)).to.equal(wanted.length);
-          expect(result).to.deep.equal(inventoryOf(wanted));
+          expect(result).to.deep.equal(buildInventory(wanted));
         }),
       );
     });

@@ -5,13 +5,24 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import sinon from 'sinon';
-import { behindMs, unarchived, walEndOf } from '../../src/core/archive/behind';
+import {
+  archiveLagMs,
+  updateUnarchivedSamples,
+  reportedWalEnd,
+} from '../../src/core/archive/archive-lag';
 import { chooseBackup } from '../../src/core/archive/choose-backup';
 import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
-import { withSegmentInUse, type WindowReport } from '../../src/core/archive/window-report';
+import {
+  extendWindowToOpenSegment,
+  type RecoveryWindowReport,
+} from '../../src/core/archive/window-report';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
 import { type StandbyReport } from '../../src/core/protocol';
-import { begunSegments, fillUp, OpenSegment } from '../../src/instance/archive/open-segment';
+import {
+  listPartialSegments,
+  padPartialSegment,
+  OpenSegmentCopier,
+} from '../../src/instance/archive/open-segment';
 import { failureOf } from '../support/failure';
 import { FileSteps } from '../support/file-steps';
 import { archive, backup, position } from './archive-world';
@@ -37,14 +48,14 @@ describe('the open segment', () => {
   afterEach(async () => await rm(place, { recursive: true }));
 
   const store = (): Pick<
-    ConstructorParameters<typeof OpenSegment>[0]['store'],
+    ConstructorParameters<typeof OpenSegmentCopier>[0]['store'],
     'directory' | 'has'
   > => ({
     directory,
     has: (file) => whole.includes('segment' in file ? file.segment : `history ${file.timeline}`),
   });
-  const follower = (): OpenSegment =>
-    new OpenSegment({
+  const follower = (): OpenSegmentCopier =>
+    new OpenSegmentCopier({
       store: store(),
       walDirectory: join(place, 'pg_wal'),
       segmentBytes: SEGMENT_BYTES,
@@ -56,7 +67,7 @@ describe('the open segment', () => {
   };
   const sizes = async (): Promise<Record<string, number>> =>
     Object.fromEntries(
-      (await begunSegments(store())).map(({ file, bytes }) => [file.segment, bytes]),
+      (await listPartialSegments(store())).map(({ file, bytes }) => [file.segment, bytes]),
     );
 
   it('is copied up to the flush position and padded for PostgreSQL', async () => {
@@ -65,8 +76,8 @@ describe('the open segment', () => {
     await open.follow({ timeline: 1, lsn: at(7, 100) });
     await open.follow({ timeline: 1, lsn: at(7, 5000) });
     expect(open.end).to.deep.equal({ timeline: 1, lsn: at(7, 5000) });
-    const [begun] = await begunSegments(store());
-    await fillUp(begun!, join(place, 'back'), SEGMENT_BYTES);
+    const [begun] = await listPartialSegments(store());
+    await padPartialSegment(begun!, join(place, 'back'), SEGMENT_BYTES);
     const back = await readFile(join(place, 'back'));
     expect(
       back.equals(Buffer.concat([bytes.subarray(0, 5000), Buffer.alloc(SEGMENT_BYTES - 5000)])),
@@ -98,7 +109,7 @@ describe('the open segment', () => {
     await open.follow({ timeline: 2, lsn: at(7, 300) });
     expect(await sizes()).to.deep.equal({ [SEVENTH]: 100, [next]: 300 });
     whole.push('history 2');
-    open.beginAnew();
+    open.reset();
     await open.follow({ timeline: 2, lsn: at(7, 400) });
     expect(await sizes()).to.deep.equal({ [next]: 400 });
   });
@@ -168,7 +179,7 @@ describe('the open segment', () => {
         })();
         isOver = (await Promise.race([work, steps.reached.then(() => 'cut short')])) === undefined;
         await steps.restore();
-        const [begun] = await begunSegments(store());
+        const [begun] = await listPartialSegments(store());
         expect(begun?.bytes).to.be.at.least(1000);
         const stored = await readFile(begun!.path);
         expect(stored.equals(bytes.subarray(0, stored.length)), `${moment} ${step}`).to.be.true;
@@ -181,29 +192,29 @@ describe('the open segment', () => {
 describe('archive lag', () => {
   it('is the age of the oldest unarchived WAL', () => {
     const look = (
-      before: Parameters<typeof unarchived>[0],
+      before: Parameters<typeof updateUnarchivedSamples>[0],
       lsn: Lsn,
       archivedLsn: Lsn | null,
       nowMs: number,
-    ): ReturnType<typeof unarchived> =>
-      unarchived(before, { end: { timeline: 1, lsn }, archivedLsn, nowMs });
+    ): ReturnType<typeof updateUnarchivedSamples> =>
+      updateUnarchivedSamples(before, { end: { timeline: 1, lsn }, archivedLsn, nowMs });
     const first = look([], '0/100', null, 1000);
-    expect(behindMs(first, 1500)).to.equal(500);
+    expect(archiveLagMs(first, 1500)).to.equal(500);
     const second = look(first, '0/200', '0/100', 2000);
-    expect(behindMs(second, 2500)).to.equal(500);
+    expect(archiveLagMs(second, 2500)).to.equal(500);
     const third = look(second, '0/300', '0/100', 9000);
-    expect(behindMs(third, 9000)).to.equal(7000);
-    expect(behindMs(look(third, '0/300', '0/300', 9500), 9999)).to.equal(0);
+    expect(archiveLagMs(third, 9000)).to.equal(7000);
+    expect(archiveLagMs(look(third, '0/300', '0/300', 9500), 9999)).to.equal(0);
   });
 
   it('is tracked in bounded memory while archiving is stalled', () => {
-    let left: ReturnType<typeof unarchived> = [];
+    let left: ReturnType<typeof updateUnarchivedSamples> = [];
     for (let second = 1; second < 5000; second += 1) {
       const end = { timeline: 1, lsn: formatLsn(BigInt(second)) };
-      left = unarchived(left, { end, archivedLsn: null, nowMs: second * 1000 });
+      left = updateUnarchivedSamples(left, { end, archivedLsn: null, nowMs: second * 1000 });
     }
     expect(left.length).to.be.below(100);
-    expect(behindMs(left, 5_000_000)).to.equal(4_999_000);
+    expect(archiveLagMs(left, 5_000_000)).to.equal(4_999_000);
   });
 
   it('is known for a standby only while it is streaming', () => {
@@ -214,9 +225,9 @@ describe('archive lag', () => {
       replayedLsn: '0/10',
       receiver: { status: 'streaming', host: 'pg1' },
     };
-    expect(walEndOf(standby)).to.deep.equal({ timeline: 3, lsn: '0/20' });
-    expect(walEndOf({ ...standby, receiver: null })).to.equal(null);
-    expect(walEndOf({ state: 'unknown' })).to.equal(null);
+    expect(reportedWalEnd(standby)).to.deep.equal({ timeline: 3, lsn: '0/20' });
+    expect(reportedWalEnd({ ...standby, receiver: null })).to.equal(null);
+    expect(reportedWalEnd({ state: 'unknown' })).to.equal(null);
   });
 });
 
@@ -250,7 +261,7 @@ describe('a restore from an archive with an open segment', () => {
   });
 
   it('includes the open segment in the recovery window only if no earlier WAL is missing', () => {
-    const report: WindowReport = {
+    const report: RecoveryWindowReport = {
       timeline: 1,
       points: {
         earliest: { lsn: '0/100', at: null },
@@ -261,28 +272,31 @@ describe('a restore from an archive with an open segment', () => {
     };
     const at = '2026-11-21T07:00:00.000Z';
     const copied = { timeline: 1, lsn: '0/250', at };
-    const holding = (...names: readonly string[]): Parameters<typeof withSegmentInUse>[2] => ({
+    const holding = (
+      ...names: readonly string[]
+    ): Parameters<typeof extendWindowToOpenSegment>[2] => ({
       segmentBytes: 16 * 1024 ** 2,
       has: (file) => file.kind === 'segment' && names.includes(file.segment),
     });
     const [first, second] = ['000000010000000000000000', '000000010000000000000001'];
     const endWith = (...names: readonly string[]): string | undefined =>
-      withSegmentInUse(report, { ...copied, lsn: '0/2000250' }, holding(...names))?.points?.latest
-        .lsn;
+      extendWindowToOpenSegment(report, { ...copied, lsn: '0/2000250' }, holding(...names))?.points
+        ?.latest.lsn;
     expect([endWith(first), endWith(second), endWith(first, second)]).to.deep.equal([
       '0/200',
       '0/200',
       '0/2000250',
     ]);
-    expect(withSegmentInUse(report, copied, holding())?.points?.latest).to.deep.equal({
+    expect(extendWindowToOpenSegment(report, copied, holding())?.points?.latest).to.deep.equal({
       lsn: '0/250',
       at,
     });
     expect(
-      withSegmentInUse({ ...report, isDisturbed: true }, copied, holding())?.points?.latest.lsn,
+      extendWindowToOpenSegment({ ...report, isDisturbed: true }, copied, holding())?.points?.latest
+        .lsn,
     ).to.equal('0/200');
     expect(
-      withSegmentInUse(report, { ...copied, timeline: 2 }, holding())?.points?.latest.lsn,
+      extendWindowToOpenSegment(report, { ...copied, timeline: 2 }, holding())?.points?.latest.lsn,
     ).to.equal('0/200');
   });
 });

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import {
-  archivePauseLeftMs,
+  archivePauseRemainingMs,
   ARCHIVE_PAUSE_MAX_MS,
   type ArchivePauses,
 } from '../../src/core/archive/pause';
@@ -21,7 +21,7 @@ describe('an archiving pause', () => {
     ['pg3', '2026-01-01T12:00:00.000Z', null],
   ] as const) {
     it(`of ${server} at ${now} has ${leftMs} ms left`, () => {
-      expect(archivePauseLeftMs(pauses, server, now)).to.equal(leftMs);
+      expect(archivePauseRemainingMs(pauses, server, now)).to.equal(leftMs);
     });
   }
 });

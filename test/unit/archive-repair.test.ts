@@ -8,9 +8,9 @@ import { isDeepStrictEqual } from 'node:util';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { type PeerClient } from '../../src/adapters/control/peer-client';
-import { nameHash } from '../../src/core/archive/stored-files';
-import { nameOfSegment } from '../../src/core/archive/wal-files';
-import { messageOf, OperatingError } from '../../src/core/errors';
+import { truncateFileHash } from '../../src/core/archive/stored-files';
+import { formatSegmentName } from '../../src/core/archive/wal-files';
+import { errorMessage, OperatingError } from '../../src/core/errors';
 import { Archive } from '../../src/instance/archive/archive';
 import { Supervisor } from '../../src/instance/workers/supervisor';
 import { eventually } from '../support/eventually';
@@ -19,7 +19,7 @@ import { archive as ranges } from './archive-world';
 const DATABASE = { systemIdentifier: '7575', segmentBytes: 1024 ** 2 };
 const LAST = 9;
 const segment = (number: number): string =>
-  nameOfSegment({ timeline: 1, number }, DATABASE.segmentBytes);
+  formatSegmentName({ timeline: 1, number }, DATABASE.segmentBytes);
 
 describe('archive repair', () => {
   let root: string;
@@ -27,12 +27,13 @@ describe('archive repair', () => {
   const fetched: string[] = [];
 
   /** A peer that has every segment up to `LAST`. */
-  const peer: Pick<PeerClient, 'holdingsOf' | 'openArchived'> = {
-    holdingsOf: () => Promise.resolve({ ...DATABASE, ranges: ranges([1, 0, LAST]), histories: {} }),
+  const peer: Pick<PeerClient, 'listArchive' | 'openArchived'> = {
+    listArchive: () =>
+      Promise.resolve({ ...DATABASE, ranges: ranges([1, 0, LAST]), histories: {} }),
     openArchived: (_, { file }) => {
       fetched.push(file);
       const bytes = Buffer.alloc(DATABASE.segmentBytes, file);
-      const hash = nameHash(createHash('sha256').update(bytes).digest('hex'));
+      const hash = truncateFileHash(createHash('sha256').update(bytes).digest('hex'));
       return Promise.resolve({ stored: `${file}-${hash}`, stream: Readable.from([bytes]) });
     },
   };
@@ -50,7 +51,7 @@ describe('archive repair', () => {
       log: createLogger({ silent: true }),
     });
     await archive.listen();
-    archive.know(['pg2']);
+    archive.setPeers(['pg2']);
     archive.use(DATABASE);
     archive.compression = 'none';
     fetched.splice(0);
@@ -88,8 +89,8 @@ describe('archive repair', () => {
 
   it('fetches no segments until the retention limits are known', async () => {
     let looks = 0;
-    const { holdingsOf } = peer;
-    peer.holdingsOf = async (name) => {
+    const { listArchive: holdingsOf } = peer;
+    peer.listArchive = async (name) => {
       looks += 1;
       return await holdingsOf(name);
     };
@@ -97,13 +98,13 @@ describe('archive repair', () => {
     expect(fetched).to.deep.equal([]);
     archive.keepFrom([]);
     await lookAfter(isWhole);
-    peer.holdingsOf = holdingsOf;
+    peer.listArchive = holdingsOf;
   });
 
   it('fetches nothing while archiving is paused', async () => {
     let looks = 0;
-    const { holdingsOf } = peer;
-    peer.holdingsOf = async (name) => {
+    const { listArchive: holdingsOf } = peer;
+    peer.listArchive = async (name) => {
       looks += 1;
       return await holdingsOf(name);
     };
@@ -113,20 +114,20 @@ describe('archive repair', () => {
     expect(fetched).to.deep.equal([]);
     archive.pause(null);
     await lookAfter(isWhole);
-    peer.holdingsOf = holdingsOf;
+    peer.listArchive = holdingsOf;
   });
 
   describe('with a second peer that is unreachable', () => {
-    const { holdingsOf } = peer;
-    afterEach(() => (peer.holdingsOf = holdingsOf));
+    const { listArchive: holdingsOf } = peer;
+    afterEach(() => (peer.listArchive = holdingsOf));
 
     async function repairTwice(code: string): Promise<string | null> {
       const error = new OperatingError('transient', code, 'pg3 timed out');
-      peer.holdingsOf = (name) => (name === 'pg3' ? Promise.reject(error) : holdingsOf(name));
-      archive.know(['pg3', 'pg2']);
+      peer.listArchive = (name) => (name === 'pg3' ? Promise.reject(error) : holdingsOf(name));
+      archive.setPeers(['pg3', 'pg2']);
       archive.keepFrom([]);
       const repair = (): Promise<string | null> =>
-        archive.repair(new AbortController().signal).then(() => null, messageOf);
+        archive.repair(new AbortController().signal).then(() => null, errorMessage);
       await repair();
       return await repair();
     }

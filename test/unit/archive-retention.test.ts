@@ -1,27 +1,35 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { reachOf, type BackupReach, type BaseBackup } from '../../src/core/archive/backups';
-import { subtract, type Inventory } from '../../src/core/archive/inventory';
-import { retain, type Retention, type RetentionRules } from '../../src/core/retention/backups';
-import { type RetainedArchive } from '../../src/core/retention/wal';
+import {
+  computeReplayRanges,
+  type BackupReplayRange,
+  type BaseBackup,
+} from '../../src/core/archive/backups';
+import { subtractInventory, type SegmentInventory } from '../../src/core/archive/inventory';
+import {
+  planRetention,
+  type RetentionPlan,
+  type RetentionRules,
+} from '../../src/core/retention/backups';
+import { type WalRetentionInput } from '../../src/core/retention/wal';
 import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
-import { lineageOf, type Histories } from '../../src/core/replication/timelines';
-import { archive, backup, HOUR_MS, left, MORNING_MS } from './archive-world';
+import { findLineage, type TimelineHistories } from '../../src/core/replication/timelines';
+import { archive, backup, HOUR_MS, timelineEnd, MORNING_MS } from './archive-world';
 
 interface World {
-  readonly inventory: Inventory;
+  readonly inventory: SegmentInventory;
   readonly backups: readonly BaseBackup[];
-  readonly histories?: Histories;
+  readonly histories?: TimelineHistories;
   readonly inUse?: readonly string[];
-  readonly young?: RetainedArchive['young'];
+  readonly young?: WalRetentionInput['young'];
   readonly rules: Partial<RetentionRules>;
   /** The current time, in hours after `MORNING_MS`. */
   readonly hour?: number;
 }
 
-function decide(world: World): Retention {
+function decide(world: World): RetentionPlan {
   const { inventory, backups, histories = {}, inUse = [], young = [], rules, hour = 24 } = world;
-  return retain(
+  return planRetention(
     { segmentBytes: SEGMENT_BYTES_DEFAULT, inventory, backups, histories, inUse, young },
     { keep: null, maxAgeMs: null, walWithoutBackup: 'keep', ...rules },
     MORNING_MS + hour * HOUR_MS,
@@ -177,7 +185,7 @@ describe('retention', () => {
       name: 'can expire WAL of known age if there is no backup',
       inventory: archive([1, 0, 9], [2, 10, 30]),
       backups: [],
-      histories: { 2: [left(1, 10.5)] },
+      histories: { 2: [timelineEnd(1, 10.5)] },
       young: [{ timeline: 2, number: 20 }],
       rules: { maxAgeMs: HOUR_MS, walWithoutBackup: 'expire' },
       keeps: [],
@@ -188,7 +196,7 @@ describe('retention', () => {
       name: 'deletes an old timeline on which no retained backup starts',
       inventory: archive([1, 0, 12], [2, 10, 30]),
       backups: [backup('a', 2), backup('b', 15, { timeline: 2 })],
-      histories: { 2: [left(1, 10.5)] },
+      histories: { 2: [timelineEnd(1, 10.5)] },
       rules: { keep: 1 },
       keeps: ['b'],
       below: { 1: 13, 2: 15 },
@@ -198,7 +206,7 @@ describe('retention', () => {
       name: 'keeps WAL across two failovers for a backup on the first timeline',
       inventory: archive([1, 0, 10], [2, 10, 20], [3, 20, 30]),
       backups: [backup('a', 1), backup('b', 4)],
-      histories: { 2: [left(1, 10.5)], 3: [left(1, 10.5), left(2, 20.5)] },
+      histories: { 2: [timelineEnd(1, 10.5)], 3: [timelineEnd(1, 10.5), timelineEnd(2, 20.5)] },
       rules: { keep: 1 },
       keeps: ['b'],
       below: { 1: 4, 2: 10, 3: 20 },
@@ -207,7 +215,7 @@ describe('retention', () => {
       name: 'keeps the newest backup before the fork of a restore',
       inventory: archive([1, 0, 9], [2, 10, 30], [3, 5, 8]),
       backups: [backup('a', 0), backup('b', 2), backup('c', 12, { timeline: 2 })],
-      histories: { 2: [left(1, 10.5)], 3: [left(1, 5.5)] },
+      histories: { 2: [timelineEnd(1, 10.5)], 3: [timelineEnd(1, 5.5)] },
       rules: { keep: 1 },
       keeps: ['b', 'c'],
       below: { 1: 2, 2: 10, 3: 5 },
@@ -220,7 +228,7 @@ describe('retention', () => {
       name: 'deletes an abandoned timeline once all retained backups are newer',
       inventory: archive([1, 0, 9], [2, 10, 20], [3, 5, 60]),
       backups: [backup('a', 2), backup('c', 12, { timeline: 2 }), backup('d', 40, { timeline: 3 })],
-      histories: { 2: [left(1, 10.5)], 3: [left(1, 5.5)] },
+      histories: { 2: [timelineEnd(1, 10.5)], 3: [timelineEnd(1, 5.5)] },
       rules: { keep: 1 },
       keeps: ['d'],
       below: { 1: 10, 2: 21, 3: 40 },
@@ -238,7 +246,7 @@ describe('retention', () => {
       name: 'keeps WAL of a timeline whose history is invalid',
       inventory: archive([2, 10, 30], [3, 12, 20]),
       backups: [backup('a', 15, { timeline: 2 })],
-      histories: { 2: [left(1, 10.5)], 3: [left(1, 12.5), left(2, 11.5)] },
+      histories: { 2: [timelineEnd(1, 10.5)], 3: [timelineEnd(1, 12.5), timelineEnd(2, 11.5)] },
       rules: { keep: 1 },
       keeps: ['a'],
       below: { 2: 15, 3: 0 },
@@ -272,10 +280,10 @@ describe('retention', () => {
   }
 
   it('never deletes a segment or parent that a retained backup needs on any timeline', () => {
-    const histories: Histories = {
-      2: [left(1, 10.5)],
-      3: [left(1, 5.5)],
-      4: [left(1, 10.5), left(2, 14.25)],
+    const histories: TimelineHistories = {
+      2: [timelineEnd(1, 10.5)],
+      3: [timelineEnd(1, 5.5)],
+      4: [timelineEnd(1, 10.5), timelineEnd(2, 14.25)],
     };
     const worlds = fc.record({
       missing: fc.array(fc.record({ timeline: fc.integer({ min: 1, max: 4 }), at: fc.nat(25) }), {
@@ -291,7 +299,7 @@ describe('retention', () => {
     });
     fc.assert(
       fc.property(worlds, ({ missing, starts, keep, maxAge, hour, inUse }) => {
-        const inventory = subtract(
+        const inventory = subtractInventory(
           archive([1, 0, 25], [2, 10, 25], [3, 5, 25], [4, 14, 25]),
           archive(...missing.map(({ timeline, at }) => [timeline, at, at] as const)),
         );
@@ -305,16 +313,20 @@ describe('retention', () => {
         const staying = backups.filter(({ id }) =>
           verdicts.some((each) => each.id === id && each.verdict === 'keep'),
         );
-        const rest = subtract(
+        const rest = subtractInventory(
           inventory,
           archive(
             ...wal.flatMap(({ timeline: t, below: b }) => (b > 0 ? [[t, 0, b - 1] as const] : [])),
           ),
         );
-        const reach = (timeline: number, i: Inventory, b: readonly BaseBackup[]): BackupReach[] =>
-          reachOf(
+        const reach = (
+          timeline: number,
+          i: SegmentInventory,
+          b: readonly BaseBackup[],
+        ): BackupReplayRange[] =>
+          computeReplayRanges(
             { segmentBytes: SEGMENT_BYTES_DEFAULT, inventory: i, backups: b },
-            lineageOf(timeline, histories)!,
+            findLineage(timeline, histories)!,
           ).filter(({ backup: { id } }) => staying.some((each) => each.id === id));
         let isAnyUsable = false;
         for (const timeline of [1, 2, 3, 4]) {
@@ -322,9 +334,9 @@ describe('retention', () => {
           expect(reach(timeline, rest, staying)).to.deep.equal(before);
           if (timeline === 4) isAnyUsable = before.some(({ kind }) => kind === 'usable');
         }
-        const wasAnyUsable = reachOf(
+        const wasAnyUsable = computeReplayRanges(
           { segmentBytes: SEGMENT_BYTES_DEFAULT, inventory, backups },
-          lineageOf(4, histories)!,
+          findLineage(4, histories)!,
         ).some(({ kind }) => kind === 'usable');
         expect(isAnyUsable).to.equal(wasAnyUsable);
         for (const id of used) {

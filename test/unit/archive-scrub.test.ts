@@ -13,17 +13,17 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
 import { type Compression } from '../../src/core/archive/stored-files';
-import { nameOfSegment, parseWalFile, type WalFile } from '../../src/core/archive/wal-files';
+import { formatSegmentName, parseWalFile, type WalFile } from '../../src/core/archive/wal-files';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { availableCompressions } from '../../src/instance/archive/filters';
-import { Scrub } from '../../src/instance/archive/scrub';
+import { ArchiveScrubber } from '../../src/instance/archive/scrub';
 import { failureOf } from '../support/failure';
 import { archive } from './archive-world';
 
 const segmentBytes = 1024 ** 2;
 const CONTENT = randomBytes(segmentBytes);
 const segment = (number: number): WalFile =>
-  parseWalFile(nameOfSegment({ timeline: 1, number }, segmentBytes))!;
+  parseWalFile(formatSegmentName({ timeline: 1, number }, segmentBytes))!;
 
 async function flip(path: string, at = 5000): Promise<void> {
   const bytes = await readFile(path);
@@ -33,7 +33,7 @@ async function flip(path: string, at = 5000): Promise<void> {
 describe('the archive scrub', () => {
   let volume: string;
   let store: ArchiveStore;
-  let scrub: Scrub;
+  let scrub: ArchiveScrubber;
   let nowMs = 0;
 
   const newStore = (compression: Compression): ArchiveStore =>
@@ -57,7 +57,7 @@ describe('the archive scrub', () => {
   /** Archives two segments, completes both passes, and returns the path of the first segment. */
   async function prepare(compression: Compression = 'none'): Promise<string> {
     store = newStore(compression);
-    scrub = new Scrub(store);
+    scrub = new ArchiveScrubber(store);
     await Promise.all([1, 2].map(put));
     const { path } = store.locate(segment(1))!;
     await utimes(path, 1, 1);
@@ -145,7 +145,7 @@ describe('the archive scrub', () => {
   it('does bounded work in an archive of a million files', async () => {
     const stored = { file: segment(1), hash: '', compression: 'none' } as const;
     const calls = { listed: 0, verified: 0 };
-    scrub = new Scrub({
+    scrub = new ArchiveScrubber({
       has: () => true,
       folders: () => Promise.resolve(Array.from({ length: 4096 }, (_, index) => `${index}`)),
       filesIn: () => {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import {
-  folderOf,
-  nameHash,
+  walSubdirectory,
+  truncateFileHash,
   parseStoredFile,
   renderStoredFile,
   type Compression,
@@ -45,7 +45,7 @@ describe('archive file names', () => {
       const stored = { file: parseWalFile(of)!, hash: HASH, compression };
       expect(parseStoredFile(name)).to.deep.equal(stored);
       expect(renderStoredFile(stored)).to.equal(name);
-      expect(folderOf(stored.file)).to.equal(folder);
+      expect(walSubdirectory(stored.file)).to.equal(folder);
     });
   }
 
@@ -64,6 +64,6 @@ describe('archive file names', () => {
   }
 
   it('contain a prefix of the SHA-256', () => {
-    expect(nameHash('0123456789ABCDEF'.repeat(4))).to.equal(HASH);
+    expect(truncateFileHash('0123456789ABCDEF'.repeat(4))).to.equal(HASH);
   });
 });

@@ -2,15 +2,15 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import {
   isSegmentSize,
-  lastSegment,
-  nameOfSegment,
+  maxSegmentNumber,
+  formatSegmentName,
   nextSegment,
   parseSegment,
   parseWalFile,
   renderWalFile,
   SEGMENT_BYTES_DEFAULT,
-  segmentAt,
-  segmentBefore,
+  segmentNumberAt,
+  segmentNumberBefore,
   segmentEnd,
   segmentStart,
   type WalFile,
@@ -91,14 +91,14 @@ describe('segments', () => {
     { name: '000000010000000000000FFF', mb: 1, number: 4095 },
     { name: '000000010000000200000003', mb: 1024, number: 11 },
     { name: '000000010000000200000004', mb: 1024, number: null },
-    { name: '00000001FFFFFFFF000000FF', mb: 16, number: lastSegment(16 * MB) },
+    { name: '00000001FFFFFFFF000000FF', mb: 16, number: maxSegmentNumber(16 * MB) },
   ];
 
   for (const { name, mb, number } of rows) {
     it(`${name} with ${mb} MB is ${number === null ? 'none' : `number ${number}`}`, () => {
       const segment = number === null ? null : { timeline: 1, number };
       expect(parseSegment(name, mb * MB)).to.deep.equal(segment);
-      if (segment !== null) expect(nameOfSegment(segment, mb * MB)).to.equal(name);
+      if (segment !== null) expect(formatSegmentName(segment, mb * MB)).to.equal(name);
     });
   }
 
@@ -109,16 +109,16 @@ describe('segments', () => {
 
   it('are numbered consecutively across a 4 GB boundary', () => {
     const next = nextSegment({ timeline: 3, number: 255 });
-    expect(nameOfSegment(next, SEGMENT_BYTES_DEFAULT)).to.equal('000000030000000100000000');
+    expect(formatSegmentName(next, SEGMENT_BYTES_DEFAULT)).to.equal('000000030000000100000000');
   });
 
   it('start where the previous segment ends', () => {
     expect(segmentStart(256, 16 * MB)).to.equal('1/0');
     expect(segmentEnd(255, 16 * MB)).to.equal('1/0');
-    expect(segmentAt('1/0', 16 * MB)).to.equal(256);
-    expect(segmentBefore('1/0', 16 * MB)).to.equal(255);
-    expect(segmentBefore('1/1', 16 * MB)).to.equal(256);
-    expect(segmentBefore('0/0', 16 * MB)).to.equal(0);
+    expect(segmentNumberAt('1/0', 16 * MB)).to.equal(256);
+    expect(segmentNumberBefore('1/0', 16 * MB)).to.equal(255);
+    expect(segmentNumberBefore('1/1', 16 * MB)).to.equal(256);
+    expect(segmentNumberBefore('0/0', 16 * MB)).to.equal(0);
   });
 
   it('have a size that is a power of two from 1 MB to 1 GB', () => {
@@ -135,7 +135,7 @@ describe('segments', () => {
         bytes: fc.constant(bytes),
         segment: fc.record({
           timeline: fc.integer({ min: 1, max: 0xffffffff }),
-          number: fc.integer({ min: 0, max: lastSegment(bytes) - 1 }),
+          number: fc.integer({ min: 0, max: maxSegmentNumber(bytes) - 1 }),
         }),
       }),
     );
@@ -145,9 +145,9 @@ describe('segments', () => {
           segmentStart(segment.number, bytes),
           segmentEnd(segment.number, bytes),
         ];
-        expect(parseSegment(nameOfSegment(segment, bytes), bytes)).to.deep.equal(segment);
-        expect(segmentAt(start, bytes)).to.equal(segment.number);
-        expect(segmentBefore(end, bytes)).to.equal(segment.number);
+        expect(parseSegment(formatSegmentName(segment, bytes), bytes)).to.deep.equal(segment);
+        expect(segmentNumberAt(start, bytes)).to.equal(segment.number);
+        expect(segmentNumberBefore(end, bytes)).to.equal(segment.number);
         expect(compareLsn(start, end)).to.be.below(0);
       }),
     );

@@ -1,24 +1,32 @@
 import { expect } from 'chai';
 import { type BaseBackup } from '../../src/core/archive/backups';
-import { type Inventory } from '../../src/core/archive/inventory';
+import { type SegmentInventory } from '../../src/core/archive/inventory';
 import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
-import { bestWindow, windowReport, type WindowReport } from '../../src/core/archive/window-report';
-import { type Histories } from '../../src/core/replication/timelines';
-import { archive, backup, left, MORNING_MS, position } from './archive-world';
+import {
+  selectBestRecoveryWindow,
+  buildRecoveryWindowReport,
+  type RecoveryWindowReport,
+} from '../../src/core/archive/window-report';
+import { type TimelineHistories } from '../../src/core/replication/timelines';
+import { archive, backup, timelineEnd, MORNING_MS, position } from './archive-world';
 
 const report = (
-  inventory: Inventory,
+  inventory: SegmentInventory,
   backups: readonly BaseBackup[],
-  { histories = {}, timeline = 1 }: { histories?: Histories; timeline?: number } = {},
-): WindowReport =>
-  windowReport({ segmentBytes: SEGMENT_BYTES_DEFAULT, inventory, backups }, histories, timeline);
+  { histories = {}, timeline = 1 }: { histories?: TimelineHistories; timeline?: number } = {},
+): RecoveryWindowReport =>
+  buildRecoveryWindowReport(
+    { segmentBytes: SEGMENT_BYTES_DEFAULT, inventory, backups },
+    histories,
+    timeline,
+  );
 
 const own = (id: string, at: number): BaseBackup => backup(id, at, { hasOwnWal: true });
 
 describe('the reported recovery window', () => {
   const rows: readonly {
     readonly name: string;
-    readonly report: WindowReport;
+    readonly report: RecoveryWindowReport;
     /** The earliest and latest points, measured in segments. */
     readonly points: readonly [number, number] | null;
     readonly because: RegExp | null;
@@ -86,7 +94,7 @@ describe('the reported recovery window', () => {
     {
       name: 'a window that spans a failover',
       report: report(archive([1, 0, 9], [2, 10, 12]), [backup('a', 2)], {
-        histories: { 2: [left(1, 10.5)] },
+        histories: { 2: [timelineEnd(1, 10.5)] },
         timeline: 2,
       }),
       points: [3.5, 13],
@@ -107,14 +115,17 @@ describe('the reported recovery window', () => {
 
   it('reports the start time, and the end time only if known', () => {
     const at = new Date(MORNING_MS + 2.5 * 3_600_000).toISOString();
-    const ends = ({ points }: WindowReport): unknown => [points?.earliest.at, points?.latest.at];
+    const ends = ({ points }: RecoveryWindowReport): unknown => [
+      points?.earliest.at,
+      points?.latest.at,
+    ];
     expect(ends(report(archive([1, 0, 9]), [own('a', 2)]))).to.deep.equal([at, null]);
     expect(ends(report(archive(), [own('a', 2)]))).to.deep.equal([at, at]);
   });
 
   it('prefers the newest timeline, then no gaps, then the highest LSN', () => {
     const old = report(archive([1, 0, 30]), [backup('a', 2)]);
-    const histories = { 2: [left(1, 10.5)] };
+    const histories = { 2: [timelineEnd(1, 10.5)] };
     const after = (to: number, backups = [backup('a', 2)], lost: readonly number[] = []) =>
       report(
         archive([1, 0, 9], [2, 10, lost[0] === undefined ? to : lost[0] - 1], [2, to, to]),
@@ -128,11 +139,11 @@ describe('the reported recovery window', () => {
       after(20, []),
     ];
     expect(broken.isDisturbed).to.equal(true);
-    expect(bestWindow([])).to.equal(null);
-    expect(bestWindow([old, none, broken, short, long])).to.equal(long);
-    expect(bestWindow([old, none, broken])).to.equal(broken);
-    expect(bestWindow([old, none])).to.equal(none);
+    expect(selectBestRecoveryWindow([])).to.equal(null);
+    expect(selectBestRecoveryWindow([old, none, broken, short, long])).to.equal(long);
+    expect(selectBestRecoveryWindow([old, none, broken])).to.equal(broken);
+    expect(selectBestRecoveryWindow([old, none])).to.equal(none);
     const ahead = report(archive([1, 0, 5]), [own('a', 2), own('b', 40)]);
-    expect(bestWindow([ahead, old])).to.equal(old);
+    expect(selectBestRecoveryWindow([ahead, old])).to.equal(old);
   });
 });

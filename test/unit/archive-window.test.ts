@@ -1,25 +1,29 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { type BackupReach, type BaseBackup } from '../../src/core/archive/backups';
-import { type Inventory } from '../../src/core/archive/inventory';
+import { type BackupReplayRange, type BaseBackup } from '../../src/core/archive/backups';
+import { type SegmentInventory } from '../../src/core/archive/inventory';
 import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
-import { windowOf, type RecoveryWindow } from '../../src/core/archive/window';
+import { computeRecoveryWindow, type RecoveryWindow } from '../../src/core/archive/window';
 import { lsnBytes, type Lsn } from '../../src/core/postgres/lsn';
-import { type Histories } from '../../src/core/replication/timelines';
-import { archive, backup, left, position } from './archive-world';
+import { type TimelineHistories } from '../../src/core/replication/timelines';
+import { archive, backup, timelineEnd, position } from './archive-world';
 
 interface World {
-  readonly inventory: Inventory;
+  readonly inventory: SegmentInventory;
   readonly backups: readonly BaseBackup[];
-  readonly histories?: Histories;
+  readonly histories?: TimelineHistories;
   readonly timeline?: number;
 }
 
 const look = ({ inventory, backups, histories = {}, timeline = 1 }: World): RecoveryWindow =>
-  windowOf({ segmentBytes: SEGMENT_BYTES_DEFAULT, inventory, backups }, histories, timeline);
+  computeRecoveryWindow(
+    { segmentBytes: SEGMENT_BYTES_DEFAULT, inventory, backups },
+    histories,
+    timeline,
+  );
 
 /** Formats a replay range as `a to 8, 2/8-9 missing`, or returns why the backup is unusable. */
-function tell(reach: BackupReach): string {
+function tell(reach: BackupReplayRange): string {
   if (reach.kind === 'unusable') return reach.because;
   const { backup: of, untilLsn, hole } = reach;
   const missing = hole === null ? '' : `, ${hole.timeline}/${hole.from}-${hole.to} missing`;
@@ -28,7 +32,7 @@ function tell(reach: BackupReach): string {
 
 const inSegments = (lsn: Lsn): number => Number(lsnBytes(lsn)) / SEGMENT_BYTES_DEFAULT;
 
-const FAILOVER: Histories = { 2: [left(1, 10.5)] };
+const FAILOVER: TimelineHistories = { 2: [timelineEnd(1, 10.5)] };
 
 describe('the recovery window', () => {
   const rows: readonly (World & {
@@ -194,7 +198,7 @@ describe('the recovery window', () => {
       name: 'two failovers, one segment of the first new timeline lost',
       inventory: archive([1, 0, 9], [2, 10, 10], [2, 12, 13], [3, 14, 20]),
       backups: [backup('a', 2)],
-      histories: { 2: [left(1, 10.5)], 3: [left(1, 10.5), left(2, 14.5)] },
+      histories: { 2: [timelineEnd(1, 10.5)], 3: [timelineEnd(1, 10.5), timelineEnd(2, 14.5)] },
       timeline: 3,
       tells: ['a to 11, 2/11-11 missing'],
       window: [3.5, 11],
@@ -203,7 +207,7 @@ describe('the recovery window', () => {
       name: 'a restore that branched off earlier: backups of the abandoned timeline do not count',
       inventory: archive([1, 0, 9], [2, 10, 30], [3, 5, 8]),
       backups: [backup('a', 2), backup('b', 6), backup('c', 12, { timeline: 2 })],
-      histories: { 2: [left(1, 10.5)], 3: [left(1, 5.5)] },
+      histories: { 2: [timelineEnd(1, 10.5)], 3: [timelineEnd(1, 5.5)] },
       timeline: 3,
       tells: [
         'a to 9',

@@ -1,15 +1,15 @@
 /** Builds LSNs, timelines and archives for tests. Positions are measured in segments. */
 import { type BaseBackup } from '../../src/core/archive/backups';
-import { merge, type Inventory } from '../../src/core/archive/inventory';
+import { mergeInventories, type SegmentInventory } from '../../src/core/archive/inventory';
 import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
-import { type TimelineLeft } from '../../src/core/replication/timelines';
+import { type TimelineHistoryEntry } from '../../src/core/replication/timelines';
 
 /** `10.5` is the middle of segment 10. */
 export const position = (segments: number): Lsn =>
   formatLsn(BigInt(Math.round(segments * SEGMENT_BYTES_DEFAULT)));
 
-export const left = (timeline: number, segments: number): TimelineLeft => ({
+export const timelineEnd = (timeline: number, segments: number): TimelineHistoryEntry => ({
   timeline,
   endLsn: position(segments),
 });
@@ -17,7 +17,8 @@ export const left = (timeline: number, segments: number): TimelineLeft => ({
 /** Builds an inventory from `[timeline, first segment, last segment]` tuples. */
 export const archive = (
   ...ranges: readonly (readonly [timeline: number, from: number, to: number])[]
-): Inventory => merge(ranges.map(([timeline, from, to]) => ({ timeline, from, to })));
+): SegmentInventory =>
+  mergeInventories(ranges.map(([timeline, from, to]) => ({ timeline, from, to })));
 
 /** The reference time for test backups: 07:00 UTC on an arbitrary day. */
 export const MORNING_MS = Date.UTC(2026, 10, 21, 7);

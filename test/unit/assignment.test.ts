@@ -1,12 +1,12 @@
 import { expect } from 'chai';
-import { assignmentIn } from '../../src/core/assignment';
+import { findAssignment } from '../../src/core/assignment';
 import { type Upstream } from '../../src/core/protocol';
-import { viewOf, type Situation } from '../../src/core/situation';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type RoleChange } from '../../src/core/state';
 import { running, settle, spec, withReport, withSpec } from '../support/world';
 
-const upstreamIn = (situation: Situation): Upstream | null => {
-  const task = assignmentIn(viewOf(situation, situation.state!), 'pg2')?.task;
+const upstreamIn = (situation: ClusterSnapshot): Upstream | null => {
+  const task = findAssignment(buildClusterView(situation, situation.state!), 'pg2')?.task;
   return task?.kind === 'standby' ? task.upstream : null;
 };
 
@@ -31,11 +31,12 @@ describe('a primary that is removed from the spec', () => {
   const automatic = running({ failover: { ...spec().failover, mode: 'automatic' } });
   const servers = automatic.record.spec.servers.slice(1);
   const without = withSpec(automatic, { primary: 'pg2', servers });
-  const assignmentOf = (name: string) => assignmentIn(viewOf(without, without.state!), name);
+  const assignmentOf = (name: string) =>
+    findAssignment(buildClusterView(without, without.state!), name);
 
   it('keeps its assignment so that its lease is renewed', () => {
     const told = assignmentOf('pg1')?.task;
-    const before = assignmentIn(viewOf(automatic, automatic.state!), 'pg1')?.task;
+    const before = findAssignment(buildClusterView(automatic, automatic.state!), 'pg1')?.task;
     expect(told).to.deep.equal(before);
   });
 
@@ -61,10 +62,11 @@ describe('an old primary', () => {
       let told = '';
       const { situation: end } = settle(withSpec(pair, { primary: 'pg2' }), (situation) => {
         if (situation.state?.change?.phase !== 'promoting') return;
-        told ||= assignmentIn(viewOf(situation, situation.state), 'pg1')?.task.kind ?? '';
+        told ||=
+          findAssignment(buildClusterView(situation, situation.state), 'pg1')?.task.kind ?? '';
       });
       expect(told).to.equal(kind);
-      const task = assignmentIn(viewOf(end, end.state!), 'pg1')?.task;
+      const task = findAssignment(buildClusterView(end, end.state!), 'pg1')?.task;
       expect(task).to.include({ kind: 'standby', endsAt: end.state!.lastChange!.endsAt! });
     });
   }
@@ -76,7 +78,7 @@ it('standbys are notified of a switchover before writes stop', () => {
     const { state } = situation;
     if (state === null) return;
     for (const server of ['pg1', 'pg2']) {
-      const { task } = assignmentIn(viewOf(situation, state), server) ?? {};
+      const { task } = findAssignment(buildClusterView(situation, state), server) ?? {};
       const isReady = task?.kind === 'standby' && task.isRoleChanging === true;
       if (isReady) ready.add(`${server}: ${state.change?.phase ?? 'no change'}`);
     }
@@ -95,7 +97,7 @@ describe('a new primary', () => {
   } as RoleChange;
   const isHandedOver = (changes: Partial<RoleChange>): boolean => {
     const state = { ...pair.state!, primary: 'pg2', change: { ...change, ...changes } };
-    const task = assignmentIn(viewOf({ ...pair, state }, state), 'pg2')?.task;
+    const task = findAssignment(buildClusterView({ ...pair, state }, state), 'pg2')?.task;
     return task?.kind === 'primary' && task.isHandedOver === true;
   };
 
@@ -112,8 +114,9 @@ describe('a new primary', () => {
 describe('the open segment', () => {
   it('is not switched unless a standby replicates only from the archive', () => {
     const pair = running();
-    const isLeftOpen = (situation: Situation): boolean | undefined =>
-      assignmentIn(viewOf(situation, situation.state!), 'pg1')?.settings.leavesSegmentsOpen;
+    const isLeftOpen = (situation: ClusterSnapshot): boolean | undefined =>
+      findAssignment(buildClusterView(situation, situation.state!), 'pg1')?.settings
+        .leavesSegmentsOpen;
     expect(isLeftOpen(pair)).to.equal(true);
     const late = { replication: 'archive', hotStandby: true, applyDelayMs: 0 } as const;
     const [pg1, ...others] = pair.record.spec.servers;

@@ -1,26 +1,34 @@
 import { expect } from 'chai';
-import { type Backup, type BackupOrder, type CataloguedBackup } from '../../src/core/backup/backup';
+import {
+  type Backup,
+  type BackupInstruction,
+  type CataloguedBackup,
+} from '../../src/core/backup/backup';
 import { parseBackup, parseVerification } from '../../src/core/backup/backup-json';
 import {
   baseBackupArguments,
-  expectedBytes,
+  estimateBackupBytes,
   parseBaseBackupProgress,
 } from '../../src/core/backup/base-backup';
 import { dumpArguments, dumpCompression } from '../../src/core/backup/dump';
-import { parseManifest, walRangesOf } from '../../src/core/backup/manifest';
-import { isBackupId, isInnerPath, nextBackupId } from '../../src/core/backup/names';
-import { parseStoredList } from '../../src/core/backup/stored-list';
-import { summaryOf, type BackupRequest, type BackupSummary } from '../../src/core/backup/task';
+import { parseManifest, parseManifestWalRanges } from '../../src/core/backup/manifest';
+import { isBackupId, isSafeRelativePath, nextBackupId } from '../../src/core/backup/names';
+import { validateBackupFileList } from '../../src/core/backup/file-list';
+import {
+  summarizeBackup,
+  type BackupRequest,
+  type BackupSummary,
+} from '../../src/core/backup/task';
 import { decide } from '../../src/core/decide';
 import { OperatingError } from '../../src/core/errors';
 import { explainBackupFailure } from '../../src/instance/backup/failures';
-import { combineArguments } from '../../src/instance/backup/unpack';
+import { buildCombineBackupArguments } from '../../src/instance/backup/unpack';
 import { switchover, withReport, withState } from '../support/world';
 
 const MEGABYTE = 1024 ** 2;
 const SHA256 = 'ab'.repeat(32);
 
-const ORDER: BackupOrder = {
+const ORDER: BackupInstruction = {
   id: '20261121T180000Z',
   method: 'base',
   parent: null,
@@ -50,7 +58,7 @@ const BACKUP: Backup = {
 
 describe('pg_basebackup invocation', () => {
   const ask = (
-    changes: Partial<BackupOrder>,
+    changes: Partial<BackupInstruction>,
     parentManifest: string | null = null,
   ): readonly string[] =>
     baseBackupArguments({
@@ -95,7 +103,7 @@ describe('pg_basebackup invocation', () => {
   });
 
   it('combines incremental backups from oldest to newest', () => {
-    expect(combineArguments(['/full', '/first', '/second'], '/out')).to.deep.equal([
+    expect(buildCombineBackupArguments(['/full', '/first', '/second'], '/out')).to.deep.equal([
       '--output=/out',
       '--manifest-checksums=SHA256',
       '/full',
@@ -136,8 +144,9 @@ describe('pg_dump invocation', () => {
 });
 
 describe('the estimated backup size', () => {
-  const bytes = (changes: Partial<BackupOrder>, known: readonly Backup[] = []): number =>
-    Math.round(expectedBytes({ ...ORDER, ...changes }, 1000 * MEGABYTE, known) / MEGABYTE) - 64;
+  const bytes = (changes: Partial<BackupInstruction>, known: readonly Backup[] = []): number =>
+    Math.round(estimateBackupBytes({ ...ORDER, ...changes }, 1000 * MEGABYTE, known) / MEGABYTE) -
+    64;
 
   it('is derived from the database size for the first backup', () => {
     expect(bytes({ format: 'plain' })).to.equal(1000);
@@ -183,7 +192,7 @@ describe('backup metadata', () => {
 
   it('spans all timelines that a standby followed during the backup', () => {
     const ranges = [range(2, '0/3000000', '0/3000100'), range(1, '0/9000', '0/3000000')];
-    expect(walRangesOf(manifest([], ranges))).to.deep.equal([
+    expect(parseManifestWalRanges(manifest([], ranges))).to.deep.equal([
       { timeline: 2, startLsn: '0/3000000', stopLsn: '0/3000100' },
       { timeline: 1, startLsn: '0/9000', stopLsn: '0/3000000' },
     ]);
@@ -235,23 +244,27 @@ describe('backup IDs and paths', () => {
 
   it('rejects path traversal', () => {
     for (const path of ['data/base/1/1259', 'backup.json', 'data/..a']) {
-      expect(isInnerPath(path), path).to.equal(true);
+      expect(isSafeRelativePath(path), path).to.equal(true);
     }
     for (const path of ['', '/etc/passwd', '../x', 'a/../b', 'a//b', 'a/', './a', 'a\0b', '..']) {
-      expect(isInnerPath(path), path).to.equal(false);
+      expect(isSafeRelativePath(path), path).to.equal(false);
     }
   });
 
   it('rejects invalid entries in a file list', () => {
     const file = { path: 'data/a', bytes: 1, sha256: SHA256 };
     const list = { directories: ['data'], files: [file] };
-    expect(parseStoredList(list)).to.deep.equal(list);
-    expect(parseStoredList({ ...list, files: [{ ...file, path: '../a' }] })).to.contain('outside');
-    expect(parseStoredList({ ...list, directories: ['/tmp'] })).to.contain('outside');
-    expect(parseStoredList({ ...list, directories: [1] })).to.contain('outside');
-    expect(parseStoredList({ ...list, files: [{ ...file, sha256: 'x' }] })).to.contain('SHA-256');
-    expect(parseStoredList({ ...list, files: [{ ...file, bytes: -1 }] })).to.contain('size');
-    expect(parseStoredList(null)).to.contain('array is missing');
+    expect(validateBackupFileList(list)).to.deep.equal(list);
+    expect(validateBackupFileList({ ...list, files: [{ ...file, path: '../a' }] })).to.contain(
+      'outside',
+    );
+    expect(validateBackupFileList({ ...list, directories: ['/tmp'] })).to.contain('outside');
+    expect(validateBackupFileList({ ...list, directories: [1] })).to.contain('outside');
+    expect(validateBackupFileList({ ...list, files: [{ ...file, sha256: 'x' }] })).to.contain(
+      'SHA-256',
+    );
+    expect(validateBackupFileList({ ...list, files: [{ ...file, bytes: -1 }] })).to.contain('size');
+    expect(validateBackupFileList(null)).to.contain('array is missing');
   });
 
   it('generates unique IDs', () => {
@@ -341,7 +354,7 @@ it('an incremental backup never uses a damaged or unverified parent', () => {
     at: '2026-01-01T00:00:00.000Z',
   };
   const taken = (id: string, changes: Partial<CataloguedBackup> = {}): BackupSummary =>
-    summaryOf({ ...BACKUP, id, startedAt: id, verification: null, ...changes });
+    summarizeBackup({ ...BACKUP, id, startedAt: id, verification: null, ...changes });
   const damage = { at: '2026-11-21T19:00:00.000Z', problem: 'a byte is wrong' };
   const backups = [
     taken('2026-11-21'),

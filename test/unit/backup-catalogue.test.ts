@@ -7,9 +7,9 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
 import { type Backup } from '../../src/core/backup/backup';
-import { type StoredList } from '../../src/core/backup/stored-list';
-import { BackupCatalogue, UNVERIFIED } from '../../src/instance/backup/catalogue';
-import { BackupCopies, type BackupPeers } from '../../src/instance/backup/copies';
+import { type BackupFileList } from '../../src/core/backup/file-list';
+import { BackupCatalogue, UNVERIFIED_MARKER_FILE } from '../../src/instance/backup/catalogue';
+import { BackupCopier, type BackupPeers } from '../../src/instance/backup/copies';
 import { listFiles } from '../../src/instance/backup/list-files';
 import { failureOf } from '../support/failure';
 
@@ -56,7 +56,7 @@ describe('the backup catalogue', () => {
     parent: string | null = null,
     changes: Partial<Backup> = {},
   ): Promise<void> {
-    await catalogue.within('backup', id, async (directory) => {
+    await catalogue.withWorkDirectory('backup', id, async (directory) => {
       mkdirSync(join(directory, 'data/pg_notify'), { recursive: true });
       writeFileSync(join(directory, 'data/PG_VERSION'), 'seventeen');
       writeFileSync(join(directory, 'data/strange \n name'), '');
@@ -73,27 +73,27 @@ describe('the backup catalogue', () => {
     await put('a');
     expect(await listed()).to.deep.equal(['a', 'b']);
     const verification = { at: '2026-11-21T19:00:00.000Z', problem: 'a file is missing' };
-    await catalogue.noteVerification('a', verification);
+    await catalogue.recordVerification('a', verification);
     expect(await catalogue.get('a')).to.deep.equal({ ...describing('a', null), verification });
     expect(readdirSync(at('incoming'))).to.deep.equal([]);
   });
 
   it('marks only locally taken backups as unverified, until they are verified', async () => {
-    await catalogue.within('backup', 'a', async (directory) => {
-      writeFileSync(join(directory, UNVERIFIED), '');
+    await catalogue.withWorkDirectory('backup', 'a', async (directory) => {
+      writeFileSync(join(directory, UNVERIFIED_MARKER_FILE), '');
       await catalogue.commit(directory, describing('a', null), { directories: [], files: [] });
     });
     await put('b');
     const notes = async (): Promise<unknown> =>
       (await catalogue.list()).backups.map(({ isUnverified }) => isUnverified);
     expect(await notes()).to.deep.equal([true, undefined]);
-    await catalogue.noteVerification('a', { at: '2026-11-21T19:00:00.000Z', problem: null });
+    await catalogue.recordVerification('a', { at: '2026-11-21T19:00:00.000Z', problem: null });
     expect(await notes()).to.deep.equal([undefined, undefined]);
-    expect(readdirSync(at('backups/a'))).not.to.include(UNVERIFIED);
+    expect(readdirSync(at('backups/a'))).not.to.include(UNVERIFIED_MARKER_FILE);
   });
 
   it('removes the working directory after a failure', async () => {
-    const failing = catalogue.within('backup', 'a', (directory) => {
+    const failing = catalogue.withWorkDirectory('backup', 'a', (directory) => {
       writeFileSync(join(directory, 'half'), 'x');
       return Promise.reject(new Error('oh'));
     });
@@ -192,12 +192,12 @@ describe('the backup catalogue', () => {
   describe('copies', () => {
     let peerVolume: string;
     let own: BackupCatalogue;
-    let copies: BackupCopies;
-    let served: BackupCopies;
+    let copies: BackupCopier;
+    let served: BackupCopier;
     /** Simulates corruption or a failure during the transfer. */
     let spoil: (path: string, bytes: Buffer) => Buffer | Error;
     let asked: string[];
-    let forged: ((list: StoredList) => unknown) | null;
+    let forged: ((list: BackupFileList) => unknown) | null;
 
     const { signal } = new AbortController();
 
@@ -220,8 +220,8 @@ describe('the backup catalogue', () => {
           return Readable.from([bytes.subarray(0, 3), bytes.subarray(3)]);
         },
       };
-      served = new BackupCopies(catalogue, peers);
-      copies = new BackupCopies(own, peers);
+      served = new BackupCopier(catalogue, peers);
+      copies = new BackupCopier(own, peers);
     });
 
     afterEach(() => rmSync(peerVolume, { recursive: true, force: true }));
@@ -234,7 +234,7 @@ describe('the backup catalogue', () => {
     it('are exact, including empty directories and unusual file names', async () => {
       await put('a');
       const verification = { at: '2026-11-21T19:00:00.000Z', problem: null };
-      await catalogue.noteVerification('a', verification);
+      await catalogue.recordVerification('a', verification);
       const copied = await copies.pull({ peer: 'pg1', id: 'a', signal });
       expect(copied).to.deep.equal({ ...describing('a', null), verification: null });
       const there = join(peerVolume, SYSTEM, 'backups/a');
@@ -254,7 +254,7 @@ describe('the backup catalogue', () => {
     it('read the file list only once', async () => {
       await put('a');
       const open = async (path: string): Promise<string> => {
-        const opened = await new BackupCopies(catalogue, { listFiles: ask, openFile: ask }).open(
+        const opened = await new BackupCopier(catalogue, { listFiles: ask, openFile: ask }).open(
           'a',
           path,
         );

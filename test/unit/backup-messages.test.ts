@@ -5,8 +5,8 @@ import { runCli } from '../../src/cli/main';
 import { psqlFileHint } from '../../src/cli/text/local-file-hints';
 import { type BackupSummary } from '../../src/core/backup/task';
 import { type OperatingError } from '../../src/core/errors';
-import { type Situation } from '../../src/core/situation';
-import { complaintsOf, explainBackupFailure } from '../../src/instance/backup/failures';
+import { type ClusterSnapshot } from '../../src/core/situation';
+import { summarizeProgramErrors, explainBackupFailure } from '../../src/instance/backup/failures';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { failureOf } from '../support/failure';
 import { running, withReport, withSpec } from '../support/world';
@@ -35,13 +35,13 @@ describe('the error of a failed dump', () => {
   it('is not displaced by a statement of many lines', async () => {
     const script = `{ echo 'ERROR:  failed'; echo '${HINT}'; seq 100; } >&2; exit 1`;
     const { message } = await failureOf(runProgram('sh', ['-c', script], { binDirectory: '' }));
-    expect(complaintsOf(message)).to.include('ERROR:  failed').and.include(HINT);
+    expect(summarizeProgramErrors(message)).to.include('ERROR:  failed').and.include(HINT);
   });
 });
 
 describe('the hints of load and psql', () => {
   const at = '2026-01-01T00:00:00.000Z';
-  const withDump = (server: string, problem: string | null): Situation => {
+  const withDump = (server: string, problem: string | null): ClusterSnapshot => {
     const dump = {
       id: 'd1',
       method: 'dump',

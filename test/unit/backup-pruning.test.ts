@@ -2,10 +2,10 @@
  * Tests the retention of dumps and damaged backups. See archive-retention.test.ts for base backups.
  */
 import { expect } from 'chai';
-import { lackingFiles } from '../../src/core/archive/lacking-files';
+import { findMissingWalFiles } from '../../src/core/archive/missing-files';
 import { SEGMENT_BYTES_DEFAULT as segmentBytes } from '../../src/core/archive/wal-files';
-import { backupVerdicts, walFloors } from '../../src/core/retention/pruning';
-import { successorsOf, withInheritedDamage } from '../../src/core/backup/damage';
+import { decideBackupRetention, computeWalCutoffs } from '../../src/core/retention/pruning';
+import { backupsToVerifyBeforeDeletion, withInheritedDamage } from '../../src/core/backup/damage';
 import { type BackupSummary } from '../../src/core/backup/task';
 import { type RetentionSpec } from '../../src/core/spec/spec';
 import { archive, HOUR_MS, MORNING_MS, position } from './archive-world';
@@ -53,7 +53,7 @@ describe('a chain of backups', () => {
 
   it('is checked completely before it replaces an expired backup', () => {
     const remaining = [base('b', 2), ...increments, dump('e', 5)];
-    expect(successorsOf(base('a', 1), remaining)).to.deep.equal(['b', 'c', 'd']);
+    expect(backupsToVerifyBeforeDeletion(base('a', 1), remaining)).to.deep.equal(['b', 'c', 'd']);
   });
 });
 
@@ -61,7 +61,7 @@ describe('pruning', () => {
   it('keeps the WAL of a copy that is awaiting repair', () => {
     const world = { segmentBytes, inventory: archive([1, 0, 30]), histories: {} };
     const backups = [base('a', 1, CORRUPT), base('b', 5)];
-    expect(walFloors({ ...world, backups }, null)[0]?.below).to.equal(1);
+    expect(computeWalCutoffs({ ...world, backups }, null)[0]?.below).to.equal(1);
   });
 
   const rows: readonly {
@@ -202,7 +202,7 @@ describe('pruning', () => {
   for (const { name, rules, backups, inUse = [], goes } of rows) {
     it(name, () => {
       const kept = { segmentBytes, inventory: archive([1, 0, 30]), histories: {}, backups };
-      const verdicts = backupVerdicts(kept, inUse, {
+      const verdicts = decideBackupRetention(kept, inUse, {
         rules: { keep: null, maxAgeMs: null, ...rules },
         nowMs: MORNING_MS + 24 * HOUR_MS,
       });
@@ -212,8 +212,11 @@ describe('pruning', () => {
     });
   }
 
-  const floorsOf = (...backups: readonly BackupSummary[]): ReturnType<typeof walFloors> =>
-    walFloors({ segmentBytes, inventory: archive([1, 0, 30]), histories: {}, backups }, null);
+  const floorsOf = (...backups: readonly BackupSummary[]): ReturnType<typeof computeWalCutoffs> =>
+    computeWalCutoffs(
+      { segmentBytes, inventory: archive([1, 0, 30]), histories: {}, backups },
+      null,
+    );
 
   it('deletes WAL before the oldest base backup, and no WAL without a base backup', () => {
     expect(floorsOf(base('b', 7), base('a', 4), dump('c', 1))[0]?.below).to.equal(4);
@@ -222,7 +225,7 @@ describe('pruning', () => {
   });
 
   it('does not fetch deleted WAL from peers', () => {
-    const lacking = lackingFiles({
+    const lacking = findMissingWalFiles({
       segmentBytes,
       own: archive([1, 8, 10]),
       histories: {},

@@ -1,18 +1,18 @@
 /** Tests schedule evaluation across time zones, and the rules that request scheduled backups. */
 import { expect } from 'chai';
 import {
-  COUNT_MAX,
-  dueBy,
+  OCCURRENCES_MAX,
+  countDueOccurrences,
   isTimeZone,
-  nextDue,
-  whyNoSchedule,
+  nextOccurrence,
+  validateCronExpression,
 } from '../../src/core/backup/schedule';
 import { decide } from '../../src/core/decide';
-import { type Situation } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
 import { type ScheduleSpec } from '../../src/core/spec/spec';
 import { type ClusterState } from '../../src/core/state';
-import { statusOf } from '../../src/core/status';
-import { viewOf } from '../../src/core/situation';
+import { buildClusterStatus } from '../../src/core/status';
+import { buildClusterView } from '../../src/core/situation';
 import { type BackupTask } from '../../src/core/backup/task';
 import {
   afterRecord,
@@ -90,7 +90,7 @@ describe('a schedule', () => {
     it(`is due ${name}`, () => {
       let at = after;
       for (const minute of expected) {
-        at = nextDue({ schedule, timeZone }, at) ?? 'never';
+        at = nextOccurrence({ schedule, timeZone }, at) ?? 'never';
         expect(at).to.equal(`${minute}:00.000Z`);
       }
     });
@@ -106,12 +106,18 @@ describe('a schedule', () => {
   ];
   for (const [now, due] of counts) {
     it(`was due ${due?.[1] ?? 0} times by ${now}`, () =>
-      expect(dueBy(nightly, first, now)).to.deep.equal(due && { at: due[0], count: due[1] }));
+      expect(countDueOccurrences(nightly, first, now)).to.deep.equal(
+        due && { at: due[0], count: due[1] },
+      ));
   }
 
   it('caps the number of missed runs', () => {
-    const due = dueBy({ schedule: '* * * * *', timeZone: 'UTC' }, first, '2036-11-21T02:00:00Z');
-    expect(due?.count).to.equal(COUNT_MAX);
+    const due = countDueOccurrences(
+      { schedule: '* * * * *', timeZone: 'UTC' },
+      first,
+      '2036-11-21T02:00:00Z',
+    );
+    expect(due?.count).to.equal(OCCURRENCES_MAX);
   });
 
   const wrong: readonly (readonly [schedule: string, because: RegExp])[] = [
@@ -125,12 +131,12 @@ describe('a schedule', () => {
     ['@nightly', /./],
   ];
   for (const [schedule, because] of wrong) {
-    it(`rejects "${schedule}"`, () => expect(whyNoSchedule(schedule)).to.match(because));
+    it(`rejects "${schedule}"`, () => expect(validateCronExpression(schedule)).to.match(because));
   }
 
   it('may be written with names, lists, ranges and steps', () => {
     for (const schedule of ['0 2 * * mon-fri', '*/15 8-18 1,15 * *', '  0 2  * * 7', '@daily']) {
-      expect(whyNoSchedule(schedule)).to.equal(null);
+      expect(validateCronExpression(schedule)).to.equal(null);
     }
   });
 
@@ -151,19 +157,21 @@ describe('scheduled backups', () => {
     suspend: false,
   };
   const DUMP: ScheduleSpec = { ...NIGHTLY, name: 'dump', method: 'dump', incremental: false };
-  const following = (...schedules: readonly ScheduleSpec[]): Situation =>
+  const following = (...schedules: readonly ScheduleSpec[]): ClusterSnapshot =>
     withSpec(running(), {
       backup: { retention: { keep: null, maxAgeMs: null }, schedules },
     });
-  const at = (situation: Situation, now: string): Situation => ({ ...situation, now });
-  const stateOf = ({ state }: Situation): ClusterState => {
+  const at = (situation: ClusterSnapshot, now: string): ClusterSnapshot => ({ ...situation, now });
+  const stateOf = ({ state }: ClusterSnapshot): ClusterState => {
     if (state === null) throw new Error('there is no state');
     return state;
   };
-  const ended = (situation: Situation): Situation => withState(situation, { backup: null });
-  const lastEvent = (situation: Situation): string =>
+  const ended = (situation: ClusterSnapshot): ClusterSnapshot =>
+    withState(situation, { backup: null });
+  const lastEvent = (situation: ClusterSnapshot): string =>
     stateOf(situation).events.at(-1)?.message ?? '';
-  const by = (situation: Situation): string | undefined => stateOf(situation).backup?.request.by;
+  const by = (situation: ClusterSnapshot): string | undefined =>
+    stateOf(situation).backup?.request.by;
 
   const followed = afterRecord(at(following(NIGHTLY), '2026-11-20T12:00:00.000Z'));
 
@@ -185,7 +193,7 @@ describe('scheduled backups', () => {
     });
     expect(lastEvent(due)).to.contain('due at 2026-11-21T02:00:00.000Z');
     expect(decide(ended(due)).rule).to.equal('steady');
-    const status = statusOf(viewOf(due, stateOf(due)), decide(due));
+    const status = buildClusterStatus(buildClusterView(due, stateOf(due)), decide(due));
     expect(status.schedules).to.deep.equal([
       {
         name: 'nightly',
@@ -256,7 +264,7 @@ describe('scheduled backups', () => {
   it('wait for a rolling restart, as do manual backups', () => {
     const restart = { id: 'r', servers: ['pg2', 'pg1'] };
     const due = withState(at(followed, '2026-11-21T02:00:00.500Z'), { restart });
-    const because = (situation: Situation, rule: string): string | undefined =>
+    const because = (situation: ClusterSnapshot, rule: string): string | undefined =>
       decide(situation).findings.find((each) => each.rule === rule)?.because;
     expect(decide(due).steps).to.deep.equal([]);
     expect(because(due, 'schedule-waits')).to.match(

@@ -2,17 +2,25 @@ import { mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { baseBackupsOf } from '../../src/core/archive/backups';
-import { type BackupMethod, type BackupWal } from '../../src/core/backup/backup';
-import { parseManifest, renderManifest, sealOf } from '../../src/core/backup/manifest';
-import { isLeftOut, parseBackupLabel, walOfCopy } from '../../src/core/backup/snapshot';
+import { selectBaseBackups } from '../../src/core/archive/backups';
+import { type BackupMethod, type BackupWalRange } from '../../src/core/backup/backup';
+import {
+  parseManifest,
+  renderManifest,
+  renderManifestChecksum,
+} from '../../src/core/backup/manifest';
+import {
+  isExcludedFromSnapshot,
+  parseBackupLabel,
+  snapshotWalRanges,
+} from '../../src/core/backup/snapshot';
 import { type BackupRequest } from '../../src/core/backup/task';
 import { decide } from '../../src/core/decide';
 import {
-  canClone,
-  cloneFile,
+  supportsReflinks,
+  reflinkFile,
   copyDataDirectory,
-  type Clone,
+  type ReflinkFunction,
   type CopyDataOptions,
 } from '../../src/instance/backup/copy-files';
 import { switchover, withState } from '../support/world';
@@ -47,7 +55,7 @@ describe('a snapshot', () => {
   ];
   for (const [path, expected] of rows) {
     it(`${expected ? 'excludes' : 'includes'} ${path}`, () =>
-      expect(isLeftOut(path)).to.equal(expected));
+      expect(isExcludedFromSnapshot(path)).to.equal(expected));
   }
 });
 
@@ -74,12 +82,12 @@ it('snapshots and base backups support point-in-time recovery, but dumps do not'
   const taken = (
     id: string,
     method: BackupMethod,
-  ): Parameters<typeof baseBackupsOf>[0][number] => ({
+  ): Parameters<typeof selectBaseBackups>[0][number] => ({
     ...{ id, method, parent: null, format: 'plain', compression: 'none', server: 'pg1', wal },
     ...{ startedAt: time, stoppedAt: time, bytes: 1, because: '', verification: null },
   });
   const all = [taken('a', 'base'), taken('b', 'snapshot'), { ...taken('c', 'dump'), wal: null }];
-  expect(baseBackupsOf(all).map(({ id }) => id)).to.deep.equal(['a', 'b']);
+  expect(selectBaseBackups(all).map(({ id }) => id)).to.deep.equal(['a', 'b']);
 });
 
 describe('the WAL of a snapshot', () => {
@@ -100,7 +108,7 @@ describe('the WAL of a snapshot', () => {
     expect(parseBackupLabel('')).to.equal(null);
   });
 
-  const range = (timeline: number, startLsn: string, stopLsn: string): BackupWal => ({
+  const range = (timeline: number, startLsn: string, stopLsn: string): BackupWalRange => ({
     timeline,
     startLsn,
     stopLsn,
@@ -116,16 +124,18 @@ describe('the WAL of a snapshot', () => {
 
   it('is a single range on a single timeline', () => {
     const lineage = { timeline: 1, history: [] };
-    expect(walOfCopy(start(1, '0/20'), '0/90', lineage)).to.deep.equal([range(1, '0/20', '0/90')]);
+    expect(snapshotWalRanges(start(1, '0/20'), '0/90', lineage)).to.deep.equal([
+      range(1, '0/20', '0/90'),
+    ]);
   });
 
   it('excludes timelines before the start', () => {
-    const found = walOfCopy(start(3, '0/6000000'), '0/7000000', { timeline: 3, history });
+    const found = snapshotWalRanges(start(3, '0/6000000'), '0/7000000', { timeline: 3, history });
     expect(found).to.deep.equal([range(3, '0/6000000', '0/7000000')]);
   });
 
   it('spans all timelines that a standby followed during the copy', () => {
-    const found = walOfCopy(start(1, '0/2000000'), '0/7000000', { timeline: 3, history });
+    const found = snapshotWalRanges(start(1, '0/2000000'), '0/7000000', { timeline: 3, history });
     expect(found).to.deep.equal([
       range(1, '0/2000000', '0/3000000'),
       range(2, '0/3000000', '0/5000000'),
@@ -134,7 +144,7 @@ describe('the WAL of a snapshot', () => {
   });
 
   it('ends at the stop LSN even if the server has since switched timelines', () => {
-    const found = walOfCopy(start(1, '0/2000000'), '0/4000000', { timeline: 3, history });
+    const found = snapshotWalRanges(start(1, '0/2000000'), '0/4000000', { timeline: 3, history });
     expect(found).to.deep.equal([
       range(1, '0/2000000', '0/3000000'),
       range(2, '0/3000000', '0/4000000'),
@@ -142,8 +152,10 @@ describe('the WAL of a snapshot', () => {
   });
 
   it('is unknown if the history lacks the start timeline', () => {
-    expect(walOfCopy(start(4, '0/20'), '0/90', { timeline: 3, history })).to.equal(null);
-    expect(walOfCopy(start(2, '0/20'), '0/90', { timeline: 3, history: [] })).to.equal(null);
+    expect(snapshotWalRanges(start(4, '0/20'), '0/90', { timeline: 3, history })).to.equal(null);
+    expect(snapshotWalRanges(start(2, '0/20'), '0/90', { timeline: 3, history: [] })).to.equal(
+      null,
+    );
   });
 });
 
@@ -157,7 +169,9 @@ describe('the manifest of a snapshot', () => {
   };
 
   it('is written as PostgreSQL writes it', () => {
-    expect(renderManifest({ ...content, majorVersion: 17 }) + sealOf(SHA256)).to.equal(
+    expect(
+      renderManifest({ ...content, majorVersion: 17 }) + renderManifestChecksum(SHA256),
+    ).to.equal(
       `{ "PostgreSQL-Backup-Manifest-Version": 2,
 "System-Identifier": 7575757575757575757,
 "Files": [
@@ -172,7 +186,7 @@ describe('the manifest of a snapshot', () => {
   });
 
   it('omits the system identifier before version 17 and can be parsed', () => {
-    const text = renderManifest({ ...content, majorVersion: 15 }) + sealOf(SHA256);
+    const text = renderManifest({ ...content, majorVersion: 15 }) + renderManifestChecksum(SHA256);
     expect(text).to.match(/^\{ "PostgreSQL-Backup-Manifest-Version": 1,\n"Files"/);
     expect(parseManifest(text)).to.deep.equal({
       wal: content.wal[0],
@@ -219,7 +233,7 @@ describe('copying a data directory', () => {
   const failing = (code: string): Error => Object.assign(new Error(code), { code });
   /** Simulates file system cloning, which is immediate regardless of file size. */
   const cloning =
-    (cloned: string[]): Clone =>
+    (cloned: string[]): ReflinkFunction =>
     async (source, copy) => {
       cloned.push(copy.slice(to.length + 1));
       await writeFile(copy, await readFile(source));
@@ -266,9 +280,9 @@ describe('copying a data directory', () => {
   });
 
   it('tolerates a deleted source file but not a deleted destination', async () => {
-    const clone: Clone = async (source, copy) => {
+    const clone: ReflinkFunction = async (source, copy) => {
       if (source.endsWith('1259')) await rm(source);
-      await cloneFile(source, copy).catch(async (error: unknown) => {
+      await reflinkFile(source, copy).catch(async (error: unknown) => {
         if (source.endsWith('1259')) throw error;
         await writeFile(copy, await readFile(source));
       });
@@ -276,7 +290,7 @@ describe('copying a data directory', () => {
     await copyDataDirectory(options({ clone }));
     expect(await contents()).to.deep.equal(COPIED.filter((path) => !path.endsWith('1259')));
 
-    const vanishing: Clone = async () => {
+    const vanishing: ReflinkFunction = async () => {
       await rm(to, { recursive: true, force: true });
       throw failing('ENOTSUP');
     };
@@ -341,8 +355,8 @@ describe('copying a data directory', () => {
   });
 
   it('detects clone support without leaving files behind', async () => {
-    const answer = await canClone(join(from, 'PG_VERSION'), to);
-    const really = await cloneFile(join(from, 'PG_VERSION'), join(root, 'tried')).then(
+    const answer = await supportsReflinks(join(from, 'PG_VERSION'), to);
+    const really = await reflinkFile(join(from, 'PG_VERSION'), join(root, 'tried')).then(
       () => true,
       () => false,
     );

@@ -12,9 +12,9 @@ import sinon from 'sinon';
 import { createLogger } from 'winston';
 import { PeerClient } from '../../src/adapters/control/peer-client';
 import { createPeerServer } from '../../src/adapters/control/peer-server';
-import { inventoryOf } from '../../src/core/archive/inventory';
+import { buildInventory } from '../../src/core/archive/inventory';
 import { type Backup } from '../../src/core/backup/backup';
-import { Backups } from '../../src/instance/backup/backups';
+import { BackupManager } from '../../src/instance/backup/backups';
 import { BackupCatalogue } from '../../src/instance/backup/catalogue';
 import { listFiles } from '../../src/instance/backup/list-files';
 import { parseFileList } from '../../src/instance/backup/parse-file-list';
@@ -34,21 +34,21 @@ class TestServer {
   readonly volume = mkdtempSync(join(tmpdir(), 'pgswarm-backup-workers-'));
   readonly supervisor = new Supervisor(log);
   readonly discard = sinon.stub().resolves(0);
-  readonly backups: Backups;
+  readonly backups: BackupManager;
   readonly #start = sinon.spy(this.supervisor, 'start');
 
   constructor(peers: PeerClient) {
     const { volume, supervisor, discard } = this;
-    const inventory = inventoryOf([]);
+    const inventory = buildInventory([]);
     const here = { systemIdentifier, segmentBytes: 2 ** 24, inventory, everywhere: inventory };
     const retained = () => Promise.resolve({ ...here, histories: {} });
-    this.backups = new Backups({
+    this.backups = new BackupManager({
       ...{ cluster: 'orders', machine: null as never, dataDirectory: '', binDirectory: '' },
       ...{ volume, supervisor, peers, log },
       wal: { isPaused: false, retained, keepFrom: () => undefined, discard },
     });
     const rules = { keep: 5, maxAgeMs: null };
-    this.backups.guide({ rules, timeline: 1, replayedLsn: null, leaderMs: null });
+    this.backups.setRetentionContext({ rules, timeline: 1, replayedLsn: null, leaderMs: null });
     this.backups.use(systemIdentifier);
   }
 
@@ -90,7 +90,7 @@ class TestServer {
       because: 'a test',
     };
     const catalogue = await this.backups.catalogue();
-    await catalogue.within('backup', id, async (directory) => {
+    await catalogue.withWorkDirectory('backup', id, async (directory) => {
       mkdirSync(join(directory, folder), { recursive: true });
       for (let n = 0; n < count; n += 1) writeFileSync(join(directory, folder, `${n}`), `row ${n}`);
       await catalogue.commit(directory, backup, await listFiles(directory, new Map(), signal));
@@ -118,7 +118,7 @@ describe('backup workers', () => {
     client = new PeerClient({ cluster: 'orders', key, port, resolve });
     own = new TestServer(client);
     await own.backups.lookAfter();
-    own.backups.know(['down', 'pg2']);
+    own.backups.setPeers(['down', 'pg2']);
   });
 
   afterEach(() => {
@@ -136,7 +136,7 @@ describe('backup workers', () => {
     await own.backups.lookAfter();
     expect(own.failures).to.deep.equal([]);
     await peer.dump('a');
-    own.backups.know(['misdirected', 'pg2']);
+    own.backups.setPeers(['misdirected', 'pg2']);
     await own.backups.lookAfter();
     expect([own.ids, own.failures]).to.deep.equal([['a'], ['backup-discovery: NotAnswered']]);
   });
@@ -202,7 +202,7 @@ describe('backup workers', () => {
   it('copy a backup whose file list exceeds 1 MB, even from a 0.2.0 peer', async () => {
     const folder = `${'x'.repeat(250)}/`.repeat(14);
     await peer.dump('a', 300, folder);
-    expect(await client.filesOfBackup('pg2', 'a', signal))
+    expect(await client.listBackupFiles('pg2', 'a', signal))
       .to.have.property('files')
       .with.length(2);
     const complete = await peer.backups.files('a');
@@ -228,13 +228,13 @@ describe('backup workers', () => {
     });
 
     it('record and report the damage until a peer repairs it', async () => {
-      own.backups.know(['down']);
+      own.backups.setPeers(['down']);
       own.backups.suspect('a');
       await until(() => expect(own.failures).to.deep.equal(['backup-verification: BackupDamaged']));
       expect([own.ids, damage(own)]).to.deep.equal([[], MISMATCH]);
       const stored = await BackupCatalogue.view({ volume: own.volume, systemIdentifier }).get('a');
       expect(stored.verification?.problem).to.equal(MISMATCH);
-      own.backups.know(['down', 'pg2']);
+      own.backups.setPeers(['down', 'pg2']);
       await own.backups.lookAfter();
       own.wake('backup-verification');
       await until(() => expect(own.failures).to.deep.equal([]));
@@ -305,19 +305,19 @@ describe('backup workers', () => {
 
     it('do not delete the last intact backup in favor of an unchecked one', async () => {
       await own.dump('0', 1, 'data', '2019-01-01T00:00:00.000Z');
-      own.backups.know([]);
+      own.backups.setPeers([]);
       const rules = { keep: 1, maxAgeMs: null };
-      own.backups.guide({ rules, timeline: 1, replayedLsn: null, leaderMs: null });
+      own.backups.setRetentionContext({ rules, timeline: 1, replayedLsn: null, leaderMs: null });
       await own.backups.lookAfter();
       expect(own.ids).to.deep.equal(['0']);
-      own.backups.know(['pg2']);
+      own.backups.setPeers(['pg2']);
       await own.backups.lookAfter();
       await own.backups.lookAfter();
       expect([own.ids, rows()]).to.deep.equal([['a'], ['row 0', 'row 1']]);
     });
 
     it('refuse a load, even if the damage cannot be written to the volume', async () => {
-      own.backups.know([]);
+      own.backups.setPeers([]);
       mkdirSync(own.path('a/damaged.json.new'));
       own.backups.load({ id: 'l1', backup: 'a', database: 'app', replace: true });
       await until(() => expect(own.backups.report().load?.words).to.include(MISMATCH));

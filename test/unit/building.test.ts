@@ -3,14 +3,18 @@
  * contents.
  */
 import { expect } from 'chai';
-import { contextParts } from '../../src/adapters/package/context';
+import { listBuildContext } from '../../src/adapters/package/context';
 import { PACKAGE_FOLDER } from '../../src/adapters/version';
-import { nameOfBase, postgresIn } from '../../src/core/building/base';
-import { addressOfHost } from '../../src/core/building/hosts';
-import { placePackages, type Package } from '../../src/core/building/modules';
-import { amountOf, stepIn, withLayer } from '../../src/core/building/progress';
-import { buildArguments, type Recipe } from '../../src/core/building/recipe';
-import { builtImage } from '../../src/core/swarm/image-name';
+import { baseImageSuffix, postgresVersionFromEnv } from '../../src/core/building/base';
+import { resolveDockerHost } from '../../src/core/building/hosts';
+import { layOutPackages, type Package } from '../../src/core/building/modules';
+import {
+  formatTransferProgress,
+  parseBuildStep,
+  updateLayerProgress,
+} from '../../src/core/building/progress';
+import { buildArguments, type ImageRecipe } from '../../src/core/building/recipe';
+import { builtImageName } from '../../src/core/swarm/image-name';
 
 describe('the name of a built image', () => {
   for (const [from, postgres, name] of [
@@ -21,13 +25,13 @@ describe('the name of a built image', () => {
     ['postgres:17@sha256:0123', 17, 'pgswarm:1.2.3-pg17-postgres'],
   ] as const) {
     it(`identifies the base image ${from}`, () => {
-      expect(builtImage('1.2.3', postgres, nameOfBase(from, postgres))).to.equal(name);
+      expect(builtImageName('1.2.3', postgres, baseImageSuffix(from, postgres))).to.equal(name);
     });
   }
 
   it('includes the PostgreSQL version', () => {
-    expect(builtImage('1.2.3')).to.equal('pgswarm:1.2.3-pg17');
-    expect(builtImage('1.2.3', 16)).to.equal('pgswarm:1.2.3-pg16');
+    expect(builtImageName('1.2.3')).to.equal('pgswarm:1.2.3-pg17');
+    expect(builtImageName('1.2.3', 16)).to.equal('pgswarm:1.2.3-pg16');
   });
 });
 
@@ -38,19 +42,20 @@ describe('the PostgreSQL version of a base image', () => {
     ['no PostgreSQL', ['PATH=/usr/bin', 'NOT_PG_MAJOR=17'], null],
   ] as const) {
     it(`is detected from the environment: ${who}`, () => {
-      expect(postgresIn(environment)).to.equal(version);
+      expect(postgresVersionFromEnv(environment)).to.equal(version);
     });
   }
 });
 
 describe('the Dockerfile', () => {
   const program = { folder: PACKAGE_FOLDER, compiled: '/somewhere/dist', packages: [] };
-  const recipes: readonly Recipe[] = [
+  const recipes: readonly ImageRecipe[] = [
     { kind: 'packages', postgres: 16 },
     { kind: 'image', postgres: 17, from: 'postgis/postgis:17-3.5' },
   ];
-  const parts = (recipe: Recipe): ReturnType<typeof contextParts> => contextParts(program, recipe);
-  const textOf = (recipe: Recipe): string => {
+  const parts = (recipe: ImageRecipe): ReturnType<typeof listBuildContext> =>
+    listBuildContext(program, recipe);
+  const textOf = (recipe: ImageRecipe): string => {
     const file = parts(recipe).find(({ path }) => path === 'Dockerfile')!;
     return 'text' in file ? file.text : '';
   };
@@ -120,7 +125,7 @@ describe('runtime dependencies', () => {
         if (at === '') throw new Error(`${name} is not installed`);
       }
     };
-    const places = placePackages(packageIn('/lib/node_modules/pgswarm'), find);
+    const places = layOutPackages(packageIn('/lib/node_modules/pgswarm'), find);
     return Object.fromEntries(places.map(({ path, folder }) => [path, folder]));
   };
 
@@ -155,10 +160,10 @@ describe('runtime dependencies', () => {
 describe('Docker progress messages', () => {
   it('are summarized per build step', () => {
     const stream = 'Step 3/17 : RUN export DEBIAN_FRONTEND=noninteractive  && apt-get update\n';
-    expect(stepIn({ stream })).to.equal(
+    expect(parseBuildStep({ stream })).to.equal(
       'step 3 of 17: RUN export DEBIAN_FRONTEND=noninteractive && apt-get update',
     );
-    expect(stepIn({ stream: ' ---> Using cache\n' })).to.equal(null);
+    expect(parseBuildStep({ stream: ' ---> Using cache\n' })).to.equal(null);
   });
 
   it('are totaled across layers', () => {
@@ -168,8 +173,10 @@ describe('Docker progress messages', () => {
       { id: 'b', status: 'Downloading', progressDetail: { current: 2e6, total: 5e6 } },
       { id: 'b', status: 'Extracting', progressDetail: { current: 1, total: 2 } },
     ];
-    expect(amountOf(messages.reduce(withLayer, new Map()))).to.equal('32 of 45 MB');
-    expect(amountOf(new Map())).to.equal(null);
+    expect(formatTransferProgress(messages.reduce(updateLayerProgress, new Map()))).to.equal(
+      '32 of 45 MB',
+    );
+    expect(formatTransferProgress(new Map())).to.equal(null);
   });
 });
 
@@ -181,6 +188,6 @@ describe('the Docker address of another node', () => {
     ['tcp://n2:2376', 'ssh://ada@n1', 'tcp://n2:2376'],
   ] as const) {
     it(`resolves ${host} relative to ${own}`, () =>
-      expect(addressOfHost(host, own)).to.equal(address));
+      expect(resolveDockerHost(host, own)).to.equal(address));
   }
 });

@@ -1,19 +1,33 @@
 /** Tests how the upstream of a cascading standby is chosen from the servers' reports. */
 import { expect } from 'chai';
-import { assignmentFor, positionsIn } from '../../src/core/assignment';
-import { wantedContract } from '../../src/core/failover/contract';
-import { isExited } from '../../src/core/failover/primary-failure';
-import { BROKEN_MS, feedsReported, type Feeds } from '../../src/core/memory/feeds';
+import { buildAssignment, collectFlushLsns } from '../../src/core/assignment';
+import { desiredLeaseContract } from '../../src/core/failover/contract';
+import { haveActiveLeaseHoldersExited } from '../../src/core/failover/primary-failure';
 import {
-  PROTOCOL_OF_CASCADING,
+  RECONNECT_TIMEOUT_MS,
+  updateUpstreamConnections,
+  type UpstreamConnections,
+} from '../../src/core/memory/upstream-connections';
+import {
+  MIN_PROTOCOL_CASCADING,
   type PostgresReport,
   type StandbyReport,
 } from '../../src/core/protocol';
-import { followedBy, followingOf, isFed, SETTLED_MS } from '../../src/core/replication/cascade';
-import { lineAbove } from '../../src/core/replication/tree';
-import { viewOf, type ServerView, type Situation, type View } from '../../src/core/situation';
+import {
+  chooseUpstream,
+  buildUpstreamStatus,
+  isReceivingPrimaryData,
+  UPSTREAM_STABILIZATION_MS,
+} from '../../src/core/replication/cascade';
+import { ancestorStandbys } from '../../src/core/replication/tree';
+import {
+  buildClusterView,
+  type ServerView,
+  type ClusterSnapshot,
+  type ClusterView,
+} from '../../src/core/situation';
 import { type Spec } from '../../src/core/spec/spec';
-import { statusOf } from '../../src/core/status';
+import { buildClusterStatus } from '../../src/core/status';
 import { decide } from '../../src/core/decide';
 import { NOW_MS, running, settle, spec, withReport, withSpec } from '../support/world';
 
@@ -27,26 +41,30 @@ const SYNCHRONOUS: Partial<Spec> = {
   failover: { ...spec().failover, mode: 'automatic' },
 };
 
-const feed = (sinceMs = 0, from: string | null = null, isStreaming = true): Feeds[string] => ({
+const feed = (
+  sinceMs = 0,
+  from: string | null = null,
+  isStreaming = true,
+): UpstreamConnections[string] => ({
   from,
   isStreaming,
   sinceMs,
 });
 
-const withFeeds = (situation: Situation, feeds: Feeds): Situation => ({
+const withFeeds = (situation: ClusterSnapshot, feeds: UpstreamConnections): ClusterSnapshot => ({
   ...situation,
   observation: { ...situation.observation, feeds },
 });
 
 /** Returns a converged cluster in which both standbys have been streaming for a long time. */
-const settled = (changes: Partial<Spec> = {}): Situation => {
+const settled = (changes: Partial<Spec> = {}): ClusterSnapshot => {
   const fresh = running({ servers: SERVERS, ...changes });
   const { situation } = settle(withFeeds(fresh, { pg2: feed(), pg3: feed() }));
   return withFeeds(situation, { pg2: feed(), pg3: feed(NOW_MS, 'pg2') });
 };
 
 /** Changes every standby's report to show that it streams from the primary. */
-const allDirect = (situation: Situation, nowMs = NOW_MS): Situation => {
+const allDirect = (situation: ClusterSnapshot, nowMs = NOW_MS): ClusterSnapshot => {
   const reports = Object.fromEntries(
     Object.entries(situation.observation.reports).map(([name, { report }]) => {
       const { follows: _, ...direct } = report;
@@ -56,15 +74,16 @@ const allDirect = (situation: Situation, nowMs = NOW_MS): Situation => {
   return { ...situation, nowMs, observation: { ...situation.observation, reports } };
 };
 
-const view = (situation: Situation): View => viewOf(situation, situation.state!);
-const serverIn = (situation: Situation, name = 'pg3'): ServerView =>
+const view = (situation: ClusterSnapshot): ClusterView =>
+  buildClusterView(situation, situation.state!);
+const serverIn = (situation: ClusterSnapshot, name = 'pg3'): ServerView =>
   view(situation).servers.find((server) => server.name === name)!;
-const followed = (situation: Situation, name = 'pg3'): string =>
-  followedBy(view(situation), serverIn(situation, name)).server;
-const why = (situation: Situation): string | null =>
-  followedBy(view(situation), serverIn(situation)).because;
+const followed = (situation: ClusterSnapshot, name = 'pg3'): string =>
+  chooseUpstream(view(situation), serverIn(situation, name)).server;
+const why = (situation: ClusterSnapshot): string | null =>
+  chooseUpstream(view(situation), serverIn(situation)).because;
 
-const standbyOf = (situation: Situation, name: string): StandbyReport => {
+const standbyOf = (situation: ClusterSnapshot, name: string): StandbyReport => {
   const postgres = situation.observation.reports[name]?.report.postgres;
   if (postgres?.state !== 'standby') throw new Error(`${name} is not a standby`);
   return postgres;
@@ -74,21 +93,21 @@ describe('a standby with an upstream', () => {
   const tree = settled();
 
   it('streams from the upstream through a slot, and checks divergence against the primary', () => {
-    const { task } = assignmentFor(view(tree), serverIn(tree));
+    const { task } = buildAssignment(view(tree), serverIn(tree));
     expect(task).to.have.nested.include({
       'upstream.server': 'pg1',
       'upstream.through.server': 'pg2',
       'upstream.slot': 'pgswarm_pg3',
     });
-    const upstream = assignmentFor(view(tree), serverIn(tree, 'pg2')).task;
+    const upstream = buildAssignment(view(tree), serverIn(tree, 'pg2')).task;
     expect(upstream).to.deep.include({ slots: ['pgswarm_pg1', 'pgswarm_pg3'] });
   });
 
   it('keeps an idle slot on the primary that advances with its reported LSN', () => {
-    const { task } = assignmentFor(view(tree), serverIn(tree, 'pg1'));
+    const { task } = buildAssignment(view(tree), serverIn(tree, 'pg1'));
     expect(task).to.deep.include({ idleSlots: ['pgswarm_pg3'] });
     const ahead = { ...standbyOf(tree, 'pg3'), receivedLsn: '0/9000000' };
-    expect(positionsIn(view(withReport(tree, 'pg3', { postgres: ahead })))).to.include({
+    expect(collectFlushLsns(view(withReport(tree, 'pg3', { postgres: ahead })))).to.include({
       pg3: '0/9000000',
     });
   });
@@ -124,7 +143,7 @@ describe('a standby with an upstream', () => {
     },
     {
       name: 'runs an earlier version',
-      situation: withReport(tree, 'pg2', { protocol: PROTOCOL_OF_CASCADING - 1 }),
+      situation: withReport(tree, 'pg2', { protocol: MIN_PROTOCOL_CASCADING - 1 }),
       because: /earlier pgswarm version/,
     },
     {
@@ -143,7 +162,10 @@ describe('a standby with an upstream', () => {
     },
     {
       name: 'sends no WAL',
-      situation: withFeeds(tree, { pg2: feed(), pg3: feed(NOW_MS - BROKEN_MS, 'pg2', false) }),
+      situation: withFeeds(tree, {
+        pg2: feed(),
+        pg3: feed(NOW_MS - RECONNECT_TIMEOUT_MS, 'pg2', false),
+      }),
       because: /no WAL was received from pg2/,
     },
   ] as const) {
@@ -167,15 +189,17 @@ describe('a standby with an upstream', () => {
 
   it('returns once the upstream is stable, and tolerates a brief interruption', () => {
     const away = allDirect(tree);
-    const young = { pg2: feed(NOW_MS - SETTLED_MS + 1), pg3: feed() };
+    const young = { pg2: feed(NOW_MS - UPSTREAM_STABILIZATION_MS + 1), pg3: feed() };
     expect(followed(withFeeds(away, young))).to.equal('pg1');
-    expect(followed(withFeeds(away, { ...young, pg2: feed(NOW_MS - SETTLED_MS) }))).to.equal('pg2');
+    expect(
+      followed(withFeeds(away, { ...young, pg2: feed(NOW_MS - UPSTREAM_STABILIZATION_MS) })),
+    ).to.equal('pg2');
     const broken = { pg2: feed(NOW_MS - 1000, null, false), pg3: feed(0, 'pg2') };
     expect(followed(withFeeds(tree, broken))).to.equal('pg2');
   });
 
   it('reconnects to the primary before it is promoted', () => {
-    const { because } = statusOf(view(tree), decide(tree)).servers[2]!;
+    const { because } = buildClusterStatus(view(tree), decide(tree)).servers[2]!;
     expect(because).to.equal('pg3 is streaming from pg2 and must reconnect to pg1 first');
     const wanted = withSpec(tree, { primary: 'pg3' });
     expect(followed(wanted)).to.equal('pg1');
@@ -188,9 +212,9 @@ describe('a standby with an upstream', () => {
   });
 
   it('shows its actual upstream in the status, with the reason for a fallback', () => {
-    expect(followingOf(view(tree), serverIn(tree))).to.deep.equal({ server: 'pg2' });
+    expect(buildUpstreamStatus(view(tree), serverIn(tree))).to.deep.equal({ server: 'pg2' });
     const alone = settle(withReport(tree, 'pg2', null)).situation;
-    const { servers, decision } = statusOf(view(alone), decide(alone));
+    const { servers, decision } = buildClusterStatus(view(alone), decide(alone));
     expect(servers[2]).to.deep.include({
       state: 'streaming',
       follows: { server: 'pg1', because: 'pg2 is not responding' },
@@ -199,10 +223,10 @@ describe('a standby with an upstream', () => {
   });
 
   it('counts as streaming only if its upstream confirms it', () => {
-    expect(isFed(serverIn(tree), view(tree))).to.equal(true);
+    expect(isReceivingPrimaryData(serverIn(tree), view(tree))).to.equal(true);
     const { standbys: _, ...postgres } = standbyOf(tree, 'pg2');
     const refused = withReport(tree, 'pg2', { postgres });
-    expect(isFed(serverIn(refused), view(refused))).to.equal(false);
+    expect(isReceivingPrimaryData(serverIn(refused), view(refused))).to.equal(false);
   });
 });
 
@@ -237,7 +261,7 @@ describe('a cascading standby under synchronous replication', () => {
   });
 
   it('is a failover candidate', () => {
-    expect(wantedContract(view(tree))?.peers).to.deep.equal(['pg2', 'pg3']);
+    expect(desiredLeaseContract(view(tree))?.peers).to.deep.equal(['pg2', 'pg3']);
   });
 
   it('is not evidence that the primary is alive', () => {
@@ -254,7 +278,7 @@ describe('a cascading standby under synchronous replication', () => {
     });
     const dead = { ...cut, observation: { ...cut.observation, swarm, grants } };
     expect(standbyOf(dead, 'pg3').receiver).to.deep.equal({ status: 'streaming', host: 'pg2' });
-    expect(isExited(view(dead))).to.equal(true);
+    expect(haveActiveLeaseHoldersExited(view(dead))).to.equal(true);
   });
 });
 
@@ -264,20 +288,24 @@ describe('upstream connection tracking', () => {
   const problem = { reason: 'NotStreaming', message: 'requested starting point is ahead' };
 
   it('treats a rejected connection as broken even if PostgreSQL reports streaming', () => {
-    const feeds = feedsReported({ pg3: feed(0, 'pg2') }, { ...report, problem }, NOW_MS);
+    const feeds = updateUpstreamConnections(
+      { pg3: feed(0, 'pg2') },
+      { ...report, problem },
+      NOW_MS,
+    );
     expect(feeds['pg3']).to.deep.equal({ from: 'pg2', isStreaming: false, sinceMs: NOW_MS });
   });
 
   it('retries a failing upstream with exponential backoff', () => {
     const { follows: _, ...direct } = report;
-    let feeds: Feeds = {};
+    let feeds: UpstreamConnections = {};
     for (const [atMs, said] of [
       [0, { ...report, problem }],
-      [BROKEN_MS, direct],
+      [RECONNECT_TIMEOUT_MS, direct],
       [80_000, { ...report, problem }],
-      [80_000 + BROKEN_MS, direct],
+      [80_000 + RECONNECT_TIMEOUT_MS, direct],
     ] as const) {
-      feeds = feedsReported(feeds, said, atMs);
+      feeds = updateUpstreamConnections(feeds, said, atMs);
     }
     expect(feeds['pg3']?.failure).to.deep.equal({ upstream: 'pg2', times: 2, atMs: 90_000 });
     const at = (nowMs: number): string =>
@@ -299,7 +327,7 @@ describe('the ancestors of a standby', () => {
     ['pg4', ['pg2', 'pg1']],
   ] as const) {
     it(`stop before the primary ${primary}`, () => {
-      expect(lineAbove('pg3', { primary, servers })).to.deep.equal(above);
+      expect(ancestorStandbys('pg3', { primary, servers })).to.deep.equal(above);
     });
   }
 });

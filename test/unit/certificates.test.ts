@@ -6,7 +6,7 @@ import { createServer, connect } from 'node:tls';
 import { once } from 'node:events';
 import { type AddressInfo } from 'node:net';
 import { expect } from 'chai';
-import { authorityOf, writeCertificate } from '../../src/adapters/tls/certificates';
+import { generateCaCertificate, writeCertificate } from '../../src/adapters/tls/certificates';
 
 const secret = Buffer.from('the key of the cluster');
 
@@ -35,7 +35,11 @@ describe('cluster certificates', () => {
   it('can be verified with a CA certificate generated anywhere in the cluster', async () => {
     const { certificate, key } = await make('a', 'pg1', 'localhost');
     await make('b', 'pg2');
-    const ca = await authorityOf({ cluster: 'orders', secret, directory: join(place, 'c') });
+    const ca = await generateCaCertificate({
+      cluster: 'orders',
+      secret,
+      directory: join(place, 'c'),
+    });
     const server = createServer({ key: readFileSync(key), cert: readFileSync(certificate) });
     server.listen(0, '127.0.0.1');
     await once(server, 'listening');
@@ -45,7 +49,7 @@ describe('cluster certificates', () => {
     expect(socket.authorized).to.equal(true);
     socket.destroy();
     server.close();
-    const other = await authorityOf({
+    const other = await generateCaCertificate({
       cluster: 'orders',
       secret: Buffer.from('another'),
       directory: join(place, 'd'),

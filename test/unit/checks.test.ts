@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { checkSpec } from '../../src/core/spec/checks';
-import { type OtherCluster } from '../../src/core/spec/others';
+import { type ExistingCluster } from '../../src/core/spec/existing-clusters';
 import {
   errorAt,
   formatFindings,
@@ -9,14 +9,14 @@ import {
   warningAt,
 } from '../../src/core/spec/findings';
 import { type PostgresCluster, type Server } from '../../src/core/spec/generated';
-import { OWNED_PARAMETER_NAMES } from '../../src/core/postgres/settings';
+import { MANAGED_PARAMETER_NAMES } from '../../src/core/postgres/settings';
 import { document, server, withPostgres } from '../support/documents';
 import { node } from '../support/swarm-objects';
 
 interface Row {
   readonly name: string;
   readonly document: PostgresCluster;
-  readonly others?: readonly OtherCluster[];
+  readonly others?: readonly ExistingCluster[];
   /** All expected findings, formatted as `path: message`. */
   readonly findings: readonly string[];
   /** A part of the first finding's hint. */
@@ -39,7 +39,7 @@ const hba = (line: string, ...findings: readonly string[]): Row => ({
   findings: findings.map((message) => `spec.postgres.hba[0]: ${message}`),
 });
 
-const ledger: OtherCluster = {
+const ledger: ExistingCluster = {
   cluster: 'ledger',
   subnet: '10.0.200.128/25',
   servers: [{ name: 'pg1', node: { hostname: 'n1' }, port: 5432 }],
@@ -919,7 +919,7 @@ describe('checks', () => {
   }
 
   // Without this check, the user's value would be accepted but silently ignored.
-  for (const name of OWNED_PARAMETER_NAMES) {
+  for (const name of MANAGED_PARAMETER_NAMES) {
     it(`rejects the managed parameter ${name}`, () => {
       const findings = checkSpec(withPostgres({ parameters: { [name]: 'x' } }));
       expect(hasErrors(findings)).to.equal(true);

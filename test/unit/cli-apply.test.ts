@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { loadAll } from 'js-yaml';
-import { seconds } from '../../src/cli/arguments';
+import { parseSecondsOption } from '../../src/cli/arguments';
 import { runCli } from '../../src/cli/main';
 import { specRecordName } from '../../src/core/names';
 import { type SpecRecord } from '../../src/core/spec/spec';
@@ -121,7 +121,11 @@ describe('pgswarm apply with several files', () => {
   it('accepts command aliases and durations with units', async () => {
     expect((await type('list')).code).to.equal(0);
     expect((await type('get', 'nothing')).said).to.equal((await type('status', 'nothing')).said);
-    expect([seconds('300'), seconds('5m'), seconds('1500ms')]).to.deep.equal([300, 300, 2]);
+    expect([
+      parseSecondsOption('300'),
+      parseSecondsOption('5m'),
+      parseSecondsOption('1500ms'),
+    ]).to.deep.equal([300, 300, 2]);
   });
 });
 

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { load } from 'js-yaml';
 import { run } from '../../src/cli/commands/connect';
-import { FORMS } from '../../src/cli/text/connection-forms';
+import { CONNECTION_FORMATS } from '../../src/cli/text/connection-formats';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { failureOf } from '../support/failure';
 import { running } from '../support/world';
@@ -68,7 +68,7 @@ describe('connection settings', () => {
   const endpoint = { ...parts, hosts: ['10.0.0.1:6432'], isOneAddress: true };
 
   it('list all servers and target the primary', () => {
-    expect(FORMS.env(servers).split('\n')).to.deep.equal([
+    expect(CONNECTION_FORMATS.env(servers).split('\n')).to.deep.equal([
       'PGHOST=10.0.0.1,10.0.0.2',
       'PGPORT=5432,5433',
       'PGDATABASE=app',
@@ -77,28 +77,28 @@ describe('connection settings', () => {
       'PGTARGETSESSIONATTRS=read-write',
       'PGCONNECT_TIMEOUT=2',
     ]);
-    expect(FORMS.jdbc(servers)).to.equal(
+    expect(CONNECTION_FORMATS.jdbc(servers)).to.equal(
       'jdbc:postgresql://10.0.0.1:5432,10.0.0.2:5433/app?user=app&password=secret&targetServerType=primary&connectTimeout=2',
     );
-    expect(FORMS.npgsql({ ...servers, role: 'ro' })).to.equal(
+    expect(CONNECTION_FORMATS.npgsql({ ...servers, role: 'ro' })).to.equal(
       'Host=10.0.0.1:5432,10.0.0.2:5433;Database=app;Username=app;Password=secret;Target Session Attributes=prefer-standby;Timeout=2',
     );
-    expect(FORMS.django(servers)).to.include("'HOST': '10.0.0.1,10.0.0.2',");
+    expect(CONNECTION_FORMATS.django(servers)).to.include("'HOST': '10.0.0.1,10.0.0.2',");
   });
 
   it('omit server selection options for an endpoint', () => {
-    expect(FORMS.uri(endpoint)).to.equal('postgresql://app:secret@10.0.0.1:6432/app');
-    expect(FORMS.env({ ...endpoint, password: null })).to.equal(
+    expect(CONNECTION_FORMATS.uri(endpoint)).to.equal('postgresql://app:secret@10.0.0.1:6432/app');
+    expect(CONNECTION_FORMATS.env({ ...endpoint, password: null })).to.equal(
       'PGHOST=10.0.0.1\nPGPORT=6432\nPGDATABASE=app\nPGUSER=app',
     );
-    expect(FORMS.jdbc(endpoint)).to.equal(
+    expect(CONNECTION_FORMATS.jdbc(endpoint)).to.equal(
       'jdbc:postgresql://10.0.0.1:6432/app?user=app&password=secret',
     );
   });
 
   it('quote names with special characters', () => {
     const odd = { ...endpoint, database: `it's; "mine"` };
-    expect(FORMS.npgsql(odd)).to.include('Database="it\'s; ""mine""";');
-    expect(FORMS.django(odd)).to.include(`'NAME': 'it\\'s; "mine"',`);
+    expect(CONNECTION_FORMATS.npgsql(odd)).to.include('Database="it\'s; ""mine""";');
+    expect(CONNECTION_FORMATS.django(odd)).to.include(`'NAME': 'it\\'s; "mine"',`);
   });
 });

@@ -2,13 +2,13 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
-import { installedProgram } from '../../src/adapters/package/context';
+import { locateInstalledProgram } from '../../src/adapters/package/context';
 import { Docker } from '../../src/adapters/swarm/docker';
-import { Images } from '../../src/adapters/swarm/images';
+import { ImageClient } from '../../src/adapters/swarm/images';
 import { PACKAGE_FOLDER, version } from '../../src/adapters/version';
 import * as Image from '../../src/cli/commands/image';
 import { runCli } from '../../src/cli/main';
-import { type Output } from '../../src/cli/text/output';
+import { type CliOutput } from '../../src/cli/text/output';
 import { type CliPorts, type SwarmAccess } from '../../src/cli/ports';
 import { portsOf, recordingOutput, world, type World } from '../support/cli-ports';
 import { DockerImages, image } from '../support/docker-images';
@@ -35,14 +35,14 @@ describe('pgswarm image', () => {
   });
   after(() => rmSync(folder, { recursive: true }));
 
-  const portsAt = (output: Output, place: World): CliPorts => {
+  const portsAt = (output: CliOutput, place: World): CliPorts => {
     const ports = portsOf(place, output);
     const at = (address?: string): string => {
       const name = /\w+$/.exec(address ?? '')?.[0] ?? '';
       return address === undefined ? docker.address : (others[name]?.address ?? 'tcp://[::1]:1');
     };
     const images: SwarmAccess['images'] = (signal, address) =>
-      new Images(new Docker({ address: at(address), certificates: null }), signal);
+      new ImageClient(new Docker({ address: at(address), certificates: null }), signal);
     return { ...ports, connect: () => ({ ...ports.connect(), images }) };
   };
   /** Runs a command and returns its exit code, a colon and its output. */
@@ -83,7 +83,7 @@ describe('pgswarm image', () => {
     const build = async (options: Image.ImageOptions): Promise<string> => {
       const output = recordingOutput();
       await Image.build(portsAt(output, await world(null)), undefined, options, () =>
-        installedProgram(program),
+        locateInstalledProgram(program),
       );
       return output.text();
     };

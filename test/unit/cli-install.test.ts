@@ -3,12 +3,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { Docker } from '../../src/adapters/swarm/docker';
-import { Images } from '../../src/adapters/swarm/images';
-import { Installation } from '../../src/adapters/swarm/installation';
+import { ImageClient } from '../../src/adapters/swarm/images';
+import { InstallationClient } from '../../src/adapters/swarm/installation';
 import { runCli } from '../../src/cli/main';
 import { type SwarmAccess } from '../../src/cli/ports';
 import { version } from '../../src/adapters/version';
-import { builtImage } from '../../src/core/swarm/image-name';
+import { builtImageName } from '../../src/core/swarm/image-name';
 import { type ServiceSpec } from '../../src/core/installation/service-spec';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { DockerService } from '../support/docker-service';
@@ -26,7 +26,7 @@ describe('pgswarm install and upgrade', () => {
   beforeEach(async () => {
     process.env['DOCKER_CONFIG'] = '/nowhere';
     docker = new DockerService();
-    docker.images = { [builtImage(version())]: 'running' };
+    docker.images = { [builtImageName(version())]: 'running' };
     await docker.start();
   });
   afterEach(() => {
@@ -40,11 +40,11 @@ describe('pgswarm install and upgrade', () => {
     const output = recordingOutput();
     const ports = portsOf(await world(null), output);
     const connection = new Docker({ address: docker.address, certificates: null });
-    const installation = new Installation(connection, isPrivate);
+    const installation = new InstallationClient(connection, isPrivate);
     const connect = (): SwarmAccess => ({
       ...ports.connect(),
       installation: () => installation,
-      images: (signal) => new Images(connection, signal),
+      images: (signal) => new ImageClient(connection, signal),
     });
     const code = await runCli(line.split(' '), { ...ports, connect });
     return `${code}: ${output.text()}`;
@@ -109,7 +109,7 @@ describe('pgswarm install and upgrade', () => {
   it('upgrades to the local image of the CLI version if it exists', async () => {
     await pgswarm('install --image pgswarm:0.0.1-pg16');
     expect(await pgswarm('upgrade')).to.match(/^1: .*pgswarm image build/);
-    docker.images = { [builtImage(version(), 16)]: 'new' };
+    docker.images = { [builtImageName(version(), 16)]: 'new' };
     expect(await pgswarm('upgrade')).to.match(/^0: /);
     expect(imageOf(docker.spec)).to.equal(`pgswarm:${version()}-pg16`);
   });

@@ -2,7 +2,13 @@
 import { load } from 'js-yaml';
 import { expect } from 'chai';
 import { runCli } from '../../src/cli/main';
-import { fitTo, fold, harmless, standardOutput, table } from '../../src/cli/text/output';
+import {
+  setTerminalWidth,
+  wrapText,
+  escapeControlCharacters,
+  createStandardOutput,
+  formatTable,
+} from '../../src/cli/text/output';
 import { portsOf, recordingOutput, running, world } from '../support/cli-ports';
 import { spec } from '../support/world';
 
@@ -24,21 +30,21 @@ describe('CLI output', () => {
   it('escapes control characters except colours, tabs and line breaks', () => {
     const said =
       '\u001b[31mred\u001b[39m\n\ttab \u001b]0;title\u0007 \u001b[2J back\rhere \u009b1m';
-    expect(harmless(said)).to.equal(
+    expect(escapeControlCharacters(said)).to.equal(
       '\u001b[31mred\u001b[39m\n\ttab \\x1b]0;title\\x07 \\x1b[2J back\\x0dhere \\x9b1m',
     );
   });
 
-  afterEach(() => fitTo(Infinity));
+  afterEach(() => setTerminalWidth(Infinity));
 
   it('wraps the widest column', () => {
-    fitTo(50);
-    expect(longest(table(HEAD, ROWS, 1))).to.be.at.most(50);
+    setTerminalWidth(50);
+    expect(longest(formatTable(HEAD, ROWS, 1))).to.be.at.most(50);
   });
 
   it('prints each row as a paragraph if the table does not fit', () => {
-    fitTo(40);
-    expect(table(HEAD, ROWS)).to.equal(
+    setTerminalWidth(40);
+    expect(formatTable(HEAD, ROWS)).to.equal(
       [
         'pg1',
         '  STATE    running',
@@ -52,22 +58,22 @@ describe('CLI output', () => {
   });
 
   it('does not wrap tables when output is redirected', () => {
-    const wide = table(HEAD, [['pg1', 'x'.repeat(200), 'y']]);
+    const wide = formatTable(HEAD, [['pg1', 'x'.repeat(200), 'y']]);
     expect(wide.split('\n')).to.have.length(2);
   });
 
   it('wraps text at 80 columns, or at the terminal width if smaller', () => {
     const sentence = 'word '.repeat(60).trim();
-    fitTo(200);
-    expect(longest(fold(sentence, 2))).to.be.within(76, 80);
-    fitTo(40);
-    expect(longest(fold(sentence, 2))).to.be.within(36, 40);
+    setTerminalWidth(200);
+    expect(longest(wrapText(sentence, 2))).to.be.within(76, 80);
+    setTerminalWidth(40);
+    expect(longest(wrapText(sentence, 2))).to.be.within(36, 40);
   });
 
   for (const columns of [40, 80]) {
     for (const line of ['status orders', 'status', 'why orders', 'simulate orders --lose n1']) {
       it(`pgswarm ${line} fits ${columns} columns`, async () => {
-        fitTo(columns);
+        setTerminalWidth(columns);
         expect(longest(await run(line))).to.be.at.most(columns);
       });
     }
@@ -87,10 +93,10 @@ describe('CLI output', () => {
     const before = stdout.isTTY;
     try {
       stdout.isTTY = true;
-      expect(standardOutput({}).paint('good', 'x')).to.equal('\u001b[32mx\u001b[39m');
-      expect(standardOutput({ NO_COLOR: '1' }).paint('good', 'x')).to.equal('x');
+      expect(createStandardOutput({}).paint('good', 'x')).to.equal('\u001b[32mx\u001b[39m');
+      expect(createStandardOutput({ NO_COLOR: '1' }).paint('good', 'x')).to.equal('x');
       stdout.isTTY = false;
-      expect(standardOutput({}).paint('good', 'x')).to.equal('x');
+      expect(createStandardOutput({}).paint('good', 'x')).to.equal('x');
     } finally {
       stdout.isTTY = before;
     }

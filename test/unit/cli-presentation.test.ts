@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs';
 import { expect } from 'chai';
 import { runCli } from '../../src/cli/main';
 import { formatFailedCondition } from '../../src/cli/text/condition-text';
-import { fold, plain } from '../../src/cli/text/output';
-import { createProgress } from '../../src/cli/text/progress';
+import { wrapText, plainTextStyler } from '../../src/cli/text/output';
+import { createProgressPrinter } from '../../src/cli/text/progress';
 import { acts, portsOf, recordingOutput, running, world } from '../support/cli-ports';
 import { spec } from '../support/world';
 
@@ -13,7 +13,7 @@ describe('a failed condition', () => {
     formatFailedCondition(
       { type: 'DataVolume', status: 'False', reason: 'FillingUp', message },
       new Date(0),
-      plain,
+      plainTextStyler,
     ).split('\n');
 
   it('shows a headline, the cause and the runbook', () => {
@@ -37,12 +37,12 @@ describe('a failed condition', () => {
 describe('multi-line text', () => {
   it('is wrapped line by line', () => {
     const line = `tar: ${'word '.repeat(12)}end`;
-    expect(fold(`${line}\n\n${line}`, 2)).to.equal(`  ${line}\n\n  ${line}`);
+    expect(wrapText(`${line}\n\n${line}`, 2)).to.equal(`  ${line}\n\n  ${line}`);
   });
 
   it('stays aligned in progress output', async () => {
     const output = recordingOutput();
-    createProgress(portsOf(await world(null), output))('tar: first\ntar: second\n');
+    createProgressPrinter(portsOf(await world(null), output))('tar: first\ntar: second\n');
     expect(output.text()).to.equal('  0.0 s  tar: first\n         tar: second');
   });
 });

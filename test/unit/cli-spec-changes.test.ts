@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { specChanges, type SpecChange } from '../../src/cli/text/spec-changes';
+import { listSpecChanges, type SpecChange } from '../../src/cli/text/spec-changes';
 import { type Spec } from '../../src/core/spec/spec';
 import { spec } from '../support/world';
 
@@ -109,7 +109,7 @@ const rows: readonly Row[] = [
 describe('spec diff', () => {
   for (const { name, after, expected } of rows) {
     it(`shows ${name}`, () => {
-      expect(specChanges(BASE, { ...BASE, ...after })).to.deep.equal(expected);
+      expect(listSpecChanges(BASE, { ...BASE, ...after })).to.deep.equal(expected);
     });
   }
 
@@ -122,7 +122,7 @@ describe('spec diff', () => {
   });
   for (const { path, changed } of oneFieldChanged(full)) {
     it(`detects a change in ${path}`, () => {
-      expect(specChanges(full, changed as Spec)).to.have.length.above(0);
+      expect(listSpecChanges(full, changed as Spec)).to.have.length.above(0);
     });
   }
 });

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
-import { backupsText } from '../../src/cli/commands/backup';
-import { plain } from '../../src/cli/text/output';
-import { ago } from '../../src/cli/text/quantity-text';
-import { statusLines, statusText } from '../../src/cli/text/status-text';
+import { formatBackups } from '../../src/cli/commands/backup';
+import { plainTextStyler } from '../../src/cli/text/output';
+import { formatAge } from '../../src/cli/text/quantity-text';
+import { formatClusterList, formatClusterStatus } from '../../src/cli/text/status-text';
 import { type ArchiveStatus } from '../../src/core/archive/status';
-import { type WindowReport } from '../../src/core/archive/window-report';
+import { type RecoveryWindowReport } from '../../src/core/archive/window-report';
 import { type Divergence } from '../../src/core/protocol';
-import { type Loss } from '../../src/core/state';
+import { type DataLoss } from '../../src/core/state';
 import {
   isServing,
   type BackupStatus,
@@ -111,7 +111,7 @@ const measured: Divergence = {
   keptIn: 'diverged/3-0-5A2C1B0',
 };
 
-const loss = (term: number, changes: Partial<Loss>): Loss => ({
+const loss = (term: number, changes: Partial<DataLoss>): DataLoss => ({
   term,
   server: 'pg1',
   at: '2026-01-01T11:55:30.000Z',
@@ -140,7 +140,7 @@ const AFTER_FAILOVER: Status = {
   ],
 };
 
-const WINDOW: WindowReport = {
+const WINDOW: RecoveryWindowReport = {
   timeline: 3,
   points: {
     earliest: { lsn: '0/300', at: '2026-01-01T10:00:00.000Z' },
@@ -163,12 +163,14 @@ const ARCHIVE: ArchiveStatus = {
 };
 
 /** Renders a status with one server per recovery window and returns its last paragraph. */
-function recoveryLine(...windows: readonly WindowReport[]): string {
+function recoveryLine(...windows: readonly RecoveryWindowReport[]): string {
   const servers = windows.map((recoveryWindow) =>
     server({ archive: { ...ARCHIVE, recoveryWindow } }),
   );
   const status = { ...READY, servers, lastChange: null };
-  return statusText({ status, silence: null }, NOW, plain).split('\n\n').at(-1) ?? '';
+  return (
+    formatClusterStatus({ status, silence: null }, NOW, plainTextStyler).split('\n\n').at(-1) ?? ''
+  );
 }
 
 /** Renders the archive line for the given lags of pg1, pg2 and so on. */
@@ -177,13 +179,15 @@ function archivesLine(...behind: readonly (number | null)[]): string {
     server({ name: `pg${index + 1}`, archive: { ...ARCHIVE, behindMs } }),
   );
   const status = { ...READY, servers, lastChange: null };
-  return statusText({ status, silence: null }, NOW, plain).split('\n').at(-1) ?? '';
+  return (
+    formatClusterStatus({ status, silence: null }, NOW, plainTextStyler).split('\n').at(-1) ?? ''
+  );
 }
 
 const rows: readonly { name: string; text: () => string; expected: string }[] = [
   {
     name: 'a cluster that is ready',
-    text: () => statusText({ status: READY, silence: null }, NOW, plain),
+    text: () => formatClusterStatus({ status: READY, silence: null }, NOW, plainTextStyler),
     expected: `orders  Ready  primary pg1 · term 3 · timeline 3 · generation 4
 
 SERVER  ROLE     NODE  STATE      TL  LAG  ADDRESS
@@ -195,7 +199,7 @@ last change: switchover pg2 → pg1, 4 min ago, write downtime 87 ms, no data
   },
   {
     name: 'a blocked switchover and a long state wrapped at 80 columns',
-    text: () => statusText({ status: REFUSED, silence: null }, NOW, plain),
+    text: () => formatClusterStatus({ status: REFUSED, silence: null }, NOW, plainTextStyler),
     expected: `orders  Degraded  primary pg1 (declared pg2) · term 3 · timeline 3 ·
   generation 4
 
@@ -222,10 +226,10 @@ Warning: switchover is blocked (for 12 s)
   {
     name: 'an unreachable operator',
     text: () =>
-      statusText(
+      formatClusterStatus(
         { status: { ...READY, lastChange: null }, silence: 'No operator runs.' },
         NOW,
-        plain,
+        plainTextStyler,
       ),
     expected: `orders  Ready  primary pg1 · term 3 · timeline 3 · generation 4
 
@@ -237,7 +241,8 @@ No operator runs.`,
   },
   {
     name: 'a failover, a pending promotion and the data loss history',
-    text: () => statusText({ status: AFTER_FAILOVER, silence: null }, NOW, plain),
+    text: () =>
+      formatClusterStatus({ status: AFTER_FAILOVER, silence: null }, NOW, plainTextStyler),
     expected: `orders  Failover  primary pg1 · term 3 · timeline 3 · generation 4
 
 SERVER  ROLE     NODE  STATE      TL  LAG  ADDRESS
@@ -261,7 +266,7 @@ Runbook: docs/runbooks/DataLost.md`,
   {
     name: 'a paused cluster without a synchronous guarantee',
     text: () =>
-      statusText(
+      formatClusterStatus(
         {
           status: {
             ...READY,
@@ -275,7 +280,7 @@ Runbook: docs/runbooks/DataLost.md`,
           silence: null,
         },
         NOW,
-        plain,
+        plainTextStyler,
       ),
     expected: `orders  Paused  primary pg1 · term 3 · timeline 3 · generation 4
 
@@ -307,7 +312,7 @@ Runbook: docs/runbooks/DataLost.md`,
   },
   {
     name: 'several clusters, one line each',
-    text: () => statusLines([READY, { ...REFUSED, cluster: 'ledger' }], plain),
+    text: () => formatClusterList([READY, { ...REFUSED, cluster: 'ledger' }], plainTextStyler),
     expected: `CLUSTER  PHASE     PRIMARY             SERVERS  TERM  GENERATION
 orders   Ready     pg1                 2/2      3     4
 ledger   Degraded  pg1 (declared pg2)  1/2      3     4`,
@@ -326,7 +331,7 @@ describe('status text', () => {
     };
     const told = (changes: Readonly<Record<string, number | string>>): string => {
       const status = { ...READY, subscriptions: [{ ...sales, ...changes }] };
-      return statusText({ status, silence: null }, NOW, plain);
+      return formatClusterStatus({ status, silence: null }, NOW, plainTextStyler);
     };
     expect(told({})).to.include(
       'subscription sales: 0 B behind, 1 of 2 tables copied (120.0 MB in progress)',
@@ -343,7 +348,11 @@ describe('status text', () => {
   });
 
   it('keeps its tables within 80 characters', () => {
-    const [, , ...table] = statusText({ status: REFUSED, silence: null }, NOW, plain).split('\n');
+    const [, , ...table] = formatClusterStatus(
+      { status: REFUSED, silence: null },
+      NOW,
+      plainTextStyler,
+    ).split('\n');
     expect(Math.max(...table.map((line) => line.length))).to.be.at.most(80);
   });
 
@@ -362,12 +371,12 @@ describe('status text', () => {
       because: 'asked for by ada; without half (an interrupted DROP DATABASE has left it)',
       partly: 'only its definitions were restored on trial',
     };
-    const text = backupsText({ ...READY, backups: [backup] }, NOW);
+    const text = formatBackups({ ...READY, backups: [backup] }, NOW);
     expect(text.replaceAll(/\s+/g, ' ')).to.contain(
       '20261121T050000Z: without half (an interrupted DROP DATABASE has left it); only its definitions were restored on trial',
     );
     const { partly: _, ...whole } = { ...backup, because: 'asked for by ada' };
-    expect(backupsText({ ...READY, backups: [whole] }, NOW)).not.to.contain(`${backup.id}:`);
+    expect(formatBackups({ ...READY, backups: [whole] }, NOW)).not.to.contain(`${backup.id}:`);
   });
 
   it('prints a multi-line verification error below the backup table', () => {
@@ -389,7 +398,7 @@ describe('status text', () => {
       compression: 'gzip',
       because: 'requested by ada',
     };
-    const [, row, ...notes] = backupsText({ ...READY, backups: [backup] }, NOW).split('\n');
+    const [, row, ...notes] = formatBackups({ ...READY, backups: [backup] }, NOW).split('\n');
     expect(row).to.match(/^b1 .* failed$/);
     expect(notes).to.deep.equal([
       '',
@@ -417,6 +426,6 @@ describe('status text', () => {
     ['2025-12-30T11:00:00.000Z', '2 d'],
   ] as const) {
     it(`formats the age of ${since} as ${expected}`, () =>
-      expect(ago(since, NOW)).to.equal(expected));
+      expect(formatAge(since, NOW)).to.equal(expected));
   }
 });

@@ -2,9 +2,9 @@ import { createServer, type Server } from 'node:http';
 import { connect, type AddressInfo } from 'node:net';
 import { expect } from 'chai';
 import { readFrames } from '../../src/cli/operator/frames';
-import { readableLine, splitLines } from '../../src/cli/text/log-lines';
+import { formatLogLine, splitLines } from '../../src/cli/text/log-lines';
 import { getJson } from '../../src/cli/operator/client';
-import { plain } from '../../src/cli/text/output';
+import { plainTextStyler } from '../../src/cli/text/output';
 import { failureOf } from '../support/failure';
 
 function frame(stream: number, text: string): Buffer {
@@ -46,7 +46,7 @@ describe('log lines', () => {
     ['unrelated JSON unchanged', '{"a":1}', '{"a":1}'],
     ['invalid JSON unchanged', '{"message":', '{"message":'],
   ] as const) {
-    it(`shows ${name}`, () => expect(readableLine(line, plain)).to.equal(expected));
+    it(`shows ${name}`, () => expect(formatLogLine(line, plainTextStyler)).to.equal(expected));
   }
 });
 

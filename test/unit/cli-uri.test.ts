@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { connectionUri, type UriParts } from '../../src/cli/text/uri';
+import { buildConnectionUri, type UriParts } from '../../src/cli/text/uri';
 
 const PAIR: UriParts = {
   owner: 'app',
@@ -44,6 +44,6 @@ const rows: readonly Row[] = [
 
 describe('connection URI', () => {
   for (const { name, parts, expected } of rows) {
-    it(name, () => expect(connectionUri({ ...PAIR, ...parts })).to.equal(expected));
+    it(name, () => expect(buildConnectionUri({ ...PAIR, ...parts })).to.equal(expected));
   }
 });

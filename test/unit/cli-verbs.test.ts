@@ -10,8 +10,8 @@ import { specRecordName, stateRecordName } from '../../src/core/names';
 import { type StoredRecord } from '../../src/core/ports';
 import { type Report } from '../../src/core/protocol';
 import { type RecoveryProblem } from '../../src/core/restore/recovery';
-import { TEST_TARGET } from '../../src/core/restore/trial';
-import { type Situation } from '../../src/core/situation';
+import { DRILL_RECOVERY_TARGET } from '../../src/core/restore/scratch-restore';
+import { type ClusterSnapshot } from '../../src/core/situation';
 import { type ClusterState, type RoleChange } from '../../src/core/state';
 import { portsOf, recordingOutput, world, type World } from '../support/cli-ports';
 import { type MemoryStore } from '../support/memory-store';
@@ -60,7 +60,7 @@ const DUMP: BackupSummary = {
 const paused = { since: '2026-01-01T00:05:00.000Z', by: 'ada' };
 
 /** pg1 last reported 12 s ago, when it was 4 kB ahead of pg2. */
-function primaryGone(): Situation {
+function primaryGone(): ClusterSnapshot {
   const { observation, nowMs } = pair;
   const { report } = observation.reports['pg1']!;
   const postgres = { ...report.postgres, lsn: '0/3001000' } as Report['postgres'];
@@ -79,7 +79,7 @@ interface Ran {
 
 async function type(
   command: string,
-  situation: Situation = pair,
+  situation: ClusterSnapshot = pair,
   more: Partial<World> & { readonly answer?: string } = {},
 ): Promise<Ran> {
   const made = { ...(await world(situation)), ...more };
@@ -94,7 +94,8 @@ async function type(
 
 /** Applies these changes to the state record before the command next polls it. */
 const becomes = (changes: (state: ClusterState) => Partial<ClusterState>) => ({
-  acts: (situation: Situation): Situation => withState(situation, changes(situation.state!)),
+  acts: (situation: ClusterSnapshot): ClusterSnapshot =>
+    withState(situation, changes(situation.state!)),
 });
 
 const lastEvent = ({ state }: Ran): string | undefined => state.events.at(-1)?.rule;
@@ -102,7 +103,7 @@ const lastEvent = ({ state }: Ran): string | undefined => state.events.at(-1)?.r
 interface Refused {
   readonly command: string;
   readonly name: string;
-  readonly situation?: Situation;
+  readonly situation?: ClusterSnapshot;
   readonly says: RegExp;
 }
 
@@ -352,7 +353,11 @@ describe('commands', () => {
 
   it('delete --volumes fails while a restored cluster mounts one of the volumes', async () => {
     const theWorld = await world(pair);
-    const restore = { volume: 'pgswarm.orders.pg1.archive', backup: null, target: TEST_TARGET };
+    const restore = {
+      volume: 'pgswarm.orders.pg1.archive',
+      backup: null,
+      target: DRILL_RECOVERY_TARGET,
+    };
     const copy = withSpec(pair, { cluster: 'copy', bootstrap: { restore } });
     await theWorld.store.create(specRecordName('copy'), copy.record);
     const output = recordingOutput();
@@ -369,7 +374,7 @@ describe('commands', () => {
   describe('password', () => {
     const overlapping = { app: { number: 1, isOverlapping: true } };
 
-    const acts = (situation: Situation): Situation => {
+    const acts = (situation: ClusterSnapshot): ClusterSnapshot => {
       const loginsDone = JSON.stringify(situation.state!.logins);
       const declared = { isDone: true, problem: null, passwordsChanged: [], loginsDone };
       return withReport(situation, 'pg1', { declared });
@@ -438,7 +443,13 @@ describe('commands', () => {
         begun: {
           server: 'pg2',
           at: REQUEST.at,
-          order: { id: 'r1', kind: 'preview', target: TEST_TARGET, backup: null, query: null },
+          order: {
+            id: 'r1',
+            kind: 'preview',
+            target: DRILL_RECOVERY_TARGET,
+            backup: null,
+            query: null,
+          },
         },
       },
     }));
@@ -482,7 +493,7 @@ describe('commands', () => {
     }
 
     it('can be ended', async () => {
-      const target = TEST_TARGET;
+      const target = DRILL_RECOVERY_TARGET;
       const request = { kind: 'preview', target, backup: null, server: null } as const;
       const rehearsal = { request: { ...request, by: 'bob', at: REQUEST.at }, begun: null };
       const ran = await type('restore orders --end-preview', withState(pair, { rehearsal }));
@@ -517,7 +528,12 @@ describe('commands', () => {
     });
 
     it('can be cancelled', async () => {
-      const request = { kind: 'drill', target: TEST_TARGET, backup: null, server: null } as const;
+      const request = {
+        kind: 'drill',
+        target: DRILL_RECOVERY_TARGET,
+        backup: null,
+        server: null,
+      } as const;
       const rehearsal = { request: { ...request, by: 'bob', at: REQUEST.at }, begun: null };
       const underWay = withState(pair, { rehearsal });
       const second = await type('drill orders', underWay);
@@ -574,7 +590,7 @@ describe('commands', () => {
 
   describe('load', () => {
     const id = '20261121T050000Z';
-    const holding = (method: 'base' | 'dump', server: string): Situation =>
+    const holding = (method: 'base' | 'dump', server: string): ClusterSnapshot =>
       withReport(pair, server, { backups: [{ ...DUMP, id, method }] });
     const ended = (problem: string | null): Partial<World> =>
       becomes(({ load }) =>
@@ -880,13 +896,13 @@ describe('commands', () => {
 
   describe('a state record update', () => {
     it('is retried after a conflict', async () => {
-      const store = await hasty(2);
+      const store = await conflictingStore(2);
       const ran = await type('pause orders', pair, { store });
       expect([ran.code, ran.state.paused?.since]).to.deep.equal([0, '2026-01-01T00:12:00.000Z']);
     });
 
     it('fails if conflicts persist', async () => {
-      const ran = await type('pause orders', pair, { store: await hasty(Infinity) });
+      const ran = await type('pause orders', pair, { store: await conflictingStore(Infinity) });
       expect([ran.code, ran.state.paused]).to.deep.equal([1, null]);
       expect(ran.text).to.include('Try again');
     });
@@ -900,7 +916,7 @@ describe('commands', () => {
 });
 
 /** Returns a store in which the first `times` state updates conflict with another write. */
-async function hasty(times: number): Promise<MemoryStore> {
+async function conflictingStore(times: number): Promise<MemoryStore> {
   const { store } = await world(pair);
   let left = times;
   const update = store.update.bind(store);

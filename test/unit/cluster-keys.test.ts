@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { deriveSecrets, nextSecretText } from '../../src/adapters/keys';
+import { deriveSecrets, serializeNextSecrets } from '../../src/adapters/keys';
 import { readClusterKeys } from '../../src/instance/cluster-keys';
 
 describe('cluster keys', () => {
@@ -26,11 +26,11 @@ describe('cluster keys', () => {
   });
 
   it('accept both sets during a rotation, and switch when the operator requests it', async () => {
-    writeFileSync(join(folder, 'next'), nextSecretText(next));
+    writeFileSync(join(folder, 'next'), serializeNextSecrets(next));
     const [passfile, without] = [join(folder, 'passfile'), join(folder, 'passfile.stream')];
     const keys = await readClusterKeys(folder);
     writeFileSync(passfile, `*:*:*:pgswarm_replication:${present.replication}\n`);
-    keys.keepIn(passfile, without);
+    keys.registerPasswordFiles(passfile, without);
     expect(keys.controls).to.deep.equal([bytes(next), bytes(present)]);
     expect(keys.control).to.deep.equal(bytes(present));
     keys.use(true);

@@ -4,7 +4,7 @@ import { type ErrorKind } from '../../src/core/errors';
 import {
   clusterMachine,
   type ClusterLoop,
-  type Done,
+  type LoopStepResult,
 } from '../../src/operator/cluster/cluster-machine';
 
 /** A fake control loop that records its calls and fails on demand. */
@@ -14,7 +14,7 @@ class Recorder implements ClusterLoop {
   failure: ErrorKind | null = null;
   isConfused = false;
 
-  observe(): Promise<Done> {
+  observe(): Promise<LoopStepResult> {
     this.calls.push('observe');
     return Promise.resolve('done');
   }
@@ -25,7 +25,7 @@ class Recorder implements ClusterLoop {
     return { hasSteps: this.stepsLeft > 0 };
   }
 
-  apply(): Promise<Done> {
+  apply(): Promise<LoopStepResult> {
     this.calls.push('apply');
     if (this.failure !== null) return Promise.reject(new Error(this.failure));
     this.stepsLeft -= 1;

@@ -81,7 +81,7 @@ describe('the records of a cluster', () => {
   it('are reloaded after a Docker event, except during an urgent refresh', async () => {
     const known = (await store.read(stateRecordName(CLUSTER)))!;
     await store.update(known, { ...before, term: 3 });
-    records.announced();
+    records.markPossiblyStale();
     await records.refresh(true);
     expect(records.state!.term).to.equal(before.term);
     await records.refresh();

@@ -1,13 +1,13 @@
 /** Query results must not depend on column widths, which differ between PostgreSQL versions. */
 import { expect } from 'chai';
 import { types } from 'pg';
-import { COLUMN_TYPES } from '../../src/adapters/postgres/column-types';
+import { COLUMN_TYPE_PARSERS } from '../../src/adapters/postgres/column-types';
 
 const { INT2, INT4, INT8, OID, BOOL, JSON: JSON_TYPE, NUMERIC, TIMESTAMPTZ, TEXT } = types.builtins;
 type Type = (typeof types.builtins)[keyof typeof types.builtins];
 
 const read = (type: Type, text: string): unknown =>
-  (COLUMN_TYPES.getTypeParser(type, 'text') as (text: string) => unknown)(text);
+  (COLUMN_TYPE_PARSERS.getTypeParser(type, 'text') as (text: string) => unknown)(text);
 
 describe('column type parsers', () => {
   for (const [name, type] of Object.entries({ INT2, INT4, INT8, OID })) {

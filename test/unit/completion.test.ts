@@ -1,13 +1,18 @@
 import { execFileSync } from 'node:child_process';
 import { expect } from 'chai';
 import { type Command } from 'commander';
-import { complete, completionText, SCRIPTS, type Names } from '../../src/cli/completion';
+import {
+  completeCommandLine,
+  formatCompletion,
+  COMPLETION_SCRIPTS,
+  type NameLookup,
+} from '../../src/cli/completion';
 import { runCli } from '../../src/cli/main';
 import { buildProgram } from '../../src/cli/program';
 import { portsOf, recordingOutput, running, world } from '../support/cli-ports';
 import { spec } from '../support/world';
 
-const names: Names = {
+const names: NameLookup = {
   clusters: () => Promise.resolve(['ledger', 'orders']),
   servers: (cluster) => Promise.resolve(cluster === 'orders' ? ['pg1', 'pg2'] : []),
   nodes: () => Promise.resolve(['n1', 'n2']),
@@ -46,15 +51,15 @@ describe('completion', () => {
   ];
   for (const [line, expected] of rows) {
     it(`pgswarm ${line}`, async () => {
-      const found = await complete(program, line.split(' '), names);
+      const found = await completeCommandLine(program, line.split(' '), names);
       const given = found.kind === 'files' ? 'files' : found.candidates.map(({ text }) => text);
       expect(given).to.deep.equal(expected);
     });
   }
 
   it('offers every command with its summary for empty input', async () => {
-    const found = await complete(program, [''], names);
-    const lines = completionText(found).split('\n');
+    const found = await completeCommandLine(program, [''], names);
+    const lines = formatCompletion(found).split('\n');
     expect(lines).to.include('status\tshow the state of a cluster');
     expect(lines.join()).not.to.contain('__complete');
   });
@@ -83,7 +88,7 @@ describe('completion', () => {
     const bash = (answer: string, words: string): readonly string[] => {
       const script = [
         `pgswarm() { [[ "$1 $2" == "__complete --" ]] && printf '%b' '${answer}'; }`,
-        SCRIPTS.bash,
+        COMPLETION_SCRIPTS.bash,
         `COMP_WORDS=(pgswarm ${words}); COMP_CWORD=$(( \${#COMP_WORDS[@]} - 1 ))`,
         `_pgswarm; printf '%s\\n' "\${COMPREPLY[@]}"`,
       ].join('\n');

@@ -1,20 +1,20 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { statusText } from '../../src/cli/text/status-text';
-import { disputeOver } from '../../src/cli/wait';
+import { formatClusterStatus } from '../../src/cli/text/status-text';
+import { findPrimaryMismatch } from '../../src/cli/wait';
 import {
-  GRACE_MS,
+  EVIDENCE_GRACE_PERIOD_MS,
   trackConditions,
   type TrackedCondition,
 } from '../../src/core/conditions/tracking';
-import { verdictsOf } from '../../src/core/conditions/verdicts';
+import { evaluateConditions } from '../../src/core/conditions/verdicts';
 import { decide } from '../../src/core/decide';
 import { NO_REPORTS, withReport as remember } from '../../src/core/memory/reports';
-import { clusterSamples } from '../../src/core/metrics/cluster';
+import { collectClusterSamples } from '../../src/core/metrics/cluster';
 import { type Report } from '../../src/core/protocol';
 import { type ConditionType } from '../../src/core/rules/rule';
-import { viewOf, type Situation } from '../../src/core/situation';
-import { isServing, statusOf, type Condition, type Status } from '../../src/core/status';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { isServing, buildClusterStatus, type Condition, type Status } from '../../src/core/status';
 import { type WorkerReport } from '../../src/core/workers';
 import { ARCHIVE, BACKUP, healthy, SPACE, withReports, WORKERS } from '../support/healthy';
 import {
@@ -33,23 +33,26 @@ import {
 const HEALTHY = healthy();
 const SILENT_STANDBY = withReport(HEALTHY, 'pg2', null);
 
-const status = (situation: Situation): Status =>
-  statusOf(viewOf(situation, situation.state!), decide(situation));
+const status = (situation: ClusterSnapshot): Status =>
+  buildClusterStatus(buildClusterView(situation, situation.state!), decide(situation));
 const find = ({ conditions }: Status, type: ConditionType): Condition =>
   conditions.find((each) => each.type === type)!;
 const summary = (of: Status, type: ConditionType): string =>
   `${find(of, type).status} ${find(of, type).reason}`;
 
 /** The status after the leader has seen each situation, at the given time in milliseconds. */
-function after(...history: readonly (readonly [number, Situation])[]): Status {
+function after(...history: readonly (readonly [number, ClusterSnapshot])[]): Status {
   let tracked: readonly TrackedCondition[] = [];
   for (const [nowMs, situation] of history) {
-    const verdicts = verdictsOf(viewOf(situation, situation.state!), decide(situation));
+    const verdicts = evaluateConditions(
+      buildClusterView(situation, situation.state!),
+      decide(situation),
+    );
     tracked = trackConditions(tracked, verdicts, { nowMs, now: new Date(nowMs).toISOString() });
   }
   const [, last] = history.at(-1)!;
-  return statusOf(
-    viewOf(last, last.state!),
+  return buildClusterStatus(
+    buildClusterView(last, last.state!),
     decide(last),
     tracked.map(({ condition }) => condition),
   );
@@ -132,7 +135,10 @@ const PG3 = { name: 'pg3', node: { hostname: 'n3' }, port: 5432 };
 const { checkpointing, stopping } = switchover();
 
 /** Circumstances in which an early rule acts or blocks, and the conditions that they make False. */
-const CIRCUMSTANCES: readonly (readonly [(of: Situation) => Situation, ...ConditionType[]])[] = [
+const CIRCUMSTANCES: readonly (readonly [
+  (of: ClusterSnapshot) => ClusterSnapshot,
+  ...ConditionType[],
+])[] = [
   [(of) => withSpec(of, { servers: [...spec().servers, PG3] }), 'ObjectsReady', 'ServersReady'],
   [(of) => withSpec(of, { primary: 'pg2' }), 'PrimaryAsDeclared'],
   [(of) => withSpec(of, { image: 'pgswarm:other' }), 'UpToDate'],
@@ -174,7 +180,7 @@ describe('conditions', () => {
         ...circumstances.map(([, ...types]) => types),
       ].flatMap((types) => types ?? []);
       const early = after([0, HEALTHY], [1, situation]);
-      const late = after([0, HEALTHY], [1, situation], [1 + GRACE_MS, situation]);
+      const late = after([0, HEALTHY], [1, situation], [1 + EVIDENCE_GRACE_PERIOD_MS, situation]);
       for (const type of broken) {
         expect(summary(early, type), type).to.match(/^(False|True AwaitingEvidence)/);
         expect(summary(late, type), type).to.match(/^False (?!EvaluationFailed)/);
@@ -227,7 +233,10 @@ describe('conditions', () => {
   });
 
   it('do not call a primary writable while commits wait for a standby', () => {
-    const postgres = { ...viewOf(HEALTHY, HEALTHY.state!).primary!.asPrimary!, standbys: [] };
+    const postgres = {
+      ...buildClusterView(HEALTHY, HEALTHY.state!).primary!.asPrimary!,
+      standbys: [],
+    };
     const now = status(withReport(SILENT_STANDBY, 'pg1', { postgres }));
     expect(summary(now, 'Ready')).to.equal('False WritesBlocked');
   });
@@ -247,7 +256,9 @@ describe('conditions', () => {
 
   it('survive a malformed report', () => {
     const situation = withReport(HEALTHY, 'pg1', { workers: 7 as never });
-    expect(verdictsOf(viewOf(situation, situation.state!), null).at(-1)).to.include({
+    expect(
+      evaluateConditions(buildClusterView(situation, situation.state!), null).at(-1),
+    ).to.include({
       type: 'WorkersHealthy',
       reason: 'EvaluationFailed',
     });
@@ -256,7 +267,7 @@ describe('conditions', () => {
   it('do not abort waiting commands during creation or a switchover', () => {
     for (const start of [empty(), withSpec(HEALTHY, { primary: 'pg2' })]) {
       const { situation } = settle(start, (now) => {
-        if (now.state !== null) expect(disputeOver(status(now))).to.equal(null);
+        if (now.state !== null) expect(findPrimaryMismatch(status(now))).to.equal(null);
       });
       expect(isServing(status(situation))).to.equal(true);
     }
@@ -297,14 +308,18 @@ describe('the grace period', () => {
 });
 
 describe('status text and metrics', () => {
-  const text = (situation: Situation): string =>
-    statusText(
+  const text = (situation: ClusterSnapshot): string =>
+    formatClusterStatus(
       { status: status(situation), silence: null },
       new Date(situation.now),
       (_, words) => words,
     );
-  const values = (situation: Situation, metric: string, label = 'orders'): readonly number[] =>
-    clusterSamples(status(situation))
+  const values = (
+    situation: ClusterSnapshot,
+    metric: string,
+    label = 'orders',
+  ): readonly number[] =>
+    collectClusterSamples(status(situation))
       .filter(
         ({ name, labels }) => name === `pgswarm_${metric}` && Object.values(labels).includes(label),
       )

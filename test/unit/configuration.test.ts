@@ -3,13 +3,16 @@
  * and complete rollouts against the model.
  */
 import { expect } from 'chai';
-import { assignmentIn } from '../../src/core/assignment';
+import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
-import { afterStep } from '../../src/core/model';
-import { afterNewParameters, effectOf } from '../../src/core/spec/parameter-changes';
+import { simulateStep } from '../../src/core/model';
+import {
+  simulateParameterChange,
+  describeParameterEffect,
+} from '../../src/core/spec/parameter-changes';
 import { type LoadTask } from '../../src/core/backup/load';
 import { ROLLOUTS_MAX } from '../../src/core/rules/configuration';
-import { viewOf, type Situation } from '../../src/core/situation';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type Spec } from '../../src/core/spec/spec';
 import { type ClusterState } from '../../src/core/state';
 import { running, settle, withReport, withSpec, withState } from '../support/world';
@@ -22,22 +25,22 @@ const server = (number: number): Spec['servers'][number] => ({
 });
 const three = running({ servers: [1, 2, 3].map(server) });
 const alone = running({ servers: [server(1)] });
-const supervised = (situation: Situation): Situation =>
+const supervised = (situation: ClusterSnapshot): ClusterSnapshot =>
   withSpec(situation, { update: { primary: 'supervised' } });
 
 type Parameters = Readonly<Record<string, string>>;
 
 /** Changes the spec's parameters and delivers them to the servers. */
-function told(situation: Situation, parameters: Parameters): Situation {
+function told(situation: ClusterSnapshot, parameters: Parameters): ClusterSnapshot {
   const { postgres } = situation.record.spec;
   const changed = withSpec(situation, { postgres: { ...postgres, parameters } });
-  return afterNewParameters(changed, postgres.parameters);
+  return simulateParameterChange(changed, postgres.parameters);
 }
 
 const MORE = { max_connections: '200' };
 const LESS = { max_connections: '50' };
 const waiting = told(pair, MORE);
-const begun = (situation: Situation): ClusterState => {
+const begun = (situation: ClusterSnapshot): ClusterState => {
   const [step] = decide(situation).steps;
   if (step?.kind !== 'record')
     throw new Error(`expected a state update: ${decide(situation).because}`);
@@ -48,12 +51,13 @@ const LOAD: LoadTask = {
   request: { backup: 'd1', database: 'app', replace: false, by: 'grace', at: pair.now },
   begun: { server: 'pg1', bootId: 'model' },
 };
-const imaged = (situation: Situation): Situation => withSpec(situation, { image: 'pgswarm:next' });
+const imaged = (situation: ClusterSnapshot): ClusterSnapshot =>
+  withSpec(situation, { image: 'pgswarm:next' });
 const SYNCHRONOUS = { synchronous: { mode: 'any', number: 1, durability: 'required' } } as const;
 
 interface Row {
   readonly name: string;
-  readonly situation: Situation;
+  readonly situation: ClusterSnapshot;
   readonly rule: string;
   readonly because?: RegExp;
 }
@@ -222,7 +226,10 @@ const rows: readonly Row[] = [
 ];
 
 /** Returns the rules that act until the cluster converges, without consecutive duplicates. */
-function wayOf(situation: Situation): { readonly way: string[]; readonly end: Situation } {
+function wayOf(situation: ClusterSnapshot): {
+  readonly way: string[];
+  readonly end: ClusterSnapshot;
+} {
   const way: string[] = [];
   const { situation: end, decision } = settle(situation, (now, { rule, steps }) => {
     const on = now.state?.restart?.servers.join(' ') ?? '';
@@ -281,7 +288,7 @@ describe('configuration', () => {
     const lowered = withState(pair, { restart });
     const orderWith = (heldBack: readonly string[]): unknown => {
       const told = withReport(lowered, 'pg2', { settings: { heldBack, refused: null } });
-      const task = assignmentIn(viewOf(told, told.state!), 'pg2')?.task;
+      const task = findAssignment(buildClusterView(told, told.state!), 'pg2')?.task;
       return task !== undefined && 'restartFor' in task ? task.restartFor : undefined;
     };
     expect(orderWith(['max_connections'])).to.equal(null);
@@ -373,9 +380,9 @@ describe('configuration', () => {
     const changed = imaged(three);
     const [step] = decide(changed).steps;
     const { nowMs, observation } = changed;
-    const went = (atMs: number, bootId: string): Situation => {
+    const went = (atMs: number, bootId: string): ClusterSnapshot => {
       const updates = { pg2: { atMs, bootId } };
-      return afterStep({ ...changed, observation: { ...observation, updates } }, step!);
+      return simulateStep({ ...changed, observation: { ...observation, updates } }, step!);
     };
     expect(step?.kind).to.equal('update-service');
     expect(decide(went(nowMs, 'model')).rule).not.to.equal('service-update');
@@ -388,7 +395,7 @@ describe('configuration', () => {
   it('does not complete a restart while the old container is about to be replaced', () => {
     const restart = { id: 'r', servers: ['pg2'] };
     const started = withReport(withState(pair, { restart }), 'pg2', { restartedFor: 'r' });
-    const updated = (bootId: string): Situation => ({
+    const updated = (bootId: string): ClusterSnapshot => ({
       ...started,
       observation: {
         ...started.observation,
@@ -471,7 +478,7 @@ describe('configuration', () => {
     const restart = { id: 'r', servers: ['pg1'], rollout: { because: '', primary: 'relieved' } };
     const orderOf = (state: Partial<ClusterState>): unknown => {
       const situation = withState(pair, state);
-      const task = assignmentIn(viewOf(situation, situation.state!), 'pg1')?.task;
+      const task = findAssignment(buildClusterView(situation, situation.state!), 'pg1')?.task;
       return task !== undefined && 'restartFor' in task ? task.restartFor : undefined;
     };
     expect(orderOf({ restart } as never)).to.equal(null);
@@ -490,7 +497,7 @@ describe('configuration', () => {
       rollout: { because: '', primary: 'relieved' },
     } as const;
     const promoted = withState(three, { primary: 'pg3', restart });
-    const task = assignmentIn(viewOf(promoted, promoted.state!), 'pg1')?.task;
+    const task = findAssignment(buildClusterView(promoted, promoted.state!), 'pg1')?.task;
     expect(task).to.include({ kind: 'standby' });
     expect(wayOf(promoted).end.state?.restart).to.equal(null);
   });
@@ -509,13 +516,17 @@ describe('configuration', () => {
       const [from, to] = [before, after].map(
         (parameters) => ({ version: 17, parameters }) as const,
       );
-      expect(effectOf(name, from!, to!)).to.equal(effect);
+      expect(describeParameterEffect(name, from!, to!)).to.equal(effect);
     });
   }
 
   it('recognizes parameters that a later version can reload', () => {
     const effect = (version: 17 | 18): string =>
-      effectOf('autovacuum_max_workers', { version, parameters: {} }, { version, parameters: {} });
+      describeParameterEffect(
+        'autovacuum_max_workers',
+        { version, parameters: {} },
+        { version, parameters: {} },
+      );
     expect([effect(17), effect(18)]).to.deep.equal(['restart, standbys first', 'reload']);
   });
 });

@@ -1,30 +1,32 @@
 import { expect } from 'chai';
 import {
-  leftBehind,
-  repairOf,
-  type CollationsSeen,
-  type Contents,
+  describeUnreplicatedObjects,
+  buildCollationRepairSql,
+  type CollationMismatch,
+  type DatabaseContentsReport,
 } from '../../src/core/postgres/contents';
 import { decide } from '../../src/core/decide';
 import { forecast } from '../../src/core/forecast';
-import { viewOf } from '../../src/core/situation';
-import { isServing, statusOf } from '../../src/core/status';
+import { buildClusterView } from '../../src/core/situation';
+import { isServing, buildClusterStatus } from '../../src/core/status';
 import { running, withReport, withSpec } from '../support/world';
 
 const NOTHING = { count: 0, names: [] };
-const seen = (changes: Partial<CollationsSeen> = {}): CollationsSeen => ({
+const seen = (changes: Partial<CollationMismatch> = {}): CollationMismatch => ({
   database: 'shop',
   changed: [{ collation: null, recorded: '153.14', actual: '153.120' }],
   indexes: { count: 1, names: ['public.item_name_idx'] },
   ...changes,
 });
-const withCollations = (...collations: readonly CollationsSeen[]): { contents: Contents } => ({
+const withCollations = (
+  ...collations: readonly CollationMismatch[]
+): { contents: DatabaseContentsReport } => ({
   contents: { collations, unlogged: NOTHING, slots: [] },
 });
 
 describe('index repair', () => {
   it('reindexes before refreshing the collation version', () => {
-    expect(repairOf(seen())).to.equal(
+    expect(buildCollationRepairSql(seen())).to.equal(
       'REINDEX INDEX CONCURRENTLY public.item_name_idx; ALTER DATABASE shop REFRESH COLLATION VERSION;',
     );
   });
@@ -32,7 +34,7 @@ describe('index repair', () => {
   it('reindexes the whole database if there are too many indexes, and quotes names', () => {
     const changed = [{ collation: 'public."De"', recorded: '1', actual: '2' }];
     const indexes = { count: 9, names: ['a'] };
-    expect(repairOf(seen({ database: 'My shop', changed, indexes }))).to.equal(
+    expect(buildCollationRepairSql(seen({ database: 'My shop', changed, indexes }))).to.equal(
       'REINDEX DATABASE CONCURRENTLY "My shop"; ALTER COLLATION public."De" REFRESH VERSION;',
     );
   });
@@ -72,7 +74,7 @@ describe('a cluster whose database does not exist yet', () => {
       const seen = withReport(situation, 'pg1', { postgres: { ...postgres, isProvided } });
       const state = seen.state;
       if (state === null) throw new Error('there is no state');
-      return isServing(statusOf(viewOf(seen, state), decide(seen)));
+      return isServing(buildClusterStatus(buildClusterView(seen, state), decide(seen)));
     };
     expect(readyWith(false)).to.equal(false);
     expect(readyWith(true)).to.equal(true);
@@ -81,19 +83,23 @@ describe('a cluster whose database does not exist yet', () => {
 
 describe('warnings about unreplicated objects', () => {
   const names = ['app: public.cache', 'app: public.session'];
-  const contents: Contents = { collations: [], unlogged: { count: 7, names }, slots: [] };
+  const contents: DatabaseContentsReport = {
+    collations: [],
+    unlogged: { count: 7, names },
+    slots: [],
+  };
 
   it('list unlogged tables', () => {
-    expect(leftBehind(contents)).to.deep.equal([
+    expect(describeUnreplicatedObjects(contents)).to.deep.equal([
       'The change of primary empties 7 unlogged tables (app: public.cache, app: public.session and 5 more).',
     ]);
-    expect(leftBehind(undefined)).to.deep.equal([]);
+    expect(describeUnreplicatedObjects(undefined)).to.deep.equal([]);
   });
 
   it('list logical slots and the WAL that they retain on a former primary', () => {
     const slot = { name: 'feed', active: false, keptBytes: 3 * 1024 ** 3 };
     const withSlot = { ...contents, unlogged: NOTHING, slots: [slot] };
-    expect(leftBehind(withSlot)).to.deep.equal([
+    expect(describeUnreplicatedObjects(withSlot)).to.deep.equal([
       'Some logical replication slots will not exist on the new primary (feed). Their consumers will fail until the slots are recreated.',
     ]);
     const dataVolume = { sizeBytes: 20 * 1024 ** 3, freeBytes: 15 * 1024 ** 3, fullInMs: null };

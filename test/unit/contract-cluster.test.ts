@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { runCli } from '../../src/cli/main';
 import { type CliPorts } from '../../src/cli/ports';
 import { decide } from '../../src/core/decide';
-import { viewOf } from '../../src/core/situation';
-import { statusOf } from '../../src/core/status';
+import { buildClusterView } from '../../src/core/situation';
+import { buildClusterStatus } from '../../src/core/status';
 import { recorded } from '../contract/recorded';
 import { sentences, takenAway } from '../contract/taken-away';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
@@ -37,7 +37,10 @@ for (const { version } of RELEASES) {
     };
 
     it('keeps its recorded status', () => {
-      const now = statusOf(viewOf(situation, situation.state!), decide(situation));
+      const now = buildClusterStatus(
+        buildClusterView(situation, situation.state!),
+        decide(situation),
+      );
       // Releases before 0.3.0 gave the reason `AsDeclared` even if they had verified nothing.
       const conditions = now.conditions.map((each) => ({
         ...each,

@@ -6,10 +6,14 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { decide } from '../../src/core/decide';
-import { assignedContract, skippedBy } from '../../src/core/failover/contract';
-import { afterStep } from '../../src/core/model';
-import { PROTOCOL, PROTOCOL_OF_SKIPPING, type Contract } from '../../src/core/protocol';
-import { viewOf, type Situation } from '../../src/core/situation';
+import { assignedLeaseContract, skippablePeerCount } from '../../src/core/failover/contract';
+import { simulateStep } from '../../src/core/model';
+import {
+  PROTOCOL_VERSION,
+  MIN_PROTOCOL_PEER_SKIPPING,
+  type LeaseContract,
+} from '../../src/core/protocol';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type ServerSpec } from '../../src/core/spec/spec';
 import { running, spec, withReport, withSpec } from '../support/world';
 
@@ -20,32 +24,32 @@ const serverOf = (name: string): ServerSpec =>
     ? { name, node: { hostname: 'n3' }, port: 5433 }
     : { name, node: { hostname: `n${name.slice(2)}` }, port: 5432 };
 const failover = { ...spec().failover, mode: 'automatic' } as const;
-const withServers = (names: readonly string[]): Situation =>
+const withServers = (names: readonly string[]): ClusterSnapshot =>
   running({ failover, servers: names.map(serverOf) });
 
-const told = (situation: Situation): Contract | null =>
+const told = (situation: ClusterSnapshot): LeaseContract | null =>
   situation.observation.reports['pg1']!.report.obeys!.contract;
 
 /** The primary receives its assignment and acknowledges the contract. */
-const heard = (situation: Situation): Situation => {
+const heard = (situation: ClusterSnapshot): ClusterSnapshot => {
   const { obeys } = situation.observation.reports['pg1']!.report;
-  const contract = assignedContract(viewOf(situation, situation.state!));
+  const contract = assignedLeaseContract(buildClusterView(situation, situation.state!));
   return withReport(situation, 'pg1', { obeys: { ...obeys!, contract } });
 };
 
 /** Applies the next decision only if it is a contract update. */
-const written = (situation: Situation): Situation => {
+const written = (situation: ClusterSnapshot): ClusterSnapshot => {
   const { rule, steps } = decide(situation);
-  return rule.startsWith('contract-') ? steps.reduce(afterStep, situation) : situation;
+  return rule.startsWith('contract-') ? steps.reduce(simulateStep, situation) : situation;
 };
 
 /** Whether one group of peers could extend the lease while the rest permit a promotion. */
-function canBeTwo(primary: Contract, record: Contract): boolean {
-  const needed = primary.peers.length - skippedBy(primary);
+function canBeTwo(primary: LeaseContract, record: LeaseContract): boolean {
+  const needed = primary.peers.length - skippablePeerCount(primary);
   return Array.from({ length: 2 ** primary.peers.length }, (_, set) => set).some((set) => {
     const promised = primary.peers.filter((_, index) => (set & (2 ** index)) !== 0);
     const free = record.peers.filter((name) => !promised.includes(name));
-    return promised.length >= needed && free.length > skippedBy(record);
+    return promised.length >= needed && free.length > skippablePeerCount(record);
   });
 }
 
@@ -63,15 +67,15 @@ describe('a lease contract', () => {
 
   it('does not allow skipping if the primary does not support it', () => {
     const trio = withServers(NAMES.slice(0, 3));
-    const earlier = withReport(trio, 'pg1', { protocol: PROTOCOL_OF_SKIPPING - 1 });
+    const earlier = withReport(trio, 'pg1', { protocol: MIN_PROTOCOL_PEER_SKIPPING - 1 });
     const settled = written(heard(earlier));
     expect(settled.state!.contract).to.deep.equal({ ttlMs: 5000, peers: ['pg2', 'pg3'] });
-    const renewed = withReport(settled, 'pg1', { protocol: PROTOCOL });
+    const renewed = withReport(settled, 'pg1', { protocol: PROTOCOL_VERSION });
     // The state record must be updated before the primary.
-    expect(skippedBy(told(heard(renewed)))).to.equal(0);
+    expect(skippablePeerCount(told(heard(renewed)))).to.equal(0);
     const later = heard(written(renewed));
-    expect(skippedBy(later.state!.contract)).to.equal(1);
-    expect(skippedBy(told(later))).to.equal(1);
+    expect(skippablePeerCount(later.state!.contract)).to.equal(1);
+    expect(skippablePeerCount(told(later))).to.equal(1);
   });
 
   it('does not enable skipping while the primary is not reporting', () => {
@@ -89,12 +93,12 @@ describe('a lease contract', () => {
       fc
         .subarray(NAMES.slice(1))
         .map(
-          (peers) => (now: Situation) =>
+          (peers) => (now: ClusterSnapshot) =>
             withSpec(now, { servers: ['pg1', ...peers].map(serverOf) }),
         ),
       fc
-        .constantFrom(PROTOCOL, PROTOCOL_OF_SKIPPING - 1)
-        .map((protocol) => (now: Situation) => withReport(now, 'pg1', { protocol })),
+        .constantFrom(PROTOCOL_VERSION, MIN_PROTOCOL_PEER_SKIPPING - 1)
+        .map((protocol) => (now: ClusterSnapshot) => withReport(now, 'pg1', { protocol })),
     );
     fc.assert(
       fc.property(fc.array(event, { maxLength: 30 }), (events) => {

@@ -4,9 +4,9 @@ import { type AddressInfo } from 'node:net';
 import { expect } from 'chai';
 import { ControlClient } from '../../src/adapters/control/client';
 import {
-  isSignature,
+  signatureMatches,
   NONCE_HEADER,
-  signAnswer,
+  signResponse,
   SIGNATURE_HEADER,
   signRequest,
 } from '../../src/adapters/control/signing';
@@ -39,11 +39,11 @@ class FakeOperator {
         const nonce = String(request.headers[NONCE_HEADER]);
         const path = request.url ?? '';
         const expected = signRequest(KEY, { method: 'POST', path, nonce, body });
-        const isSigned = isSignature(expected, String(request.headers[SIGNATURE_HEADER]));
+        const isSigned = signatureMatches(expected, String(request.headers[SIGNATURE_HEADER]));
         const [status, answer] = isSigned ? this.#answer() : [401, ''];
         if (status === 0) return;
         const key = this.behaviour.kind === 'forge' ? Buffer.from('another key') : KEY;
-        response.setHeader(SIGNATURE_HEADER, signAnswer(key, nonce, status, answer));
+        response.setHeader(SIGNATURE_HEADER, signResponse(key, nonce, status, answer));
         const after = 'after' in this.behaviour ? this.behaviour.after : Promise.resolve();
         void after.then(() => response.writeHead(status).end(answer));
       });

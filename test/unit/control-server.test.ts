@@ -8,9 +8,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createLogger } from 'winston';
 import { openLocalServer } from '../../src/adapters/control/local-server';
-import { type Route } from '../../src/adapters/control/routes';
-import { createControlServer, OPERATORS } from '../../src/adapters/control/server';
-import { SignedExchange } from '../../src/adapters/control/signed-exchange';
+import { type ApiRoute } from '../../src/adapters/control/routes';
+import { createControlServer, OPERATOR_IDENTITY } from '../../src/adapters/control/server';
+import { SignedHttpClient } from '../../src/adapters/control/signed-client';
 import {
   CLUSTER_HEADER,
   NONCE_HEADER,
@@ -18,7 +18,11 @@ import {
   signRequest,
 } from '../../src/adapters/control/signing';
 import { OperatingError } from '../../src/core/errors';
-import { type HeartbeatAnswer, type NotLeader, type Report } from '../../src/core/protocol';
+import {
+  type HeartbeatResponse,
+  type NotLeaderResponse,
+  type Report,
+} from '../../src/core/protocol';
 
 const ordersKey = Buffer.alloc(32, 1);
 const invoicesKey = Buffer.alloc(32, 2);
@@ -26,14 +30,14 @@ const operatorKey = Buffer.alloc(32, 3);
 const KEYS: Readonly<Record<string, Buffer>> = {
   orders: ordersKey,
   invoices: invoicesKey,
-  [OPERATORS]: operatorKey,
+  [OPERATOR_IDENTITY]: operatorKey,
 };
 
 const report = { cluster: 'orders', server: 'pg1', bootId: 'b', sequence: 1 };
 const assignment = { cluster: 'orders', server: 'pg1', term: 3 };
-const elsewhere: NotLeader = { notLeader: true, leader: '10.0.0.9:7700' };
+const elsewhere: NotLeaderResponse = { notLeader: true, leader: '10.0.0.9:7700' };
 
-const routes: readonly Route[] = [
+const routes: readonly ApiRoute[] = [
   { method: 'GET', path: '/v1/clusters/:cluster', answer: ({ cluster }) => ({ cluster }) },
   {
     method: 'POST',
@@ -64,8 +68,8 @@ describe("the operator's control API", () => {
   let isKnown: boolean;
   let reports: Report[];
   let watch: { server: string; digest: string; signal: AbortSignal } | null;
-  let change: (news?: HeartbeatAnswer) => void;
-  const exchanges: SignedExchange[] = [];
+  let change: (news?: HeartbeatResponse) => void;
+  const exchanges: SignedHttpClient[] = [];
 
   beforeEach(async () => {
     isLeading = true;
@@ -101,8 +105,8 @@ describe("the operator's control API", () => {
     await once(server, 'close');
   });
 
-  function as(cluster: string, key: Buffer): SignedExchange {
-    const exchange = new SignedExchange(cluster, key);
+  function as(cluster: string, key: Buffer): SignedHttpClient {
+    const exchange = new SignedHttpClient(cluster, key);
     exchanges.push(exchange);
     return exchange;
   }
@@ -248,7 +252,7 @@ describe("the operator's control API", () => {
     });
     afterEach(() => line.close());
 
-    const tell = async (exchange: SignedExchange) =>
+    const tell = async (exchange: SignedHttpClient) =>
       await exchange.ask(line.endpoint, ask('/v1/heartbeat', report));
 
     it('covers traffic in both directions', async () => {
@@ -347,7 +351,7 @@ describe("the operator's control API", () => {
 
   it('accepts forwarded requests from an operator but not from an instance manager', async () => {
     const question = ask('/v1/cli/v1/clusters/orders', { method: 'GET', body: null });
-    const answer = await as(OPERATORS, operatorKey).ask(endpoint, question);
+    const answer = await as(OPERATOR_IDENTITY, operatorKey).ask(endpoint, question);
     expect(answer).to.deep.equal({ status: 200, body: '{"cluster":"orders"}' });
     const foreign = await as('orders', ordersKey).ask(endpoint, question);
     expect(foreign.status).to.equal(404);
@@ -357,7 +361,7 @@ describe("the operator's control API", () => {
     const folder = mkdtempSync(join(tmpdir(), 'pgswarm-socket-'));
     const socket = join(folder, 'operator.sock');
     let local: Server;
-    let leader: NotLeader | null;
+    let leader: NotLeaderResponse | null;
 
     beforeEach(async () => {
       leader = null;

@@ -1,13 +1,17 @@
 /** A failover reports "no data lost" only with proof. */
 import { expect } from 'chai';
-import { ledgerLines, lossSummary } from '../../src/cli/text/ledger';
-import { upgradedRecord } from '../../src/core/earlier-records';
-import { proofAtPromotion, type LossProof } from '../../src/core/failover/loss-proof';
+import { formatDataLossHistory, summarizeDataLoss } from '../../src/cli/text/data-loss-text';
+import { upgradeRecord } from '../../src/core/earlier-records';
+import { proveLosslessPromotion, type NoDataLossProof } from '../../src/core/failover/loss-proof';
 import { type Divergence, type Report } from '../../src/core/protocol';
-import { viewOf, type Situation } from '../../src/core/situation';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type ClusterState } from '../../src/core/state';
-import { lossAssessed, lossMeasured } from '../../src/core/transitions/losses';
-import { beginFailover, finishChange, nameNewPrimary } from '../../src/core/transitions/roles';
+import { recordLossAssessment, recordMeasuredLoss } from '../../src/core/transitions/losses';
+import {
+  beginFailover,
+  finishRoleChange,
+  recordNewPrimary,
+} from '../../src/core/transitions/roles';
 import { lossRules } from '../../src/core/rules/losses';
 import { running, spec, stoppedReport, withReport, withSpec, withState } from '../support/world';
 
@@ -29,32 +33,38 @@ const divergence: Divergence = {
 const electing = (state: ClusterState, knownLsn: string | null = LSN): ClusterState =>
   beginFailover(state, { generation: 1, at, reason: 'lost', harmless: 'exited', knownLsn });
 
-function promoting(state: ClusterState, primary: string, proof: LossProof | null): ClusterState {
+function promoting(
+  state: ClusterState,
+  primary: string,
+  proof: NoDataLossProof | null,
+): ClusterState {
   const change = { ...state.change!, shutdownLsn: LSN };
-  const named = nameNewPrimary(state, change, {
+  const named = recordNewPrimary(state, change, {
     primary,
     contract: null,
     sync: state.sync,
     override: null,
   });
-  return lossAssessed(named, { proof, at, subscriptions: [] });
+  return recordLossAssessment(named, { proof, at, subscriptions: [] });
 }
 
 const finished = (state: ClusterState): ClusterState =>
-  finishChange(state, state.change!, { timeline: state.term, writeGapMs: null, at });
-const failedOver = (proof: LossProof | null, knownLsn: string | null = LSN): ClusterState =>
+  finishRoleChange(state, state.change!, { timeline: state.term, writeGapMs: null, at });
+const failedOver = (proof: NoDataLossProof | null, knownLsn: string | null = LSN): ClusterState =>
   finished(promoting(electing(pair.state!, knownLsn), 'pg2', proof));
-const summary = ({ lastChange }: ClusterState): string => lossSummary(lastChange!);
+const summary = ({ lastChange }: ClusterState): string => summarizeDataLoss(lastChange!);
 const lines = ({ cluster, losses }: ClusterState): string =>
-  ledgerLines({ cluster, losses, givenUp: [] }, new Date(at)).join('\n');
-const committing = (mode: string): Situation =>
+  formatDataLossHistory({ cluster, losses, givenUp: [] }, new Date(at)).join('\n');
+const committing = (mode: string): ClusterSnapshot =>
   withSpec(pair, { postgres: { ...spec().postgres, parameters: { synchronous_commit: mode } } });
 const obeys = pair.observation.reports['pg1']!.report.obeys!;
 
 /** The state after the rules have seen this report of pg1. */
 function rejoined(state: ClusterState, report: Partial<Report>, base = pair): ClusterState {
   const situation = withReport(base, 'pg1', { obeys: { ...obeys, term: state.term }, ...report });
-  const [step] = lossRules.flatMap((rule) => rule.evaluate(viewOf(situation, state))?.steps ?? []);
+  const [step] = lossRules.flatMap(
+    (rule) => rule.evaluate(buildClusterView(situation, state))?.steps ?? [],
+  );
   return step?.kind === 'record' ? step.next : state;
 }
 
@@ -94,7 +104,7 @@ describe('the data loss of a failover', () => {
   });
 
   it('takes the WAL of another standby as a lower bound, and counts it once', () => {
-    const state = lossMeasured(failedOver(null), 'pg3', { ...divergence, bytes: 100 }, at);
+    const state = recordMeasuredLoss(failedOver(null), 'pg3', { ...divergence, bytes: 100 }, at);
     expect(summary(state)).to.equal('data loss unknown (at least 100 B)');
     expect(summary(rejoined(state, { divergence }))).to.equal('224 B lost');
   });
@@ -130,7 +140,7 @@ describe('the data loss of a failover', () => {
       at,
     };
     const read = (losses: ClusterState['losses']): ClusterState =>
-      upgradedRecord('orders.state', { ...state, lastChange, losses }) as ClusterState;
+      upgradeRecord('orders.state', { ...state, lastChange, losses }) as ClusterState;
     expect(summary(read([]))).to.equal('data loss unknown');
     expect(read([]).losses).to.deep.equal(state.losses);
     expect(summary(read([{ ...state.losses[0]!, measured: divergence }]))).to.equal('224 B lost');
@@ -139,9 +149,12 @@ describe('the data loss of a failover', () => {
 
 describe('the proof that a promotion loses nothing', () => {
   const state = electing(pair.state!);
-  const proof = (situation: Situation, changes: Partial<ClusterState> = {}): LossProof | null => {
+  const proof = (
+    situation: ClusterSnapshot,
+    changes: Partial<ClusterState> = {},
+  ): NoDataLossProof | null => {
     const changed = withState(situation, { ...state, ...changes });
-    return proofAtPromotion(viewOf(changed, changed.state!), LSN);
+    return proveLosslessPromotion(buildClusterView(changed, changed.state!), LSN);
   };
 
   it('is synchronous replication, if it covers all commits and was not overridden', () => {
@@ -155,7 +168,7 @@ describe('the proof that a promotion loses nothing', () => {
   });
 
   it('is a clean shutdown whose WAL the standby has received', () => {
-    const stopped = (clusterState: string, endLsn: string): Situation =>
+    const stopped = (clusterState: string, endLsn: string): ClusterSnapshot =>
       withReport(pair, 'pg1', {
         obeys: { ...obeys, task: 'stop', rollCall: state.change!.id },
         postgres: stoppedReport(clusterState, endLsn),

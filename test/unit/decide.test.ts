@@ -3,8 +3,12 @@
  * cluster and names the expected rule. A separate test checks that every rule has a case.
  */
 import { expect } from 'chai';
-import { type WindowReport } from '../../src/core/archive/window-report';
-import { TEST_TARGET, type TrialOutcome, type TrialTask } from '../../src/core/restore/trial';
+import { type RecoveryWindowReport } from '../../src/core/archive/window-report';
+import {
+  DRILL_RECOVERY_TARGET,
+  type ScratchRestoreOutcome,
+  type ScratchRestoreTask,
+} from '../../src/core/restore/scratch-restore';
 import { type LoadRequest, type LoadTask } from '../../src/core/backup/load';
 import {
   type BackupRequest,
@@ -12,26 +16,26 @@ import {
   type BackupTask,
 } from '../../src/core/backup/task';
 import { type VolumeSpace } from '../../src/core/disk-space';
-import { type TaskSeen } from '../../src/core/observation';
+import { type ObservedTask } from '../../src/core/observation';
 import {
-  PROTOCOL_OF_HANDOVER,
-  PROTOCOL,
+  MIN_PROTOCOL_HANDOVER,
+  PROTOCOL_VERSION,
   type ArchiveReport,
   type PrimaryReport,
   type Report,
 } from '../../src/core/protocol';
 import {
-  type RestoreWish,
+  type InPlaceRestoreRequest,
   type RestoreProgress,
   type RestoreTask,
 } from '../../src/core/restore/task';
 import { decide, RULES } from '../../src/core/decide';
-import { type Section } from '../../src/core/rules/rule';
-import { type Loss } from '../../src/core/state';
-import { fillingId } from '../../src/core/shared-storage/shared-storage';
-import { volumeForgotten } from '../../src/core/transitions/roles';
+import { type RuleSection } from '../../src/core/rules/rule';
+import { type DataLoss } from '../../src/core/state';
+import { volumeIdForTerm } from '../../src/core/shared-storage/shared-storage';
+import { unregisterVolume } from '../../src/core/transitions/roles';
 import { type ScheduleSpec, type Spec, type SubscriptionSpec } from '../../src/core/spec/spec';
-import { type Situation } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
 import {
   empty,
   round,
@@ -59,7 +63,7 @@ const sharedTaken = withReport(
         cluster: promoting.record.spec.cluster,
         server: 'pg2',
         systemIdentifier: promoting.state!.systemIdentifier!,
-        volumeId: fillingId(promoting.state!, 'pg2'),
+        volumeId: volumeIdForTerm(promoting.state!, 'pg2'),
       },
     },
   },
@@ -84,18 +88,18 @@ const behindBy2MB = withReport(checkpointing, 'pg2', {
   } as never,
 });
 
-function promised(protocol: number): Situation {
+function promised(protocol: number): ClusterSnapshot {
   const leased = running({ failover: { ...spec().failover, mode: 'automatic' } });
   const wanted = withSpec(leased, { primary: 'pg2' });
   return withReport(wanted, 'pg2', { protocol, promiseLeftMs: 20_000 });
 }
 
-function withPausedReplay(situation: Situation): Situation {
+function withPausedReplay(situation: ClusterSnapshot): ClusterSnapshot {
   const { postgres } = situation.observation.reports['pg2']!.report;
   if (postgres.state !== 'standby') throw new Error('pg2 is not a standby');
   return withReport(situation, 'pg2', { postgres: { ...postgres, heldBy: 'it is paused' } });
 }
-const deleted = (situation: Situation, removeVolumes = false): Situation => ({
+const deleted = (situation: ClusterSnapshot, removeVolumes = false): ClusterSnapshot => ({
   ...situation,
   record: { ...situation.record, deletion: { removeVolumes } },
 });
@@ -116,13 +120,13 @@ const SCHEDULE: ScheduleSpec = {
   server: null,
   suspend: false,
 };
-const scheduled = (situation: Situation, server = 'pg2'): Situation => {
+const scheduled = (situation: ClusterSnapshot, server = 'pg2'): ClusterSnapshot => {
   const { schedule, timeZone } = SCHEDULE;
   const nightly = { schedule, timeZone, nextDueAt: '2026-01-01T00:00:00.000Z', last: null };
   const backup = { ...situation.record.spec.backup, schedules: [{ ...SCHEDULE, server }] };
   return withState(withSpec(situation, { backup }), { schedules: { nightly } });
 };
-const later = (situation: Situation, ms: number): Situation => ({
+const later = (situation: ClusterSnapshot, ms: number): ClusterSnapshot => ({
   ...situation,
   observation: {
     ...situation.observation,
@@ -140,17 +144,17 @@ const later = (situation: Situation, ms: number): Situation => ({
   nowMs: situation.nowMs + ms,
 });
 
-function withoutImage(situation: Situation): Situation {
+function withoutImage(situation: ClusterSnapshot): ClusterSnapshot {
   const { image: _, ...state } = situation.state!;
   return { ...situation, state };
 }
-const withWindow = (situation: Situation, schedule: string): Situation =>
+const withWindow = (situation: ClusterSnapshot, schedule: string): ClusterSnapshot =>
   withSpec(situation, {
     update: { primary: 'automatic', window: { schedule, timeZone: 'UTC', forMs: 3_600_000 } },
   });
 
 /** Simulates cluster creation until `rule` applies. */
-function onTheWay(rule: string): Situation {
+function onTheWay(rule: string): ClusterSnapshot {
   let now = empty();
   for (let count = 0; count < 50; count += 1) {
     if (decide(now).rule === rule) return now;
@@ -162,15 +166,15 @@ function onTheWay(rule: string): Situation {
 const heard = onTheWay('initialise');
 
 /** Simulates the state after `pgswarm reclone`, before the server's next report. */
-function forgotten(situation: Situation, server: string): Situation {
+function forgotten(situation: ClusterSnapshot, server: string): ClusterSnapshot {
   const { observation } = situation;
   const volumesForgottenAtMs = { [server]: observation.reports[server]!.seenAtMs };
   return {
-    ...withState(situation, volumeForgotten(situation.state!, server)),
+    ...withState(situation, unregisterVolume(situation.state!, server)),
     observation: { ...observation, volumesForgottenAtMs },
   };
 }
-const fresh = (volume: 'pg1' | 'pg2' | 'both'): Situation => {
+const fresh = (volume: 'pg1' | 'pg2' | 'both'): ClusterSnapshot => {
   const kept = ['pg1', 'pg2'].filter((name) => volume === 'both' || volume === name);
   return kept.reduce(
     (situation, server) =>
@@ -185,12 +189,12 @@ const fresh = (volume: 'pg1' | 'pg2' | 'both'): Situation => {
   );
 };
 /** Simulates a killed server, whose control file records only the last checkpoint. */
-const killed = (situation: Situation, server: string, lsn: string): Situation =>
+const killed = (situation: ClusterSnapshot, server: string, lsn: string): ClusterSnapshot =>
   withReport(situation, server, { postgres: stoppedReport('in production', lsn) });
 const services = pair.observation.swarm!.services;
 
 /** Simulates pg2 failing to start because its node lacks the image. */
-const unfetched = (situation: Situation): Situation =>
+const unfetched = (situation: ClusterSnapshot): ClusterSnapshot =>
   withSwarm(withReport(situation, 'pg2', null), {
     tasks: [
       {
@@ -214,9 +218,9 @@ const REQUEST: BackupRequest = {
   by: 'ann',
   at: '2026-01-01T00:00:00.000Z',
 };
-const DRILL: TrialTask['request'] = {
+const DRILL: ScratchRestoreTask['request'] = {
   kind: 'drill',
-  target: TEST_TARGET,
+  target: DRILL_RECOVERY_TARGET,
   backup: null,
   server: null,
   by: 'ann',
@@ -238,24 +242,27 @@ const YOUNGER_BACKUP: BackupSummary = {
 };
 
 /** A task that is still running after its service was removed. */
-const STOPPING: TaskSeen = {
+const STOPPING: ObservedTask = {
   ...{ id: 't1', service: 'pgswarm-orders-pg1', nodeId: 'id-n1', createdAt: '' },
   ...{ state: 'running', desiredState: 'remove', error: null },
 };
 
 /** Builds a drill or preview that, by default, started ten minutes ago. */
-const rehearsing = (kind: 'drill' | 'preview', at = '2026-01-01T00:00:00.000Z'): TrialTask => ({
+const rehearsing = (
+  kind: 'drill' | 'preview',
+  at = '2026-01-01T00:00:00.000Z',
+): ScratchRestoreTask => ({
   request: { ...DRILL, kind },
   begun: {
     server: 'pg2',
-    order: { id: 'r1', kind, target: TEST_TARGET, backup: null, query: null },
+    order: { id: 'r1', kind, target: DRILL_RECOVERY_TARGET, backup: null, query: null },
     at,
   },
 });
 
 const SUNDAYS = { schedule: '0 5 * * 0', timeZone: 'UTC', query: null, server: null };
 
-const OUTCOME: TrialOutcome = {
+const OUTCOME: ScratchRestoreOutcome = {
   backup: 'b1',
   restoredTo: { lsn: '0/4000000', at: '2026-01-01T00:00:00Z', timeline: 2 },
   durations: { unpackMs: 1000, recoverMs: 3000, checkMs: 500 },
@@ -296,7 +303,7 @@ const ROOM: VolumeSpace = {
   fullInMs: null,
   stage: 'ample',
 };
-const BROKEN: WindowReport = {
+const BROKEN: RecoveryWindowReport = {
   timeline: 1,
   points: null,
   because: 'later points are not recoverable',
@@ -305,12 +312,12 @@ const BROKEN: WindowReport = {
 
 interface Case {
   readonly name: string;
-  readonly situation: Situation;
+  readonly situation: ClusterSnapshot;
   readonly rule: string;
   readonly because?: RegExp;
 }
 
-const ORDER: RestoreWish = {
+const ORDER: InPlaceRestoreRequest = {
   id: 'r1',
   target: {
     point: { kind: 'time', time: '2026-01-01T00:00:00Z' },
@@ -324,7 +331,7 @@ const ORDER: RestoreWish = {
 };
 
 /** Simulates an in-place restore on the primary. */
-const restoring = (task: Partial<RestoreTask>, report: Partial<Report> = {}): Situation =>
+const restoring = (task: Partial<RestoreTask>, report: Partial<Report> = {}): ClusterSnapshot =>
   withReport(
     withState(pair, {
       restore: { server: 'pg1', wanted: null, current: null, decision: null, ...task },
@@ -416,7 +423,7 @@ const RESTORES: readonly Case[] = [
 
 const NO_CONTENTS = { collations: [], unlogged: { count: 0, names: [] }, slots: [] } as const;
 
-function primaryOf({ observation }: Situation): PrimaryReport {
+function primaryOf({ observation }: ClusterSnapshot): PrimaryReport {
   const { postgres } = observation.reports['pg1']?.report ?? {};
   if (postgres?.state !== 'primary') throw new Error('pg1 is not a primary');
   return postgres;
@@ -448,7 +455,7 @@ const logicalOf = (problem: string | null, isDone = true): Pick<Report, 'logical
   },
 });
 
-const SALES_LOST: Loss = {
+const SALES_LOST: DataLoss = {
   ...{ term: 1, server: 'pg2', at: '2026-01-01T00:00:00.000Z' },
   ...{ estimatedBytes: 100, measured: null },
 };
@@ -905,7 +912,7 @@ const CASES: readonly Case[] = [
       withReport(
         withState(pair, {
           rehearsal: {
-            request: { ...DRILL, kind: 'preview', target: { ...TEST_TARGET, point } },
+            request: { ...DRILL, kind: 'preview', target: { ...DRILL_RECOVERY_TARGET, point } },
             begun: null,
           },
         }),
@@ -928,13 +935,13 @@ const CASES: readonly Case[] = [
   },
   ...[
     {
-      first: PROTOCOL,
-      second: PROTOCOL,
+      first: PROTOCOL_VERSION,
+      second: PROTOCOL_VERSION,
       rule: 'rehearsal-begin',
       who: /pg2 can run an off-site restore drill/,
     },
     {
-      first: PROTOCOL,
+      first: PROTOCOL_VERSION,
       second: 8,
       rule: 'rehearsal-begin',
       who: /pg1 can run an off-site restore drill/,
@@ -1134,12 +1141,12 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'the target has an active promise to the primary',
-    situation: promised(PROTOCOL_OF_HANDOVER),
+    situation: promised(MIN_PROTOCOL_HANDOVER),
     rule: 'switchover-begin',
   },
   {
     name: "the target's version cannot release its promise early",
-    situation: promised(PROTOCOL_OF_HANDOVER - 1),
+    situation: promised(MIN_PROTOCOL_HANDOVER - 1),
     rule: 'switchover-refused',
     because: /cannot be promoted for another 20.0 s/,
   },
@@ -1450,7 +1457,7 @@ const CASES: readonly Case[] = [
 ];
 
 /** Rule sections that are tested in separate files. */
-const ELSEWHERE: readonly Section[] = [
+const ELSEWHERE: readonly RuleSection[] = [
   'failover',
   'contract',
   'synchronous',

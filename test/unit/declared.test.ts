@@ -4,11 +4,11 @@ import {
   databaseSettingStatements,
   databaseStatements,
   extensionStatements,
-  rightsStatements,
+  rolePrivilegeStatements,
   roleStatements,
-  type RoleSeen,
+  type ObservedRole,
 } from '../../src/core/postgres/declared';
-import { checkDeclared } from '../../src/core/postgres/declared-checks';
+import { checkRolesAndDatabases } from '../../src/core/postgres/declared-checks';
 import { type RoleSpec } from '../../src/core/spec/spec';
 
 const ROLE: RoleSpec = {
@@ -19,7 +19,7 @@ const ROLE: RoleSpec = {
   settings: { Statement_Timeout: '30s', search_path: '"$user", Sales' },
 };
 const NOTE = 'pgswarm.given={"memberOf":["staff"],"settings":["search_path","statement_timeout"]}';
-const AS_DECLARED: RoleSeen = {
+const AS_DECLARED: ObservedRole = {
   name: 'shop',
   canLogin: true,
   connectionLimit: 20,
@@ -30,7 +30,7 @@ const AS_DECLARED: RoleSeen = {
 const CASES: readonly {
   readonly what: string;
   readonly role?: Partial<RoleSpec>;
-  readonly seen: RoleSeen | undefined;
+  readonly seen: ObservedRole | undefined;
   readonly statements: readonly string[];
 }[] = [
   {
@@ -97,9 +97,10 @@ describe('declared roles and databases', () => {
   for (const { what, role, seen, statements } of CASES) {
     it(`a role ${what}`, () => {
       const wanted = { ...ROLE, ...role };
-      expect([...roleStatements(wanted, seen), ...rightsStatements(wanted, seen)]).to.deep.equal(
-        statements,
-      );
+      expect([
+        ...roleStatements(wanted, seen),
+        ...rolePrivilegeStatements(wanted, seen),
+      ]).to.deep.equal(statements);
     });
   }
 
@@ -142,7 +143,7 @@ describe('declared roles and databases', () => {
   });
 
   it('rejects reserved names, duplicates and privileged memberships', () => {
-    const found = checkDeclared({
+    const found = checkRolesAndDatabases({
       postgres: { owner: 'shop', database: 'orders' },
       roles: [
         { name: 'shop' },

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { parameterText, withDefaults } from '../../src/core/spec/defaults';
+import { formatParameterValue, withDefaults } from '../../src/core/spec/defaults';
 import { document, server, withPostgres } from '../support/documents';
 
 describe('defaults', () => {
@@ -156,7 +156,7 @@ describe('defaults', () => {
     ['256MB', '256MB'],
   ] as const) {
     it(`write the parameter ${JSON.stringify(value)} as ${text}`, () =>
-      expect(parameterText(value)).to.equal(text));
+      expect(formatParameterValue(value)).to.equal(text));
   }
 
   it('sort parameters by name', () => {

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { differences } from '../../src/core/swarm/diff';
-import { type ServiceSpecDesired } from '../../src/core/steps';
+import { diffServiceSpec } from '../../src/core/swarm/diff';
+import { type DesiredServiceSpec } from '../../src/core/steps';
 import { serviceSpec } from '../support/swarm-objects';
 
 /** Maps paths in the observed service to new values. An undefined value removes the field. */
@@ -133,7 +133,7 @@ describe('service comparison', () => {
   for (const { name, edits, expected } of rows) {
     it(`reports ${name}`, () => {
       const seen = edited(shownByDocker(desired), edits);
-      expect(differences(desired, seen, networkIds)).to.deep.equal(expected);
+      expect(diffServiceSpec(desired, seen, networkIds)).to.deep.equal(expected);
     });
   }
 
@@ -144,16 +144,16 @@ describe('service comparison', () => {
     expect(paths.length).to.be.greaterThan(40);
     for (const path of paths) {
       const seen = edited(shownByDocker(desired), { [path]: 'changed' });
-      expect(differences(desired, seen, networkIds), path).to.not.be.empty;
+      expect(diffServiceSpec(desired, seen, networkIds), path).to.not.be.empty;
     }
   });
 
   it('reports everything when there is nothing to compare with', () => {
-    expect(differences(desired, {}, networkIds).length).to.be.greaterThan(20);
+    expect(diffServiceSpec(desired, {}, networkIds).length).to.be.greaterThan(20);
   });
 });
 
-function shownByDocker(service: ServiceSpecDesired): unknown {
+function shownByDocker(service: DesiredServiceSpec): unknown {
   return edited(service, BY_DOCKER);
 }
 

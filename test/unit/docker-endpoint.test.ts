@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { findDocker } from '../../src/adapters/swarm/endpoint';
+import { findDockerEndpoint } from '../../src/adapters/swarm/endpoint';
 
 const folder = mkdtempSync(join(tmpdir(), 'pgswarm-docker-'));
 const broken = mkdtempSync(join(tmpdir(), 'pgswarm-docker-'));
@@ -76,22 +76,24 @@ describe('locating the Docker daemon', () => {
   ];
   for (const { name, environment, expected } of rows) {
     it(`uses ${name}`, () => {
-      expect(findDocker(environment)).to.deep.equal(expected());
+      expect(findDockerEndpoint(environment)).to.deep.equal(expected());
     });
   }
 
   it('fails with a hint if the context does not exist', () => {
     const environment = { ...base, DOCKER_CONTEXT: 'gone' };
-    expect(() => findDocker(environment)).to.throw(/context "gone" does not exist.*context ls/);
+    expect(() => findDockerEndpoint(environment)).to.throw(
+      /context "gone" does not exist.*context ls/,
+    );
   });
 
   it('rejects a bare path and suggests the equivalent URL', () => {
     const environment = { ...base, DOCKER_HOST: '/var/run/docker.sock' };
-    expect(() => findDocker(environment)).to.throw(/use unix:\/\/\/var\/run\/docker.sock$/);
+    expect(() => findDockerEndpoint(environment)).to.throw(/use unix:\/\/\/var\/run\/docker.sock$/);
   });
 
   it('names the configuration file if it is invalid', () => {
-    expect(() => findDocker({ DOCKER_CONFIG: broken })).to.throw(
+    expect(() => findDockerEndpoint({ DOCKER_CONFIG: broken })).to.throw(
       /Could not read .*config\.json as JSON/,
     );
   });

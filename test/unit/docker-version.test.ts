@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { expect } from 'chai';
-import { commonVersion } from '../../src/adapters/swarm/api-version';
+import { chooseApiVersion } from '../../src/adapters/swarm/api-version';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { failureOf } from '../support/failure';
 
@@ -65,7 +65,7 @@ describe('the Docker API version', () => {
   });
 
   it('is the oldest version that both sides support', () => {
-    expect(['1.24', '1.41', '1.44', '2.0', undefined, 'new'].map(commonVersion)).to.deep.equal([
+    expect(['1.24', '1.41', '1.44', '2.0', undefined, 'new'].map(chooseApiVersion)).to.deep.equal([
       ...['1.41', '1.41', '1.44', '2.0', '1.41', '1.41'],
     ]);
   });

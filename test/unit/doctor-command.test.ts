@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, type Server } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { expect } from 'chai';
-import { aheadBy } from '../../src/adapters/swarm/examine';
+import { estimateClockSkewMs } from '../../src/adapters/swarm/diagnostics';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { runCli } from '../../src/cli/main';
 import { type DoctorFinding } from '../../src/core/doctor/finding';
@@ -170,9 +170,9 @@ describe('pgswarm doctor', () => {
   });
 
   it('ignores clock skew within the request latency', () => {
-    expect(aheadBy(1500, 1000, 2000)).to.equal(0);
-    expect(aheadBy(9000, 1000, 2000)).to.equal(7000);
-    expect(aheadBy(400, 1000, 2000)).to.equal(-600);
-    expect(aheadBy(NaN, 1000, 2000)).to.equal(null);
+    expect(estimateClockSkewMs(1500, 1000, 2000)).to.equal(0);
+    expect(estimateClockSkewMs(9000, 1000, 2000)).to.equal(7000);
+    expect(estimateClockSkewMs(400, 1000, 2000)).to.equal(-600);
+    expect(estimateClockSkewMs(NaN, 1000, 2000)).to.equal(null);
   });
 });

@@ -1,18 +1,18 @@
 import { expect } from 'chai';
-import { diagnose } from '../../src/core/doctor/diagnose';
+import { runDoctorChecks } from '../../src/core/doctor/diagnose';
 import {
-  type Answers,
-  type ContainerExamined,
-  type EngineSeen,
-  type Examined,
-  type NetworkExamined,
-  type NodeExamined,
-  type ServiceExamined,
-  type TaskExamined,
-} from '../../src/core/doctor/examined';
+  type DiagnosticData,
+  type ContainerDiagnostics,
+  type EngineDiagnostics,
+  type DiagnosticResults,
+  type NetworkDiagnostics,
+  type NodeDiagnostics,
+  type ServiceDiagnostics,
+  type TaskDiagnostics,
+} from '../../src/core/doctor/diagnostics';
 import { spec } from '../support/swarm-objects';
 
-const engine: EngineSeen = {
+const engine: EngineDiagnostics = {
   nodeId: 'id-n1',
   hostname: 'n1',
   swarmState: 'active',
@@ -24,7 +24,7 @@ const engine: EngineSeen = {
   clockAheadMs: 0,
 };
 
-const node = (number: number, changes: Partial<NodeExamined> = {}): NodeExamined => ({
+const node = (number: number, changes: Partial<NodeDiagnostics> = {}): NodeDiagnostics => ({
   id: `id-n${number}`,
   hostname: `n${number}`,
   labels: {},
@@ -37,26 +37,30 @@ const node = (number: number, changes: Partial<NodeExamined> = {}): NodeExamined
   platform: 'linux/x86_64',
   ...changes,
 });
-const worker: Partial<NodeExamined> = { isManager: false, reachability: null };
+const worker: Partial<NodeDiagnostics> = { isManager: false, reachability: null };
 
-const network = (name: string, subnet: string, isLocal = false): NetworkExamined => ({
+const network = (name: string, subnet: string, isLocal = false): NetworkDiagnostics => ({
   ...{ id: `id-${name}`, name, cluster: null, driver: 'overlay', subnets: [subnet] },
   ...{ isLocal, mtu: null },
 });
 
-const service = (name: string, changes: Partial<ServiceExamined> = {}): ServiceExamined => ({
+const service = (name: string, changes: Partial<ServiceDiagnostics> = {}): ServiceDiagnostics => ({
   ...{ id: `id-${name}`, name, cluster: null, image: 'pgswarm:1', isOperator: false, ports: [] },
   ...{ isUpdating: false, hasRootKey: true },
   ...changes,
 });
 
-const task = (name: string, nodeId: string, changes: Partial<TaskExamined> = {}): TaskExamined => ({
+const task = (
+  name: string,
+  nodeId: string,
+  changes: Partial<TaskDiagnostics> = {},
+): TaskDiagnostics => ({
   ...{ serviceId: `id-${name}`, nodeId, state: 'running', desiredState: 'running' },
   ...{ image: 'pgswarm:1', error: null, createdAt: '2026-01-01T00:00:00Z' },
   ...changes,
 });
 
-const container = (changes: Partial<ContainerExamined>): ContainerExamined => ({
+const container = (changes: Partial<ContainerDiagnostics>): ContainerDiagnostics => ({
   ...{ name: 'c1', service: null, ports: [], log: null },
   ...changes,
 });
@@ -75,7 +79,7 @@ const mine = spec({
 });
 
 /** Diagnostic data of a healthy Swarm. */
-const well: Answers = {
+const healthySwarm: DiagnosticData = {
   engine,
   nodes: [node(1), node(2), node(3)],
   networks,
@@ -87,13 +91,16 @@ const well: Answers = {
   machine: { link: { name: 'eth0', mtu: 1500 }, disk: null },
 };
 
-const examined = (changes: Partial<Answers>): Examined =>
+const examined = (changes: Partial<DiagnosticData>): DiagnosticResults =>
   Object.fromEntries(
-    Object.entries({ ...well, ...changes }).map(([question, value]) => [question, { value }]),
-  ) as unknown as Examined;
+    Object.entries({ ...healthySwarm, ...changes }).map(([question, value]) => [
+      question,
+      { value },
+    ]),
+  ) as unknown as DiagnosticResults;
 
 const GIGABYTE = 1024 ** 3;
-const disk = (freeGigabytes: number): Partial<Answers> => {
+const disk = (freeGigabytes: number): Partial<DiagnosticData> => {
   const sizeBytes = 100 * GIGABYTE;
   const folder = '/var/lib/docker';
   const freeBytes = freeGigabytes * GIGABYTE;
@@ -102,17 +109,17 @@ const disk = (freeGigabytes: number): Partial<Answers> => {
 
 interface Row {
   readonly that: string;
-  readonly seen: Partial<Answers>;
+  readonly seen: Partial<DiagnosticData>;
   /** The expected prefix of each finding, including its severity. */
   readonly says: readonly string[];
   /** A substring of the first finding's remedy. */
   readonly remedy?: string;
 }
 
-const only = (rows: readonly Row[]): void => {
+const testFindings = (rows: readonly Row[]): void => {
   for (const { that, seen, says, remedy } of rows) {
     it(that, () => {
-      const findings = diagnose(examined(seen));
+      const findings = runDoctorChecks(examined(seen));
       const said = findings.map(({ severity, what }) => `${severity}: ${what}`);
       expect(said).to.have.length(says.length, said.join('\n'));
       for (const [index, start] of says.entries()) {
@@ -130,12 +137,12 @@ const only = (rows: readonly Row[]): void => {
 
 describe('doctor', () => {
   it('has no findings for a healthy Swarm', () => {
-    expect(diagnose(examined({}))).to.deep.equal([]);
-    expect(diagnose(examined({ clusters: [mine] }))).to.deep.equal([]);
+    expect(runDoctorChecks(examined({}))).to.deep.equal([]);
+    expect(runDoctorChecks(examined({ clusters: [mine] }))).to.deep.equal([]);
   });
 
   describe('the connected Docker daemon', () => {
-    only([
+    testFindings([
       {
         that: 'is not in a Swarm',
         seen: { engine: { ...engine, swarmState: 'inactive', isManager: false } },
@@ -234,7 +241,7 @@ describe('doctor', () => {
   });
 
   describe('the nodes', () => {
-    only([
+    testFindings([
       {
         that: 'have one manager',
         seen: {
@@ -326,7 +333,7 @@ describe('doctor', () => {
   });
 
   describe('subnets', () => {
-    only([
+    testFindings([
       {
         that: 'a cluster subnet overlaps another Swarm network',
         seen: { clusters: [mine], networks: [...networks, network('web', '10.0.0.0/16')] },
@@ -381,9 +388,9 @@ describe('doctor', () => {
   });
 
   describe('ports', () => {
-    const port = (mode: string): Partial<ServiceExamined> => ({ ports: [{ port: 5432, mode }] });
-    const { services } = well;
-    only([
+    const port = (mode: string): Partial<ServiceDiagnostics> => ({ ports: [{ port: 5432, mode }] });
+    const { services } = healthySwarm;
+    testFindings([
       {
         that: 'a server port is published by the ingress mesh',
         seen: {
@@ -430,7 +437,7 @@ describe('doctor', () => {
   describe('pgswarm', () => {
     const absent = { kind: 'absent' } as const;
     const none = { services: [], tasks: [], operator: absent };
-    only([
+    testFindings([
       {
         that: 'is not installed yet',
         seen: none,
@@ -516,7 +523,10 @@ describe('doctor', () => {
       {
         that: 'cannot start a server',
         seen: {
-          services: [...well.services, service('pgswarm-orders-pg1', { cluster: 'orders' })],
+          services: [
+            ...healthySwarm.services,
+            service('pgswarm-orders-pg1', { cluster: 'orders' }),
+          ],
           tasks: [
             ...operators,
             task('pgswarm-orders-pg1', 'id-n1', { state: 'pending', error: 'no suitable node' }),
@@ -531,7 +541,7 @@ describe('doctor', () => {
 
   it('reports a failed query once, even if it affects several checks', () => {
     const because = 'Docker’s GET /nodes: forbidden';
-    const findings = diagnose({ ...examined({}), nodes: { unknown: because } });
+    const findings = runDoctorChecks({ ...examined({}), nodes: { unknown: because } });
     expect(findings).to.have.length(1);
     expect(findings[0]).to.include({ severity: 'error', why: because });
     expect(findings[0]?.what).to.include('the number of managers, manager reachability');
@@ -539,7 +549,7 @@ describe('doctor', () => {
 
   it('skips the Swarm checks if the node is not in a Swarm', () => {
     const off = { unknown: null };
-    const findings = diagnose({
+    const findings = runDoctorChecks({
       ...examined({ engine: { ...engine, swarmState: 'inactive', isManager: false } }),
       ...{ nodes: off, networks: off, services: off, tasks: off, clusters: off },
     });

@@ -2,9 +2,9 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { parseDocument, readDocument, validate } from '../../src/adapters/files/documents';
+import { parseDocument, readDocument, validateDocument } from '../../src/adapters/files/documents';
 import { hasErrors, type Finding } from '../../src/core/spec/findings';
-import { nearest } from '../../src/core/spec/nearest';
+import { findClosestMatch } from '../../src/core/spec/suggestions';
 import { expectQuick, msOf } from '../support/quick';
 
 const HEAD = 'apiVersion: pgswarm.dev/v1\nkind: PostgresCluster\nmetadata: { name: orders }\n';
@@ -19,7 +19,7 @@ const SPEC = `spec:
 /** Parses the text and, if that succeeds, validates the document, as the CLI does. */
 function findingsOf(text: string): readonly Finding[] {
   const parsed = parseDocument(text, 'orders.yaml');
-  return parsed.findings.length > 0 ? parsed.findings : validate(parsed.document).findings;
+  return parsed.findings.length > 0 ? parsed.findings : validateDocument(parsed.document).findings;
 }
 
 const short = (findings: readonly Finding[]): string[] =>
@@ -324,12 +324,12 @@ describe('documents', () => {
       `${HEAD}${SPEC}  failover: { mode: manual, failback: auto }\n`,
       'a.yaml',
     );
-    const sound = validate(warned.document);
+    const sound = validateDocument(warned.document);
     expect(sound.findings.map(({ severity }) => severity)).to.deep.equal(['warning']);
     expect(sound.spec?.failover.mode).to.equal('manual');
-    expect(validate(warned.document, [{ cluster: 'b', subnet: '10.0.0.0/16' }]).spec).to.equal(
-      null,
-    );
+    expect(
+      validateDocument(warned.document, [{ cluster: 'b', subnet: '10.0.0.0/16' }]).spec,
+    ).to.equal(null);
   });
 
   it('limits the number of reported errors', () => {
@@ -344,13 +344,13 @@ describe('documents', () => {
   it('does not change the document', () => {
     const { document } = parseDocument(`${HEAD}${SPEC}  archive: {}\n`, 'a.yaml');
     const before = structuredClone(document);
-    expect(validate(document).document).to.equal(document);
+    expect(validateDocument(document).document).to.equal(document);
     expect(document).to.deep.equal(before);
   });
 
   for (const value of [null, undefined, 1, 'x', [], true]) {
     it(`rejects ${JSON.stringify(value)} as a document`, () => {
-      const { spec, findings } = validate(value);
+      const { spec, findings } = validateDocument(value);
       expect(spec).to.equal(null);
       expect(findings.map(({ message }) => message)).to.deep.equal([
         'the document must be a YAML mapping',
@@ -375,7 +375,7 @@ describe('documents', () => {
       'hostname: n1',
       'labels: { rack: 01, ssd: true, zone: b }',
     );
-    const { spec } = validate(parseDocument(`${HEAD}${text}`, 'a.yaml').document);
+    const { spec } = validateDocument(parseDocument(`${HEAD}${text}`, 'a.yaml').document);
     expect(spec?.postgres.parameters).to.deep.equal({
       'app.release': '1.10',
       'app.branch': '00123',
@@ -399,7 +399,9 @@ describe('documents', () => {
       .replace('hostname: n1', 'hostname: 0x10');
     const more =
       '  roles:\n    - { name: web, settings: { application_name: 2.50, work_mem: 4096 } }\n';
-    const { spec, findings } = validate(parseDocument(`${HEAD}${text}${more}`, 'a.yaml').document);
+    const { spec, findings } = validateDocument(
+      parseDocument(`${HEAD}${text}${more}`, 'a.yaml').document,
+    );
     expect(short(findings)).to.deep.equal([]);
     expect([spec?.primary, spec?.servers[0]!.name, spec?.servers[0]!.node]).to.deep.equal([
       '007',
@@ -414,7 +416,7 @@ describe('documents', () => {
 
   it('supports YAML merge keys', () => {
     const text = `${HEAD}${SPEC.replace('- {', '- &one {')}    - { <<: *one, name: pg2, node: { hostname: n2 } }\n`;
-    const { spec, findings } = validate(parseDocument(text, 'a.yaml').document);
+    const { spec, findings } = validateDocument(parseDocument(text, 'a.yaml').document);
     expect(findings).to.deep.equal([]);
     expect(spec?.servers.map(({ name, port }) => `${name} ${port}`)).to.deep.equal([
       'pg1 5432',
@@ -427,7 +429,7 @@ describe('documents', () => {
       'hostname: n1',
       'labels: { toString: "", disk: very fast }',
     );
-    const { spec } = validate(parseDocument(`${HEAD}${text}`, 'a.yaml').document);
+    const { spec } = validateDocument(parseDocument(`${HEAD}${text}`, 'a.yaml').document);
     expect(spec?.postgres.parameters).to.deep.equal({ constructor: '1' });
     expect(spec?.servers[0]!.node).to.deep.equal({
       labels: { toString: '', disk: 'very fast' },
@@ -511,11 +513,11 @@ describe('documents', () => {
     for (const { file, document, findings } of examples) {
       it(`${file} is valid alongside all other examples`, () => {
         const others = examples.flatMap((other) => {
-          const spec = other.file === file ? null : validate(other.document).spec;
+          const spec = other.file === file ? null : validateDocument(other.document).spec;
           return spec === null ? [] : [{ ...spec, subnet: spec.network.subnet }];
         });
         expect(others).to.have.length(examples.length - 1);
-        expect([...findings, ...validate(document, others).findings]).to.deep.equal([]);
+        expect([...findings, ...validateDocument(document, others).findings]).to.deep.equal([]);
       });
     }
   });
@@ -533,6 +535,8 @@ describe('nearest', () => {
     { word: 'p'.repeat(100_000), meant: null },
   ]) {
     it(`to ${word.slice(0, 20)} is ${meant ?? 'nothing'}`, () =>
-      expect(nearest(word, ['subnet', 'maxLag', 'primary', 'hostname', 'ttl'])).to.equal(meant));
+      expect(findClosestMatch(word, ['subnet', 'maxLag', 'primary', 'hostname', 'ttl'])).to.equal(
+        meant,
+      ));
   }
 });

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { editPrimary } from '../../src/adapters/files/edit-primary';
+import { editDeclaredPrimary } from '../../src/adapters/files/edit-primary';
 
 const before = (line: string, more = ''): string =>
   `# primary: pg1 is where it began\nmetadata: { name: orders }\nspec:\n${line}\n  servers: [{ name: pg1 }, { name: pg2 }]\n${more}`;
@@ -28,7 +28,10 @@ describe('changing the declared primary in a file', () => {
   ];
   for (const [name, text, after] of EDITS) {
     it(`preserves the rest of the file: ${name}`, () => {
-      expect(editPrimary(text, 'pg1', 'pg2')).to.deep.equal({ kind: 'edited', text: after });
+      expect(editDeclaredPrimary(text, 'pg1', 'pg2')).to.deep.equal({
+        kind: 'edited',
+        text: after,
+      });
     });
   }
 
@@ -41,7 +44,7 @@ describe('changing the declared primary in a file', () => {
   ];
   for (const [name, text] of REFUSALS) {
     it(`refuses ${name}`, () => {
-      expect(editPrimary(text, 'pg1', 'pg2').kind).to.equal('refused');
+      expect(editDeclaredPrimary(text, 'pg1', 'pg2').kind).to.equal('refused');
     });
   }
 });

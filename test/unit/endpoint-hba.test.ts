@@ -2,7 +2,7 @@ import { BlockList } from 'node:net';
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { translateHba } from '../../src/core/endpoint/hba';
-import { canonicalRange } from '../../src/core/endpoint/hba-address';
+import { normalizeAddressRange } from '../../src/core/endpoint/hba-address';
 
 describe('hba lines translated for PgBouncer', () => {
   for (const [range, expected] of [
@@ -28,7 +28,7 @@ describe('hba lines translated for PgBouncer', () => {
     fc.assert(
       fc.property(address, fc.nat(128), (text, prefix) => {
         const range = new BlockList();
-        range.addSubnet(canonicalRange(`${text}/${prefix}`)!.split('/')[0]!, prefix, 'ipv6');
+        range.addSubnet(normalizeAddressRange(`${text}/${prefix}`)!.split('/')[0]!, prefix, 'ipv6');
         return range.check(text, 'ipv6');
       }),
     );

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { routeFor, type RouteReport } from '../../src/core/endpoint/route';
+import { chooseRoute, type RouteReport } from '../../src/core/endpoint/route';
 
 const report = (server: string, changes: Partial<RouteReport> = {}): RouteReport => ({
   server,
@@ -18,7 +18,7 @@ const primary = (server: string, changes: Partial<RouteReport> = {}): RouteRepor
 
 /** Returns the names of the destination servers, or the reason why clients are paused. */
 const said = (kind: 'rw' | 'ro', ...reports: readonly RouteReport[]): string => {
-  const route = routeFor(kind, reports);
+  const route = chooseRoute(kind, reports);
   return route.kind === 'open' ? route.to.map(({ server }) => server).join(' ') : route.because;
 };
 

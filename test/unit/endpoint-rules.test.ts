@@ -4,9 +4,9 @@
  */
 import { expect } from 'chai';
 import { decide, RULES } from '../../src/core/decide';
-import { type Situation } from '../../src/core/situation';
+import { type ClusterSnapshot } from '../../src/core/situation';
 import { type EndpointSpec } from '../../src/core/spec/spec';
-import { type ServiceSpecDesired } from '../../src/core/steps';
+import { type DesiredServiceSpec } from '../../src/core/steps';
 import { running, settle, withReport, withSpec, withSwarm } from '../support/world';
 
 const endpoint: EndpointSpec = {
@@ -25,7 +25,7 @@ const ENDPOINTS = [
 ];
 
 /** Simulates a manual edit of the service. */
-const edited = (name: string, change: (spec: string) => string): Situation =>
+const edited = (name: string, change: (spec: string) => string): ClusterSnapshot =>
   withSwarm(with_, {
     services: services.map((service) =>
       service.name === name
@@ -36,7 +36,7 @@ const edited = (name: string, change: (spec: string) => string): Situation =>
 
 const CASES: readonly {
   readonly name: string;
-  readonly situation: Situation;
+  readonly situation: ClusterSnapshot;
   readonly rule: string;
   readonly because?: RegExp;
 }[] = [
@@ -115,7 +115,7 @@ describe('endpoints', () => {
   });
 
   it('are created after the first primary and removed when no longer declared', () => {
-    const names = (situation: Situation): readonly string[] =>
+    const names = (situation: ClusterSnapshot): readonly string[] =>
       situation.observation
         .swarm!.services.map(({ name }) => name)
         .filter((name) => name.includes('_'))
@@ -132,7 +132,7 @@ describe('endpoints', () => {
     const grown = settle(withSpec(with_, { servers })).situation;
     const listOf = (name: string): unknown => {
       const service = grown.observation.swarm!.services.find((each) => each.name === name);
-      const { ContainerSpec } = (service!.spec as ServiceSpecDesired).TaskTemplate;
+      const { ContainerSpec } = (service!.spec as DesiredServiceSpec).TaskTemplate;
       return (ContainerSpec['Env'] as readonly string[]).at(-1);
     };
     expect(listOf('pgswarm-orders-pg1_rw')).to.equal('PGSWARM_SERVERS=pg1,pg2');

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { renderPooler, versionOf } from '../../src/core/endpoint/pgbouncer';
+import { renderPgBouncerConfig, parsePgBouncerVersion } from '../../src/core/endpoint/pgbouncer';
 import { type RouteReport } from '../../src/core/endpoint/route';
 import { endpointSettings } from '../../src/core/endpoint/settings';
 import { renderHba } from '../../src/core/postgres/hba-file';
@@ -129,7 +129,7 @@ describe('the configuration of PgBouncer', () => {
   const machine = { port: 5432, role: 'pgswarm_endpoint_1', files, version: [1, 24] } as const;
 
   it('lists the servers of the route', () => {
-    const text = renderPooler([to('10.0.0.5'), to('10.0.0.6')], machine);
+    const text = renderPgBouncerConfig([to('10.0.0.5'), to('10.0.0.6')], machine);
     expect(text).to.include('* = host=10.0.0.5,10.0.0.6 port=5432\n');
     expect(text).to.include('pool_mode = transaction\n');
     expect(text).to.include('max_client_conn = 1000\n');
@@ -137,7 +137,7 @@ describe('the configuration of PgBouncer', () => {
   });
 
   it('detects dead peers without a timeout that slow readers would hit', () => {
-    expect(renderPooler([], machine).match(/^tcp_.*/gm)).to.deep.equal([
+    expect(renderPgBouncerConfig([], machine).match(/^tcp_.*/gm)).to.deep.equal([
       'tcp_keepalive = 1',
       'tcp_keepidle = 5',
       'tcp_keepintvl = 2',
@@ -152,12 +152,14 @@ describe('the configuration of PgBouncer', () => {
   });
 
   it('uses a placeholder until a server is known', () => {
-    expect(renderPooler([], machine)).to.include('* = host=127.0.0.1 port=1\n');
+    expect(renderPgBouncerConfig([], machine)).to.include('* = host=127.0.0.1 port=1\n');
   });
 
   it('omits settings that the installed version does not support', () => {
-    expect(versionOf('PgBouncer 1.18.0\nlibevent 2.1.12')).to.deep.equal([1, 18]);
-    expect(renderPooler([], { ...machine, version: [1, 18] })).not.to.include('max_prepared');
-    expect(renderPooler([], machine)).to.include('max_prepared_statements = 200\n');
+    expect(parsePgBouncerVersion('PgBouncer 1.18.0\nlibevent 2.1.12')).to.deep.equal([1, 18]);
+    expect(renderPgBouncerConfig([], { ...machine, version: [1, 18] })).not.to.include(
+      'max_prepared',
+    );
+    expect(renderPgBouncerConfig([], machine)).to.include('max_prepared_statements = 200\n');
   });
 });

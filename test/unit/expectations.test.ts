@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { expectationsOf, type Fault } from '../../src/core/spec/expectations';
+import { computeClusterEstimates, type Fault } from '../../src/core/spec/expectations';
 import { type ServerSpec, type Spec } from '../../src/core/spec/spec';
 import { spec } from '../support/world';
 
@@ -18,7 +18,7 @@ function withParameters(parameters: Readonly<Record<string, string>>): Spec {
 }
 
 const outage = (of: Spec, fault: Fault): readonly number[] => {
-  const found = expectationsOf(of).outages.find((each) => each.fault === fault);
+  const found = computeClusterEstimates(of).outages.find((each) => each.fault === fault);
   return found === undefined ? [] : [found.bestMs, found.typicalMs, found.worstMs];
 };
 
@@ -47,7 +47,7 @@ describe('estimated write downtime', () => {
   it('covers a container failure on a single node', () => {
     const onOne = automatic({ servers: servers('n1', 'n1') });
     expect(outage(onOne, 'container')).to.deep.equal([400, 1000, 6500]);
-    expect(expectationsOf(onOne).caveat).to.match(/same node as pg1/);
+    expect(computeClusterEstimates(onOne).caveat).to.match(/same node as pg1/);
   });
 
   it("is determined by a failover delay that exceeds Swarm's detection time", () => {
@@ -96,9 +96,9 @@ describe('estimated data loss', () => {
     automatic({ replication: { synchronous: { mode: 'any', number: 1, durability } } });
 
   it('is zero with required durability', () =>
-    expect(expectationsOf(synchronous('required')).loss.bytesMax).to.equal(0));
+    expect(computeClusterEstimates(synchronous('required')).loss.bytesMax).to.equal(0));
   it('is unbounded with preferred durability', () => {
-    const { bytesMax, because } = expectationsOf(synchronous('preferred')).loss;
+    const { bytesMax, because } = computeClusterEstimates(synchronous('preferred')).loss;
     expect(bytesMax).to.equal(null);
     expect(because).to.match(
       /^each commit waits for a standby as long as a standby is streaming; .*16MB/,
@@ -107,7 +107,7 @@ describe('estimated data loss', () => {
   it('includes roles and databases that override synchronous_commit', () => {
     const role = { name: 'feed', password: 'none', memberOf: [], connectionLimit: -1 } as const;
     const database = { name: 'logs', owner: 'app', extensions: [], connectionLimit: -1 };
-    const { bytesMax, because } = expectationsOf({
+    const { bytesMax, because } = computeClusterEstimates({
       ...synchronous('required'),
       roles: [{ ...role, settings: { synchronous_commit: 'remote_apply' } }],
       databases: [{ ...database, settings: { Synchronous_Commit: 'local' } }],
@@ -118,14 +118,14 @@ describe('estimated data loss', () => {
     );
   });
   it('is unbounded with asynchronous replication', () =>
-    expect(expectationsOf(automatic()).loss.bytesMax).to.equal(null));
+    expect(computeClusterEstimates(automatic()).loss.bytesMax).to.equal(null));
   it('is zero with manual failover', () =>
-    expect(expectationsOf(spec()).loss.bytesMax).to.equal(0));
+    expect(computeClusterEstimates(spec()).loss.bytesMax).to.equal(0));
 });
 
 describe('estimated disk space for WAL', () => {
   const wal = (of: Spec, volumeBytes: number | null = null): number | null =>
-    expectationsOf(of, volumeBytes).wal.bytesMax;
+    computeClusterEstimates(of, volumeBytes).wal.bytesMax;
 
   const rows: readonly { name: string; bytes: number | null; expected: number | null }[] = [
     { name: 'is unknown if the volume size is unknown', bytes: null, expected: null },
@@ -142,6 +142,6 @@ describe('estimated disk space for WAL', () => {
   it('can be unlimited', () => {
     const unlimited = withParameters({ max_slot_wal_keep_size: '-1' });
     expect(wal(unlimited)).to.equal(null);
-    expect(expectationsOf(unlimited).wal.because).to.match(/unlimited/);
+    expect(computeClusterEstimates(unlimited).wal.because).to.match(/unlimited/);
   });
 });

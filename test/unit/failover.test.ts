@@ -4,19 +4,19 @@
  * decide.
  */
 import { expect } from 'chai';
-import { assignmentFor } from '../../src/core/assignment';
+import { buildAssignment } from '../../src/core/assignment';
 import { type VolumeSpace } from '../../src/core/disk-space';
-import { judgeCandidates } from '../../src/core/failover/candidates';
-import { wantedContract } from '../../src/core/failover/contract';
+import { evaluateCandidates } from '../../src/core/failover/candidates';
+import { desiredLeaseContract } from '../../src/core/failover/contract';
 import { decide, RULES } from '../../src/core/decide';
-import { type Grant, type TaskSeen } from '../../src/core/observation';
+import { type LeaseGrant, type ObservedTask } from '../../src/core/observation';
 import {
-  type Contract,
+  type LeaseContract,
   type Interruption,
   type Problem,
   type Report,
 } from '../../src/core/protocol';
-import { viewOf, type Situation } from '../../src/core/situation';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type ClusterState, type PromotionRequest } from '../../src/core/state';
 import {
   afterRecord,
@@ -39,26 +39,26 @@ const automatic = {
   })),
 } as const;
 
-const granted = (situation: Situation, grants: readonly Grant[]): Situation => ({
+const granted = (situation: ClusterSnapshot, grants: readonly LeaseGrant[]): ClusterSnapshot => ({
   ...situation,
   observation: { ...situation.observation, grants, obeyingSinceMs: NOW_MS - 60_000 },
 });
 const restarting = (servers: readonly string[]): Partial<ClusterState> => ({
   restart: { id: 'r', servers, rollout: { because: 'x', primary: 'last' } },
 });
-const LEASED: readonly Grant[] = [{ taskId: 't1', endsAtMs: NOW_MS + 4000 }];
-const OVER: readonly Grant[] = [{ taskId: 't1', endsAtMs: NOW_MS - 1 }];
+const LEASED: readonly LeaseGrant[] = [{ taskId: 't1', endsAtMs: NOW_MS + 4000 }];
+const OVER: readonly LeaseGrant[] = [{ taskId: 't1', endsAtMs: NOW_MS - 1 }];
 
 const trio = granted(withReport(running(automatic), 'pg1', { taskId: 't1' }), LEASED);
 const sync = { wanted: { number: 1, names: ['pg2', 'pg3'] }, barrier: null };
 const synchronous = withState(trio, { sync: { ...sync, guaranteed: sync.wanted } });
 /** Disconnects both standbys from the primary. */
-const unstreamed = (situation: Situation): Situation =>
+const unstreamed = (situation: ClusterSnapshot): ClusterSnapshot =>
   ['pg2', 'pg3'].reduce((before, server) => {
     const { postgres } = before.observation.reports[server]!.report;
     return withReport(before, server, { postgres: { ...postgres, receiver: null } as never });
   }, situation);
-const streaming = (situation: Situation, server: string): Situation => {
+const streaming = (situation: ClusterSnapshot, server: string): ClusterSnapshot => {
   const { postgres } = situation.observation.reports[server]!.report;
   const receiver = { status: 'streaming', host: 'pg1' };
   return withReport(situation, server, { postgres: { ...postgres, receiver } as never });
@@ -68,7 +68,7 @@ const lost = granted(silent, OVER);
 /** The cluster after `failover-begin` has been applied. */
 const electing = afterRecord(lost);
 const callId = electing.state!.change!.id;
-const task = (state: string): TaskSeen => ({
+const task = (state: string): ObservedTask => ({
   id: 't1',
   service: 'pgswarm-orders-pg1',
   nodeId: 'id-n1',
@@ -79,14 +79,18 @@ const task = (state: string): TaskSeen => ({
 });
 
 /** PostgreSQL is still stopped one second after the primary received its assignment. */
-function justTold(situation: Situation, problem: Problem | null): Situation {
+function justTold(situation: ClusterSnapshot, problem: Problem | null): ClusterSnapshot {
   const postgres = stoppedReport('in production');
   const stopped = withReport(situation, 'pg1', { postgres, problem });
   const observation = { ...stopped.observation, obeyingSinceMs: NOW_MS - 1000 };
   return { ...stopped, observation };
 }
 
-const answering = (situation: Situation, server: string, postgres: object = {}): Situation => {
+const answering = (
+  situation: ClusterSnapshot,
+  server: string,
+  postgres: object = {},
+): ClusterSnapshot => {
   const { report } = situation.observation.reports[server]!;
   return withReport(situation, server, {
     obeys: { ...report.obeys!, rollCall: callId },
@@ -94,10 +98,14 @@ const answering = (situation: Situation, server: string, postgres: object = {}):
   });
 };
 const answered = answering(answering(electing, 'pg2'), 'pg3');
-const withHarmless = (situation: Situation, harmless: string | null): Situation =>
+const withHarmless = (situation: ClusterSnapshot, harmless: string | null): ClusterSnapshot =>
   withState(situation, { change: { ...situation.state!.change!, harmless } });
 const THREE = ['pg1', 'pg2', 'pg3'];
-const withRoom = (situation: Situation, server: string, freeBytes: number): Situation => {
+const withRoom = (
+  situation: ClusterSnapshot,
+  server: string,
+  freeBytes: number,
+): ClusterSnapshot => {
   const { postgres } = situation.observation.reports[server]!.report;
   return withReport(situation, server, { postgres: { ...postgres, freeBytes } as never });
 };
@@ -105,7 +113,7 @@ const FULL: VolumeSpace = { sizeBytes: 1e9, freeBytes: 5e7, fullInMs: null, stag
 const far = { receivedLsn: '0/9000000', replayedLsn: '0/9000000' };
 const near = { receivedLsn: '0/3000100', replayedLsn: '0/3000100' };
 /** The old primary reports again and has stopped as the failover instructed. */
-const returned = (situation: Situation, endLsn: string): Situation => {
+const returned = (situation: ClusterSnapshot, endLsn: string): ClusterSnapshot => {
   const { report } = trio.observation.reports['pg1']!;
   const obeys = { ...report.obeys!, task: 'stop', rollCall: callId, contract: null } as const;
   const reports = {
@@ -135,21 +143,21 @@ const override = {
 };
 
 /** Advances past the wait for slow standbys. */
-const later = (situation: Situation): Situation => ({
+const later = (situation: ClusterSnapshot): ClusterSnapshot => ({
   ...situation,
   observation: { ...situation.observation, phaseSinceMs: NOW_MS - 5000 },
 });
-const confirming = (situation: Situation, contract: Contract): Situation => {
+const confirming = (situation: ClusterSnapshot, contract: LeaseContract): ClusterSnapshot => {
   const { obeys } = situation.observation.reports['pg1']!.report;
   return withReport(situation, 'pg1', { obeys: { ...obeys!, contract } });
 };
 /** Makes the primary require a promise from every peer. */
-const needingAll = (situation: Situation): Situation =>
+const needingAll = (situation: ClusterSnapshot): ClusterSnapshot =>
   withState(situation, { contract: { ttlMs: 5000, peers: ['pg2', 'pg3'] } });
 
 interface Case {
   readonly name: string;
-  readonly situation: Situation;
+  readonly situation: ClusterSnapshot;
   readonly rule: string;
   readonly because?: RegExp;
 }
@@ -496,7 +504,7 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'the old primary returns and the candidates cannot start without it',
-    situation: ['pg2', 'pg3'].reduce<Situation>(
+    situation: ['pg2', 'pg3'].reduce<ClusterSnapshot>(
       (now, server) => withReport(now, server, { postgres: stoppedReport('shut down') }),
       returned(answered, '0/3000000'),
     ),
@@ -504,7 +512,7 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'the old primary returns and the candidates never finish starting',
-    situation: ['pg2', 'pg3'].reduce<Situation>(
+    situation: ['pg2', 'pg3'].reduce<ClusterSnapshot>(
       (now, server) =>
         withReport(now, server, { postgres: { state: 'starting', recoveryBytes: null } }),
       {
@@ -782,8 +790,8 @@ describe('failover', () => {
   });
 
   it('stops the old primary and starts the roll call with the first write', () => {
-    const view = viewOf(electing, electing.state!);
-    const tasks = view.servers.map((server) => assignmentFor(view, server));
+    const view = buildClusterView(electing, electing.state!);
+    const tasks = view.servers.map((server) => buildAssignment(view, server));
     expect(tasks.map(({ task: { kind } }) => kind)).to.deep.equal(['stop', 'standby', 'standby']);
     expect(tasks.map(({ rollCall }) => rollCall)).to.deep.equal([callId, callId, callId]);
   });
@@ -807,7 +815,7 @@ describe('failover', () => {
   describe('a rejoining old primary', () => {
     const peers = (...names: string[]) => ({ ttlMs: 5000, peers: names });
     /** Sets the peers known to the new primary pg1, and whether pg2 streams from it. */
-    const failedOver = (told: readonly string[], isStreaming: boolean): Situation => {
+    const failedOver = (told: readonly string[], isStreaming: boolean): ClusterSnapshot => {
       const { report } = trio.observation.reports['pg1']!;
       const obeys = { ...report.obeys!, contract: peers(...told) };
       const alone = { ...report.postgres, standbys: [] } as Report['postgres'];
@@ -816,8 +824,8 @@ describe('failover', () => {
         { contract: peers('pg3') },
       );
     };
-    const peersOf = (situation: Situation): readonly string[] | undefined =>
-      wantedContract(viewOf(situation, situation.state!))?.peers;
+    const peersOf = (situation: ClusterSnapshot): readonly string[] | undefined =>
+      desiredLeaseContract(buildClusterView(situation, situation.state!))?.peers;
 
     it('is not asked for promises before it streams', () => {
       expect(peersOf(failedOver(['pg3'], false))).to.deep.equal(['pg3']);
@@ -832,7 +840,9 @@ describe('failover', () => {
       const alone = withReport(withReport(failedOver(['pg3'], false), 'pg1', null), 'pg3', null);
       const fitWhen = (primaryIsDead: boolean): readonly string[] => {
         const asked = withState(alone, { request: request({ acceptsLoss: true, primaryIsDead }) });
-        return judgeCandidates(viewOf(asked, asked.state!)).fit.map(({ server }) => server.name);
+        return evaluateCandidates(buildClusterView(asked, asked.state!)).fit.map(
+          ({ server }) => server.name,
+        );
       };
       expect(fitWhen(false)).to.deep.equal([]);
       expect(fitWhen(true)).to.deep.equal(['pg2']);
@@ -843,9 +853,9 @@ describe('failover', () => {
   describe('a promotion request', () => {
     const TERMS = { acceptsLoss: true, primaryIsDead: true };
     const at = new Date(Date.parse(trio.now) - 61_000).toISOString();
-    const byHand = (changes: Partial<PromotionRequest>): Situation =>
+    const byHand = (changes: Partial<PromotionRequest>): ClusterSnapshot =>
       afterRecord(withState(lost, { request: request(changes) }));
-    const bothAnswer = (situation: Situation): Situation =>
+    const bothAnswer = (situation: ClusterSnapshot): ClusterSnapshot =>
       answering(answering(situation, 'pg2'), 'pg3');
 
     it('is cleared when the new primary is recorded, so that another failover can follow', () => {
@@ -892,7 +902,7 @@ describe('failover', () => {
           postgres: stoppedReport('shut down'),
         },
       );
-      const asked = (terms: Partial<PromotionRequest>, endLsn: string): Situation => {
+      const asked = (terms: Partial<PromotionRequest>, endLsn: string): ClusterSnapshot => {
         const begun = afterRecord(withState(kept, { request: request(terms) }));
         expect(begun.state!.change?.phase).to.equal('electing');
         return withHarmless(returned(bothAnswer(begun), endLsn), 'pg1 has stopped');
@@ -929,7 +939,7 @@ describe('failover', () => {
 
   it('explains why each server is ineligible', () => {
     const situation = withReport(withState(trio, { fenced: ['pg3'] }), 'pg2', { isLeaving: true });
-    const { fit, rejected } = judgeCandidates(viewOf(situation, situation.state!));
+    const { fit, rejected } = evaluateCandidates(buildClusterView(situation, situation.state!));
     expect(fit).to.deep.equal([]);
     expect(rejected.map(({ server, because }) => `${server}: ${because}`)).to.deep.equal([
       "pg2: the server's container is shutting down",
@@ -939,7 +949,7 @@ describe('failover', () => {
 
   it('never promotes a standby with stray WAL, regardless of its LSN', () => {
     const furthest = withReport(answering(answered, 'pg2', far), 'pg2', { strayLsn: '0/3000060' });
-    const { fit, rejected } = judgeCandidates(viewOf(furthest, furthest.state!));
+    const { fit, rejected } = evaluateCandidates(buildClusterView(furthest, furthest.state!));
     expect(fit.map(({ server }) => server.name)).to.deep.equal(['pg3']);
     expect(rejected[0]?.because).to.equal(
       'the standby replayed WAL that its primary never wrote, starting at 0/3000060',

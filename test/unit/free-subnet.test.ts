@@ -1,28 +1,28 @@
 import { expect } from 'chai';
 import { checkSpec } from '../../src/core/spec/checks';
-import { type OtherCluster } from '../../src/core/spec/others';
+import { type ExistingCluster } from '../../src/core/spec/existing-clusters';
 import { decide } from '../../src/core/decide';
 import {
-  freeSubnet,
-  NOTHING_AROUND,
-  subnetFor,
-  takenSubnets,
+  findFreeSubnet,
+  EMPTY_VALIDATION_CONTEXT,
+  chooseClusterSubnet,
+  listUsedSubnets,
 } from '../../src/core/spec/free-subnet';
-import { type NetworkSeen } from '../../src/core/observation';
+import { type ObservedNetwork } from '../../src/core/observation';
 import { document } from '../support/documents';
 import { node } from '../support/swarm-objects';
 import { empty, running, settle, withSwarm } from '../support/world';
 
-const network = (name: string, subnet: string, driver = 'overlay'): NetworkSeen => ({
+const network = (name: string, subnet: string, driver = 'overlay'): ObservedNetwork => ({
   ...{ id: name, name, cluster: null, driver },
   subnets: subnet === '' ? [] : [subnet],
 });
 
-const around = (...networks: readonly NetworkSeen[]) => ({ nodes: [], networks });
-const orders: OtherCluster = { cluster: 'orders', subnet: '10.0.200.0/24' };
+const around = (...networks: readonly ObservedNetwork[]) => ({ nodes: [], networks });
+const orders: ExistingCluster = { cluster: 'orders', subnet: '10.0.200.0/24' };
 
 const found = (
-  ...[others, networks]: [readonly OtherCluster[], readonly NetworkSeen[]]
+  ...[others, networks]: [readonly ExistingCluster[], readonly ObservedNetwork[]]
 ): readonly string[] =>
   checkSpec(document(), others, around(...networks)).map(
     ({ path, message, hint }) => `${path}: ${message} → ${hint}`,
@@ -37,14 +37,15 @@ describe('a subnet conflict', () => {
     });
   }
 
-  const sound: Readonly<Record<string, [readonly OtherCluster[], readonly NetworkSeen[]]>> = {
-    "for the cluster's own network": [[], [network('pgswarm-orders', '10.0.200.0/24')]],
-    'for a cluster that already uses the subnet': [[orders], [network('shop', '10.0.200.0/24')]],
-    'for networks that do not overlap': [
-      [],
-      [network('shop', '10.0.1.0/24'), network('six', 'fd00::/64')],
-    ],
-  };
+  const sound: Readonly<Record<string, [readonly ExistingCluster[], readonly ObservedNetwork[]]>> =
+    {
+      "for the cluster's own network": [[], [network('pgswarm-orders', '10.0.200.0/24')]],
+      'for a cluster that already uses the subnet': [[orders], [network('shop', '10.0.200.0/24')]],
+      'for networks that do not overlap': [
+        [],
+        [network('shop', '10.0.1.0/24'), network('six', 'fd00::/64')],
+      ],
+    };
   for (const [name, neighbours] of Object.entries(sound)) {
     it(`is not reported ${name}`, () => expect(found(...neighbours)).to.deep.equal([]));
   }
@@ -67,21 +68,23 @@ describe('a subnet conflict', () => {
 
 describe('a cluster without a declared subnet', () => {
   it('gets the first free subnet', () => {
-    expect(subnetFor('new', [], NOTHING_AROUND)).to.equal('10.0.200.0/24');
+    expect(chooseClusterSubnet('new', [], EMPTY_VALIDATION_CONTEXT)).to.equal('10.0.200.0/24');
     const networks = around(network('shop', '10.0.201.64/26'));
-    expect(subnetFor('new', [orders], networks)).to.equal('10.0.202.0/24');
+    expect(chooseClusterSubnet('new', [orders], networks)).to.equal('10.0.202.0/24');
   });
 
   it('keeps the subnet of its record or network', () => {
     const own = network('pgswarm-orders', '10.7.0.0/24');
     const moved = { ...orders, subnet: '10.8.0.0/24' };
-    expect(subnetFor('orders', [moved], around(own))).to.equal('10.8.0.0/24');
-    expect(subnetFor('orders', [], around(own))).to.equal('10.7.0.0/24');
+    expect(chooseClusterSubnet('orders', [moved], around(own))).to.equal('10.8.0.0/24');
+    expect(chooseClusterSubnet('orders', [], around(own))).to.equal('10.7.0.0/24');
   });
 
   it('never gets a subnet that is in use', () => {
     const networks = around(network('all', '10.0.0.0/9'));
-    expect(freeSubnet(takenSubnets('new', [], networks), networks)).to.equal('10.128.0.0/24');
+    expect(findFreeSubnet(listUsedSubnets('new', [], networks), networks)).to.equal(
+      '10.128.0.0/24',
+    );
   });
 });
 

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { GitFiles } from '../../src/adapters/git/files';
+import { GitFileCache } from '../../src/adapters/git/files';
 import { type GitRepository, type TreeEntry } from '../../src/adapters/git/repository';
 
 const MARK = '# pgswarm.dev/\n';
@@ -26,7 +26,7 @@ describe('reading cluster files from a repository', () => {
       const entries = [...contents.keys()].map(entryOf);
       const same = entries.map((entry) => ({ ...entry, blob: '0.yaml' }));
       repository.files = () => Promise.resolve(blob === 'one shared blob' ? same : entries);
-      const looking = new GitFiles(repository).at('head', new Set(), signal);
+      const looking = new GitFileCache(repository).at('head', new Set(), signal);
       const outcome = await looking.catch((error: unknown) => error);
       expect(outcome).to.have.property('code', 'GitTooManyFiles');
     });
@@ -36,7 +36,8 @@ describe('reading cluster files from a repository', () => {
     const contents = new Map(
       Array.from({ length: 40 }, (_, index) => [`${index}.yaml`, 'x'.repeat(1024 * 1024)]),
     );
-    expect(await new GitFiles(repositoryOf(contents)).at('head', new Set(), signal)).to.be.empty;
+    expect(await new GitFileCache(repositoryOf(contents)).at('head', new Set(), signal)).to.be
+      .empty;
   });
 
   it('yields to the event loop after parsing each file', async () => {
@@ -50,7 +51,7 @@ describe('reading cluster files from a repository', () => {
       if (!isOver) setImmediate(count);
     };
     setImmediate(count);
-    await new GitFiles(repositoryOf(contents)).at('head', new Set(), signal);
+    await new GitFileCache(repositoryOf(contents)).at('head', new Set(), signal);
     isOver = true;
     expect(turns).to.be.at.least(20);
   });

@@ -1,15 +1,15 @@
 import { expect } from 'chai';
 import {
-  moveOf,
+  chooseGitSyncAction,
   type GitFile,
-  type Head,
-  type KnownCluster,
-  type Move,
+  type BranchHead,
+  type ClusterGitState,
+  type GitSyncAction,
 } from '../../src/core/git/follow';
-import { type Followed } from '../../src/core/git/source';
+import { type AppliedGitRevision } from '../../src/core/git/source';
 
 const at = (minute: number): string => `2026-01-01T00:${String(minute).padStart(2, '0')}:00.000Z`;
-const commit = (id: string, minute: number): Head['commit'] => ({
+const commit = (id: string, minute: number): BranchHead['commit'] => ({
   id: id.repeat(40),
   author: 'Jane',
   at: at(minute),
@@ -23,7 +23,7 @@ const file = (changes: Partial<GitFile> = {}): GitFile => ({
   ...changes,
 });
 
-const head = (changes: Partial<Head> = {}): Head => ({
+const head = (changes: Partial<BranchHead> = {}): BranchHead => ({
   repository: '/fleet.git',
   branch: 'main',
   path: '',
@@ -32,7 +32,7 @@ const head = (changes: Partial<Head> = {}): Head => ({
   ...changes,
 });
 
-const TAKEN: Followed = {
+const TAKEN: AppliedGitRevision = {
   repository: '/fleet.git',
   branch: 'main',
   path: 'orders.yaml',
@@ -41,7 +41,7 @@ const TAKEN: Followed = {
   commit: commit('a', 1),
 };
 
-const known = (changes: Partial<KnownCluster> = {}): KnownCluster => ({
+const known = (changes: Partial<ClusterGitState> = {}): ClusterGitState => ({
   cluster: 'orders',
   followed: TAKEN,
   isDescendant: true,
@@ -51,9 +51,9 @@ const known = (changes: Partial<KnownCluster> = {}): KnownCluster => ({
 
 interface Case {
   readonly name: string;
-  readonly head?: Partial<Head>;
-  readonly known: KnownCluster | null;
-  readonly is: Move['kind'];
+  readonly head?: Partial<BranchHead>;
+  readonly known: ClusterGitState | null;
+  readonly is: GitSyncAction['kind'];
   readonly says?: RegExp;
 }
 
@@ -201,7 +201,7 @@ const CASES: readonly Case[] = [
 describe('tracking a branch', () => {
   for (const each of CASES) {
     it(`${each.is}: ${each.name}`, () => {
-      const move = moveOf(head(each.head), 'orders', each.known);
+      const move = chooseGitSyncAction(head(each.head), 'orders', each.known);
       expect(move.kind).to.equal(each.is);
       const said = 'because' in move ? move.because : 'remark' in move ? move.remark : null;
       if (each.says === undefined) expect(said).to.equal(null);

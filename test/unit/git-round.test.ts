@@ -1,14 +1,14 @@
 import { expect } from 'chai';
-import { type ReadFile } from '../../src/adapters/git/files';
+import { type ParsedGitFile } from '../../src/adapters/git/files';
 import { OperatingError } from '../../src/core/errors';
 import { type Commit } from '../../src/core/git/source';
 import { type Spec } from '../../src/core/spec/spec';
 import {
-  homelessTrouble,
-  lookAround,
-  type Fate,
-  type RoundPorts,
-} from '../../src/operator/git/round';
+  summarizeUnmatchedFiles,
+  syncRepository,
+  type FileSyncOutcome,
+  type GitSyncPorts,
+} from '../../src/operator/git/sync';
 
 const COMMIT: Commit = {
   id: 'a'.repeat(40),
@@ -17,7 +17,7 @@ const COMMIT: Commit = {
   subject: 'Change',
 };
 
-const fileOf = (cluster: string): ReadFile => ({
+const fileOf = (cluster: string): ParsedGitFile => ({
   path: `${cluster}.yaml`,
   blob: cluster,
   mode: '100644',
@@ -28,18 +28,18 @@ const fileOf = (cluster: string): ReadFile => ({
 });
 
 /** Provides files for the clusters `large` and `small`. The store rejects `large`. */
-function portsOf(refusal: OperatingError): RoundPorts {
+function portsOf(refusal: OperatingError): GitSyncPorts {
   const repository = {
     fetch: () => Promise.resolve(COMMIT),
     descends: () => Promise.resolve(true),
     lastChange: () => Promise.resolve(COMMIT),
   };
   return {
-    settings: { repository: '/fleet.git', branch: 'main', path: '' } as RoundPorts['settings'],
-    repository: repository as unknown as RoundPorts['repository'],
+    settings: { repository: '/fleet.git', branch: 'main', path: '' } as GitSyncPorts['settings'],
+    repository: repository as unknown as GitSyncPorts['repository'],
     files: {
       at: () => Promise.resolve(['large', 'small'].map(fileOf)),
-    } as unknown as RoundPorts['files'],
+    } as unknown as GitSyncPorts['files'],
     records: () => Promise.resolve([]),
     validate: (document) => Promise.resolve({ spec: document as Spec, document, findings: [] }),
     accept: ({ spec }) =>
@@ -51,8 +51,8 @@ function portsOf(refusal: OperatingError): RoundPorts {
   };
 }
 
-const look = async (refusal: OperatingError): ReturnType<typeof lookAround> =>
-  lookAround(portsOf(refusal), new AbortController().signal);
+const look = async (refusal: OperatingError): ReturnType<typeof syncRepository> =>
+  syncRepository(portsOf(refusal), new AbortController().signal);
 
 describe('a Git sync', () => {
   it('applies the other files when the store rejects one', async () => {
@@ -67,7 +67,7 @@ describe('a Git sync', () => {
   });
 
   it('lists a limited number of invalid files that belong to no cluster', () => {
-    const stray = (index: number): Fate => ({
+    const stray = (index: number): FileSyncOutcome => ({
       cluster: null,
       path: `${index}.yaml`,
       outcome: 'refused',
@@ -75,12 +75,14 @@ describe('a Git sync', () => {
       message: `junk ${index}`,
       trouble: null,
     });
-    expect(homelessTrouble([stray(1)], [])?.message).to.equal('junk 1');
+    expect(summarizeUnmatchedFiles([stray(1)], [])?.message).to.equal('junk 1');
     const many = Array.from({ length: 10_000 }, (_, index) => stray(index));
-    expect(homelessTrouble(many, [])?.message).to.match(
+    expect(summarizeUnmatchedFiles(many, [])?.message).to.match(
       /^junk 0; .*; junk 9; and 9990 more files$/,
     );
-    expect(homelessTrouble([{ ...stray(1), cluster: 'orders' }], ['orders'])).to.equal(null);
+    expect(summarizeUnmatchedFiles([{ ...stray(1), cluster: 'orders' }], ['orders'])).to.equal(
+      null,
+    );
   });
 
   it('propagates a write conflict so that the sync is retried', async () => {

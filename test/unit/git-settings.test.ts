@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { isSsh, parseGitSettings } from '../../src/core/git/settings';
+import { isSshRepository, parseGitSettings } from '../../src/core/git/settings';
 
 const parse = (
   environment: Readonly<Record<string, string>>,
@@ -117,9 +117,9 @@ describe('Git settings', () => {
   }
 
   it('recognize SSH addresses', () => {
-    expect(isSsh('git@git.example.com:fleet.git')).to.equal(true);
-    expect(isSsh('ssh://git.example.com/fleet.git')).to.equal(true);
-    expect(isSsh(REPOSITORY)).to.equal(false);
-    expect(isSsh('/srv/a:b.git')).to.equal(false);
+    expect(isSshRepository('git@git.example.com:fleet.git')).to.equal(true);
+    expect(isSshRepository('ssh://git.example.com/fleet.git')).to.equal(true);
+    expect(isSshRepository(REPOSITORY)).to.equal(false);
+    expect(isSshRepository('/srv/a:b.git')).to.equal(false);
   });
 });

@@ -8,8 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { suspendedMs } from '../../src/adapters/clock';
-import { startGuard, type Guard } from '../../src/instance/lease/guard';
+import { totalSuspendedMs } from '../../src/adapters/clock';
+import { startWatchdog, type Watchdog } from '../../src/instance/lease/guard';
 import { LOADER } from '../support/loader';
 
 const log = createLogger({ silent: true });
@@ -19,7 +19,7 @@ describe('guard', () => {
   // Each test has its own directory, because the previous watchdog may still be scanning for
   // processes.
   let directory: string;
-  let guard: Guard;
+  let guard: Watchdog;
   let onReady: () => void = () => undefined;
 
   const ready = async (): Promise<void> => {
@@ -41,7 +41,7 @@ describe('guard', () => {
 
   beforeEach(async () => {
     directory = mkdtempSync(join(tmpdir(), 'pgswarm-guard-'));
-    guard = startGuard({ directory, log, onEnd: () => undefined, onReady: () => onReady() });
+    guard = startWatchdog({ directory, log, onEnd: () => undefined, onReady: () => onReady() });
     expect(guard.isAlive).to.equal(false);
     await ready();
   });
@@ -89,7 +89,7 @@ describe('guard', () => {
     started.push(own);
     // The deadline is one minute away, but the machine has since been suspended for two minutes.
     const inAMinute = process.hrtime.bigint() + 60_000_000_000n;
-    own.stdin.write(`hold ${inAMinute} ${Math.round(suspendedMs()) - 120_000}\n`);
+    own.stdin.write(`hold ${inAMinute} ${Math.round(totalSuspendedMs()) - 120_000}\n`);
     await killed(child);
   });
 

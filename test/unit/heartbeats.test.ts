@@ -1,27 +1,30 @@
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { type ControlAnswer } from '../../src/adapters/control/client';
+import { type ControlResponse } from '../../src/adapters/control/client';
 import { type Assignment, type Report } from '../../src/core/protocol';
-import { Heartbeats } from '../../src/instance/lease/heartbeats';
+import { HeartbeatSender } from '../../src/instance/lease/heartbeats';
 
 const IDENTITY = { cluster: 'orders', server: 'pg2', bootId: 'b', node: 'n2' } as never;
 
 /** Builds an operator response. `atMs` is on the leading operator's clock. */
-const told = (because: string, atMs: number, leaderEpoch = 1): ControlAnswer => ({
+const response = (because: string, atMs: number, leaderEpoch = 1): ControlResponse => ({
   assignment: { leaderEpoch, reportEveryMs: 1000, task: { kind: 'wait', because } } as Assignment,
   ...{ leaseMs: null, positions: {}, archivePauseMs: null, atMs, digest: because },
 });
 
 describe('heartbeats', () => {
-  let heart: Heartbeats;
+  let heart: HeartbeatSender;
   let obeyed: string[];
-  let reports: ((answer: ControlAnswer) => void)[];
-  let watches: { readonly digest: string; readonly answer: (news: ControlAnswer | null) => void }[];
+  let reports: ((answer: ControlResponse) => void)[];
+  let watches: {
+    readonly digest: string;
+    readonly answer: (news: ControlResponse | null) => void;
+  }[];
   let running: Promise<void>;
 
   beforeEach(() => {
     [obeyed, reports, watches] = [[], [], []];
-    heart = new Heartbeats({
+    heart = new HeartbeatSender({
       identity: IDENTITY,
       log: createLogger({ silent: true }),
       report: () => ({}) as Report,
@@ -44,7 +47,7 @@ describe('heartbeats', () => {
 
   afterEach(async () => {
     heart.stop();
-    for (const answer of reports) answer(told('the end', 1e9));
+    for (const answer of reports) answer(response('the end', 1e9));
     await running;
   });
 
@@ -53,9 +56,9 @@ describe('heartbeats', () => {
   };
 
   it('apply an assignment from a watch immediately and acknowledge it', async () => {
-    reports[0]!(told('first', 1));
+    reports[0]!(response('first', 1));
     await until(() => watches.length === 1);
-    watches[0]!.answer(told('second', 2));
+    watches[0]!.answer(response('second', 2));
     await until(() => reports.length === 2);
     expect(obeyed).to.deep.equal(['first', 'second']);
     await until(() => watches.length === 2);
@@ -63,31 +66,31 @@ describe('heartbeats', () => {
   });
 
   it('ignore an older response that arrives out of order', async () => {
-    reports[0]!(told('first', 1));
+    reports[0]!(response('first', 1));
     await until(() => watches.length === 1);
     heart.beatNow();
     await until(() => reports.length === 2);
-    watches[0]!.answer(told('third', 3));
+    watches[0]!.answer(response('third', 3));
     await until(() => watches.length === 2);
-    reports[1]!(told('second', 2));
+    reports[1]!(response('second', 2));
     await until(() => reports.length === 3);
     expect(obeyed).to.deep.equal(['first', 'third']);
   });
 
   it('accept a new leading operator regardless of its clock', async () => {
-    reports[0]!(told('first', 1000));
+    reports[0]!(response('first', 1000));
     await until(() => watches.length === 1);
-    watches[0]!.answer(told('second', 5, 2));
+    watches[0]!.answer(response('second', 5, 2));
     await until(() => obeyed.length === 2);
     expect(obeyed).to.deep.equal(['first', 'second']);
   });
 
   it('send a report if a watch signals a change without an assignment', async () => {
-    reports[0]!(told('first', 1));
+    reports[0]!(response('first', 1));
     await until(() => watches.length === 1);
     watches[0]!.answer(null);
     await until(() => reports.length === 2);
-    reports[1]!(told('second', 2));
+    reports[1]!(response('second', 2));
     await until(() => obeyed.length === 2);
     expect(obeyed).to.deep.equal(['first', 'second']);
   });

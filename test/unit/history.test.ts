@@ -22,8 +22,13 @@ import { useFakeTimers } from 'sinon';
 import { createLogger } from 'winston';
 import { runCli } from '../../src/cli/main';
 import { decide } from '../../src/core/decide';
-import { evidenceOf, mergedHistory, sourceText, type HistoryEntry } from '../../src/core/history';
-import { viewOf } from '../../src/core/situation';
+import {
+  describeServerStates,
+  mergeHistories,
+  describeSpecSource,
+  type HistoryEntry,
+} from '../../src/core/history';
+import { buildClusterView } from '../../src/core/situation';
 import { ClusterHistory } from '../../src/operator/cluster/history';
 import { FileJournal } from '../../src/operator/journal';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
@@ -161,7 +166,7 @@ describe('history recorded by the leading operator', () => {
   it('includes each decision with its evidence, duration and spec author', () => {
     const { asked } = switchover();
     const history = new ClusterHistory('orders', journal);
-    history.decided(decide(asked), viewOf(asked, asked.state!), 12);
+    history.recordDecision(decide(asked), buildClusterView(asked, asked.state!), 12);
     const [found] = kept;
     expect(found).to.include({ rule: 'switchover-begin', durationMs: 12, generation: 2 });
     expect(found?.appliedBy).to.equal('test');
@@ -172,7 +177,7 @@ describe('history recorded by the leading operator', () => {
     // The entry must match the event in the state record, so that merging removes the duplicate.
     const next = decide(asked).steps[0];
     const inStore = next?.kind === 'record' ? next.next.events : [];
-    expect(mergedHistory(kept, inStore).filter(({ rule }) => rule === found?.rule)).to.have.length(
+    expect(mergeHistories(kept, inStore).filter(({ rule }) => rule === found?.rule)).to.have.length(
       1,
     );
   });
@@ -180,11 +185,11 @@ describe('history recorded by the leading operator', () => {
   it('includes events from the state record, and each generation once', () => {
     const { state, record } = running();
     const history = new ClusterHistory('orders', journal);
-    history.noted(state, record);
-    history.noted(state, record);
+    history.recordEvents(state, record);
+    history.recordEvents(state, record);
     expect(kept.slice(0, -1)).to.deep.equal(state?.events);
     expect(kept.at(-1)?.message).to.equal('generation 1 of the spec is in force, applied by test');
-    history.noted(state, { ...record, generation: 2 });
+    history.recordEvents(state, { ...record, generation: 2 });
     expect(kept.at(-1)?.generation).to.equal(2);
   });
 });
@@ -193,13 +198,17 @@ describe('the history of a cluster', () => {
   it('shows which servers are not reporting, and for how long', () => {
     const silent = withReport(running(), 'pg2', null);
     const gone = { ...running(), nowMs: NOW_MS + 4_200 };
-    expect(evidenceOf(viewOf(silent, silent.state!))[1]).to.equal('pg2: no report received');
-    expect(evidenceOf(viewOf(gone, gone.state!))[1]).to.equal('pg2: no report for 4.2 s');
+    expect(describeServerStates(buildClusterView(silent, silent.state!))[1]).to.equal(
+      'pg2: no report received',
+    );
+    expect(describeServerStates(buildClusterView(gone, gone.state!))[1]).to.equal(
+      'pg2: no report for 4.2 s',
+    );
   });
 
   it('names the source of a spec', () => {
-    expect(sourceText({ kind: 'apply', by: 'ada' })).to.equal('ada');
-    expect(sourceText({ kind: 'file', path: '/etc/a.yaml' })).to.equal('/etc/a.yaml');
+    expect(describeSpecSource({ kind: 'apply', by: 'ada' })).to.equal('ada');
+    expect(describeSpecSource({ kind: 'file', path: '/etc/a.yaml' })).to.equal('/etc/a.yaml');
   });
 
   it('keeps evidence in the state record for role changes', () => {

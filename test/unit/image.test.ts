@@ -1,25 +1,28 @@
 /** Upgrading the operator must not restart any server. Servers adopt the new image on request. */
 import { expect } from 'chai';
 import { decide } from '../../src/core/decide';
-import { isInWindow, isSameImage } from '../../src/core/swarm/image';
-import { statusOf } from '../../src/core/status';
-import { viewOf, type Situation } from '../../src/core/situation';
-import { takenOver } from '../../src/core/transitions/roles';
+import { isInUpdateWindow, isSameImage } from '../../src/core/swarm/image';
+import { buildClusterStatus } from '../../src/core/status';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { recordLeaderTakeover } from '../../src/core/transitions/roles';
 import { running, settle, withReport, withSpec, withState, withSwarm } from '../support/world';
 
 const NEWER = 'registry.example.com/pgswarm:2';
 const pair = running();
 /** The same cluster, led by an operator with a newer image. */
-const upgraded: Situation = { ...pair, image: NEWER };
+const upgraded: ClusterSnapshot = { ...pair, image: NEWER };
 
-const imagesOf = ({ observation }: Situation): readonly unknown[] =>
+const imagesOf = ({ observation }: ClusterSnapshot): readonly unknown[] =>
   (observation.swarm?.services ?? []).map(
     ({ spec }) =>
       (spec as { TaskTemplate: { ContainerSpec: { Image: string } } }).TaskTemplate.ContainerSpec
         .Image,
   );
 
-function rulesUntilSteady(situation: Situation): { rules: string[]; situation: Situation } {
+function rulesUntilSteady(situation: ClusterSnapshot): {
+  rules: string[];
+  situation: ClusterSnapshot;
+} {
   const rules: string[] = [];
   const settled = settle(situation, (_, { rule }) => rules.push(rule));
   return { rules, situation: settled.situation };
@@ -30,7 +33,10 @@ describe('the server image', () => {
     const { rules, situation } = rulesUntilSteady(upgraded);
     expect(rules).to.deep.equal(['steady']);
     expect(imagesOf(situation)).to.deep.equal(['pgswarm:test', 'pgswarm:test']);
-    const status = statusOf(viewOf(upgraded, upgraded.state!), decide(upgraded));
+    const status = buildClusterStatus(
+      buildClusterView(upgraded, upgraded.state!),
+      decide(upgraded),
+    );
     expect(status).to.include({ phase: 'Ready', image: 'pgswarm:test', upgrade: NEWER });
   });
 
@@ -44,9 +50,11 @@ describe('the server image', () => {
 
   it('is dropped from the record after an earlier operator has rolled out its own image', () => {
     const { state } = withState(pair, { image: NEWER, imageEpoch: 1, leaderEpoch: 2 });
-    expect(takenOver(state!, 3)).to.include({ leaderEpoch: 3 }).and.not.have.property('image');
+    expect(recordLeaderTakeover(state!, 3))
+      .to.include({ leaderEpoch: 3 })
+      .and.not.have.property('image');
     const heeded = { ...state!, imageEpoch: 2 };
-    expect(takenOver(heeded, 3)).to.include({ image: NEWER, imageEpoch: 3 });
+    expect(recordLeaderTakeover(heeded, 3)).to.include({ image: NEWER, imageEpoch: 3 });
   });
 
   it('is not rolled out before a new leading operator has received reports', () => {
@@ -81,7 +89,10 @@ describe('the server image', () => {
     expect(rules.filter((rule) => rule === 'service-update')).to.have.length(2);
     expect(imagesOf(situation)).to.deep.equal([NEWER, NEWER]);
     expect(situation.state?.primary).to.equal('pg1');
-    const status = statusOf(viewOf(situation, situation.state!), decide(situation));
+    const status = buildClusterStatus(
+      buildClusterView(situation, situation.state!),
+      decide(situation),
+    );
     expect(status).to.include({ image: NEWER }).and.not.have.property('upgrade');
   });
 
@@ -89,7 +100,10 @@ describe('the server image', () => {
     const declared = withSpec(upgraded, { image: 'mine:17' });
     const { situation } = rulesUntilSteady(declared);
     expect(imagesOf(situation)).to.deep.equal(['mine:17', 'mine:17']);
-    const status = statusOf(viewOf(situation, situation.state!), decide(situation));
+    const status = buildClusterStatus(
+      buildClusterView(situation, situation.state!),
+      decide(situation),
+    );
     expect(status).to.include({ image: 'mine:17' }).and.not.have.property('upgrade');
   });
 
@@ -112,7 +126,7 @@ describe('the update window', () => {
     ['2026-07-06T01:30:00.000Z', false],
   ] as const) {
     it(`is ${isOpen ? 'open' : 'closed'} at ${now}`, () => {
-      expect(isInWindow(window, now)).to.equal(isOpen);
+      expect(isInUpdateWindow(window, now)).to.equal(isOpen);
     });
   }
 });

@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { parseDocument, validate } from '../../src/adapters/files/documents';
+import { parseDocument, validateDocument } from '../../src/adapters/files/documents';
 import { runCli } from '../../src/cli/main';
-import { type NodeExamined } from '../../src/core/doctor/examined';
+import { type NodeDiagnostics } from '../../src/core/doctor/diagnostics';
 import { renderClusterFile } from '../../src/core/init/cluster-file';
 import {
   assertValidClusterName,
@@ -17,7 +17,7 @@ import { node, spec } from '../support/swarm-objects';
 const GB = 1024 ** 3;
 const nodeId = (index: number): string => String(index).padStart(25, '0');
 
-const host = (index: number, changes: Partial<NodeExamined> = {}): NodeExamined => ({
+const host = (index: number, changes: Partial<NodeDiagnostics> = {}): NodeDiagnostics => ({
   ...node({ id: nodeId(index), hostname: `n${index}` }),
   reachability: 'reachable',
   engineVersion: '27.3.1',
@@ -38,7 +38,7 @@ function plan(changes: Partial<SwarmInventory> = {}, name = 'payments'): NewClus
   const result = planNewCluster(name, swarm);
   const parsed = parseDocument(renderClusterFile(result, 'schema.json'), 'init');
   const others = swarm.clusters.map((each) => ({ ...each, subnet: each.network.subnet }));
-  const validated = validate(parsed.document, others, { nodes: swarm.nodes, networks: [] });
+  const validated = validateDocument(parsed.document, others, { nodes: swarm.nodes, networks: [] });
   expect([...parsed.findings, ...validated.findings]).to.deep.equal([]);
   expect(validated.spec?.cluster).to.equal(name);
   expect(validated.spec?.servers.map((server) => server.node)).to.deep.equal(result.nodes);
@@ -46,7 +46,7 @@ function plan(changes: Partial<SwarmInventory> = {}, name = 'payments'): NewClus
   return result;
 }
 
-const chosenNodes = (...nodes: NodeExamined[]): readonly string[] =>
+const chosenNodes = (...nodes: NodeDiagnostics[]): readonly string[] =>
   plan({ nodes }).nodes.map((each) => ('id' in each ? each.id : each.hostname));
 
 describe('pgswarm init', () => {
@@ -252,7 +252,7 @@ describe('pgswarm init', () => {
         'warning: Only one node is usable, so the cluster has no standby to fail over to.',
       );
       expect(code).to.equal(0);
-      expect(validate(parseDocument(stdout, 'init').document).spec).to.nested.include({
+      expect(validateDocument(parseDocument(stdout, 'init').document).spec).to.nested.include({
         'postgres.version': 16,
         'servers[0].port': 5435,
         'endpoint.port': 6433,

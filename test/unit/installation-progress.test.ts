@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { presentTroubleIn, type OperatorTask } from '../../src/core/installation/progress';
+import { findUnresolvedTaskError, type OperatorTask } from '../../src/core/installation/progress';
 
 const ERROR = 'host-mode port already in use on 1 node';
 
@@ -11,11 +11,11 @@ const next = task({ id: 'new', state: 'pending', isWanted: true, error: ERROR })
 
 describe('an operator whose port is in use', () => {
   it('has no error while the previous operator is stopping', () => {
-    expect(presentTroubleIn([task({}), next], new Set())).to.equal(null);
+    expect(findUnresolvedTaskError([task({}), next], new Set())).to.equal(null);
   });
 
   it('has an error once the previous operator has stopped', () => {
     const gone = task({ state: 'shutdown' });
-    expect(presentTroubleIn([gone, next], new Set())).to.equal(`n1: ${ERROR}`);
+    expect(findUnresolvedTaskError([gone, next], new Set())).to.equal(`n1: ${ERROR}`);
   });
 });

@@ -2,8 +2,14 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { load } from 'js-yaml';
-import { wantedService, type Choices } from '../../src/core/installation/choices';
-import { controlNetwork, firstService } from '../../src/core/installation/first-service';
+import {
+  applyInstallationOptions,
+  type InstallationOptions,
+} from '../../src/core/installation/options';
+import {
+  controlNetworkSpec,
+  initialOperatorService,
+} from '../../src/core/installation/initial-service';
 import { withRootKey, type ServiceSpec } from '../../src/core/installation/service-spec';
 import { stackOf } from '../support/stack-service';
 
@@ -17,7 +23,7 @@ const SECRETS = {
   'pgswarm-git-known-hosts': 's4',
 };
 /** The Git options used in the example manifest. */
-const GIT: Choices = {
+const GIT: InstallationOptions = {
   git: 'https://git.example.com/team/fleet.git',
   gitBranch: 'main',
   gitPath: 'clusters',
@@ -25,14 +31,20 @@ const GIT: Choices = {
   gitWebhook: true,
 };
 
-function chosen(before: ServiceSpec, choices: Choices, secrets: object = SECRETS): ServiceSpec {
-  const wanted = wantedService(before, choices, { ...secrets });
+function chosen(
+  before: ServiceSpec,
+  choices: InstallationOptions,
+  secrets: object = SECRETS,
+): ServiceSpec {
+  const wanted = applyInstallationOptions(before, choices, { ...secrets });
   if (wanted.kind === 'problem') throw new Error(wanted.message);
   return wanted.spec;
 }
 
-function refused(choices: Choices, secrets: object = SECRETS): string {
-  const wanted = wantedService(firstService('pgswarm:dev'), choices, { ...secrets });
+function refused(choices: InstallationOptions, secrets: object = SECRETS): string {
+  const wanted = applyInstallationOptions(initialOperatorService('pgswarm:dev'), choices, {
+    ...secrets,
+  });
   return wanted.kind === 'problem' ? wanted.message : '';
 }
 
@@ -49,7 +61,7 @@ describe('a first installation', () => {
   ] as const) {
     it(`matches docker stack deploy with ${files.join(' + ')}`, () => {
       const { service } = stackOf(files.map(manifest), options);
-      expect(chosen(firstService('pgswarm:dev'), choices)).to.deep.equal(service);
+      expect(chosen(initialOperatorService('pgswarm:dev'), choices)).to.deep.equal(service);
     });
   }
 
@@ -61,13 +73,13 @@ describe('a first installation', () => {
     };
     const { service } = stackOf([manifest('pgswarm')], { ...options, variables });
     const choices = { logLevel: 'debug', metricsPort: 'off' };
-    const spec = chosen(firstService('registry.example.com/pgswarm:1'), choices);
+    const spec = chosen(initialOperatorService('registry.example.com/pgswarm:1'), choices);
     expect(spec).to.deep.equal(service);
   });
 
   it('creates the same network as the stack file', () => {
     const { networks } = stackOf([manifest('pgswarm')], options);
-    expect(networks['control']).to.deep.equal(controlNetwork(undefined));
+    expect(networks['control']).to.deep.equal(controlNetworkSpec(undefined));
   });
 
   it('covers all secrets in the GitOps manifest', () => {
@@ -79,7 +91,7 @@ describe('a first installation', () => {
 describe('updating an installation', () => {
   /** A service that a user has customized with a stack file and `docker service update`. */
   const own = chosen(
-    withRootKey(firstService('registry.example.com/pgswarm:1.0.0@sha256:1'), 'k1'),
+    withRootKey(initialOperatorService('registry.example.com/pgswarm:1.0.0@sha256:1'), 'k1'),
     { page: true, watch: '/srv/clusters' },
   );
   const before: ServiceSpec = {

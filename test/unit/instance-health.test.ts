@@ -1,12 +1,15 @@
 import { expect } from 'chai';
 import { type PostgresReport, type Task } from '../../src/core/protocol';
 import {
-  judgeHealth,
-  judgePrimary,
-  judgeReplica,
-  type Health,
+  checkInstanceHealth,
+  checkPrimaryHealth,
+  checkReplicaHealth,
+  type InstanceHealth,
 } from '../../src/instance/health-server';
-import { crashesInARow, restartDelayMs } from '../../src/instance/postgres/restart-pacing';
+import {
+  countConsecutiveCrashes,
+  restartDelayMs,
+} from '../../src/instance/postgres/restart-backoff';
 
 const both = { systemIdentifier: '7', timeline: 1, pendingRestart: [] };
 const primary: PostgresReport = {
@@ -38,8 +41,8 @@ const wait: Task = { kind: 'wait', because: 'test' };
 const health = (
   postgres: PostgresReport,
   task: Task | null,
-  changes: Partial<Health> = {},
-): Health => ({
+  changes: Partial<InstanceHealth> = {},
+): InstanceHealth => ({
   report: {
     cluster: 'orders',
     server: 'pg1',
@@ -73,49 +76,57 @@ const health = (
 describe('health', () => {
   const starting: PostgresReport = { state: 'starting', recoveryBytes: null };
   const rows = [
-    { name: 'is running as assigned', of: judgeHealth(health(primary, asPrimary)), ok: true },
+    {
+      name: 'is running as assigned',
+      of: checkInstanceHealth(health(primary, asPrimary)),
+      ok: true,
+    },
     {
       name: 'should be running but is not',
-      of: judgeHealth(health(starting, asPrimary)),
+      of: checkInstanceHealth(health(starting, asPrimary)),
       ok: false,
     },
-    { name: 'is not required to run', of: judgeHealth(health(starting, wait)), ok: true },
+    { name: 'is not required to run', of: checkInstanceHealth(health(starting, wait)), ok: true },
     {
       name: 'has a stuck heartbeat loop',
-      of: judgeHealth(health(primary, asPrimary, { heartAgeMs: 60_000 })),
+      of: checkInstanceHealth(health(primary, asPrimary, { heartAgeMs: 60_000 })),
       ok: false,
     },
-    { name: 'is the primary', of: judgePrimary(health(primary, asPrimary)), ok: true },
+    { name: 'is the primary', of: checkPrimaryHealth(health(primary, asPrimary)), ok: true },
     {
       name: 'is a primary without an assignment',
-      of: judgePrimary(health(primary, null)),
+      of: checkPrimaryHealth(health(primary, null)),
       ok: false,
     },
     {
       name: 'has not been promoted yet',
-      of: judgePrimary(health(standby('streaming'), asPrimary)),
+      of: checkPrimaryHealth(health(standby('streaming'), asPrimary)),
       ok: false,
     },
-    { name: 'streams', of: judgeReplica(health(standby('streaming'), wait), null), ok: true },
+    { name: 'streams', of: checkReplicaHealth(health(standby('streaming'), wait), null), ok: true },
     {
       name: 'lags by exactly the limit',
-      of: judgeReplica(health(standby('streaming'), wait), 16),
+      of: checkReplicaHealth(health(standby('streaming'), wait), 16),
       ok: true,
     },
     {
       name: 'lags by more than the limit',
-      of: judgeReplica(health(standby('streaming'), wait), 15),
+      of: checkReplicaHealth(health(standby('streaming'), wait), 15),
       ok: false,
     },
-    { name: 'is not streaming', of: judgeReplica(health(standby(null), wait), null), ok: false },
+    {
+      name: 'is not streaming',
+      of: checkReplicaHealth(health(standby(null), wait), null),
+      ok: false,
+    },
     {
       name: 'is connected but has not received the upstream LSN',
-      of: judgeReplica(health(standby('streaming', null), wait), null),
+      of: checkReplicaHealth(health(standby('streaming', null), wait), null),
       ok: false,
     },
     {
       name: 'is a primary when a replica is required',
-      of: judgeReplica(health(primary, asPrimary), null),
+      of: checkReplicaHealth(health(primary, asPrimary), null),
       ok: false,
     },
   ];
@@ -142,7 +153,7 @@ describe('the restart delay after a crash', () => {
   ];
   for (const { name, runs, delayMs } of rows) {
     it(name, () => {
-      const crashes = runs.reduce((before, ranMs) => crashesInARow(before, ranMs), 0);
+      const crashes = runs.reduce((before, ranMs) => countConsecutiveCrashes(before, ranMs), 0);
       expect(restartDelayMs(crashes)).to.equal(delayMs);
     });
   }

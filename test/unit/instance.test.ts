@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { type ControlAnswer } from '../../src/adapters/control/client';
+import { type ControlResponse } from '../../src/adapters/control/client';
 import { type Assignment, type PostgresReport, type Task } from '../../src/core/protocol';
 import { Instance } from '../../src/instance/instance';
 import { type PostgresPort } from '../../src/instance/ports';
-import { settingsWith } from '../integration/support/told';
+import { settingsWith } from '../integration/support/assignments';
 
 const IDENTITY = { cluster: 'orders', server: 'pg2', bootId: 'b' };
 const SYSTEM = '7000000000000000001';
@@ -32,7 +32,7 @@ const LAST_CALL: Assignment = {
 describe('an instance', () => {
   it('does not abort an action that the same assignment triggered', async () => {
     const begun: { readonly kind: string; readonly signal: AbortSignal }[] = [];
-    const answer: ControlAnswer = {
+    const answer: ControlResponse = {
       ...{ assignment: LAST_CALL, leaseMs: null, positions: {}, archivePauseMs: null },
       ...{ atMs: 1, digest: 'x' },
     };
@@ -48,7 +48,7 @@ describe('an instance', () => {
       volume: { kind: 'tagged', tag: { systemIdentifier: SYSTEM, volumeId: 'v2' } as never },
       log: createLogger({ silent: true }),
       ownAddress: () => null,
-      peers: { prepare: () => undefined, askPeers: () => new Promise(() => undefined) },
+      peers: { prepare: () => undefined, requestPromises: () => new Promise(() => undefined) },
       control: {
         beat: async () => await Promise.resolve(answer),
         watch: (_, signal) =>

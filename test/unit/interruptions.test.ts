@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { newInterruptions, INTERRUPTIONS_MAX } from '../../src/core/interruptions';
 import { type Interruption } from '../../src/core/protocol';
 import { EVENTS_MAX, initialState, type ClusterState } from '../../src/core/state';
-import { interruptionsNoted } from '../../src/core/transitions/interruptions';
+import { recordInterruptions } from '../../src/core/transitions/interruptions';
 
 const stop = (id: string, message = 'was stopped'): Interruption => ({
   ...{ id, message, reason: 'LeaseEnded' },
@@ -11,7 +11,7 @@ const base = (at: string) => ({ at, rule: 'note-interruption' });
 const begun = initialState('orders', 'u', 1);
 
 function noted(state: ClusterState, at: string, ...found: readonly Interruption[]): ClusterState {
-  return interruptionsNoted(state, 'pg1', newInterruptions(state, 'pg1', found), base(at));
+  return recordInterruptions(state, 'pg1', newInterruptions(state, 'pg1', found), base(at));
 }
 
 const messagesOf = ({ events }: ClusterState): readonly string[] =>

@@ -1,10 +1,10 @@
 /** Tests the steps of a root key rotation and the conditions that block it. */
 import { expect } from 'chai';
-import { assignmentIn } from '../../src/core/assignment';
+import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
 import { type Fingerprints } from '../../src/core/names';
-import { type Login } from '../../src/core/postgres/logins';
-import { viewOf, type Situation } from '../../src/core/situation';
+import { type LoginRotation } from '../../src/core/postgres/logins';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type RoleSpec } from '../../src/core/spec/spec';
 import { running, settle, withReport, withState } from '../support/world';
 
@@ -20,15 +20,15 @@ const pair = running({
 const OLD = { control: 'c1', replication: 'r1', owner: 'o1', endpoint: 'e1' };
 const NEW = { control: 'c2', replication: 'r2', owner: 'o2', endpoint: 'e2' };
 
-const withKeys = (situation: Situation, fingerprints: Fingerprints): Situation => ({
+const withKeys = (situation: ClusterSnapshot, fingerprints: Fingerprints): ClusterSnapshot => ({
   ...situation,
   fingerprints,
 });
 
 /** Returns the IDs of the rules that acted, in order, and the final state. */
-function walk(situation: Situation): {
+function walk(situation: ClusterSnapshot): {
   readonly rules: readonly string[];
-  readonly end: Situation;
+  readonly end: ClusterSnapshot;
 } {
   const rules: string[] = [];
   const { situation: end } = settle(situation, (_, { rule, steps }) => {
@@ -41,10 +41,10 @@ const before = walk(withKeys(pair, OLD)).end;
 const both = walk(withKeys(before, { ...OLD, next: 'c2' }));
 const over = walk(withKeys(both.end, NEW));
 
-const usesNextKey = (situation: Situation): boolean | undefined =>
-  assignmentIn(viewOf(situation, situation.state!), 'pg1')?.settings.usesNextKey;
+const usesNextKey = (situation: ClusterSnapshot): boolean | undefined =>
+  findAssignment(buildClusterView(situation, situation.state!), 'pg1')?.settings.usesNextKey;
 
-const secretsOf = (situation: Situation, service: string): readonly string[] => {
+const secretsOf = (situation: ClusterSnapshot, service: string): readonly string[] => {
   const seen = situation.observation.swarm?.services.find(({ name }) => name === service);
   return [...JSON.stringify(seen?.spec).matchAll(/"SecretName":"pgswarm\.orders\.([^"]+)"/g)]
     .map(([, name = '']) => name)
@@ -75,7 +75,7 @@ describe('a root key rotation', () => {
   });
 
   it('rotates only the passwords that pgswarm generated', () => {
-    const login: Login = { number: 1, isOverlapping: true };
+    const login: LoginRotation = { number: 1, isOverlapping: true };
     expect(both.end.state?.logins).to.deep.equal({ app: login, web: login });
     const { isPasswordChanged: _, ...unseen } = { ...ready.observation.reports['pg1']!.report };
     const { observation } = ready;

@@ -3,13 +3,13 @@ import fc from 'fast-check';
 import {
   decideLeadership,
   LEADERSHIP_TIMING,
-  leadershipLeftMs,
-  released,
-  renewed,
-  takenOver,
+  remainingLeadershipMs,
+  releaseLeaderRecord,
+  renewLeaderRecord,
+  claimLeaderRecord,
   type LeaderRecord,
   type LeadershipView,
-  type Reign,
+  type LeadershipPeriod,
 } from '../../src/core/failover/leadership';
 
 const byB: LeaderRecord = {
@@ -39,20 +39,20 @@ const rows: readonly {
     view: { nowMs: 6_500 },
     move: 'takeOver',
   },
-  { name: 'the leader has resigned', view: { record: released(byB) }, move: 'takeOver' },
+  { name: 'the leader has resigned', view: { record: releaseLeaderRecord(byB) }, move: 'takeOver' },
   {
     name: 'the leader has handed over to this operator',
-    view: { record: released(byB, 'node-a') },
+    view: { record: releaseLeaderRecord(byB, 'node-a') },
     move: 'takeOver',
   },
   {
     name: 'the leader has handed over to a third operator',
-    view: { record: released(byB, 'node-c'), nowMs: 1_999 },
+    view: { record: releaseLeaderRecord(byB, 'node-c'), nowMs: 1_999 },
     move: 'follow',
   },
   {
     name: 'the designated successor does not take over',
-    view: { record: released(byB, 'node-c'), nowMs: 2_000 },
+    view: { record: releaseLeaderRecord(byB, 'node-c'), nowMs: 2_000 },
     move: 'takeOver',
   },
   {
@@ -105,12 +105,12 @@ describe('leadership', () => {
   it('never has two leaders despite clock drift, delays and pauses', () => {
     fc.assert(
       fc.property(
-        fc.array(spell, { minLength: 2, maxLength: 12 }),
+        fc.array(faultPeriod, { minLength: 2, maxLength: 12 }),
         drift,
         drift,
-        (spells, a, b) => {
+        (faultPeriods, a, b) => {
           const world = new World([new Candidate('a', a), new Candidate('b', b)]);
-          for (const each of spells) world.play(each);
+          for (const each of faultPeriods) world.play(each);
         },
       ),
       { numRuns: 150 },
@@ -118,11 +118,11 @@ describe('leadership', () => {
   });
 
   it('elects a leader soon after the faults end', () => {
-    const faults = fc.array(spell, { maxLength: 6 });
+    const faults = fc.array(faultPeriod, { maxLength: 6 });
     fc.assert(
-      fc.property(faults, drift, drift, (spells, a, b) => {
+      fc.property(faults, drift, drift, (faultPeriods, a, b) => {
         const world = new World([new Candidate('a', a), new Candidate('b', b)]);
-        for (const each of spells) world.play(each);
+        for (const each of faultPeriods) world.play(each);
         world.play({ forMs: 20_000, silent: [], requestMs: 2, answerMs: 2, handsOver: false });
         expect(world.leaders()).to.have.length(1);
       }),
@@ -131,7 +131,7 @@ describe('leadership', () => {
   });
 });
 
-function leads(reign: Partial<Reign>, nowMs: number): Partial<LeadershipView> {
+function leads(reign: Partial<LeadershipPeriod>, nowMs: number): Partial<LeadershipView> {
   return { record: byA, reign: { epoch: 3, renewedAtMs: 0, ...reign }, nowMs };
 }
 
@@ -146,7 +146,7 @@ const viewWith = (view: Partial<LeadershipView>): LeadershipView => ({
 });
 
 /** A period with a constant set of faults. */
-interface Spell {
+interface FaultPeriod {
   readonly forMs: number;
   /** The paused operators, which take no action during the period. */
   readonly silent: readonly string[];
@@ -165,7 +165,7 @@ const delay = fc.oneof(
   { weight: 2, arbitrary: fc.integer({ min: 0, max: 8_000 }) },
   { weight: 1, arbitrary: fc.constant(null) },
 );
-const spell: fc.Arbitrary<Spell> = fc.record({
+const faultPeriod: fc.Arbitrary<FaultPeriod> = fc.record({
   forMs: fc.integer({ min: 100, max: 9_000 }),
   silent: fc.constantFrom([], [], ['a'], ['b'], ['a', 'b']),
   requestMs: delay,
@@ -179,7 +179,7 @@ class Candidate {
   readonly name: string;
   readonly rate: number;
   seen: { record: LeaderRecord | null; version: number; firstSeenMs: number } | null = null;
-  reign: Reign | null = null;
+  reign: LeadershipPeriod | null = null;
   busyUntilMs = 0;
 
   constructor(name: string, rate: number) {
@@ -192,7 +192,7 @@ class Candidate {
   }
 
   believesToLead(nowMs: number): boolean {
-    return this.reign !== null && leadershipLeftMs(this.reign, this.clock(nowMs)) > 0;
+    return this.reign !== null && remainingLeadershipMs(this.reign, this.clock(nowMs)) > 0;
   }
 
   see(record: LeaderRecord | null, version: number, nowMs: number): void {
@@ -217,18 +217,18 @@ class World {
     return this.candidates.filter((each) => each.believesToLead(this.nowMs));
   }
 
-  play(spell: Spell): void {
-    const endMs = this.nowMs + spell.forMs;
+  play(faultPeriod: FaultPeriod): void {
+    const endMs = this.nowMs + faultPeriod.forMs;
     while (this.nowMs < endMs) {
       for (const each of this.candidates) {
-        if (!spell.silent.includes(each.name)) this.#turn(each, spell);
+        if (!faultPeriod.silent.includes(each.name)) this.#turn(each, faultPeriod);
       }
       this.#passUntil(this.nowMs + LOOK_EVERY_MS);
     }
   }
 
   /** Reads, decides and possibly writes. As in production, only one call is in flight at a time. */
-  #turn(me: Candidate, { requestMs, answerMs, handsOver }: Spell): void {
+  #turn(me: Candidate, { requestMs, answerMs, handsOver }: FaultPeriod): void {
     if (this.nowMs < me.busyUntilMs) return;
     if (me.reign === null) me.see(this.record, this.version, this.nowMs);
     if (me.seen === null) return;
@@ -242,8 +242,9 @@ class World {
     const isLeaving = handsOver && move.kind === 'renew';
     // The leader stops acting before it releases the record.
     if (isLeaving) me.reign = null;
-    const renewal = (): LeaderRecord => (isLeaving ? released(record!, 'b') : renewed(record!));
-    const next = move.kind === 'renew' ? renewal() : takenOver(record, self);
+    const renewal = (): LeaderRecord =>
+      isLeaving ? releaseLeaderRecord(record!, 'b') : renewLeaderRecord(record!);
+    const next = move.kind === 'renew' ? renewal() : claimLeaderRecord(record, self);
     const deadlineMs = this.nowMs + LEADERSHIP_TIMING.callTimeoutMs;
     me.busyUntilMs = deadlineMs;
     if (requestMs === null) return;

@@ -1,14 +1,14 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {
-  ANSWER_ROOM_MS,
+  RESPONSE_ALLOWANCE_MS,
   checkLease,
-  driftMs,
+  clockDriftAllowanceMs,
   HEARTBEATS_MISSED_MAX,
   leaseTimes,
   STOP_BUDGET_MS,
   TTL_MAX_MS,
-  ttlNeededMs,
+  requiredTtlMs,
 } from '../../src/core/failover/lease';
 import { HEARTBEAT_MS } from '../../src/core/protocol';
 
@@ -66,16 +66,16 @@ describe('lease', () => {
   it('accepts exactly the durations that cover all margins', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: TTL_MAX_MS }), (ttlMs) => {
-        const needed = HEARTBEATS_MISSED_MAX * HEARTBEAT_MS + ANSWER_ROOM_MS;
+        const needed = HEARTBEATS_MISSED_MAX * HEARTBEAT_MS + RESPONSE_ALLOWANCE_MS;
         const holds = leaseTimes(ttlMs).stopAtMs >= needed;
         expect(checkLease('ttl', ttlMs).length === 0).to.equal(holds);
-        expect(ttlMs >= ttlNeededMs(ttlMs)).to.equal(holds);
+        expect(ttlMs >= requiredTtlMs(ttlMs)).to.equal(holds);
       }),
     );
   });
 
   it('allows more drift for a longer lease', () => {
-    expect(driftMs(5000)).to.equal(100);
-    expect(driftMs(TTL_MAX_MS)).to.equal(600);
+    expect(clockDriftAllowanceMs(5000)).to.equal(100);
+    expect(clockDriftAllowanceMs(TTL_MAX_MS)).to.equal(600);
   });
 });

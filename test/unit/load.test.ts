@@ -1,10 +1,10 @@
 /** A dump load must start at most once, even after a restart or a change of primary. */
 import { expect } from 'chai';
-import { assignmentIn } from '../../src/core/assignment';
-import { keptName, type LoadRequest } from '../../src/core/backup/load';
+import { findAssignment } from '../../src/core/assignment';
+import { replacedDatabaseName, type LoadRequest } from '../../src/core/backup/load';
 import { decide } from '../../src/core/decide';
-import { viewOf, type Situation } from '../../src/core/situation';
-import { loadRequested } from '../../src/core/transitions/backups';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { recordLoadRequest } from '../../src/core/transitions/backups';
 import { afterRecord, running, switchover, withReport, withState } from '../support/world';
 
 const REQUEST: LoadRequest = {
@@ -16,12 +16,12 @@ const REQUEST: LoadRequest = {
 };
 const ORDER = { id: REQUEST.at, backup: REQUEST.backup, database: 'app', replace: true };
 
-const wanted = (situation: Situation): Situation =>
-  withState(situation, { load: loadRequested(situation.state!, REQUEST).load });
-const begun = (): Situation => afterRecord(wanted(running()));
-const told = (situation: Situation, server: string): unknown =>
-  assignmentIn(viewOf(situation, situation.state!), server)?.load;
-const working = (state: 'running' | 'done' | 'failed', words: string): Situation =>
+const wanted = (situation: ClusterSnapshot): ClusterSnapshot =>
+  withState(situation, { load: recordLoadRequest(situation.state!, REQUEST).load });
+const begun = (): ClusterSnapshot => afterRecord(wanted(running()));
+const told = (situation: ClusterSnapshot, server: string): unknown =>
+  findAssignment(buildClusterView(situation, situation.state!), server)?.load;
+const working = (state: 'running' | 'done' | 'failed', words: string): ClusterSnapshot =>
   withReport(begun(), 'pg1', { load: { id: REQUEST.at, state, words } });
 
 describe('loading a dump', () => {
@@ -81,6 +81,6 @@ describe('loading a dump', () => {
   });
 
   it('keeps the replaced database under a valid PostgreSQL name', () => {
-    expect(keptName(REQUEST.at)).to.match(/^[a-z0-9_]{1,63}$/);
+    expect(replacedDatabaseName(REQUEST.at)).to.match(/^[a-z0-9_]{1,63}$/);
   });
 });

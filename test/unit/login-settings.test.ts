@@ -1,9 +1,9 @@
 /** Tests that the second login of a password rotation mirrors the settings of its base role. */
 import { expect } from 'chai';
-import { type RoleSeen } from '../../src/core/postgres/declared';
-import { loginChange, type Login } from '../../src/core/postgres/logins';
+import { type ObservedRole } from '../../src/core/postgres/declared';
+import { planLoginChange, type LoginRotation } from '../../src/core/postgres/logins';
 
-const role = (name: string, settings: readonly string[]): RoleSeen => ({
+const role = (name: string, settings: readonly string[]): ObservedRole => ({
   name,
   canLogin: true,
   connectionLimit: -1,
@@ -12,7 +12,7 @@ const role = (name: string, settings: readonly string[]): RoleSeen => ({
 });
 
 function statementsFor(
-  login: Login,
+  login: LoginRotation,
   base: readonly string[],
   second: readonly string[],
 ): readonly string[] {
@@ -20,7 +20,7 @@ function statementsFor(
     role('web', ['pgswarm.login_number=2', ...base]),
     role('web_2', ['role=web', 'pgswarm.login_of=web', 'pgswarm.login_number=1', ...second]),
   ];
-  return loginChange('web', login, { seen, verifier: () => 'unused' }).statements;
+  return planLoginChange('web', login, { seen, verifier: () => 'unused' }).statements;
 }
 
 for (const [title, login] of Object.entries({

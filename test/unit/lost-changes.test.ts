@@ -5,11 +5,11 @@
 import { expect } from 'chai';
 import { decide } from '../../src/core/decide';
 import { type Divergence, type Report } from '../../src/core/protocol';
-import { confirmedTooMuch } from '../../src/core/replication/lost-changes';
-import { type ClusterState, type Loss } from '../../src/core/state';
-import { viewOf } from '../../src/core/situation';
-import { statusOf } from '../../src/core/status';
-import { beginFailover, nameNewPrimary } from '../../src/core/transitions/roles';
+import { findSubscriptionsAtRisk } from '../../src/core/replication/lost-changes';
+import { type ClusterState, type DataLoss } from '../../src/core/state';
+import { buildClusterView } from '../../src/core/situation';
+import { buildClusterStatus } from '../../src/core/status';
+import { beginFailover, recordNewPrimary } from '../../src/core/transitions/roles';
 import { afterRecord, switchover, withReport, withSpec, withState } from '../support/world';
 
 const { pair } = switchover();
@@ -28,14 +28,14 @@ const divergence: Divergence = {
   ...{ term: 1, timeline: 1, fromLsn: '0/5000000', toLsn: '0/5001060', bytes: 4192 },
   ...{ transactions: 3, firstCommitAt: AT, lastCommitAt: AT, keptIn: 'diverged/1' },
 };
-const estimated: Loss = {
+const estimated: DataLoss = {
   ...{ term: 1, server: 'pg2', at: AT, estimatedBytes: 4000, measured: null },
   subscriptions: [OID],
 };
 /** pg2 has rejoined and measured its divergence, and pg1 subscribes to an external publisher. */
 const back = (found: Divergence): typeof pair =>
   withReport(withReport(pair, 'pg1', { logical }), 'pg2', { divergence: found });
-const entered = (situation: typeof pair): Loss | undefined =>
+const entered = (situation: typeof pair): DataLoss | undefined =>
   afterRecord(situation).state?.losses.at(-1);
 
 describe('changes that a subscriber has lost', () => {
@@ -56,10 +56,12 @@ describe('changes that a subscriber has lost', () => {
       synchronous: { number: 1, mode: 'any', durability: 'preferred' },
     } as const;
     const safe = withSpec(back(divergence), { replication });
-    const { primary, ...view } = viewOf(safe, safe.state!);
+    const { primary, ...view } = buildClusterView(safe, safe.state!);
     expect(primary?.report?.logical).to.equal(logical);
     const told = (state: Partial<ClusterState>): readonly number[] =>
-      confirmedTooMuch({ ...view, primary, state: { ...view.state, ...state } }, 1, [primary]);
+      findSubscriptionsAtRisk({ ...view, primary, state: { ...view.state, ...state } }, 1, [
+        primary,
+      ]);
     expect(told({})).to.deep.equal([]);
     // No synchronous standby was available.
     const lastChange = { ...view.state.lastChange!, isUnguarded: true } as const;
@@ -78,7 +80,7 @@ describe('changes that a subscriber has lost', () => {
     const isUnguarded = (before: Partial<ClusterState>): boolean => {
       const begun = beginFailover({ ...state, ...before }, failover);
       const next = { primary: 'pg2', contract: null, sync: state.sync, override: null };
-      return nameNewPrimary(begun, begun.change!, next).change?.isUnguarded === true;
+      return recordNewPrimary(begun, begun.change!, next).change?.isUnguarded === true;
     };
     expect(isUnguarded({ sync })).to.equal(false);
     expect(isUnguarded({})).to.equal(true);
@@ -87,7 +89,10 @@ describe('changes that a subscriber has lost', () => {
 
   it('are shown in the status', () => {
     const after = withState(withReport(pair, 'pg1', { logical }), { losses: [estimated] });
-    const { subscriptions } = statusOf(viewOf(after, after.state!), decide(after));
+    const { subscriptions } = buildClusterStatus(
+      buildClusterView(after, after.state!),
+      decide(after),
+    );
     expect(subscriptions?.[0]).to.include({ name: 'sales', lacksSince: AT });
   });
 });

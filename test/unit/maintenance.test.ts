@@ -1,16 +1,16 @@
 import { expect } from 'chai';
-import { assignmentFor } from '../../src/core/assignment';
-import { PROTOCOL } from '../../src/core/protocol';
+import { buildAssignment } from '../../src/core/assignment';
+import { PROTOCOL_VERSION } from '../../src/core/protocol';
 import { maintenanceRules } from '../../src/core/rules/maintenance';
-import { type Outcome } from '../../src/core/rules/rule';
-import { viewOf, type Situation } from '../../src/core/situation';
+import { type RuleOutcome } from '../../src/core/rules/rule';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type ClusterState } from '../../src/core/state';
 import {
-  recloneEnded,
-  restartRequested,
-  serverFenced,
-  serverRestarted,
-  serverUnfenced,
+  clearRecloneRequest,
+  recordRestartRequest,
+  markServerFenced,
+  markServerRestarted,
+  markServerUnfenced,
 } from '../../src/core/transitions/maintenance';
 import { running, withReport, withSpec, withState } from '../support/world';
 
@@ -20,8 +20,8 @@ const asked = withState(pair, { restart: RESTART });
 const last = withState(pair, { restart: { id: 'r1', servers: ['pg1'] } });
 
 /** Returns the outcome of the first matching rule. */
-function judge(situation: Situation): (Outcome & { readonly rule: string }) | null {
-  const view = viewOf(situation, situation.state!);
+function judge(situation: ClusterSnapshot): (RuleOutcome & { readonly rule: string }) | null {
+  const view = buildClusterView(situation, situation.state!);
   for (const { id, evaluate } of maintenanceRules) {
     const outcome = evaluate(view);
     if (outcome !== null) return { ...outcome, rule: id };
@@ -29,7 +29,7 @@ function judge(situation: Situation): (Outcome & { readonly rule: string }) | nu
   return null;
 }
 
-const written = (situation: Situation): ClusterState | null => {
+const written = (situation: ClusterSnapshot): ClusterState | null => {
   const [step] = judge(situation)?.steps ?? [];
   return step?.kind === 'record' ? step.next : null;
 };
@@ -40,9 +40,9 @@ const three = running({
 const RECLONES = { pg2: { id: 'c2', by: 'ada' }, pg3: { id: 'c3', by: 'ada' } };
 /** A reclone has been requested for both standbys. */
 const copied = withReport(
-  withReport(withState(three, { reclones: RECLONES }), 'pg2', { protocol: PROTOCOL }),
+  withReport(withState(three, { reclones: RECLONES }), 'pg2', { protocol: PROTOCOL_VERSION }),
   'pg3',
-  { protocol: PROTOCOL },
+  { protocol: PROTOCOL_VERSION },
 );
 
 const standby = pair.observation.reports['pg2']!.report.postgres;
@@ -50,7 +50,7 @@ const done = { restartedFor: 'r1' } as const;
 
 interface Row {
   readonly name: string;
-  readonly situation: Situation;
+  readonly situation: ClusterSnapshot;
   readonly rule: string | null;
   readonly because?: RegExp;
   /** The servers that remain to be restarted, if the rule updates the state. */
@@ -166,7 +166,7 @@ const rows: readonly Row[] = [
 
 const ends: readonly {
   readonly name: string;
-  readonly situation: Situation;
+  readonly situation: ClusterSnapshot;
   readonly because: RegExp;
 }[] = [
   {
@@ -200,11 +200,11 @@ const ends: readonly {
 ];
 
 /** Returns the reclone request ID in each server's assignment. */
-const told = (situation: Situation): Readonly<Record<string, string | undefined>> => {
-  const view = viewOf(situation, situation.state!);
+const told = (situation: ClusterSnapshot): Readonly<Record<string, string | undefined>> => {
+  const view = buildClusterView(situation, situation.state!);
   return Object.fromEntries(
     view.servers.map((server) => {
-      const { task } = assignmentFor(view, server);
+      const { task } = buildAssignment(view, server);
       return [server.name, task.kind === 'standby' ? task.recloneFor : undefined];
     }),
   );
@@ -233,7 +233,7 @@ describe('maintenance', () => {
     expect(told(copied)).to.deep.equal({ pg1: undefined, pg2: 'c2', pg3: undefined });
     const next = withState(copied, { reclones: { pg3: RECLONES.pg3 } });
     expect(told(next)).to.deep.equal({ pg1: undefined, pg2: undefined, pg3: 'c3' });
-    expect(recloneEnded(pair.state!, 'pg2')).to.equal(pair.state);
+    expect(clearRecloneRequest(pair.state!, 'pg2')).to.equal(pair.state);
     // A broken standby blocks a rolling restart, so its reclone must not wait for the restart.
     expect(told(withState(copied, { restart: RESTART }))['pg2']).to.equal('c2');
   });
@@ -246,7 +246,7 @@ describe('maintenance', () => {
     it(`postpones a reclone while ${because}`, () => {
       const situation = withState(copied, changes);
       expect(told(situation)['pg2']).to.equal(undefined);
-      const view = viewOf(situation, situation.state!);
+      const view = buildClusterView(situation, situation.state!);
       const waits = maintenanceRules.find(({ id }) => id === 'reclone-waits');
       expect(waits?.evaluate(view)?.because).to.equal(
         `the reclone of pg2 is postponed: ${because}`,
@@ -255,7 +255,7 @@ describe('maintenance', () => {
   }
 
   it('skips a fenced server and reports why', () => {
-    const view = viewOf(withState(asked, { fenced: ['pg2'] }), {
+    const view = buildClusterView(withState(asked, { fenced: ['pg2'] }), {
       ...asked.state!,
       fenced: ['pg2'],
     });
@@ -266,16 +266,19 @@ describe('maintenance', () => {
   });
 
   it('restarts each server once, in the requested order', () => {
-    const state = restartRequested(pair.state!, { id: 'r2', servers: ['pg3', 'pg2', 'pg1'] });
-    const second = serverRestarted(state, 'pg3');
+    const state = recordRestartRequest(pair.state!, { id: 'r2', servers: ['pg3', 'pg2', 'pg1'] });
+    const second = markServerRestarted(state, 'pg3');
     expect(second.restart).to.deep.equal({ id: 'r2', servers: ['pg2', 'pg1'] });
-    expect(serverRestarted(serverRestarted(second, 'pg2'), 'pg1').restart).to.equal(null);
-    expect(serverRestarted(pair.state!, 'pg1')).to.equal(pair.state);
+    expect(markServerRestarted(markServerRestarted(second, 'pg2'), 'pg1').restart).to.equal(null);
+    expect(markServerRestarted(pair.state!, 'pg1')).to.equal(pair.state);
   });
 
   it('keeps the fenced servers sorted and unique', () => {
-    const both = serverFenced(serverFenced(serverFenced(pair.state!, 'pg2'), 'pg1'), 'pg2');
+    const both = markServerFenced(
+      markServerFenced(markServerFenced(pair.state!, 'pg2'), 'pg1'),
+      'pg2',
+    );
     expect(both.fenced).to.deep.equal(['pg1', 'pg2']);
-    expect(serverUnfenced(both, 'pg1').fenced).to.deep.equal(['pg2']);
+    expect(markServerUnfenced(both, 'pg1').fenced).to.deep.equal(['pg2']);
   });
 });

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { CELLS, cellsNamed, shapeFor, type Cell } from '../matrix/cells';
-import { coveredMs } from '../matrix/held-up';
+import { coveredMs } from '../matrix/docker-stalls';
 import { randomCells } from '../matrix/random';
 import { line, summaryRows } from '../matrix/report';
 import { violations, type Result } from '../matrix/result';

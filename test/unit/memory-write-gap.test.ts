@@ -1,43 +1,54 @@
 import { expect } from 'chai';
-import { gapBegun, gapReported, NO_GAP, type WriteGap } from '../../src/core/memory/write-gap';
-import { type Situation } from '../../src/core/situation';
+import {
+  startWriteDowntime,
+  updateWriteDowntime,
+  NO_WRITE_DOWNTIME,
+  type WriteDowntime,
+} from '../../src/core/memory/write-gap';
+import { type ClusterSnapshot } from '../../src/core/situation';
 import { switchover, withReport, withState } from '../support/world';
 
 const { promoting, pair } = switchover();
-const heard = (gap: WriteGap, nowMs: number, situation: Situation = promoting): WriteGap => {
+const heard = (
+  gap: WriteDowntime,
+  nowMs: number,
+  situation: ClusterSnapshot = promoting,
+): WriteDowntime => {
   const { state, observation } = situation;
   const { reports } = observation;
-  return gapReported(gap, reports['pg2']!.report, { state, reports }, nowMs);
+  return updateWriteDowntime(gap, reports['pg2']!.report, { state, reports }, nowMs);
 };
 
 describe('measured write downtime', () => {
   it('lasts from the stop order until the new primary reports', () => {
-    const stopping = gapBegun(gapBegun(NO_GAP, 1_000), 1_050);
+    const stopping = startWriteDowntime(startWriteDowntime(NO_WRITE_DOWNTIME, 1_000), 1_050);
     const gap = heard(stopping, 1_120);
     expect(gap).to.include({ measuredMs: 120, answeredMs: 120 });
     expect(heard(gap, 2_000)).to.include({ measuredMs: 120, answeredMs: 120 });
   });
 
   it('is unknown to an operator that did not observe its start', () => {
-    expect(heard(NO_GAP, 1_000).measuredMs).to.equal(null);
+    expect(heard(NO_WRITE_DOWNTIME, 1_000).measuredMs).to.equal(null);
   });
 
   it('continues until the target reports as primary', () => {
     const postgres = { state: 'starting', recoveryBytes: null } as const;
     const starting = withReport(promoting, 'pg2', { postgres });
-    expect(heard(gapBegun(NO_GAP, 1_000), 1_500, starting).measuredMs).to.equal(null);
+    expect(
+      heard(startWriteDowntime(NO_WRITE_DOWNTIME, 1_000), 1_500, starting).measuredMs,
+    ).to.equal(null);
   });
 
   it('is reset for every role change', () => {
     const between = { ...promoting, state: { ...promoting.state!, change: null } };
-    const gap = heard(heard(gapBegun(NO_GAP, 1_000), 1_100, between), 1_500);
+    const gap = heard(heard(startWriteDowntime(NO_WRITE_DOWNTIME, 1_000), 1_100, between), 1_500);
     expect(gap.measuredMs).to.equal(null);
   });
 
   it('continues while commits wait for a synchronous standby', () => {
     const sync = { wanted: { number: 1, names: ['pg1'] }, guaranteed: null, barrier: null };
     const waiting = withState(promoting, { sync });
-    const gap = heard(gapBegun(NO_GAP, 1_000), 1_200, waiting);
+    const gap = heard(startWriteDowntime(NO_WRITE_DOWNTIME, 1_000), 1_200, waiting);
     expect(gap).to.include({ measuredMs: 200, answeredMs: null });
     const { term, lastChange } = waiting.state!;
     const recorded = withState(waiting, {

@@ -3,35 +3,37 @@ import { type AddressInfo } from 'node:net';
 import { expect } from 'chai';
 import { register } from 'prom-client';
 import { createLogger } from 'winston';
-import { Exposition } from '../../src/adapters/metrics/exposition';
+import { MetricsRegistry } from '../../src/adapters/metrics/exposition';
 import { serveMetrics } from '../../src/adapters/metrics/metrics-server';
-import { type ControlAnswer, type ControlPort } from '../../src/adapters/control/client';
+import { type ControlResponse, type ControlPort } from '../../src/adapters/control/client';
 import { parseWalFile } from '../../src/core/archive/wal-files';
 import { decide } from '../../src/core/decide';
 import { OperatingError } from '../../src/core/errors';
-import { clusterFamilies, clusterSamples } from '../../src/core/metrics/cluster';
-import { counter, gauge, type Sample } from '../../src/core/metrics/family';
-import { instanceSamples, type InstanceSeen } from '../../src/core/metrics/instance';
-import { type Situation, viewOf } from '../../src/core/situation';
-import { statusOf } from '../../src/core/status';
+import { clusterMetricFamilies, collectClusterSamples } from '../../src/core/metrics/cluster';
+import { counter, gauge, type MetricSample } from '../../src/core/metrics/family';
+import { collectInstanceSamples, type InstanceMetricsInput } from '../../src/core/metrics/instance';
+import { type ClusterSnapshot, buildClusterView } from '../../src/core/situation';
+import { buildClusterStatus } from '../../src/core/status';
 import { type Report } from '../../src/core/protocol';
-import { type Loss } from '../../src/core/state';
+import { type DataLoss } from '../../src/core/state';
 import { Archiver } from '../../src/instance/archive/archiver';
 import { InstanceMetrics } from '../../src/instance/instance-metrics';
-import { measuredLoop, measuredStore } from '../../src/operator/measured';
-import { metricsPort } from '../../src/operator/metrics-port';
+import { instrumentLoop, instrumentStore } from '../../src/operator/instrumentation';
+import { parseMetricsPort } from '../../src/operator/metrics-port';
 import { failureOf } from '../support/failure';
 import { MemoryStore } from '../support/memory-store';
 import { NOW_MS, running, switchover, withReport, withState } from '../support/world';
 
 const MEGABYTE = 1024 * 1024;
 
-const samplesOf = (situation: Situation): readonly Sample[] =>
-  clusterSamples(statusOf(viewOf(situation, situation.state!), decide(situation)));
+const samplesOf = (situation: ClusterSnapshot): readonly MetricSample[] =>
+  collectClusterSamples(
+    buildClusterStatus(buildClusterView(situation, situation.state!), decide(situation)),
+  );
 
 /** Returns the value of a series, or null if it is absent. The cluster label is implied. */
 function valueIn(
-  samples: readonly Sample[],
+  samples: readonly MetricSample[],
   name: string,
   labels: Readonly<Record<string, string>> = {},
 ): number | null {
@@ -77,7 +79,7 @@ const backup: Report['backups'][number] = {
   retention: null,
 };
 
-const loss: Loss = { term: 1, server: 'pg1', at: '', estimatedBytes: 40, measured: null };
+const loss: DataLoss = { term: 1, server: 'pg1', at: '', estimatedBytes: 40, measured: null };
 const lastChange = { kind: 'failover', from: 'pg2', to: 'pg1', lostBytes: 40 } as const;
 const at = '2026-01-01T00:05:00.000Z';
 const lastDrill = {
@@ -89,8 +91,8 @@ describe('cluster metrics', () => {
   const pair = running();
   const rows: readonly {
     readonly name: string;
-    readonly of: Situation;
-    readonly metric: keyof typeof clusterFamilies;
+    readonly of: ClusterSnapshot;
+    readonly metric: keyof typeof clusterMetricFamilies;
     readonly labels?: Readonly<Record<string, string>>;
     readonly value: number | null;
   }[] = [
@@ -330,7 +332,7 @@ describe('cluster metrics', () => {
     const series = samples.map(({ name, labels }) => JSON.stringify([name, labels]));
     expect(new Set(series).size).to.equal(series.length);
     for (const { name, labels } of samples) {
-      const family = clusterFamilies[name as keyof typeof clusterFamilies];
+      const family = clusterMetricFamilies[name as keyof typeof clusterMetricFamilies];
       expect(Object.keys(labels), name).to.have.members([...family.labels]);
     }
   });
@@ -343,7 +345,7 @@ describe('cluster metrics', () => {
   });
 });
 
-function withLease(situation: Situation): Situation {
+function withLease(situation: ClusterSnapshot): ClusterSnapshot {
   const grants = [{ endsAtMs: NOW_MS + 3000, taskId: null }];
   const contract = { ttlMs: 5000, peers: ['pg2'] };
   const observation = { ...situation.observation, grants };
@@ -352,14 +354,14 @@ function withLease(situation: Situation): Situation {
 
 describe('instance metrics', () => {
   const running = { systemIdentifier: '7', timeline: 2, pendingRestart: [] };
-  const seen = (postgres: Report['postgres']): InstanceSeen => ({
+  const seen = (postgres: Report['postgres']): InstanceMetricsInput => ({
     report: { postgres, obeys: null, archive: null },
     isHealthy: true,
     leaseLeftMs: null,
     contactAgeMs: 250,
   });
   const value = (postgres: Report['postgres'], name: string): number | null =>
-    instanceSamples(seen(postgres)).find((each) => each.name === name)?.value ?? null;
+    collectInstanceSamples(seen(postgres)).find((each) => each.name === name)?.value ?? null;
   const standby: Report['postgres'] = {
     ...{ state: 'standby', ...running, upstreamLsn: null, receiver: null },
     receivedLsn: '1/10',
@@ -386,8 +388,8 @@ describe('instance metrics', () => {
 
 describe('the metrics registry', () => {
   it('reads its sources on each scrape and drops stale series', async () => {
-    let samples: readonly Sample[] = [];
-    const exposition = new Exposition({ cluster: 'orders' });
+    let samples: readonly MetricSample[] = [];
+    const exposition = new MetricsRegistry({ cluster: 'orders' });
     exposition.add({
       families: {
         some: gauge('Some.', 'server'),
@@ -412,14 +414,14 @@ describe('the metrics registry', () => {
   });
 
   it('does not use the global registry', async () => {
-    new Exposition().add({ families: { lonely: gauge('Lonely.') }, read: () => [] });
+    new MetricsRegistry().add({ families: { lonely: gauge('Lonely.') }, read: () => [] });
     expect(await register.metrics()).to.not.match(/lonely/);
   });
 });
 
 describe('the metrics server', () => {
   let server: Server;
-  const exposition = new Exposition();
+  const exposition = new MetricsRegistry();
   let isBroken = false;
   exposition.add({
     families: { some: gauge('Some.') },
@@ -466,7 +468,7 @@ describe('operator instrumentation', () => {
     const rounds: unknown[] = [];
     let nowMs = 0;
     let hasSteps = true;
-    const loop = measuredLoop(
+    const loop = instrumentLoop(
       {
         observe: () => {
           nowMs += 10;
@@ -499,7 +501,7 @@ describe('operator instrumentation', () => {
 
   it('counts store writes by record type and outcome', async () => {
     const writes: string[] = [];
-    const store = measuredStore(new MemoryStore(), {
+    const store = instrumentStore(new MemoryStore(), {
       written: (record, outcome) => writes.push(`${record} ${outcome}`),
     });
     const record = await store.create('pgswarm.leader', 1);
@@ -539,7 +541,7 @@ describe('instance manager instrumentation', () => {
   });
 
   it('counts successful and failed heartbeats', async () => {
-    const answer = {} as ControlAnswer;
+    const answer = {} as ControlResponse;
     expect(await metrics.timed(control(() => Promise.resolve(answer))).beat({} as Report)).to.equal(
       answer,
     );
@@ -572,12 +574,17 @@ describe('instance manager instrumentation', () => {
 
 describe("the operator's metrics port", () => {
   it('has a default and can be changed or disabled', () => {
-    expect([undefined, '', '9000', 'off'].map(metricsPort)).to.deep.equal([7701, 7701, 9000, null]);
+    expect([undefined, '', '9000', 'off'].map(parseMetricsPort)).to.deep.equal([
+      7701,
+      7701,
+      9000,
+      null,
+    ]);
   });
 
   for (const wrong of ['0', '70000', 'on', '77.5']) {
     it(`cannot be ${wrong}`, () => {
-      expect(() => metricsPort(wrong)).to.throw('PGSWARM_METRICS_PORT');
+      expect(() => parseMetricsPort(wrong)).to.throw('PGSWARM_METRICS_PORT');
     });
   }
 });

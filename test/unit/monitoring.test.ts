@@ -4,21 +4,27 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { load } from 'js-yaml';
 import { decide } from '../../src/core/decide';
-import { clusterFamilies } from '../../src/core/metrics/cluster';
-import { type Families } from '../../src/core/metrics/family';
-import { instanceEventFamilies, instanceFamilies } from '../../src/core/metrics/instance';
-import { operatorEventFamilies, operatorFamilies } from '../../src/core/metrics/operator';
-import { processFamilies } from '../../src/core/metrics/process';
-import { viewOf } from '../../src/core/situation';
-import { statusOf } from '../../src/core/status';
+import { clusterMetricFamilies } from '../../src/core/metrics/cluster';
+import { type MetricFamilies } from '../../src/core/metrics/family';
+import {
+  instanceEventMetricFamilies,
+  instanceMetricFamilies,
+} from '../../src/core/metrics/instance';
+import {
+  operatorEventMetricFamilies,
+  operatorMetricFamilies,
+} from '../../src/core/metrics/operator';
+import { processMetricFamilies } from '../../src/core/metrics/process';
+import { buildClusterView } from '../../src/core/situation';
+import { buildClusterStatus } from '../../src/core/status';
 import { alertRules, metricsNamedIn, readMonitoring } from '../support/monitoring';
 import { running } from '../support/world';
 
 const ROOT = join(__dirname, '../..');
 
-const families: Families = {
-  ...{ ...clusterFamilies, ...operatorFamilies, ...operatorEventFamilies },
-  ...{ ...instanceFamilies, ...instanceEventFamilies, ...processFamilies },
+const families: MetricFamilies = {
+  ...{ ...clusterMetricFamilies, ...operatorMetricFamilies, ...operatorEventMetricFamilies },
+  ...{ ...instanceMetricFamilies, ...instanceEventMetricFamilies, ...processMetricFamilies },
 };
 const names = Object.entries(families).flatMap(([name, { kind }]) =>
   kind === 'histogram' ? [`${name}_bucket`, `${name}_sum`, `${name}_count`] : [name],
@@ -64,7 +70,7 @@ describe('the monitoring files', () => {
 
   it('every condition has an alert and a runbook', () => {
     const pair = running();
-    const { conditions } = statusOf(viewOf(pair, pair.state!), decide(pair));
+    const { conditions } = buildClusterStatus(buildClusterView(pair, pair.state!), decide(pair));
     for (const { type } of conditions) {
       const pages = alertRules().filter(
         ({ annotations }) => annotations.runbook_url === `docs/runbooks/${type}.md`,

@@ -1,13 +1,13 @@
-import { type SlotSeen } from '../../src/adapters/postgres/observe';
+import { type PhysicalSlotInfo } from '../../src/adapters/postgres/observe';
 import { type LogicalSlotReport } from '../../src/core/postgres/logical-slots';
 import { expect } from 'chai';
 import { type PostgresReport, type Task, type Upstream } from '../../src/core/protocol';
-import { type RestoreWish } from '../../src/core/restore/task';
-import { isSuperseded, type Action } from '../../src/instance/next-action/action';
+import { type InPlaceRestoreRequest } from '../../src/core/restore/task';
+import { isActionSuperseded, type InstanceAction } from '../../src/instance/next-action/action';
 import { type LocalFacts } from '../../src/instance/next-action/facts';
 import { nextAction } from '../../src/instance/next-action/next-action';
-import { type Standing } from '../../src/instance/rejoin/ladder';
-import { NO_MARKS } from '../../src/instance/volume/volume';
+import { type UpstreamComparison } from '../../src/instance/rejoin/rejoin-method';
+import { EMPTY_VOLUME_MARKERS } from '../../src/instance/volume/volume';
 
 const UPSTREAM: Upstream = {
   server: 'pg2',
@@ -54,8 +54,8 @@ const runsWarm: PostgresReport = { ...runsStandby, isWarm: true };
 const nothing: PostgresReport = { state: 'stopped', control: null, standbySignal: false };
 
 const STREAMING = { status: 'streaming', host: 'pg2' };
-const DIVERGED: Standing = { kind: 'diverged', fork: { timeline: 1, endLsn: '0/60' } };
-const standing = (seen: Standing | null) => ({
+const DIVERGED: UpstreamComparison = { kind: 'diverged', fork: { timeline: 1, endLsn: '0/60' } };
+const standing = (seen: UpstreamComparison | null) => ({
   upstream: UPSTREAM,
   standing: seen,
   suspicion: null,
@@ -92,7 +92,7 @@ const SILENCE = { reason: 'NotAnswering', message: 'role "postgres" is not permi
 const facts = (changes: Partial<LocalFacts>): LocalFacts => ({
   task: null,
   term: 4,
-  marks: { ...NO_MARKS, primaryTerm: 4 },
+  marks: { ...EMPTY_VOLUME_MARKERS, primaryTerm: 4 },
   rejoin: null,
   volume: {
     kind: 'tagged',
@@ -129,12 +129,12 @@ const foreign = { volume: { kind: 'foreign', detail: 'not ours' }, postgres: not
 interface Row {
   readonly name: string;
   readonly facts: Partial<LocalFacts>;
-  readonly heldBack?: readonly Action['kind'][];
-  readonly action?: Action;
+  readonly heldBack?: readonly InstanceAction['kind'][];
+  readonly action?: InstanceAction;
   readonly problem?: string;
 }
 
-const order: RestoreWish = {
+const order: InPlaceRestoreRequest = {
   id: 'r1',
   target: { point: { kind: 'latest' }, isExclusive: false, timeline: 'latest', action: 'pause' },
   backup: null,
@@ -142,14 +142,14 @@ const order: RestoreWish = {
   at: '2026-01-01T00:00:00Z',
 };
 const restored: Task = { kind: 'restored', order };
-const withCopy = { ...NO_MARKS, primaryTerm: 4, restored: 'r1' };
+const withCopy = { ...EMPTY_VOLUME_MARKERS, primaryTerm: 4, restored: 'r1' };
 
 /** The failover slot of a logical subscriber that must wait for standby pg2. */
 const feed: LogicalSlotReport = {
   ...{ name: 'feed', failover: true, synced: false, usable: true, active: false },
   confirmedLsn: '0/90',
 };
-const slotOf = (name: string, lost = false): SlotSeen => ({
+const slotOf = (name: string, lost = false): PhysicalSlotInfo => ({
   ...{ name, lost, active: true, restartLsn: '0/90', keepsRows: false },
 });
 const awaiting = { slots: ['pgswarm_pg2'], subscribersAwait: ['pgswarm_pg2'] };
@@ -231,7 +231,7 @@ const rows: readonly Row[] = [
       task: { ...standby, upstream: { ...UPSTREAM, slot: null } },
       upstream: { ...UPSTREAM, slot: null },
       postgres: runsStandby,
-      marks: { ...NO_MARKS, primaryTerm: 4, hasOldCopy: true },
+      marks: { ...EMPTY_VOLUME_MARKERS, primaryTerm: 4, hasOldCopy: true },
     },
     action: { kind: 'settle' },
   },
@@ -594,7 +594,7 @@ const rows: readonly Row[] = [
   },
   {
     name: 'a partially rewound server is recloned without a comparison',
-    facts: { task: standby, marks: { ...NO_MARKS, isHalfRewound: true } },
+    facts: { task: standby, marks: { ...EMPTY_VOLUME_MARKERS, isHalfRewound: true } },
     action: {
       kind: 'reclone',
       upstream: UPSTREAM,
@@ -608,7 +608,7 @@ const rows: readonly Row[] = [
     facts: {
       task: { ...standby, recloneFor: 'r7' },
       postgres: { ...runsStandby, receiver: STREAMING },
-      marks: { ...NO_MARKS, reclonedFor: 'r6' },
+      marks: { ...EMPTY_VOLUME_MARKERS, reclonedFor: 'r6' },
     },
     action: {
       kind: 'reclone',
@@ -631,7 +631,7 @@ const rows: readonly Row[] = [
     facts: {
       task: { ...standby, recloneFor: 'r7' },
       postgres: { ...runsStandby, receiver: STREAMING },
-      marks: { ...NO_MARKS, reclonedFor: 'r7' },
+      marks: { ...EMPTY_VOLUME_MARKERS, reclonedFor: 'r7' },
     },
   },
   {
@@ -663,7 +663,7 @@ const rows: readonly Row[] = [
     facts: {
       task: standby,
       postgres: { ...runsStandby, receiver: STREAMING },
-      marks: { ...NO_MARKS, strayLsn: '0/60' },
+      marks: { ...EMPTY_VOLUME_MARKERS, strayLsn: '0/60' },
     },
     action: {
       kind: 'reclone',
@@ -674,15 +674,15 @@ const rows: readonly Row[] = [
   },
   {
     name: 'a standby that replayed stray WAL does not start without an assignment',
-    facts: { postgres: stopped(true), marks: { ...NO_MARKS, strayLsn: '0/60' } },
+    facts: { postgres: stopped(true), marks: { ...EMPTY_VOLUME_MARKERS, strayLsn: '0/60' } },
   },
   {
     name: 'a partially rewound server does not start without an assignment',
-    facts: { postgres: stopped(true), marks: { ...NO_MARKS, isHalfRewound: true } },
+    facts: { postgres: stopped(true), marks: { ...EMPTY_VOLUME_MARKERS, isHalfRewound: true } },
   },
   {
     name: 'a partially rewound server does not become primary',
-    facts: { task: primary(), marks: { ...NO_MARKS, isHalfRewound: true } },
+    facts: { task: primary(), marks: { ...EMPTY_VOLUME_MARKERS, isHalfRewound: true } },
     problem: 'RewindCutShort',
   },
   {
@@ -690,7 +690,7 @@ const rows: readonly Row[] = [
     facts: {
       task: standby,
       postgres: { ...runsStandby, receiver: STREAMING },
-      marks: { ...NO_MARKS, hasOldCopy: true },
+      marks: { ...EMPTY_VOLUME_MARKERS, hasOldCopy: true },
     },
   },
   {
@@ -698,7 +698,7 @@ const rows: readonly Row[] = [
     facts: {
       task: standby,
       postgres: { ...runsStandby, receiver: STREAMING, upstreamLsn: '0/A0' },
-      marks: { ...NO_MARKS, hasOldCopy: true },
+      marks: { ...EMPTY_VOLUME_MARKERS, hasOldCopy: true },
     },
     action: { kind: 'settle' },
   },
@@ -716,7 +716,7 @@ const rows: readonly Row[] = [
     facts: {
       task: primary(),
       postgres: runsPrimary,
-      marks: { ...NO_MARKS, primaryTerm: 4, hasOldCopy: true },
+      marks: { ...EMPTY_VOLUME_MARKERS, primaryTerm: 4, hasOldCopy: true },
     },
   },
   {
@@ -920,7 +920,7 @@ describe('the next action', () => {
 describe('an action in progress', () => {
   const cases: readonly {
     readonly name: string;
-    readonly action: Action;
+    readonly action: InstanceAction;
     readonly task: Task;
     readonly superseded: boolean;
   }[] = [
@@ -1029,7 +1029,7 @@ describe('an action in progress', () => {
   ];
   for (const { name, action, task, superseded } of cases) {
     it(name, () => {
-      expect(isSuperseded(action, task)).to.equal(superseded);
+      expect(isActionSuperseded(action, task)).to.equal(superseded);
     });
   }
 });

@@ -1,13 +1,13 @@
 import { expect } from 'chai';
 import { resolveNode } from '../../src/core/swarm/nodes';
-import { type NodeSeen } from '../../src/core/observation';
+import { type ObservedNode } from '../../src/core/observation';
 import { type NodeSelector } from '../../src/core/spec/spec';
 import { node } from '../support/swarm-objects';
 
 interface Row {
   readonly name: string;
   readonly selector: NodeSelector;
-  readonly nodes: readonly NodeSeen[];
+  readonly nodes: readonly ObservedNode[];
   readonly id?: string;
   readonly problem?: RegExp;
 }

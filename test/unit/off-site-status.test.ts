@@ -2,14 +2,14 @@
 import { expect } from 'chai';
 import { formatLsn } from '../../src/core/postgres/lsn';
 import { type Report } from '../../src/core/protocol';
-import { remoteCopier, uploadContext } from '../../src/core/remote/copier';
-import { newestCovered, withSample } from '../../src/core/remote/positions';
+import { chooseOffSiteUploader, uploadContext } from '../../src/core/remote/uploader';
+import { newestRecoverablePosition, addPositionSample } from '../../src/core/remote/positions';
 import { type StoreReport, type TimedPosition } from '../../src/core/remote/report';
-import { offSiteStatus, offSiteTrouble } from '../../src/core/remote/status';
+import { offSiteStatus, findOffSiteProblem } from '../../src/core/remote/status';
 import { offSiteSummary } from '../../src/core/remote/summary';
-import { NO_TIME, type TrialResult } from '../../src/core/restore/trial';
-import { viewOf, type View } from '../../src/core/situation';
-import { trialEnded } from '../../src/core/transitions/backups';
+import { ZERO_DURATIONS, type ScratchRestoreResult } from '../../src/core/restore/scratch-restore';
+import { buildClusterView, type ClusterView } from '../../src/core/situation';
+import { recordScratchRestoreResult } from '../../src/core/transitions/backups';
 import { running, withReport, withSpec } from '../support/world';
 
 describe('the off-site status', () => {
@@ -20,8 +20,8 @@ describe('the off-site status', () => {
   } as const;
   const cluster = { ...running({ archive }), now: '2026-11-21T12:00:00.000Z' };
   const COUNTS = { waiting: 0, behindMs: null, backups: 1, problem: null };
-  const viewWith = (report: Partial<Report> | null, situation = cluster): View =>
-    viewOf(withReport(situation, 'pg2', report), cluster.state!);
+  const viewWith = (report: Partial<Report> | null, situation = cluster): ClusterView =>
+    buildClusterView(withReport(situation, 'pg2', report), cluster.state!);
   const listed = (changes: Partial<StoreReport>): Partial<Report> => ({
     workers: [],
     remote: {
@@ -40,7 +40,7 @@ describe('the off-site status', () => {
 
   it('shows the recovery point of a current copy', () => {
     const view = viewWith(listed({ oldKeyItems: 0 }));
-    expect(offSiteTrouble(view)).to.equal(null);
+    expect(findOffSiteProblem(view)).to.equal(null);
     expect(offSiteSummary(offSiteStatus(view).offSite!)).to.equal(
       'restorable up to 2026-11-21T11:59:52Z (1 backup, uploader pg2); the old encryption key is no longer needed',
     );
@@ -53,22 +53,27 @@ describe('the off-site status', () => {
       at: cluster.now,
       backup: null,
       restoredTo: null,
-      durations: NO_TIME,
+      durations: ZERO_DURATIONS,
       problem: null,
     };
     const passed = { ...local, isRemote: true } as const;
-    const failed = (reason: string): TrialResult => ({
+    const failed = (reason: string): ScratchRestoreResult => ({
       ...passed,
       problem: { reason, message: 'failed' },
     });
     const damage = { parts: ['a/0'], count: 1, message: 'off-site object x is damaged' };
     const damaged = { ...failed('RestoreIncomplete'), damage };
-    const viewAfter = (results: TrialResult[], checkedDrill: string): View =>
-      viewOf(
+    const viewAfter = (results: ScratchRestoreResult[], checkedDrill: string): ClusterView =>
+      buildClusterView(
         withReport(cluster, 'pg2', listed({ checkedDrill })),
-        results.reduce(trialEnded, cluster.state!),
+        results.reduce(recordScratchRestoreResult, cluster.state!),
       );
-    const cases: [title: string, results: TrialResult[], checked: string, reason?: string][] = [
+    const cases: [
+      title: string,
+      results: ScratchRestoreResult[],
+      checked: string,
+      reason?: string,
+    ][] = [
       ['unchecked damage', [damaged, local], 'd0', 'RemoteDamaged'],
       ['repaired damage', [damaged], 'd1'],
       [
@@ -89,7 +94,7 @@ describe('the off-site status', () => {
     for (const [title, results, checked, reason] of cases) {
       it(`reports ${reason ?? 'no problem'} given ${title}`, () => {
         const view = viewAfter(results, checked);
-        expect(offSiteTrouble(view)?.reason).to.equal(reason);
+        expect(findOffSiteProblem(view)?.reason).to.equal(reason);
         expect(offSiteStatus(view).offSite?.restorableUntil === null).to.equal(
           reason !== undefined,
         );
@@ -108,7 +113,7 @@ describe('the off-site status', () => {
     const uploaderWith = (forMs: number, behindMs = 0): string | null => {
       const failure = { reason: 'ArchiveFailed', message: 'denied', file: '', forMs };
       const idle = { last: null, waiting: 0, pausedLeftMs: null, room: null, window: null };
-      return remoteCopier(viewWith({ archive: { ...idle, failure, behindMs } }));
+      return chooseOffSiteUploader(viewWith({ archive: { ...idle, failure, behindMs } }));
     };
     expect([uploaderWith(1000), uploaderWith(30_000), uploaderWith(0, 60_000)]).to.deep.equal([
       'pg2',
@@ -126,7 +131,7 @@ describe('the off-site status', () => {
   for (const [reason, report] of Object.entries(unverified)) {
     it(`reports no recovery point with reason ${reason}`, () => {
       const view = viewWith(report);
-      expect(offSiteTrouble(view)?.reason).to.equal(reason);
+      expect(findOffSiteProblem(view)?.reason).to.equal(reason);
       expect(offSiteStatus(view).offSite).to.include({
         restorableUntil: null,
         oldKeysNeeded: null,
@@ -136,7 +141,7 @@ describe('the off-site status', () => {
 
   it('reports an old recovery point even if no file is waiting', () => {
     const view = viewWith(listed({ restorableUntil: '2026-11-21T11:58:00.000Z' }));
-    expect(offSiteTrouble(view)?.reason).to.equal('FarBehind');
+    expect(findOffSiteProblem(view)?.reason).to.equal('FarBehind');
   });
 
   it('needs the old key until every server has the new secret', () => {
@@ -151,7 +156,7 @@ describe('the off-site status', () => {
   it("dates the primary's position by its report, and omits a stale one", () => {
     const after = (ms: number): TimedPosition | null => {
       const situation = { ...withReport(cluster, 'pg1', {}), nowMs: cluster.nowMs + ms };
-      return uploadContext(viewOf(situation, cluster.state!)).primary;
+      return uploadContext(buildClusterView(situation, cluster.state!)).primary;
     };
     expect([after(2000)?.at, after(4000)]).to.deep.equal(['2026-11-21T11:59:53.000Z', null]);
   });
@@ -161,15 +166,15 @@ describe('the off-site status', () => {
     let samples: readonly TimedPosition[] = [];
     for (let second = 0; second < 1000; second += 1) {
       const sample = { timeline: 1, lsn: formatLsn(BigInt(second)), at: String(second) };
-      samples = withSample(samples, sample, newestCovered(samples, reach));
+      samples = addPositionSample(samples, sample, newestRecoverablePosition(samples, reach));
     }
-    expect(newestCovered(samples, reach)?.at).to.equal('7');
+    expect(newestRecoverablePosition(samples, reach)?.at).to.equal('7');
     expect(samples.length).to.be.at.most(256);
   });
 
   it('ignores positions that a failover abandoned', () => {
     const lineage = { timeline: 2, history: [{ timeline: 1, endLsn: '0/5' }] };
     const samples = [{ timeline: 1, lsn: '0/6', at: 'lost' }];
-    expect(newestCovered(samples, { lineage, lsn: '0/9' })).to.equal(null);
+    expect(newestRecoverablePosition(samples, { lineage, lsn: '0/9' })).to.equal(null);
   });
 });

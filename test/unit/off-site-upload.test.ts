@@ -3,14 +3,14 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
 import { expect } from 'chai';
-import { Remote } from '../../src/adapters/remote/remote';
-import { seal, unseal } from '../../src/adapters/remote/sealing';
-import { messageOf } from '../../src/core/errors';
+import { OffSiteRepository } from '../../src/adapters/remote/off-site-repository';
+import { encryptPart, decryptPart } from '../../src/adapters/remote/encryption';
+import { errorMessage } from '../../src/core/errors';
 import { damageReport } from '../../src/core/remote/damage';
-import { parsePart, PART_BYTES } from '../../src/core/remote/parts';
+import { parsePartName, PART_BYTES } from '../../src/core/remote/parts';
 import { CONCURRENT_PARTS } from '../../src/instance/remote/item-writer';
-import { LongTransfer } from '../../src/instance/remote/pacing';
-import { partsOf, StoreReader } from '../../src/instance/restore/store-reader';
+import { LongRunningTransfer } from '../../src/instance/remote/pacing';
+import { listItemParts, StoreReader } from '../../src/instance/restore/store-reader';
 import { BASE, lsnAt, MemoryObjects, Uploader } from '../support/off-site-uploader';
 
 const KEY = randomBytes(32);
@@ -26,11 +26,11 @@ describe('off-site uploads', () => {
 
   /** The decrypted content of every complete item, as a restore reads it. */
   const contents = async (...keys: Buffer[]): Promise<Record<string, string>> => {
-    const remote = new Remote(store, keys);
+    const remote = new OffSiteRepository(store, keys);
     const found: Record<string, string> = {};
     for (const [item, seen] of await remote.items(BASE, signal)) {
       if (seen.whole === null || item.startsWith('owner/')) continue;
-      const parts = partsOf(item, seen.whole).map(
+      const parts = listItemParts(item, seen.whole).map(
         async (part) => await remote.getPart(BASE, part, signal),
       );
       found[item] = Buffer.concat(await Promise.all(parts)).toString('latin1');
@@ -40,7 +40,7 @@ describe('off-site uploads', () => {
   const openWal = (key = KEY): string =>
     store
       .names(/\/open\//)
-      .map((name) => gunzipSync(unseal([key], name, store.objects.get(name)!)).toString())
+      .map((name) => gunzipSync(decryptPart([key], name, store.objects.get(name)!)).toString())
       .join('');
   const hasBackup = async (id: string, data: Buffer): Promise<boolean> =>
     (await contents(KEY))[`backups/${id}`]?.includes(data.toString('latin1')) === true;
@@ -56,7 +56,10 @@ describe('off-site uploads', () => {
     for (const [name, sealed] of [...store.objects]) {
       const legacy = name.replace(/\/\w{8}(\w{8}\/\d{6}(\.end)?)$/, '/00000000$1');
       store.objects.delete(name);
-      store.objects.set(legacy, seal(keyFor(name), legacy, unseal([KEY], name, sealed)));
+      store.objects.set(
+        legacy,
+        encryptPart(keyFor(name), legacy, decryptPart([KEY], name, sealed)),
+      );
     }
     store.requests.length = 0;
   };
@@ -100,7 +103,10 @@ describe('off-site uploads', () => {
       return name.slice(BASE.length + 1);
     };
     const reportByDrill = (name: string): void => {
-      server.drill = { id: 'd1', parts: damageReport(new Map([[name, parsePart(name)!]])).parts };
+      server.drill = {
+        id: 'd1',
+        parts: damageReport(new Map([[name, parsePartName(name)!]])).parts,
+      };
     };
     const changes = {
       empty: () => Buffer.alloc(0),
@@ -123,7 +129,7 @@ describe('off-site uploads', () => {
           expect(report.store?.obstacle?.message).to.include(name);
           store.refuse('remove');
           await server.untilCurrent();
-          const remote = new Remote(store, [KEY]);
+          const remote = new OffSiteRepository(store, [KEY]);
           const reader = (
             await StoreReader.openAll({
               remote,
@@ -132,7 +138,7 @@ describe('off-site uploads', () => {
               signal,
             })
           )[0]!;
-          const { item } = parsePart(name)!;
+          const { item } = parsePartName(name)!;
           let restored = '';
           await reader.withRun(item, async (run) => {
             for await (const bytes of reader.read(item, run)) restored += bytes.toString('latin1');
@@ -150,7 +156,7 @@ describe('off-site uploads', () => {
         const before = await contents(KEY);
         server.stop();
         const object = store.names(/wal\/0/)[0]!;
-        const name = damage(/wal\/0/, () => seal(KEY, object, Buffer.from(content)));
+        const name = damage(/wal\/0/, () => encryptPart(KEY, object, Buffer.from(content)));
         if (content !== '') reportByDrill(name);
         server.start(store, [KEY]);
         await server.until(() => !store.objects.has(object));
@@ -166,7 +172,7 @@ describe('off-site uploads', () => {
       expect((await server.untilListed()).store?.obstacle?.message).to.include(name);
       server.append(2, 'two');
       await server.untilCurrent();
-      expect(store.names(/replaced/).join()).to.include(`-${parsePart(name)!.run}-6/`);
+      expect(store.names(/replaced/).join()).to.include(`-${parsePartName(name)!.run}-6/`);
       store.heal();
       await server.completeSegment(2);
       await server.until(() => store.names(/open|replaced/).length === 0);
@@ -499,7 +505,7 @@ describe('a long off-site transfer', () => {
   it('succeeds while data is stored, and reports a later failure in the next run', async () => {
     let stored: (() => void) | undefined;
     let fail: ((error: Error) => void) | undefined;
-    const transfer = new LongTransfer(async (run) => {
+    const transfer = new LongRunningTransfer(async (run) => {
       stored = run.stored;
       await new Promise((_, reject) => (fail = reject));
     }, 0);
@@ -508,6 +514,6 @@ describe('a long off-site transfer', () => {
     stored!();
     await first;
     fail!(new Error('connection reset'));
-    expect(await transfer.run(work).catch(messageOf)).to.equal('connection reset');
+    expect(await transfer.run(work).catch(errorMessage)).to.equal('connection reset');
   });
 });

@@ -4,7 +4,7 @@
  */
 import { expect } from 'chai';
 import sinon from 'sinon';
-import { type Resolve } from '../../src/adapters/control/name-server';
+import { type HostResolver } from '../../src/adapters/control/dns';
 import { OperatorDirectory } from '../../src/adapters/control/operator-directory';
 
 describe('the operator directory', () => {
@@ -14,7 +14,7 @@ describe('the operator directory', () => {
   it('finds new addresses after a lookup hangs', async () => {
     const clock = sandbox.useFakeTimers();
     const answers: (readonly string[] | 'never')[] = [['10.0.0.1'], 'never', ['10.0.0.2']];
-    const resolve: Resolve = () => {
+    const resolve: HostResolver = () => {
       const answer = answers.shift() ?? [];
       return answer === 'never' ? new Promise(() => undefined) : Promise.resolve(answer);
     };

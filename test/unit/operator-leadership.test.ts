@@ -5,12 +5,12 @@ import { OperatingError } from '../../src/core/errors';
 import { LEADER_RECORD } from '../../src/core/names';
 import { type Store } from '../../src/core/ports';
 import { type LeaderRecord } from '../../src/core/failover/leadership';
-import { Leadership } from '../../src/operator/leadership';
+import { LeaderElection } from '../../src/operator/leadership';
 import { MemoryStore, through, type Connection } from '../support/memory-store';
 
 /** An operator with its own store connection and a log of its leadership callbacks. */
 interface Operator {
-  readonly leadership: Leadership;
+  readonly leadership: LeaderElection;
   readonly connection: Connection;
   readonly told: string[];
   /** Whether the predecessor's leases had expired, for each takeover. */
@@ -41,7 +41,7 @@ describe('operator leadership', () => {
     const connection: Connection = { state: 'open' };
     const told: string[] = [];
     const areLeasesOver: boolean[] = [];
-    const leadership = new Leadership({
+    const leadership = new LeaderElection({
       store: own ?? through(store, connection),
       clock: { monotonicMs: () => performance.now(), now: () => new Date(0) },
       log: createLogger({ silent: true }),

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { overviewChange, summaryOf, type Overview } from '../../src/core/overview';
+import { diffOverview, buildClusterSummary, type Overview } from '../../src/core/overview';
 import { detail, overviewOf } from '../page/sample';
 
 const NOW = Date.parse('2026-01-01T12:00:00.000Z');
@@ -17,20 +17,17 @@ describe('an overview update for the web page', () => {
 
   it('contains the complete overview initially', () => {
     const overview = overviewOf(detail(NOW), NOW);
-    expect(overviewChange(null, overview)).to.deep.equal(overview);
+    expect(diffOverview(null, overview)).to.deep.equal(overview);
   });
 
   it('contains only the time if nothing has changed', () => {
-    const change = overviewChange(
-      overviewOf(detail(NOW), NOW),
-      overviewOf(detail(NOW), NOW + 1000),
-    );
+    const change = diffOverview(overviewOf(detail(NOW), NOW), overviewOf(detail(NOW), NOW + 1000));
     expect(change).to.deep.equal({ at: '2026-01-01T12:00:01.000Z', parts: {} });
   });
 
   it('contains only the changed fields of a cluster', () => {
     const lease = { ttlMs: 5000, leftMs: 100, peers: [] };
-    const change = overviewChange(
+    const change = diffOverview(
       overviewOf(detail(NOW), NOW),
       overviewOf(detail(NOW, { lease }), NOW),
     );
@@ -41,7 +38,7 @@ describe('an overview update for the web page', () => {
   it('removes an optional field that is no longer present', () => {
     const before = overviewOf(detail(NOW, { swarmLead: 'n1' }), NOW);
     const after = overviewOf(detail(NOW), NOW);
-    const update = JSON.parse(JSON.stringify(overviewChange(before, after))) as object;
+    const update = JSON.parse(JSON.stringify(diffOverview(before, after))) as object;
     expect(applyChange(before, update)).to.deep.equal(after);
   });
 
@@ -58,13 +55,13 @@ describe('an overview update for the web page', () => {
   for (const [index, [name, after]] of journey.entries()) {
     it(`takes the page from ${journey.at(index - 1)?.[0] ?? ''} to ${name}`, () => {
       const before = journey.at(index - 1)?.[1] ?? none;
-      expect(applyChange(before, overviewChange(before, after))).to.deep.equal(after);
+      expect(applyChange(before, diffOverview(before, after))).to.deep.equal(after);
     });
   }
 
   it('summarizes a cluster even if it has not been observed yet', () => {
-    expect(summaryOf('orders', null)).to.include({ name: 'orders', phase: 'Creating' });
-    const summary = summaryOf('orders', detail(NOW));
+    expect(buildClusterSummary('orders', null)).to.include({ name: 'orders', phase: 'Creating' });
+    const summary = buildClusterSummary('orders', detail(NOW));
     expect(summary.servers.map(({ name }) => name)).to.deep.equal(['pg1', 'pg2', 'pg3']);
     expect(summary.troubles).to.deep.equal([]);
   });

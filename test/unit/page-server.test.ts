@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { createLogger } from 'winston';
 import { derivePageToken } from '../../src/adapters/keys';
-import { Sessions } from '../../src/adapters/page/session';
+import { PageSessions } from '../../src/adapters/page/session';
 import { servePage as servePageOn } from '../../src/operator/page';
 import { servePage, stopServing, TOKEN, type ServedPage } from '../page/browser';
 import { detail, overviewOf } from '../page/sample';
@@ -76,7 +76,7 @@ describe('the web page server', () => {
       `${name}=${later}.${signature}`,
       `${name}=${ends}.${'0'.repeat(64)}`,
       `${name}=`,
-      new Sessions('another token').begin(NOW, false).split(';')[0] ?? '',
+      new PageSessions('another token').begin(NOW, false).split(';')[0] ?? '',
     ]) {
       expect((await get('/', forged)).status, forged).to.equal(401);
     }

@@ -12,8 +12,8 @@ import {
   type ArchivePort,
   type BackupsPort,
 } from '../../src/adapters/control/peer-server';
-import { type ArchiveHoldings } from '../../src/core/protocol';
-import { messageOf } from '../../src/core/errors';
+import { type ArchivedWalInventory } from '../../src/core/protocol';
+import { errorMessage } from '../../src/core/errors';
 
 const key = Buffer.alloc(32, 1);
 const NO_BACKUPS: BackupsPort = {
@@ -24,7 +24,7 @@ const NO_BACKUPS: BackupsPort = {
 const stored = '000000010000000000000003-0123456789abcdef0123456789abcdef.zst';
 const bytes = Buffer.alloc(1024 * 1024, 'wal');
 const wanted = { file: '000000010000000000000003', systemIdentifier: '7' };
-const holdings: ArchiveHoldings = { systemIdentifier: '7', ranges: [], histories: {} };
+const holdings: ArchivedWalInventory = { systemIdentifier: '7', ranges: [], histories: {} };
 
 const whole: ArchivePort = {
   holdings: () => holdings,
@@ -85,8 +85,8 @@ describe('the peer archive client', () => {
 
   it("lists a peer's archive", async () => {
     await peer(whole);
-    expect(await client.holdingsOf('pg2')).to.deep.equal(holdings);
-    expect(await client.holdingsOf('pg3').catch((error: unknown) => error)).to.include({
+    expect(await client.listArchive('pg2')).to.deep.equal(holdings);
+    expect(await client.listArchive('pg3').catch((error: unknown) => error)).to.include({
       code: 'PeerUnknown',
     });
   });
@@ -97,7 +97,7 @@ describe('the peer archive client', () => {
     client.prepare(['pg2']);
     await new Promise(setImmediate);
     address = '127.0.0.1';
-    expect(await client.holdingsOf('pg2')).to.deep.equal(holdings);
+    expect(await client.listArchive('pg2')).to.deep.equal(holdings);
   });
 
   it('returns a file with the stored name that contains its hash', async () => {
@@ -134,7 +134,7 @@ describe('the peer archive client', () => {
   it('gets no data from a peer with a different key', async () => {
     await peer(whole, Buffer.alloc(32, 2));
     expect(await open()).to.equal('unreachable');
-    expect(await client.holdingsOf('pg2').catch(messageOf)).to.include(
+    expect(await client.listArchive('pg2').catch(errorMessage)).to.include(
       'could not list the archive of pg2',
     );
   });

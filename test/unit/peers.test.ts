@@ -7,7 +7,7 @@ import { createLogger } from 'winston';
 import {
   PEER_TIMEOUT_MS,
   PeerClient,
-  type PeerRound,
+  type PromiseRoundResult,
 } from '../../src/adapters/control/peer-client';
 import {
   createPeerServer,
@@ -15,8 +15,8 @@ import {
   type ArchivePort,
   type BackupsPort,
 } from '../../src/adapters/control/peer-server';
-import { SignedExchange } from '../../src/adapters/control/signed-exchange';
-import { type PromiseAnswer, type PromiseRequest } from '../../src/core/protocol';
+import { SignedHttpClient } from '../../src/adapters/control/signed-client';
+import { type PromiseResponse, type PromiseRequest } from '../../src/core/protocol';
 import { expectQuick, msOf } from '../support/quick';
 
 const key = Buffer.alloc(32, 1);
@@ -25,9 +25,9 @@ const next = otherKey;
 const log = createLogger({ silent: true });
 
 const question = { cluster: 'orders', from: 'pg1', term: 4, forMs: 5000 };
-const promised: PromiseAnswer = { promised: true };
-const refused: PromiseAnswer = { promised: false, because: 'pg3 answers a roll call' };
-const all: PeerRound = { isPromised: true, refusals: [] };
+const promised: PromiseResponse = { promised: true };
+const refused: PromiseResponse = { promised: false, because: 'pg3 answers a roll call' };
+const all: PromiseRoundResult = { isPromised: true, refusals: [] };
 const NO_BACKUPS: BackupsPort = {
   ids: () => [],
   files: () => Promise.reject(new Error('none')),
@@ -68,7 +68,7 @@ describe('requesting promises from peers', () => {
   }
 
   interface Peer {
-    readonly answer?: PromiseAnswer;
+    readonly answer?: PromiseResponse;
     readonly with?: Buffer;
   }
   const peer = (
@@ -115,10 +115,11 @@ describe('requesting promises from peers', () => {
     return client;
   }
 
-  const ask = (...peers: readonly string[]): Promise<PeerRound> => client.askPeers(question, peers);
-  const askBut = (maySkip: number, ...peers: readonly string[]): Promise<PeerRound> =>
-    client.askPeers(question, peers, maySkip);
-  const becauseOf = (round: PeerRound): readonly string[] =>
+  const ask = (...peers: readonly string[]): Promise<PromiseRoundResult> =>
+    client.requestPromises(question, peers);
+  const askBut = (maySkip: number, ...peers: readonly string[]): Promise<PromiseRoundResult> =>
+    client.requestPromises(question, peers, maySkip);
+  const becauseOf = (round: PromiseRoundResult): readonly string[] =>
     round.refusals.map(({ because }) => because);
 
   it('succeeds if all peers promise', async () => {
@@ -397,7 +398,7 @@ describe('requesting promises from peers', () => {
         const server = createPeerServer(ports);
         server.on('request', ({ socket }) => (isEncrypted = socket instanceof TLSSocket));
         await listen(server, '127.0.0.2');
-        const exchange = new SignedExchange('orders', ours);
+        const exchange = new SignedHttpClient('orders', ours);
         const body = JSON.stringify({ ...question, to: 'pg2' });
         for (let count = 0; count < 2; count += 1) {
           const answer = await exchange.ask(
@@ -416,7 +417,7 @@ describe('requesting promises from peers', () => {
       own: Buffer,
       { path, body }: { readonly path: string; readonly body: unknown },
     ): Promise<{ readonly status: number; readonly body: string }> {
-      const exchange = new SignedExchange(cluster, own);
+      const exchange = new SignedHttpClient(cluster, own);
       const text = JSON.stringify(body);
       return await exchange
         .ask({ host: '127.0.0.2', port }, { path, body: text, timeoutMs: 2000 })

@@ -1,16 +1,16 @@
 import { expect } from 'chai';
-import { type NodeSeen } from '../../src/core/observation';
-import { betterPlace, stillness } from '../../src/core/failover/placement';
+import { type ObservedNode } from '../../src/core/observation';
+import { findBetterLeaderNode, trackTopologyStability } from '../../src/core/failover/placement';
 import { empty } from '../support/world';
 
 const nodes = empty().observation.swarm!.nodes;
-const without = (hostname: string, change: Partial<NodeSeen>): readonly NodeSeen[] =>
+const without = (hostname: string, change: Partial<ObservedNode>): readonly ObservedNode[] =>
   nodes.map((node) => (node.hostname === hostname ? { ...node, ...change } : node));
 
 const rows: readonly {
   readonly name: string;
   readonly own?: string;
-  readonly nodes?: readonly NodeSeen[];
+  readonly nodes?: readonly ObservedNode[];
   readonly primaries: readonly string[];
   readonly better: string | null;
 }[] = [
@@ -48,7 +48,7 @@ const rows: readonly {
 describe('the leading operator', () => {
   for (const { name, own = 'n1', nodes: seen = nodes, primaries, better } of rows) {
     it(`${better === null ? 'stays' : `moves to ${better}`} when ${name}`, () => {
-      expect(betterPlace(own, seen, new Set(primaries))).to.equal(better);
+      expect(findBetterLeaderNode(own, seen, new Set(primaries))).to.equal(better);
     });
   }
 });
@@ -56,12 +56,12 @@ describe('the leading operator', () => {
 describe('topology stability', () => {
   /** A node that has just returned may have a standby that is still starting. */
   it('resets when a server or node joins or leaves, and during a role change', () => {
-    let seen = stillness(null, 'pg1 pg2', 0);
-    seen = stillness(seen, 'pg1 pg2', 20_000);
+    let seen = trackTopologyStability(null, 'pg1 pg2', 0);
+    seen = trackTopologyStability(seen, 'pg1 pg2', 20_000);
     expect(seen?.sinceMs).to.equal(0);
-    seen = stillness(seen, 'pg1', 30_000);
-    seen = stillness(seen, 'pg1 pg2', 40_000);
+    seen = trackTopologyStability(seen, 'pg1', 30_000);
+    seen = trackTopologyStability(seen, 'pg1 pg2', 40_000);
     expect(seen?.sinceMs).to.equal(40_000);
-    expect(stillness(seen, null, 50_000)).to.equal(null);
+    expect(trackTopologyStability(seen, null, 50_000)).to.equal(null);
   });
 });

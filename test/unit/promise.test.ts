@@ -2,10 +2,10 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { TTL_MAX_MS } from '../../src/core/failover/lease';
 import {
-  answerPromise,
-  promisedUntil,
+  answerPromiseRequest,
+  extendPromiseDeadline,
   promiseLeftMs,
-  type PromisingSelf,
+  type PromiseResponderState,
 } from '../../src/core/failover/promise';
 import { type PromiseRequest } from '../../src/core/protocol';
 
@@ -16,7 +16,7 @@ const request: PromiseRequest = {
   term: 4,
   forMs: 5000,
 };
-const standby: PromisingSelf = {
+const standby: PromiseResponderState = {
   cluster: 'orders',
   server: 'pg2',
   term: 4,
@@ -27,7 +27,7 @@ const standby: PromisingSelf = {
 describe('a promise', () => {
   const given: readonly {
     readonly name: string;
-    readonly self?: Partial<PromisingSelf>;
+    readonly self?: Partial<PromiseResponderState>;
     readonly asked?: Partial<PromiseRequest>;
   }[] = [
     { name: 'a standby of the same term' },
@@ -38,14 +38,14 @@ describe('a promise', () => {
   ];
   for (const { name, self, asked } of given) {
     it(`is given by ${name}`, () => {
-      const answer = answerPromise({ ...request, ...asked }, { ...standby, ...self });
+      const answer = answerPromiseRequest({ ...request, ...asked }, { ...standby, ...self });
       expect(answer).to.deep.equal({ promised: true });
     });
   }
 
   const refused: readonly {
     readonly because: string;
-    readonly self?: Partial<PromisingSelf>;
+    readonly self?: Partial<PromiseResponderState>;
     readonly asked?: Partial<PromiseRequest>;
   }[] = [
     {
@@ -75,13 +75,13 @@ describe('a promise', () => {
   ];
   for (const { because, self, asked } of refused) {
     it(`is refused: ${because}`, () => {
-      const answer = answerPromise({ ...request, ...asked }, { ...standby, ...self });
+      const answer = answerPromiseRequest({ ...request, ...asked }, { ...standby, ...self });
       expect(answer).to.deep.equal({ promised: false, because });
     });
   }
 
   it('prevents promotion exactly until it expires', () => {
-    const untilMs = promisedUntil(null, 10_000, 5000);
+    const untilMs = extendPromiseDeadline(null, 10_000, 5000);
     const leftAt = (nowMs: number) => promiseLeftMs(untilMs, 0, 5000, nowMs);
     expect([10_000, 14_999.5, 15_000].map(leftAt)).to.deep.equal([5000, 1, null]);
   });
@@ -100,7 +100,7 @@ describe('a promise', () => {
       const ends: number[] = [ttlMs];
       for (const { afterMs, forMs } of asked) {
         nowMs += afterMs;
-        untilMs = promisedUntil(untilMs, nowMs, forMs);
+        untilMs = extendPromiseDeadline(untilMs, nowMs, forMs);
         ends.push(nowMs + forMs);
         const leftMs = promiseLeftMs(untilMs, 0, ttlMs, nowMs) ?? 0;
         expect(nowMs + leftMs).to.equal(Math.max(...ends));

@@ -5,11 +5,12 @@ import {
   formatSize,
   parseDuration,
   parseSize,
-  type Parsed,
+  type ParsedQuantity,
 } from '../../src/core/spec/quantities';
 
-const valueOf = (parsed: Parsed): number | null => (parsed.kind === 'value' ? parsed.value : null);
-const messageOf = (parsed: Parsed): string | null =>
+const valueOf = (parsed: ParsedQuantity): number | null =>
+  parsed.kind === 'value' ? parsed.value : null;
+const messageOf = (parsed: ParsedQuantity): string | null =>
   parsed.kind === 'problem' ? parsed.message : null;
 
 describe('quantities', () => {

@@ -1,17 +1,22 @@
 import { gunzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import { decide } from '../../src/core/decide';
-import { emptyMemory, observationOf, observe, type Memory } from '../../src/core/memory/memory';
-import { isSame, replay, type Recording } from '../../src/core/memory/recording';
-import { Recorder } from '../../src/operator/cluster/recorder';
+import {
+  emptyMemory,
+  buildObservation,
+  applyMemoryEvent,
+  type ClusterMemoryState,
+} from '../../src/core/memory/memory';
+import { matchesRecordedDecision, replay, type Recording } from '../../src/core/memory/recording';
+import { DecisionRecorder } from '../../src/operator/cluster/recorder';
 import { running, withSpec } from '../support/world';
 
 const pair = running();
 
 /** A leading operator that receives both servers' reports and decides once per second. */
 class Leader {
-  readonly recorder = new Recorder();
-  memory: Memory = emptyMemory(0);
+  readonly recorder = new DecisionRecorder();
+  memory: ClusterMemoryState = emptyMemory(0);
   #nowMs = 0;
 
   pass(seconds: number, record = pair.record): void {
@@ -23,15 +28,15 @@ class Leader {
       for (const { report } of Object.values(pair.observation.reports)) {
         this.note({ kind: 'report', report: { ...report, sequence } });
       }
-      const observation = observationOf(this.memory, this.#nowMs);
+      const observation = buildObservation(this.memory, this.#nowMs);
       const situation = { ...pair, record, observation, nowMs: this.#nowMs };
       this.recorder.decided(this.memory, decide(situation), situation);
     }
   }
 
-  note(event: Parameters<typeof observe>[1]): void {
+  note(event: Parameters<typeof applyMemoryEvent>[1]): void {
     this.recorder.noted(this.memory, event, this.#nowMs);
-    this.memory = observe(this.memory, event, this.#nowMs);
+    this.memory = applyMemoryEvent(this.memory, event, this.#nowMs);
   }
 
   async recordings(): Promise<readonly Recording[]> {
@@ -50,7 +55,7 @@ describe('the decision recorder', () => {
     leader.pass(600);
     const decisions = (await leader.recordings()).flatMap(replay);
     expect(decisions.map(({ rule }) => rule)).to.include('switchover-begin');
-    expect(decisions.filter((each) => !isSame(each))).to.deep.equal([]);
+    expect(decisions.filter((each) => !matchesRecordedDecision(each))).to.deep.equal([]);
     expect(decisions.length).to.be.below(30);
   });
 });

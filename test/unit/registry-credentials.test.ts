@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { registryAuth } from '../../src/adapters/registry-credentials';
-import { imageOfVersion, registryOf } from '../../src/core/swarm/image-name';
+import { imageForVersion, imageRegistry } from '../../src/core/swarm/image-name';
 import { failureOf } from '../support/failure';
 
 const basic = (text: string): string => Buffer.from(text).toString('base64');
@@ -100,7 +100,7 @@ describe('an image name', () => {
       'r.example.com/x',
       'host:5000/x:1',
     ];
-    expect(names.map(registryOf)).to.deep.equal([
+    expect(names.map(imageRegistry)).to.deep.equal([
       ...['docker.io', 'docker.io', 'localhost', 'r.example.com', 'host:5000'],
     ]);
   });
@@ -110,7 +110,7 @@ describe('an image name', () => {
       ...['r.example.com:5000/pgswarm:0.1.0@sha256:1', 'pgswarm:dev', 'r:5000/pgswarm'],
       ...['pgswarm:0.1.0-pg16', 'r/pgswarm:0.1.0-rc.1-pg17-postgis-3.5', 'pgswarm:0.1.0-rc.1'],
     ];
-    expect(names.map((name) => imageOfVersion(name, '0.2.0'))).to.deep.equal([
+    expect(names.map((name) => imageForVersion(name, '0.2.0'))).to.deep.equal([
       ...['r.example.com:5000/pgswarm:0.2.0', 'pgswarm:dev', 'r:5000/pgswarm'],
       ...['pgswarm:0.2.0-pg16', 'r/pgswarm:0.2.0-pg17-postgis-3.5', 'pgswarm:0.2.0'],
     ]);

@@ -1,23 +1,26 @@
 import { expect } from 'chai';
-import { withRecord, type WalBeyond } from '../../src/adapters/postgres/diverged-wal';
+import {
+  addRecordToSummary,
+  type DivergedWalSummary,
+} from '../../src/adapters/postgres/diverged-wal';
 import { parseRewindProgress } from '../../src/adapters/postgres/rewind';
 import {
-  beyondFork,
-  forkOf,
+  rangesAfterFork,
+  findForkPoint,
   historyFile,
   parseTimelineHistory,
-  type Fork,
-  type Lineage,
-  type Stretch,
+  type ForkPoint,
+  type TimelineLineage,
+  type TimelineRange,
 } from '../../src/core/replication/timelines';
-import { segmentsOf } from '../../src/core/archive/wal-files';
+import { listSegmentFiles } from '../../src/core/archive/wal-files';
 
 const SEGMENT_BYTES = 16 * 1024 * 1024;
 
 /**
  * Builds a timeline history. `[1, '0/100'], [2, '0/200'], 3` is timeline 3 with ancestors 1 and 2.
  */
-function lineage(...way: readonly (readonly [number, string] | number)[]): Lineage {
+function lineage(...way: readonly (readonly [number, string] | number)[]): TimelineLineage {
   const history = way.flatMap((each) =>
     typeof each === 'number' ? [] : [{ timeline: each[0], endLsn: each[1] }],
   );
@@ -55,10 +58,10 @@ describe('a timeline history file', () => {
 describe('the point at which two servers diverged', () => {
   const rows: readonly {
     readonly name: string;
-    readonly own: Lineage;
-    readonly upstream: Lineage;
-    readonly fork: Fork | 'endless' | 'unrelated';
-    readonly beyond?: readonly Stretch[];
+    readonly own: TimelineLineage;
+    readonly upstream: TimelineLineage;
+    readonly fork: ForkPoint | 'endless' | 'unrelated';
+    readonly beyond?: readonly TimelineRange[];
   }[] = [
     {
       name: 'both on the first timeline',
@@ -119,22 +122,25 @@ describe('the point at which two servers diverged', () => {
   ];
   for (const { name, own, upstream, fork, beyond } of rows) {
     it(name, () => {
-      expect(forkOf(own, upstream)).to.deep.equal(fork);
-      if (typeof fork === 'object') expect(beyondFork(own, fork)).to.deep.equal(beyond);
+      expect(findForkPoint(own, upstream)).to.deep.equal(fork);
+      if (typeof fork === 'object') expect(rangesAfterFork(own, fork)).to.deep.equal(beyond);
     });
   }
 });
 
 describe('parsing pg_waldump output', () => {
-  const stretch: Stretch = { timeline: 2, fromLsn: '0/3000060', endLsn: null };
+  const stretch: TimelineRange = { timeline: 2, fromLsn: '0/3000060', endLsn: null };
   const record = (manager: string, lsn: string, text: string): string =>
     `rmgr: ${manager} len (rec/tot):     34/    34, tx:        745, lsn: ${lsn}, ` +
     `prev 0/03000028, desc: ${text}`;
-  const read = (...lines: readonly string[]): WalBeyond =>
-    lines.reduce<WalBeyond>((before, line) => withRecord(before, line, stretch, SEGMENT_BYTES), {
-      ...{ isWhole: true, ends: [], commits: 0, prepared: 0 },
-      ...{ firstCommitAt: null, lastCommitAt: null },
-    });
+  const read = (...lines: readonly string[]): DivergedWalSummary =>
+    lines.reduce<DivergedWalSummary>(
+      (before, line) => addRecordToSummary(before, line, stretch, SEGMENT_BYTES),
+      {
+        ...{ isWhole: true, ends: [], commits: 0, prepared: 0 },
+        ...{ firstCommitAt: null, lastCommitAt: null },
+      },
+    );
 
   it('counts commits and records the first and last commit times', () => {
     const seen = read(
@@ -166,7 +172,7 @@ describe('parsing pg_waldump output', () => {
 describe('WAL segments', () => {
   it('cover a range, with the last segment partly used', () => {
     const range = { timeline: 10, fromLsn: '0/3FFFF00', endLsn: '0/5000028' };
-    expect(segmentsOf(range, SEGMENT_BYTES)).to.deep.equal([
+    expect(listSegmentFiles(range, SEGMENT_BYTES)).to.deep.equal([
       { name: '0000000A0000000000000003', usedBytes: SEGMENT_BYTES },
       { name: '0000000A0000000000000004', usedBytes: SEGMENT_BYTES },
       { name: '0000000A0000000000000005', usedBytes: 0x28 },

@@ -1,17 +1,17 @@
 /** Encrypted items, their parts, and the secret of an off-site store. */
 import { randomBytes } from 'node:crypto';
 import { expect } from 'chai';
-import { seal, unseal } from '../../src/adapters/remote/sealing';
-import { itemsOf } from '../../src/core/remote/parts';
-import { parseRemoteSecret } from '../../src/core/remote/secret';
+import { encryptPart, decryptPart } from '../../src/adapters/remote/encryption';
+import { groupObjectsByItem } from '../../src/core/remote/parts';
+import { parseOffSiteSecret } from '../../src/core/remote/secret';
 
 const KEY = randomBytes(32);
 
 describe('an encrypted off-site part', () => {
-  const sealed = seal(KEY, 'orders/1/a', Buffer.from('text'));
+  const sealed = encryptPart(KEY, 'orders/1/a', Buffer.from('text'));
 
   it('is decrypted with the matching key and contains no plaintext', () => {
-    expect(unseal([randomBytes(32), KEY], 'orders/1/a', sealed).toString()).to.equal('text');
+    expect(decryptPart([randomBytes(32), KEY], 'orders/1/a', sealed).toString()).to.equal('text');
     expect(sealed.includes('text')).to.equal(false);
   });
 
@@ -27,10 +27,10 @@ describe('an encrypted off-site part', () => {
     const changed = Buffer.from(sealed);
     changed[changed.length - 20]! ^= 1;
     expect([
-      codeOf(() => unseal([randomBytes(32)], 'orders/1/a', sealed)),
-      codeOf(() => unseal([KEY], 'orders/1/b', sealed)),
-      codeOf(() => unseal([KEY], 'orders/1/a', changed)),
-      codeOf(() => unseal([KEY], 'orders/1/a', Buffer.from('short'))),
+      codeOf(() => decryptPart([randomBytes(32)], 'orders/1/a', sealed)),
+      codeOf(() => decryptPart([KEY], 'orders/1/b', sealed)),
+      codeOf(() => decryptPart([KEY], 'orders/1/a', changed)),
+      codeOf(() => decryptPart([KEY], 'orders/1/a', Buffer.from('short'))),
     ]).to.deep.equal(['RemoteKeyMissing', 'RemoteDamaged', 'RemoteDamaged', 'RemoteDamaged']);
   });
 });
@@ -45,7 +45,7 @@ describe('the off-site secret', () => {
       `Encryption Key = ${hex.toUpperCase()}\n\nAccess Key ID: AK\nSecret Access Key: a=b/c+`,
     ];
     for (const text of ways) {
-      const { encryption, accessKeyId, secretAccessKey } = parseRemoteSecret(text);
+      const { encryption, accessKeyId, secretAccessKey } = parseOffSiteSecret(text);
       expect(encryption.map((key) => key.equals(KEY))).to.deep.equal([true]);
       expect([accessKeyId, secretAccessKey]).to.deep.equal(['AK', 'a=b/c+']);
     }
@@ -53,7 +53,7 @@ describe('the off-site secret', () => {
 
   it('is rejected without a valid key, and the error reveals no values', () => {
     for (const text of ['access-key-id = AK', 'encryption-key = c2hvcnQ=']) {
-      expect(() => parseRemoteSecret(text))
+      expect(() => parseOffSiteSecret(text))
         .to.throw(/openssl rand -base64 32/)
         .with.property('message')
         .that.does.not.match(/c2hvcnQ|AK\b/);
@@ -64,7 +64,7 @@ describe('the off-site secret', () => {
 describe('a stored item', () => {
   it('is complete if its final part and all earlier parts exist', () => {
     const run = '0123456789abcdef';
-    const items = itemsOf([
+    const items = groupObjectsByItem([
       ...[`wal/x/${run}/000000`, `wal/x/${run}/000001.end`],
       ...[`wal/y/${run}/000001.end`, `wal/z/${run}/000000`, 'a/person’s/notes.txt'],
     ]);

@@ -1,14 +1,14 @@
 /** Tests how reported replication statistics appear in the status and the metrics. */
 import { expect } from 'chai';
-import { replicationText } from '../../src/cli/text/replication-text';
-import { plain } from '../../src/cli/text/output';
-import { statusText } from '../../src/cli/text/status-text';
-import { serverSamples } from '../../src/core/metrics/server';
+import { formatReplicationStatus } from '../../src/cli/text/replication-text';
+import { plainTextStyler } from '../../src/cli/text/output';
+import { formatClusterStatus } from '../../src/cli/text/status-text';
+import { collectServerSamples } from '../../src/core/metrics/server';
 import { type StandbyReport, type StreamingStandby } from '../../src/core/protocol';
-import { viewOf, type Situation } from '../../src/core/situation';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { decide } from '../../src/core/decide';
-import { statusOf, type Status } from '../../src/core/status';
-import { checkFile } from '../../src/cli/documents';
+import { buildClusterStatus, type Status } from '../../src/core/status';
+import { validateClusterFile } from '../../src/cli/documents';
 import { running } from '../support/cli-ports';
 
 const HELD = 'replay is paused; run pg_wal_replay_resume()';
@@ -17,7 +17,7 @@ const HELD = 'replay is paused; run pg_wal_replay_resume()';
  * Builds a status in which pg1 streams to pg2. `seen` is the primary's view, `own` the standby's.
  */
 function statusWith(seen: Partial<StreamingStandby>, own: Partial<StandbyReport> = {}): Status {
-  const { spec } = checkFile('examples/pair.yaml', []);
+  const { spec } = validateClusterFile('examples/pair.yaml', []);
   const situation = running(spec!);
   const { pg1, pg2 } = situation.observation.reports;
   if (pg1?.report.postgres.state !== 'primary' || pg2?.report.postgres.state !== 'standby') {
@@ -33,8 +33,8 @@ function statusWith(seen: Partial<StreamingStandby>, own: Partial<StandbyReport>
     pg1: { ...pg1, report: { ...pg1.report, postgres: primary } },
     pg2: { ...pg2, report: { ...pg2.report, postgres: { ...pg2.report.postgres, ...own } } },
   };
-  const now: Situation = { ...situation, observation: { ...situation.observation, reports } };
-  return statusOf(viewOf(now, now.state!), decide(now));
+  const now: ClusterSnapshot = { ...situation, observation: { ...situation.observation, reports } };
+  return buildClusterStatus(buildClusterView(now, now.state!), decide(now));
 }
 
 const MEASURED: Partial<StreamingStandby> = {
@@ -50,7 +50,7 @@ const MEASURED: Partial<StreamingStandby> = {
 
 describe('replication in the status', () => {
   it('shows each WAL position with its lag in bytes and time', () => {
-    const lines = replicationText(statusWith(MEASURED), plain).split('\n');
+    const lines = formatReplicationStatus(statusWith(MEASURED), plainTextStyler).split('\n');
     expect(lines).to.deep.equal([
       'orders  primary pg1 at 0/3000100 on timeline 1',
       '',
@@ -75,15 +75,15 @@ describe('replication in the status', () => {
   it('shows blocked WAL replay even if no promotion is pending', () => {
     const status = statusWith(MEASURED, { heldBy: HELD });
     const line = `WAL replay on pg2 is blocked: ${HELD}`;
-    expect(replicationText(status, plain)).to.include(line);
-    const whole = statusText({ status, silence: null }, new Date(), plain);
+    expect(formatReplicationStatus(status, plainTextStyler)).to.include(line);
+    const whole = formatClusterStatus({ status, silence: null }, new Date(), plainTextStyler);
     expect(whole).to.include(line);
     expect(status.servers[1]).to.include({ eligible: false, because: line });
   });
 
   it('exports metrics for each WAL position', () => {
     const [, pg2] = statusWith(MEASURED).servers;
-    const samples = serverSamples('orders', pg2!).filter(({ name }) => /repl/.test(name));
+    const samples = collectServerSamples('orders', pg2!).filter(({ name }) => /repl/.test(name));
     expect(
       samples.map(({ name, labels, value }) => [name, labels['position'], value]),
     ).to.deep.equal([

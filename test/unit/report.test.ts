@@ -10,8 +10,8 @@ import { gunzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import { runCli } from '../../src/cli/main';
 import { redactText, redactValue } from '../../src/cli/report/redact';
-import { tarOf } from '../../src/cli/report/tar';
-import { type Situation } from '../../src/core/situation';
+import { createTarArchive } from '../../src/cli/report/tar';
+import { type ClusterSnapshot } from '../../src/core/situation';
 import { portsOf, recordingOutput, running, world, type World } from '../support/cli-ports';
 import { spec } from '../support/world';
 
@@ -39,7 +39,7 @@ const LOG = [
 async function secretWorld(): Promise<World> {
   const base = spec();
   const hba = ['host all all all ldap ldapserver=l ldapbindpasswd="messing"'];
-  const situation: Situation = running({ ...base, postgres: { ...base.postgres, hba } });
+  const situation: ClusterSnapshot = running({ ...base, postgres: { ...base.postgres, hba } });
   const document = { spec: { postgres: { hba, parameters: { ssl_passphrase_command: 'eisen' } } } };
   return {
     ...(await world({ ...situation, record: { ...situation.record, document } })),
@@ -160,7 +160,7 @@ describe('a tar archive', () => {
       path: `a/${length}`,
       text: 'x'.repeat(length),
     }));
-    const packed = await tarOf(files, new Date(0));
+    const packed = await createTarArchive(files, new Date(0));
     const listed = execFileSync('tar', ['tvf', '-'], { input: packed }).toString();
     for (const length of [0, 1, 511, 512, 513]) {
       expect(listed).to.match(new RegExp(`\\s${length} 1970-01-01.* a/${length}\\n`));

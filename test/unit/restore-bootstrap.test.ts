@@ -1,17 +1,17 @@
 /** Tests the validation and behaviour of a cluster that is bootstrapped from another's archive. */
 import { expect } from 'chai';
-import { validate } from '../../src/adapters/files/documents';
-import { assignmentIn } from '../../src/core/assignment';
+import { validateDocument } from '../../src/adapters/files/documents';
+import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
 import { desiredObjects } from '../../src/core/swarm/desired';
-import { type RestoreOrder } from '../../src/core/restore/bootstrap';
-import { viewOf, type Situation } from '../../src/core/situation';
-import { isSuperseded } from '../../src/instance/next-action/action';
+import { type BootstrapRestore } from '../../src/core/restore/bootstrap';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { isActionSuperseded } from '../../src/instance/next-action/action';
 import { surroundings, spec as plainSpec } from '../support/swarm-objects';
 import { afterRecord, empty, settle, withSpec, withState } from '../support/world';
 
 const TARGET = { time: '2026-11-21T17:14:59Z' };
-const ORDER: RestoreOrder = {
+const ORDER: BootstrapRestore = {
   volume: 'pgswarm.shop.pg1.archive',
   target: {
     point: { kind: 'time', time: '2026-11-21T17:14:59Z' },
@@ -48,11 +48,13 @@ const mountsOf = (service: { readonly spec: unknown }): readonly unknown[] =>
 
 describe('spec.bootstrap.restore', () => {
   it('names an archive by cluster and server, or by its volume', () => {
-    const byName = validate(documentWith({ from: 'shop', server: 'pg1', target: TARGET }));
+    const byName = validateDocument(documentWith({ from: 'shop', server: 'pg1', target: TARGET }));
     expect(byName.findings.filter(({ path }) => path.includes('bootstrap'))).to.deep.equal([]);
     expect(byName.spec?.bootstrap).to.deep.equal(bootstrap);
     const { volume } = ORDER;
-    const byVolume = validate(documentWith({ volume, target: TARGET, backup: '20261121T020000Z' }));
+    const byVolume = validateDocument(
+      documentWith({ volume, target: TARGET, backup: '20261121T020000Z' }),
+    );
     const backup = '20261121T020000Z';
     expect(byVolume.spec?.bootstrap).to.deep.equal({ restore: { ...ORDER, backup } });
   });
@@ -120,7 +122,7 @@ describe('spec.bootstrap.restore', () => {
   ];
   for (const { name, restore, path, message } of wrong) {
     it(`is rejected with ${name}`, () => {
-      const { spec, findings } = validate(documentWith(restore));
+      const { spec, findings } = validateDocument(documentWith(restore));
       expect(spec).to.equal(null);
       expect(findings).to.have.lengthOf(1);
       expect(findings[0]!.path).to.equal(`spec.bootstrap.restore${path}`);
@@ -184,29 +186,31 @@ describe('a cluster with spec.bootstrap.restore', () => {
 
   it('keeps restoring on the same server if the declared primary changes', () => {
     const begun = withSpec(afterRecord(heard()), { primary: 'pg2' });
-    const [pg1, pg2] = viewOf(begun, begun.state!).desired?.services.map(mountsOf) ?? [];
+    const [pg1, pg2] = buildClusterView(begun, begun.state!).desired?.services.map(mountsOf) ?? [];
     expect(pg1).to.deep.include(SOURCE);
     expect(pg2).to.not.deep.include(SOURCE);
   });
 
   it('aborts the restore if the request changes', () => {
     const task = { kind: 'initialise', volumeId: 'v1', restore: ORDER } as const;
-    expect(isSuperseded(task, structuredClone(task))).to.equal(false);
+    expect(isActionSuperseded(task, structuredClone(task))).to.equal(false);
     const later = { ...ORDER, backup: 'b2' };
-    expect(isSuperseded(task, { ...task, restore: later })).to.equal(true);
+    expect(isActionSuperseded(task, { ...task, restore: later })).to.equal(true);
   });
 });
 
 /** Returns the situation in which every server has reported an empty volume. */
-function heard(): Situation {
-  const found: Situation[] = [];
+function heard(): ClusterSnapshot {
+  const found: ClusterSnapshot[] = [];
   settle(empty({ bootstrap }), (situation, { rule }) => {
     if (rule === 'initialise') found.push(situation);
   });
   return found[0]!;
 }
 
-function assignment(situation: Situation, server: string): unknown {
+function assignment(situation: ClusterSnapshot, server: string): unknown {
   const { state } = situation;
-  return state === null ? undefined : assignmentIn(viewOf(situation, state), server)?.task;
+  return state === null
+    ? undefined
+    : findAssignment(buildClusterView(situation, state), server)?.task;
 }

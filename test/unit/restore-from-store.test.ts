@@ -9,26 +9,26 @@ import { expect } from 'chai';
 import { pack } from 'tar-stream';
 import { createLogger } from 'winston';
 import { FolderStore } from '../../src/adapters/remote/folder-store';
-import { Remote } from '../../src/adapters/remote/remote';
+import { OffSiteRepository } from '../../src/adapters/remote/off-site-repository';
 import { runCli } from '../../src/cli/main';
-import { nameOfSegment, SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
+import { formatSegmentName, SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
 import { OperatingError } from '../../src/core/errors';
 import { type StoreListing } from '../../src/core/remote/listing';
-import { type Part } from '../../src/core/remote/parts';
+import { type UploadPart } from '../../src/core/remote/parts';
 import { historyFile } from '../../src/core/replication/timelines';
-import { restoreOrder } from '../../src/core/restore/bootstrap';
+import { buildBootstrapRestore } from '../../src/core/restore/bootstrap';
 import { findDrillShortfall } from '../../src/core/restore/drill-position';
 import { fetchArchive } from '../../src/instance/remote/fetch-archive';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { failureOf } from '../support/failure';
-import { HOUR_MS, left, MORNING_MS, position } from './archive-world';
+import { HOUR_MS, timelineEnd, MORNING_MS, position } from './archive-world';
 
 const [KEY, OTHER_KEY] = [randomBytes(32), randomBytes(32)];
 const { signal } = new AbortController();
 const DATA = randomBytes(20_000);
 const hash = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 32);
 const nameOf = (timeline: number, number: number): string =>
-  nameOfSegment({ timeline, number }, SEGMENT_BYTES_DEFAULT);
+  formatSegmentName({ timeline, number }, SEGMENT_BYTES_DEFAULT);
 
 interface Upload {
   readonly key?: Buffer;
@@ -52,7 +52,7 @@ describe('reading an off-site store', () => {
       if (index === omit) continue;
       const part = { item, run: run.repeat(16), index, isLast: !isOpen && index === parts - 1 };
       const bytes = content.subarray(index * size, (index + 1) * size);
-      await new Remote(store, [key]).putPart(
+      await new OffSiteRepository(store, [key]).putPart(
         `a/${database}`,
         part,
         isOpen ? gzipSync(bytes) : bytes,
@@ -95,10 +95,15 @@ describe('reading an off-site store', () => {
     await put(`backups/${id}`, await buffer(tar), { ...upload, ...data });
   };
   const fetch = async (
-    source: Partial<Parameters<typeof restoreOrder>[0]> = {},
-    remote = new Remote(store, [KEY]),
+    source: Partial<Parameters<typeof buildBootstrapRestore>[0]> = {},
+    remote = new OffSiteRepository(store, [KEY]),
   ): Promise<string> => {
-    const order = restoreOrder({ remote: true, from: 'a', target: { latest: true }, ...source });
+    const order = buildBootstrapRestore({
+      remote: true,
+      from: 'a',
+      target: { latest: true },
+      ...source,
+    });
     const directory = join(root, 'fetched');
     const quiet = { onProgress: () => undefined, log: createLogger({ silent: true }) };
     const { systemIdentifier, end } = await fetchArchive(order, {
@@ -235,9 +240,9 @@ describe('reading an off-site store', () => {
   it('reports damage to the last segment of a backup, which does not stop the download', async () => {
     const name = await truncate(nameOf(1, 2));
     const { damaged } = await fetchArchive(
-      restoreOrder({ remote: true, from: 'a', target: { latest: true } }),
+      buildBootstrapRestore({ remote: true, from: 'a', target: { latest: true } }),
       {
-        remote: new Remote(store, [KEY]),
+        remote: new OffSiteRepository(store, [KEY]),
         directory: join(root, 'fetched'),
         signal,
         onProgress: () => undefined,
@@ -270,8 +275,8 @@ describe('reading an off-site store', () => {
     await backup(1, 3, {}, { parts: 20 });
     const fetched: string[] = [];
     let [running, peak, isDown] = [0, 0, true];
-    class Unreliable extends Remote {
-      override async getPart(base: string, part: Part): Promise<Buffer> {
+    class Unreliable extends OffSiteRepository {
+      override async getPart(base: string, part: UploadPart): Promise<Buffer> {
         if (isDown && part.index >= 12) {
           throw new OperatingError('transient', 'RemoteFailed', '503');
         }
@@ -347,7 +352,7 @@ describe('reading an off-site store', () => {
 });
 
 describe('the end of a drill', () => {
-  const histories = { 2: [left(1, 5)] };
+  const histories = { 2: [timelineEnd(1, 5)] };
   const at = (timeline: number, segments: number) => ({ timeline, lsn: position(segments) });
   for (const [title, reached, primary, isComplete] of [
     ['passes at the position of the primary', at(1, 4), at(1, 4), true],

@@ -8,20 +8,24 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { createSandbox } from 'sinon';
-import { nextRestoreStep, RESTORE_NAMES, type RestorePhase } from '../../src/core/restore/in-place';
+import {
+  nextRestoreStep,
+  RESTORE_FILE_NAMES,
+  type RestorePhase,
+} from '../../src/core/restore/in-place';
 import { type RestoreTarget } from '../../src/core/restore/target';
 import {
   acceptRestore,
-  forgetTarget,
-  goBack,
-  readRestoreNote,
+  clearRecoveryTarget,
+  rollBackRestore,
+  readRestoreState,
   prepareRecovery,
   restoreInPlace,
-  unarchivedWal,
+  listUnarchivedWal,
 } from '../../src/instance/restore/in-place';
 import { openVolume } from '../../src/instance/volume/volume';
 import { failureOf } from '../support/failure';
-import { addTablespace, tablespaceOf } from '../support/tablespace-of';
+import { addTablespace, tablespaceOf } from '../support/fake-tablespace';
 
 /** Use tmpfs if available, because syncing is slow and these tests do not simulate power loss. */
 const MEMORY = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
@@ -85,7 +89,7 @@ describe('an in-place restore', () => {
   /** Opens the volume and summarizes its contents in one line. */
   async function opened(): Promise<string> {
     expect((await openVolume(volume, OWNER)).kind).to.equal('tagged');
-    const phase = (await readRestoreNote(volume))?.phase ?? 'none';
+    const phase = (await readRestoreState(volume))?.phase ?? 'none';
     const names = (await readdir(volume)).filter((name) => /^pgdata\./.test(name));
     const others = await Promise.all(
       names.map(async (name) => `${name.slice('pgdata.'.length)} ${(await copyIn(name)) ?? ''}`),
@@ -146,7 +150,7 @@ describe('an in-place restore', () => {
     {
       name: 'rolls back',
       before: async () => await restore('first'),
-      act: async () => await goBack(volume),
+      act: async () => await rollBackRestore(volume),
       from: RESTORED('first'),
       to: NONE,
     },
@@ -156,7 +160,7 @@ describe('an in-place restore', () => {
         await restore('first');
         await restore('second');
       },
-      act: async () => await goBack(volume),
+      act: async () => await rollBackRestore(volume),
       from: RESTORED('second'),
       to: NONE,
     },
@@ -193,7 +197,7 @@ describe('an in-place restore', () => {
     await files.symlink(place, join(volume, 'pgdata.before-restore', 'pg_tblspc', '16400'));
     const note = { ...noteOf('r1'), phase: 'restored' };
     await writeFile(join(volume, 'restore.json'), JSON.stringify(note));
-    await goBack(volume);
+    await rollBackRestore(volume);
     expect(await tablespaceOf(volume, 'pgdata')).to.equal('present');
   });
 
@@ -212,7 +216,7 @@ describe('an in-place restore', () => {
     const text = await readFile(join(volume, 'pgdata', 'pgswarm-restore.conf'), 'utf8');
     expect(text).to.include("recovery_target_name = 'a'");
     await mkdir(join(volume, 'pgdata', 'pg_twophase'));
-    await forgetTarget(join(volume, 'pgdata'));
+    await clearRecoveryTarget(join(volume, 'pgdata'));
     expect(await readdir(join(volume, 'pgdata'))).not.to.include('pgswarm-restore.conf');
   });
 
@@ -243,7 +247,7 @@ describe('an in-place restore', () => {
   });
 
   it('cannot be accepted or rolled back unless it is in progress', async () => {
-    expect((await failureOf(goBack(volume))).code).to.equal('NotRestoring');
+    expect((await failureOf(rollBackRestore(volume))).code).to.equal('NotRestoring');
     expect((await failureOf(acceptRestore(volume))).code).to.equal('NotRestoring');
     expect(await opened()).to.equal(NONE);
   });
@@ -265,7 +269,7 @@ describe('an in-place restore', () => {
     }
     // This segment no longer exists, so it cannot be archived.
     await writeFile(join(wal, 'archive_status', `${segment(9)}.ready`), '');
-    const found = await unarchivedWal(join(volume, 'pgdata'));
+    const found = await listUnarchivedWal(join(volume, 'pgdata'));
     expect(found.map(({ name }) => name)).to.deep.equal([
       '00000002.history',
       segment(11),
@@ -275,7 +279,7 @@ describe('an in-place restore', () => {
   });
 
   it('terminates from any state and never deletes the only copy of the data', () => {
-    const { data, rubbish, restored, before } = RESTORE_NAMES;
+    const { data, rubbish, restored, before } = RESTORE_FILE_NAMES;
     const phases: readonly (RestorePhase | null)[] = [
       ...[null, 'swapping', 'restored', 'going back', 'accepting'],
     ] as const;
@@ -293,15 +297,15 @@ describe('an in-place restore', () => {
           if (step.kind === 'note restored') phase = 'restored';
           if (step.kind === 'forget note') phase = null;
           if (step.kind === 'remove') {
-            names = names.filter((name) => name !== RESTORE_NAMES[step.name]);
+            names = names.filter((name) => name !== RESTORE_FILE_NAMES[step.name]);
           }
           if (step.kind === 'rename') {
             // rename(2) fails if the target directory exists.
-            expect(names).to.include(RESTORE_NAMES[step.from]);
-            expect(names).not.to.include(RESTORE_NAMES[step.to]);
+            expect(names).to.include(RESTORE_FILE_NAMES[step.from]);
+            expect(names).not.to.include(RESTORE_FILE_NAMES[step.to]);
             names = [
-              ...names.filter((name) => name !== RESTORE_NAMES[step.from]),
-              RESTORE_NAMES[step.to],
+              ...names.filter((name) => name !== RESTORE_FILE_NAMES[step.from]),
+              RESTORE_FILE_NAMES[step.to],
             ];
           }
         }

@@ -2,10 +2,10 @@ import { expect } from 'chai';
 import { type CataloguedBackup } from '../../src/core/backup/backup';
 import { parseTarget, type TargetDocument } from '../../src/core/restore/target';
 import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
-import { type ArchiveContentsHere } from '../../src/instance/archive/archive';
+import { type AvailableWal } from '../../src/instance/archive/archive';
 import { planRestore } from '../../src/instance/restore/plan';
 import { failureOf } from '../support/failure';
-import { archive, HOUR_MS, left, MORNING_MS, position } from './archive-world';
+import { archive, HOUR_MS, timelineEnd, MORNING_MS, position } from './archive-world';
 
 const hour = (hours: number): string => new Date(MORNING_MS + hours * HOUR_MS).toISOString();
 
@@ -36,7 +36,7 @@ const stored = (
   ...change,
 });
 
-const WORLD: ArchiveContentsHere = {
+const WORLD: AvailableWal = {
   segmentBytes: SEGMENT_BYTES_DEFAULT,
   inventory: archive([1, 0, 20]),
   histories: {},
@@ -46,7 +46,7 @@ const BACKUPS = [stored('a', 1), stored('b', 4), stored('c', 10)];
 const BRANCHED = {
   ...WORLD,
   inventory: archive([1, 0, 9], [2, 10, 20], [3, 5, 8]),
-  histories: { 2: [left(1, 10.5)], 3: [left(1, 5.5)] },
+  histories: { 2: [timelineEnd(1, 10.5)], 3: [timelineEnd(1, 5.5)] },
 };
 
 describe('restore planning', () => {
@@ -70,7 +70,7 @@ describe('restore planning', () => {
     readonly name: string;
     readonly target: TargetDocument;
     readonly backup?: string;
-    readonly contents?: ArchiveContentsHere;
+    readonly contents?: AvailableWal;
     readonly backups?: readonly CataloguedBackup[];
     /** The expected backups, timeline and end of WAL in segments, or part of the expected error. */
     readonly plan: readonly [readonly string[], number, number] | string;

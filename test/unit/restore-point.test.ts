@@ -1,9 +1,9 @@
 /** Tests the WAL search that locates the recovery target before a restore changes anything. */
 import { expect } from 'chai';
-import { segmentAt, SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
+import { segmentNumberAt, SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
 import { compareLsn } from '../../src/core/postgres/lsn';
 import { parseTarget, type TargetDocument } from '../../src/core/restore/target';
-import { type WalMark } from '../../src/core/restore/wal-marks';
+import { type WalEvent } from '../../src/core/restore/wal-events';
 import { planRestore, type RestorePlan } from '../../src/instance/restore/plan';
 import { type WalReader } from '../../src/instance/restore/wal-records';
 import { failureOf } from '../support/failure';
@@ -14,14 +14,14 @@ const hour = (hours: number): string => new Date(MORNING_MS + hours * HOUR_MS).t
 /**
  * One transaction commits every half hour and every half segment, with consecutive IDs from 100.
  */
-const ENDS: readonly WalMark[] = Array.from({ length: 38 }, (_, index) => ({
+const ENDS: readonly WalEvent[] = Array.from({ length: 38 }, (_, index) => ({
   kind: 'end',
   lsn: position(index / 2 + 0.25),
   xid: String(100 + index),
   at: hour(index / 2 + 0.25),
   isCommit: true,
 }));
-const MARKS: readonly WalMark[] = [
+const MARKS: readonly WalEvent[] = [
   ...ENDS,
   { kind: 'running', lsn: position(0.1), xids: [] },
   { kind: 'name', lsn: position(2.1), name: 'early' },
@@ -30,12 +30,12 @@ const MARKS: readonly WalMark[] = [
   { kind: 'changed in place', lsn: position(12.05), row: '1664/0/1262 0 4' },
   { kind: 'deleted', lsn: position(12.06), row: '1664/0/1262 0 4', xid: '124' },
   { kind: 'running', lsn: position(12.1), xids: ['124'] },
-].toSorted((a, b) => compareLsn(a.lsn, b.lsn)) as readonly WalMark[];
+].toSorted((a, b) => compareLsn(a.lsn, b.lsn)) as readonly WalEvent[];
 
 const reader: WalReader = {
   marks: async (_, { from, to }) => {
-    const isIn = ({ lsn }: WalMark): boolean => {
-      const number = segmentAt(lsn, SEGMENT_BYTES_DEFAULT);
+    const isIn = ({ lsn }: WalEvent): boolean => {
+      const number = segmentNumberAt(lsn, SEGMENT_BYTES_DEFAULT);
       return from <= number && number <= to;
     };
     return await Promise.resolve(MARKS.filter(isIn));

@@ -1,17 +1,17 @@
 import { expect } from 'chai';
 import {
-  concludeRecovery,
-  refuseBeforeBackup,
-  type Recovery,
+  evaluateRecovery,
+  rejectTargetBeforeBackup,
+  type RecoveryResult,
 } from '../../src/core/restore/recovery';
 import {
-  NOTHING_LOGGED,
+  EMPTY_RECOVERY_LOG,
   readRecoveryLog,
   type RecoveryLog,
   type RecoveryLogEntry,
 } from '../../src/core/restore/recovery-log';
 import { parseTarget, type TargetDocument } from '../../src/core/restore/target';
-import { archive, left } from './archive-world';
+import { archive, timelineEnd } from './archive-world';
 
 const SEGMENT_BYTES = 16 * 1024 ** 2;
 
@@ -37,7 +37,7 @@ function entryOf(line: string): RecoveryLogEntry {
 }
 
 const logOf = (lines: readonly string[]): RecoveryLog =>
-  lines.map(entryOf).reduce(readRecoveryLog, NOTHING_LOGGED);
+  lines.map(entryOf).reduce(readRecoveryLog, EMPTY_RECOVERY_LOG);
 
 interface Row {
   readonly name: string;
@@ -46,15 +46,15 @@ interface Row {
   readonly log: readonly string[];
   readonly replayedLsn?: string;
   readonly walEndsAtLsn?: string;
-  readonly is: Recovery['end'];
+  readonly is: RecoveryResult['end'];
   readonly reason?: string;
   readonly says: readonly string[];
 }
 
-function conclude({ target, end = 'exited', log, replayedLsn, walEndsAtLsn }: Row): Recovery {
+function conclude({ target, end = 'exited', log, replayedLsn, walEndsAtLsn }: Row): RecoveryResult {
   const parsed = parseTarget(target);
   if (parsed.kind === 'findings') throw new Error(JSON.stringify(parsed.findings));
-  return concludeRecovery({
+  return evaluateRecovery({
     end,
     log: logOf(log),
     target: parsed.target,
@@ -341,7 +341,7 @@ describe('a finished recovery', () => {
       const parsed = parseTarget(target);
       if (parsed.kind === 'findings') throw new Error('not a target');
       const text = `LABEL: b\nSTART TIME: 2026-11-21 17:00:01 ${label}\n`;
-      const refused = refuseBeforeBackup(parsed.target, text);
+      const refused = rejectTargetBeforeBackup(parsed.target, text);
       expect(refused?.problem?.reason).to.equal(isRefused ? 'TargetTooEarly' : undefined);
     });
   }
@@ -366,14 +366,14 @@ describe('recovery that ends before a timeline switch', () => {
     it(`names the file of the next timeline for ${reason}`, () => {
       const parsed = parseTarget({ latest: true, timeline: 5 });
       if (parsed.kind === 'findings') throw new Error('invalid target');
-      const { problem } = concludeRecovery({
+      const { problem } = evaluateRecovery({
         end: 'promoted',
         log: logOf(['restored log file "000000020000000000000004" from archive']),
         target: parsed.target,
         replayed: { lsn: '0/4DCD0F8', at: null, timeline: 2 },
         walEndsAtLsn: '0/A000000',
         segmentBytes: SEGMENT_BYTES,
-        histories: { 5: [left(1, 3.5), left(2, 5.1), left(3, 8.5)] },
+        histories: { 5: [timelineEnd(1, 3.5), timelineEnd(2, 5.1), timelineEnd(3, 8.5)] },
         damaged,
       });
       expect(problem?.reason).to.equal(reason);

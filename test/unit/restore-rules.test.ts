@@ -1,31 +1,31 @@
 /** Tests the safety properties of an in-place restore. */
 import { expect } from 'chai';
-import { ledgerLines } from '../../src/cli/text/ledger';
-import { knownEnd } from '../../src/core/failover/candidates';
+import { formatDataLossHistory } from '../../src/cli/text/data-loss-text';
+import { lastKnownPrimaryLsn } from '../../src/core/failover/candidates';
 import { decide } from '../../src/core/decide';
 import { type Divergence } from '../../src/core/protocol';
-import { type RestoreTask, type RestoreWish } from '../../src/core/restore/task';
-import { viewOf } from '../../src/core/situation';
-import { statusOf } from '../../src/core/status';
+import { type RestoreTask, type InPlaceRestoreRequest } from '../../src/core/restore/task';
+import { buildClusterView } from '../../src/core/situation';
+import { buildClusterStatus } from '../../src/core/status';
 import { beginFailover } from '../../src/core/transitions/roles';
 import {
   beginRestore,
-  promoteRestored,
-  restoreDecided,
-  restoreRequested,
+  promoteRestoredServer,
+  recordRestoreDecision,
+  recordRestoreRequest,
 } from '../../src/core/transitions/restore';
 import { afterRecord, stoppedReport, switchover, withReport, withState } from '../support/world';
-import { lossMeasured } from '../../src/core/transitions/losses';
+import { recordMeasuredLoss } from '../../src/core/transitions/losses';
 
 const { pair } = switchover();
 const state = pair.state!;
-const wish: Omit<RestoreWish, 'id'> = {
+const wish: Omit<InPlaceRestoreRequest, 'id'> = {
   target: { point: { kind: 'latest' }, isExclusive: false, timeline: 'latest', action: 'promote' },
   backup: null,
   by: 'ann',
   at: '2026-01-01T00:00:00Z',
 };
-const current: RestoreWish = { ...wish, id: 'r1' };
+const current: InPlaceRestoreRequest = { ...wish, id: 'r1' };
 const task: RestoreTask = { server: 'pg1', wanted: null, current, decision: null };
 const failover = {
   ...{ generation: 1, at: wish.at, reason: 'its lease is over', harmless: null, knownLsn: null },
@@ -39,12 +39,12 @@ const DIVERGENCE: Divergence = {
 describe('an in-place restore', () => {
   it('ignores further decisions once it is accepted', () => {
     const accepted = { ...state, restore: { ...task, decision: 'accepted' as const } };
-    expect(restoreDecided(accepted, 'accept')).to.equal(accepted);
-    expect(restoreDecided(accepted, 'undo')).to.equal(accepted);
+    expect(recordRestoreDecision(accepted, 'accept')).to.equal(accepted);
+    expect(recordRestoreDecision(accepted, 'undo')).to.equal(accepted);
   });
 
   it('is cancelled by a failover if it has not started', () => {
-    const asked = restoreRequested(state, wish);
+    const asked = recordRestoreRequest(state, wish);
     expect(asked.restore?.wanted).to.include({ by: 'ann' });
     expect(beginFailover(asked, failover).restore).to.equal(null);
   });
@@ -52,8 +52,8 @@ describe('an in-place restore', () => {
   it('promotes only the server that was primary when it started', () => {
     const elsewhere = { ...state, primary: 'pg2', restore: task };
     const next = { contract: null, sync: state.sync };
-    expect(() => promoteRestored(elsewhere, next, wish.at)).to.throw();
-    expect(promoteRestored({ ...state, restore: task }, next, wish.at)).to.deep.include({
+    expect(() => promoteRestoredServer(elsewhere, next, wish.at)).to.throw();
+    expect(promoteRestoredServer({ ...state, restore: task }, next, wish.at)).to.deep.include({
       term: state.term + 1,
       primary: 'pg1',
       timeline: null,
@@ -65,7 +65,7 @@ describe('an in-place restore', () => {
     const begun = beginRestore(asked, current, '2026-01-01T00:00:00.000Z');
     const another = beginRestore(begun, { ...current, id: 'r2' }, '2026-01-01T00:05:00.000Z');
     const next = { contract: null, sync: state.sync };
-    const accepted = promoteRestored(another, next, '2026-01-01T00:09:59.000Z');
+    const accepted = promoteRestoredServer(another, next, '2026-01-01T00:09:59.000Z');
     const situation = withReport(withState(pair, accepted), 'pg1', {
       obeys: { ...pair.observation.reports['pg1']!.report.obeys!, term: accepted.term },
     });
@@ -77,14 +77,24 @@ describe('an in-place restore', () => {
 
   it('reports discarded WAL separately from failover losses', () => {
     const next = { contract: null, sync: state.sync };
-    const accepted = promoteRestored({ ...state, restore: task }, next, wish.at);
-    const counted = lossMeasured(accepted, 'pg2', { ...DIVERGENCE, term: state.term }, wish.at);
-    const lost = lossMeasured(counted, 'pg2', { ...DIVERGENCE, term: accepted.term }, wish.at);
-    const view = viewOf(pair, lost);
-    const { losses, givenUp } = statusOf(view, decide(pair));
+    const accepted = promoteRestoredServer({ ...state, restore: task }, next, wish.at);
+    const counted = recordMeasuredLoss(
+      accepted,
+      'pg2',
+      { ...DIVERGENCE, term: state.term },
+      wish.at,
+    );
+    const lost = recordMeasuredLoss(
+      counted,
+      'pg2',
+      { ...DIVERGENCE, term: accepted.term },
+      wish.at,
+    );
+    const view = buildClusterView(pair, lost);
+    const { losses, givenUp } = buildClusterStatus(view, decide(pair));
     expect(givenUp.map(({ term }) => term)).to.deep.equal([state.term]);
     expect(losses.map(({ term }) => term)).to.deep.equal([accepted.term]);
-    const lines = ledgerLines({ cluster: 'orders', losses, givenUp }, new Date(wish.at));
+    const lines = formatDataLossHistory({ cluster: 'orders', losses, givenUp }, new Date(wish.at));
     expect(lines[0]).to.match(/^data discarded by a restore in term \d+, .* ago: 3 transactions/);
     expect(lines[1]).to.match(/^data lost in term/);
   });
@@ -94,7 +104,9 @@ describe('an in-place restore', () => {
     const copy = { postgres: stoppedReport('shut down', '0/F000000'), restored };
     const situation = withReport(withState(pair, { restore: task }), 'pg1', copy);
     const own = withReport(pair, 'pg1', { postgres: stoppedReport('shut down', '0/F000000') });
-    expect(knownEnd(viewOf(own, own.state!))).to.equal('0/F000000');
-    expect(knownEnd(viewOf(situation, situation.state!))).to.not.equal('0/F000000');
+    expect(lastKnownPrimaryLsn(buildClusterView(own, own.state!))).to.equal('0/F000000');
+    expect(lastKnownPrimaryLsn(buildClusterView(situation, situation.state!))).to.not.equal(
+      '0/F000000',
+    );
   });
 });

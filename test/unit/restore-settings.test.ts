@@ -1,14 +1,17 @@
 import { expect } from 'chai';
-import { keepPlaces, renderRestore } from '../../src/core/restore/in-place-settings';
-import { type Machine } from '../../src/core/postgres/settings';
+import {
+  extractLimitSettings,
+  renderRestoreConfig,
+} from '../../src/core/restore/in-place-settings';
+import { type ServerEnvironment } from '../../src/core/postgres/settings';
 
-const machine: Machine = {
+const machine: ServerEnvironment = {
   ...{ server: 'pg1', majorVersion: 17, port: 5432, socketDirectory: '/run', passfile: '' },
   ...{ volumeBytes: 0, wal: { command: 'wal', socket: '/run/wal.sock' } },
 };
 
 const render = (parameters: Readonly<Record<string, string>>): string =>
-  renderRestore({
+  renderRestoreConfig({
     target: { point: { kind: 'latest' }, isExclusive: false, timeline: 1, action: 'promote' },
     machine,
     parameters,
@@ -35,7 +38,7 @@ describe('the settings of a restored copy under inspection', () => {
   });
 
   it('are reduced to the raised limits when the restore is accepted', () => {
-    expect(keepPlaces(render({}))).to.equal(
+    expect(extractLimitSettings(render({}))).to.equal(
       "max_connections = '300'\nmax_prepared_transactions = '10'\n",
     );
   });

@@ -6,7 +6,7 @@ import {
   type RestoreTarget,
   type TargetDocument,
 } from '../../src/core/restore/target';
-import { assignments } from '../../src/core/postgres/settings';
+import { renderParameterLines } from '../../src/core/postgres/settings';
 
 function targetOf(document: TargetDocument): RestoreTarget {
   const parsed = parseTarget(document);
@@ -135,7 +135,7 @@ describe('restore target', () => {
   }
 
   it('is escaped for a configuration file', () => {
-    expect(assignments(targetParameters(targetOf({ name: "a\\b'c\nd" })))).to.deep.equal([
+    expect(renderParameterLines(targetParameters(targetOf({ name: "a\\b'c\nd" })))).to.deep.equal([
       "recovery_target_action = 'pause'",
       "recovery_target_name = 'a\\\\b''c\\nd'",
       "recovery_target_timeline = 'latest'",

@@ -8,22 +8,22 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
-import { contains, inventoryOf } from '../../src/core/archive/inventory';
+import { containsSegment, buildInventory } from '../../src/core/archive/inventory';
 import {
-  nameOfSegment,
+  formatSegmentName,
   parseSegment,
   parseWalFile,
   renderWalFile,
 } from '../../src/core/archive/wal-files';
-import { type WalVerdict } from '../../src/core/retention/wal';
+import { type WalRetentionDecision } from '../../src/core/retention/wal';
 import { type Backup } from '../../src/core/backup/backup';
-import { type Histories } from '../../src/core/replication/timelines';
-import { Backups } from '../../src/instance/backup/backups';
-import { type BackupSources } from '../../src/instance/backup/peer-backups';
+import { type TimelineHistories } from '../../src/core/replication/timelines';
+import { BackupManager } from '../../src/instance/backup/backups';
+import { type PeerBackupClient } from '../../src/instance/backup/peer-backups';
 import { Supervisor } from '../../src/instance/workers/supervisor';
 import { BackupCatalogue } from '../../src/instance/backup/catalogue';
 import { listFiles } from '../../src/instance/backup/list-files';
-import { Retention, type WalBeside } from '../../src/instance/retention/retention';
+import { RetentionEnforcer, type WalRetentionPort } from '../../src/instance/retention/retention';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { discardWal } from '../../src/instance/retention/discard-wal';
 import { FileSteps, type Ending } from '../support/file-steps';
@@ -35,15 +35,15 @@ const log = createLogger({ silent: true });
 const RULES = { keep: 1, maxAgeMs: null };
 
 /** An archive volume and the components that use it. */
-class Volume implements WalBeside {
+class Volume implements WalRetentionPort {
   readonly path = mkdtempSync(join(tmpdir(), 'pgswarm-retention-'));
   readonly closed = new AbortController();
   readonly supervisor = new Supervisor(log);
   catalogue!: BackupCatalogue;
   store!: ArchiveStore;
-  retention!: Retention;
-  histories: Histories = {};
-  floors: readonly WalVerdict[] | null = null;
+  retention!: RetentionEnforcer;
+  histories: TimelineHistories = {};
+  floors: readonly WalRetentionDecision[] | null = null;
   isPaused = false;
 
   /** Opens the volume as the instance manager does at startup. */
@@ -58,8 +58,8 @@ class Volume implements WalBeside {
       onCorrupt: () => undefined,
     });
     await this.store.open();
-    this.retention = new Retention({ wal: this, signal: this.closed.signal, log });
-    this.retention.guide({ rules: RULES, timeline: 1, replayedLsn: null, leaderMs: null });
+    this.retention = new RetentionEnforcer({ wal: this, signal: this.closed.signal, log });
+    this.retention.setContext({ rules: RULES, timeline: 1, replayedLsn: null, leaderMs: null });
   }
 
   async backup(id: string, at: number, changes: Partial<Backup> = {}): Promise<void> {
@@ -82,7 +82,7 @@ class Volume implements WalBeside {
       spec: null,
       ...changes,
     };
-    await this.catalogue.within('backup', id, async (directory) => {
+    await this.catalogue.withWorkDirectory('backup', id, async (directory) => {
       mkdirSync(join(directory, 'data'));
       writeFileSync(join(directory, 'data/PG_VERSION'), 'seventeen');
       const list = await listFiles(directory, new Map(), new AbortController().signal);
@@ -101,8 +101,8 @@ class Volume implements WalBeside {
     rmSync(path);
   }
 
-  retained(): ReturnType<WalBeside['retained']> {
-    const inventory = inventoryOf(
+  retained(): ReturnType<WalRetentionPort['retained']> {
+    const inventory = buildInventory(
       [...this.store.files()].flatMap(
         ({ file }) => parseSegment(renderWalFile(file), segmentBytes) ?? [],
       ),
@@ -112,11 +112,15 @@ class Volume implements WalBeside {
     return Promise.resolve({ ...here, everywhere: inventory });
   }
 
-  keepFrom(floors: readonly WalVerdict[]): void {
+  keepFrom(floors: readonly WalRetentionDecision[]): void {
     this.floors = floors;
   }
 
-  async discard(_: unknown, verdicts: readonly WalVerdict[], signal: AbortSignal): Promise<number> {
+  async discard(
+    _: unknown,
+    verdicts: readonly WalRetentionDecision[],
+    signal: AbortSignal,
+  ): Promise<number> {
     return await discardWal(this.store, { segmentBytes, verdicts, signal });
   }
 
@@ -126,7 +130,7 @@ class Volume implements WalBeside {
 }
 
 const segment = (number: number, timeline = 1): string =>
-  nameOfSegment({ timeline, number }, segmentBytes);
+  formatSegmentName({ timeline, number }, segmentBytes);
 const range = (from: number, to: number): readonly string[] =>
   Array.from({ length: to - from + 1 }, (_, index) => segment(from + index));
 
@@ -195,10 +199,10 @@ describe('retention on an archive volume', () => {
     const atMs = MORNING_MS + 10 * HOUR_MS;
     sinon.stub(Date, 'now').returns(atMs + 1000 * HOUR_MS);
     const guidance = { rules, timeline: 1, replayedLsn: null };
-    made.retention.guide({ ...guidance, leaderMs: atMs });
+    made.retention.setContext({ ...guidance, leaderMs: atMs });
     await made.retention.apply(made.catalogue, []);
     expect(made.folders).to.deep.equal(['a', 'b', 'c', 'd']);
-    made.retention.guide({ ...guidance, leaderMs: null });
+    made.retention.setContext({ ...guidance, leaderMs: null });
     await made.retention.apply(made.catalogue, []);
     expect(made.folders).to.deep.equal(['c', 'd']);
   });
@@ -206,7 +210,7 @@ describe('retention on an archive volume', () => {
   it('deletes nothing without a retention rule', async () => {
     const made = await four();
     const before = names(made);
-    made.retention.guide({
+    made.retention.setContext({
       rules: { keep: null, maxAgeMs: null },
       timeline: 1,
       replayedLsn: null,
@@ -222,7 +226,7 @@ describe('retention on an archive volume', () => {
     [
       'PostgreSQL is not replicating',
       ({ retention }) =>
-        retention.guide({ rules: RULES, timeline: null, replayedLsn: null, leaderMs: null }),
+        retention.setContext({ rules: RULES, timeline: null, replayedLsn: null, leaderMs: null }),
       /neither the primary nor replicating from the primary/,
     ],
     [
@@ -263,7 +267,12 @@ describe('retention on an archive volume', () => {
 
   it('keeps WAL that a delayed standby has not replayed', async () => {
     const made = await four();
-    made.retention.guide({ rules: RULES, timeline: 1, replayedLsn: position(3.5), leaderMs: null });
+    made.retention.setContext({
+      rules: RULES,
+      timeline: 1,
+      replayedLsn: position(3.5),
+      leaderMs: null,
+    });
     await made.retention.apply(made.catalogue, []);
     expect(made.folders).to.deep.equal(['c', 'd']);
     expect(names(made)[0]).to.equal(segment(3));
@@ -317,9 +326,10 @@ describe('retention on an archive volume', () => {
         const { inventory } = (await made.retained())!;
         for (const first of backups.map(({ startedAt }) => hourOf(startedAt))) {
           for (let number = first; number <= 12; number += 1) {
-            expect(contains(inventory, { timeline: 1, number }), `segment ${number}`).to.equal(
-              true,
-            );
+            expect(
+              containsSegment(inventory, { timeline: 1, number }),
+              `segment ${number}`,
+            ).to.equal(true);
           }
         }
         await made.retention.apply(made.catalogue, []);
@@ -345,15 +355,15 @@ describe('retention on an archive volume', () => {
 
   describe('with a peer', () => {
     /** Creates a backup manager for `own` that copies from `peer`. */
-    function backupsOf(own: Volume, peer: Volume, failing = ''): Backups {
-      const theirs = new Backups({ ...options(peer), peers: NO_PEERS, wal: peer });
+    function backupsOf(own: Volume, peer: Volume, failing = ''): BackupManager {
+      const theirs = new BackupManager({ ...options(peer), peers: NO_PEERS, wal: peer });
       theirs.use(SYSTEM);
-      const peers: BackupSources = {
-        backupsOf: async () => {
+      const peers: PeerBackupClient = {
+        listBackups: async () => {
           await theirs.lookAfter().catch(() => undefined);
           return theirs.ids(SYSTEM);
         },
-        filesOfBackup: async (_, id) => await theirs.files(id),
+        listBackupFiles: async (_, id) => await theirs.files(id),
         openBackupFile: async (_, { id, path }) => {
           asked.push(`${id}/${path}`);
           if (`${id}/${path}` === failing) throw new Error('connection reset');
@@ -362,23 +372,23 @@ describe('retention on an archive volume', () => {
           return opened.stream;
         },
       };
-      const backups = new Backups({ ...options(own), peers, wal: own });
+      const backups = new BackupManager({ ...options(own), peers, wal: own });
       backups.use(SYSTEM);
-      backups.know(['pg2']);
-      backups.guide({ rules: RULES, timeline: 1, replayedLsn: null, leaderMs: null });
+      backups.setPeers(['pg2']);
+      backups.setRetentionContext({ rules: RULES, timeline: 1, replayedLsn: null, leaderMs: null });
       return backups;
     }
 
     const asked: string[] = [];
-    const NO_PEERS: BackupSources = {
-      backupsOf: () => Promise.resolve([]),
-      filesOfBackup: () => Promise.reject(new Error('the peer is unreachable')),
+    const NO_PEERS: PeerBackupClient = {
+      listBackups: () => Promise.resolve([]),
+      listBackupFiles: () => Promise.reject(new Error('the peer is unreachable')),
       openBackupFile: () => Promise.reject(new Error('the peer is unreachable')),
     };
     const options = ({
       path,
       supervisor,
-    }: Volume): Omit<ConstructorParameters<typeof Backups>[0], 'peers' | 'wal'> => ({
+    }: Volume): Omit<ConstructorParameters<typeof BackupManager>[0], 'peers' | 'wal'> => ({
       cluster: 'orders',
       machine: null as never,
       volume: path,
@@ -445,7 +455,7 @@ describe('retention on an archive volume', () => {
     it('copies all backups without a retention rule', async () => {
       const [own, peer] = [await volume(), await four()];
       const backups = backupsOf(own, peer);
-      backups.guide({
+      backups.setRetentionContext({
         rules: { keep: null, maxAgeMs: null },
         timeline: 1,
         replayedLsn: null,

@@ -1,17 +1,17 @@
 import { expect } from 'chai';
-import { type Mounted } from '../../src/adapters/swarm/root-key';
-import { keepMounted } from '../../src/operator/root-key-mount';
+import { type RootKeyMountResult } from '../../src/adapters/swarm/root-key';
+import { keepRootKeyMounted } from '../../src/operator/root-key-mount';
 
 describe('a leader without the root key', () => {
   it('keeps remounting the key after stack deployments until it loses leadership', async () => {
-    const answers: (Mounted | Error)[] = [
+    const answers: (RootKeyMountResult | Error)[] = [
       new Error('no quorum'),
       'mounted',
       'was mounted already',
       'mounted',
     ];
     const said: string[] = [];
-    await keepMounted({
+    await keepRootKeyMounted({
       mount: async () => {
         const answer = answers.shift()!;
         return await (answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer));

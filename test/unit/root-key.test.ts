@@ -5,12 +5,12 @@ import {
   ensureNextRootKey,
   ensureRootKey,
   mountRootKey,
-  settleRootKey,
+  finishRootKeyRotation,
 } from '../../src/adapters/swarm/root-key';
-import { firstService } from '../../src/core/installation/first-service';
+import { initialOperatorService } from '../../src/core/installation/initial-service';
 import {
-  nextRootKeyIn,
-  rootKeyIn,
+  findNextRootKeySecret,
+  findRootKeySecret,
   withNextRootKey,
   withOnlyRootKey,
   withRootKey,
@@ -26,7 +26,7 @@ describe('the root key in Docker', () => {
     service = new DockerService();
     await service.start();
     docker = new Docker({ address: service.address, certificates: null });
-    service.spec = withRootKey(firstService('pgswarm:dev'), await ensureRootKey(docker));
+    service.spec = withRootKey(initialOperatorService('pgswarm:dev'), await ensureRootKey(docker));
   });
   afterEach(() => service.stop());
 
@@ -34,7 +34,7 @@ describe('the root key in Docker', () => {
     Buffer.from(Buffer.from(service.made.get(name)?.Data ?? '', 'base64').toString(), 'hex');
 
   /** Returns the root key that a container of the current service would read. */
-  const keyInFile = (): Buffer => valueOf(rootKeyIn(service.spec!)?.SecretName ?? '');
+  const keyInFile = (): Buffer => valueOf(findRootKeySecret(service.spec!)?.SecretName ?? '');
 
   /** Reproduces the state after `pgswarm root-key --rotate` and `--finish`. */
   async function replace(): Promise<Buffer> {
@@ -45,7 +45,7 @@ describe('the root key in Docker', () => {
   }
 
   const settle = async (key: Buffer): Promise<void> => {
-    while (!(await settleRootKey(docker, key, 'self')));
+    while (!(await finishRootKeyRotation(docker, key, 'self')));
   };
 
   for (const changes of [0, 1, 2, 3, 4]) {
@@ -57,7 +57,7 @@ describe('the root key in Docker', () => {
       service.changesLeft = Infinity;
       await settle(next);
       expect(keyInFile()).to.deep.equal(next);
-      expect(rootKeyIn(service.spec!)?.SecretName).to.equal(ROOT_KEY_SECRET);
+      expect(findRootKeySecret(service.spec!)?.SecretName).to.equal(ROOT_KEY_SECRET);
       expect(Object.keys(service.secrets)).to.deep.equal([ROOT_KEY_SECRET]);
     });
   }
@@ -66,7 +66,7 @@ describe('the root key in Docker', () => {
     const next = await replace();
     await docker.post('/services/s1/update', { query: { version: 1 }, body: service.spec });
     service.fate = () => ({ tasks: [], update: 'updating' });
-    expect(await settleRootKey(docker, next, 'self')).to.equal(false);
+    expect(await finishRootKeyRotation(docker, next, 'self')).to.equal(false);
     expect(Object.keys(service.secrets)).to.deep.equal([ROOT_KEY_SECRET, NEXT_ROOT_KEY_SECRET]);
   });
 
@@ -77,22 +77,22 @@ describe('the root key in Docker', () => {
     service.spec = withNextRootKey(service.spec!, id);
     await settle(present);
     expect(Object.keys(service.secrets)).to.deep.equal([ROOT_KEY_SECRET, NEXT_ROOT_KEY_SECRET]);
-    expect(nextRootKeyIn(service.spec)?.SecretID).to.equal(id);
+    expect(findNextRootKeySecret(service.spec)?.SecretID).to.equal(id);
   });
 
   it('is remounted with the next key after a stack deployment removes both', async () => {
     await ensureNextRootKey(docker);
-    service.spec = firstService('pgswarm:dev');
+    service.spec = initialOperatorService('pgswarm:dev');
     await mountRootKey(docker, 'self');
-    expect(rootKeyIn(service.spec)?.SecretName).to.equal(ROOT_KEY_SECRET);
-    expect(nextRootKeyIn(service.spec)?.SecretName).to.equal(NEXT_ROOT_KEY_SECRET);
+    expect(findRootKeySecret(service.spec)?.SecretName).to.equal(ROOT_KEY_SECRET);
+    expect(findNextRootKeySecret(service.spec)?.SecretName).to.equal(NEXT_ROOT_KEY_SECRET);
   });
 
   it('falls back to the next key if the previous key was already deleted', async () => {
     const next = await replace();
     const { [ROOT_KEY_SECRET]: _, ...left } = service.secrets;
     service.secrets = left;
-    service.spec = firstService('pgswarm:dev');
+    service.spec = initialOperatorService('pgswarm:dev');
     await mountRootKey(docker, 'self');
     expect(keyInFile()).to.deep.equal(next);
   });

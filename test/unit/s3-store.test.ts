@@ -11,10 +11,10 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { expect } from 'chai';
 import { S3_TIMING, S3Store, type S3Timing } from '../../src/adapters/remote/s3-store';
 import { writeCertificate } from '../../src/adapters/tls/certificates';
-import { messageOf } from '../../src/core/errors';
+import { errorMessage } from '../../src/core/errors';
 import { REMOTE_SECRET_FILE } from '../../src/core/names';
-import { parseRemoteSecret } from '../../src/core/remote/secret';
-import { type S3Place } from '../../src/core/remote/spec';
+import { parseOffSiteSecret } from '../../src/core/remote/secret';
+import { type S3Location } from '../../src/core/remote/spec';
 import { failureOf } from '../support/failure';
 
 type Reply = (response: ServerResponse) => unknown;
@@ -69,13 +69,13 @@ describe('S3Store', () => {
     return (server.address() as AddressInfo).port;
   }
   const open = (
-    place: Partial<S3Place> = {},
+    place: Partial<S3Location> = {},
     secret = '',
     timing: Partial<S3Timing> = {},
   ): S3Store =>
     new S3Store(
       { endpoint, bucket: 'backups', region: 'us-east-1', prefix: 'x', ...place },
-      parseRemoteSecret(SECRET + secret),
+      parseOffSiteSecret(SECRET + secret),
       { ...S3_TIMING, backoffMs: 1, ...timing },
     );
 
@@ -265,7 +265,7 @@ describe('S3Store', () => {
         },
       ];
       const store = open({}, '', { backoffMs: 1e6, idleMs: 1e6 });
-      expect(await store.get('a', controller.signal).catch(messageOf)).to.equal('cancelled');
+      expect(await store.get('a', controller.signal).catch(errorMessage)).to.equal('cancelled');
     }
   });
 

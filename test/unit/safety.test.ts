@@ -3,11 +3,11 @@
  * every switchover phase.
  */
 import { expect } from 'chai';
-import { assignmentFor } from '../../src/core/assignment';
+import { buildAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
 import { compareLsn } from '../../src/core/postgres/lsn';
 import { type Report } from '../../src/core/protocol';
-import { viewOf, type Situation } from '../../src/core/situation';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type ClusterState } from '../../src/core/state';
 import { settle, stoppedReport, switchover, withReport, withState } from '../support/world';
 
@@ -61,7 +61,7 @@ const REPORTS: Record<string, Partial<Report> | null> = {
   starting: { postgres: { state: 'starting', recoveryBytes: null } },
 };
 
-const PHASES: Record<string, Situation> = {
+const PHASES: Record<string, ClusterSnapshot> = {
   steady: pair,
   asked,
   checkpointing,
@@ -77,7 +77,7 @@ const PHASES: Record<string, Situation> = {
 
 interface World {
   readonly name: string;
-  readonly situation: Situation;
+  readonly situation: ClusterSnapshot;
 }
 
 function* worlds(): Generator<World> {
@@ -100,13 +100,13 @@ function* worlds(): Generator<World> {
 }
 
 /** The state after each of the decision's writes. */
-function written(situation: Situation): ClusterState[] {
+function written(situation: ClusterSnapshot): ClusterState[] {
   return decide(situation).steps.flatMap((step) => (step.kind === 'record' ? [step.next] : []));
 }
 
-function tasks(situation: Situation): string[] {
-  const view = viewOf(situation, situation.state!);
-  return view.servers.map((server) => assignmentFor(view, server).task.kind);
+function tasks(situation: ClusterSnapshot): string[] {
+  const view = buildClusterView(situation, situation.state!);
+  return view.servers.map((server) => buildAssignment(view, server).task.kind);
 }
 
 describe('safety in all two-server states', () => {
@@ -116,9 +116,9 @@ describe('safety in all two-server states', () => {
 
   it('S1: only the recorded primary is assigned the primary task', () => {
     for (const { name, situation } of worlds()) {
-      const view = viewOf(situation, situation.state!);
+      const view = buildClusterView(situation, situation.state!);
       for (const server of view.servers) {
-        const { task } = assignmentFor(view, server);
+        const { task } = buildAssignment(view, server);
         if (task.kind === 'primary') expect(server.name, name).to.equal(situation.state!.primary);
       }
     }
@@ -155,9 +155,9 @@ describe('safety in all two-server states', () => {
   it('S4: only empty, unregistered volumes are initialized or cloned', () => {
     let filled = 0;
     for (const { name, situation } of worlds()) {
-      const view = viewOf(situation, situation.state!);
+      const view = buildClusterView(situation, situation.state!);
       for (const server of view.servers) {
-        const { task } = assignmentFor(view, server);
+        const { task } = buildAssignment(view, server);
         if (task.kind !== 'initialise' && task.kind !== 'clone') continue;
         filled += 1;
         expect(server.volume?.kind, name).to.equal('empty');
@@ -179,13 +179,13 @@ describe('safety in all two-server states', () => {
 });
 
 describe('a new leading operator', () => {
-  const successor = (situation: Situation, epoch: number): Situation => ({
+  const successor = (situation: ClusterSnapshot, epoch: number): ClusterSnapshot => ({
     ...withState(situation, { leaderEpoch: epoch }),
     leaderEpoch: epoch,
   });
 
   it('completes a switchover that was interrupted at any step', () => {
-    const visited: Situation[] = [];
+    const visited: ClusterSnapshot[] = [];
     settle(asked, (situation) => visited.push(situation));
     expect(visited.map(({ state }) => state?.change?.phase)).to.include.members([
       'checkpointing',
@@ -201,7 +201,7 @@ describe('a new leading operator', () => {
   });
 
   it('continues a bootstrap that was interrupted at any step', () => {
-    const visited: Situation[] = [];
+    const visited: ClusterSnapshot[] = [];
     settle({ ...pair, state: null, observation: { ...pair.observation, reports: {} } }, (each) =>
       visited.push(each),
     );

@@ -15,7 +15,7 @@ import { openLocalServer } from '../../src/adapters/control/local-server';
 import { createSignedServer } from '../../src/adapters/control/signed-server';
 import { createWebhookServer } from '../../src/adapters/git/webhook';
 import { type Log } from '../../src/adapters/log';
-import { Exposition } from '../../src/adapters/metrics/exposition';
+import { MetricsRegistry } from '../../src/adapters/metrics/exposition';
 import { serveMetrics } from '../../src/adapters/metrics/metrics-server';
 import { createPageServer } from '../../src/adapters/page/server';
 import { gauge } from '../../src/core/metrics/family';
@@ -24,7 +24,7 @@ import { serveHealth } from '../../src/instance/health-server';
 const broken = (): never => {
   throw new TypeError('a mistake of ours');
 };
-const unreadable = new Exposition();
+const unreadable = new MetricsRegistry();
 unreadable.add({ families: { some: gauge('Some.') }, read: broken });
 const EXPOSITION = { contentType: 'text/plain', text: () => Promise.resolve('') };
 const SIGNED = { 'x-pgswarm-cluster': 'orders', 'x-pgswarm-signature': 'x' };

@@ -3,19 +3,19 @@ import { type InstanceSettings, type Upstream } from '../../src/core/protocol';
 import { renderHba } from '../../src/core/postgres/hba-file';
 import {
   parseUpstream,
-  renderEntry,
-  renderRecovery,
+  renderMainConfig,
+  renderRecoveryConfig,
   renderSettings,
-  parseSubscribers,
-  renderSubscribers,
-  renderUpstream,
-  withLimitsOf,
-  type Machine,
+  parseSynchronizedStandbySlots,
+  renderSlotSyncConfig,
+  renderUpstreamConfig,
+  raiseToPrimaryLimits,
+  type ServerEnvironment,
 } from '../../src/core/postgres/settings';
 
 const GIGABYTE = 1024 ** 3;
 
-const machine = (changes: Partial<Machine> = {}): Machine => ({
+const machine = (changes: Partial<ServerEnvironment> = {}): ServerEnvironment => ({
   server: 'pg1',
   majorVersion: 17,
   port: 5432,
@@ -54,7 +54,7 @@ function valueOf(text: string, name: string): string | undefined {
 describe('limits in an existing configuration', () => {
   const before = renderSettings(settings({ parameters: { Max_Connections: '40' } }), machine());
   const raised = (primary: Readonly<Record<string, number>>, name: string): string | undefined =>
-    valueOf(withLimitsOf(primary, before), name);
+    valueOf(raiseToPrimaryLimits(primary, before), name);
 
   it("are raised to the primary's values", () => {
     expect(raised({ max_connections: 60 }, 'max_connections')).to.equal("'60'");
@@ -64,10 +64,10 @@ describe('limits in an existing configuration', () => {
 
   it('are unchanged if they are high enough', () => {
     const enough = { max_connections: 40, max_worker_processes: 8, max_wal_senders: 10 };
-    expect(withLimitsOf(enough, before)).to.equal(before);
-    const twice = withLimitsOf({ max_connections: 60 }, before);
-    expect(withLimitsOf({ max_connections: 60 }, twice)).to.equal(twice);
-    expect(withLimitsOf({}, before)).to.equal(before);
+    expect(raiseToPrimaryLimits(enough, before)).to.equal(before);
+    const twice = raiseToPrimaryLimits({ max_connections: 60 }, before);
+    expect(raiseToPrimaryLimits({ max_connections: 60 }, twice)).to.equal(twice);
+    expect(raiseToPrimaryLimits({}, before)).to.equal(before);
   });
 });
 
@@ -124,22 +124,22 @@ wal_sender_timeout = '5s'
   });
 
   it('configures slot synchronization, which the user can override', () => {
-    const entry = renderEntry();
+    const entry = renderMainConfig();
     expect(entry.indexOf('pgswarm-subscribers.conf')).to.be.below(entry.indexOf("'pgswarm.conf'"));
     for (const slots of [[], ['pgswarm_pg2'], ['pgswarm_pg2', 'pgswarm_pg3']]) {
-      const text = renderSubscribers(slots);
+      const text = renderSlotSyncConfig(slots);
       expect(valueOf(text, 'sync_replication_slots')).to.equal("'on'");
-      expect(parseSubscribers(text)).to.deep.equal(slots);
+      expect(parseSynchronizedStandbySlots(text)).to.deep.equal(slots);
     }
-    const copying = renderUpstream(upstream, machine(), { copiesSlots: true });
+    const copying = renderUpstreamConfig(upstream, machine(), { copiesSlots: true });
     expect(valueOf(copying, 'primary_conninfo')).to.match(/ dbname=postgres'$/);
-    const isolated = renderUpstream(null, machine(), { copiesSlots: true });
+    const isolated = renderUpstreamConfig(null, machine(), { copiesSlots: true });
     expect(valueOf(isolated, 'sync_replication_slots')).to.equal("'off'");
   });
 
   it('configures the upstream in a separate file', () => {
-    expect(renderEntry()).to.include("include_if_exists 'pgswarm-upstream.conf'");
-    expect(renderUpstream(upstream, machine())).to.equal(`\
+    expect(renderMainConfig()).to.include("include_if_exists 'pgswarm-upstream.conf'");
+    expect(renderUpstreamConfig(upstream, machine())).to.equal(`\
 # Written by pgswarm from the spec. Changes made here are lost.
 primary_conninfo = 'host=pg2 port=5432 user=pgswarm_replication passfile=/run/pgswarm/passfile.stream application_name=pg1 sslmode=prefer require_auth=scram-sha-256 connect_timeout=3 tcp_user_timeout=5000 keepalives=1 keepalives_idle=2 keepalives_interval=1 keepalives_count=3'
 primary_slot_name = 'pgswarm_pg1'
@@ -150,32 +150,34 @@ primary_slot_name = 'pgswarm_pg1'
     const systemIdentifier = '7';
     const before = { ...upstream, server: 'pg2', systemIdentifier };
     for (const each of [before, { ...before, address: '10.0.200.3' }]) {
-      expect(parseUpstream(renderUpstream(each, machine()), systemIdentifier)).to.deep.equal(each);
+      expect(parseUpstream(renderUpstreamConfig(each, machine()), systemIdentifier)).to.deep.equal(
+        each,
+      );
     }
-    const shipped = renderUpstream({ ...upstream, slot: null }, machine());
+    const shipped = renderUpstreamConfig({ ...upstream, slot: null }, machine());
     expect(parseUpstream(shipped, systemIdentifier)).to.equal(null);
     expect(parseUpstream('', systemIdentifier)).to.equal(null);
   });
 
   it('disables WAL recycling until promotion, regardless of user settings', () => {
-    const entry = renderEntry();
+    const entry = renderMainConfig();
     expect(entry.indexOf('pgswarm-recovery.conf')).to.be.greaterThan(
       entry.indexOf("'pgswarm.conf'"),
     );
-    expect(valueOf(renderRecovery({ isPrimary: false }), 'wal_recycle')).to.equal("'off'");
-    expect(valueOf(renderRecovery({ isPrimary: true }), 'wal_recycle')).to.equal(undefined);
+    expect(valueOf(renderRecoveryConfig({ isPrimary: false }), 'wal_recycle')).to.equal("'off'");
+    expect(valueOf(renderRecoveryConfig({ isPrimary: true }), 'wal_recycle')).to.equal(undefined);
   });
 
   it('disables zero-filling only just before a switchover', () => {
     for (const isPrimary of [true, false]) {
-      const near = renderRecovery({ isPrimary, isAboutToChange: true });
+      const near = renderRecoveryConfig({ isPrimary, isAboutToChange: true });
       expect(valueOf(near, 'wal_init_zero')).to.equal("'off'");
-      expect(valueOf(renderRecovery({ isPrimary }), 'wal_init_zero')).to.equal(undefined);
+      expect(valueOf(renderRecoveryConfig({ isPrimary }), 'wal_init_zero')).to.equal(undefined);
     }
   });
 
   it("avoids DNS lookups if the upstream's address is known", () => {
-    const text = renderUpstream({ ...upstream, address: '10.0.200.3' }, machine());
+    const text = renderUpstreamConfig({ ...upstream, address: '10.0.200.3' }, machine());
     expect(valueOf(text, 'primary_conninfo')).to.match(
       /^'host=pg2 hostaddr=10\.0\.200\.3 port=5432/,
     );
@@ -189,7 +191,7 @@ primary_slot_name = 'pgswarm_pg1'
     expect(valueOf(renderSettings(settings(), machine()), 'recovery_min_apply_delay')).to.equal(
       undefined,
     );
-    const shipped = renderUpstream({ ...upstream, slot: null }, machine());
+    const shipped = renderUpstreamConfig({ ...upstream, slot: null }, machine());
     expect(valueOf(shipped, 'primary_conninfo')).to.equal("''");
     expect(valueOf(shipped, 'primary_slot_name')).to.equal("''");
   });
@@ -232,8 +234,10 @@ host all all 0.0.0.0/0 scram-sha-256
   });
 
   it('sets short WAL receiver timeouts only on standbys', () => {
-    expect(valueOf(renderRecovery({ isPrimary: false }), 'wal_receiver_timeout')).to.equal("'5s'");
-    const primary = `${renderSettings(settings({}), machine())}${renderRecovery({ isPrimary: true })}`;
+    expect(valueOf(renderRecoveryConfig({ isPrimary: false }), 'wal_receiver_timeout')).to.equal(
+      "'5s'",
+    );
+    const primary = `${renderSettings(settings({}), machine())}${renderRecoveryConfig({ isPrimary: true })}`;
     expect(valueOf(primary, 'wal_receiver_timeout')).to.equal(undefined);
   });
 

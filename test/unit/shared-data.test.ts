@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { SharedData } from '../../src/instance/shared-storage/shared-data';
+import { SharedStorageMonitor } from '../../src/instance/shared-storage/shared-storage-monitor';
 import { Supervisor } from '../../src/instance/workers/supervisor';
 
 describe('the shared storage monitor', () => {
@@ -20,7 +20,7 @@ describe('the shared storage monitor', () => {
     const supervisor = new Supervisor(createLogger({ silent: true }));
     await new Promise<void>((resolve) => {
       const options = { sharedFolder: folder, dataVolume: join(folder, 'pg2'), onChange: resolve };
-      const data = new SharedData({ ...options, supervisor });
+      const data = new SharedStorageMonitor({ ...options, supervisor });
       data.follow({ assignment: { task } } as never);
     });
     supervisor.stop();

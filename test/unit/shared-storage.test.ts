@@ -10,15 +10,15 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { assignmentIn } from '../../src/core/assignment';
+import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
-import { judgeCandidates } from '../../src/core/failover/candidates';
+import { evaluateCandidates } from '../../src/core/failover/candidates';
 import { type Task } from '../../src/core/protocol';
-import { fillingId } from '../../src/core/shared-storage/shared-storage';
-import { viewOf, type Situation } from '../../src/core/situation';
+import { volumeIdForTerm } from '../../src/core/shared-storage/shared-storage';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { checkSpec } from '../../src/core/spec/checks';
 import { desiredObjects } from '../../src/core/swarm/desired';
-import { copyAtRest } from '../../src/instance/shared-storage/copy-at-rest';
+import { copyIdleDataDirectory } from '../../src/instance/shared-storage/copy-idle-directory';
 import { discardData, readVolume } from '../../src/instance/volume/volume';
 import { document } from '../support/documents';
 import { running, switchover, withReport, withSpec, withState } from '../support/world';
@@ -26,10 +26,10 @@ import { running, switchover, withReport, withSpec, withState } from '../support
 const STORAGE = { sharedStorage: { path: '/mnt' } };
 const volumes = { pg1: { volumeId: '01234567-pg1-0' } };
 const seen = { volumeId: '01234567-pg1-0', canClone: true, bytes: 0 };
-const onStorage = (situation: Situation): Situation =>
+const onStorage = (situation: ClusterSnapshot): ClusterSnapshot =>
   withState(withSpec(situation, STORAGE), { volumes });
-const taskOf = (situation: Situation, server: string): Task | undefined =>
-  assignmentIn(viewOf(situation, situation.state!), server)?.task;
+const taskOf = (situation: ClusterSnapshot, server: string): Task | undefined =>
+  findAssignment(buildClusterView(situation, situation.state!), server)?.task;
 const { promoting } = switchover();
 
 describe('shared storage', () => {
@@ -47,7 +47,7 @@ describe('shared storage', () => {
 
   it('has a new primary copy the data before the old copy becomes outdated', () => {
     const before = onStorage(promoting);
-    const volumeId = fillingId(before.state!, 'pg2');
+    const volumeId = volumeIdForTerm(before.state!, 'pg2');
     expect(taskOf(before, 'pg2')).to.deep.equal({ kind: 'take-over', from: 'pg1', volumeId });
     expect(taskOf(before, 'pg1')).to.deep.equal({ kind: 'idle', holder: 'pg1' });
     const { systemIdentifier } = before.state!;
@@ -72,7 +72,7 @@ describe('shared storage', () => {
         ...report,
         ...(shared === undefined ? {} : { shared }),
       });
-      const { fit, rejected } = judgeCandidates(viewOf(situation, situation.state!));
+      const { fit, rejected } = evaluateCandidates(buildClusterView(situation, situation.state!));
       return [...fit.map(({ server }) => server.name), ...rejected.map(({ because }) => because)];
     };
     expect(judged(seen)).to.deep.equal(['pg2']);
@@ -119,7 +119,7 @@ describe('copying an idle data directory', () => {
   let root = '';
   const [from, to] = ['from', 'to'];
   const copy = async (): Promise<void> =>
-    await copyAtRest({
+    await copyIdleDataDirectory({
       ...{ from: join(root, from), to: join(root, to) },
       signal: new AbortController().signal,
       onProgress: () => undefined,

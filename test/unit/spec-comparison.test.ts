@@ -2,13 +2,13 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { validate } from '../../src/adapters/files/documents';
-import { checkFile } from '../../src/cli/documents';
+import { validateDocument } from '../../src/adapters/files/documents';
+import { validateClusterFile } from '../../src/cli/documents';
 import { runCli } from '../../src/cli/main';
-import { specChanges, type SpecChange } from '../../src/cli/text/spec-changes';
+import { listSpecChanges, type SpecChange } from '../../src/cli/text/spec-changes';
 import { specRecordName } from '../../src/core/names';
 import { specDifferences } from '../../src/core/spec/compare';
-import { consequencesOf } from '../../src/core/spec/consequences';
+import { listChangeConsequences } from '../../src/core/spec/consequences';
 import { type SpecRecord } from '../../src/core/spec/spec';
 import { recorded, recordFolder } from '../contract/recorded';
 import { specsRead } from '../contract/spec';
@@ -41,11 +41,11 @@ describe('spec comparison', () => {
     expect(plan).to.include({ outcome: 'changed', generation: 2 });
     expect(await pgswarm(second, 'apply')).to.include('orders changed (generation 2)');
     const stored = await swarm.store.read<SpecRecord>(specRecordName('orders'));
-    expect(stored?.value.spec).to.deep.equal(validate(second).spec);
+    expect(stored?.value.spec).to.deep.equal(validateDocument(second).spec);
     return plan.changes;
   }
 
-  const full = checkFile(join(recordFolder('0.2.0'), 'every-field.yaml'), []);
+  const full = validateClusterFile(join(recordFolder('0.2.0'), 'every-field.yaml'), []);
   const spec = full.spec!;
 
   for (const field of specFields()) {
@@ -76,7 +76,7 @@ describe('spec comparison', () => {
   });
 
   it('plans and applies adding and removing archive.remote', async () => {
-    const { document } = checkFile(join(recordFolder('0.2.0'), 'shared-path.yaml'), []);
+    const { document } = validateClusterFile(join(recordFolder('0.2.0'), 'shared-path.yaml'), []);
     const local = withValue(document, ['spec', 'archive'], {});
     expect(await applyEdit(local, document)).to.deep.equal([
       { path: 'spec.archive.remote.secret', from: null, to: 'orders-off-site' },
@@ -86,14 +86,14 @@ describe('spec comparison', () => {
   });
 
   it('shows a reordered list as one change', () => {
-    expect(specChanges(spec, { ...spec, databases: spec.databases!.toReversed() })).to.deep.equal([
-      { path: 'spec.databases', from: 'stock, scratch', to: 'scratch, stock' },
-    ]);
+    expect(
+      listSpecChanges(spec, { ...spec, databases: spec.databases!.toReversed() }),
+    ).to.deep.equal([{ path: 'spec.databases', from: 'stock, scratch', to: 'scratch, stock' }]);
   });
 
   it('shows a field that has no formatter, next to other changes', () => {
     const next = { ...spec, primary: 'pg2', switchover: { ...spec.switchover, retries: 3 } };
-    expect(specChanges(spec, next)).to.deep.equal([
+    expect(listSpecChanges(spec, next)).to.deep.equal([
       { path: 'spec.primary', from: 'pg1', to: 'pg2' },
       { path: 'spec.switchover.retries', from: null, to: '3' },
     ]);
@@ -101,8 +101,8 @@ describe('spec comparison', () => {
 
   it('warns that a new shared-storage path does not move the data', () => {
     const at = (path: string) => ({ ...spec, sharedStorage: { path } });
-    expect(consequencesOf(at('/a'), at('/b'))[0]?.text).to.include('does not move data');
-    expect(consequencesOf(at('/a'), at('/a'))).to.deep.equal([]);
+    expect(listChangeConsequences(at('/a'), at('/b'))[0]?.text).to.include('does not move data');
+    expect(listChangeConsequences(at('/a'), at('/a'))).to.deep.equal([]);
   });
 
   it('ignores the order of keys', () => {

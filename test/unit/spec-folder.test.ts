@@ -8,20 +8,20 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { SpecFolder } from '../../src/operator/folder/spec-folder';
+import { SpecFolderWatcher } from '../../src/operator/folder/spec-folder';
 import { eventually } from '../support/eventually';
 import { spec } from '../support/world';
 
 describe('a watched folder', () => {
   let folder: string;
-  let watched: SpecFolder;
+  let watched: SpecFolderWatcher;
   const accepted: string[] = [];
   const path = (name = 'orders.yaml'): string => join(folder, name);
 
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'pgswarm-folder-'));
     accepted.length = 0;
-    watched = new SpecFolder(folder, {
+    watched = new SpecFolderWatcher(folder, {
       log: createLogger({ silent: true }),
       validate: async (file) => ({
         spec: spec({ primary: await readFile(file, 'utf8') }),

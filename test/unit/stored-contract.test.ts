@@ -3,22 +3,22 @@
  * requires two.
  */
 import { expect } from 'chai';
-import { recordToStore, upgradedRecord } from '../../src/core/earlier-records';
-import { type Contract } from '../../src/core/protocol';
+import { toStoredRecord, upgradeRecord } from '../../src/core/earlier-records';
+import { type LeaseContract } from '../../src/core/protocol';
 import { type ClusterState } from '../../src/core/state';
 import { running } from '../support/world';
 
 const NAME = 'pgswarm.orders.state';
-const all: Contract = { ttlMs: 5000, peers: ['pg2', 'pg3'] };
-const butOne: Contract = { ...all, maySkip: 1 };
-const withContract = (contract: Contract | null): ClusterState => ({
+const all: LeaseContract = { ttlMs: 5000, peers: ['pg2', 'pg3'] };
+const butOne: LeaseContract = { ...all, maySkip: 1 };
+const withContract = (contract: LeaseContract | null): ClusterState => ({
   ...running().state!,
   contract,
 });
 /** Serializes the state as the store would. */
 const stored = (state: ClusterState): ClusterState =>
-  JSON.parse(JSON.stringify(recordToStore(NAME, state))) as ClusterState;
-const read = (record: ClusterState): ClusterState => upgradedRecord(NAME, record) as ClusterState;
+  JSON.parse(JSON.stringify(toStoredRecord(NAME, state))) as ClusterState;
+const read = (record: ClusterState): ClusterState => upgradeRecord(NAME, record) as ClusterState;
 
 describe('a contract under which the primary may skip a peer', () => {
   it('appears as no contract to an earlier version', () => {

@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {
-  isIn,
-  contains,
+  subnetContainsAddress,
+  containsSubnet,
   formatSubnet,
-  overlaps,
+  subnetsOverlap,
   parseSubnet,
-  sizeOf,
+  subnetSize,
   type Subnet,
 } from '../../src/core/spec/subnet';
 
@@ -70,12 +70,12 @@ describe('subnet', () => {
   it('parses boundary values', () => {
     expect(subnet('0.0.0.0/0')).to.deep.equal({ first: 0, prefix: 0 });
     expect(subnet('255.255.255.255/32')).to.deep.equal({ first: 2 ** 32 - 1, prefix: 32 });
-    expect(sizeOf(subnet('0.0.0.0/0'))).to.equal(2 ** 32);
+    expect(subnetSize(subnet('0.0.0.0/0'))).to.equal(2 ** 32);
   });
 
   it('detects overlap with 0.0.0.0/0 but not between adjacent subnets', () => {
-    expect(overlaps(subnet('0.0.0.0/0'), subnet('255.255.255.255/32'))).to.equal(true);
-    expect(overlaps(subnet('10.0.200.0/24'), subnet('10.0.201.0/24'))).to.equal(false);
+    expect(subnetsOverlap(subnet('0.0.0.0/0'), subnet('255.255.255.255/32'))).to.equal(true);
+    expect(subnetsOverlap(subnet('10.0.200.0/24'), subnet('10.0.201.0/24'))).to.equal(false);
   });
 
   it('round-trips every subnet', () => {
@@ -96,9 +96,9 @@ describe('subnet', () => {
     fc.assert(
       fc.property(SUBNETS, SUBNETS, (a, b) => {
         const [ofA, ofB] = [addressesOf(a), addressesOf(b)];
-        expect(sizeOf(a)).to.equal(ofA.size);
-        expect(overlaps(a, b)).to.equal([...ofA].some((address) => ofB.has(address)));
-        expect(contains(a, b)).to.equal([...ofB].every((address) => ofA.has(address)));
+        expect(subnetSize(a)).to.equal(ofA.size);
+        expect(subnetsOverlap(a, b)).to.equal([...ofA].some((address) => ofB.has(address)));
+        expect(containsSubnet(a, b)).to.equal([...ofB].every((address) => ofA.has(address)));
       }),
       { numRuns: 300 },
     );
@@ -106,7 +106,7 @@ describe('subnet', () => {
 
   it('checks whether it contains an address', () => {
     const found = ['10.0.200.7', '10.0.201.7', 'fe80::1', ''].map((each) =>
-      isIn('10.0.200.0/24', each),
+      subnetContainsAddress('10.0.200.0/24', each),
     );
     expect(found).to.deep.equal([true, false, false, false]);
   });

@@ -3,18 +3,18 @@
  * for an absent one. Each test modifies a healthy three-server cluster with a failover slot.
  */
 import { expect } from 'chai';
-import { assignmentIn } from '../../src/core/assignment';
+import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
-import { judgeCandidates } from '../../src/core/failover/candidates';
+import { evaluateCandidates } from '../../src/core/failover/candidates';
 import { forecast } from '../../src/core/forecast';
-import { areSlotsCopied, type LogicalSlotReport } from '../../src/core/postgres/logical-slots';
+import { isSlotSyncEnabled, type LogicalSlotReport } from '../../src/core/postgres/logical-slots';
 import { type PrimaryReport, type Task } from '../../src/core/protocol';
 import {
-  leftBehindBy,
-  SLOTS_TIMEOUT_MS,
-  unsafeSlotsOf,
+  describeSwitchoverLosses,
+  SLOT_SYNC_TIMEOUT_MS,
+  findUnsafeSlots,
 } from '../../src/core/replication/subscribers';
-import { viewOf, type Situation } from '../../src/core/situation';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { round, running, withReport, withSpec, withState } from '../support/world';
 
 const SERVERS = ['pg1', 'pg2', 'pg3'].map((name, index) => ({
@@ -32,7 +32,7 @@ const SLOT: LogicalSlotReport = {
 };
 const COPY: LogicalSlotReport = { ...SLOT, synced: true, active: false };
 
-const laterBy = (milliseconds: number, situation: Situation): Situation => ({
+const laterBy = (milliseconds: number, situation: ClusterSnapshot): ClusterSnapshot => ({
   ...situation,
   now: new Date(Date.parse(situation.now) + milliseconds).toISOString(),
 });
@@ -40,24 +40,32 @@ const laterBy = (milliseconds: number, situation: Situation): Situation => ({
 const quiet = laterBy(60_000, running({ servers: SERVERS, postgres: POSTGRES }));
 const subscribed = copied(withReport(quiet, 'pg1', { logicalSlots: [SLOT] }), [COPY]);
 
-function copied(situation: Situation, logicalSlots: readonly LogicalSlotReport[]): Situation {
+function copied(
+  situation: ClusterSnapshot,
+  logicalSlots: readonly LogicalSlotReport[],
+): ClusterSnapshot {
   return ['pg2', 'pg3'].reduce(
     (all, server) => withReport(all, server, { logicalSlots }),
     situation,
   );
 }
 
-const viewIn = (situation: Situation) => viewOf(situation, situation.state!);
+const viewIn = (situation: ClusterSnapshot) => buildClusterView(situation, situation.state!);
 
-function taskIn(situation: Situation, server: string): Partial<Extract<Task, { kind: 'standby' }>> {
-  return assignmentIn(viewIn(situation), server)!.task as Extract<Task, { kind: 'standby' }>;
+function taskIn(
+  situation: ClusterSnapshot,
+  server: string,
+): Partial<Extract<Task, { kind: 'standby' }>> {
+  return findAssignment(viewIn(situation), server)!.task as Extract<Task, { kind: 'standby' }>;
 }
 
-const awaitedIn = (situation: Situation, server = 'pg1'): readonly string[] | null | undefined =>
-  taskIn(situation, server).subscribersAwait;
+const awaitedIn = (
+  situation: ClusterSnapshot,
+  server = 'pg1',
+): readonly string[] | null | undefined => taskIn(situation, server).subscribersAwait;
 
 /** Limits the primary's streaming standbys to the given names. */
-function streaming(situation: Situation, names: readonly string[]): Situation {
+function streaming(situation: ClusterSnapshot, names: readonly string[]): ClusterSnapshot {
   const postgres = situation.observation.reports['pg1']!.report.postgres as PrimaryReport;
   const standbys = postgres.standbys.filter(({ server }) => names.includes(server));
   return withReport(situation, 'pg1', { postgres: { ...postgres, standbys } });
@@ -65,9 +73,9 @@ function streaming(situation: Situation, names: readonly string[]): Situation {
 
 describe('logical subscribers', () => {
   it('have an unsafe slot until every standby has a usable copy', () => {
-    expect(unsafeSlotsOf(viewIn(subscribed))).to.deep.equal({});
+    expect(findUnsafeSlots(viewIn(subscribed))).to.deep.equal({});
     const pending = withReport(subscribed, 'pg3', { logicalSlots: [{ ...COPY, usable: false }] });
-    expect(unsafeSlotsOf(viewIn(pending)).unsafeSlots).to.deep.equal([
+    expect(findUnsafeSlots(viewIn(pending)).unsafeSlots).to.deep.equal([
       { name: 'feed', missingOn: ['pg3'] },
     ]);
   });
@@ -103,17 +111,17 @@ describe('logical subscribers', () => {
 
   it('have their slots synchronized unless the spec disables a prerequisite', () => {
     const logical = { wal_level: 'Logical' };
-    expect(areSlotsCopied(logical, 17)).to.equal(true);
-    expect(areSlotsCopied(logical, 16)).to.equal(false);
-    expect(areSlotsCopied({}, 17)).to.equal(false);
-    expect(areSlotsCopied({ ...logical, hot_standby_feedback: 'off' }, 17)).to.equal(false);
-    expect(areSlotsCopied({ ...logical, hot_standby_feedback: 'on' }, 17)).to.equal(true);
+    expect(isSlotSyncEnabled(logical, 17)).to.equal(true);
+    expect(isSlotSyncEnabled(logical, 16)).to.equal(false);
+    expect(isSlotSyncEnabled({}, 17)).to.equal(false);
+    expect(isSlotSyncEnabled({ ...logical, hot_standby_feedback: 'off' }, 17)).to.equal(false);
+    expect(isSlotSyncEnabled({ ...logical, hot_standby_feedback: 'on' }, 17)).to.equal(true);
   });
 
   it('prevent failover to a standby that they had stopped waiting for', () => {
     const lost = (awaited?: readonly string[]): readonly string[] => {
       const said = awaited === undefined ? {} : { subscribersAwait: awaited };
-      return judgeCandidates(viewIn(withReport(subscribed, 'pg1', said))).fit.map(
+      return evaluateCandidates(viewIn(withReport(subscribed, 'pg1', said))).fit.map(
         ({ server }) => server.name,
       );
     };
@@ -123,14 +131,14 @@ describe('logical subscribers', () => {
     const accepted = withState(withReport(subscribed, 'pg1', { subscribersAwait: [] }), {
       request: { to: 'pg2', at: '', by: '', acceptsLoss: true, primaryIsDead: false },
     });
-    expect(judgeCandidates(viewIn(accepted)).fit.map(({ server }) => server.name)).to.deep.equal([
-      'pg2',
-    ]);
+    expect(evaluateCandidates(viewIn(accepted)).fit.map(({ server }) => server.name)).to.deep.equal(
+      ['pg2'],
+    );
   });
 
   it('break a tie between standbys with the same LSN', () => {
     const without = withReport(subscribed, 'pg2', { logicalSlots: [] });
-    expect(judgeCandidates(viewIn(without)).fit.map(({ server }) => server.name)).to.deep.equal([
+    expect(evaluateCandidates(viewIn(without)).fit.map(({ server }) => server.name)).to.deep.equal([
       'pg3',
       'pg2',
     ]);
@@ -172,7 +180,7 @@ describe('a logical slot on a former primary', () => {
 
 describe('a switchover with logical subscribers', () => {
   const incomplete = copied(subscribed, [{ ...COPY, usable: false }]);
-  const checkpointed = (situation: Situation): Situation =>
+  const checkpointed = (situation: ClusterSnapshot): ClusterSnapshot =>
     round(withSpec(situation, { primary: 'pg2' })).situation;
 
   it('waits, with a timeout, until all active slots are synchronized to the target', () => {
@@ -183,13 +191,14 @@ describe('a switchover with logical subscribers', () => {
       because: 'waiting for logical replication slots to be synchronized to pg2: feed',
     });
     const { observation, nowMs } = waiting;
-    const phaseSinceMs = nowMs - SLOTS_TIMEOUT_MS - 1;
+    const phaseSinceMs = nowMs - SLOT_SYNC_TIMEOUT_MS - 1;
     const late = { ...waiting, observation: { ...observation, phaseSinceMs } };
     expect(decide(round(late).situation).rule).to.equal('switchover-stop');
   });
 
   it('names the slots that the target will not have, and why', () => {
-    const said = (situation: Situation): string => leftBehindBy(viewIn(situation), 'pg2').join();
+    const said = (situation: ClusterSnapshot): string =>
+      describeSwitchoverLosses(viewIn(situation), 'pg2').join();
     expect(said(subscribed)).to.equal('');
     expect(said(incomplete)).to.match(
       /slots \(feed\)\. The slots have not been synchronized to pg2 yet\./,

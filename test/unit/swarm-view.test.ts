@@ -1,11 +1,12 @@
 import { expect } from 'chai';
-import { type SwarmSeen } from '../../src/core/observation';
+import { type ObservedSwarm } from '../../src/core/observation';
 import { SwarmView } from '../../src/operator/cluster/swarm-view';
 import { running } from '../support/world';
 
 describe('observing Swarm', () => {
   it('reports a request that failed after the wait had ended, until one succeeds', async () => {
-    const requests: { resolve: (seen: SwarmSeen) => void; reject: (error: Error) => void }[] = [];
+    const requests: { resolve: (seen: ObservedSwarm) => void; reject: (error: Error) => void }[] =
+      [];
     const logged: string[] = [];
     const view = new SwarmView({
       cluster: 'orders',

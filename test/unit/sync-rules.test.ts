@@ -8,10 +8,10 @@ import { type PrimaryReport, type SyncSet } from '../../src/core/protocol';
 import { synchronousRules } from '../../src/core/rules/synchronous';
 import {
   JOIN_LAG_BYTES_MAX,
-  RECONNECT_MS,
-  syncOfNewPrimary,
+  RECONNECT_GRACE_MS,
+  syncStateForNewPrimary,
 } from '../../src/core/replication/sync-candidates';
-import { viewOf, type Situation } from '../../src/core/situation';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type SynchronousSpec } from '../../src/core/spec/spec';
 import { type ClusterState, type SyncState } from '../../src/core/state';
 import { renderSyncNames } from '../../src/core/replication/sync';
@@ -32,31 +32,34 @@ const asynchronous = laterBy(60_000, running({ servers: SERVERS }));
 const asked = withSynchronous(asynchronous, ANY);
 const on = inForce(asked, { wanted: BOTH, guaranteed: BOTH, barrier: null });
 
-function withSynchronous(situation: Situation, synchronous: SynchronousSpec | null): Situation {
+function withSynchronous(
+  situation: ClusterSnapshot,
+  synchronous: SynchronousSpec | null,
+): ClusterSnapshot {
   return withSpec(situation, { replication: { synchronous } });
 }
 
-function laterBy(milliseconds: number, situation: Situation): Situation {
+function laterBy(milliseconds: number, situation: ClusterSnapshot): ClusterSnapshot {
   return {
     ...situation,
     now: new Date(Date.parse(situation.now) + milliseconds).toISOString(),
   };
 }
 
-const stateOf = ({ state }: Situation): ClusterState => state!;
+const stateOf = ({ state }: ClusterSnapshot): ClusterState => state!;
 
-function withPrimary(situation: Situation, changes: Partial<PrimaryReport>): Situation {
+function withPrimary(situation: ClusterSnapshot, changes: Partial<PrimaryReport>): ClusterSnapshot {
   const { postgres } = situation.observation.reports['pg1']!.report;
   return withReport(situation, 'pg1', { postgres: { ...(postgres as PrimaryReport), ...changes } });
 }
 
 /** Applies the synchronous state to both the state record and PostgreSQL. */
-function inForce(situation: Situation, sync: SyncState): Situation {
+function inForce(situation: ClusterSnapshot, sync: SyncState): ClusterSnapshot {
   return withPrimary(withState(situation, { sync }), { syncNames: renderSyncNames(sync.wanted) });
 }
 
 /** Returns a two-server cluster with synchronous replication. */
-function pairOn(synchronous: SynchronousSpec): Situation {
+function pairOn(synchronous: SynchronousSpec): ClusterSnapshot {
   const pair = withSpec(withSynchronous(asynchronous, synchronous), {
     servers: SERVERS.slice(0, 2),
   });
@@ -64,7 +67,7 @@ function pairOn(synchronous: SynchronousSpec): Situation {
 }
 
 /** Sets the primary's streaming standbys and their flush LSNs. */
-function streaming(situation: Situation, flushed: Record<string, string>): Situation {
+function streaming(situation: ClusterSnapshot, flushed: Record<string, string>): ClusterSnapshot {
   return withPrimary(situation, {
     standbys: Object.entries(flushed).map(([server, lsn]) => ({
       server,
@@ -85,8 +88,8 @@ interface Found {
 }
 
 /** Like `decide`, returns the first rule with steps, or else the first waiting rule. */
-function decided(situation: Situation): Found {
-  const view = viewOf(situation, stateOf(situation));
+function decided(situation: ClusterSnapshot): Found {
+  const view = buildClusterView(situation, stateOf(situation));
   const waiting: { rule: string; because: string }[] = [];
   const reasons: string[] = [];
   for (const { id, evaluate } of synchronousRules) {
@@ -103,7 +106,7 @@ function decided(situation: Situation): Found {
 
 interface Case {
   readonly name: string;
-  readonly situation: Situation;
+  readonly situation: ClusterSnapshot;
   readonly rule: string | null;
   readonly because?: RegExp;
   readonly sync?: SyncState;
@@ -351,7 +354,7 @@ describe('the rules of synchronous replication', () => {
 
   it('never produce an empty set if durability is required', () => {
     const stray = withReport(pairOn(REQUIRED), 'pg2', { strayLsn: '0/2000000' });
-    const { wanted } = syncOfNewPrimary(viewOf(stray, stateOf(stray)), 'pg1');
+    const { wanted } = syncStateForNewPrimary(buildClusterView(stray, stateOf(stray)), 'pg1');
     expect(renderSyncNames(wanted)).to.equal('ANY 1 ("pg2")');
   });
 
@@ -361,7 +364,7 @@ describe('the rules of synchronous replication', () => {
   });
 
   it('record events for changes and guarantees, but not for barriers', () => {
-    const messages = (situation: Situation): readonly string[] =>
+    const messages = (situation: ClusterSnapshot): readonly string[] =>
       decided(situation)
         .next!.events.slice(stateOf(situation).events.length)
         .map(({ message }) => message);
@@ -387,7 +390,7 @@ describe('the rules of synchronous replication', () => {
 });
 
 describe('after a change of primary', () => {
-  const since = (milliseconds: number): Situation => {
+  const since = (milliseconds: number): ClusterSnapshot => {
     const at = new Date(Date.parse(on.now) - milliseconds).toISOString();
     const { lastChange } = stateOf(on);
     return streaming(withState(on, { lastChange: { ...lastChange!, at } }), {});
@@ -395,8 +398,8 @@ describe('after a change of primary', () => {
 
   it('the standbys are given time to connect to the new one', () => {
     expect(decided(since(0)).rule).to.equal('sync-standby-missing');
-    expect(decided(since(RECONNECT_MS - 1)).rule).to.equal('sync-standby-missing');
-    expect(decided(since(RECONNECT_MS)).rule).to.equal('sync-change');
+    expect(decided(since(RECONNECT_GRACE_MS - 1)).rule).to.equal('sync-standby-missing');
+    expect(decided(since(RECONNECT_GRACE_MS)).rule).to.equal('sync-change');
   });
 
   it('a backward clock step does not extend the grace period', () => {
@@ -424,7 +427,7 @@ describe('the initial synchronous set of a new primary', () => {
         shutdownLsn: null,
       },
     });
-    return syncOfNewPrimary(viewOf(under, stateOf(under)), 'pg2');
+    return syncStateForNewPrimary(buildClusterView(under, stateOf(under)), 'pg2');
   };
   const begins = (...names: string[]): SyncState => ({
     wanted: { number: 1, names },

@@ -1,6 +1,6 @@
 /**
  * Checks that a failover loses no acknowledged commit at any point during a change of the
- * synchronous set (S3). The tests explore every state of a small model (support/sync-world.ts) with
+ * synchronous set (S3). The tests explore every state of a small model (support/sync-model-checker.ts) with
  * two to five servers. Mutants verify that the exploration detects protocol errors.
  */
 import { expect } from 'chai';
@@ -8,18 +8,18 @@ import { type SyncSet } from '../../src/core/protocol';
 import { type SynchronousSpec } from '../../src/core/spec/spec';
 import { initialState } from '../../src/core/state';
 import {
-  ASYNCHRONOUS,
-  describeSet,
+  ASYNCHRONOUS_STATE,
+  describeSyncSet,
   failoverQuorum,
-  firstSet,
+  initialSyncSet,
   isInSyncSet,
-  isSameSet,
+  isSameSyncSet,
   nextSyncStep,
   renderSyncNames,
-  syncOfTerm,
-  targetSet,
+  initialSyncState,
+  targetSyncSet,
   type SyncCandidate,
-  type SyncSeen,
+  type SyncObservation,
 } from '../../src/core/replication/sync';
 import {
   allPairs,
@@ -28,7 +28,7 @@ import {
   PROTOCOL,
   settledOn,
   type Protocol,
-} from '../support/sync-world';
+} from '../support/sync-model-checker';
 
 /** Parses a set such as `1 of pg2 pg3`. */
 function set(text: string): SyncSet {
@@ -43,10 +43,10 @@ describe('synchronous_standby_names', () => {
   });
 
   it('has a readable description', () => {
-    expect(describeSet(null)).to.equal('no standby');
-    expect(describeSet(set('1 of pg2'))).to.equal('pg2');
-    expect(describeSet(set('2 of pg2 pg3'))).to.equal('pg2 and pg3');
-    expect(describeSet(set('1 of pg2 pg3'))).to.equal('1 of pg2, pg3');
+    expect(describeSyncSet(null)).to.equal('no standby');
+    expect(describeSyncSet(set('1 of pg2'))).to.equal('pg2');
+    expect(describeSyncSet(set('2 of pg2 pg3'))).to.equal('pg2 and pg3');
+    expect(describeSyncSet(set('1 of pg2 pg3'))).to.equal('1 of pg2, pg3');
   });
 });
 
@@ -100,7 +100,7 @@ describe('the quorum of a failover', () => {
     },
   ];
   for (const { guaranteed, answered, missing } of CASES) {
-    const name = `${describeSet(guaranteed)}, with responses from ${answered.join(', ') || 'no standby'}`;
+    const name = `${describeSyncSet(guaranteed)}, with responses from ${answered.join(', ') || 'no standby'}`;
     it(`${name}: ${missing || 'enough'}`, () => {
       expect(failoverQuorum(guaranteed, answered)).to.deep.equal({
         isEnough: missing === '',
@@ -318,7 +318,7 @@ describe('the target synchronous set', () => {
 
   for (const { name, spec, standbys, now, wants } of CASES) {
     it(`${name}: ${standbys}${now === undefined ? '' : `, now ${now}`}`, () => {
-      const target = targetSet(spec, candidates(standbys), now === undefined ? null : set(now));
+      const target = targetSyncSet(spec, candidates(standbys), now === undefined ? null : set(now));
       expect(target).to.deep.equal(wants === null ? null : set(wants));
     });
   }
@@ -326,24 +326,31 @@ describe('the target synchronous set', () => {
   it('is stable once reached', () => {
     for (const { spec, standbys, now } of CASES) {
       const all = candidates(standbys);
-      const once = targetSet(spec, all, now === undefined ? null : set(now));
-      expect(targetSet(spec, all, once), standbys).to.deep.equal(once);
+      const once = targetSyncSet(spec, all, now === undefined ? null : set(now));
+      expect(targetSyncSet(spec, all, once), standbys).to.deep.equal(once);
     }
   });
 
   it('includes running standbys for a new primary before they stream', () => {
-    expect(firstSet(any(1), candidates('pg1- pg3?'))).to.deep.equal(set('1 of pg3'));
-    expect(firstSet(any(1), candidates('pg1- pg3-'))).to.equal(null);
-    expect(firstSet(required(any(1)), candidates('pg1- pg3-'))).to.deep.equal(set('1 of pg1 pg3'));
-    expect(firstSet(required(first(1)), candidates('pg1- pg3?'))).to.deep.equal(set('1 of pg3'));
-    expect(firstSet(null, candidates('pg3?'))).to.equal(null);
+    expect(initialSyncSet(any(1), candidates('pg1- pg3?'))).to.deep.equal(set('1 of pg3'));
+    expect(initialSyncSet(any(1), candidates('pg1- pg3-'))).to.equal(null);
+    expect(initialSyncSet(required(any(1)), candidates('pg1- pg3-'))).to.deep.equal(
+      set('1 of pg1 pg3'),
+    );
+    expect(initialSyncSet(required(first(1)), candidates('pg1- pg3?'))).to.deep.equal(
+      set('1 of pg3'),
+    );
+    expect(initialSyncSet(null, candidates('pg3?'))).to.equal(null);
   });
 });
 
 describe('changing the synchronous set', () => {
   const A = set('1 of pg2');
   const B = set('1 of pg3 pg4');
-  const seen = (inForce: SyncSet | null, flushed: Record<string, string> = {}): SyncSeen => ({
+  const seen = (
+    inForce: SyncSet | null,
+    flushed: Record<string, string> = {},
+  ): SyncObservation => ({
     syncNames: renderSyncNames(inForce),
     isSyncInForce: true,
     lsn: '0/50',
@@ -382,13 +389,16 @@ describe('changing the synchronous set', () => {
   });
 
   it('drops the guarantee immediately when switching to asynchronous replication', () => {
-    expect(nextSyncStep(on, null, seen(A))).to.deep.equal({ kind: 'change', next: ASYNCHRONOUS });
+    expect(nextSyncStep(on, null, seen(A))).to.deep.equal({
+      kind: 'change',
+      next: ASYNCHRONOUS_STATE,
+    });
   });
 
   it('starts without a guarantee when enabled or in a new term', () => {
-    const begun = syncOfTerm(B);
+    const begun = initialSyncState(B);
     expect(begun).to.deep.equal({ wanted: B, guaranteed: null, barrier: null });
-    expect(nextSyncStep(ASYNCHRONOUS, B, seen(null))).to.deep.equal({
+    expect(nextSyncStep(ASYNCHRONOUS_STATE, B, seen(null))).to.deep.equal({
       kind: 'change',
       next: begun,
     });
@@ -426,14 +436,14 @@ describe('the transition protocol', () => {
   const lossWith = (protocol: Partial<Protocol>, max = 3): string | null => {
     for (const { standbys, a, b } of allPairs(max)) {
       const { loss } = explore({ standbys, from: settledOn(a), targets: [b], protocol });
-      if (loss !== null) return `${describeSet(a)} → ${describeSet(b)}: ${loss}`;
+      if (loss !== null) return `${describeSyncSet(a)} → ${describeSyncSet(b)}: ${loss}`;
     }
     return null;
   };
 
   it('keeps every acknowledged commit, for two to five servers and all pairs of sets', () => {
     for (const { standbys, a, b } of allPairs(4)) {
-      const way = `${describeSet(a)} → ${describeSet(b)}`;
+      const way = `${describeSyncSet(a)} → ${describeSyncSet(b)}`;
       const found = explore({ standbys, from: settledOn(a), targets: [b] });
       expect(found.loss, way).to.equal(null);
       expect(found.records, `${way} converges`).to.deep.include(settledOn(b));
@@ -443,7 +453,7 @@ describe('the transition protocol', () => {
   it('loses no commit in a new term, when earlier commits exist only on the new primary', () => {
     for (const { standbys, a, b } of allPairs(3)) {
       if (a !== null || b === null) continue;
-      const found = explore({ standbys, from: syncOfTerm(b), targets: [b] });
+      const found = explore({ standbys, from: initialSyncState(b), targets: [b] });
       expect(found.loss).to.equal(null);
       expect(found.records).to.deep.include(settledOn(b));
     }
@@ -452,10 +462,10 @@ describe('the transition protocol', () => {
   it('loses no commit when the target changes arbitrarily and reports are delayed', () => {
     const standbys = ['pg2', 'pg3'];
     const targets = allSets(standbys);
-    const found = explore({ standbys, from: ASYNCHRONOUS, targets, areReportsLate: true });
+    const found = explore({ standbys, from: ASYNCHRONOUS_STATE, targets, areReportsLate: true });
     expect(found.loss).to.equal(null);
     for (const each of targets) {
-      expect(found.records, describeSet(each)).to.deep.include(settledOn(each));
+      expect(found.records, describeSyncSet(each)).to.deep.include(settledOn(each));
     }
   });
 
@@ -466,7 +476,9 @@ describe('the transition protocol', () => {
       const { holders } = explore({ standbys, from: settledOn(a), targets: [b] });
       const fewest = holders.filter(({ length }) => length === number);
       const combinations = allSubsets(standbys).filter(({ length }) => length === number);
-      expect(fewest, `${describeSet(a)} → ${describeSet(b)}`).to.have.deep.members(combinations);
+      expect(fewest, `${describeSyncSet(a)} → ${describeSyncSet(b)}`).to.have.deep.members(
+        combinations,
+      );
     }
   });
 
@@ -474,7 +486,7 @@ describe('the transition protocol', () => {
     'PostgreSQL is reconfigured before the record is written': {
       told: (_, target) => target,
       next: (sync, target, seen) => {
-        const isBehind = !isSameSet(target, sync.wanted);
+        const isBehind = !isSameSyncSet(target, sync.wanted);
         if (isBehind && seen.syncNames !== renderSyncNames(target)) return { kind: 'await-reload' };
         return nextSyncStep(sync, target, {
           ...seen,
@@ -543,7 +555,7 @@ describe('the transition protocol', () => {
   it('loses a commit when a set is changed again before PostgreSQL has applied it', () => {
     const hasty: Partial<Protocol> = {
       next: (sync, target, seen) =>
-        isSameSet(sync.wanted, target)
+        isSameSyncSet(sync.wanted, target)
           ? nextSyncStep(sync, target, seen)
           : nextSyncStep(sync, target, { ...seen, syncNames: renderSyncNames(sync.wanted) }),
     };

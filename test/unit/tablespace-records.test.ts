@@ -1,6 +1,6 @@
 /** Tests the removal of tablespace locations from WAL records at any offset in a segment. */
 import { expect } from 'chai';
-import { forgetLocations } from '../../src/adapters/postgres/tablespace-records';
+import { stripTablespaceLocations } from '../../src/adapters/postgres/tablespace-records';
 
 const PAGE_BYTES = 8192;
 const SEGMENT_BYTES = 4 * PAGE_BYTES;
@@ -75,7 +75,7 @@ describe('removing tablespace locations from WAL', () => {
     for (let before = 0; before < PAGE_BYTES + 400; before += 8) {
       const rest = [filler(100), createTablespace(''), filler(9000 % 250)];
       const wal = write([...upTo(before), createTablespace(LOCATION), ...rest], 1);
-      const { tablespaces, unfinished } = forgetLocations(wal, null);
+      const { tablespaces, unfinished } = stripTablespaceLocations(wal, null);
       expect(tablespaces, `after ${before} bytes`).to.deep.equal([
         { oid: '16400', location: LOCATION },
       ]);
@@ -98,16 +98,16 @@ describe('removing tablespace locations from WAL', () => {
         .subarray(0, SEGMENT_BYTES)
         .equals(wal.subarray(0, SEGMENT_BYTES));
       const [first, second] = [wal.subarray(0, SEGMENT_BYTES), wal.subarray(SEGMENT_BYTES)];
-      const { tablespaces, unfinished } = forgetLocations(first, null);
+      const { tablespaces, unfinished } = stripTablespaceLocations(first, null);
       if (tablespaces.length > 0) {
-        expect(forgetLocations(second, unfinished).tablespaces).to.deep.equal([]);
+        expect(stripTablespaceLocations(second, unfinished).tablespaces).to.deep.equal([]);
         continue;
       }
       if (!isBegun) {
-        expect(forgetLocations(second, unfinished).tablespaces).to.have.length(1);
+        expect(stripTablespaceLocations(second, unfinished).tablespaces).to.have.length(1);
         continue;
       }
-      expect(() => forgetLocations(second, unfinished), `${before}`).to.throw(
+      expect(() => stripTablespaceLocations(second, unfinished), `${before}`).to.throw(
         `for ${LOCATION} spans two WAL segments`,
       );
       refused += 1;
@@ -118,8 +118,13 @@ describe('removing tablespace locations from WAL', () => {
   it('leaves empty segments and WAL without tablespace records unchanged', () => {
     const wal = write(upTo(20_000), 1);
     const before = Buffer.from(wal);
-    expect(forgetLocations(wal, null)).to.deep.equal({ tablespaces: [], unfinished: null });
+    expect(stripTablespaceLocations(wal, null)).to.deep.equal({
+      tablespaces: [],
+      unfinished: null,
+    });
     expect(wal.equals(before)).to.equal(true);
-    expect(forgetLocations(Buffer.alloc(SEGMENT_BYTES), null).tablespaces).to.deep.equal([]);
+    expect(stripTablespaceLocations(Buffer.alloc(SEGMENT_BYTES), null).tablespaces).to.deep.equal(
+      [],
+    );
   });
 });

@@ -15,11 +15,11 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { createSandbox } from 'sinon';
 import {
-  gatherTablespaces,
+  moveTablespacesIntoDataDirectory,
   linkedTablespaces,
-  PLACES_FILE,
-  placeTablespaces,
-  provideLocations,
+  TABLESPACE_LOCATIONS_FILE,
+  moveTablespacesToLocations,
+  createTablespaceDirectories,
 } from '../../src/adapters/postgres/tablespaces';
 
 const STEPS = ['mkdir', 'rename', 'rm', 'rmdir', 'symlink'] as const;
@@ -86,12 +86,12 @@ describe('moving tablespaces', () => {
       expect(await readFile(join(at(oid), VERSION, '5', '1'), 'utf8')).to.equal(oid);
       expect(await readdir(at(oid))).to.deep.equal([VERSION]);
     }
-    expect(await readdir(data)).not.to.include(PLACES_FILE);
+    expect(await readdir(data)).not.to.include(TABLESPACE_LOCATIONS_FILE);
     expect((await readdir(join(data, 'pg_tblspc'))).toSorted()).to.deep.equal(['16400', '16401']);
   }
 
-  const gather = async (): Promise<void> => await gatherTablespaces(data);
-  const place = async (): Promise<void> => await placeTablespaces(data);
+  const gather = async (): Promise<void> => await moveTablespacesIntoDataDirectory(data);
+  const place = async (): Promise<void> => await moveTablespacesToLocations(data);
 
   for (const { name, from, work, next, expectIt } of [
     { name: 'moved in', from: null, work: gather, next: gather, expectIt: expectWithin },
@@ -144,7 +144,7 @@ describe('moving tablespaces', () => {
 
   it('creates missing directories only inside the data volume', async () => {
     const wanted = [join(volume, 'new', 'one'), '/nowhere/else', tmpdir()];
-    expect(await provideLocations(data, wanted)).to.deep.equal(['/nowhere/else']);
+    expect(await createTablespaceDirectories(data, wanted)).to.deep.equal(['/nowhere/else']);
     expect(await readdir(join(volume, 'new'))).to.deep.equal(['one']);
   });
 });

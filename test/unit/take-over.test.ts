@@ -8,7 +8,7 @@ import { createLogger } from 'winston';
 import { specRecordName, stateRecordName } from '../../src/core/names';
 import { type ClusterState } from '../../src/core/state';
 import { type Report } from '../../src/core/protocol';
-import { volumeForgotten } from '../../src/core/transitions/roles';
+import { unregisterVolume } from '../../src/core/transitions/roles';
 import { ClusterController } from '../../src/operator/cluster/controller';
 import { eventually } from '../support/eventually';
 import { MemoryStore } from '../support/memory-store';
@@ -87,7 +87,7 @@ describe('an operator takeover', () => {
     const spec = (await store.read(specRecordName(CLUSTER)))!;
     await store.update(spec, withSpec(pair, { primary: 'pg2' }).record);
     const update = sinon.spy(store, 'update');
-    old.look('records');
+    old.reconcile('records');
     reportAll(old, 2);
     await eventually(() => {
       const condition = old.status()?.conditions.find(({ type }) => type === 'ObjectsReady');
@@ -117,7 +117,7 @@ describe('an operator takeover', () => {
     const successor = await lead(3);
     const spec = (await store.read(specRecordName(CLUSTER)))!;
     await store.update(spec, withSpec(pair, { primary: 'pg2' }).record);
-    successor.look('records');
+    successor.reconcile('records');
     reportAll(successor, 2);
     await eventually(async () => {
       expect((await state()).change).to.include({ to: 'pg2', phase: 'checkpointing' });
@@ -128,8 +128,8 @@ describe('an operator takeover', () => {
     const controller = await lead(1);
     reportAll(controller, 1);
     const record = (await store.read<ClusterState>(stateRecordName(CLUSTER)))!;
-    await store.update(record, volumeForgotten(record.value, 'pg2'));
-    controller.look('records');
+    await store.update(record, unregisterVolume(record.value, 'pg2'));
+    controller.reconcile('records');
     await eventually(() => {
       expect(controller.observation().volumesForgottenAtMs).to.have.keys('pg2');
       return Promise.resolve();

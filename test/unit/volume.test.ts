@@ -9,20 +9,20 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { createSandbox } from 'sinon';
 import {
-  abandonFilling,
-  beginFilling,
-  commitFilling,
-  commitRecloning,
-  markRewinding,
-  NO_MARKS,
-  notePrimaryTerm,
+  removeStagingDirectory,
+  createStagingDirectory,
+  commitStagingDirectory,
+  commitReclone,
+  writeRewindMarker,
+  EMPTY_VOLUME_MARKERS,
+  recordPrimaryTerm,
   openVolume,
-  readMarks,
+  readVolumeMarkers,
   readVolume,
-  removeOldCopy,
-  markLossless,
+  removeOldDataDirectory,
+  markTermLossless,
 } from '../../src/instance/volume/volume';
-import { addTablespace, tablespaceOf } from '../support/tablespace-of';
+import { addTablespace, tablespaceOf } from '../support/fake-tablespace';
 
 /** Use tmpfs if available, because syncing is slow and these tests do not simulate power loss. */
 const MEMORY = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
@@ -205,8 +205,8 @@ describe('a data volume', () => {
   }
 
   it('is tagged once it has been populated', async () => {
-    await writeFile(join(await beginFilling(volume), 'PG_VERSION'), '17\n');
-    await commitFilling(volume, TAG);
+    await writeFile(join(await createStagingDirectory(volume), 'PG_VERSION'), '17\n');
+    await commitStagingDirectory(volume, TAG);
     expect(await openVolume(volume, OWNER)).to.deep.equal({ kind: 'tagged', tag: TAG });
     expect(await readdir(join(volume, 'pgdata'))).to.deep.equal(['PG_VERSION']);
   });
@@ -252,9 +252,9 @@ describe('a data volume', () => {
           await mkdir(volume);
           for (const [path, copy] of Object.entries(directories)) await place(path, copy);
           await writeFile(join(volume, 'pgswarm.json'), tagText());
-          await markRewinding(volume, 'to pg2');
+          await writeRewindMarker(volume, 'to pg2');
 
-          isOver = await crashesAfter(first, async () => await commitRecloning(volume, madeFor));
+          isOver = await crashesAfter(first, async () => await commitReclone(volume, madeFor));
           isOpened = await crashesAfter(second, async () => await openVolume(volume, OWNER));
           expect((await readVolume(volume, OWNER)).kind).to.equal('tagged');
           expect((await openVolume(volume, OWNER)).kind).to.equal('tagged');
@@ -266,8 +266,8 @@ describe('a data volume', () => {
           expect(await copyIn('pgdata'), `${first}, ${second}`).to.equal(copy);
           const hasOldCopy = isCommitted || 'pgdata.old' in directories;
           const isHalfRewound = !isCommitted;
-          const marks = { ...NO_MARKS, ...noted, hasOldCopy, isHalfRewound };
-          expect(await readMarks(volume)).to.deep.equal(marks);
+          const marks = { ...EMPTY_VOLUME_MARKERS, ...noted, hasOldCopy, isHalfRewound };
+          expect(await readVolumeMarkers(volume)).to.deep.equal(marks);
           if (hasOldCopy) expect(await copyIn('pgdata.old')).to.equal(oldCopy);
           expect(await readdir(volume)).not.to.include.members(['pgdata.new']);
           expect(await readdir(volume)).not.to.include.members(['pgdata.next']);
@@ -300,7 +300,7 @@ describe('a data volume', () => {
   it('keeps its data when a reclone is abandoned', async () => {
     await place('pgdata', 'first');
     await place('pgdata.new', 'clone');
-    await abandonFilling(volume);
+    await removeStagingDirectory(volume);
     expect(await readdir(volume)).to.deep.equal(['pgdata', 'tablespaces']);
   });
 
@@ -309,34 +309,43 @@ describe('a data volume', () => {
     await place('pgdata.old', 'first');
     const aborter = new AbortController();
     aborter.abort();
-    const removal = removeOldCopy(volume, aborter.signal).catch((error: unknown) => error);
+    const removal = removeOldDataDirectory(volume, aborter.signal).catch((error: unknown) => error);
     expect(await removal).to.have.property('name', 'AbortError');
     expect(await copyIn('pgdata.old')).to.equal('first');
-    await removeOldCopy(volume, new AbortController().signal);
+    await removeOldDataDirectory(volume, new AbortController().signal);
     expect(await readdir(volume)).to.deep.equal(['pgdata', 'tablespaces']);
   });
 
   it('remembers the last term as primary', async () => {
-    expect(await readMarks(volume)).to.deep.equal(NO_MARKS);
-    await notePrimaryTerm(volume, 12);
-    expect(await readMarks(volume)).to.deep.equal({ ...NO_MARKS, primaryTerm: 12 });
+    expect(await readVolumeMarkers(volume)).to.deep.equal(EMPTY_VOLUME_MARKERS);
+    await recordPrimaryTerm(volume, 12);
+    expect(await readVolumeMarkers(volume)).to.deep.equal({
+      ...EMPTY_VOLUME_MARKERS,
+      primaryTerm: 12,
+    });
   });
 
   it('remembers a lossless term until the server is primary again', async () => {
-    await notePrimaryTerm(volume, 12);
+    await recordPrimaryTerm(volume, 12);
     const names = await readdir(volume);
-    await markLossless(volume);
+    await markTermLossless(volume);
     expect(await readdir(volume), 'version 0.1.0 refuses unknown files').to.deep.equal(names);
-    expect(await readMarks(volume)).to.deep.equal({ ...NO_MARKS, losslessTerm: 12 });
-    await notePrimaryTerm(volume, 14);
-    expect(await readMarks(volume)).to.deep.equal({ ...NO_MARKS, primaryTerm: 14 });
+    expect(await readVolumeMarkers(volume)).to.deep.equal({
+      ...EMPTY_VOLUME_MARKERS,
+      losslessTerm: 12,
+    });
+    await recordPrimaryTerm(volume, 14);
+    expect(await readVolumeMarkers(volume)).to.deep.equal({
+      ...EMPTY_VOLUME_MARKERS,
+      primaryTerm: 14,
+    });
   });
 
   it('clears the rewind marker when it is repopulated', async () => {
-    await markRewinding(volume, 'to pg2');
-    await beginFilling(volume);
-    await commitFilling(volume, TAG);
-    expect((await readMarks(volume)).isHalfRewound).to.equal(false);
+    await writeRewindMarker(volume, 'to pg2');
+    await createStagingDirectory(volume);
+    await commitStagingDirectory(volume, TAG);
+    expect((await readVolumeMarkers(volume)).isHalfRewound).to.equal(false);
   });
 
   it('is read without being changed', async () => {

@@ -1,6 +1,10 @@
 /** Tests the comparison of a standby's WAL with its upstream's, by page and by byte. */
 import { expect } from 'chai';
-import { endBeforeHeader, originOf, partingOf } from '../../src/core/postgres/wal-page';
+import {
+  trimTrailingPageHeader,
+  classifyWalPage,
+  findWalDivergence,
+} from '../../src/core/postgres/wal-page';
 
 describe('a page of WAL', () => {
   const since = { timeline: 7, sinceLsn: '0/C001000' };
@@ -40,13 +44,13 @@ describe('a page of WAL', () => {
       expected: 'empty',
     },
   ]) {
-    it(name, () => expect(originOf(page, address, since)).to.equal(expected ?? 'own'));
+    it(name, () => expect(classifyWalPage(page, address, since)).to.equal(expected ?? 'own'));
   }
 
   it('is stale if it starts at the switch point but has the old timeline ID', () => {
     const page = { timeline: 6, address: 0xc002000n };
     const place = { timeline: 7, sinceLsn: '0/C002000' };
-    expect(originOf(page, page.address, place)).to.equal('left over');
+    expect(classifyWalPage(page, page.address, place)).to.equal('left over');
   });
 });
 
@@ -94,7 +98,7 @@ describe("divergence between a standby's WAL and its upstream's", () => {
   ]) {
     it(name, () => {
       const upstream = { bytes: Uint8Array.from(theirs), endLsn, leftAtLsn };
-      expect(partingOf(own, upstream)).to.equal(expected);
+      expect(findWalDivergence(own, upstream)).to.equal(expected);
     });
   }
 });
@@ -108,7 +112,7 @@ describe('the end of a WAL range', () => {
     ['0/7002028', '0/7002028', 'after a record that started on the previous page'],
   ]) {
     it(`is read up to ${expected} when it is ${what}`, () => {
-      expect(endBeforeHeader(lsn!)).to.equal(expected);
+      expect(trimTrailingPageHeader(lsn!)).to.equal(expected);
     });
   }
 });

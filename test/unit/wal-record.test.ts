@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { endOf } from '../../src/adapters/postgres/wal-record';
-import { nameOfSegmentAt } from '../../src/core/archive/wal-files';
+import { computeRecordEndLsn } from '../../src/adapters/postgres/wal-record';
+import { segmentNameAtLsn } from '../../src/core/archive/wal-files';
 
 const SEGMENT_BYTES = 16 * 1024 * 1024;
 
@@ -35,7 +35,7 @@ describe('the end of a WAL record', () => {
   ];
   for (const { name, start, length, end } of rows) {
     it(name, () => {
-      expect(endOf(start, length, SEGMENT_BYTES)).to.equal(end);
+      expect(computeRecordEndLsn(start, length, SEGMENT_BYTES)).to.equal(end);
     });
   }
 });
@@ -58,7 +58,7 @@ describe('the name of a WAL segment', () => {
   ];
   for (const { timeline, lsn, segmentBytes, name } of rows) {
     it(`is ${name}`, () => {
-      expect(nameOfSegmentAt(timeline, lsn, segmentBytes)).to.equal(name);
+      expect(segmentNameAtLsn(timeline, lsn, segmentBytes)).to.equal(name);
     });
   }
 });

@@ -3,7 +3,7 @@ import { type Server } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { answerOf } from '../../src/adapters/control/json-http';
+import { jsonResponse } from '../../src/adapters/control/json-http';
 import { createWebhookServer } from '../../src/adapters/git/webhook';
 
 const SECRET = 'a long secret';
@@ -26,7 +26,7 @@ describe('the webhook', () => {
       secret: () => Promise.resolve(`${secret}\n`),
       pushed: () => {
         pushes += 1;
-        return Promise.resolve(answerOf({}));
+        return Promise.resolve(jsonResponse({}));
       },
       refused: () => undefined,
       log: createLogger({ silent: true }),

@@ -1,10 +1,14 @@
 /** Checks that failure predictions match the operator's rules. Each row simulates one failure. */
 import { expect } from 'chai';
-import { type NodeSeen } from '../../src/core/observation';
+import { type ObservedNode } from '../../src/core/observation';
 import { type SynchronousSpec } from '../../src/core/spec/spec';
-import { viewOf, type Situation } from '../../src/core/situation';
-import { findLost, type Lost } from '../../src/core/what-if/lost';
-import { whatIf, type Outcome, type WhatIf } from '../../src/core/what-if/what-if';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { resolveFailureTargets, type FailureTargets } from '../../src/core/what-if/failure-targets';
+import {
+  predictFailureImpact,
+  type FailureOutcome,
+  type FailurePrediction,
+} from '../../src/core/what-if/what-if';
 import { running, spec, withReport, withState, withSwarm } from '../support/world';
 
 const servers = ['pg1', 'pg2', 'pg3'].map((name, index) => ({
@@ -16,39 +20,49 @@ const failover = { ...spec().failover, mode: 'automatic' } as const;
 const trio = running({ failover, servers });
 const pair = running({ failover, servers: servers.slice(0, 2) });
 const byHand = running({ servers });
-const synchronous = (durability: SynchronousSpec['durability'], number = 1): Situation =>
+const synchronous = (durability: SynchronousSpec['durability'], number = 1): ClusterSnapshot =>
   running({
     failover,
     servers,
     replication: { synchronous: { mode: 'any', number, durability } },
   });
 
-function lostIn(situation: Situation, names: readonly string[]): Lost {
-  const found = findLost(viewOf(situation, situation.state!), names);
+function lostIn(situation: ClusterSnapshot, names: readonly string[]): FailureTargets {
+  const found = resolveFailureTargets(buildClusterView(situation, situation.state!), names);
   if (found.kind === 'problem') throw new Error(found.message);
   return found.lost;
 }
 
-const foretell = (situation: Situation, names: string, leadingNode: string | null = null): WhatIf =>
-  whatIf(situation, situation.state!, lostIn(situation, names.split(',')), { leadingNode });
+const predict = (
+  situation: ClusterSnapshot,
+  names: string,
+  leadingNode: string | null = null,
+): FailurePrediction =>
+  predictFailureImpact(situation, situation.state!, lostIn(situation, names.split(',')), {
+    leadingNode,
+  });
 
-const behind = (situation: Situation, server: string, receivedLsn: string): Situation => {
+const behind = (
+  situation: ClusterSnapshot,
+  server: string,
+  receivedLsn: string,
+): ClusterSnapshot => {
   const { postgres } = situation.observation.reports[server]!.report;
   const report = { ...postgres, receivedLsn, replayedLsn: receivedLsn } as typeof postgres;
   return withReport(situation, server, { postgres: report });
 };
 
 /** Makes only the given nodes Swarm managers. */
-const withManagers = (situation: Situation, managers: readonly string[]): Situation =>
+const withManagers = (situation: ClusterSnapshot, managers: readonly string[]): ClusterSnapshot =>
   withSwarm(situation, {
-    nodes: situation.observation.swarm!.nodes.map((node): NodeSeen => ({
+    nodes: situation.observation.swarm!.nodes.map((node): ObservedNode => ({
       ...node,
       isManager: managers.includes(node.hostname),
     })),
   });
 
 /** Adds the primary's Swarm task, so that Swarm can report the exit of its container. */
-const withTask = (situation: Situation): Situation =>
+const withTask = (situation: ClusterSnapshot): ClusterSnapshot =>
   withReport(
     withSwarm(situation, {
       tasks: [
@@ -62,9 +76,9 @@ const withTask = (situation: Situation): Situation =>
     { taskId: 't1' },
   );
 
-const swarmLedBy = (situation: Situation, leader: string): Situation =>
+const swarmLedBy = (situation: ClusterSnapshot, leader: string): ClusterSnapshot =>
   withSwarm(situation, {
-    nodes: situation.observation.swarm!.nodes.map((node): NodeSeen => ({
+    nodes: situation.observation.swarm!.nodes.map((node): ObservedNode => ({
       ...node,
       isSwarmLeader: node.hostname === leader,
     })),
@@ -72,10 +86,10 @@ const swarmLedBy = (situation: Situation, leader: string): Situation =>
 
 interface Row {
   readonly name: string;
-  readonly in: Situation;
+  readonly in: ClusterSnapshot;
   readonly lose: string;
   readonly leadingNode?: string;
-  readonly outcome: Outcome;
+  readonly outcome: FailureOutcome;
   readonly successor?: string;
   readonly because?: RegExp;
 }
@@ -226,7 +240,7 @@ const rows: readonly Row[] = [
 describe('simulated loss', () => {
   for (const row of rows) {
     it(row.name, () => {
-      const found = foretell(row.in, row.lose, row.leadingNode);
+      const found = predict(row.in, row.lose, row.leadingNode);
       expect(found.outcome, found.because).to.equal(row.outcome);
       expect(found.successor).to.equal(row.successor ?? null);
       if (row.because !== undefined) expect(found.because).to.match(row.because);
@@ -234,43 +248,43 @@ describe('simulated loss', () => {
   }
 
   it('reports the known amount of lost WAL', () => {
-    const found = foretell(behind(pair, 'pg2', '0/2FFFC00'), 'pg1');
+    const found = predict(behind(pair, 'pg2', '0/2FFFC00'), 'pg1');
     expect(found.outcome).to.equal('promoted');
     expect(found.loss?.knownBytes).to.equal(1024);
   });
 
   it('predicts no data loss with synchronous replication', () => {
-    expect(foretell(synchronous('required'), 'pg1').loss?.because).to.match(
+    expect(predict(synchronous('required'), 'pg1').loss?.because).to.match(
       /^none \(every acknowledged commit is on/,
     );
   });
 
   it('bases the downtime on what fails together with the primary', () => {
     const faults = [
-      foretell(trio, 'pg1'),
-      foretell(trio, 'n1'),
-      foretell(trio, 'n1', 'n1'),
-      foretell(swarmLedBy(trio, 'n1'), 'n1', 'n1'),
+      predict(trio, 'pg1'),
+      predict(trio, 'n1'),
+      predict(trio, 'n1', 'n1'),
+      predict(swarmLedBy(trio, 'n1'), 'n1', 'n1'),
     ].map(({ outage }) => outage?.fault);
     expect(faults).to.deep.equal(['container', 'node', 'operatorLeader', 'swarmLeader']);
   });
 
   it('lists the rules that the operator would apply', () => {
-    const rules = foretell(trio, 'n1').story.map(({ rule }) => rule);
+    const rules = predict(trio, 'n1').story.map(({ rule }) => rule);
     expect(rules).to.include.members(['failover-begin', 'failover-promote', 'promotion-finish']);
   });
 
   it('predicts no steps for a paused cluster', () => {
     const paused = withState(trio, { paused: { since: '2026-01-01T00:00:00Z', by: 'ada' } });
-    const found = foretell(paused, 'n1');
+    const found = predict(paused, 'n1');
     expect([found.outcome, found.story]).to.deep.equal(['waits', []]);
     expect(found.because).to.match(/paused by ada/);
   });
 });
 
 describe('failure targets', () => {
-  const find = (name: string, situation = trio): ReturnType<typeof findLost> =>
-    findLost(viewOf(situation, situation.state!), [name]);
+  const find = (name: string, situation = trio): ReturnType<typeof resolveFailureTargets> =>
+    resolveFailureTargets(buildClusterView(situation, situation.state!), [name]);
 
   it('include the server on a lost node', () =>
     expect(lostIn(trio, ['n2'])).to.deep.equal({ servers: ['pg2'], nodes: ['id-n2'] }));

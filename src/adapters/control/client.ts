@@ -5,31 +5,31 @@
  * leader's response is still accepted.
  */
 import { createHash } from 'node:crypto';
-import { OperatingError, messageOf } from '../../core/errors';
+import { OperatingError, errorMessage } from '../../core/errors';
 import {
-  HEARTBEAT_LATE_MS,
+  HEARTBEAT_RESPONSE_MAX_AGE_MS,
   HEARTBEAT_TIMEOUT_MS,
   WATCH_TIMEOUT_MS,
-  type HeartbeatAnswer,
-  type NotLeader,
+  type HeartbeatResponse,
+  type NotLeaderResponse,
   type Report,
 } from '../../core/protocol';
-import { afterReading } from '../time-limit';
+import { runAfterPendingIo } from '../timeout';
 import {
   OperatorDirectory,
-  parseEndpoint,
-  sameEndpoint,
-  type Endpoint,
+  parseHostPort,
+  isSameHostPort,
+  type HostPort,
 } from './operator-directory';
-import { SignedExchange, type Question, type SignedAnswer } from './signed-exchange';
-import { type Keys } from './signing';
+import { SignedHttpClient, type SignedRequestOptions, type SignedResponse } from './signed-client';
+import { type SigningKeys } from './signing';
 
-export interface ControlAnswer extends HeartbeatAnswer {
+export interface ControlResponse extends HeartbeatResponse {
   /** Identifies the assignment in watch requests, so that the leader can detect a change. */
   readonly digest: string;
 }
 
-export interface WatchQuestion {
+export interface AssignmentWatchRequest {
   readonly cluster: string;
   readonly server: string;
   readonly bootId: string;
@@ -39,17 +39,17 @@ export interface WatchQuestion {
 /** The interface used by the heartbeat loop. Tests implement it with a fake leader. */
 export interface ControlPort {
   /** Sends a heartbeat. Rejects if no leading operator responds. */
-  beat(report: Report): Promise<ControlAnswer>;
+  beat(report: Report): Promise<ControlResponse>;
   /**
    * Resolves when the assignment may have changed, either with the new assignment or with null, in
    * which case the caller must send a report to obtain it. Rejects if the leader cannot be watched.
    */
-  watch(question: WatchQuestion, signal: AbortSignal): Promise<ControlAnswer | null>;
+  watch(request: AssignmentWatchRequest, signal: AbortSignal): Promise<ControlResponse | null>;
   close(): void;
 }
 
 /** Timeouts for an unresponsive leader. */
-export interface Patience {
+export interface LeaderTimeouts {
   /** Delay before the request is also sent to the other operators. */
   readonly othersMs: number;
   readonly allMs: number;
@@ -57,45 +57,51 @@ export interface Patience {
 
 export interface ControlClientOptions {
   readonly cluster: string;
-  readonly key: Keys;
+  readonly key: SigningKeys;
   /** A host name that resolves to all operators, or a list of `host:port`. */
   readonly operators: string;
   readonly operatorPort: number;
-  readonly patience?: Patience;
+  readonly patience?: LeaderTimeouts;
 }
 
 const HEARTBEAT_PATH = '/v1/heartbeat';
 const WATCH_PATH = '/v1/watch';
-const PATIENCE: Patience = { othersMs: HEARTBEAT_TIMEOUT_MS, allMs: HEARTBEAT_LATE_MS };
+const DEFAULT_TIMEOUTS: LeaderTimeouts = {
+  othersMs: HEARTBEAT_TIMEOUT_MS,
+  allMs: HEARTBEAT_RESPONSE_MAX_AGE_MS,
+};
 const OK = 200;
 const NOT_LEADER = 421;
 /** Extra time for the response to arrive after the leader ends a watch at WATCH_TIMEOUT_MS. */
 const WATCH_MARGIN_MS = 3000;
 
 export class ControlClient implements ControlPort {
-  readonly #exchange: SignedExchange;
+  readonly #exchange: SignedHttpClient;
   readonly #directory: OperatorDirectory;
   readonly #options: ControlClientOptions;
-  readonly #patience: Patience;
-  #leader: Endpoint | null = null;
+  readonly #timeouts: LeaderTimeouts;
+  #leader: HostPort | null = null;
 
   constructor(options: ControlClientOptions) {
     this.#options = options;
-    this.#patience = options.patience ?? PATIENCE;
-    this.#exchange = new SignedExchange(options.cluster, options.key);
+    this.#timeouts = options.patience ?? DEFAULT_TIMEOUTS;
+    this.#exchange = new SignedHttpClient(options.cluster, options.key);
     this.#directory = new OperatorDirectory(options.operators, options.operatorPort);
   }
 
-  async beat(report: Report): Promise<ControlAnswer> {
+  async beat(report: Report): Promise<ControlResponse> {
     const body = await this.#askLeader({
       path: HEARTBEAT_PATH,
       body: JSON.stringify(report),
-      timeoutMs: this.#patience.allMs,
+      timeoutMs: this.#timeouts.allMs,
     });
-    return withDigest(JSON.parse(body) as HeartbeatAnswer);
+    return withDigest(JSON.parse(body) as HeartbeatResponse);
   }
 
-  async watch(question: WatchQuestion, signal: AbortSignal): Promise<ControlAnswer | null> {
+  async watch(
+    request: AssignmentWatchRequest,
+    signal: AbortSignal,
+  ): Promise<ControlResponse | null> {
     const leader = this.#leader;
     if (leader === null)
       throw new OperatingError(
@@ -105,133 +111,141 @@ export class ControlClient implements ControlPort {
       );
     const answer = await this.#exchange.ask(leader, {
       path: WATCH_PATH,
-      body: JSON.stringify(question),
+      body: JSON.stringify(request),
       timeoutMs: WATCH_TIMEOUT_MS + WATCH_MARGIN_MS,
       signal,
     });
     if (answer.status === OK) {
-      const told = JSON.parse(answer.body) as HeartbeatAnswer | Readonly<Record<string, never>>;
-      return 'assignment' in told ? withDigest(told as HeartbeatAnswer) : null;
+      const response = JSON.parse(answer.body) as
+        HeartbeatResponse | Readonly<Record<string, never>>;
+      return 'assignment' in response ? withDigest(response as HeartbeatResponse) : null;
     }
     this.#forget(leader);
-    throw refusal(leader, answer);
+    throw responseError(leader, answer);
   }
 
   close(): void {
     this.#exchange.close();
   }
 
-  async #askLeader(question: Question): Promise<string> {
-    const tried: Endpoint[] = [];
-    for (let next = this.#leader; next !== null && !isAmong(tried, next);) {
+  async #askLeader(request: SignedRequestOptions): Promise<string> {
+    const tried: HostPort[] = [];
+    for (let next = this.#leader; next !== null && !includesEndpoint(tried, next);) {
       tried.push(next);
-      const asked = this.#exchange.ask(next, question);
-      const found: SignedAnswer | 'late' | null = await soon(asked, this.#patience.othersMs);
-      if (found === 'late') return await this.#askOthers(question, next, asked);
+      const asked = this.#exchange.ask(next, request);
+      const found: SignedResponse | 'late' | null = await awaitResponse(
+        asked,
+        this.#timeouts.othersMs,
+      );
+      if (found === 'late') return await this.#askOthers(request, next, asked);
       if (found?.status === OK) return this.#accept(next, found);
       this.#forget(next);
-      next = found === null ? null : namedLeader(found);
+      next = found === null ? null : parseLeaderRedirect(found);
     }
-    return await this.#askAll(question, tried);
+    return await this.#askAll(request, tried);
   }
 
   /**
    * Races the other operators against the pending request to the leader, which may just be slow.
    */
   async #askOthers(
-    question: Question,
-    leader: Endpoint,
-    asked: Promise<SignedAnswer>,
+    request: SignedRequestOptions,
+    leader: HostPort,
+    asked: Promise<SignedResponse>,
   ): Promise<string> {
     this.#forget(leader);
-    const { othersMs, allMs } = this.#patience;
-    const left = { ...question, timeoutMs: allMs - othersMs };
+    const { othersMs, allMs } = this.#timeouts;
+    const left = { ...request, timeoutMs: allMs - othersMs };
     const late = asked.then((answer) => {
-      if (answer.status !== OK) throw refusal(leader, answer);
+      if (answer.status !== OK) throw responseError(leader, answer);
       // An operator that responded in the meantime is the more recent leader.
       this.#leader ??= leader;
       return answer.body;
     });
     const others = this.#directory.endpoints().then((all) => {
-      const rest = all.filter((endpoint) => !sameEndpoint(endpoint, leader));
-      return firstOf(rest.map((endpoint) => this.#askOne(endpoint, left, leader)));
+      const rest = all.filter((endpoint) => !isSameHostPort(endpoint, leader));
+      return firstSuccessful(rest.map((endpoint) => this.#askOne(endpoint, left, leader)));
     });
-    return await firstOf([late, others]);
+    return await firstSuccessful([late, others]);
   }
 
   /**
    * Returns the first successful response. Sending to all is safe because only the leader acts on a
    * request.
    */
-  async #askAll(question: Question, tried: readonly Endpoint[]): Promise<string> {
+  async #askAll(request: SignedRequestOptions, tried: readonly HostPort[]): Promise<string> {
     const all = await this.#directory.endpoints();
-    const others = all.filter((endpoint) => !isAmong(tried, endpoint));
+    const others = all.filter((endpoint) => !includesEndpoint(tried, endpoint));
     // If every operator has already failed, retry them: the cause may be a stale connection.
     const asked = others.length === 0 ? all : others;
     if (asked.length === 0) {
       const message = `could not find any operator at ${this.#options.operators}`;
       throw new OperatingError('transient', 'OperatorsUnknown', message);
     }
-    return await firstOf(asked.map((endpoint) => this.#askOne(endpoint, question)));
+    return await firstSuccessful(asked.map((endpoint) => this.#askOne(endpoint, request)));
   }
 
   /** Follows one redirect, except to `awaited`, which already has a pending request. */
-  async #askOne(endpoint: Endpoint, question: Question, awaited?: Endpoint): Promise<string> {
-    const answer = await this.#exchange.ask(endpoint, question);
+  async #askOne(
+    endpoint: HostPort,
+    request: SignedRequestOptions,
+    awaited?: HostPort,
+  ): Promise<string> {
+    const answer = await this.#exchange.ask(endpoint, request);
     if (answer.status === OK) return this.#accept(endpoint, answer);
-    const named = namedLeader(answer);
-    const isOther = named !== null && !sameEndpoint(named, endpoint);
-    if (!isOther || (awaited !== undefined && sameEndpoint(named, awaited))) {
-      throw refusal(endpoint, answer);
+    const named = parseLeaderRedirect(answer);
+    const isOther = named !== null && !isSameHostPort(named, endpoint);
+    if (!isOther || (awaited !== undefined && isSameHostPort(named, awaited))) {
+      throw responseError(endpoint, answer);
     }
-    const second = await this.#exchange.ask(named, question);
-    if (second.status !== OK) throw refusal(named, second);
+    const second = await this.#exchange.ask(named, request);
+    if (second.status !== OK) throw responseError(named, second);
     return this.#accept(named, second);
   }
 
-  #accept(endpoint: Endpoint, { body }: SignedAnswer): string {
+  #accept(endpoint: HostPort, { body }: SignedResponse): string {
     this.#leader = endpoint;
     return body;
   }
 
-  #forget(endpoint: Endpoint): void {
-    if (this.#leader !== null && sameEndpoint(this.#leader, endpoint)) this.#leader = null;
+  #forget(endpoint: HostPort): void {
+    if (this.#leader !== null && isSameHostPort(this.#leader, endpoint)) this.#leader = null;
   }
 }
 
-function withDigest(answer: HeartbeatAnswer): ControlAnswer {
+function withDigest(answer: HeartbeatResponse): ControlResponse {
   const text = JSON.stringify(answer.assignment);
   return { ...answer, digest: createHash('sha256').update(text).digest('hex') };
 }
 
-async function firstOf(answers: readonly Promise<string>[]): Promise<string> {
+async function firstSuccessful(answers: readonly Promise<string>[]): Promise<string> {
   try {
     return await Promise.any(answers);
   } catch (error) {
-    throw new OperatingError('transient', 'NoLeader', reasons(error), error);
+    throw new OperatingError('transient', 'NoLeader', joinErrorMessages(error), error);
   }
 }
 
 /** Returns the response, 'late' on timeout, or null if the request failed. */
-async function soon(
-  asked: Promise<SignedAnswer>,
+async function awaitResponse(
+  asked: Promise<SignedResponse>,
   milliseconds: number,
-): Promise<SignedAnswer | 'late' | null> {
+): Promise<SignedResponse | 'late' | null> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<'late'>((resolve) => {
-    timer = setTimeout(() => afterReading(() => resolve('late')), milliseconds);
+    timer = setTimeout(() => runAfterPendingIo(() => resolve('late')), milliseconds);
   });
   // After a failure the caller tries all operators, and reports an error if none responds.
   return await Promise.race([asked.catch(() => null), late]).finally(() => clearTimeout(timer));
 }
 
-function namedLeader({ status, body }: SignedAnswer): Endpoint | null {
+function parseLeaderRedirect({ status, body }: SignedResponse): HostPort | null {
   if (status !== NOT_LEADER) return null;
-  const { leader } = JSON.parse(body) as NotLeader;
-  return leader === null ? null : parseEndpoint(leader, 0);
+  const { leader } = JSON.parse(body) as NotLeaderResponse;
+  return leader === null ? null : parseHostPort(leader, 0);
 }
 
-function refusal({ host, port }: Endpoint, { status, body }: SignedAnswer): OperatingError {
+function responseError({ host, port }: HostPort, { status, body }: SignedResponse): OperatingError {
   const why =
     status === NOT_LEADER
       ? 'is not the leading operator'
@@ -239,10 +253,10 @@ function refusal({ host, port }: Endpoint, { status, body }: SignedAnswer): Oper
   return new OperatingError('transient', 'NotLeading', `${host}:${port} ${why}`);
 }
 
-function reasons(error: unknown): string {
-  if (!(error instanceof AggregateError)) return messageOf(error);
-  return [...new Set(error.errors.map(messageOf))].filter((reason) => reason !== '').join('; ');
+function joinErrorMessages(error: unknown): string {
+  if (!(error instanceof AggregateError)) return errorMessage(error);
+  return [...new Set(error.errors.map(errorMessage))].filter((reason) => reason !== '').join('; ');
 }
 
-const isAmong = (endpoints: readonly Endpoint[], endpoint: Endpoint): boolean =>
-  endpoints.some((other) => sameEndpoint(other, endpoint));
+const includesEndpoint = (endpoints: readonly HostPort[], endpoint: HostPort): boolean =>
+  endpoints.some((other) => isSameHostPort(other, endpoint));

@@ -8,7 +8,7 @@ import { type Server } from 'node:http';
 import { type AgentOptions } from 'node:https';
 import { type Socket } from 'node:net';
 import { createSecureContext, TLSSocket } from 'node:tls';
-import { allOf, type Keys } from './signing';
+import { toKeyList, type SigningKeys } from './signing';
 
 /**
  * The first entry is the TLS 1.3 cipher suite. Node uses pre-shared keys only if a PSK cipher is
@@ -18,32 +18,35 @@ const CIPHERS = 'TLS_AES_128_GCM_SHA256:PSK-AES128-GCM-SHA256';
 /** The first byte of a TLS handshake; no HTTP request begins with it. */
 const HANDSHAKE = 0x16;
 const FIRST_BYTE_MS = 10_000;
-const MARK_DIGITS = 16;
+const FINGERPRINT_DIGITS = 16;
 
 /** Derives a separate key, so that the signing key is never used for TLS. */
 const sessionKey = (key: Buffer): Buffer =>
   createHmac('sha256', key).update('pgswarm/tls').digest();
 
 /** A fingerprint that identifies a key without revealing it. */
-const markOf = (key: Buffer): string =>
-  createHmac('sha256', key).update('pgswarm/mark').digest('hex').slice(0, MARK_DIGITS);
+const keyFingerprint = (key: Buffer): string =>
+  createHmac('sha256', key).update('pgswarm/mark').digest('hex').slice(0, FINGERPRINT_DIGITS);
 
-const identityOf = (name: string, key: Buffer): string => `${name}#${markOf(key)}`;
+const pskIdentity = (name: string, key: Buffer): string => `${name}#${keyFingerprint(key)}`;
 
-function keyNamed(identity: string, keysOf: (name: string) => Keys | null): Buffer | null {
+function findKeyByIdentity(
+  identity: string,
+  keysOf: (name: string) => SigningKeys | null,
+): Buffer | null {
   const [name = '', mark] = identity.split('#', 2);
-  const keys = allOf(keysOf(name));
-  return (mark === undefined ? keys[0] : keys.find((key) => markOf(key) === mark)) ?? null;
+  const keys = toKeyList(keysOf(name));
+  return (mark === undefined ? keys[0] : keys.find((key) => keyFingerprint(key) === mark)) ?? null;
 }
 
 /**
  * Makes `server` accept TLS as well as plaintext, and returns it. `keysOf` returns null for an
  * unknown name.
  */
-export function alsoEncrypted(server: Server, keysOf: (name: string) => Keys | null): Server {
+export function enablePskTls(server: Server, keysOf: (name: string) => SigningKeys | null): Server {
   const secureContext = createSecureContext({ ciphers: CIPHERS, minVersion: 'TLSv1.3' });
   const pskCallback = (_: unknown, identity: string): Buffer | null => {
-    const key = keyNamed(identity, keysOf);
+    const key = findKeyByIdentity(identity, keysOf);
     return key === null ? null : sessionKey(key);
   };
   const [serve] = server.listeners('connection') as ((socket: Socket) => void)[];
@@ -72,17 +75,17 @@ export function alsoEncrypted(server: Server, keysOf: (name: string) => Keys | n
 }
 
 /** Agent options for a client that authenticates as `name` with `key`. */
-export const encryptedAgent = (name: string, key: Buffer): AgentOptions => ({
+export const pskAgentOptions = (name: string, key: Buffer): AgentOptions => ({
   ciphers: CIPHERS,
   minVersion: 'TLSv1.3',
-  pskCallback: () => ({ psk: sessionKey(key), identity: identityOf(name, key) }),
+  pskCallback: () => ({ psk: sessionKey(key), identity: pskIdentity(name, key) }),
   // The pre-shared key authenticates the server.
   checkServerIdentity: () => undefined,
   keepAlive: true,
 });
 
 /** Whether the error means that the server does not support TLS or does not have the key yet. */
-export function isWithoutEncryption(error: unknown): boolean {
+export function isTlsHandshakeError(error: unknown): boolean {
   const { code = '' } = error as { readonly code?: unknown };
   return typeof code === 'string' && /^(EPROTO$|ERR_SSL_)/.test(code);
 }

@@ -1,32 +1,32 @@
 /** Helpers shared by all HTTP servers: body size limits, JSON responses and error handling. */
 import { type IncomingMessage, type RequestListener, type ServerResponse } from 'node:http';
 import { type Readable } from 'node:stream';
-import { messageOf, OperatingError, type ErrorKind } from '../../core/errors';
+import { errorMessage, OperatingError, type ErrorKind } from '../../core/errors';
 import { type Log } from '../log';
 
 /** The request size limit, which is larger than any report or spec. */
 const BODY_BYTES_MAX = 1024 * 1024;
 
-export interface Answer {
+export interface JsonResponse {
   readonly status: number;
   /** The response body, serialized as JSON. */
   readonly body: string;
 }
 
 /** A file response: JSON metadata in `body`, and the file's bytes in `content`. */
-export interface FileAnswer extends Answer {
+export interface FileResponse extends JsonResponse {
   readonly content: { readonly bytes: number; readonly stream: Readable };
 }
 
-export const answerOf = (value: unknown, status = 200): Answer => ({
+export const jsonResponse = (value: unknown, status = 200): JsonResponse => ({
   status,
   body: JSON.stringify(value),
 });
 
-export const refusalOf = (status: number, code: string, message: string): Answer =>
-  answerOf({ code, message }, status);
+export const errorResponse = (status: number, code: string, message: string): JsonResponse =>
+  jsonResponse({ code, message }, status);
 
-const STATUS_OF: Readonly<Record<ErrorKind, number>> = {
+const STATUS_BY_ERROR_KIND: Readonly<Record<ErrorKind, number>> = {
   refused: 400,
   stale: 409,
   transient: 503,
@@ -34,14 +34,14 @@ const STATUS_OF: Readonly<Record<ErrorKind, number>> = {
 };
 
 /** Converts an error to a response. Details of internal errors are withheld from the client. */
-export function answerOfError(error: unknown, who = 'operator'): Answer {
+export function errorToResponse(error: unknown, component = 'operator'): JsonResponse {
   if (error instanceof OperatingError) {
-    return refusalOf(STATUS_OF[error.kind], error.code, error.message);
+    return errorResponse(STATUS_BY_ERROR_KIND[error.kind], error.code, error.message);
   }
-  return refusalOf(
+  return errorResponse(
     500,
     'InternalError',
-    `An internal error occurred in the ${who}. See its log for details.`,
+    `An internal error occurred in the ${component}. See its log for details.`,
   );
 }
 
@@ -50,35 +50,38 @@ export function answerOfError(error: unknown, who = 'operator'): Answer {
  * response. An uncaught error would terminate the process, which for an instance manager also stops
  * PostgreSQL.
  */
-export function answering(
+export function withErrorHandling(
   log: Log,
   answer: (request: IncomingMessage, response: ServerResponse) => void | Promise<void>,
-  told: (error: unknown) => Answer = answerOfError,
+  toResponse: (error: unknown) => JsonResponse = errorToResponse,
 ): RequestListener {
-  const outlive = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
+  const handleSafely = async (
+    request: IncomingMessage,
+    response: ServerResponse,
+  ): Promise<void> => {
     try {
       await answer(request, response);
     } catch (error) {
       const path = request.url ?? '';
-      if (!response.destroyed) noteFailure(log, path, error);
+      if (!response.destroyed) logRequestFailure(log, path, error);
       else
         log.debug('The client disconnected before its request was completed', {
           path,
-          message: messageOf(error),
+          message: errorMessage(error),
         });
       // If the response has started, drop the connection so that the client sees it is truncated.
       if (response.headersSent) response.destroy();
       // Close the connection rather than wait for the rest of the request body.
-      else send(response, told(error), { connection: 'close' });
+      else sendJson(response, toResponse(error), { connection: 'close' });
     }
   };
-  return (request, response) => void outlive(request, response);
+  return (request, response) => void handleSafely(request, response);
 }
 
 /**
  * Logs a failed request. Internal errors are logged in full because the response omits the details.
  */
-export function noteFailure(log: Log, path: string, error: unknown): void {
+export function logRequestFailure(log: Log, path: string, error: unknown): void {
   if (error instanceof OperatingError && error.kind !== 'fatal') {
     log.debug('Rejected an HTTP request', { path, message: error.message });
   } else {
@@ -87,7 +90,7 @@ export function noteFailure(log: Log, path: string, error: unknown): void {
 }
 
 /** Parses the request URL. Clients can send invalid paths such as `//`, which are refused. */
-export function urlOf({ url = '/' }: IncomingMessage): URL {
+export function parseRequestUrl({ url = '/' }: IncomingMessage): URL {
   const [base, text] = ['http://localhost', 'The request path is invalid.'];
   if (URL.canParse(url, base)) return new URL(url, base);
   throw new OperatingError('refused', 'PathUnreadable', text);
@@ -110,18 +113,18 @@ export async function readBody(
   return Buffer.concat(parts).toString('utf8');
 }
 
-export function parseBody(text: string): unknown {
+export function parseJsonBody(text: string): unknown {
   try {
     return text === '' ? null : JSON.parse(text);
   } catch (error) {
-    const message = `The request body is not valid JSON: ${messageOf(error)}.`;
+    const message = `The request body is not valid JSON: ${errorMessage(error)}.`;
     throw new OperatingError('refused', 'BodyNotJson', message, error);
   }
 }
 
-export function send(
+export function sendJson(
   response: ServerResponse,
-  { status, body }: Answer,
+  { status, body }: JsonResponse,
   headers: Readonly<Record<string, string>> = {},
 ): void {
   // The client has disconnected, for example after cancelling a watch.

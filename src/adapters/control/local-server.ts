@@ -5,48 +5,48 @@
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import { dirname } from 'node:path';
-import { messageOf } from '../../core/errors';
+import { errorMessage } from '../../core/errors';
 import { OPERATOR_SOCKET } from '../../core/names';
-import { type NotLeader } from '../../core/protocol';
+import { type NotLeaderResponse } from '../../core/protocol';
 import { type Log } from '../log';
 import {
-  answering,
-  answerOfError,
-  noteFailure,
-  parseBody,
+  withErrorHandling,
+  errorToResponse,
+  logRequestFailure,
+  parseJsonBody,
   readBody,
-  refusalOf,
-  send,
-  type Answer,
+  errorResponse,
+  sendJson,
+  type JsonResponse,
 } from './json-http';
-import { parseEndpoint } from './operator-directory';
-import { answerQuestion, type Question, type Route } from './routes';
-import { OPERATORS, PASSED_ON } from './server';
-import { SignedExchange } from './signed-exchange';
-import { type Keys } from './signing';
+import { parseHostPort } from './operator-directory';
+import { dispatchRequest, type ApiRequest, type ApiRoute } from './routes';
+import { OPERATOR_IDENTITY, FORWARDED_PATH_PREFIX } from './server';
+import { SignedHttpClient } from './signed-client';
+import { type SigningKeys } from './signing';
 
-const PASS_ON_TIMEOUT_MS = 4_000;
+const FORWARD_TIMEOUT_MS = 4_000;
 const NOT_LEADER = 421;
 
-export interface LocalPorts {
-  readonly routes: readonly Route[];
+export interface LocalServerPorts {
+  readonly routes: readonly ApiRoute[];
   /** Returns a redirect to the leader, or null if this operator is the leader. */
-  readonly notLeader: () => NotLeader | null;
+  readonly notLeader: () => NotLeaderResponse | null;
   /** The key shared by the operators, or null while there is no root key. */
-  readonly operatorKey: () => Keys | null;
+  readonly operatorKey: () => SigningKeys | null;
   readonly log: Log;
 }
 
 /** Creates the socket's directory and resolves once the server is listening. */
 export function openLocalServer(
-  ports: LocalPorts,
+  ports: LocalServerPorts,
   socket: string = OPERATOR_SOCKET,
 ): Promise<Server> {
-  const ask = askLeader(ports);
+  const ask = createLeaderDispatcher(ports);
   const server = createServer(
-    answering(ports.log, async (request, response) => {
+    withErrorHandling(ports.log, async (request, response) => {
       const { method = '', url: path = '' } = request;
-      send(response, await ask({ method, path, body: parseBody(await readBody(request)) }));
+      sendJson(response, await ask({ method, path, body: parseJsonBody(await readBody(request)) }));
     }),
   );
   mkdirSync(dirname(socket), { recursive: true });
@@ -62,45 +62,45 @@ export function openLocalServer(
 }
 
 /** Handles a request locally if this operator leads, and forwards it otherwise. Never rejects. */
-export const askLeader =
-  (ports: LocalPorts) =>
-  async (question: Question): Promise<Answer> => {
+export const createLeaderDispatcher =
+  (ports: LocalServerPorts) =>
+  async (question: ApiRequest): Promise<JsonResponse> => {
     try {
       const elsewhere = ports.notLeader();
-      if (elsewhere !== null) return await passOn(ports, elsewhere, question);
-      return await answerQuestion(ports.routes, question, (error) => {
-        noteFailure(ports.log, question.path, error);
+      if (elsewhere !== null) return await forwardToLeader(ports, elsewhere, question);
+      return await dispatchRequest(ports.routes, question, (error) => {
+        logRequestFailure(ports.log, question.path, error);
       });
     } catch (error) {
-      noteFailure(ports.log, question.path, error);
-      return answerOfError(error);
+      logRequestFailure(ports.log, question.path, error);
+      return errorToResponse(error);
     }
   };
 
-async function passOn(
-  ports: LocalPorts,
-  { leader }: NotLeader,
-  { method, path, body }: Question,
-): Promise<Answer> {
+async function forwardToLeader(
+  ports: LocalServerPorts,
+  { leader }: NotLeaderResponse,
+  { method, path, body }: ApiRequest,
+): Promise<JsonResponse> {
   const key = ports.operatorKey();
-  if (leader === null || key === null) return NOBODY_LEADS;
-  const exchange = new SignedExchange(OPERATORS, key);
+  if (leader === null || key === null) return NO_LEADER_RESPONSE;
+  const exchange = new SignedHttpClient(OPERATOR_IDENTITY, key);
   try {
-    const answer = await exchange.ask(parseEndpoint(leader, 0), {
-      path: `${PASSED_ON}${path}`,
+    const answer = await exchange.ask(parseHostPort(leader, 0), {
+      path: `${FORWARDED_PATH_PREFIX}${path}`,
       body: JSON.stringify({ method, body }),
-      timeoutMs: PASS_ON_TIMEOUT_MS,
+      timeoutMs: FORWARD_TIMEOUT_MS,
     });
-    return answer.status === NOT_LEADER ? NOBODY_LEADS : answer;
+    return answer.status === NOT_LEADER ? NO_LEADER_RESPONSE : answer;
   } catch (error) {
-    const text = `Could not reach the leading operator at ${leader}: ${messageOf(error)}. If it has failed, another operator will take over within 10 s.`;
-    return refusalOf(503, 'LeaderSilent', text);
+    const text = `Could not reach the leading operator at ${leader}: ${errorMessage(error)}. If it has failed, another operator will take over within 10 s.`;
+    return errorResponse(503, 'LeaderSilent', text);
   } finally {
     exchange.close();
   }
 }
 
-const NOBODY_LEADS = refusalOf(
+const NO_LEADER_RESPONSE = errorResponse(
   503,
   'NoLeader',
   'There is currently no leading operator. Electing a new leader can take up to 20 s after a manager fails. If the problem persists, run: docker service ps pgswarm_operator',

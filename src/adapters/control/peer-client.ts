@@ -5,44 +5,48 @@
  * have been replaced, and uses the peer's first signed response from either address.
  */
 import { type Readable } from 'node:stream';
-import { messageOf, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { PEER_PORT } from '../../core/names';
-import { type ArchiveHoldings, type PromiseAnswer, type PromiseRequest } from '../../core/protocol';
-import { answerWithin } from '../time-limit';
-import { askNameServer, type Resolve } from './name-server';
+import {
+  type ArchivedWalInventory,
+  type PromiseResponse,
+  type PromiseRequest,
+} from '../../core/protocol';
+import { awaitWithTimeout } from '../timeout';
+import { queryDns, type HostResolver } from './dns';
 import {
   ARCHIVE_PATH,
   ARCHIVED_FILE_PATH,
   BACKUP_FILE_PATH,
   BACKUP_FILES_PATH,
   BACKUPS_PATH,
-  MISDIRECTED,
+  HTTP_MISDIRECTED_REQUEST,
   PROMISE_PATH,
 } from './peer-server';
-import { SignedExchange, type SignedAnswer } from './signed-exchange';
-import { type Keys } from './signing';
+import { SignedHttpClient, type SignedResponse } from './signed-client';
+import { type SigningKeys } from './signing';
 
 /**
  * Why a peer gave no promise: the reason it returned, or the error that the request failed with.
  */
-export interface Refusal {
+export interface PeerRefusal {
   readonly peer: string;
   readonly because: string;
 }
 
-export interface PeerRound {
+export interface PromiseRoundResult {
   /** Whether enough peers promised not to be promoted. */
   readonly isPromised: boolean;
   /** The refusals received by the time the round was decided. */
-  readonly refusals: readonly Refusal[];
+  readonly refusals: readonly PeerRefusal[];
 }
 
 export interface PeerClientOptions {
   readonly cluster: string;
   /** The cluster's control key. */
-  readonly key: Keys;
+  readonly key: SigningKeys;
   readonly port?: number;
-  readonly resolve?: Resolve;
+  readonly resolve?: HostResolver;
 }
 
 /**
@@ -50,9 +54,9 @@ export interface PeerClientOptions {
  */
 export const PEER_TIMEOUT_MS = 1900;
 /** Interval at which `prepare` refreshes a peer's address. */
-const PREPARED_FOR_MS = 10_000;
+const ADDRESS_REFRESH_MS = 10_000;
 /** Addresses are cached briefly to avoid a DNS query for each file of a backup. */
-const RESOLVED_FOR_MS = 1000;
+const DNS_CACHE_TTL_MS = 1000;
 const OK = 200;
 const NOT_FOUND = 404;
 /** The timeout allows for transferring a 16 MB segment over a slow link. */
@@ -68,22 +72,22 @@ export interface ArchivedFile {
   readonly stream: Readable;
 }
 
-interface Answered {
+interface PeerResponse {
   readonly address: string;
-  readonly answer: PromiseAnswer;
+  readonly answer: PromiseResponse;
 }
 
 export class PeerClient {
-  readonly #exchange: SignedExchange;
+  readonly #exchange: SignedHttpClient;
   readonly #port: number;
-  readonly #resolve: Resolve;
+  readonly #resolve: HostResolver;
   /** For each peer, the address that last responded or the result of a more recent lookup. */
-  readonly #known = new Map<string, readonly string[]>();
+  readonly #cachedAddresses = new Map<string, readonly string[]>();
   readonly #preparedAtMs = new Map<string, number>();
   readonly #resolved = new Map<string, { addresses: readonly string[]; untilMs: number }>();
 
   constructor({ cluster, key, port = PEER_PORT, resolve = resolvePeer }: PeerClientOptions) {
-    this.#exchange = new SignedExchange(cluster, key);
+    this.#exchange = new SignedHttpClient(cluster, key);
     this.#port = port;
     this.#resolve = resolve;
   }
@@ -93,12 +97,12 @@ export class PeerClient {
    * more than `maySkip` have refused or failed. Outstanding requests are not cancelled. Never
    * rejects.
    */
-  async askPeers(
+  async requestPromises(
     request: Omit<PromiseRequest, 'to'>,
     peers: readonly string[],
     maySkip = 0,
-  ): Promise<PeerRound> {
-    const refusals: Refusal[] = [];
+  ): Promise<PromiseRoundResult> {
+    const refusals: PeerRefusal[] = [];
     const needed = peers.length - maySkip;
     if (needed <= 0) return { isPromised: peers.length === 0, refusals };
     return await new Promise((resolve) => {
@@ -120,10 +124,10 @@ export class PeerClient {
   prepare(peers: readonly string[]): void {
     const nowMs = performance.now();
     for (const peer of peers) {
-      if (nowMs - (this.#preparedAtMs.get(peer) ?? -Infinity) < PREPARED_FOR_MS) continue;
+      if (nowMs - (this.#preparedAtMs.get(peer) ?? -Infinity) < ADDRESS_REFRESH_MS) continue;
       this.#preparedAtMs.set(peer, nowMs);
       this.#lookUp(peer).then(
-        (addresses) => this.#known.set(peer, addresses),
+        (addresses) => this.#cachedAddresses.set(peer, addresses),
         // Keep the cached address. A later promise request reports the lookup failure.
         () => undefined,
       );
@@ -131,17 +135,17 @@ export class PeerClient {
   }
 
   /** The contents of a peer's archive, or null if it has none yet. Throws if the peer does not answer. */
-  async holdingsOf(peer: string): Promise<ArchiveHoldings | null> {
+  async listArchive(peer: string): Promise<ArchivedWalInventory | null> {
     const body = JSON.stringify({ to: peer });
     const question = { path: ARCHIVE_PATH, body, timeoutMs: PEER_TIMEOUT_MS };
     const causes: string[] = [];
-    for (const host of await this.#addressesOf(peer)) {
+    for (const host of await this.#resolveAddresses(peer)) {
       try {
         const answer = await this.#exchange.ask({ host, port: this.#port }, question);
-        if (answer.status === OK) return JSON.parse(answer.body) as ArchiveHoldings | null;
+        if (answer.status === OK) return JSON.parse(answer.body) as ArchivedWalInventory | null;
         causes.push(`${host} returned HTTP ${answer.status}`);
       } catch (error) {
-        causes.push(messageOf(error));
+        causes.push(errorMessage(error));
       }
     }
     const message = `could not list the archive of ${peer}: ${causes.join('; ')}`;
@@ -159,8 +163,8 @@ export class PeerClient {
   ): Promise<ArchivedFile | 'absent' | 'unreachable'> {
     const body = JSON.stringify({ ...wanted, to: peer });
     const question = { path: ARCHIVED_FILE_PATH, body, timeoutMs: FILE_TIMEOUT_MS, signal };
-    // The caller only needs to know that it must try elsewhere; `holdingsOf` reports the cause.
-    for (const host of await this.#addressesOf(peer).catch(() => [])) {
+    // The caller only needs to know that it must try elsewhere; `listArchive` reports the cause.
+    for (const host of await this.#resolveAddresses(peer).catch(() => [])) {
       const answer = await this.#exchange
         .askForFile({ host, port: this.#port }, question)
         .catch(() => null);
@@ -172,7 +176,7 @@ export class PeerClient {
   }
 
   /** Ids of a peer's backups of this database, oldest first. Throws if the peer does not answer. */
-  async backupsOf(
+  async listBackups(
     peer: string,
     systemIdentifier: string,
     signal?: AbortSignal,
@@ -187,7 +191,7 @@ export class PeerClient {
   }
 
   /** An unvalidated list that includes the metadata files of a peer's backup. */
-  async filesOfBackup(peer: string, id: string, signal: AbortSignal): Promise<unknown> {
+  async listBackupFiles(peer: string, id: string, signal: AbortSignal): Promise<unknown> {
     const answer = await this.#askOne(peer, BACKUP_FILES_PATH, { id, scope: 'metadata' }, signal);
     if (answer.status === OK) return JSON.parse(answer.body);
     throw new OperatingError(
@@ -205,8 +209,8 @@ export class PeerClient {
   ): Promise<Readable> {
     const body = JSON.stringify({ to: peer, id, path });
     const question = { path: BACKUP_FILE_PATH, body, timeoutMs: BACKUP_FILE_TIMEOUT_MS, signal };
-    const [host] = await this.#addressesOf(peer);
-    if (host === undefined) throw unknownPeer(peer);
+    const [host] = await this.#resolveAddresses(peer);
+    if (host === undefined) throw unknownPeerError(peer);
     const answer = await this.#exchange.askForFile({ host, port: this.#port }, question);
     if (answer.content !== null) return answer.content;
     throw new OperatingError(
@@ -221,9 +225,9 @@ export class PeerClient {
     path: string,
     question: Readonly<Record<string, string>>,
     signal?: AbortSignal,
-  ): Promise<SignedAnswer> {
-    const [host] = await this.#addressesOf(peer);
-    if (host === undefined) throw unknownPeer(peer);
+  ): Promise<SignedResponse> {
+    const [host] = await this.#resolveAddresses(peer);
+    if (host === undefined) throw unknownPeerError(peer);
     return await this.#exchange.ask(
       { host, port: this.#port },
       {
@@ -241,12 +245,12 @@ export class PeerClient {
    * primary keeps the long-lived address cache up to date. Throws `PeerUnknown` if the peer has no
    * running container.
    */
-  async #addressesOf(peer: string): Promise<readonly string[]> {
+  async #resolveAddresses(peer: string): Promise<readonly string[]> {
     const cached = this.#resolved.get(peer);
     if (cached !== undefined && performance.now() < cached.untilMs) return cached.addresses;
     const lookUp = this.#lookUp(peer);
-    const addresses = await answerWithin(PEER_TIMEOUT_MS, lookUp, () => unknownPeer(peer));
-    this.#resolved.set(peer, { addresses, untilMs: performance.now() + RESOLVED_FOR_MS });
+    const addresses = await awaitWithTimeout(PEER_TIMEOUT_MS, lookUp, () => unknownPeerError(peer));
+    this.#resolved.set(peer, { addresses, untilMs: performance.now() + DNS_CACHE_TTL_MS });
     return addresses;
   }
 
@@ -254,16 +258,16 @@ export class PeerClient {
     this.#exchange.close();
   }
 
-  async #ask(request: PromiseRequest): Promise<PromiseAnswer> {
+  async #ask(request: PromiseRequest): Promise<PromiseResponse> {
     const ended = new AbortController();
-    const silence = new Error(`the request timed out after ${PEER_TIMEOUT_MS} ms`);
-    const timer = setTimeout(() => ended.abort(silence), PEER_TIMEOUT_MS);
+    const timeoutError = new Error(`the request timed out after ${PEER_TIMEOUT_MS} ms`);
+    const timer = setTimeout(() => ended.abort(timeoutError), PEER_TIMEOUT_MS);
     try {
       const { address, answer } = await Promise.any(this.#attempts(request, ended.signal));
-      this.#known.set(request.to, [address]);
+      this.#cachedAddresses.set(request.to, [address]);
       return answer;
     } catch (error) {
-      return { promised: false, because: [...new Set(reasons(error))].join('; ') };
+      return { promised: false, because: [...new Set(collectErrorMessages(error))].join('; ') };
     } finally {
       clearTimeout(timer);
       // Cancel the requests still pending at other addresses.
@@ -271,10 +275,10 @@ export class PeerClient {
     }
   }
 
-  #attempts(request: PromiseRequest, signal: AbortSignal): readonly Promise<Answered>[] {
+  #attempts(request: PromiseRequest, signal: AbortSignal): readonly Promise<PeerResponse>[] {
     const body = JSON.stringify(request);
-    const askAt = (address: string): Promise<Answered> => this.#askAt(address, body, signal);
-    const known = this.#known.get(request.to) ?? [];
+    const askAt = (address: string): Promise<PeerResponse> => this.#askAt(address, body, signal);
+    const known = this.#cachedAddresses.get(request.to) ?? [];
     const remembered = new Map(known.map((address) => [address, askAt(address)]));
     const lookedUp = unlessAborted(signal, this.#lookUp(request.to)).then((addresses) =>
       Promise.any(addresses.map((address) => remembered.get(address) ?? askAt(address))),
@@ -282,7 +286,7 @@ export class PeerClient {
     return [...remembered.values(), lookedUp];
   }
 
-  async #askAt(address: string, body: string, signal: AbortSignal): Promise<Answered> {
+  async #askAt(address: string, body: string, signal: AbortSignal): Promise<PeerResponse> {
     const endpoint = { host: address, port: this.#port };
     const question = { path: PROMISE_PATH, body, timeoutMs: PEER_TIMEOUT_MS, signal };
     const exchanged = this.#exchange.ask(endpoint, question).catch((error: unknown) => {
@@ -291,9 +295,10 @@ export class PeerClient {
       return this.#exchange.ask(endpoint, question);
     });
     const answer = await unlessAborted(signal, exchanged);
-    if (answer.status === OK) return { address, answer: JSON.parse(answer.body) as PromiseAnswer };
+    if (answer.status === OK)
+      return { address, answer: JSON.parse(answer.body) as PromiseResponse };
     const text =
-      answer.status === MISDIRECTED
+      answer.status === HTTP_MISDIRECTED_REQUEST
         ? `the address ${address} now belongs to a different server`
         : `${address} returned HTTP ${answer.status}: ${answer.body.slice(0, 200)}`;
     throw new OperatingError('transient', 'NotAnswered', text);
@@ -301,7 +306,7 @@ export class PeerClient {
 
   async #lookUp(peer: string): Promise<readonly string[]> {
     const addresses = await this.#resolve(peer).catch((error: unknown) => {
-      const text = `could not resolve host name ${peer}: ${messageOf(error)}`;
+      const text = `could not resolve host name ${peer}: ${errorMessage(error)}`;
       throw new OperatingError('transient', 'PeerUnknown', text, error);
     });
     if (addresses.length > 0) return addresses;
@@ -313,13 +318,13 @@ export class PeerClient {
   }
 }
 
-const unknownPeer = (peer: string): OperatingError =>
+const unknownPeerError = (peer: string): OperatingError =>
   new OperatingError('transient', 'PeerUnknown', `could not resolve host name ${peer}`);
 
 const storedName = (body: string): string =>
   (JSON.parse(body) as { readonly stored: string }).stored;
 
-const resolvePeer: Resolve = (peer) => askNameServer(peer, PEER_TIMEOUT_MS);
+const resolvePeer: HostResolver = (peer) => queryDns(peer, PEER_TIMEOUT_MS);
 
 /** Returns the result of `work`, or rejects with the signal's reason if it aborts first. */
 function unlessAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
@@ -332,5 +337,7 @@ function unlessAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
 /**
  * Collects the errors of all attempts. Attempts that follow a lookup are nested one level deeper.
  */
-const reasons = (error: unknown): readonly string[] =>
-  error instanceof AggregateError ? error.errors.flatMap(reasons) : [messageOf(error)];
+const collectErrorMessages = (error: unknown): readonly string[] =>
+  error instanceof AggregateError
+    ? error.errors.flatMap(collectErrorMessages)
+    : [errorMessage(error)];

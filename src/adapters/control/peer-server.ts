@@ -10,14 +10,24 @@
  */
 import { type Server } from 'node:http';
 import { type Readable } from 'node:stream';
-import { type ListScope, type StoredList } from '../../core/backup/stored-list';
+import { type FileListScope, type BackupFileList } from '../../core/backup/file-list';
 import { type RouteReport } from '../../core/endpoint/route';
 import { OperatingError } from '../../core/errors';
-import { type ArchiveHoldings, type PromiseAnswer, type PromiseRequest } from '../../core/protocol';
+import {
+  type ArchivedWalInventory,
+  type PromiseResponse,
+  type PromiseRequest,
+} from '../../core/protocol';
 import { type Log } from '../log';
-import { answerOf, parseBody, refusalOf, type Answer, type FileAnswer } from './json-http';
-import { type Keys } from './signing';
-import { createSignedServer, type GenuineRequest } from './signed-server';
+import {
+  jsonResponse,
+  parseJsonBody,
+  errorResponse,
+  type JsonResponse,
+  type FileResponse,
+} from './json-http';
+import { type SigningKeys } from './signing';
+import { createSignedServer, type AuthenticatedRequest } from './signed-server';
 
 export const PROMISE_PATH = '/v1/promise';
 export const ARCHIVE_PATH = '/v1/archive';
@@ -29,19 +39,19 @@ export const SUPERUSER_PATH = '/v1/superuser';
 /**
  * Status for a request addressed to a different server, which happens when an address is reused.
  */
-export const MISDIRECTED = 421;
+export const HTTP_MISDIRECTED_REQUEST = 421;
 export const ROUTE_PATH = '/v1/route';
 
-export interface PeerPorts {
+export interface PeerServerPorts {
   readonly cluster: string;
   readonly server: string;
   /** The cluster's control key. */
-  readonly key: Keys;
+  readonly key: SigningKeys;
   /**
    * Must decide and record the promise in a single event loop turn, so that nothing the promise
    * forbids can happen in between.
    */
-  readonly onPromise: (request: PromiseRequest) => PromiseAnswer;
+  readonly onPromise: (request: PromiseRequest) => PromiseResponse;
   readonly archive: ArchivePort;
   readonly backups: BackupsPort;
   /** Grants a user a temporary superuser login. If absent, no login is granted. */
@@ -53,11 +63,11 @@ export interface PeerPorts {
 
 /** Endpoints use a separate key that only gives access to routing information. */
 export interface EndpointsPort {
-  readonly key: Keys;
-  answer(question: EndpointQuestion, signal: AbortSignal): Promise<EndpointAnswer>;
+  readonly key: SigningKeys;
+  answer(question: EndpointRouteRequest, signal: AbortSignal): Promise<EndpointRouteResponse>;
 }
 
-export interface EndpointQuestion {
+export interface EndpointRouteRequest {
   /** Unique id of the endpoint. */
   readonly endpoint: string;
   /** The `digest` of the last response. The server responds when it changes, or after a timeout. */
@@ -66,19 +76,19 @@ export interface EndpointQuestion {
   readonly isHeld: boolean;
 }
 
-export interface EndpointAnswer {
+export interface EndpointRouteResponse {
   readonly digest: string;
   readonly report: RouteReport;
 }
 
 /** The identity under which an endpoint signs its requests. */
-export const endpointOf = (cluster: string): string => `${cluster}/endpoint`;
+export const endpointIdentity = (cluster: string): string => `${cluster}/endpoint`;
 
 /** Serves local backups to peers that copy them. Methods throw for an unknown backup. */
 export interface BackupsPort {
   /** Backup ids, oldest first. Empty if the backups have a different system identifier. */
   ids(systemIdentifier: string): readonly string[];
-  files(id: string, scope: ListScope): Promise<StoredList>;
+  files(id: string, scope: FileListScope): Promise<BackupFileList>;
   openFile(
     id: string,
     path: string,
@@ -90,7 +100,7 @@ export interface ArchivePort {
   /**
    * Returns null if there is no archive: no data directory exists yet, or the volume is unusable.
    */
-  holdings(): ArchiveHoldings | null;
+  holdings(): ArchivedWalInventory | null;
   /** Returns null if the archive has no such file for the given system identifier. */
   open(file: string, systemIdentifier: string): Promise<ArchivedFile | null>;
 }
@@ -103,79 +113,89 @@ export interface ArchivedFile {
 }
 
 /** Creates the server. The caller should listen on PEER_PORT on all addresses. */
-export function createPeerServer(ports: PeerPorts): Server {
+export function createPeerServer(ports: PeerServerPorts): Server {
   return createSignedServer({
     keyOf: (who) => Promise.resolve(keyOf(ports, who)),
     knownKeyOf: (who) => keyOf(ports, who),
     answer: async (request) =>
       request.cluster === ports.cluster
-        ? await answerPeer(ports, request)
-        : await answerEndpoint(ports, request),
+        ? await handlePeerRequest(ports, request)
+        : await handleEndpointRequest(ports, request),
     who: 'instance manager',
     log: ports.log,
   });
 }
 
-function keyOf({ cluster, key, endpoints }: PeerPorts, who: string): Keys | null {
+function keyOf({ cluster, key, endpoints }: PeerServerPorts, who: string): SigningKeys | null {
   if (who === cluster) return key;
-  return who === endpointOf(cluster) ? (endpoints?.key ?? null) : null;
+  return who === endpointIdentity(cluster) ? (endpoints?.key ?? null) : null;
 }
 
-async function answerEndpoint(
-  { server, endpoints }: PeerPorts,
-  { path, body, signal }: GenuineRequest,
-): Promise<Answer> {
+async function handleEndpointRequest(
+  { server, endpoints }: PeerServerPorts,
+  { path, body, signal }: AuthenticatedRequest,
+): Promise<JsonResponse> {
   if (endpoints === undefined)
-    throw incomplete('This server does not accept requests from endpoints.');
-  const question = (parseBody(body) ?? {}) as Readonly<Record<string, unknown>>;
+    throw invalidRequestError('This server does not accept requests from endpoints.');
+  const question = (parseJsonBody(body) ?? {}) as Readonly<Record<string, unknown>>;
   const { known = null, isHeld } = question;
-  if (textOf(question, 'to') !== server) {
-    return refusalOf(
-      MISDIRECTED,
+  if (requireStringField(question, 'to') !== server) {
+    return errorResponse(
+      HTTP_MISDIRECTED_REQUEST,
       'OtherServer',
       `The request reached ${server}, but is addressed to a different server.`,
     );
   }
   if (path !== ROUTE_PATH) {
-    return refusalOf(404, 'UnknownQuestion', `Endpoints can only access ${ROUTE_PATH}.`);
+    return errorResponse(404, 'UnknownQuestion', `Endpoints can only access ${ROUTE_PATH}.`);
   }
-  const endpoint = textOf(question, 'endpoint');
-  const asked = { endpoint, known: isText(known) ? known : null, isHeld: isHeld === true };
-  return answerOf(await endpoints.answer(asked, signal));
+  const endpoint = requireStringField(question, 'endpoint');
+  const asked = { endpoint, known: isString(known) ? known : null, isHeld: isHeld === true };
+  return jsonResponse(await endpoints.answer(asked, signal));
 }
 
-async function answerPeer(
-  { server, onPromise, onSuperuser, archive, backups }: PeerPorts,
-  { path, body }: GenuineRequest,
-): Promise<Answer | FileAnswer> {
-  const question = (parseBody(body) ?? {}) as Readonly<Record<string, unknown>>;
+async function handlePeerRequest(
+  { server, onPromise, onSuperuser, archive, backups }: PeerServerPorts,
+  { path, body }: AuthenticatedRequest,
+): Promise<JsonResponse | FileResponse> {
+  const question = (parseJsonBody(body) ?? {}) as Readonly<Record<string, unknown>>;
   const { to } = question;
-  if (!isText(to)) throw incomplete('The request must name the target server in the `to` field.');
+  if (!isString(to))
+    throw invalidRequestError('The request must name the target server in the `to` field.');
   if (to !== server) {
-    return refusalOf(
-      MISDIRECTED,
+    return errorResponse(
+      HTTP_MISDIRECTED_REQUEST,
       'OtherServer',
       `The request reached ${server}, but is addressed to ${to}.`,
     );
   }
   switch (path) {
     case PROMISE_PATH:
-      return answerOf(onPromise(promiseRequest(question)));
+      return jsonResponse(onPromise(parsePromiseRequest(question)));
     case ARCHIVE_PATH:
-      return answerOf(archive.holdings());
+      return jsonResponse(archive.holdings());
     case ARCHIVED_FILE_PATH:
-      return await answerWithFile(archive, question);
+      return await serveArchivedFile(archive, question);
     case BACKUPS_PATH:
-      return answerOf(backups.ids(textOf(question, 'systemIdentifier')));
+      return jsonResponse(backups.ids(requireStringField(question, 'systemIdentifier')));
     case BACKUP_FILES_PATH:
-      return answerOf(await backups.files(textOf(question, 'id'), scopeOf(question)));
+      return jsonResponse(
+        await backups.files(requireStringField(question, 'id'), parseScope(question)),
+      );
     case BACKUP_FILE_PATH:
-      return await answerWithBackupFile(backups, textOf(question, 'id'), textOf(question, 'path'));
+      return await serveBackupFile(
+        backups,
+        requireStringField(question, 'id'),
+        requireStringField(question, 'path'),
+      );
     case SUPERUSER_PATH:
-      await onSuperuser?.({ id: textOf(question, 'id'), by: textOf(question, 'by') });
-      return answerOf({});
+      await onSuperuser?.({
+        id: requireStringField(question, 'id'),
+        by: requireStringField(question, 'by'),
+      });
+      return jsonResponse({});
     default:
-      return refusalOf(
+      return errorResponse(
         404,
         'UnknownQuestion',
         `The instance manager does not support the path ${path}.`,
@@ -183,54 +203,56 @@ async function answerPeer(
   }
 }
 
-async function answerWithFile(
+async function serveArchivedFile(
   archive: ArchivePort,
   question: Readonly<Record<string, unknown>>,
-): Promise<Answer | FileAnswer> {
-  const file = textOf(question, 'file');
-  const found = await archive.open(file, textOf(question, 'systemIdentifier'));
+): Promise<JsonResponse | FileResponse> {
+  const file = requireStringField(question, 'file');
+  const found = await archive.open(file, requireStringField(question, 'systemIdentifier'));
   if (found === null)
-    return refusalOf(404, 'NotArchived', `The file ${file} is not in this server's archive.`);
+    return errorResponse(404, 'NotArchived', `The file ${file} is not in this server's archive.`);
   const { stored, bytes, stream } = found;
-  return { ...answerOf({ stored }), content: { bytes, stream } };
+  return { ...jsonResponse({ stored }), content: { bytes, stream } };
 }
 
-async function answerWithBackupFile(
+async function serveBackupFile(
   backups: BackupsPort,
   id: string,
   path: string,
-): Promise<Answer | FileAnswer> {
+): Promise<JsonResponse | FileResponse> {
   const content = await backups.openFile(id, path);
   if (content === null)
-    return refusalOf(404, 'FileUnknown', `Backup ${id} does not contain the file ${path}.`);
-  return { ...answerOf({ path }), content };
+    return errorResponse(404, 'FileUnknown', `Backup ${id} does not contain the file ${path}.`);
+  return { ...jsonResponse({ path }), content };
 }
 
 /** Peers before version 0.3.0 send no scope and expect the complete list. */
-const scopeOf = ({ scope }: Readonly<Record<string, unknown>>): ListScope =>
+const parseScope = ({ scope }: Readonly<Record<string, unknown>>): FileListScope =>
   scope === 'metadata' ? scope : 'all';
 
-function textOf(question: Readonly<Record<string, unknown>>, name: string): string {
+function requireStringField(question: Readonly<Record<string, unknown>>, name: string): string {
   const value = question[name];
-  if (isText(value)) return value;
-  throw incomplete(`The request is missing the required field \`${name}\`.`);
+  if (isString(value)) return value;
+  throw invalidRequestError(`The request is missing the required field \`${name}\`.`);
 }
 
-function promiseRequest({
+function parsePromiseRequest({
   cluster,
   from,
   to,
   term,
   forMs,
 }: Readonly<Record<string, unknown>>): PromiseRequest {
-  if (isText(cluster) && isText(from) && isText(to) && isNumber(term) && isNumber(forMs)) {
+  if (isString(cluster) && isString(from) && isString(to) && isNumber(term) && isNumber(forMs)) {
     return { cluster, from, to, term, forMs };
   }
-  throw incomplete('A promise request requires the fields `cluster`, `from`, `term` and `forMs`.');
+  throw invalidRequestError(
+    'A promise request requires the fields `cluster`, `from`, `term` and `forMs`.',
+  );
 }
 
-const incomplete = (text: string): OperatingError =>
+const invalidRequestError = (text: string): OperatingError =>
   new OperatingError('refused', 'QuestionIncomplete', text);
 
-const isText = (value: unknown): value is string => typeof value === 'string';
+const isString = (value: unknown): value is string => typeof value === 'string';
 const isNumber = (value: unknown): value is number => typeof value === 'number';

@@ -1,15 +1,15 @@
 /** Routes CLI requests on the leading operator. Local and forwarded requests use the same table. */
 import { OperatingError } from '../../core/errors';
-import { answerOf, answerOfError, refusalOf, type Answer } from './json-http';
+import { jsonResponse, errorToResponse, errorResponse, type JsonResponse } from './json-http';
 
-export interface Question {
+export interface ApiRequest {
   readonly method: string;
   readonly path: string;
   /** The parsed body, or null if the request has none. */
   readonly body: unknown;
 }
 
-export interface Route {
+export interface ApiRoute {
   readonly method: 'GET' | 'POST';
   /** A pattern such as `/v1/clusters/:cluster`, where `:name` matches any one path segment. */
   readonly path: string;
@@ -17,22 +17,22 @@ export interface Route {
 }
 
 /** Never rejects. Errors are passed to `failed` for logging and converted to responses. */
-export async function answerQuestion(
-  routes: readonly Route[],
-  question: Question,
+export async function dispatchRequest(
+  routes: readonly ApiRoute[],
+  request: ApiRequest,
   failed: (error: unknown) => void,
-): Promise<Answer> {
+): Promise<JsonResponse> {
   try {
     const matching = routes.flatMap((route) => {
-      const params = match(route.path, question.path);
+      const params = match(route.path, request.path);
       return params === null ? [] : [{ route, params }];
     });
-    const found = matching.find(({ route }) => route.method === question.method);
-    if (found === undefined) return unknownQuestion(question, matching.length > 0);
-    return answerOf((await found.route.answer(found.params, question.body)) ?? {});
+    const found = matching.find(({ route }) => route.method === request.method);
+    if (found === undefined) return unknownRouteResponse(request, matching.length > 0);
+    return jsonResponse((await found.route.answer(found.params, request.body)) ?? {});
   } catch (error) {
     failed(error);
-    return answerOfError(error);
+    return errorToResponse(error);
   }
 }
 
@@ -41,14 +41,14 @@ function match(pattern: string, path: string): Readonly<Record<string, string>> 
   if (wanted.length !== given.length) return null;
   const params: Record<string, string> = {};
   for (const [index, part] of wanted.entries()) {
-    const value = decoded(given[index] ?? '');
+    const value = decodePathSegment(given[index] ?? '');
     if (part.startsWith(':')) params[part.slice(1)] = value;
     else if (part !== value) return null;
   }
   return params;
 }
 
-function decoded(part: string): string {
+function decodePathSegment(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch (error) {
@@ -57,7 +57,7 @@ function decoded(part: string): string {
   }
 }
 
-function unknownQuestion({ method, path }: Question, isPathKnown: boolean): Answer {
+function unknownRouteResponse({ method, path }: ApiRequest, isPathKnown: boolean): JsonResponse {
   const text = `The operator does not support ${method} ${path}. It may be running an older version than the CLI.`;
-  return refusalOf(isPathKnown ? 405 : 404, 'UnknownQuestion', text);
+  return errorResponse(isPathKnown ? 405 : 404, 'UnknownQuestion', text);
 }

@@ -7,21 +7,27 @@ import { type Server } from 'node:http';
 import { OperatingError } from '../../core/errors';
 import {
   WATCH_TIMEOUT_MS,
-  type HeartbeatAnswer,
-  type NotLeader,
+  type HeartbeatResponse,
+  type NotLeaderResponse,
   type Report,
 } from '../../core/protocol';
 import { type Log } from '../log';
-import { timeLimit } from '../time-limit';
-import { answerOf, noteFailure, parseBody, refusalOf, type Answer } from './json-http';
-import { answerQuestion, type Route } from './routes';
-import { type Keys } from './signing';
-import { createSignedServer, type GenuineRequest } from './signed-server';
+import { createTimeoutSignal } from '../timeout';
+import {
+  jsonResponse,
+  logRequestFailure,
+  parseJsonBody,
+  errorResponse,
+  type JsonResponse,
+} from './json-http';
+import { dispatchRequest, type ApiRoute } from './routes';
+import { type SigningKeys } from './signing';
+import { createSignedServer, type AuthenticatedRequest } from './signed-server';
 
 /** Replaces the cluster name when one operator forwards a CLI request to another. */
-export const OPERATORS = '*';
+export const OPERATOR_IDENTITY = '*';
 /** Path prefix of forwarded requests. */
-export const PASSED_ON = '/v1/cli';
+export const FORWARDED_PATH_PREFIX = '/v1/cli';
 
 export const HEARTBEAT_PATH = '/v1/heartbeat';
 export const WATCH_PATH = '/v1/watch';
@@ -35,14 +41,14 @@ export interface WatchRequest {
   readonly bootId?: string;
 }
 
-export interface ControlPorts {
+export interface ControlServerPorts {
   /** Returns a cluster's control key, the operators' key for `*`, or null if there is no key. */
-  readonly keyOf: (cluster: string) => Promise<Keys | null>;
+  readonly keyOf: (cluster: string) => Promise<SigningKeys | null>;
   /** Synchronous variant of `keyOf`. Also returns null if the key would require a lookup. */
-  readonly knownKeyOf: (cluster: string) => Keys | null;
-  readonly onReport: (report: Report) => HeartbeatAnswer | NotLeader;
+  readonly knownKeyOf: (cluster: string) => SigningKeys | null;
+  readonly onReport: (report: Report) => HeartbeatResponse | NotLeaderResponse;
   /** Returns a redirect to the leader, or null if this operator is the leader. */
-  readonly notLeader: () => NotLeader | null;
+  readonly notLeader: () => NotLeaderResponse | null;
   /**
    * Resolves when the digest of the server's assignment (hex SHA-256 of its JSON) changes. The
    * result is the new assignment, or null if the instance manager must request it.
@@ -51,75 +57,83 @@ export interface ControlPorts {
     cluster: string,
     request: WatchRequest,
     signal: AbortSignal,
-  ) => Promise<HeartbeatAnswer | null>;
+  ) => Promise<HeartbeatResponse | null>;
   /** Routes for CLI requests forwarded by other operators. */
-  readonly routes: readonly Route[];
+  readonly routes: readonly ApiRoute[];
   readonly log: Log;
 }
 
 /** Creates the server. The caller must call `listen`. */
-export function createControlServer(ports: ControlPorts): Server {
+export function createControlServer(ports: ControlServerPorts): Server {
   return createSignedServer({
     keyOf: ports.keyOf,
     knownKeyOf: ports.knownKeyOf,
-    answer: (request) => answerSigned(ports, request),
+    answer: (request) => handleSignedRequest(ports, request),
     who: 'operator',
     log: ports.log,
   });
 }
 
-async function answerSigned(ports: ControlPorts, request: GenuineRequest): Promise<Answer> {
-  if (request.cluster === OPERATORS) return await answerPassedOn(ports, request);
-  if (request.path === HEARTBEAT_PATH) return answerReport(ports, request);
-  if (request.path === WATCH_PATH) return await answerWatch(ports, request);
-  return refusalOf(
+async function handleSignedRequest(
+  ports: ControlServerPorts,
+  request: AuthenticatedRequest,
+): Promise<JsonResponse> {
+  if (request.cluster === OPERATOR_IDENTITY) return await handleForwardedRequest(ports, request);
+  if (request.path === HEARTBEAT_PATH) return handleReport(ports, request);
+  if (request.path === WATCH_PATH) return await handleWatch(ports, request);
+  return errorResponse(
     404,
     'UnknownQuestion',
     `The operator does not support the path ${request.path}.`,
   );
 }
 
-function answerReport(ports: ControlPorts, { cluster, body }: GenuineRequest): Answer {
-  const report = parseBody(body) as Report;
-  requireOwn(cluster, report);
+function handleReport(
+  ports: ControlServerPorts,
+  { cluster, body }: AuthenticatedRequest,
+): JsonResponse {
+  const report = parseJsonBody(body) as Report;
+  requireSameCluster(cluster, report);
   const answer = ports.onReport(report);
-  return answerOf(answer, 'notLeader' in answer ? NOT_LEADER : 200);
+  return jsonResponse(answer, 'notLeader' in answer ? NOT_LEADER : 200);
 }
 
-async function answerWatch(
-  ports: ControlPorts,
-  { cluster, body, signal }: GenuineRequest,
-): Promise<Answer> {
-  const question = parseBody(body) as { readonly cluster: string } & WatchRequest;
-  requireOwn(cluster, question);
+async function handleWatch(
+  ports: ControlServerPorts,
+  { cluster, body, signal }: AuthenticatedRequest,
+): Promise<JsonResponse> {
+  const question = parseJsonBody(body) as { readonly cluster: string } & WatchRequest;
+  requireSameCluster(cluster, question);
   const elsewhere = ports.notLeader();
-  if (elsewhere !== null) return answerOf(elsewhere, NOT_LEADER);
+  if (elsewhere !== null) return jsonResponse(elsewhere, NOT_LEADER);
   const { server, digest, bootId } = question;
-  const ended = timeLimit(WATCH_TIMEOUT_MS, signal);
+  const ended = createTimeoutSignal(WATCH_TIMEOUT_MS, signal);
   const answer = await ports.waitForChange(
     cluster,
     { server, digest, ...(bootId === undefined ? {} : { bootId }) },
     ended,
   );
-  return answerOf(answer ?? {});
+  return jsonResponse(answer ?? {});
 }
 
 /** A cluster's key authorizes requests about that cluster only. */
-function requireOwn(cluster: string, question: { readonly cluster: string } | null): void {
+function requireSameCluster(cluster: string, question: { readonly cluster: string } | null): void {
   if (question?.cluster === cluster) return;
   const text = `The request is signed with the key of cluster ${cluster}, but refers to a different cluster.`;
   throw new OperatingError('refused', 'ForeignCluster', text);
 }
 
-async function answerPassedOn(
-  ports: ControlPorts,
-  { path, body }: GenuineRequest,
-): Promise<Answer> {
+async function handleForwardedRequest(
+  ports: ControlServerPorts,
+  { path, body }: AuthenticatedRequest,
+): Promise<JsonResponse> {
   const elsewhere = ports.notLeader();
-  if (elsewhere !== null) return answerOf(elsewhere, NOT_LEADER);
-  const question = parseBody(body) as { method: string; body: unknown };
-  const inner = path.startsWith(`${PASSED_ON}/`) ? path.slice(PASSED_ON.length) : path;
-  return answerQuestion(ports.routes, { ...question, path: inner }, (error) =>
-    noteFailure(ports.log, inner, error),
+  if (elsewhere !== null) return jsonResponse(elsewhere, NOT_LEADER);
+  const question = parseJsonBody(body) as { method: string; body: unknown };
+  const inner = path.startsWith(`${FORWARDED_PATH_PREFIX}/`)
+    ? path.slice(FORWARDED_PATH_PREFIX.length)
+    : path;
+  return dispatchRequest(ports.routes, { ...question, path: inner }, (error) =>
+    logRequestFailure(ports.log, inner, error),
   );
 }

@@ -5,32 +5,32 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type Log } from '../log';
 import { pipeline } from 'node:stream/promises';
-import { alsoEncrypted } from './encryption';
+import { enablePskTls } from './encryption';
 import { limitConnections, type ConnectionLimits } from './connection-limits';
 import {
-  answering,
-  answerOfError,
-  noteFailure,
+  withErrorHandling,
+  errorToResponse,
+  logRequestFailure,
   readBody,
-  refusalOf,
-  send,
-  type Answer,
-  type FileAnswer,
+  errorResponse,
+  sendJson,
+  type JsonResponse,
+  type FileResponse,
 } from './json-http';
 import {
-  allOf,
-  ANSWER_HEADER,
+  toKeyList,
+  FILE_METADATA_HEADER,
   CLUSTER_HEADER,
-  isSignature,
-  type Keys,
+  signatureMatches,
+  type SigningKeys,
   NONCE_HEADER,
-  signAnswer,
+  signResponse,
   SIGNATURE_HEADER,
   signRequest,
 } from './signing';
 
 /** A request with a verified signature. */
-export interface GenuineRequest {
+export interface AuthenticatedRequest {
   /** The identity whose key signed the request. */
   readonly cluster: string;
   readonly path: string;
@@ -41,11 +41,13 @@ export interface GenuineRequest {
 
 export interface SignedServerPorts {
   /** Returns the cluster's keys, or null if it has none. */
-  readonly keyOf: (cluster: string) => Promise<Keys | null>;
+  readonly keyOf: (cluster: string) => Promise<SigningKeys | null>;
   /** Synchronous variant of `keyOf`. Also returns null if the key would require a lookup. */
-  readonly knownKeyOf: (cluster: string) => Keys | null;
+  readonly knownKeyOf: (cluster: string) => SigningKeys | null;
   /** The message of a thrown OperatingError is sent to the client. Other errors are only logged. */
-  readonly answer: (request: GenuineRequest) => Answer | FileAnswer | Promise<Answer | FileAnswer>;
+  readonly answer: (
+    request: AuthenticatedRequest,
+  ) => JsonResponse | FileResponse | Promise<JsonResponse | FileResponse>;
   /** Component name for error messages: `operator` or `instance manager`. */
   readonly who: string;
   readonly log: Log;
@@ -59,14 +61,14 @@ const LIMITS: ConnectionLimits = { all: 10_000, fromOne: 128 };
 
 /** Creates the server. The caller must call `listen`. */
 export function createSignedServer(ports: SignedServerPorts): Server {
-  const answer = answering(
+  const answer = withErrorHandling(
     ports.log,
     (request, response) => serve(ports, request, response),
     // The request is not authenticated yet, so the response is unsigned and has no details.
-    () => UNREADABLE,
+    () => BAD_REQUEST_RESPONSE,
   );
   const server = createServer({ keepAliveTimeout: KEEP_ALIVE_MS }, answer);
-  return limitConnections(alsoEncrypted(server, ports.knownKeyOf), LIMITS);
+  return limitConnections(enablePskTls(server, ports.knownKeyOf), LIMITS);
 }
 
 async function serve(
@@ -76,39 +78,39 @@ async function serve(
 ): Promise<void> {
   const gone = new AbortController();
   response.once('close', () => gone.abort());
-  const cluster = headerOf(request, CLUSTER_HEADER);
-  const nonce = headerOf(request, NONCE_HEADER);
+  const cluster = getHeader(request, CLUSTER_HEADER);
+  const nonce = getHeader(request, NONCE_HEADER);
   const { method = '', url: path = '' } = request;
-  const signature = headerOf(request, SIGNATURE_HEADER);
-  const keys = allOf(signature === '' ? null : await ports.keyOf(cluster));
+  const signature = getHeader(request, SIGNATURE_HEADER);
+  const keys = toKeyList(signature === '' ? null : await ports.keyOf(cluster));
   if (keys.length === 0) {
     // Close the connection because the request body is left unread.
-    send(response, NOT_GENUINE, { connection: 'close' });
+    sendJson(response, UNAUTHORIZED_RESPONSE, { connection: 'close' });
     return;
   }
   const body = await readBody(request);
   const key = keys.find((each) =>
-    isSignature(signRequest(each, { method, path, nonce, body }), signature),
+    signatureMatches(signRequest(each, { method, path, nonce, body }), signature),
   );
   if (key === undefined) {
-    send(response, NOT_GENUINE);
+    sendJson(response, UNAUTHORIZED_RESPONSE);
     return;
   }
-  const answer = await answerGenuine(ports, { cluster, path, body, signal: gone.signal });
-  const headers = { [SIGNATURE_HEADER]: signAnswer(key, nonce, answer.status, answer.body) };
+  const answer = await handleAuthenticated(ports, { cluster, path, body, signal: gone.signal });
+  const headers = { [SIGNATURE_HEADER]: signResponse(key, nonce, answer.status, answer.body) };
   if ('content' in answer) await sendFile(response, answer, headers);
-  else send(response, answer, headers);
+  else sendJson(response, answer, headers);
 }
 
 async function sendFile(
   response: ServerResponse,
-  { status, body, content }: FileAnswer,
+  { status, body, content }: FileResponse,
   headers: Readonly<Record<string, string>>,
 ): Promise<void> {
   response.writeHead(status, {
     'content-type': 'application/octet-stream',
     'content-length': content.bytes,
-    [ANSWER_HEADER]: body,
+    [FILE_METADATA_HEADER]: body,
     ...headers,
   });
   // If the client has disconnected, `pipeline` destroys the stream, which closes the file.
@@ -116,26 +118,26 @@ async function sendFile(
 }
 
 /** An unknown cluster and a wrong key get the same response. */
-const NOT_GENUINE = refusalOf(
+const UNAUTHORIZED_RESPONSE = errorResponse(
   UNAUTHORIZED,
   'NotSigned',
   "The request is not signed with the cluster's key.",
 );
-const UNREADABLE = refusalOf(400, 'Unreadable', 'Could not read the request.');
+const BAD_REQUEST_RESPONSE = errorResponse(400, 'Unreadable', 'Could not read the request.');
 
-const headerOf = (request: IncomingMessage, name: string): string => {
+const getHeader = (request: IncomingMessage, name: string): string => {
   const value = request.headers[name];
   return typeof value === 'string' ? value : '';
 };
 
-async function answerGenuine(
+async function handleAuthenticated(
   ports: SignedServerPorts,
-  request: GenuineRequest,
-): Promise<Answer | FileAnswer> {
+  request: AuthenticatedRequest,
+): Promise<JsonResponse | FileResponse> {
   try {
     return await ports.answer(request);
   } catch (error) {
-    noteFailure(ports.log, request.path, error);
-    return answerOfError(error, ports.who);
+    logRequestFailure(ports.log, request.path, error);
+    return errorToResponse(error, ports.who);
   }
 }

@@ -11,12 +11,12 @@ export const SIGNATURE_HEADER = 'x-pgswarm-signature';
 /**
  * Carries the signed metadata of a file response. A hash in the metadata authenticates the file.
  */
-export const ANSWER_HEADER = 'x-pgswarm-answer';
+export const FILE_METADATA_HEADER = 'x-pgswarm-answer';
 
 /** During key rotation there are several keys, all equally valid. */
-export type Keys = Buffer | readonly Buffer[];
+export type SigningKeys = Buffer | readonly Buffer[];
 
-export const allOf = (keys: Keys | null): readonly Buffer[] => {
+export const toKeyList = (keys: SigningKeys | null): readonly Buffer[] => {
   if (keys === null) return [];
   return Buffer.isBuffer(keys) ? [keys] : keys;
 };
@@ -34,11 +34,11 @@ export interface SignedRequest {
 export const signRequest = (key: Buffer, request: SignedRequest): string =>
   sign(key, ['request', request.method, request.path, request.nonce, request.body]);
 
-export const signAnswer = (key: Buffer, nonce: string, status: number, body: string): string =>
+export const signResponse = (key: Buffer, nonce: string, status: number, body: string): string =>
   sign(key, ['answer', nonce, String(status), body]);
 
 /** Compares two signatures in constant time. */
-export function isSignature(expected: string, received: string | undefined): boolean {
+export function signatureMatches(expected: string, received: string | undefined): boolean {
   if (received === undefined) return false;
   // `timingSafeEqual` throws unless the byte lengths match, and a character can take several bytes.
   if (Buffer.byteLength(received) !== Buffer.byteLength(expected)) return false;

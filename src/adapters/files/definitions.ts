@@ -1,7 +1,7 @@
 /** Loads and caches the cluster schema and the PostgreSQL parameter definitions from `crds/`. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type ParameterForms } from '../../core/spec/parameter-forms';
+import { type ParameterDefinitions } from '../../core/spec/parameter-definitions';
 
 /** The relative path works from both `src` and `dist`. */
 const read = (name: string): unknown =>
@@ -16,10 +16,10 @@ export interface FieldSchema {
 }
 
 let schema: FieldSchema | null = null;
-let forms: ParameterForms | null = null;
+let forms: ParameterDefinitions | null = null;
 
 export const clusterSchema = (): FieldSchema =>
   (schema ??= read('postgrescluster.schema.json') as FieldSchema);
 
-export const parameterForms = (): ParameterForms =>
-  (forms ??= read('postgresql-parameters.json') as ParameterForms);
+export const loadParameterDefinitions = (): ParameterDefinitions =>
+  (forms ??= read('postgresql-parameters.json') as ParameterDefinitions);

@@ -6,7 +6,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { parseDocument } from './documents';
 
-export type Edited =
+export type PrimaryEditResult =
   | { readonly kind: 'edited'; readonly text: string }
   | { readonly kind: 'refused'; readonly because: string };
 
@@ -14,7 +14,11 @@ export type Edited =
 const PRIMARY =
   /(?<before>(?:^|[\s{,])(?:primary|"primary"|'primary')[ \t]*:[ \t]+)(?<quote>["']?)(?<name>[a-z0-9-]+)\k<quote>(?=[\s,}]|$)/gm;
 
-export function editPrimary(text: string | null, from: string, to: string): Edited {
+export function editDeclaredPrimary(
+  text: string | null,
+  from: string,
+  to: string,
+): PrimaryEditResult {
   if (text === null) return refused('the file is not valid UTF-8 text');
   const before = parseDocument(text, 'file').document;
   const wanted = withPrimary(before, from, to);
@@ -31,7 +35,7 @@ export function editPrimary(text: string | null, from: string, to: string): Edit
   return refused('the `primary:` field uses YAML syntax that cannot be edited automatically');
 }
 
-const refused = (because: string): Edited => ({ kind: 'refused', because });
+const refused = (because: string): PrimaryEditResult => ({ kind: 'refused', because });
 
 /** Returns the expected document after the edit, or null if the declared primary is not `from`. */
 function withPrimary(document: unknown, from: string, to: string): unknown {

@@ -1,8 +1,8 @@
 /** Parses YAML with limits on file size, nesting depth and alias expansion. */
 import { CORE_SCHEMA, loadAll, mergeTag, Schema, YAMLException } from 'js-yaml';
-import { errorAt, quoted, type Finding } from '../../core/spec/findings';
-import { keepTexts } from './as-written';
-import { causeOf } from './yaml-causes';
+import { errorAt, quoteForMessage, type Finding } from '../../core/spec/findings';
+import { preserveStringScalars } from './preserve-strings';
+import { diagnoseYamlError } from './yaml-errors';
 
 /** Size limit for a cluster file. The Swarm store could not hold a larger one. */
 export const FILE_BYTES_MAX = 1024 * 1024;
@@ -16,18 +16,18 @@ const BOUNDS = { maxDepth: DEPTH_MAX, maxAliases: ALIASES_MAX };
 /** Supports merge keys (`<<: *other`), as Compose files do. */
 const SCHEMA = new Schema([...CORE_SCHEMA.tags, mergeTag]);
 
-export interface Parsed {
+export interface YamlParseResult {
   /** The parsed document, or undefined if reading or parsing failed. */
   readonly document: unknown;
   readonly findings: readonly Finding[];
 }
 
-const problem = (path: string, message: string, hint: string): Parsed => ({
+const problem = (path: string, message: string, hint: string): YamlParseResult => ({
   document: undefined,
   findings: [errorAt(path, message, hint)],
 });
 
-export const tooLarge = (sourceName: string): Parsed =>
+export const fileTooLargeResult = (sourceName: string): YamlParseResult =>
   problem(
     sourceName,
     'the file is larger than 1 MB',
@@ -35,13 +35,13 @@ export const tooLarge = (sourceName: string): Parsed =>
   );
 
 /** Parses exactly one document. `sourceName`, a file name or `stdin`, appears in findings. */
-export function parseYaml(text: string, sourceName: string): Parsed {
-  if (text.length > FILE_BYTES_MAX) return tooLarge(sourceName);
+export function parseYaml(text: string, sourceName: string): YamlParseResult {
+  if (text.length > FILE_BYTES_MAX) return fileTooLargeResult(sourceName);
   let documents: unknown[];
   try {
     documents = loadAll(text, { ...BOUNDS, schema: SCHEMA });
   } catch (error) {
-    return notYaml(error, text, sourceName);
+    return syntaxErrorResult(error, text, sourceName);
   }
   // Ignore the empty documents produced by a trailing `---` or a comment before the first `---`.
   const [document, ...more] = documents.filter((found) => found !== null && found !== undefined);
@@ -71,23 +71,25 @@ export function parseYaml(text: string, sourceName: string): Parsed {
       'start the file with `apiVersion: pgswarm.dev/v1` and `kind: PostgresCluster`',
     );
   }
-  keepTexts(document, text, BOUNDS);
+  preserveStringScalars(document, text, BOUNDS);
   return { document, findings: [] };
 }
 
-function notYaml(error: unknown, text: string, sourceName: string): Parsed {
+function syntaxErrorResult(error: unknown, text: string, sourceName: string): YamlParseResult {
   const reason = error instanceof YAMLException ? error.reason : String(error);
   const mark = error instanceof YAMLException ? error.mark : undefined;
   if (mark === undefined)
     return problem(sourceName, `invalid YAML: ${reason}`, 'fix the syntax error');
   const lines = text.split(/\r\n|\r|\n/);
-  const cause = causeOf(lines, mark.line);
+  const cause = diagnoseYamlError(lines, mark.line);
   const { line: number, column } = cause ?? mark;
   const path = `${sourceName}:${number + 1}:${column + 1}`;
   if (cause !== null) return problem(path, `invalid YAML: ${cause.message}`, cause.hint);
   const line = lines[mark.line] ?? '';
   const hint =
-    line.trim() === '' ? 'check the preceding lines' : `check this line: ${quoted(line.trim())}`;
+    line.trim() === ''
+      ? 'check the preceding lines'
+      : `check this line: ${quoteForMessage(line.trim())}`;
   return problem(path, `invalid YAML: ${reason}`, hint);
 }
 

@@ -1,9 +1,9 @@
 /** Posts the result of applying a commit to an external service as JSON. */
-import { messageOf, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { type Commit } from '../../core/git/source';
 import { readSecret } from './repository';
 
-export interface Verdict {
+export interface CommitStatus {
   readonly repository: string;
   readonly branch: string;
   readonly commit: Commit;
@@ -21,10 +21,10 @@ const TIMEOUT_MS = 10_000;
  * Throws if the status is not accepted. Cluster operation does not wait for or depend on the
  * result.
  */
-export async function postVerdict(
+export async function postCommitStatus(
   url: string,
   headerFile: string | null,
-  verdict: Verdict,
+  verdict: CommitStatus,
 ): Promise<void> {
   const to = url.replaceAll('{commit}', verdict.commit.id);
   const response = await fetch(to, {
@@ -32,7 +32,7 @@ export async function postVerdict(
     headers: {
       'content-type': 'application/json',
       'user-agent': 'pgswarm',
-      ...(headerFile === null ? {} : headerOf(await readSecret(headerFile), headerFile)),
+      ...(headerFile === null ? {} : parseHeader(await readSecret(headerFile), headerFile)),
     },
     body: JSON.stringify({ context: 'pgswarm', ...verdict }),
     // Following a redirect could leak the token to a different server.
@@ -40,17 +40,17 @@ export async function postVerdict(
     signal: AbortSignal.timeout(TIMEOUT_MS),
   }).catch((error: unknown) => {
     const cause = error instanceof Error && error.cause !== undefined ? error.cause : error;
-    throw notTaken(messageOf(cause));
+    throw postError(errorMessage(cause));
   });
   await response.body?.cancel();
-  if (!response.ok) throw notTaken(`the server returned HTTP ${response.status}`);
+  if (!response.ok) throw postError(`the server returned HTTP ${response.status}`);
 }
 
-const notTaken = (because: string): OperatingError =>
+const postError = (because: string): OperatingError =>
   new OperatingError('transient', 'StatusNotTaken', `could not post the commit status: ${because}`);
 
 /** Parses one HTTP header line, such as `Authorization: Bearer …`. */
-function headerOf(text: string, file: string): Record<string, string> {
+function parseHeader(text: string, file: string): Record<string, string> {
   const match = /^([\w-]+):\s*([^\r\n]+)$/.exec(text.trim());
   const [, name, value] = match ?? [];
   if (name !== undefined && value !== undefined) return { [name]: value };

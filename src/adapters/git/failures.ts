@@ -1,14 +1,14 @@
 /** Converts git's error output to an OperatingError with a code and a hint. */
 import { OperatingError } from '../../core/errors';
 
-interface Known {
+interface KnownGitError {
   readonly pattern: RegExp;
   readonly code: string;
   readonly hint: string;
 }
 
 /** Order matters: when a server denies access, git often prints a connection error as well. */
-const KNOWN: readonly Known[] = [
+const KNOWN_ERRORS: readonly KnownGitError[] = [
   {
     pattern: /host key verification failed|remote host identification has changed/i,
     code: 'GitHostUnknown',
@@ -45,9 +45,9 @@ const KNOWN: readonly Known[] = [
   },
 ];
 
-export function gitFailure(command: string, complaint: string): OperatingError {
-  const known = KNOWN.find(({ pattern }) => pattern.test(complaint));
-  const words = lastWords(complaint);
+export function classifyGitError(command: string, stderr: string): OperatingError {
+  const known = KNOWN_ERRORS.find(({ pattern }) => pattern.test(stderr));
+  const words = summarizeStderr(stderr);
   const hint = known === undefined ? '' : ` (${known.hint})`;
   const code = known?.code ?? 'GitFailed';
   return new OperatingError('transient', code, `git ${command} failed: ${words}${hint}`);
@@ -58,12 +58,12 @@ export function gitFailure(command: string, complaint: string): OperatingError {
  * Fetches never run concurrently, so a ref lock failure means that a killed fetch left a stale
  * lock.
  */
-export const isLocalFault = (error: unknown): boolean =>
+export const suggestsCorruptClone = (error: unknown): boolean =>
   error instanceof OperatingError && ['GitFailed', 'GitOutrun'].includes(error.code);
 
 /** Joins the last lines of git's error output, dropping prefixes and warnings. */
-function lastWords(complaint: string): string {
-  const lines = complaint
+function summarizeStderr(stderr: string): string {
+  const lines = stderr
     .split(/[\r\n]+/)
     .map((line) => line.replace(/^(remote|fatal|error|hint): */, '').trim())
     .filter((line) => line !== '' && !/^(warning|hint):/.test(line));

@@ -3,11 +3,11 @@ import { setImmediate as others } from 'node:timers/promises';
 import { OperatingError } from '../../core/errors';
 import { type GitFile } from '../../core/git/follow';
 import { type Finding } from '../../core/spec/findings';
-import { documentOf } from '../files/documents';
+import { decodeDocument } from '../files/documents';
 import { type GitRepository, type TreeEntry } from './repository';
 
 /** A parsed pgswarm file. */
-export interface ReadFile extends GitFile {
+export interface ParsedGitFile extends GitFile {
   readonly mode: string;
   /** The source text, or null if the file is too large or is not UTF-8. */
   readonly text: string | null;
@@ -16,23 +16,23 @@ export interface ReadFile extends GitFile {
   readonly findings: readonly Finding[];
 }
 
-type Content = Pick<ReadFile, 'cluster' | 'text' | 'document' | 'findings'>;
+type Content = Pick<ParsedGitFile, 'cluster' | 'text' | 'document' | 'findings'>;
 
 /** Files containing none of these strings are skipped without parsing. */
-const MARKS = ['pgswarm.dev/', 'PostgresCluster'];
+const MARKERS = ['pgswarm.dev/', 'PostgresCluster'];
 /**
  * Yield to the event loop after this many files, and after each parsed file (up to 1 MB), so that
  * the leading operator can keep granting leases.
  */
-const AT_ONCE = 25;
+const FILES_PER_YIELD = 25;
 /** Limit on the total size of pgswarm files. Enough for thousands of clusters. */
 const TEXT_BYTES_MAX = 16 * 1024 ** 2;
 
 /** Caches parsed files, which is safe because blobs are immutable. */
-export class GitFiles {
+export class GitFileCache {
   readonly #repository: GitRepository;
   /** A null value marks a file that is not a pgswarm file. */
-  #known = new Map<string, Content | null>();
+  #cache = new Map<string, Content | null>();
 
   constructor(repository: GitRepository) {
     this.#repository = repository;
@@ -46,11 +46,11 @@ export class GitFiles {
     head: string,
     ours: ReadonlySet<string>,
     signal: AbortSignal,
-  ): Promise<readonly ReadFile[]> {
+  ): Promise<readonly ParsedGitFile[]> {
     const entries = await this.#repository.files(head, signal);
     await this.#read(entries, ours, signal);
-    const files = entries.flatMap((entry): ReadFile[] => {
-      const content = this.#known.get(keyOf(entry, ours));
+    const files = entries.flatMap((entry): ParsedGitFile[] => {
+      const content = this.#cache.get(cacheKey(entry, ours));
       return content == null ? [] : [{ ...entry, ...content }];
     });
     return files;
@@ -61,11 +61,11 @@ export class GitFiles {
     ours: ReadonlySet<string>,
     signal: AbortSignal,
   ): Promise<void> {
-    const wanted = new Map(entries.map((entry) => [keyOf(entry, ours), entry]));
+    const wanted = new Map(entries.map((entry) => [cacheKey(entry, ours), entry]));
     // Evict entries that are no longer in the tree.
-    const kept = [...this.#known].filter(([key]) => wanted.has(key));
-    this.#known = new Map(kept);
-    const missing = [...wanted].filter(([key]) => !this.#known.has(key));
+    const kept = [...this.#cache].filter(([key]) => wanted.has(key));
+    this.#cache = new Map(kept);
+    const missing = [...wanted].filter(([key]) => !this.#cache.has(key));
     const marked = new Map<string, Buffer | null>();
     let bytes = 0;
     const blobs = [...new Set(missing.map(([, { blob }]) => blob))];
@@ -75,7 +75,7 @@ export class GitFiles {
     await this.#repository.read(
       blobs,
       (blob, content) => {
-        const isOurs = content !== null && MARKS.some((mark) => content.includes(mark));
+        const isOurs = content !== null && MARKERS.some((mark) => content.includes(mark));
         if (!isOurs && !forced.has(blob)) return;
         bytes += content?.length ?? 0;
         if (bytes <= TEXT_BYTES_MAX) marked.set(blob, content);
@@ -85,18 +85,18 @@ export class GitFiles {
     // A blob can appear at several paths and is cached once per path, so count each occurrence.
     const known = kept.reduce((sum, [, content]) => sum + (content?.text?.length ?? 0), 0);
     const all = missing.reduce((sum, [, { blob }]) => sum + (marked.get(blob)?.length ?? 0), known);
-    if (Math.max(bytes, all) > TEXT_BYTES_MAX) throw tooMuch();
+    if (Math.max(bytes, all) > TEXT_BYTES_MAX) throw sizeLimitError();
     for (const [index, [key, entry]] of missing.entries()) {
       const content = marked.get(entry.blob);
-      this.#known.set(key, content === undefined ? null : contentOf(entry.path, content));
-      if (content !== undefined || index % AT_ONCE === 0) await others();
+      this.#cache.set(key, content === undefined ? null : parseContent(entry.path, content));
+      if (content !== undefined || index % FILES_PER_YIELD === 0) await others();
       signal.throwIfAborted();
     }
   }
 }
 
-function tooMuch(): OperatingError {
-  const text = `the files that mention ${MARKS.join(' or ')} exceed the total size limit of ${TEXT_BYTES_MAX / 1024 ** 2} MB; set PGSWARM_GIT_PATH to the directory that contains the cluster files`;
+function sizeLimitError(): OperatingError {
+  const text = `the files that mention ${MARKERS.join(' or ')} exceed the total size limit of ${TEXT_BYTES_MAX / 1024 ** 2} MB; set PGSWARM_GIT_PATH to the directory that contains the cluster files`;
   return new OperatingError('transient', 'GitTooManyFiles', text);
 }
 
@@ -104,13 +104,13 @@ function tooMuch(): OperatingError {
  * The cache key includes the path, which appears in findings, and membership in `ours`, which
  * affects whether the file is parsed.
  */
-const keyOf = ({ path, blob }: TreeEntry, ours: ReadonlySet<string>): string =>
+const cacheKey = ({ path, blob }: TreeEntry, ours: ReadonlySet<string>): string =>
   `${blob} ${ours.has(path) ? 'ours' : ''} ${path}`;
 
-function contentOf(path: string, content: Buffer | null): Content | null {
-  const { text, document, findings } = documentOf(content, path);
+function parseContent(path: string, content: Buffer | null): Content | null {
+  const { text, document, findings } = decodeDocument(content, path);
   if (isForeign(document)) return null;
-  return { cluster: clusterOf(document), text, document, findings };
+  return { cluster: extractClusterName(document), text, document, findings };
 }
 
 /** Whether the document belongs to a different tool and merely mentions pgswarm. */
@@ -124,7 +124,7 @@ function isForeign(document: unknown): boolean {
 }
 
 /** Returns the cluster name of an unvalidated document, or null if it has none. */
-export function clusterOf(document: unknown): string | null {
+export function extractClusterName(document: unknown): string | null {
   const { metadata } = (document ?? {}) as { readonly metadata?: { readonly name?: unknown } };
   return typeof metadata?.name === 'string' ? metadata.name : null;
 }

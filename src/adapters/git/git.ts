@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { OperatingError } from '../../core/errors';
-import { gitFailure } from './failures';
+import { classifyGitError } from './failures';
 
 export interface GitOptions {
   readonly environment: Readonly<Record<string, string>>;
@@ -21,7 +21,7 @@ const OUTPUT_BYTES_MAX = 64 * 1024 ** 2;
 /** Only the end of standard error is kept, since it contains the cause of a failure. */
 const ERROR_BYTES_MAX = 8_192;
 
-interface Ended {
+interface GitResult {
   readonly status: number | string;
   readonly output: string;
   /** The end of standard error. */
@@ -36,31 +36,37 @@ export async function runGit(args: readonly string[], options: GitOptions): Prom
 }
 
 /** Returns true for exit status 0 and false for 1. Otherwise throws, like `runGit`. */
-export async function askGit(args: readonly string[], options: GitOptions): Promise<boolean> {
+export async function runGitPredicate(
+  args: readonly string[],
+  options: GitOptions,
+): Promise<boolean> {
   const ended = await run(args, options);
   if (ended.status !== 0 && ended.status !== 1) throw failure(args, ended);
   return ended.status === 0;
 }
 
-const failure = (args: readonly string[], { status, complaint }: Ended): OperatingError =>
-  gitFailure(commandOf(args), complaint.trim() || `the process exited with status ${status}`);
+const failure = (args: readonly string[], { status, complaint }: GitResult): OperatingError =>
+  classifyGitError(
+    findSubcommand(args),
+    complaint.trim() || `the process exited with status ${status}`,
+  );
 
-const commandOf = (args: readonly string[]): string =>
+const findSubcommand = (args: readonly string[]): string =>
   args.find((each) => !each.startsWith('-')) ?? '';
 
-async function run(args: readonly string[], options: GitOptions): Promise<Ended> {
+async function run(args: readonly string[], options: GitOptions): Promise<GitResult> {
   // An already aborted signal fires no event, so the command would never be killed.
   options.signal.throwIfAborted();
   const timeout = AbortSignal.timeout(options.timeoutMs ?? TIMEOUT_MS);
   const child = spawn('git', [...args], {
     stdio: ['pipe', 'pipe', 'pipe'],
-    env: { ...inherited(), ...options.environment },
+    env: { ...inheritedEnvironment(), ...options.environment },
     detached: true,
   });
   const output: Buffer[] = [];
   let bytes = 0;
   let complaint = '';
-  const end = (): void => endGroup(child.pid);
+  const end = (): void => killProcessGroup(child.pid);
   const signal = AbortSignal.any([options.signal, timeout]);
   signal.addEventListener('abort', end, { once: true });
   child.stdout.on('data', (part: Buffer) => {
@@ -75,7 +81,7 @@ async function run(args: readonly string[], options: GitOptions): Promise<Ended>
   // git may exit before reading all its input.
   child.stdin.on('error', () => undefined);
   child.stdin.end(options.input ?? '');
-  bearTheBlame(child.pid);
+  raiseOomScore(child.pid);
   const status = await new Promise<number | string>((resolve, reject) => {
     child.on('error', reject);
     child.on('close', (code, killedBy) => resolve(code ?? killedBy ?? 'unknown'));
@@ -85,15 +91,18 @@ async function run(args: readonly string[], options: GitOptions): Promise<Ended>
     })
     .finally(() => signal.removeEventListener('abort', end));
   options.signal.throwIfAborted();
-  const command = commandOf(args);
-  if (timeout.aborted) throw late(command, options.timeoutMs ?? TIMEOUT_MS);
+  const command = findSubcommand(args);
+  if (timeout.aborted) throw timeoutError(command, options.timeoutMs ?? TIMEOUT_MS);
   if (options.onOutput === undefined && bytes > OUTPUT_BYTES_MAX) {
-    throw gitFailure(command, 'the output exceeded 64 MB because the repository is too large');
+    throw classifyGitError(
+      command,
+      'the output exceeded 64 MB because the repository is too large',
+    );
   }
   return { status, output: Buffer.concat(output).toString('utf8'), complaint };
 }
 
-const late = (command: string, ms: number): OperatingError =>
+const timeoutError = (command: string, ms: number): OperatingError =>
   new OperatingError(
     'transient',
     'GitUnreachable',
@@ -101,7 +110,7 @@ const late = (command: string, ms: number): OperatingError =>
   );
 
 /** Kills the whole process group, to include ssh and git's helper processes. */
-function endGroup(pid: number | undefined): void {
+function killProcessGroup(pid: number | undefined): void {
   try {
     if (pid !== undefined) process.kill(-pid, 'SIGKILL');
   } catch (error) {
@@ -111,14 +120,14 @@ function endGroup(pid: number | undefined): void {
 }
 
 /** Makes the OOM killer choose git instead of the operator if a repository is too large. */
-function bearTheBlame(pid: number | undefined): void {
+function raiseOomScore(pid: number | undefined): void {
   if (pid === undefined) return;
   // Best effort: git may have exited already, and only Linux has this file.
   void writeFile(`/proc/${pid}/oom_score_adj`, '1000').catch(() => undefined);
 }
 
 /** Passes on only PATH and the proxy and CA certificate settings from the environment. */
-function inherited(): NodeJS.ProcessEnv {
+function inheritedEnvironment(): NodeJS.ProcessEnv {
   const kept =
     /^(PATH|https?_proxy|no_proxy|all_proxy|HTTPS?_PROXY|NO_PROXY|ALL_PROXY|SSL_CERT_.*)$/;
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => kept.test(name)));

@@ -5,12 +5,12 @@
 import { chmod, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { COMMIT_FORMAT, parseCommit, type Commit } from '../../core/git/source';
-import { isSsh, type GitSettings } from '../../core/git/settings';
-import { OperatingError, messageOf } from '../../core/errors';
+import { isSshRepository, type GitSettings } from '../../core/git/settings';
+import { OperatingError, errorMessage } from '../../core/errors';
 import { FILE_BYTES_MAX } from '../files/yaml';
 import { BlobReader } from './blob-reader';
-import { isLocalFault } from './failures';
-import { askGit, runGit, type GitOptions } from './git';
+import { suggestsCorruptClone } from './failures';
+import { runGitPredicate, runGit, type GitOptions } from './git';
 
 export interface TreeEntry {
   readonly path: string;
@@ -19,7 +19,7 @@ export interface TreeEntry {
   readonly mode: string;
 }
 
-export interface Replacement {
+export interface FileReplacement {
   readonly head: string;
   readonly entry: TreeEntry;
   readonly text: string;
@@ -32,7 +32,7 @@ const FIRST_FETCH_MS = 10 * 60_000;
 const FILES_MAX = 50_000;
 const AUTHOR = { name: 'pgswarm', email: 'pgswarm@localhost' };
 
-export interface Folders {
+export interface GitDirectories {
   /** Directory for the clone. */
   readonly cache: string;
   /** In-memory directory for the copy of the SSH key. */
@@ -41,11 +41,11 @@ export interface Folders {
 
 export class GitRepository {
   readonly #settings: GitSettings;
-  readonly #folders: Folders;
+  readonly #folders: GitDirectories;
   #environment: Readonly<Record<string, string>> | null = null;
-  #isThere = false;
+  #isCloned = false;
 
-  constructor(settings: GitSettings, folders: Folders) {
+  constructor(settings: GitSettings, folders: GitDirectories) {
     this.#settings = settings;
     this.#folders = folders;
   }
@@ -105,7 +105,10 @@ export class GitRepository {
   }
 
   /** Commits and pushes new content for one file. Throws `GitOutrun` if the branch has moved. */
-  async replace({ head, entry, text, message }: Replacement, signal: AbortSignal): Promise<Commit> {
+  async replace(
+    { head, entry, text, message }: FileReplacement,
+    signal: AbortSignal,
+  ): Promise<Commit> {
     const file = join(this.#folders.cache, 'pgswarm.index');
     // There is no concurrent writer, so existing files were left by a killed process.
     for (const left of [file, `${file}.lock`]) await rm(left, { force: true });
@@ -125,8 +128,8 @@ export class GitRepository {
   }
 
   async #isAncestor(ancestor: string, head: string, signal: AbortSignal): Promise<boolean> {
-    if (await this.#ask(['cat-file', '-e', ancestor], signal)) {
-      return this.#ask(['merge-base', '--is-ancestor', ancestor, head], signal);
+    if (await this.#runPredicate(['cat-file', '-e', ancestor], signal)) {
+      return this.#runPredicate(['merge-base', '--is-ancestor', ancestor, head], signal);
     }
     // A missing commit is not an ancestor, provided the clone is intact. rev-list fails if it is
     // not.
@@ -141,7 +144,7 @@ export class GitRepository {
 
   async #fetch(more: readonly string[], signal: AbortSignal, timeoutMs?: number): Promise<void> {
     const { branch } = this.#settings;
-    const isFirst = !this.#isThere;
+    const isFirst = !this.#isCloned;
     const depth = isFirst
       ? [`--depth=${FIRST_DEPTH}`, `--filter=blob:limit=${FILE_BYTES_MAX}`]
       : [];
@@ -153,11 +156,11 @@ export class GitRepository {
       signal,
       limit === undefined ? {} : { timeoutMs: limit },
     );
-    this.#isThere = true;
+    this.#isCloned = true;
   }
 
   async #prepare(signal: AbortSignal): Promise<void> {
-    if (this.#isThere) return;
+    if (this.#isCloned) return;
     this.#environment = await this.#makeEnvironment();
     const { cache } = this.#folders;
     await rm(cache, { recursive: true, force: true });
@@ -173,24 +176,24 @@ export class GitRepository {
     more: Readonly<Record<string, string>> = {},
   ): Promise<string> {
     const environment = { ...this.#environment, ...more };
-    return this.#judged(args, runGit(args, { ...options, environment, signal }));
+    return this.#detectCorruption(args, runGit(args, { ...options, environment, signal }));
   }
 
-  async #ask(args: readonly string[], signal: AbortSignal): Promise<boolean> {
+  async #runPredicate(args: readonly string[], signal: AbortSignal): Promise<boolean> {
     const environment = { ...this.#environment };
-    return this.#judged(args, askGit(args, { environment, signal }));
+    return this.#detectCorruption(args, runGitPredicate(args, { environment, signal }));
   }
 
   /**
    * Makes the next fetch recreate the clone if an error suggests corruption, for example after a
    * killed process or a disk problem.
    */
-  async #judged<T>([command]: readonly string[], outcome: Promise<T>): Promise<T> {
+  async #detectCorruption<T>([command]: readonly string[], outcome: Promise<T>): Promise<T> {
     try {
       return await outcome;
     } catch (error) {
       // Push failures originate on the server and do not indicate a corrupt clone.
-      if (command !== 'push' && isLocalFault(error)) this.#isThere = false;
+      if (command !== 'push' && suggestsCorruptClone(error)) this.#isCloned = false;
       throw error;
     }
   }
@@ -230,7 +233,7 @@ export class GitRepository {
       GIT_AUTHOR_EMAIL: AUTHOR.email,
       GIT_COMMITTER_NAME: AUTHOR.name,
       GIT_COMMITTER_EMAIL: AUTHOR.email,
-      ...configuration(settings),
+      ...configToEnvironment(settings),
     };
   }
 
@@ -247,7 +250,8 @@ export class GitRepository {
   /** Copies the key, because ssh rejects keys that others can read or that lack a final newline. */
   async #sshCommand(): Promise<string> {
     const { repository, sshKeyFile, knownHostsFile } = this.#settings;
-    if (!isSsh(repository) || sshKeyFile === null || knownHostsFile === null) return 'false';
+    if (!isSshRepository(repository) || sshKeyFile === null || knownHostsFile === null)
+      return 'false';
     const key = join(this.#folders.run, 'ssh-key');
     await writeFile(key, `${(await readSecret(sshKeyFile)).trimEnd()}\n`, { mode: 0o600 });
     await chmod(key, 0o600);
@@ -264,7 +268,9 @@ export class GitRepository {
 }
 
 /** Passes settings through the environment, because arguments are visible to all local users. */
-const configuration = (settings: Readonly<Record<string, string>>): Record<string, string> => {
+const configToEnvironment = (
+  settings: Readonly<Record<string, string>>,
+): Record<string, string> => {
   const entries = Object.entries(settings);
   return {
     GIT_CONFIG_COUNT: String(entries.length),
@@ -282,7 +288,7 @@ export async function readSecret(path: string): Promise<string> {
   try {
     return await readFile(path, 'utf8');
   } catch (error) {
-    const text = `could not read the secret ${path}: ${messageOf(error)}; check that the secret is attached to the operator service`;
+    const text = `could not read the secret ${path}: ${errorMessage(error)}; check that the secret is attached to the operator service`;
     throw new OperatingError('transient', 'GitSecretMissing', text);
   }
 }

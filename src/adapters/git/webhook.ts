@@ -6,7 +6,13 @@
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { limitConnections } from '../control/connection-limits';
-import { answering, answerOf, refusalOf, send, type Answer } from '../control/json-http';
+import {
+  withErrorHandling,
+  jsonResponse,
+  errorResponse,
+  sendJson,
+  type JsonResponse,
+} from '../control/json-http';
 import { type Log } from '../log';
 
 export const WEBHOOK_PATH = '/webhook';
@@ -17,7 +23,7 @@ const CONNECTIONS_MAX = 64;
 export interface WebhookPorts {
   readonly secret: () => Promise<string>;
   /** Notifies the leading operator. An error response is relayed to the sender. */
-  readonly pushed: () => Promise<Answer>;
+  readonly pushed: () => Promise<JsonResponse>;
   readonly refused: (because: string, from: string | undefined) => void;
   readonly log: Log;
 }
@@ -25,15 +31,15 @@ export interface WebhookPorts {
 /** Creates the server. The caller must call `listen`. */
 export function createWebhookServer(ports: WebhookPorts): Server {
   const server = createServer(
-    answering(
+    withErrorHandling(
       ports.log,
       async (request, response) => {
         const each = await answer(ports, request);
-        send(response, each, each.status === 413 ? { connection: 'close' } : {});
+        sendJson(response, each, each.status === 413 ? { connection: 'close' } : {});
       },
       // The sender may be unauthenticated, so give no details.
       () =>
-        refusalOf(
+        errorResponse(
           503,
           'WebhookFailed',
           'The operator could not process the webhook. Try again later.',
@@ -43,39 +49,39 @@ export function createWebhookServer(ports: WebhookPorts): Server {
   return limitConnections(server, { all: CONNECTIONS_MAX, fromOne: CONNECTIONS_MAX });
 }
 
-async function answer(ports: WebhookPorts, request: IncomingMessage): Promise<Answer> {
+async function answer(ports: WebhookPorts, request: IncomingMessage): Promise<JsonResponse> {
   if (request.url?.split('?')[0] !== WEBHOOK_PATH) {
-    return refusalOf(404, 'UnknownPath', `Send webhooks to ${WEBHOOK_PATH}.`);
+    return errorResponse(404, 'UnknownPath', `Send webhooks to ${WEBHOOK_PATH}.`);
   }
   if (request.method !== 'POST')
-    return refusalOf(405, 'NotPosted', 'Webhooks must use the POST method.');
+    return errorResponse(405, 'NotPosted', 'Webhooks must use the POST method.');
   if (!(Number(request.headers['content-length']) <= BODY_BYTES_MAX)) {
-    return refusalOf(
+    return errorResponse(
       413,
       'BodyTooLarge',
       'The request body exceeds 25 MB, or the Content-Length header is missing.',
     );
   }
   const secret = (await ports.secret()).trim();
-  const signature = await signatureOf(secret, request);
-  const because = whyForeign(secret, signature, request.headers);
+  const signature = await computeSignature(secret, request);
+  const because = rejectionReason(secret, signature, request.headers);
   if (because !== null) {
     ports.refused(because, request.socket.remoteAddress);
-    return refusalOf(401, 'WrongSignature', `${because}.`);
+    return errorResponse(401, 'WrongSignature', `${because}.`);
   }
-  const told = await ports.pushed();
-  return told.status === 200 ? answerOf({ looking: true }, 202) : told;
+  const response = await ports.pushed();
+  return response.status === 200 ? jsonResponse({ looking: true }, 202) : response;
 }
 
 /** Computes the signature without buffering the body. */
-async function signatureOf(secret: string, request: IncomingMessage): Promise<string> {
+async function computeSignature(secret: string, request: IncomingMessage): Promise<string> {
   const hmac = createHmac('sha256', secret);
   for await (const part of request as AsyncIterable<Buffer>) hmac.update(part);
   return `sha256=${hmac.digest('hex')}`;
 }
 
 /** Returns the reason for rejecting the request, or null if it is authenticated. */
-function whyForeign(
+function rejectionReason(
   secret: string,
   signature: string,
   headers: IncomingMessage['headers'],
@@ -83,14 +89,16 @@ function whyForeign(
   const { 'x-hub-signature-256': signed, 'x-gitlab-token': token } = headers;
   if (secret === '') return 'Could not verify the request because the webhook secret is empty';
   if (typeof signed === 'string') {
-    return isSame(signed, signature) ? null : 'The signature does not match the webhook secret';
+    return constantTimeEqual(signed, signature)
+      ? null
+      : 'The signature does not match the webhook secret';
   }
   if (typeof token === 'string') {
-    return isSame(token, secret) ? null : 'The token does not match the webhook secret';
+    return constantTimeEqual(token, secret) ? null : 'The token does not match the webhook secret';
   }
   return 'The request is not signed: an X-Hub-Signature-256 or X-Gitlab-Token header is required';
 }
 
 /** Compares in constant time, even if the lengths differ. */
-const isSame = (a: string, b: string): boolean => timingSafeEqual(digest(a), digest(b));
+const constantTimeEqual = (a: string, b: string): boolean => timingSafeEqual(digest(a), digest(b));
 const digest = (text: string): Buffer => createHash('sha256').update(text).digest();

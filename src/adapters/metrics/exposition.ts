@@ -5,7 +5,11 @@
  * an idle instance manager's CPU usage.
  */
 import type * as Prom from 'prom-client';
-import { type Families, type Family, type Sample } from '../../core/metrics/family';
+import {
+  type MetricFamilies,
+  type MetricFamily,
+  type MetricSample,
+} from '../../core/metrics/family';
 
 /* eslint-disable @typescript-eslint/no-require-imports -- the full library uses 3.5 MB more */
 const Registry = require('prom-client/lib/registry') as typeof Prom.Registry;
@@ -15,23 +19,25 @@ const Histogram = require('prom-client/lib/histogram') as typeof Prom.Histogram;
 /* eslint-enable @typescript-eslint/no-require-imports */
 
 /** A group of metrics that are read together at scrape time. */
-export interface Source {
-  readonly families: Families;
-  readonly read: () => readonly Sample[];
+export interface MetricSource {
+  readonly families: MetricFamilies;
+  readonly read: () => readonly MetricSample[];
 }
 
 /** Counters and histograms that are updated as events occur. */
-export interface Events<Name extends string> {
+export interface EventMetrics<Name extends string> {
   count(name: Name, labels?: Readonly<Record<string, string>>, by?: number): void;
   observe(name: Name, seconds: number): void;
 }
 
 type Metric = Prom.Gauge | Prom.Counter | Prom.Histogram;
 
-export class Exposition {
+export class MetricsRegistry {
   readonly #registry = new Registry();
-  readonly #sources: { readonly source: Source; readonly metrics: ReadonlyMap<string, Metric> }[] =
-    [];
+  readonly #sources: {
+    readonly source: MetricSource;
+    readonly metrics: ReadonlyMap<string, Metric>;
+  }[] = [];
 
   /** `labels` are added to every metric. */
   constructor(labels: Readonly<Record<string, string>> = {}) {
@@ -42,12 +48,12 @@ export class Exposition {
     return this.#registry.contentType;
   }
 
-  add(source: Source): void {
-    this.#sources.push({ source, metrics: this.#make(source.families) });
+  add(source: MetricSource): void {
+    this.#sources.push({ source, metrics: this.#register(source.families) });
   }
 
-  events<Known extends Families>(families: Known): Events<keyof Known & string> {
-    const metrics = this.#make(families);
+  events<Known extends MetricFamilies>(families: Known): EventMetrics<keyof Known & string> {
+    const metrics = this.#register(families);
     return {
       count: (name, labels = {}, by = 1) => {
         const metric = metrics.get(name);
@@ -65,14 +71,17 @@ export class Exposition {
     return await this.#registry.metrics();
   }
 
-  #make(families: Families): ReadonlyMap<string, Metric> {
+  #register(families: MetricFamilies): ReadonlyMap<string, Metric> {
     return new Map(
-      Object.entries(families).map(([name, family]) => [name, made(name, family, this.#registry)]),
+      Object.entries(families).map(([name, family]) => [
+        name,
+        createMetric(name, family, this.#registry),
+      ]),
     );
   }
 }
 
-function made(name: string, family: Family, registry: Prom.Registry): Metric {
+function createMetric(name: string, family: MetricFamily, registry: Prom.Registry): Metric {
   const { kind, help, labels, buckets = [] } = family;
   const options = { name, help, labelNames: [...labels], registers: [registry] };
   if (kind === 'gauge') return new Gauge(options);
@@ -81,7 +90,7 @@ function made(name: string, family: Family, registry: Prom.Registry): Metric {
 }
 
 /** Replaces all samples, dropping series that the source no longer reports. */
-function refresh({ families, read }: Source, metrics: ReadonlyMap<string, Metric>): void {
+function refresh({ families, read }: MetricSource, metrics: ReadonlyMap<string, Metric>): void {
   const samples = read();
   for (const [name, metric] of metrics) {
     metric.reset();

@@ -4,32 +4,32 @@
  */
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import { once } from 'node:events';
-import { messageOf, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { limitConnections, type ConnectionLimits } from '../control/connection-limits';
-import { answering } from '../control/json-http';
+import { withErrorHandling } from '../control/json-http';
 import { type Log } from '../log';
-import { type Exposition } from './exposition';
+import { type MetricsRegistry } from './exposition';
 
 export const METRICS_PATH = '/metrics';
 /**
  * No separate limit per address, because all clients of a published port share one source address.
  */
-export const METRICS_LIMITS: ConnectionLimits = { all: 256, fromOne: 256 };
+export const METRICS_CONNECTION_LIMITS: ConnectionLimits = { all: 256, fromOne: 256 };
 
 /** Resolves once the server is listening. The caller must close it. */
 export async function serveMetrics(
   at: { readonly port: number; readonly host: string },
-  exposition: Exposition,
+  exposition: MetricsRegistry,
   log: Log,
 ): Promise<Server> {
   const server = limitConnections(
     createServer(
-      answering(log, async (request, response) => {
+      withErrorHandling(log, async (request, response) => {
         if (request.url === METRICS_PATH) await sendMetrics(response, exposition);
         else response.writeHead(404).end(`Not found. Metrics are served at ${METRICS_PATH}\n`);
       }),
     ),
-    METRICS_LIMITS,
+    METRICS_CONNECTION_LIMITS,
   );
   server.listen(at.port, at.host);
   await once(server, 'listening');
@@ -38,13 +38,13 @@ export async function serveMetrics(
 
 export async function sendMetrics(
   response: ServerResponse,
-  exposition: Pick<Exposition, 'text' | 'contentType'>,
+  exposition: Pick<MetricsRegistry, 'text' | 'contentType'>,
 ): Promise<void> {
   try {
     const text = await exposition.text();
     response.writeHead(200, { 'content-type': exposition.contentType }).end(text);
   } catch (error) {
-    const text = `could not collect metrics: ${messageOf(error)}`;
+    const text = `could not collect metrics: ${errorMessage(error)}`;
     throw new OperatingError('fatal', 'MetricsUnreadable', text, error);
   }
 }

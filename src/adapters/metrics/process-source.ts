@@ -1,17 +1,17 @@
 /** Process metrics from the kernel and the Node runtime. */
 import { readdirSync } from 'node:fs';
-import { processFamilies } from '../../core/metrics/process';
-import { sampled } from '../../core/metrics/family';
-import { type Source } from './exposition';
+import { processMetricFamilies } from '../../core/metrics/process';
+import { buildSamples } from '../../core/metrics/family';
+import { type MetricSource } from './exposition';
 
 const MICROSECONDS = 1_000_000;
 
-export const processSource: Source = {
-  families: processFamilies,
+export const processMetricSource: MetricSource = {
+  families: processMetricFamilies,
   read: () => {
     const { user, system } = process.cpuUsage();
     const { rss, heapUsed } = process.memoryUsage();
-    return sampled(
+    return buildSamples(
       {},
       {
         process_cpu_seconds_total: (user + system) / MICROSECONDS,

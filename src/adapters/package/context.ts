@@ -3,25 +3,25 @@ import { existsSync, readFileSync } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { type Readable } from 'node:stream';
-import { type PlacedPackage } from '../../core/building/modules';
-import { dockerfileParts, type Recipe } from '../../core/building/recipe';
+import { type PackagePlacement } from '../../core/building/modules';
+import { dockerfileParts, type ImageRecipe } from '../../core/building/recipe';
 import { OperatingError } from '../../core/errors';
 import { tarStream, type TarEntry } from '../files/tar';
 import { PACKAGE_FOLDER } from '../version';
 import { installedPackages } from './modules';
 
-export interface Program {
+export interface ProgramLayout {
   /** Root directory of the package. */
   readonly folder: string;
   /** Directory of the compiled code. */
   readonly compiled: string;
-  readonly packages: readonly PlacedPackage[];
+  readonly packages: readonly PackagePlacement[];
 }
 
 /**
  * Describes the package in `folder` (by default the running one) and its installed dependencies.
  */
-export function installedProgram(folder = PACKAGE_FOLDER): Program {
+export function locateInstalledProgram(folder = PACKAGE_FOLDER): ProgramLayout {
   const compiled = join(folder, 'dist');
   if (!existsSync(join(compiled, 'main.js'))) {
     const text = `Could not find the compiled program in ${compiled}. To build it, run: npm run build`;
@@ -31,17 +31,17 @@ export function installedProgram(folder = PACKAGE_FOLDER): Program {
 }
 
 /** `source` is a file, or a directory that is included recursively. */
-export type ContextPart =
+export type BuildContextEntry =
   | { readonly path: string; readonly text: string }
   | { readonly path: string; readonly source: string };
 
 const SCRIPTS = ['entrypoint.sh', 'wal-command.sh'];
 const FROM_PACKAGE = ['package.json', 'crds', 'src/page', 'docs/runbooks'];
 
-export function contextParts(
-  { folder, compiled, packages }: Program,
-  recipe: Pick<Recipe, 'kind'>,
-): readonly ContextPart[] {
+export function listBuildContext(
+  { folder, compiled, packages }: ProgramLayout,
+  recipe: Pick<ImageRecipe, 'kind'>,
+): readonly BuildContextEntry[] {
   const ofImage = (name: string): string => join(folder, 'manifests/image', name);
   const dockerfile = dockerfileParts(recipe).map((name) => readFileSync(ofImage(name), 'utf8'));
   return [
@@ -54,40 +54,41 @@ export function contextParts(
 }
 
 /** Streams the context as a tar archive, reading files on demand. */
-export const contextTar = (parts: readonly ContextPart[]): Readable => tarStream(entriesOf(parts));
+export const packBuildContext = (parts: readonly BuildContextEntry[]): Readable =>
+  tarStream(generateTarEntries(parts));
 
-async function* entriesOf(parts: readonly ContextPart[]): AsyncGenerator<TarEntry> {
+async function* generateTarEntries(parts: readonly BuildContextEntry[]): AsyncGenerator<TarEntry> {
   const folders = new Set<string>();
   for (const part of parts) {
-    const files = 'text' in part ? [part] : filesIn(part.path, part.source);
+    const files = 'text' in part ? [part] : walkFiles(part.path, part.source);
     for await (const file of files) {
       // List parent directories explicitly, or Docker would choose their permissions.
-      for (const path of foldersAbove(file.path).filter((each) => !folders.has(each))) {
+      for (const path of parentDirectories(file.path).filter((each) => !folders.has(each))) {
         folders.add(path);
-        yield { path, content: null, mode: 0o755, modifiedAt: SOME_TIME };
+        yield { path, content: null, mode: 0o755, modifiedAt: FIXED_MTIME };
       }
       const content = 'text' in file ? Buffer.from(file.text) : await readFile(file.source);
-      yield { path: file.path, content, mode: 0o644, modifiedAt: SOME_TIME };
+      yield { path: file.path, content, mode: 0o644, modifiedAt: FIXED_MTIME };
     }
   }
 }
 
 /** A fixed modification time makes the archive independent of when the files were installed. */
-const SOME_TIME = new Date(0);
+const FIXED_MTIME = new Date(0);
 
 /** Returns the parent directories of `path`, outermost first. */
-function foldersAbove(path: string): readonly string[] {
+function parentDirectories(path: string): readonly string[] {
   const folder = dirname(path);
-  return folder === '.' ? [] : [...foldersAbove(folder), folder];
+  return folder === '.' ? [] : [...parentDirectories(folder), folder];
 }
 
 /**
  * Excludes source maps, native add-ons built for this machine, and nested `node_modules`, whose
  * packages are added separately.
  */
-const LEFT_OUT = /^node_modules$|\.map$|\.node$/;
+const EXCLUDED_NAMES = /^node_modules$|\.map$|\.node$/;
 
-async function* filesIn(
+async function* walkFiles(
   path: string,
   source: string,
 ): AsyncGenerator<{ readonly path: string; readonly source: string }> {
@@ -95,6 +96,6 @@ async function* filesIn(
     yield { path, source };
     return;
   }
-  const names = (await readdir(source)).filter((name) => !LEFT_OUT.test(name));
-  for (const name of names.toSorted()) yield* filesIn(`${path}/${name}`, join(source, name));
+  const names = (await readdir(source)).filter((name) => !EXCLUDED_NAMES.test(name));
+  for (const name of names.toSorted()) yield* walkFiles(`${path}/${name}`, join(source, name));
 }

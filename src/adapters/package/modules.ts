@@ -2,16 +2,16 @@
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { OperatingError } from '../../core/errors';
-import { placePackages, type Package, type PlacedPackage } from '../../core/building/modules';
+import { layOutPackages, type Package, type PackagePlacement } from '../../core/building/modules';
 
-export const installedPackages = (program: string): readonly PlacedPackage[] =>
-  placePackages(packageIn(realpathSync(program)), findPackage);
+export const installedPackages = (program: string): readonly PackagePlacement[] =>
+  layOutPackages(readPackage(realpathSync(program)), findPackage);
 
 /**
  * Optional dependencies are omitted, because they are built for this machine and their dependents
  * work without them.
  */
-function packageIn(folder: string): Package {
+function readPackage(folder: string): Package {
   const text = readFileSync(join(folder, 'package.json'), 'utf8');
   const { dependencies = {}, optionalDependencies = {} } = JSON.parse(text) as PackageFile;
   const needs = Object.keys(dependencies).filter((name) => !(name in optionalDependencies));
@@ -27,7 +27,7 @@ interface PackageFile {
 function findPackage(name: string, from: string): Package {
   for (let folder = from; ; folder = dirname(folder)) {
     const place = join(folder, 'node_modules', name);
-    if (existsSync(join(place, 'package.json'))) return packageIn(realpathSync(place));
+    if (existsSync(join(place, 'package.json'))) return readPackage(realpathSync(place));
     if (folder === dirname(folder)) break;
   }
   const text = `The package ${name}, required by ${from}, is not installed. Reinstall pgswarm.`;

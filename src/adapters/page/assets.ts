@@ -38,11 +38,11 @@ export function readAssets(): ReadonlyMap<string, Asset> {
     (name) => [`runbooks/${name}`, join(RUNBOOKS, name)] as const,
   );
   return new Map(
-    [...own, ...chart, ...runbooks].map(([name, file]) => [`/${name}`, assetOf(file)]),
+    [...own, ...chart, ...runbooks].map(([name, file]) => [`/${name}`, loadAsset(file)]),
   );
 }
 
-function assetOf(file: string): Asset {
+function loadAsset(file: string): Asset {
   const bytes = readFileSync(file);
   const digest = createHash('sha256').update(bytes).digest('base64url').slice(0, 16);
   return { type: TYPES[extname(file)] ?? '', bytes, etag: `"${digest}"` };

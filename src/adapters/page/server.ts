@@ -1,17 +1,17 @@
 /** Serves the read-only web page: static files, token login and the event stream. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { limitConnections } from '../control/connection-limits';
-import { answering, readBody, urlOf } from '../control/json-http';
+import { withErrorHandling, readBody, parseRequestUrl } from '../control/json-http';
 import { type Log } from '../log';
 import { readAssets, type Asset } from './assets';
-import { Sessions } from './session';
-import { sharing, type Ask } from './shared-ask';
+import { PageSessions } from './session';
+import { coalesceRequests, type ApiRequestHandler } from './request-coalescing';
 import { streamOverview } from './stream';
 
-export interface PagePorts {
+export interface PageServerPorts {
   readonly token: string;
   /** Sends a request to the leading operator, which may be this one. */
-  readonly ask: Ask;
+  readonly ask: ApiRequestHandler;
   readonly log: Log;
   /** Wall clock, used for session expiry. */
   readonly now?: () => number;
@@ -36,30 +36,30 @@ const HEADERS: Readonly<Record<string, string>> = {
 };
 
 /** Creates the server. The caller must call `listen`. */
-export function createPageServer(ports: PagePorts): Server {
-  const visitors = new Visitors(ports);
+export function createPageServer(ports: PageServerPorts): Server {
+  const visitors = new PageHandler(ports);
   const server = createServer(
-    answering(ports.log, (request, response) => visitors.serve(request, response)),
+    withErrorHandling(ports.log, (request, response) => visitors.serve(request, response)),
   );
   return limitConnections(server, { all: CONNECTIONS_MAX, fromOne: CONNECTIONS_MAX });
 }
 
-class Visitors {
-  readonly #ports: PagePorts;
+class PageHandler {
+  readonly #ports: PageServerPorts;
   readonly #assets = readAssets();
-  readonly #sessions: Sessions;
-  readonly #ask: Ask;
+  readonly #sessions: PageSessions;
+  readonly #ask: ApiRequestHandler;
   #streams = 0;
 
-  constructor(ports: PagePorts) {
+  constructor(ports: PageServerPorts) {
     this.#ports = ports;
-    this.#sessions = new Sessions(ports.token);
-    this.#ask = sharing(ports.ask);
+    this.#sessions = new PageSessions(ports.token);
+    this.#ask = coalesceRequests(ports.ask);
   }
 
   async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     for (const [name, value] of Object.entries(HEADERS)) response.setHeader(name, value);
-    const { pathname, searchParams } = urlOf(request);
+    const { pathname, searchParams } = parseRequestUrl(request);
     if (request.method === 'POST' && pathname === '/login') {
       await this.#logIn(request, response);
       return;
@@ -105,7 +105,7 @@ class Visitors {
     const asset = this.#assets.get(path);
     if (asset === undefined) sendText(response, 404, 'Page not found.');
     else if (request.headers['if-none-match'] === asset.etag) response.writeHead(304).end();
-    else response.writeHead(200, headersOf(asset)).end(asset.bytes);
+    else response.writeHead(200, assetHeaders(asset)).end(asset.bytes);
   }
 
   async #stream(response: ServerResponse, cluster: string): Promise<void> {
@@ -140,7 +140,7 @@ class Visitors {
 
 const UNCACHED = { 'cache-control': 'no-store' };
 
-const headersOf = ({ type, bytes, etag }: Asset): Record<string, string | number> => ({
+const assetHeaders = ({ type, bytes, etag }: Asset): Record<string, string | number> => ({
   'content-type': type,
   'content-length': bytes.length,
   'cache-control': 'no-cache',

@@ -4,24 +4,24 @@
  */
 import { type ServerResponse } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
-import { overviewChange, type Overview } from '../../core/overview';
-import { type Ask } from './shared-ask';
+import { diffOverview, type Overview } from '../../core/overview';
+import { type ApiRequestHandler } from './request-coalescing';
 import { ignoreAbort } from '../abort';
 
 export interface StreamOptions {
-  readonly ask: Ask;
+  readonly ask: ApiRequestHandler;
   /** An empty string selects the cluster if there is exactly one. */
   readonly cluster: string;
   readonly signal: AbortSignal;
   readonly everyMs?: number;
 }
 
-const LOOK_EVERY_MS = 400;
+const POLL_INTERVAL_MS = 400;
 
 /** Runs until `signal` is aborted. */
 export async function streamOverview(
   response: ServerResponse,
-  { ask, cluster, signal, everyMs = LOOK_EVERY_MS }: StreamOptions,
+  { ask, cluster, signal, everyMs = POLL_INTERVAL_MS }: StreamOptions,
 ): Promise<void> {
   const path = `/v1/overview/${encodeURIComponent(cluster)}`;
   let sent: Overview | null = null;
@@ -33,7 +33,7 @@ export async function streamOverview(
       response.write(
         known === null
           ? `event: trouble\ndata: ${body}\n\n`
-          : `data: ${JSON.stringify(overviewChange(sent, known))}\n\n`,
+          : `data: ${JSON.stringify(diffOverview(sent, known))}\n\n`,
       );
       sent = known;
     }

@@ -5,24 +5,24 @@
 import { copyFile, mkdir, rm } from 'node:fs/promises';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
-import { messageOf, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { writeDurably } from './durable-files';
 import { type LocalConnection } from './local-connection';
 import { parseLogLine } from './log-line';
 import { runProgram } from './programs';
-import { HBA_ERRORS } from './sql';
+import { HBA_ERRORS_SQL } from './sql';
 
 const QUERY_MAX_MS = 5000;
 const MEGABYTE = 1024 * 1024;
 /** A runtime-computed parameter. Querying it makes PostgreSQL load the preload libraries. */
-const COMPUTED = 'shared_memory_size';
+const COMPUTED_PARAMETER = 'shared_memory_size';
 /** Where PostgreSQL looks for a library without a path (miscinit.c, `load_libraries`). */
 const SESSION_LIBRARIES = {
   session_preload_libraries: '',
   local_preload_libraries: '$libdir/plugins/',
 };
 /** The files that PostgreSQL reads from the data directory before it allocates shared memory. */
-const LOOKED_AT: readonly string[] = ['PG_VERSION', join('global', 'pg_control')];
+const STARTUP_FILES: readonly string[] = ['PG_VERSION', join('global', 'pg_control')];
 
 /**
  * Throws if PostgreSQL rejects the settings. `postgres -C` with a runtime-computed parameter
@@ -39,7 +39,7 @@ export async function checkSettings(
   const candidate = join(scratch, 'candidate.conf');
   await rm(scratch, { recursive: true, force: true });
   await mkdir(join(scratch, 'global'), { recursive: true, mode: 0o700 });
-  for (const file of LOOKED_AT) await copyFile(join(directory, file), join(scratch, file));
+  for (const file of STARTUP_FILES) await copyFile(join(directory, file), join(scratch, file));
   await writeDurably(join(scratch, 'postgresql.auto.conf'), '');
   await writeDurably(candidate, text);
   const messages: string[] = [];
@@ -52,14 +52,15 @@ export async function checkSettings(
     return (await runProgram('postgres', asking, { binDirectory, onLine })).trim();
   };
   try {
-    requireMemory(Number(await ask(COMPUTED)));
+    requireMemory(Number(await ask(COMPUTED_PARAMETER)));
     const libraries = await sessionLibraries(text, ask);
-    if (libraries !== null) await ask(COMPUTED, '-c', `shared_preload_libraries=${libraries}`);
+    if (libraries !== null)
+      await ask(COMPUTED_PARAMETER, '-c', `shared_preload_libraries=${libraries}`);
   } catch (error) {
     if (!(error instanceof OperatingError) || error.code !== 'ProgramFailed') throw error;
     // Errors raised before logging is initialized have no log prefix.
-    const words = messages.length === 0 ? messageOf(error) : messages.join('; ');
-    throw refused(words.replaceAll(candidate, 'the settings'), error);
+    const words = messages.length === 0 ? errorMessage(error) : messages.join('; ');
+    throw settingsError(words.replaceAll(candidate, 'the settings'), error);
   } finally {
     await rm(scratch, { recursive: true, force: true });
   }
@@ -87,12 +88,12 @@ async function sessionLibraries(
 function requireMemory(megabytes: number): void {
   const all = Math.floor(totalmem() / MEGABYTE);
   if (megabytes <= all) return;
-  throw refused(
+  throw settingsError(
     `PostgreSQL would need ${megabytes} MB of shared memory, but the node has only ${all} MB of memory`,
   );
 }
 
-const refused = (words: string, cause?: unknown): OperatingError =>
+const settingsError = (words: string, cause?: unknown): OperatingError =>
   new OperatingError(
     'refused',
     'ParameterRefused',
@@ -102,7 +103,7 @@ const refused = (words: string, cause?: unknown): OperatingError =>
 
 /** Makes the running server parse `pg_hba.conf`, and throws an error listing any invalid lines. */
 export async function checkHba(connection: LocalConnection): Promise<void> {
-  const errors = await connection.query<{ line: string; error: string }>(HBA_ERRORS, {
+  const errors = await connection.query<{ line: string; error: string }>(HBA_ERRORS_SQL, {
     timeoutMs: QUERY_MAX_MS,
   });
   if (errors.length === 0) return;

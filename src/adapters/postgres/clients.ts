@@ -11,7 +11,7 @@ export interface ClientOptions extends ProgramOptions {
   readonly password?: string;
 }
 
-export async function runClient(
+export async function runPostgresClient(
   name: string,
   programArguments: readonly string[],
   { settings, kind = 'program', password, ...options }: ClientOptions,

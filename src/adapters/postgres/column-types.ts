@@ -11,18 +11,18 @@ type Parse = (text: string) => unknown;
 /** Keyed by type OID (pg_type.dat). All other types are returned as strings. */
 const PARSERS: Readonly<Record<number, Parse>> = {
   16: (text) => text === 't',
-  20: wholeNumber,
-  21: wholeNumber,
-  23: wholeNumber,
-  26: wholeNumber,
+  20: parseSafeInteger,
+  21: parseSafeInteger,
+  23: parseSafeInteger,
+  26: parseSafeInteger,
   114: (text) => JSON.parse(text) as unknown,
 };
 
-export const COLUMN_TYPES: CustomTypesConfig = {
+export const COLUMN_TYPE_PARSERS: CustomTypesConfig = {
   getTypeParser: (type: number): Parse => PARSERS[type] ?? ((text) => text),
 };
 
-function wholeNumber(text: string): number {
+function parseSafeInteger(text: string): number {
   const value = Number(text);
   if (Number.isSafeInteger(value)) return value;
   throw new Error(

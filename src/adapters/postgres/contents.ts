@@ -1,10 +1,10 @@
 /** Inspects every database. This runs infrequently because it needs one connection per database. */
 import {
-  NAMES_MAX,
-  type CollationsSeen,
-  type Contents,
+  LISTED_NAMES_MAX,
+  type CollationMismatch,
+  type DatabaseContentsReport,
   type LogicalSlot,
-  type Named,
+  type TruncatedNameList,
 } from '../../core/postgres/contents';
 import { LocalConnection, type LocalAddress } from './local-connection';
 
@@ -63,21 +63,21 @@ select
   to_json(array(select name from tables order by name limit $1)) as table_names`;
 
 interface Row {
-  readonly changed: CollationsSeen['changed'];
+  readonly changed: CollationMismatch['changed'];
   readonly index_count: number;
   readonly index_names: readonly string[];
   readonly table_count: number;
   readonly table_names: readonly string[];
 }
 
-export async function lookIntoDatabases(
+export async function inspectDatabases(
   address: LocalAddress,
   onDatabase?: () => void,
-): Promise<Contents> {
+): Promise<DatabaseContentsReport> {
   const rows: { readonly database: string; readonly row: Row }[] = [];
   for (const database of await query<{ name: string }>(address, OPEN_DATABASES, [])) {
     const [row] = await query<Row>({ ...address, database: database.name }, DATABASE_CONTENTS, [
-      NAMES_MAX,
+      LISTED_NAMES_MAX,
     ]).catch((error: unknown) => {
       // Skip a database that was dropped concurrently.
       if ((error as { code?: string }).code !== UNKNOWN_DATABASE) throw error;
@@ -98,17 +98,19 @@ export async function lookIntoDatabases(
             },
           ],
     ),
-    unlogged: unloggedIn(rows),
+    unlogged: collectUnloggedTables(rows),
     slots: await query<LogicalSlot>(address, LOGICAL_SLOTS, []),
   };
 }
 
-function unloggedIn(rows: readonly { readonly database: string; readonly row: Row }[]): Named {
+function collectUnloggedTables(
+  rows: readonly { readonly database: string; readonly row: Row }[],
+): TruncatedNameList {
   const names = rows.flatMap(({ database, row }) =>
     row.table_names.map((name) => `${database}: ${name}`),
   );
   const count = rows.reduce((sum, { row }) => sum + row.table_count, 0);
-  return { count, names: names.slice(0, NAMES_MAX) };
+  return { count, names: names.slice(0, LISTED_NAMES_MAX) };
 }
 
 async function query<T extends object>(

@@ -1,11 +1,11 @@
 /** Reads the control data of a stopped server's data directory. */
 import { join } from 'node:path';
 import { OperatingError } from '../../core/errors';
-import { LIMIT_NAMES, type Limits } from '../../core/postgres/limits';
+import { HOT_STANDBY_LIMIT_NAMES, type HotStandbyLimits } from '../../core/postgres/limits';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
 import { type ControlData } from '../../core/protocol';
 import { runProgram } from './programs';
-import { recordEnd } from './wal-record';
+import { readRecordEndLsn } from './wal-record';
 
 const LABELS = {
   systemIdentifier: 'Database system identifier',
@@ -60,7 +60,7 @@ export async function readControlData(
   const fields = await readControlFields(dataDirectory, binDirectory);
   const { systemIdentifier, clusterState, checkpointLsn } = fields;
   const timeline = Number(fields.timeline);
-  const checkpointEnd = await recordEnd(
+  const checkpointEnd = await readRecordEndLsn(
     join(dataDirectory, 'pg_wal'),
     { timeline, segmentBytes: Number(fields.segmentBytes) },
     checkpointLsn,
@@ -85,24 +85,27 @@ export async function readControlFields(
 }
 
 /** Whether the checksum of pg_control is valid. A copy taken from a running server may be torn. */
-export async function isControlWhole(
+export async function isControlFileValid(
   dataDirectory: string,
   binDirectory: string,
 ): Promise<boolean> {
-  const said: string[] = [];
-  const onLine = (line: string): void => void said.push(line);
+  const stderrLines: string[] = [];
+  const onLine = (line: string): void => void stderrLines.push(line);
   const text = await runProgram('pg_controldata', ['-D', dataDirectory], { binDirectory, onLine });
   // A mismatch is only a warning, printed to standard output or, in later versions, standard error.
-  return !/CRC checksum/.test(`${text}\n${said.join('\n')}`);
+  return !/CRC checksum/.test(`${text}\n${stderrLines.join('\n')}`);
 }
 
 /** Returns the primary's limits (`max_connections` and others) as of the last WAL replayed here. */
-export async function readLimits(dataDirectory: string, binDirectory: string): Promise<Limits> {
+export async function readPrimaryLimits(
+  dataDirectory: string,
+  binDirectory: string,
+): Promise<HotStandbyLimits> {
   const fields: Readonly<Record<string, string>> = await readControlFields(
     dataDirectory,
     binDirectory,
   );
-  return Object.fromEntries(LIMIT_NAMES.map((name) => [name, Number(fields[name])]));
+  return Object.fromEntries(HOT_STANDBY_LIMIT_NAMES.map((name) => [name, Number(fields[name])]));
 }
 
 const furthest = (a: Lsn, b: Lsn): Lsn => (compareLsn(a, b) >= 0 ? a : b);

@@ -5,18 +5,18 @@
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
-  nameOfSegment,
+  formatSegmentName,
   parseSegment,
-  segmentAt,
-  segmentBefore,
+  segmentNumberAt,
+  segmentNumberBefore,
   segmentStart,
 } from '../../core/archive/wal-files';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
-import { type Stretch } from '../../core/replication/timelines';
-import { endOf } from './wal-record';
+import { type TimelineRange } from '../../core/replication/timelines';
+import { computeRecordEndLsn } from './wal-record';
 import { dumpWal } from './waldump';
 
-export interface WalBeyond {
+export interface DivergedWalSummary {
   /** False if some segments are missing, in which case the results are lower bounds. */
   readonly isWhole: boolean;
   /** The end of each WAL range that contains at least one record, in order. */
@@ -45,7 +45,7 @@ export interface WalSource {
   readonly recordsMax?: number;
 }
 
-const NOTHING: WalBeyond = {
+const EMPTY_SUMMARY: DivergedWalSummary = {
   isWhole: true,
   ends: [],
   commits: 0,
@@ -65,39 +65,40 @@ const COMMIT =
 const PREPARE = /desc: PREPARE /;
 
 /** Streams the records of the given ranges, which may amount to gigabytes. */
-export async function readWalBeyond(
-  stretches: readonly Stretch[],
+export async function summarizeDivergedWal(
+  stretches: readonly TimelineRange[],
   source: WalSource,
-): Promise<WalBeyond> {
-  let beyond = NOTHING;
+): Promise<DivergedWalSummary> {
+  let beyond = EMPTY_SUMMARY;
   for (const stretch of stretches) {
     const numbers = await writtenSegments(stretch, source);
     const fromLsn = firstReadable(stretch, numbers, source.segmentBytes);
     if (fromLsn !== stretch.fromLsn) beyond = { ...beyond, isWhole: false };
     const last = numbers.at(-1);
     if (fromLsn === null || last === undefined) continue;
-    const end = stretch.endLsn === null ? last : segmentBefore(stretch.endLsn, source.segmentBytes);
-    if (end - segmentAt(fromLsn, source.segmentBytes) >= numbers.length) {
+    const end =
+      stretch.endLsn === null ? last : segmentNumberBefore(stretch.endLsn, source.segmentBytes);
+    if (end - segmentNumberAt(fromLsn, source.segmentBytes) >= numbers.length) {
       beyond = { ...beyond, isWhole: false };
     }
     const readable = { ...stretch, fromLsn };
-    await dumpWal(optionsFor(readable, last, source), source, (line) => {
-      beyond = withRecord(beyond, line, readable, source.segmentBytes);
+    await dumpWal(waldumpArguments(readable, last, source), source, (line) => {
+      beyond = addRecordToSummary(beyond, line, readable, source.segmentBytes);
     });
   }
   return beyond;
 }
 
 /** Adds one line of pg_waldump output to the summary. */
-export function withRecord(
-  before: WalBeyond,
+export function addRecordToSummary(
+  before: DivergedWalSummary,
   line: string,
-  { timeline, fromLsn }: Stretch,
+  { timeline, fromLsn }: TimelineRange,
   segmentBytes: number,
-): WalBeyond {
+): DivergedWalSummary {
   const [, manager, length, start] = RECORD.exec(line) ?? [];
   if (start === undefined || compareLsn(start, fromLsn) < 0) return before;
-  const endLsn = endOf(start, Number(length), segmentBytes);
+  const endLsn = computeRecordEndLsn(start, Number(length), segmentBytes);
   const others = before.ends.filter((end) => end.timeline !== timeline);
   const after = { ...before, ends: [...others, { timeline, fromLsn, endLsn }] };
   if (manager !== 'Transaction') return after;
@@ -118,11 +119,11 @@ export function withRecord(
  * recycled segments.
  */
 async function writtenSegments(
-  { timeline, fromLsn, endLsn }: Stretch,
+  { timeline, fromLsn, endLsn }: TimelineRange,
   { walDirectory, segmentBytes }: WalSource,
 ): Promise<readonly number[]> {
-  const first = segmentAt(fromLsn, segmentBytes);
-  const last = endLsn === null ? Infinity : segmentBefore(endLsn, segmentBytes);
+  const first = segmentNumberAt(fromLsn, segmentBytes);
+  const last = endLsn === null ? Infinity : segmentNumberBefore(endLsn, segmentBytes);
   const numbers: number[] = [];
   for (const name of (await readdir(walDirectory)).toSorted()) {
     const segment = parseSegment(name, segmentBytes);
@@ -146,11 +147,11 @@ async function firstPageAddress(path: string): Promise<bigint> {
 
 /** Returns the first readable LSN, or null. A checkpoint may have removed older segments. */
 function firstReadable(
-  { fromLsn }: Stretch,
+  { fromLsn }: TimelineRange,
   [first]: readonly number[],
   segmentBytes: number,
 ): Lsn | null {
-  const wanted = segmentAt(fromLsn, segmentBytes);
+  const wanted = segmentNumberAt(fromLsn, segmentBytes);
   if (first === wanted) return fromLsn;
   if (first !== undefined) return segmentStart(first, segmentBytes);
   // If `fromLsn` is at a segment boundary, a missing segment just means that no record follows.
@@ -161,18 +162,18 @@ function firstReadable(
  * The first and last segments must be named. Otherwise pg_waldump reads the segment size from an
  * arbitrary file in the directory, and fails if that is a preallocated segment.
  */
-function optionsFor(
-  { timeline, fromLsn, endLsn }: Stretch,
+function waldumpArguments(
+  { timeline, fromLsn, endLsn }: TimelineRange,
   last: number,
   { walDirectory, segmentBytes, recordsMax }: WalSource,
 ): readonly string[] {
-  const endsInLast = endLsn !== null && segmentBefore(endLsn, segmentBytes) === last;
+  const endsInLast = endLsn !== null && segmentNumberBefore(endLsn, segmentBytes) === last;
   return [
     `--path=${walDirectory}`,
     `--start=${fromLsn}`,
     ...(endsInLast ? [`--end=${endLsn}`] : []),
     ...(recordsMax === undefined ? [] : [`--limit=${recordsMax}`]),
-    nameOfSegment({ timeline, number: segmentAt(fromLsn, segmentBytes) }, segmentBytes),
-    nameOfSegment({ timeline, number: last }, segmentBytes),
+    formatSegmentName({ timeline, number: segmentNumberAt(fromLsn, segmentBytes) }, segmentBytes),
+    formatSegmentName({ timeline, number: last }, segmentBytes),
   ];
 }

@@ -1,5 +1,5 @@
 /** Maps PostgreSQL error messages to a reason code and a hint for the user. */
-import { messageOf, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { type Problem } from '../../core/protocol';
 
 interface KnownFailure {
@@ -9,7 +9,7 @@ interface KnownFailure {
 }
 
 /** The first match wins. Messages are in English because programs run with `LC_ALL=C.UTF-8`. */
-const KNOWN: readonly KnownFailure[] = [
+const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     pattern: /(^|; )directory "[^"]*" does not exist/,
     reason: 'TablespaceMissing',
@@ -141,15 +141,15 @@ const KNOWN: readonly KnownFailure[] = [
 const LOCKED_OUT = /role "postgres" (does not exist|is not permitted to log in)/;
 
 /** Explains why pgswarm cannot query a running server. */
-export function explainSilence(words: string): Problem {
-  const advice = LOCKED_OUT.test(words)
+export function explainQueryFailure(cause: string): Problem {
+  const advice = LOCKED_OUT.test(cause)
     ? ' (pgswarm requires the postgres role; as another superuser, run ALTER ROLE postgres LOGIN or ALTER ROLE … RENAME TO postgres)'
     : '';
-  const message = `PostgreSQL is running, but pgswarm could not query it: ${words}${advice}`;
+  const message = `PostgreSQL is running, but pgswarm could not query it: ${cause}${advice}`;
   return { reason: 'NotAnswering', message };
 }
 
-export interface Attempt {
+export interface FailureContext {
   /** The operation and its target, used as the message prefix. */
   readonly attempted: string;
   /** Fallback reason code if no known failure matches. */
@@ -160,12 +160,12 @@ export interface Attempt {
  * Adds a reason code and a hint to an error. Aborts and already classified errors are returned
  * unchanged.
  */
-export function explainFailure(error: unknown, { attempted, otherwise }: Attempt): unknown {
+export function explainFailure(error: unknown, { attempted, otherwise }: FailureContext): unknown {
   if (error instanceof Error && error.name === 'AbortError') return error;
   if (error instanceof OperatingError && error.code !== 'ProgramFailed') return error;
-  const words = messageOf(error).trim();
-  const known = KNOWN.find(({ pattern }) => pattern.test(words));
+  const cause = errorMessage(error).trim();
+  const known = KNOWN_FAILURES.find(({ pattern }) => pattern.test(cause));
   const advice = known === undefined ? '' : ` (${known.advice})`;
-  const message = `${attempted}: ${words}${advice}`;
+  const message = `${attempted}: ${cause}${advice}`;
   return new OperatingError('transient', known?.reason ?? otherwise, message, error);
 }

@@ -5,7 +5,7 @@
  * retained WAL intact even if interrupted (manual: "Streaming Replication Protocol").
  */
 import { Client, type Connection } from 'pg';
-import { COLUMN_TYPES } from './column-types';
+import { COLUMN_TYPE_PARSERS } from './column-types';
 import { type LocalAddress } from './local-connection';
 
 const TIMEOUT_MS = 5000;
@@ -14,7 +14,7 @@ const REPLY_TIME_AT = 1;
 const EPOCH_US = 946_684_800_000_000n;
 
 /** Builds a hot standby feedback message with no xmin, meaning that no rows need to be retained. */
-function needsNothing(nowMs: number): Buffer {
+function buildEmptyFeedback(nowMs: number): Buffer {
   const message = Buffer.alloc(25);
   message.write('h', 'latin1');
   message.writeBigInt64BE(BigInt(nowMs) * 1000n - EPOCH_US, REPLY_TIME_AT);
@@ -22,7 +22,10 @@ function needsNothing(nowMs: number): Buffer {
 }
 
 /** The slots must be inactive. Each is acquired briefly. */
-export async function releaseRows(address: LocalAddress, slots: readonly string[]): Promise<void> {
+export async function clearSlotXmins(
+  address: LocalAddress,
+  slots: readonly string[],
+): Promise<void> {
   const client = new Client({
     host: address.socketDirectory,
     port: address.port,
@@ -30,7 +33,7 @@ export async function releaseRows(address: LocalAddress, slots: readonly string[
     application_name: 'pgswarm',
     connectionTimeoutMillis: TIMEOUT_MS,
     query_timeout: TIMEOUT_MS,
-    types: COLUMN_TYPES,
+    types: COLUMN_TYPE_PARSERS,
     ...{ replication: 'true' },
   });
   client.on('error', () => undefined);
@@ -46,9 +49,9 @@ export async function releaseRows(address: LocalAddress, slots: readonly string[
 async function release(client: Client, slot: string): Promise<void> {
   const { rows } = await client.query<{ xlogpos: string }>('IDENTIFY_SYSTEM');
   // pg's type definitions omit the COPY methods of the connection.
-  const { connection } = client as Client & { readonly connection: Copying };
+  const { connection } = client as Client & { readonly connection: CopyConnection };
   const begun = (): void => {
-    connection.sendCopyFromChunk(needsNothing(Date.now()));
+    connection.sendCopyFromChunk(buildEmptyFeedback(Date.now()));
     connection.endCopyFrom();
   };
   connection.once('replicationStart', begun);
@@ -60,7 +63,7 @@ async function release(client: Client, slot: string): Promise<void> {
   }
 }
 
-interface Copying extends Connection {
+interface CopyConnection extends Connection {
   sendCopyFromChunk(chunk: Buffer): void;
   endCopyFrom(): void;
 }

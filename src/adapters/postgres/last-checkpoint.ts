@@ -9,7 +9,7 @@ import { endianness } from 'node:os';
 import { join } from 'node:path';
 import { formatLsn } from '../../core/postgres/lsn';
 import { type ControlData } from '../../core/protocol';
-import { recordEnd } from './wal-record';
+import { readRecordEndLsn } from './wal-record';
 
 /** The values of `pg_control_version` in PostgreSQL 13 to 16, 17 and 18, respectively. */
 const VERSIONS = [1300, 1700, 1800];
@@ -35,7 +35,7 @@ export async function readLastCheckpoint(
   const timeline = bytes.readUInt32LE(AT.timeline);
   const place = { timeline, segmentBytes };
   const checkpoint = formatLsn(bytes.readBigUInt64LE(AT.checkpoint));
-  const endLsn = await recordEnd(join(dataDirectory, 'pg_wal'), place, checkpoint);
+  const endLsn = await readRecordEndLsn(join(dataDirectory, 'pg_wal'), place, checkpoint);
   if (endLsn === null) throw new Error(`could not read the WAL record at ${checkpoint}`);
   return {
     systemIdentifier: String(bytes.readBigUInt64LE(AT.systemIdentifier)),

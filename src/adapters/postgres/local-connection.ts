@@ -1,9 +1,9 @@
 /** A superuser connection to the local server over its Unix socket, with peer authentication. */
 import { Socket } from 'node:net';
 import { Client } from 'pg';
-import { answerWithin } from '../time-limit';
-import { COLUMN_TYPES } from './column-types';
-import { enter, enterInto, type Entrance } from './session';
+import { awaitWithTimeout } from '../timeout';
+import { COLUMN_TYPE_PARSERS } from './column-types';
+import { connectWithFallback, connectToDatabase, type SessionTarget } from './session';
 
 export interface LocalAddress {
   readonly socketDirectory: string;
@@ -45,7 +45,7 @@ export class LocalConnection {
     const dueMs = performance.now() + options.timeoutMs;
     const ask = async (): Promise<readonly Row[]> => {
       // Time spent waiting for earlier statements counts toward the timeout.
-      await answerWithin(
+      await awaitWithTimeout(
         options.timeoutMs,
         before,
         () => new Error('timed out waiting for an earlier statement to finish'),
@@ -79,17 +79,17 @@ export class LocalConnection {
 
   async #open(timeoutMs: number): Promise<Session> {
     const { database } = this.#address;
-    const doors = {
-      open: async (entrance: Entrance): Promise<Session> => await this.#begin(entrance, timeoutMs),
+    const factory = {
+      open: async (target: SessionTarget): Promise<Session> => await this.#begin(target, timeoutMs),
       leave: ({ socket }: Session): void => void socket.destroy(),
     };
     this.#session = await (database === undefined
-      ? enter('superuser', doors)
-      : enterInto('superuser', database, doors));
+      ? connectWithFallback('superuser', factory)
+      : connectToDatabase('superuser', database, factory));
     return this.#session;
   }
 
-  async #begin({ database, options }: Entrance, timeoutMs: number): Promise<Session> {
+  async #begin({ database, options }: SessionTarget, timeoutMs: number): Promise<Session> {
     const socket = new Socket();
     const client = new Client({
       host: this.#address.socketDirectory,
@@ -100,7 +100,7 @@ export class LocalConnection {
       connectionTimeoutMillis: Math.min(timeoutMs, CONNECT_MAX_MS),
       options,
       stream: () => socket,
-      types: COLUMN_TYPES,
+      types: COLUMN_TYPE_PARSERS,
     });
     const session: Session = { client, socket, idle: Promise.resolve() };
     // Without a listener, losing an idle connection (at shutdown, for example) would crash the

@@ -83,14 +83,14 @@ export class LogReader {
     if (line.kind === 'part') this.#part = line.name;
     const { fields, message } = this.#entry;
     if (this.#part === null) {
-      this.#entry.message = bounded(`${message}\n${line.text}`);
+      this.#entry.message = truncate(`${message}\n${line.text}`);
       return;
     }
     const before = fields[this.#part];
     const text = before === undefined ? line.text : `${before}\n${line.text}`;
-    this.#entry.fields = { ...fields, [this.#part]: bounded(text) };
+    this.#entry.fields = { ...fields, [this.#part]: truncate(text) };
   }
 }
 
-const bounded = (text: string): string =>
+const truncate = (text: string): string =>
   text.length <= TEXT_LENGTH_MAX ? text : `${text.slice(0, TEXT_LENGTH_MAX)} […]`;

@@ -1,10 +1,10 @@
 /** Sets the passwords of the logins managed by `pgswarm password`. Runs on the primary. */
-import { loginChange, loginName, type Logins } from '../../core/postgres/logins';
-import { type RoleSeen } from '../../core/postgres/declared';
-import { messageOf } from '../../core/errors';
+import { planLoginChange, loginName, type LoginRotations } from '../../core/postgres/logins';
+import { type ObservedRole } from '../../core/postgres/declared';
+import { errorMessage } from '../../core/errors';
 import { LocalConnection, type LocalAddress } from './local-connection';
-import { isVerifierOf, scramVerifier } from './scram';
-import { ROLES_SEEN } from './sql';
+import { verifierMatchesPassword, scramVerifier } from './scram';
+import { LIST_ROLES_SQL } from './sql';
 
 export interface LoginsOutcome {
   readonly problem: string | null;
@@ -14,13 +14,13 @@ export interface LoginsOutcome {
 
 const TIMEOUT_MS = 30_000;
 
-interface RoleRow extends RoleSeen {
+interface RoleRow extends ObservedRole {
   readonly verifier: string | null;
 }
 
 export async function ensureLogins(
   address: LocalAddress,
-  logins: Logins,
+  logins: LoginRotations,
   passwordOf: (role: string, number: number) => string,
 ): Promise<LoginsOutcome> {
   const connection = new LocalConnection(address);
@@ -30,9 +30,12 @@ export async function ensureLogins(
   let problem: string | null = null;
   try {
     for (const [role, login] of Object.entries(logins)) {
-      const seen = await ask<RoleRow>(ROLES_SEEN);
+      const seen = await ask<RoleRow>(LIST_ROLES_SQL);
       const password = passwordOf(role, login.number);
-      const change = loginChange(role, login, { seen, verifier: () => scramVerifier(password) });
+      const change = planLoginChange(role, login, {
+        seen,
+        verifier: () => scramVerifier(password),
+      });
       problem ??= change.problem;
       if (change.statements.length > 0) {
         await ask('begin');
@@ -40,12 +43,12 @@ export async function ensureLogins(
         await ask('commit');
       } else if (change.problem === null) {
         const { verifier = null } = seen.find(({ name }) => name === loginName(role, login)) ?? {};
-        if (!isVerifierOf(verifier, password)) passwordsChanged.push(role);
+        if (!verifierMatchesPassword(verifier, password)) passwordsChanged.push(role);
       }
     }
   } catch (error) {
     // Closing the connection rolls back any open transaction.
-    problem ??= `could not update a login role: ${messageOf(error)}`;
+    problem ??= `could not update a login role: ${errorMessage(error)}`;
   } finally {
     connection.close();
   }

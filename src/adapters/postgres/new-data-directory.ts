@@ -1,7 +1,7 @@
 /** Populates an empty data directory, using either initdb or pg_basebackup. */
 import { dirname } from 'node:path';
 import { OperatingError } from '../../core/errors';
-import { renderProgramConnection, type Machine } from '../../core/postgres/settings';
+import { renderClientToolConninfo, type ServerEnvironment } from '../../core/postgres/settings';
 import { type Upstream } from '../../core/protocol';
 import { parseBackupProgress } from './backup-progress';
 import { runProgram } from './programs';
@@ -12,16 +12,16 @@ import { isInVolume, mapTablespaces } from './tablespaces';
 /** The builtin locale provider's sort order does not depend on the C library. */
 const BUILTIN_LOCALE_SINCE = 17;
 
-export interface FillOptions {
+export interface NewDataDirectoryOptions {
   readonly directory: string;
-  readonly machine: Machine;
+  readonly machine: ServerEnvironment;
   readonly binDirectory: string;
   readonly signal: AbortSignal;
   readonly onProgress: (what: string) => void;
 }
 
 /** Runs initdb, which syncs the new data directory to disk. */
-export async function initialiseDirectory(options: FillOptions): Promise<void> {
+export async function initialiseDirectory(options: NewDataDirectoryOptions): Promise<void> {
   const { directory, machine, binDirectory, signal } = options;
   options.onProgress('initialising a new database cluster');
   const locale =
@@ -47,10 +47,10 @@ export async function initialiseDirectory(options: FillOptions): Promise<void> {
 export async function cloneDirectory(
   from: Upstream,
   tablespaces: readonly string[],
-  options: FillOptions,
+  options: NewDataDirectoryOptions,
 ): Promise<void> {
   const { directory, machine, binDirectory, signal, onProgress } = options;
-  const connection = renderProgramConnection(from, machine, {
+  const connection = renderClientToolConninfo(from, machine, {
     applicationName: CLONE_APPLICATION_NAME,
   });
   onProgress(`cloning from ${from.server}`);

@@ -9,20 +9,20 @@ import {
 import { type LogicalSlotReport } from '../../core/postgres/logical-slots';
 import { type Lsn } from '../../core/postgres/lsn';
 import { type LocalConnection } from './local-connection';
-import { OBSERVE, OBSERVE_RARELY } from './sql';
+import { SERVER_STATUS_SQL, SERVER_DETAILS_SQL } from './sql';
 
 const TIMEOUT_MS = 2000;
 
-export type RunningReport = PrimaryReport | StandbyReport;
+export type RunningServerReport = PrimaryReport | StandbyReport;
 
 /** State that changes rarely and is more expensive to query. */
-export interface RareFacts {
+export interface ServerDetails {
   readonly pendingRestart: readonly string[];
   /** Free space on the file system that holds the data directory. */
   readonly freeBytes?: number;
   readonly connections?: Connections;
   /** Physical slots with the `pgswarm_` prefix. */
-  readonly slots: readonly SlotSeen[];
+  readonly slots: readonly PhysicalSlotInfo[];
   readonly logicalSlots: readonly LogicalSlotReport[];
   /** PID of the slot sync worker, set only while a slot's initial synchronization is incomplete. */
   readonly slotCopier?: number | null;
@@ -33,12 +33,12 @@ export interface RareFacts {
 }
 
 /** The initial database and owner role of a cluster. */
-export interface Provision {
+export interface InitialDatabase {
   readonly database: string;
   readonly owner: string;
 }
 
-export interface SlotSeen {
+export interface PhysicalSlotInfo {
   readonly name: string;
   readonly active: boolean;
   /** The slot is unusable because its WAL was removed (`max_slot_wal_keep_size`). */
@@ -71,9 +71,9 @@ interface ObservedRow {
 export async function observeServer(
   connection: LocalConnection,
   pendingRestart: readonly string[],
-): Promise<RunningReport> {
+): Promise<RunningServerReport> {
   const options = { name: 'observe', timeoutMs: TIMEOUT_MS };
-  const [row] = await connection.query<ObservedRow>(OBSERVE, options);
+  const [row] = await connection.query<ObservedRow>(SERVER_STATUS_SQL, options);
   if (row === undefined) throw new Error('the server status query returned no rows');
   const both = { systemIdentifier: row.system_identifier, timeline: row.timeline, pendingRestart };
   if (!row.is_standby) {
@@ -86,10 +86,10 @@ export async function observeServer(
     receivedLsn: row.received_lsn,
     replayedLsn: row.replayed_lsn,
     upstreamLsn: row.upstream_lsn,
-    ...heldBy(row),
+    ...describeReplayBlocker(row),
     receiver:
       row.receiver === null ? null : { status: row.receiver.status, host: row.receiver.host ?? '' },
-    ...(row.standbys.length === 0 ? {} : { standbys: row.standbys.map(uncounted) }),
+    ...(row.standbys.length === 0 ? {} : { standbys: row.standbys.map(asAsyncStandby) }),
   };
 }
 
@@ -97,14 +97,17 @@ export async function observeServer(
  * Commits never wait for a cascading standby, although PostgreSQL reports the state it would have
  * if this server were the primary.
  */
-const uncounted = (standby: StreamingStandby): StreamingStandby => ({
+const asAsyncStandby = (standby: StreamingStandby): StreamingStandby => ({
   ...standby,
   syncState: 'async',
 });
 
 const QUERY_SHOWN_MAX = 80;
 
-function heldBy({ is_paused: isPaused, blocker }: ObservedRow): Pick<StandbyReport, 'heldBy'> {
+function describeReplayBlocker({
+  is_paused: isPaused,
+  blocker,
+}: ObservedRow): Pick<StandbyReport, 'heldBy'> {
   if (isPaused === true)
     return { heldBy: 'replay is paused; to resume it, run: select pg_wal_replay_resume()' };
   if (blocker === null) return {};
@@ -115,20 +118,20 @@ function heldBy({ is_paused: isPaused, blocker }: ObservedRow): Pick<StandbyRepo
   };
 }
 
-export async function observeRarely(
+export async function observeServerDetails(
   connection: LocalConnection,
   directory: string,
-  provision: Provision | null,
-): Promise<RareFacts> {
+  provision: InitialDatabase | null,
+): Promise<ServerDetails> {
   const [row] = await connection.query<{
     pending_restart: readonly string[];
-    slots: readonly SlotSeen[];
+    slots: readonly PhysicalSlotInfo[];
     logical_slots: readonly LogicalSlotReport[];
     slot_copier: number | null;
     lacks_slot_copier: boolean;
     is_provided: boolean;
     connections: Connections;
-  }>(OBSERVE_RARELY, {
+  }>(SERVER_DETAILS_SQL, {
     name: 'observe_rarely',
     values: [provision?.database ?? '', provision?.owner ?? ''],
     timeoutMs: TIMEOUT_MS,

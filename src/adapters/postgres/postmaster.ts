@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type LogEntry } from './log-line';
 import { LogReader } from './log-reader';
-import { killProcessesIn } from './processes';
-import { niced, programEnvironment, programPath } from './programs';
+import { killServerProcesses } from './processes';
+import { lowPriorityCommand, programEnvironment, programPath } from './programs';
 
 export interface PostmasterOptions {
   readonly directory: string;
@@ -21,7 +21,7 @@ export interface PostmasterOptions {
   readonly isNice?: boolean;
 }
 
-export interface Exit {
+export interface PostmasterExit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
 }
@@ -40,15 +40,15 @@ export class Postmaster {
   readonly #child: ChildProcess;
   readonly #directory: string;
   /** Resolves when the postmaster and all its child processes have exited. */
-  readonly exited: Promise<Exit>;
-  #exit: Exit | null = null;
+  readonly exited: Promise<PostmasterExit>;
+  #exit: PostmasterExit | null = null;
   #isConsistent = false;
 
   constructor(options: PostmasterOptions) {
     const { directory, binDirectory, isNice = false } = options;
     this.#directory = directory;
     const path = programPath(binDirectory, 'postgres');
-    const [program, ...rest] = isNice ? niced(path) : [path];
+    const [program, ...rest] = isNice ? lowPriorityCommand(path) : [path];
     this.#child = spawn(program, [...rest, '-D', directory], {
       // Processes are identified by working directory, so set it before PostgreSQL does.
       cwd: directory,
@@ -111,7 +111,7 @@ export class Postmaster {
 
   /** Kills all server processes. No commit can be acknowledged after this resolves. */
   async kill(): Promise<void> {
-    await killProcessesIn(this.#directory);
+    await killServerProcesses(this.#directory);
     await this.exited;
   }
 
@@ -126,13 +126,13 @@ export class Postmaster {
     return (await readFile(path, 'utf8').catch(() => '')).split('\n');
   }
 
-  async #watchExit(reader: LogReader): Promise<Exit> {
-    const exit = await new Promise<Exit>((resolve) => {
+  async #watchExit(reader: LogReader): Promise<PostmasterExit> {
+    const exit = await new Promise<PostmasterExit>((resolve) => {
       this.#child.on('error', () => resolve({ code: null, signal: null }));
       this.#child.on('exit', (code, signal) => resolve({ code, signal }));
     });
     // Backends can outlive the postmaster unless it shut down cleanly.
-    if (exit.code !== 0) await killProcessesIn(this.#directory);
+    if (exit.code !== 0) await killServerProcesses(this.#directory);
     reader.flush();
     this.#exit = exit;
     return exit;

@@ -23,15 +23,15 @@ const NO_TERMINAL = '0';
 const WALRECEIVER = /^postgres: (\S+: )?walreceiver\b/;
 
 /** Returns the PIDs of the server running in this data directory. */
-export function processesIn(dataDirectory: string): readonly number[] {
+export function findServerProcesses(dataDirectory: string): readonly number[] {
   const path = realPath(dataDirectory);
-  return path === null ? [] : [...workersIn(path)];
+  return path === null ? [] : [...scanProcesses(path)];
 }
 
 /** Returns the PIDs of WAL receivers. PostgreSQL runs at most one at a time. */
-export function walreceiversIn(dataDirectory: string): readonly number[] {
-  return processesIn(dataDirectory).filter((pid) =>
-    WALRECEIVER.test(textOf(`/proc/${String(pid)}/cmdline`) ?? ''),
+export function findWalReceivers(dataDirectory: string): readonly number[] {
+  return findServerProcesses(dataDirectory).filter((pid) =>
+    WALRECEIVER.test(tryReadFile(`/proc/${String(pid)}/cmdline`) ?? ''),
   );
 }
 
@@ -39,10 +39,10 @@ export function walreceiversIn(dataDirectory: string): readonly number[] {
  * Yields lazily, so that each process can be killed immediately and stops competing with the scan
  * for CPU.
  */
-function* workersIn(path: string): Generator<number> {
+function* scanProcesses(path: string): Generator<number> {
   for (const name of readdirSync('/proc')) {
     const pid = /^\d+$/.test(name) ? Number(name) : process.pid;
-    if (pid !== process.pid && worksIn(pid, path)) yield pid;
+    if (pid !== process.pid && isServerProcess(pid, path)) yield pid;
   }
 }
 
@@ -51,7 +51,7 @@ function* workersIn(path: string): Generator<number> {
  * cannot fork more. The scan repeats to catch processes that were just forked. The first scan
  * completes synchronously, before the promise is returned.
  */
-export async function killProcessesIn(dataDirectory: string): Promise<void> {
+export async function killServerProcesses(dataDirectory: string): Promise<void> {
   const path = realPath(dataDirectory);
   if (path === null) return;
   killPostmaster(path);
@@ -59,7 +59,7 @@ export async function killProcessesIn(dataDirectory: string): Promise<void> {
   // as stopped.
   for (let roundMs = ROUND_MS; ; roundMs = Math.min(roundMs * ROUND_GROWTH, ROUND_MAX_MS)) {
     let found = 0;
-    for (const pid of workersIn(path)) {
+    for (const pid of scanProcesses(path)) {
       kill(pid);
       found += 1;
     }
@@ -70,23 +70,23 @@ export async function killProcessesIn(dataDirectory: string): Promise<void> {
 
 /** Verifies the PID from the lock file first, because it may have been reused. */
 function killPostmaster(path: string): void {
-  const pid = Number.parseInt(textOf(join(path, 'postmaster.pid')) ?? '', 10);
-  if (pid > 0 && pid !== process.pid && worksIn(pid, path)) kill(pid);
+  const pid = Number.parseInt(tryReadFile(join(path, 'postmaster.pid')) ?? '', 10);
+  if (pid > 0 && pid !== process.pid && isServerProcess(pid, path)) kill(pid);
 }
 
 /**
  * Call immediately before signalling, so that the PID has no time to be reused. A user's
  * interactive shell in the data directory is excluded.
  */
-function worksIn(pid: number, path: string): boolean {
+function isServerProcess(pid: number, path: string): boolean {
   const entry = `/proc/${String(pid)}`;
-  if (targetOf(`${entry}/cwd`) !== path) return false;
+  if (tryReadLink(`${entry}/cwd`) !== path) return false;
   return !hasTerminal(entry) || isPostgres(entry);
 }
 
 /** pgswarm starts PostgreSQL without a controlling terminal, so its children have none either. */
 function hasTerminal(entry: string): boolean {
-  const stat = textOf(`${entry}/stat`);
+  const stat = tryReadFile(`${entry}/stat`);
   if (stat === null) return false;
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return fields[TERMINAL_FIELD] !== NO_TERMINAL;
@@ -94,7 +94,7 @@ function hasTerminal(entry: string): boolean {
 
 /** A user may have started the server, or single-user mode, from a terminal. */
 function isPostgres(entry: string): boolean {
-  return basename(targetOf(`${entry}/exe`) ?? '').startsWith('postgres');
+  return basename(tryReadLink(`${entry}/exe`) ?? '').startsWith('postgres');
 }
 
 function realPath(path: string): string | null {
@@ -106,7 +106,7 @@ function realPath(path: string): string | null {
 }
 
 /** Returns null if the process has exited, is a zombie, or belongs to a different user. */
-function targetOf(link: string): string | null {
+function tryReadLink(link: string): string | null {
   try {
     return readlinkSync(link);
   } catch {
@@ -114,7 +114,7 @@ function targetOf(link: string): string | null {
   }
 }
 
-function textOf(path: string): string | null {
+function tryReadFile(path: string): string | null {
   try {
     return readFileSync(path, 'utf8');
   } catch {

@@ -27,7 +27,7 @@ export const programPath = (binDirectory: string, name: string): string =>
   binDirectory === '' ? name : join(binDirectory, name);
 
 /** nice(1) execs the program, so signals and exit codes are unaffected. */
-export const niced = (program: string): readonly [string, ...string[]] => [
+export const lowPriorityCommand = (program: string): readonly [string, ...string[]] => [
   ...(['nice', '-n', '19'] as const),
   program,
 ];
@@ -48,7 +48,7 @@ export async function runProgram(
 ): Promise<string> {
   options.signal?.throwIfAborted();
   const path = programPath(options.binDirectory, name);
-  const [program, ...rest] = options.isNice === true ? niced(path) : [path];
+  const [program, ...rest] = options.isNice === true ? lowPriorityCommand(path) : [path];
   const child = spawn(program, [...rest, ...programArguments], {
     stdio: ['ignore', 'pipe', 'pipe'],
     env: { ...programEnvironment(), ...options.variables },
@@ -67,7 +67,7 @@ export async function runProgram(
   const output: Buffer[] = [];
   const lines: string[] = [];
   child.stdout.on('data', (part: Buffer) => output.push(part));
-  const hear = (line: string): void => {
+  const handleLine = (line: string): void => {
     if (line.trim() === '') return;
     options.onLine?.(line);
     lines.push(line);
@@ -76,23 +76,27 @@ export async function runProgram(
     lines.splice(oldest, 1);
   };
   // A line can arrive in several chunks.
-  let begun = '';
+  let partialLine = '';
   child.stderr.setEncoding('utf8').on('data', (part: string) => {
-    const heard = `${begun}${part}`.split(/[\r\n]/);
-    begun = heard.pop() ?? '';
-    heard.forEach(hear);
+    const received = `${partialLine}${part}`.split(/[\r\n]/);
+    partialLine = received.pop() ?? '';
+    received.forEach(handleLine);
   });
   const status = await new Promise<number | string>((resolve, reject) => {
     child.on('error', reject);
     child.on('close', (code, signal) => resolve(code ?? signal ?? 'unknown'));
   }).finally(() => options.signal?.removeEventListener('abort', end));
-  hear(begun);
+  handleLine(partialLine);
   options.signal?.throwIfAborted();
   const text = Buffer.concat(output).toString('utf8');
   if (status !== 0) {
     // pg_amcheck reports its findings on standard output.
-    const said = lines.length > 0 ? lines : text.trimEnd().split('\n').slice(-LINES_KEPT);
-    throw new OperatingError('transient', 'ProgramFailed', said.join('\n') || `${name}: ${status}`);
+    const lastLines = lines.length > 0 ? lines : text.trimEnd().split('\n').slice(-LINES_KEPT);
+    throw new OperatingError(
+      'transient',
+      'ProgramFailed',
+      lastLines.join('\n') || `${name}: ${status}`,
+    );
   }
   return text;
 }

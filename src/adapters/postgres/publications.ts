@@ -1,20 +1,20 @@
 /** Reconciles the spec's publications on the primary. Only those created by pgswarm are dropped. */
-import { messageOf } from '../../core/errors';
+import { errorMessage } from '../../core/errors';
 import {
-  givenIn,
-  publicationChange,
-  PUBLICATIONS_GIVEN,
-  type PublicationSeen,
+  parseManagedPublications,
+  planPublicationChange,
+  MANAGED_PUBLICATIONS_SETTING,
+  type ObservedPublication,
 } from '../../core/postgres/publications';
 import { type PublicationSpec } from '../../core/spec/spec';
-import { ask, Changes } from './changes';
+import { queryRows, StatementRunner } from './statement-runner';
 import { LocalConnection, type LocalAddress } from './local-connection';
 
 /** For each database, the publications that pgswarm created. */
-const GIVEN = `
-select datname as database, substr(each, ${PUBLICATIONS_GIVEN.length + 2}) as note
+const MANAGED_PUBLICATIONS_SQL = `
+select datname as database, substr(each, ${MANAGED_PUBLICATIONS_SETTING.length + 2}) as note
   from pg_db_role_setting join pg_database d on d.oid = setdatabase, unnest(setconfig) as each
- where setrole = 0 and starts_with(each, '${PUBLICATIONS_GIVEN}=')`;
+ where setrole = 0 and starts_with(each, '${MANAGED_PUBLICATIONS_SETTING}=')`;
 
 const PUBLICATIONS = `
 select pubname as name, puballtables as "hasAllTables",
@@ -62,15 +62,20 @@ export async function ensurePublications(
   wanted: readonly PublicationSpec[],
 ): Promise<PublicationsOutcome> {
   const connection = new LocalConnection(address);
-  const changes = new Changes(connection);
+  const changes = new StatementRunner(connection);
   const withoutIdentity: string[] = [];
   try {
-    const notes = await ask<{ database: string; note: string }>(connection, GIVEN);
+    const notes = await queryRows<{ database: string; note: string }>(
+      connection,
+      MANAGED_PUBLICATIONS_SQL,
+    );
     const databases = new Set([...notes, ...wanted].map(({ database }) => database));
     for (const database of databases) {
-      const tables = await ensureIn({ ...address, database }, changes, {
+      const tables = await reconcileDatabase({ ...address, database }, changes, {
         wanted: wanted.filter((each) => each.database === database),
-        given: givenIn(notes.find((each) => each.database === database)?.note ?? '[]'),
+        given: parseManagedPublications(
+          notes.find((each) => each.database === database)?.note ?? '[]',
+        ),
       });
       withoutIdentity.push(...tables);
     }
@@ -81,9 +86,9 @@ export async function ensurePublications(
 }
 
 /** Returns the published tables that lack a replica identity. */
-async function ensureIn(
+async function reconcileDatabase(
   address: LocalAddress & { readonly database: string },
-  all: Changes,
+  all: StatementRunner,
   {
     wanted,
     given,
@@ -93,22 +98,22 @@ async function ensureIn(
   const connection = new LocalConnection(address);
   const changes = all.on(connection);
   try {
-    const present = await ask<PublicationSeen>(connection, PUBLICATIONS);
+    const present = await queryRows<ObservedPublication>(connection, PUBLICATIONS);
     let made = given;
     for (const name of new Set([...wanted.map((each) => each.name), ...given])) {
-      const change = publicationChange(
+      const change = planPublicationChange(
         { name, database },
         wanted.find((each) => each.name === name),
         { seen: present.find((each) => each.name === name), given: made },
       );
-      if (await changes.makeTogether(change.statements)) made = change.given;
+      if (await changes.runInTransaction(change.statements)) made = change.given;
     }
     const names = JSON.stringify(wanted.map(({ name }) => name));
-    const tables = await ask<{ name: string }>(connection, WITHOUT_IDENTITY, [names]);
+    const tables = await queryRows<{ name: string }>(connection, WITHOUT_IDENTITY, [names]);
     return tables.map(({ name }) => name);
   } catch (error) {
     all.problems.push(
-      `could not reconcile the publications in database ${database}: ${messageOf(error)}`,
+      `could not reconcile the publications in database ${database}: ${errorMessage(error)}`,
     );
     return [];
   } finally {

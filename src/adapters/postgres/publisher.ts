@@ -3,31 +3,31 @@
  * password against an impostor, work exactly as they do for the subscription.
  */
 import { OperatingError } from '../../core/errors';
-import { literal } from '../../core/postgres/declared';
-import { type PublisherSeen } from '../../core/postgres/subscriptions';
+import { quoteSqlLiteral } from '../../core/postgres/declared';
+import { type ObservedPublisher } from '../../core/postgres/subscriptions';
 import { runProgram } from './programs';
 
 const TIMEOUT_MS = 30_000;
 
-export interface PublisherQuestion {
+export interface PublisherQuery {
   readonly connection: string;
   readonly publications: readonly string[];
   readonly slot: string;
 }
 
-export async function askPublisher(
-  { connection, publications, slot }: PublisherQuestion,
+export async function queryPublisher(
+  { connection, publications, slot }: PublisherQuery,
   binDirectory: string,
-): Promise<PublisherSeen> {
+): Promise<ObservedPublisher> {
   const signal = AbortSignal.timeout(TIMEOUT_MS);
   const options = ['-X', '-A', '-t', '-q', '-w', '-v', 'ON_ERROR_STOP=1'];
   try {
     const text = await runProgram(
       'psql',
-      [...options, '-c', questionOf(publications, slot), '-d', connection],
+      [...options, '-c', buildQuery(publications, slot), '-d', connection],
       { binDirectory, signal, variables: { PGCLIENTENCODING: 'UTF8' } },
     );
-    return JSON.parse(text) as PublisherSeen;
+    return JSON.parse(text) as ObservedPublisher;
   } catch (error) {
     if (!signal.aborted) throw error;
     const words = `the query to the publisher timed out after ${TIMEOUT_MS / 1000} s`;
@@ -35,8 +35,8 @@ export async function askPublisher(
   }
 }
 
-function questionOf(publications: readonly string[], slot: string): string {
-  const names = [...publications, ''].map(literal).join(',');
+function buildQuery(publications: readonly string[], slot: string): string {
+  const names = [...publications, ''].map(quoteSqlLiteral).join(',');
   return `
 select json_build_object(
   'version', current_setting('server_version_num')::int,
@@ -55,5 +55,5 @@ select json_build_object(
         'isActive', active,
         'isLost', coalesce(to_jsonb(slot) ->> 'wal_status' = 'lost', false),
         'lagBytes', greatest(pg_wal_lsn_diff(pg_current_wal_lsn(), confirmed_flush_lsn), 0)::float8)
-      from pg_replication_slots slot where slot_name = ${literal(slot)}))`;
+      from pg_replication_slots slot where slot_name = ${quoteSqlLiteral(slot)}))`;
 }

@@ -1,9 +1,9 @@
 /** Runs pg_rewind to return a data directory to the point where it diverged from its upstream. */
-import { messageOf, OperatingError } from '../../core/errors';
-import { renderProgramConnection, type Machine } from '../../core/postgres/settings';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { renderClientToolConninfo, type ServerEnvironment } from '../../core/postgres/settings';
 import { type Upstream } from '../../core/protocol';
 import { explainFailure } from './failures';
-import { killProcessesIn } from './processes';
+import { killServerProcesses } from './processes';
 import { runProgram } from './programs';
 import { UPSTREAM_APPLICATION_NAME } from './upstream-sql';
 
@@ -11,12 +11,12 @@ export interface RewindOptions {
   readonly directory: string;
   /** A database on the source in which the replication role may call the file access functions. */
   readonly database: string;
-  readonly machine: Machine;
+  readonly machine: ServerEnvironment;
   readonly binDirectory: string;
   readonly onProgress: (what: string) => void;
 }
 
-export class RewindFailed extends OperatingError {
+export class RewindError extends OperatingError {
   /** The target was partly modified and can no longer be started (manual: "pg_rewind"). */
   readonly isHalfDone: boolean;
 
@@ -29,25 +29,32 @@ export class RewindFailed extends OperatingError {
 /** Printed just before the first file is modified (pg_rewind.c: "there is no turning back"). */
 const POINT_OF_NO_RETURN = /need to copy (\d+) MB/;
 const PROGRESS = /^\s*(\d+)\/(\d+) kB \(\d+%\) copied/;
-const COMPLAINT = /^pg_rewind: (?:error|detail|hint): (.*)/;
+const ERROR_LINE = /^pg_rewind: (?:error|detail|hint): (.*)/;
 const NOTHING_TO_DO = /no rewind required/;
 
 /**
  * Disables user libraries, which may be missing. Recovery uses `template0`, which can be relied on
  * to exist and is accessible in single-user mode.
  */
-const ALONE = ['-c', 'session_preload_libraries=', '-c', 'local_preload_libraries='];
+const SINGLE_USER_OPTIONS = ['-c', 'session_preload_libraries=', '-c', 'local_preload_libraries='];
 
 /**
  * Runs crash recovery in single-user mode. pg_rewind would do this with fsync off (`postgres
  * --single -F`). Doing it durably keeps the directory usable until the rewind modifies it.
  */
-export async function recoverAlone(directory: string, binDirectory: string): Promise<void> {
-  await killProcessesIn(directory);
+export async function recoverInSingleUserMode(
+  directory: string,
+  binDirectory: string,
+): Promise<void> {
+  await killServerProcesses(directory);
   try {
-    await runProgram('postgres', ['--single', ...ALONE, '-D', directory, 'template0'], {
-      binDirectory,
-    });
+    await runProgram(
+      'postgres',
+      ['--single', ...SINGLE_USER_OPTIONS, '-D', directory, 'template0'],
+      {
+        binDirectory,
+      },
+    );
   } catch (error) {
     throw explainFailure(error, {
       attempted: 'could not complete crash recovery before running pg_rewind',
@@ -63,11 +70,11 @@ export async function recoverAlone(directory: string, binDirectory: string): Pro
 export async function rewindDirectory(to: Upstream, options: RewindOptions): Promise<void> {
   const { directory, database, machine, binDirectory, onProgress } = options;
   const applicationName = UPSTREAM_APPLICATION_NAME;
-  const connection = renderProgramConnection(to, machine, { applicationName, database });
-  const said: string[] = [];
+  const connection = renderClientToolConninfo(to, machine, { applicationName, database });
+  const outputLines: string[] = [];
   const onLine = (line: string): void => {
     const progress = parseRewindProgress(line);
-    if (progress === null) said.push(line);
+    if (progress === null) outputLines.push(line);
     else onProgress(progress);
   };
   try {
@@ -77,12 +84,12 @@ export async function rewindDirectory(to: Upstream, options: RewindOptions): Pro
       { binDirectory, onLine },
     );
   } catch (error) {
-    const isHalfDone = said.some((line) => POINT_OF_NO_RETURN.test(line));
-    throw new RewindFailed(explained(said, error, to), isHalfDone);
+    const isHalfDone = outputLines.some((line) => POINT_OF_NO_RETURN.test(line));
+    throw new RewindError(explained(outputLines, error, to), isHalfDone);
   }
-  if (!said.some((line) => NOTHING_TO_DO.test(line))) return;
+  if (!outputLines.some((line) => NOTHING_TO_DO.test(line))) return;
   const message = `pg_rewind reported that no rewind is required, although this server's WAL has diverged from ${to.server}`;
-  throw new RewindFailed(new OperatingError('refused', 'RewindFailed', message), false);
+  throw new RewindError(new OperatingError('refused', 'RewindFailed', message), false);
 }
 
 /** Converts a `--progress` line to the form `12 of 30 MB`. Returns null for other lines. */
@@ -96,10 +103,12 @@ export function parseRewindProgress(line: string): string | null {
 }
 
 /** Builds an error from only the error, detail and hint lines of pg_rewind's output. */
-function explained(said: readonly string[], error: unknown, to: Upstream): OperatingError {
+function explained(outputLines: readonly string[], error: unknown, to: Upstream): OperatingError {
   const attempted = `could not run pg_rewind against ${to.server} (${to.host}:${to.port})`;
-  const complaints = said.map((line) => COMPLAINT.exec(line)?.[1]).filter((words) => words != null);
-  const words = complaints.length === 0 ? messageOf(error) : complaints.join('; ');
+  const complaints = outputLines
+    .map((line) => ERROR_LINE.exec(line)?.[1])
+    .filter((words) => words != null);
+  const words = complaints.length === 0 ? errorMessage(error) : complaints.join('; ');
   const failure = new OperatingError('transient', 'ProgramFailed', words, error);
   return explainFailure(failure, { attempted, otherwise: 'RewindFailed' }) as OperatingError;
 }

@@ -5,24 +5,24 @@
  */
 import { createHash } from 'node:crypto';
 import { ENDPOINT_ROLE, REPLICATION_ROLE } from '../../core/names';
-import { CLOSED } from '../../core/postgres/logins';
+import { LOGIN_DISABLED_MARKER } from '../../core/postgres/logins';
 import { type EndpointLogin } from '../keys';
 import { type LocalConnection } from './local-connection';
-import { isVerifierOf, scramVerifier } from './scram';
+import { verifierMatchesPassword, scramVerifier } from './scram';
 import {
-  DATABASE_OWNER,
-  HAS_SETTING,
-  MISSING_ENDPOINT_RIGHTS,
-  MISSING_RIGHTS,
-  OTHER_ENDPOINT_LOGINS,
+  DATABASE_OWNER_SQL,
+  HAS_SETTING_SQL,
+  MISSING_ENDPOINT_GRANTS_SQL,
+  MISSING_REPLICATION_GRANTS_SQL,
+  OBSOLETE_ENDPOINT_LOGINS_SQL,
   quoteName,
-  ROLE,
+  FIND_ROLE_SQL,
 } from './sql';
 
 const TIMEOUT_MS = 30_000;
 const DIGEST_DIGITS = 32;
 
-export interface RolesWanted {
+export interface DesiredRoles {
   readonly owner: string;
   readonly database: string;
   readonly passwords: {
@@ -34,7 +34,7 @@ export interface RolesWanted {
   readonly endpoints?: readonly EndpointLogin[];
 }
 
-export interface RolesSeen {
+export interface EnsureRolesResult {
   /** Whether a user has changed the owner's password. */
   readonly isPasswordChanged: boolean;
 }
@@ -55,7 +55,7 @@ interface RoleRow {
  * a root key rotation or a restore into a new cluster, it distinguishes an old pgswarm password
  * from one set by a user.
  */
-const GIVEN = 'pgswarm.owner_verifier';
+const OWNER_VERIFIER_SETTING = 'pgswarm.owner_verifier';
 const NONE = 'none';
 
 /**
@@ -70,13 +70,13 @@ const REPLICATION_SETTINGS: Readonly<Record<string, string>> = {
 /** Creates or corrects the roles and the database. Writes nothing if they are already correct. */
 export async function ensureRoles(
   connection: LocalConnection,
-  { owner, database, passwords, endpoints }: RolesWanted,
-): Promise<RolesSeen> {
+  { owner, database, passwords, endpoints }: DesiredRoles,
+): Promise<EnsureRolesResult> {
   const replication = await find(connection, REPLICATION_ROLE);
-  const isOurs = isVerifierOf(replication?.rolpassword ?? null, passwords.replication);
+  const isOurs = verifierMatchesPassword(replication?.rolpassword ?? null, passwords.replication);
   // Older versions stored no digest, but always set the owner's password together with the
   // replication role's.
-  const given = settingOf(replication, GIVEN) ?? (isOurs ? NONE : null);
+  const given = getRoleSetting(replication, OWNER_VERIFIER_SETTING) ?? (isOurs ? NONE : null);
   const verifier =
     passwords.owner === null
       ? null
@@ -84,7 +84,7 @@ export async function ensureRoles(
   await ensureReplicationRole(connection, replication, isOurs ? null : passwords.replication);
   await ensureSettings(connection, replication, {
     ...REPLICATION_SETTINGS,
-    [GIVEN]: givenNow(passwords.owner, verifier, given),
+    [OWNER_VERIFIER_SETTING]: nextVerifierDigest(passwords.owner, verifier, given),
   });
   await ensureDatabase(connection, database, owner);
   if (endpoints !== undefined) await ensureEndpointRoles(connection, database, endpoints);
@@ -95,12 +95,16 @@ export async function ensureRoles(
  * Returns the new value of the owner verifier setting. A password that pgswarm has retired gets a
  * special marker, so that a different cluster restored from this data sets a new password.
  */
-function givenNow(password: string | null, verifier: string | null, given: string | null): string {
-  if (password === null) return CLOSED;
+function nextVerifierDigest(
+  password: string | null,
+  verifier: string | null,
+  given: string | null,
+): string {
+  if (password === null) return LOGIN_DISABLED_MARKER;
   return verifier === null ? (given ?? NONE) : digest(verifier);
 }
 
-interface OwnerWanted {
+interface DesiredOwner {
   readonly owner: string;
   readonly password: string;
   /** Digest of the verifier that pgswarm last set, or null if the data is new to this cluster. */
@@ -110,14 +114,16 @@ interface OwnerWanted {
 /** Returns the verifier set by pgswarm, or null if a user has changed the password. */
 async function ensureOwner(
   connection: LocalConnection,
-  { owner, password, given }: OwnerWanted,
+  { owner, password, given }: DesiredOwner,
 ): Promise<string | null> {
   const role = await find(connection, owner);
   const present = role?.rolpassword ?? null;
-  if (isVerifierOf(present, password)) return present;
-  const isPersons =
-    given !== null && given !== CLOSED && (present === null || digest(present) !== given);
-  if (role !== undefined && isPersons) return null;
+  if (verifierMatchesPassword(present, password)) return present;
+  const isSetByUser =
+    given !== null &&
+    given !== LOGIN_DISABLED_MARKER &&
+    (present === null || digest(present) !== given);
+  if (role !== undefined && isSetByUser) return null;
   const verifier = scramVerifier(password);
   const verb = role === undefined ? 'create' : 'alter';
   // Grant LOGIN only initially, since a user may have revoked it later.
@@ -139,7 +145,7 @@ async function ensureReplicationRole(
     const password = newPassword === null ? '' : ` password '${scramVerifier(newPassword)}'`;
     await run(connection, `${verb} role ${quoteName(REPLICATION_ROLE)} ${options}${password}`);
   }
-  const missing = await connection.query<{ statement: string }>(MISSING_RIGHTS, {
+  const missing = await connection.query<{ statement: string }>(MISSING_REPLICATION_GRANTS_SQL, {
     timeoutMs: TIMEOUT_MS,
   });
   for (const { statement } of missing) await run(connection, statement);
@@ -151,9 +157,10 @@ async function ensureSettings(
   settings: Readonly<Record<string, string>>,
 ): Promise<void> {
   for (const [name, value] of Object.entries(settings)) {
-    if (settingOf(role, name) === value) continue;
+    if (getRoleSetting(role, name) === value) continue;
     // Skip parameters that this PostgreSQL version does not have.
-    const isKnown = name === GIVEN || (await has(connection, HAS_SETTING, name));
+    const isKnown =
+      name === OWNER_VERIFIER_SETTING || (await has(connection, HAS_SETTING_SQL, name));
     if (!isKnown) continue;
     await run(connection, `alter role ${quoteName(REPLICATION_ROLE)} set ${name} = '${value}'`);
   }
@@ -165,7 +172,7 @@ async function ensureDatabase(
   database: string,
   owner: string,
 ): Promise<void> {
-  if (await has(connection, DATABASE_OWNER, database)) return;
+  if (await has(connection, DATABASE_OWNER_SQL, database)) return;
   await run(connection, `create database ${quoteName(database)} owner ${quoteName(owner)}`);
 }
 
@@ -181,13 +188,13 @@ async function ensureEndpointRoles(
   const group = await find(connection, ENDPOINT_ROLE);
   if (group === undefined && logins.length === 0) return;
   if (group === undefined) await run(connection, `create role ${ENDPOINT_ROLE} nologin`);
-  const missing = await connection.query<{ statement: string }>(MISSING_ENDPOINT_RIGHTS, {
+  const missing = await connection.query<{ statement: string }>(MISSING_ENDPOINT_GRANTS_SQL, {
     values: [database],
     timeoutMs: TIMEOUT_MS,
   });
   for (const { statement } of missing) await run(connection, statement);
   for (const login of logins) await ensureEndpointLogin(connection, login);
-  const others = await connection.query<{ name: string }>(OTHER_ENDPOINT_LOGINS, {
+  const others = await connection.query<{ name: string }>(OBSOLETE_ENDPOINT_LOGINS_SQL, {
     values: [logins.map(({ role }) => role)],
     timeoutMs: TIMEOUT_MS,
   });
@@ -200,7 +207,7 @@ async function ensureEndpointLogin(
 ): Promise<void> {
   const role = await find(connection, name);
   const isRight = role?.rolcanlogin === true && role.is_unlimited;
-  if (isRight && isVerifierOf(role.rolpassword, password)) return;
+  if (isRight && verifierMatchesPassword(role.rolpassword, password)) return;
   const options = `login connection limit -1 valid until 'infinity' password '${scramVerifier(password)}'`;
   const statement =
     role === undefined
@@ -209,14 +216,17 @@ async function ensureEndpointLogin(
   await run(connection, statement);
 }
 
-const settingOf = (role: RoleRow | undefined, name: string): string | null =>
+const getRoleSetting = (role: RoleRow | undefined, name: string): string | null =>
   role?.settings.find((each) => each.startsWith(`${name}=`))?.slice(name.length + 1) ?? null;
 
 const digest = (verifier: string): string =>
   createHash('sha256').update(verifier).digest('hex').slice(0, DIGEST_DIGITS);
 
 async function find(connection: LocalConnection, name: string): Promise<RoleRow | undefined> {
-  const [row] = await connection.query<RoleRow>(ROLE, { values: [name], timeoutMs: TIMEOUT_MS });
+  const [row] = await connection.query<RoleRow>(FIND_ROLE_SQL, {
+    values: [name],
+    timeoutMs: TIMEOUT_MS,
+  });
   return row;
 }
 

@@ -34,7 +34,7 @@ const ITERATIONS_MAX = 100_000;
  * Whether `stored` matches `password`. Returns false if it is not a SCRAM verifier or exceeds
  * ITERATIONS_MAX.
  */
-export function isVerifierOf(stored: string | null, password: string): boolean {
+export function verifierMatchesPassword(stored: string | null, password: string): boolean {
   const match = FORM.exec(stored ?? '');
   if (stored === null || match === null || Number(match[1]) > ITERATIONS_MAX) return false;
   const [, iterations = '', salt = ''] = match;

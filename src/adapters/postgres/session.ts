@@ -4,20 +4,20 @@
  */
 import { type Client } from 'pg';
 import { sessionOptions, type SessionKind } from '../../core/postgres/session';
-import { ELSEWHERE } from './sql';
+import { FALLBACK_DATABASE_SQL } from './sql';
 
-export interface Entrance {
+export interface SessionTarget {
   readonly database: string;
   /** The `options` parameter of the startup message. */
   readonly options: string;
 }
 
-interface Doors<Session> {
-  readonly open: (entrance: Entrance) => Promise<Session>;
+interface SessionFactory<Session> {
+  readonly open: (entrance: SessionTarget) => Promise<Session>;
   readonly leave: (session: Session) => void;
 }
 
-const USUAL = 'postgres';
+const DEFAULT_DATABASE = 'postgres';
 const TEMPLATE = 'template1';
 
 const VERSION_MAX = 17;
@@ -28,7 +28,7 @@ const UNKNOWN_PARAMETER = /unrecognized configuration parameter/;
  * SQLSTATEs that mean a database is unavailable: invalid_catalog_name,
  * object_not_in_prerequisite_state and insufficient_privilege.
  */
-const CLOSED: readonly unknown[] = ['3D000', '55000', '42501'];
+const DATABASE_UNAVAILABLE_CODES: readonly unknown[] = ['3D000', '55000', '42501'];
 
 /**
  * All servers of a cluster have the same version. It is cached because each rejected attempt adds a
@@ -41,30 +41,31 @@ let version = VERSION_MAX;
  * same fallback, because function privileges are per database. If `template1` is unavailable too,
  * the original error is thrown.
  */
-export async function enter<Session extends { readonly client: Client }>(
+export async function connectWithFallback<Session extends { readonly client: Client }>(
   kind: SessionKind,
-  doors: Doors<Session>,
+  factory: SessionFactory<Session>,
 ): Promise<Session> {
-  const into = async (database: string): Promise<Session> => await enterInto(kind, database, doors);
+  const into = async (database: string): Promise<Session> =>
+    await connectToDatabase(kind, database, factory);
   try {
-    return await into(USUAL);
+    return await into(DEFAULT_DATABASE);
   } catch (error) {
-    if (!CLOSED.includes((error as { code?: unknown }).code)) throw error;
-    const looking = await into(TEMPLATE).catch(() => null);
-    if (looking === null) throw error;
-    const { rows } = await looking.client.query<{ name: string }>(ELSEWHERE);
+    if (!DATABASE_UNAVAILABLE_CODES.includes((error as { code?: unknown }).code)) throw error;
+    const templateSession = await into(TEMPLATE).catch(() => null);
+    if (templateSession === null) throw error;
+    const { rows } = await templateSession.client.query<{ name: string }>(FALLBACK_DATABASE_SQL);
     const [other] = rows;
-    if (other === undefined) return looking;
+    if (other === undefined) return templateSession;
     // A session in a template database would block CREATE DATABASE.
-    doors.leave(looking);
+    factory.leave(templateSession);
     return await into(other.name);
   }
 }
 
-export async function enterInto<Session>(
+export async function connectToDatabase<Session>(
   kind: SessionKind,
   database: string,
-  { open }: Pick<Doors<Session>, 'open'>,
+  { open }: Pick<SessionFactory<Session>, 'open'>,
 ): Promise<Session> {
   return await negotiate(kind, async (options) => await open({ database, options }));
 }

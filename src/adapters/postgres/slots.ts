@@ -2,8 +2,14 @@
 import { compareLsn, lagBytes, type Lsn } from '../../core/postgres/lsn';
 import { slotName } from '../../core/names';
 import { type LocalConnection } from './local-connection';
-import { type SlotSeen } from './observe';
-import { ADVANCE_SLOT, CREATE_SLOT, DROP_FORMER_SLOT, DROP_SLOT, END_SUBSCRIBERS } from './sql';
+import { type PhysicalSlotInfo } from './observe';
+import {
+  ADVANCE_SLOT_SQL,
+  CREATE_SLOT_SQL,
+  DROP_STALE_LOGICAL_SLOT_SQL,
+  DROP_SLOT_SQL,
+  DISCONNECT_SUBSCRIBERS_SQL,
+} from './sql';
 
 const TIMEOUT_MS = 10_000;
 /** Kept short because clients are waiting during the shutdown. */
@@ -14,9 +20,9 @@ const BEHIND_BYTES = 16 * 1024 * 1024;
 /**
  * Returns the slots to create and to drop. A lost slot that is still wanted appears in both lists.
  */
-export function slotChanges(
+export function planSlotChanges(
   wanted: readonly string[],
-  seen: readonly SlotSeen[],
+  seen: readonly PhysicalSlotInfo[],
 ): { readonly create: readonly string[]; readonly drop: readonly string[] } {
   const drop = seen
     .filter((slot) => !slot.active && (slot.lost || !wanted.includes(slot.name)))
@@ -29,14 +35,14 @@ export function slotChanges(
 export async function ensureSlots(
   connection: LocalConnection,
   wanted: readonly string[],
-  seen: readonly SlotSeen[],
+  seen: readonly PhysicalSlotInfo[],
 ): Promise<void> {
-  const { create, drop } = slotChanges(wanted, seen);
+  const { create, drop } = planSlotChanges(wanted, seen);
   for (const name of drop) {
-    await connection.query(DROP_SLOT, { values: [name], timeoutMs: TIMEOUT_MS });
+    await connection.query(DROP_SLOT_SQL, { values: [name], timeoutMs: TIMEOUT_MS });
   }
   for (const name of create) {
-    await connection.query(CREATE_SLOT, { values: [name], timeoutMs: TIMEOUT_MS });
+    await connection.query(CREATE_SLOT_SQL, { values: [name], timeoutMs: TIMEOUT_MS });
   }
 }
 
@@ -45,8 +51,8 @@ export async function ensureSlots(
  * primary reports for the slot's server, capped at the local replay LSN (manual:
  * `pg_replication_slot_advance`).
  */
-export function slotsBehind(
-  seen: readonly SlotSeen[],
+export function findSlotsToAdvance(
+  seen: readonly PhysicalSlotInfo[],
   positions: Readonly<Record<string, Lsn>>,
   replayedLsn: Lsn,
 ): Readonly<Record<string, Lsn>> {
@@ -64,20 +70,20 @@ export function slotsBehind(
  * pending changes first, waiting for standbys that may be down. The next primary can send those
  * changes without delaying clients.
  */
-export async function endSubscribers(connection: LocalConnection): Promise<void> {
-  await connection.query(END_SUBSCRIBERS, { timeoutMs: END_TIMEOUT_MS });
+export async function disconnectSubscribers(connection: LocalConnection): Promise<void> {
+  await connection.query(DISCONNECT_SUBSCRIBERS_SQL, { timeoutMs: END_TIMEOUT_MS });
 }
 
 /**
  * Drops logical slots left from when this server was the primary. PostgreSQL cannot synchronize a
  * slot while a local slot has the same name.
  */
-export async function dropFormerSlots(
+export async function dropStaleLogicalSlots(
   connection: LocalConnection,
   names: readonly string[],
 ): Promise<void> {
   for (const name of names) {
-    await connection.query(DROP_FORMER_SLOT, { values: [name], timeoutMs: TIMEOUT_MS });
+    await connection.query(DROP_STALE_LOGICAL_SLOT_SQL, { values: [name], timeoutMs: TIMEOUT_MS });
   }
 }
 
@@ -86,6 +92,6 @@ export async function advanceSlots(
   to: Readonly<Record<string, Lsn>>,
 ): Promise<void> {
   for (const [name, lsn] of Object.entries(to)) {
-    await connection.query(ADVANCE_SLOT, { values: [name, lsn], timeoutMs: TIMEOUT_MS });
+    await connection.query(ADVANCE_SLOT_SQL, { values: [name, lsn], timeoutMs: TIMEOUT_MS });
   }
 }

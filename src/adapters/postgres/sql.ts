@@ -8,7 +8,7 @@ export const CLONE_APPLICATION_NAME = 'pgswarm clone';
  * CASE guards the functions that apply only to a primary or only to a standby, which could
  * otherwise raise an error.
  */
-export const OBSERVE = `
+export const SERVER_STATUS_SQL = `
 with role as materialized (
   select
     pg_is_in_recovery() as is_standby,
@@ -81,9 +81,9 @@ from role`;
  * How long an inactive slot holds back VACUUM. If its standby is disconnected for longer, queries
  * there may be cancelled when it reconnects.
  */
-const ROWS_KEPT = '5 min';
+const SLOT_XMIN_RETENTION = '5 min';
 
-export const OBSERVE_RARELY = `
+export const SERVER_DETAILS_SQL = `
 select
   -- Recovery target settings have no effect once the server is a primary.
   (select coalesce(json_agg(name order by name), '[]') from pg_settings
@@ -105,7 +105,7 @@ select
        'keepsRows', coalesce(not active and wal_status <> 'lost' and case when pg_is_in_recovery()
          then xmin is not null or catalog_xmin is not null
          else xmin is not null and catalog_xmin is null and
-           (to_jsonb(slot) ->> 'inactive_since')::timestamptz < now() - interval '${ROWS_KEPT}'
+           (to_jsonb(slot) ->> 'inactive_since')::timestamptz < now() - interval '${SLOT_XMIN_RETENTION}'
          end, false)) order by slot_name), '[]')
      from pg_replication_slots slot
     where slot_type = 'physical' and not temporary and starts_with(slot_name, 'pgswarm_')) as slots,
@@ -132,19 +132,19 @@ select
 /**
  * Logs the snapshot that a standby needs to finish synchronizing logical slots (PostgreSQL 16+).
  */
-export const LOG_SNAPSHOT = 'select pg_log_standby_snapshot()';
+export const LOG_STANDBY_SNAPSHOT_SQL = 'select pg_log_standby_snapshot()';
 
-export const IS_STANDBY = 'select pg_is_in_recovery() as is_standby';
+export const IS_STANDBY_SQL = 'select pg_is_in_recovery() as is_standby';
 /** Starts a promotion without waiting for it, because pg_promote polls only every 100 ms. */
-export const PROMOTE = 'select pg_promote(false)';
-export const CHECKPOINT = 'checkpoint';
+export const PROMOTE_SQL = 'select pg_promote(false)';
+export const CHECKPOINT_SQL = 'checkpoint';
 /**
  * Fills most of the current WAL segment with dummy messages before a shutdown. Otherwise PostgreSQL
  * pads the segment with zeros and sends them to every standby during write downtime. Skipped if
  * logical slots exist, because subscribers would receive the messages. Throttled to about 40 MB/s
  * so that commits and synchronous replication are not stalled.
  */
-export const FILL_SEGMENT = `
+export const FILL_SEGMENT_SQL = `
 select count(pg_logical_emit_message(false, 'pgswarm', repeat(' ', 262144))), count(pg_sleep(0.006))
   from generate_series(1, (
     select (bytes - pg_wal_lsn_diff(pg_current_wal_insert_lsn(), '0/0') % bytes - 2097152)::int / 262144
@@ -155,20 +155,20 @@ select count(pg_logical_emit_message(false, 'pgswarm', repeat(' ', 262144))), co
  * if the open segment is empty. Everything committed by `atMs` is in that segment or an earlier
  * one.
  */
-export const SWITCH_WAL = `
+export const SWITCH_WAL_SQL = `
 select
   (extract(epoch from clock_timestamp()) * 1000)::float8 as "atMs",
   pg_walfile_name(pg_switch_wal() - 1) as file`;
 
-export interface SwitchRow {
+export interface WalSwitchRow {
   readonly atMs: number;
   readonly file: string;
 }
-export const SETTING = 'select current_setting($1) as value';
-export const HAS_SETTING = 'select from pg_settings where name = $1';
+export const CURRENT_SETTING_SQL = 'select current_setting($1) as value';
+export const HAS_SETTING_SQL = 'select from pg_settings where name = $1';
 
 /** Progress of the WAL summarizer (PostgreSQL 17+). */
-export const SUMMARIZER = `
+export const WAL_SUMMARIZER_STATE_SQL = `
 select
   current_setting('summarize_wal') = 'on' as "isOn",
   summarizer_pid as pid,
@@ -180,15 +180,15 @@ select
 from pg_get_wal_summarizer_state()`;
 
 /** The view parses the files on disk, so it reflects changes that have not been loaded yet. */
-export const HBA_ERRORS = `
+export const HBA_ERRORS_SQL = `
 select 'line ' || line_number as line, error from pg_hba_file_rules
  where error is not null order by line_number`;
 
 /** Creates a slot that reserves WAL immediately, so that a clone can start from it. */
-export const CREATE_SLOT = `
+export const CREATE_SLOT_SQL = `
 select pg_create_physical_replication_slot($1, true)
  where not exists (select from pg_replication_slots where slot_name = $1)`;
-export const DROP_SLOT = `
+export const DROP_SLOT_SQL = `
 select pg_drop_replication_slot(slot_name)
   from pg_replication_slots where slot_name = $1 and not active`;
 
@@ -196,34 +196,34 @@ select pg_drop_replication_slot(slot_name)
  * Applies only on a standby. Skips synchronized slots, which PostgreSQL does not allow to be
  * dropped.
  */
-export const DROP_FORMER_SLOT = `
+export const DROP_STALE_LOGICAL_SLOT_SQL = `
 select pg_drop_replication_slot(slot_name)
   from pg_replication_slots slot
  where slot_name = $1 and slot_type = 'logical' and not active and pg_is_in_recovery()
    and (to_jsonb(slot) ->> 'synced')::boolean is not true`;
 
 /** Disconnects logical subscribers, which reconnect automatically. */
-export const END_SUBSCRIBERS = `
+export const DISCONNECT_SUBSCRIBERS_SQL = `
 select pg_terminate_backend(active_pid)
   from pg_replication_slots where slot_type = 'logical' and active`;
 
-export const ADVANCE_SLOT = `
+export const ADVANCE_SLOT_SQL = `
 select pg_replication_slot_advance(slot_name, $2::pg_lsn)
   from pg_replication_slots where slot_name = $1 and not active`;
 
 /** Selects a fallback database that accepts connections and is not a template. */
-export const ELSEWHERE = `
+export const FALLBACK_DATABASE_SQL = `
 select datname as name from pg_database
  where datallowconn and not datistemplate and datconnlimit <> -2 order by oid limit 1`;
 
-export const ROLE = `
+export const FIND_ROLE_SQL = `
 select rolpassword, rolcanlogin, rolreplication,
        rolconnlimit = -1 and coalesce(rolvaliduntil = 'infinity', true) as is_unlimited,
        (select coalesce(json_agg(each), '[]') from pg_db_role_setting, unnest(setconfig) as each
          where setrole = r.oid and setdatabase = 0) as settings
   from pg_authid r where rolname = $1`;
 /** Lists all roles with the attributes that are compared with the spec. */
-export const ROLES_SEEN = `
+export const LIST_ROLES_SQL = `
 select rolname as name, rolcanlogin as "canLogin", rolconnlimit as "connectionLimit",
        rolpassword as verifier, rolreplication as "canReplicate", rolbypassrls as "canBypassRls",
        (select coalesce(json_agg(pg_get_userbyid(m.roleid)), '[]')
@@ -231,19 +231,20 @@ select rolname as name, rolcanlogin as "canLogin", rolconnlimit as "connectionLi
        (select coalesce(json_agg(each), '[]') from pg_db_role_setting, unnest(setconfig) as each
          where setrole = r.oid and setdatabase = 0) as settings
   from pg_authid r`;
-export const DATABASES_SEEN = `
+export const LIST_DATABASES_SQL = `
 select datname as name, pg_get_userbyid(datdba) as owner, datconnlimit as "connectionLimit",
        -- PostgreSQL 17 renamed daticulocale to datlocale.
        coalesce(to_jsonb(d) ->> 'datlocale', to_jsonb(d) ->> 'daticulocale', datcollate) as locale,
        (select coalesce(json_agg(each), '[]') from pg_db_role_setting, unnest(setconfig) as each
          where setrole = 0 and setdatabase = d.oid) as settings
   from pg_database d`;
-export const EXTENSIONS_SEEN = 'select extname as name, extversion as version from pg_extension';
+export const LIST_EXTENSIONS_SQL =
+  'select extname as name, extversion as version from pg_extension';
 
-export const DATABASE_OWNER = `
+export const DATABASE_OWNER_SQL = `
 select pg_get_userbyid(datdba) as owner from pg_database where datname = $1`;
 /** Terminates all other sessions in the database, including those of superusers. */
-export const END_SESSIONS = `
+export const TERMINATE_SESSIONS_SQL = `
 select pg_terminate_backend(pid)
   from pg_stat_activity where datname = $1 and pid <> pg_backend_pid()`;
 /**
@@ -267,7 +268,7 @@ const REPLICATION_FUNCTIONS = [
   'set_config(text, text, boolean)',
 ];
 /** Generates GRANT statements for the privileges that the replication role lacks. */
-export const MISSING_RIGHTS = `
+export const MISSING_REPLICATION_GRANTS_SQL = `
 select format('grant %s to ${REPLICATION_ROLE}', lacking) as statement from (
   select 'execute on function pg_catalog.' || name
     from unnest('{"${REPLICATION_FUNCTIONS.join('","')}"}'::text[]) as name
@@ -288,7 +289,7 @@ select format('grant %s to ${REPLICATION_ROLE}', lacking) as statement from (
  * Generates GRANT statements for the privileges that the endpoint role lacks. $1 is the database
  * used for password lookups.
  */
-export const MISSING_ENDPOINT_RIGHTS = `
+export const MISSING_ENDPOINT_GRANTS_SQL = `
 select format('grant pg_read_all_data to ${ENDPOINT_ROLE}') as statement
  where not pg_has_role('${ENDPOINT_ROLE}', 'pg_read_all_data', 'usage')
 union all
@@ -297,12 +298,12 @@ select format('grant connect on database %I to ${ENDPOINT_ROLE}', datname)
    and not has_database_privilege('${ENDPOINT_ROLE}', oid, 'connect')`;
 
 /** Lists the endpoint logins of retired keys. $1 contains the logins still in use. */
-export const OTHER_ENDPOINT_LOGINS = `
+export const OBSOLETE_ENDPOINT_LOGINS_SQL = `
 select rolname::text as name from pg_roles
  where starts_with(rolname, '${ENDPOINT_ROLE}_') and rolname <> all ($1::text[])`;
 
 /** The identity, version and size of this server, for a base backup. */
-export const BACKUP_FACTS = `
+export const BACKUP_SOURCE_INFO_SQL = `
 select
   (select system_identifier::text from pg_control_system()) as system_identifier,
   split_part(current_setting('server_version'), ' ', 1) as version,
@@ -312,17 +313,17 @@ select
  * Lists all databases except `template0`, which is the same everywhere. `lacking` gives the reason
  * if a database does not accept connections.
  */
-export const DATABASES = `
+export const DATABASES_TO_DUMP_SQL = `
 select oid::text as folder, datname as name,
   case when datconnlimit = -2 then 'left invalid by an interrupted DROP DATABASE'
        when not datallowconn then 'does not allow connections' end as lacking
   from pg_database where datname <> 'template0' order by oid`;
-export const IS_TEMPLATE = `
+export const IS_TEMPLATE_SQL = `
 select from pg_database where datname = $1 and datistemplate`;
-export const CONNECTION_LIMIT = `
+export const CONNECTION_LIMIT_SQL = `
 select datconnlimit as "limit" from pg_database where datname = current_database()`;
 /** Lists the non-superusers that own tables or sequences in this database. */
-export const OWNERS_OF_TABLES = `
+export const TABLE_OWNERS_SQL = `
 select distinct rolname as owner
   from pg_class join pg_roles on pg_roles.oid = relowner
  where relkind in ('r', 'S') and not rolsuper`;
@@ -330,7 +331,7 @@ select distinct rolname as owner
  * Lists the data entries of superuser-owned tables and sequences, as `pg_restore --list` prints
  * them.
  */
-export const SUPERUSERS_DATA = `
+export const SUPERUSER_DATA_ENTRIES_SQL = `
 select translate(
          concat_ws(' ', case relkind when 'S' then 'SEQUENCE SET' else 'TABLE DATA' end, nspname, relname, rolname),
          e'\\r\\n', '  ') as entry
@@ -339,41 +340,41 @@ select translate(
   join pg_namespace on pg_namespace.oid = relnamespace
  where relkind in ('r', 'S') and rolsuper and nspname not in ('pg_catalog', 'information_schema', 'pg_toast')`;
 /** Detects a partly dropped database, which can only be dropped (manual: "DROP DATABASE"). */
-export const IS_INVALID = `
+export const IS_INVALID_DATABASE_SQL = `
 select from pg_database where datname = $1 and datconnlimit = -2`;
 /**
  * Detects the read-only mode used when disk space for WAL runs out. It reads the configuration
  * files because pgswarm's sessions override the setting.
  */
-export const IS_READ_ONLY = `
+export const IS_READ_ONLY_SQL = `
 select from pg_file_settings
  where name = 'default_transaction_read_only' and setting = 'on' and applied`;
 /** Settings that must match to restore a dump elsewhere, mainly libraries and their parameters. */
-export const RESTORE_PARAMETERS = `
+export const RESTORE_PARAMETERS_SQL = `
 select name, current_setting(name) as value from pg_settings
  where name in ('shared_preload_libraries', 'max_locks_per_transaction')
     or name like '%.%' and source = 'configuration file'`;
-export const DATABASE_BYTES = `
+export const TOTAL_DATABASE_SIZE_SQL = `
 select coalesce(sum(pg_database_size(oid)), 0)::text as bytes from pg_database`;
 
 /** Quotes an arbitrary identifier (manual: "Identifiers and Key Words"). */
 export const quoteName = (name: string): string => `"${name.replaceAll('"', '""')}"`;
 
 /** Creates a temporary slot that retains WAL until the session ends. */
-export const HOLD_WAL = `
+export const CREATE_BACKUP_SLOT_SQL = `
 select pg_create_physical_replication_slot('pgswarm_backup_' || pg_backend_pid(), true, true)`;
-export const BEGIN_BACKUP = 'select pg_backup_start($1, true)';
+export const START_BACKUP_SQL = 'select pg_backup_start($1, true)';
 /** Checks that this session still holds its slot, and whether the server is now a standby. */
-export const BACKUP_GOES_ON = `
+export const BACKUP_SESSION_STATE_SQL = `
 select
   exists (
     select from pg_replication_slots where temporary and active_pid = pg_backend_pid()) as "isHeld",
   pg_is_in_recovery() as "isStandby"`;
 /** Does not wait for archiving, because the WAL is copied directly from this server. */
-export const END_BACKUP = `
+export const STOP_BACKUP_SQL = `
 select lsn::text, labelfile as label, spcmapfile as tablespaces from pg_backup_stop(false)`;
 /** The timeline on which a finished backup's WAL ends, or a descendant of that timeline. */
-export const TIMELINE = `
+export const BACKUP_END_TIMELINE_SQL = `
 select case when pg_is_in_recovery() then
     (select min_recovery_end_timeline from pg_control_recovery())
   else ('x' || substr(pg_walfile_name(pg_current_wal_flush_lsn()), 1, 8))::bit(32)::int

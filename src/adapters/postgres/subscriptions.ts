@@ -1,25 +1,25 @@
 /** Reconciles the spec's subscriptions on the primary and reports whether they are replicating. */
 import { createHash } from 'node:crypto';
 import { rm } from 'node:fs/promises';
-import { messageOf } from '../../core/errors';
+import { errorMessage } from '../../core/errors';
 import {
   dropStatements,
-  foreignProblem,
-  renderPublisher,
-  standstillOf,
-  subscriptionChange,
-  type PublisherSeen,
+  describeUnmanagedSubscription,
+  renderPublisherConninfo,
+  detectSubscriptionStall,
+  planSubscriptionChange,
+  type ObservedPublisher,
   type SubscriptionReport,
-  type SubscriptionSeen,
-  type SubscriptionWanted,
-  type TablesSeen,
-  undropped,
+  type ObservedSubscription,
+  type DesiredSubscription,
+  type SubscriberTableState,
+  describeDropFailure,
 } from '../../core/postgres/subscriptions';
 import { type SubscriptionSpec } from '../../core/spec/spec';
-import { ask } from './changes';
+import { queryRows } from './statement-runner';
 import { writeDurably } from './durable-files';
 import { LocalConnection, type LocalAddress } from './local-connection';
-import { askPublisher } from './publisher';
+import { queryPublisher } from './publisher';
 
 const SUBSCRIPTIONS = `
 select s.oid, subname as name, datname as database, array_to_json(subpublications) as publications,
@@ -68,7 +68,7 @@ select
  */
 const STATEMENT_TIMEOUT = "set statement_timeout = '50s'";
 
-export interface SubscriptionPlace {
+export interface SubscriberContext {
   readonly address: LocalAddress;
   readonly binDirectory: string;
   readonly majorVersion: number;
@@ -78,7 +78,7 @@ export interface SubscriptionPlace {
   readonly systemIdentifier: string;
 }
 
-export interface SubscriptionsWanted {
+export interface DesiredSubscriptions {
   readonly subscriptions: readonly SubscriptionSpec[];
   readonly isSynchronous: boolean;
   /** Returns the password in a Docker secret, or null if the secret is not mounted yet. */
@@ -87,36 +87,38 @@ export interface SubscriptionsWanted {
   readonly wordsOf: (subscription: string) => string | null;
 }
 
-export interface SubscriptionFound extends SubscriptionReport {
+export interface SubscriptionCheckResult extends SubscriptionReport {
   /** The problem may be transient and only counts if it persists. */
   readonly mayPass: boolean;
 }
 
 export interface SubscriptionsOutcome {
-  readonly subscriptions: readonly SubscriptionFound[];
+  readonly subscriptions: readonly SubscriptionCheckResult[];
   /** Failures to drop subscriptions that were removed from the spec. */
   readonly problems: readonly string[];
   readonly done: readonly string[];
 }
 
 export async function ensureSubscriptions(
-  place: SubscriptionPlace,
-  wanted: SubscriptionsWanted,
+  place: SubscriberContext,
+  wanted: DesiredSubscriptions,
 ): Promise<SubscriptionsOutcome> {
   const connection = new LocalConnection(place.address);
   const done: string[] = [];
   try {
-    await keepPasswords(place, wanted);
-    const present = await ask<SubscriptionSeen>(connection, SUBSCRIPTIONS);
-    const subscriptions: SubscriptionFound[] = [];
+    await writeSubscriptionPassfiles(place, wanted);
+    const present = await queryRows<ObservedSubscription>(connection, SUBSCRIPTIONS);
+    const subscriptions: SubscriptionCheckResult[] = [];
     for (const spec of wanted.subscriptions) {
-      const seen = present.find((each) => isNamed(each, spec));
-      subscriptions.push(reportOf(spec, seen, await follow(place, wanted, { spec, seen, done })));
+      const seen = present.find((each) => isSameSubscription(each, spec));
+      subscriptions.push(
+        buildReport(spec, seen, await reconcileSubscription(place, wanted, { spec, seen, done })),
+      );
     }
     const problems: string[] = [];
     for (const seen of present) {
-      const isOurs = seen.slot === slotOf(place, seen);
-      if (!isOurs || wanted.subscriptions.some((spec) => isNamed(seen, spec))) continue;
+      const isOurs = seen.slot === subscriptionSlotName(place, seen);
+      if (!isOurs || wanted.subscriptions.some((spec) => isSameSubscription(seen, spec))) continue;
       const problem = await drop(place, seen, done);
       if (problem !== null) problems.push(problem);
     }
@@ -126,9 +128,9 @@ export async function ensureSubscriptions(
   }
 }
 
-type Named = Pick<SubscriptionSpec, 'name' | 'database'>;
+type SubscriptionId = Pick<SubscriptionSpec, 'name' | 'database'>;
 
-const isNamed = (one: Named, other: Named): boolean =>
+const isSameSubscription = (one: SubscriptionId, other: SubscriptionId): boolean =>
   one.name === other.name && one.database === other.database;
 
 const SLOT_WORDS_MAX = 40;
@@ -139,9 +141,9 @@ const SLOT_DIGITS = 12;
  * from the slots of a different cluster with the same name, or of one restored from this cluster's
  * data.
  */
-export function slotOf(
-  { cluster, systemIdentifier }: Pick<SubscriptionPlace, 'cluster' | 'systemIdentifier'>,
-  { database, name }: Named,
+export function subscriptionSlotName(
+  { cluster, systemIdentifier }: Pick<SubscriberContext, 'cluster' | 'systemIdentifier'>,
+  { database, name }: SubscriptionId,
 ): string {
   const words = `${cluster}_${name}`.toLowerCase().replaceAll(/[^a-z0-9]+/g, '_');
   const digest = createHash('sha256')
@@ -155,36 +157,39 @@ export function slotOf(
  * immediately after a promotion. A subscription removed from the spec keeps its file until it is
  * dropped.
  */
-export async function keepPasswords(
-  place: Pick<SubscriptionPlace, 'passfile' | 'cluster' | 'systemIdentifier'>,
-  { subscriptions, passwordOf }: Pick<SubscriptionsWanted, 'subscriptions' | 'passwordOf'>,
+export async function writeSubscriptionPassfiles(
+  place: Pick<SubscriberContext, 'passfile' | 'cluster' | 'systemIdentifier'>,
+  { subscriptions, passwordOf }: Pick<DesiredSubscriptions, 'subscriptions' | 'passwordOf'>,
 ): Promise<void> {
   for (const spec of subscriptions) {
     const password = passwordOf(spec.from.passwordSecret);
     if (password === null) continue;
-    await writeDurably(passfileOf(place, slotOf(place, spec)), passwordLine(password));
+    await writeDurably(
+      passfilePath(place, subscriptionSlotName(place, spec)),
+      passwordLine(password),
+    );
   }
 }
 
-const passfileOf = ({ passfile }: Pick<SubscriptionPlace, 'passfile'>, slot: string): string =>
+const passfilePath = ({ passfile }: Pick<SubscriberContext, 'passfile'>, slot: string): string =>
   `${passfile}.${slot}`;
 
 /** Formats a password file entry (manual: "The Password File"). */
 const passwordLine = (password: string): string =>
   `*:*:*:*:${password.replaceAll(/[\\:]/g, '\\$&')}\n`;
 
-interface Followed {
+interface ReconcileResult {
   readonly problem: string | null;
   readonly mayPass?: boolean;
-  readonly tables?: TablesSeen;
+  readonly tables?: SubscriberTableState;
   readonly lagBytes?: number | null;
 }
 
-function reportOf(
+function buildReport(
   { name, database }: SubscriptionSpec,
-  seen: SubscriptionSeen | undefined,
-  { problem, mayPass = false, tables, lagBytes = null }: Followed,
-): SubscriptionFound {
+  seen: ObservedSubscription | undefined,
+  { problem, mayPass = false, tables, lagBytes = null }: ReconcileResult,
+): SubscriptionCheckResult {
   const followed = tables?.followed ?? [];
   return {
     name,
@@ -200,60 +205,65 @@ function reportOf(
   };
 }
 
-interface Pair {
+interface ReconcileInput {
   readonly spec: SubscriptionSpec;
-  readonly seen: SubscriptionSeen | undefined;
+  readonly seen: ObservedSubscription | undefined;
   /** Successful statements are appended to this list. */
   readonly done: string[];
 }
 
 /** Reconciles one subscription and checks that it is replicating. */
-async function follow(
-  place: SubscriptionPlace,
-  { isSynchronous, passwordOf, wordsOf }: SubscriptionsWanted,
-  { spec, seen, done }: Pair,
-): Promise<Followed> {
+async function reconcileSubscription(
+  place: SubscriberContext,
+  { isSynchronous, passwordOf, wordsOf }: DesiredSubscriptions,
+  { spec, seen, done }: ReconcileInput,
+): Promise<ReconcileResult> {
   const { name, database, publications, from } = spec;
-  const slot = slotOf(place, spec);
-  const foreign = foreignProblem({ slot }, seen);
+  const slot = subscriptionSlotName(place, spec);
+  const foreign = describeUnmanagedSubscription({ slot }, seen);
   if (foreign !== null) return { problem: foreign };
   if (passwordOf(from.passwordSecret) === null) {
     return {
       problem: `the Docker secret ${from.passwordSecret} is not mounted in the container yet`,
     };
   }
-  const passfile = passfileOf(place, slot);
-  const connection = renderPublisher(from, { ...place, passfile, slot });
+  const passfile = passfilePath(place, slot);
+  const connection = renderPublisherConninfo(from, { ...place, passfile, slot });
   const wanted = { name, database, publications, slot, connection, isSynchronous };
   try {
-    const publisher = await askPublisher(wanted, place.binDirectory);
-    return await correct(place, wanted, { seen, done, publisher, words: wordsOf(name) });
+    const publisher = await queryPublisher(wanted, place.binDirectory);
+    return await applySubscriptionChange(place, wanted, {
+      seen,
+      done,
+      publisher,
+      words: wordsOf(name),
+    });
   } catch (error) {
     // An unavailable publisher has no changes to apply and may return shortly.
-    return { problem: messageOf(error), mayPass: seen !== undefined };
+    return { problem: errorMessage(error), mayPass: seen !== undefined };
   }
 }
 
-async function correct(
-  { address, majorVersion }: SubscriptionPlace,
-  wanted: SubscriptionWanted,
+async function applySubscriptionChange(
+  { address, majorVersion }: SubscriberContext,
+  wanted: DesiredSubscription,
   {
     seen,
     done,
     publisher,
     words,
-  }: Omit<Pair, 'spec'> & {
-    readonly publisher: PublisherSeen;
+  }: Omit<ReconcileInput, 'spec'> & {
+    readonly publisher: ObservedPublisher;
     readonly words: string | null;
   },
-): Promise<Followed> {
+): Promise<ReconcileResult> {
   const connection = new LocalConnection({ ...address, database: wanted.database });
   try {
     const values = [wanted.name, JSON.stringify(publisher.tables)];
-    const [tables = NO_TABLES] = await ask<TablesSeen>(connection, TABLES, values);
-    const change = subscriptionChange(wanted, seen, { publisher, tables, majorVersion });
-    await make(connection, change.statements, done);
-    const trouble = seen === undefined ? null : standstillOf(seen, { publisher, words });
+    const [tables = NO_TABLES] = await queryRows<SubscriberTableState>(connection, TABLES, values);
+    const change = planSubscriptionChange(wanted, seen, { publisher, tables, majorVersion });
+    await runStatements(connection, change.statements, done);
+    const trouble = seen === undefined ? null : detectSubscriptionStall(seen, { publisher, words });
     const lag = publisher.slot === null ? {} : { lagBytes: publisher.slot.lagBytes };
     return { ...(trouble ?? { problem: change.problem }), tables, ...lag };
   } finally {
@@ -261,7 +271,7 @@ async function correct(
   }
 }
 
-const NO_TABLES: TablesSeen = {
+const NO_TABLES: SubscriberTableState = {
   missing: [],
   filled: [],
   followed: [],
@@ -270,14 +280,14 @@ const NO_TABLES: TablesSeen = {
 };
 
 /** Runs the statements in order, and throws at the first failure. */
-async function make(
+async function runStatements(
   connection: LocalConnection,
   statements: readonly string[],
   done: string[],
 ): Promise<void> {
-  if (statements.length > 0) await ask(connection, STATEMENT_TIMEOUT);
+  if (statements.length > 0) await queryRows(connection, STATEMENT_TIMEOUT);
   for (const statement of statements) {
-    await ask(connection, statement);
+    await queryRows(connection, statement);
     done.push(statement);
   }
 }
@@ -287,23 +297,23 @@ async function make(
  * retaining WAL there. Returns null on success, or a message telling the user what to do.
  */
 async function drop(
-  place: SubscriptionPlace,
-  seen: SubscriptionSeen,
+  place: SubscriberContext,
+  seen: ObservedSubscription,
   done: string[],
 ): Promise<string | null> {
   const { name, database, publications, connection: conninfo } = seen;
   const slot = seen.slot ?? '';
   const connection = new LocalConnection({ ...place.address, database });
   try {
-    const publisher = await askPublisher(
+    const publisher = await queryPublisher(
       { connection: conninfo, publications, slot },
       place.binDirectory,
     );
-    await make(connection, dropStatements(seen, publisher), done);
-    await rm(passfileOf(place, slot), { force: true });
+    await runStatements(connection, dropStatements(seen, publisher), done);
+    await rm(passfilePath(place, slot), { force: true });
     return null;
   } catch (error) {
-    return undropped({ name, database, slot }, messageOf(error));
+    return describeDropFailure({ name, database, slot }, errorMessage(error));
   } finally {
     connection.close();
   }

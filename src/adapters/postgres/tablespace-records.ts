@@ -10,7 +10,7 @@
 import { type Tablespace } from './tablespaces';
 
 /** The result of scanning one segment. */
-export interface Scanned {
+export interface TablespaceScanResult {
   readonly tablespaces: readonly Tablespace[];
   /** The start of a small record that continues in the next segment, or null. */
   readonly unfinished: Buffer | null;
@@ -38,14 +38,17 @@ interface Piece {
  * Modifies a segment in place. `before` is the `unfinished` result of the previous segment. Throws
  * if a CREATE TABLESPACE record spans both, because its first part may already have been read.
  */
-export function forgetLocations(segment: Buffer, before: Buffer | null): Scanned {
+export function stripTablespaceLocations(
+  segment: Buffer,
+  before: Buffer | null,
+): TablespaceScanResult {
   const tablespaces: Tablespace[] = [];
   const magic = segment.readUInt16LE(0);
   if (magic === 0) return { tablespaces, unfinished: null };
   const pageBytes = segment.readUInt32LE(PAGE_HEADER.pageBytesAt);
   const { position: first, left } = headerAt(segment, 0);
   const rest = collect(segment, { at: first, left, pageBytes });
-  if (before !== null && left > 0) refuseCreate(joined(segment, rest.pieces, before));
+  if (before !== null && left > 0) refuseCreate(joinPieces(segment, rest.pieces, before));
   for (let at = aligned(rest.end); at < segment.length;) {
     if (at % pageBytes === 0) {
       if (segment.readUInt16LE(at) !== magic) break;
@@ -56,12 +59,12 @@ export function forgetLocations(segment: Buffer, before: Buffer | null): Scanned
     const { pieces, end, state } = collect(segment, { at, left: bytes, pageBytes });
     const isSmall = bytes <= SMALL_BYTES;
     if (state === 'goes on') {
-      return { tablespaces, unfinished: isSmall ? Buffer.from(joined(segment, pieces)) : null };
+      return { tablespaces, unfinished: isSmall ? Buffer.from(joinPieces(segment, pieces)) : null };
     }
     if (state === 'whole' && isSmall) {
-      const record = joined(segment, pieces);
-      if (isOf(record, SWITCH)) break;
-      tablespaces.push(...forgetLocation(segment, pieces, record));
+      const record = joinPieces(segment, pieces);
+      if (hasRecordType(record, SWITCH)) break;
+      tablespaces.push(...stripLocation(segment, pieces, record));
     }
     at = aligned(end);
   }
@@ -70,21 +73,21 @@ export function forgetLocations(segment: Buffer, before: Buffer | null): Scanned
 
 function refuseCreate(record: Buffer): void {
   if (!isCreate(record)) return;
-  const places = emptied(record).map(({ location }) => location);
+  const places = clearLocation(record).map(({ location }) => location);
   throw new Error(
     `the CREATE TABLESPACE record for ${places.join()} spans two WAL segments, ` +
       'so it cannot be replayed safely on the same node as the original server',
   );
 }
 
-function forgetLocation(
+function stripLocation(
   segment: Buffer,
   pieces: readonly Piece[],
   record: Buffer,
 ): readonly Tablespace[] {
   if (!isCreate(record)) return [];
-  const found = emptied(record);
-  putBack(segment, pieces, record);
+  const found = clearLocation(record);
+  writeRecord(segment, pieces, record);
   return found;
 }
 
@@ -98,7 +101,7 @@ function headerAt(segment: Buffer, at: number): { position: number; left: number
   };
 }
 
-interface Collected {
+interface RecordExtent {
   readonly pieces: readonly Piece[];
   readonly end: number;
   /**
@@ -112,7 +115,7 @@ interface Collected {
 function collect(
   segment: Buffer,
   { at, left, pageBytes }: { at: number; left: number; pageBytes: number },
-): Collected {
+): RecordExtent {
   const pieces: Piece[] = [];
   for (let [position, wanted] = [at, left]; ;) {
     const bytes = Math.min(wanted, pageBytes - (position % pageBytes));
@@ -128,14 +131,14 @@ function collect(
 }
 
 /** Returns a record as one buffer, without copying in the common case of a single piece. */
-function joined(segment: Buffer, pieces: readonly Piece[], before?: Buffer): Buffer {
+function joinPieces(segment: Buffer, pieces: readonly Piece[], before?: Buffer): Buffer {
   const parts = pieces.map(({ at, bytes }) => segment.subarray(at, at + bytes));
   const [only] = parts;
   if (before === undefined && parts.length === 1 && only !== undefined) return only;
   return Buffer.concat([...(before === undefined ? [] : [before]), ...parts]);
 }
 
-function putBack(segment: Buffer, pieces: readonly Piece[], record: Buffer): void {
+function writeRecord(segment: Buffer, pieces: readonly Piece[], record: Buffer): void {
   let from = 0;
   for (const { at, bytes } of pieces) {
     record.copy(segment, at, from, from + bytes);
@@ -143,17 +146,18 @@ function putBack(segment: Buffer, pieces: readonly Piece[], record: Buffer): voi
   }
 }
 
-const isOf = (record: Buffer, { manager, info }: typeof CREATE): boolean =>
+const hasRecordType = (record: Buffer, { manager, info }: typeof CREATE): boolean =>
   record[RECORD.managerAt] === manager && ((record[RECORD.infoAt] ?? 0) & INFO_MASK) === info;
 
 /** Ignores records with an invalid checksum, since replay stops at them. */
 const isCreate = (record: Buffer): boolean =>
-  isOf(record, CREATE) && record.readUInt32LE(RECORD.checksumAt) === checksumOf(record);
+  hasRecordType(record, CREATE) &&
+  record.readUInt32LE(RECORD.checksumAt) === computeChecksum(record);
 
 /**
  * Clears the record's location in place, updates its checksum, and returns the original location.
  */
-function emptied(record: Buffer): readonly Tablespace[] {
+function clearLocation(record: Buffer): readonly Tablespace[] {
   let at = RECORD.bytes;
   if (record[at] === BLOCK.origin) at += 3;
   if (record[at] === BLOCK.transaction) at += 5;
@@ -164,7 +168,7 @@ function emptied(record: Buffer): readonly Tablespace[] {
   const path = record.subarray(at + 4);
   const location = path.toString('utf8', 0, Math.max(path.indexOf(0), 0));
   path.fill(0);
-  record.writeUInt32LE(checksumOf(record), RECORD.checksumAt);
+  record.writeUInt32LE(computeChecksum(record), RECORD.checksumAt);
   return location === '' ? [] : [{ oid, location }];
 }
 
@@ -182,7 +186,7 @@ const TABLE = Uint32Array.from({ length: 256 }, (_, byte) => {
  * Computes the CRC over the data, then over the header up to the checksum field (xloginsert.c,
  * `XLogRecordAssemble`).
  */
-function checksumOf(record: Buffer): number {
+function computeChecksum(record: Buffer): number {
   let value = 0xffffffff;
   for (const part of [record.subarray(RECORD.bytes), record.subarray(0, RECORD.checksumAt)]) {
     for (const byte of part) value = (value >>> 8) ^ (TABLE[(value ^ byte) & 0xff] ?? 0);

@@ -10,14 +10,14 @@
  */
 import { lstat, mkdir, readdir, readlink, rename, rm, rmdir, symlink } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
-import { ifMissing } from '../files/missing';
+import { fallbackIfMissing } from '../files/missing';
 import { readText, syncDirectory, writeDurably } from './durable-files';
-import { messageOf, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 
 const LINKS = 'pg_tblspc';
 /** Records the original locations of the tablespaces stored inside a data directory. */
-export const PLACES_FILE = 'pgswarm-tablespaces.json';
-export const MAP_FILE = 'tablespace_map';
+export const TABLESPACE_LOCATIONS_FILE = 'pgswarm-tablespaces.json';
+export const TABLESPACE_MAP_FILE = 'tablespace_map';
 /** Staging directory inside a data directory that is being cloned. */
 const INCOMING = 'pgswarm-tablespaces';
 /** The version-specific subdirectory that PostgreSQL creates in a tablespace location. */
@@ -36,7 +36,7 @@ export const isTablespaceFolder = (name: string): boolean => FILES.test(name);
 /** Lists the tablespaces stored outside the data directory. */
 export async function linkedTablespaces(dataDirectory: string): Promise<readonly Tablespace[]> {
   const folder = join(dataDirectory, LINKS);
-  const entries = await readdir(folder, { withFileTypes: true }).catch(ifMissing([]));
+  const entries = await readdir(folder, { withFileTypes: true }).catch(fallbackIfMissing([]));
   const links = entries.filter((entry) => entry.isSymbolicLink() && /^\d+$/.test(entry.name));
   return await Promise.all(
     links.map(async ({ name }) => ({ oid: name, location: await readlink(join(folder, name)) })),
@@ -48,34 +48,34 @@ export const isInVolume = (volume: string, location: string): boolean =>
   location.startsWith(volume + sep);
 
 /** Moves the tablespaces into the data directory. Call this before renaming `pgdata`. */
-export async function gatherTablespaces(dataDirectory: string): Promise<void> {
+export async function moveTablespacesIntoDataDirectory(dataDirectory: string): Promise<void> {
   const volume = dirname(dataDirectory);
   const linked = (await linkedTablespaces(dataDirectory)).filter(({ location }) =>
     isInVolume(volume, location),
   );
-  const known = await readPlaces(dataDirectory);
+  const known = await readTablespaceLocations(dataDirectory);
   const places = [
     ...known.filter(({ oid }) => linked.every((each) => each.oid !== oid)),
     ...linked,
   ];
   if (places.length === 0) return;
-  await notePlaces(dataDirectory, places);
-  for (const { oid, location } of places) await takeIn(dataDirectory, oid, location);
+  await writeTablespaceLocations(dataDirectory, places);
+  for (const { oid, location } of places) await moveIn(dataDirectory, oid, location);
   await syncDirectory(join(dataDirectory, LINKS));
 }
 
 /**
  * Moves the tablespaces to their recorded locations. Call this after a directory becomes `pgdata`.
  */
-export async function placeTablespaces(dataDirectory: string): Promise<void> {
-  const places = await readPlaces(dataDirectory);
+export async function moveTablespacesToLocations(dataDirectory: string): Promise<void> {
+  const places = await readTablespaceLocations(dataDirectory);
   if (places.length === 0) return;
   const volume = dirname(dataDirectory);
   for (const place of places) {
-    if (isInVolume(volume, place.location)) await putOut(dataDirectory, place);
+    if (isInVolume(volume, place.location)) await moveOut(dataDirectory, place);
   }
   await syncDirectory(join(dataDirectory, LINKS));
-  await rm(join(dataDirectory, PLACES_FILE));
+  await rm(join(dataDirectory, TABLESPACE_LOCATIONS_FILE));
   await syncDirectory(dataDirectory);
 }
 
@@ -102,11 +102,11 @@ export function mapTablespaces(
         return location === undefined ? [] : [{ oid, from, location }];
       });
       if (places.length === 0) return;
-      await notePlaces(
+      await writeTablespaceLocations(
         dataDirectory,
         places.map(({ oid, location }) => ({ oid, location })),
       );
-      for (const { oid, from } of places) await takeIn(dataDirectory, oid, from);
+      for (const { oid, from } of places) await moveIn(dataDirectory, oid, from);
       await rm(incoming, { recursive: true, force: true });
       await syncDirectory(join(dataDirectory, LINKS));
     },
@@ -121,7 +121,7 @@ const escaped = (path: string): string => path.replaceAll('=', '\\=');
  * directory is missing. Returns the missing locations outside the data volume, which pgswarm does
  * not create.
  */
-export async function provideLocations(
+export async function createTablespaceDirectories(
   dataDirectory: string,
   locations: readonly string[],
 ): Promise<readonly string[]> {
@@ -129,28 +129,31 @@ export async function provideLocations(
   const missing: string[] = [];
   for (const location of locations) {
     if (isInVolume(volume, location)) await mkdir(location, { recursive: true, mode: 0o700 });
-    else if ((await kindOf(location)) === null) missing.push(location);
+    else if ((await entryKind(location)) === null) missing.push(location);
   }
   return missing;
 }
 
 /** Records the original locations of the tablespaces inside a data directory. */
-export async function notePlaces(
+export async function writeTablespaceLocations(
   dataDirectory: string,
   places: readonly Tablespace[],
 ): Promise<void> {
-  await writeDurably(join(dataDirectory, PLACES_FILE), `${JSON.stringify(places, null, 2)}\n`);
+  await writeDurably(
+    join(dataDirectory, TABLESPACE_LOCATIONS_FILE),
+    `${JSON.stringify(places, null, 2)}\n`,
+  );
 }
 
 /**
  * Replaces a backup's `tablespace_map` with pgswarm's locations file. PostgreSQL would otherwise
  * link to the original server's files.
  */
-export async function adoptMap(dataDirectory: string): Promise<void> {
-  const path = join(dataDirectory, MAP_FILE);
+export async function convertTablespaceMap(dataDirectory: string): Promise<void> {
+  const path = join(dataDirectory, TABLESPACE_MAP_FILE);
   const text = await readText(path);
   if (text === null) return;
-  await noteMap(dataDirectory, text);
+  await importTablespaceMap(dataDirectory, text);
   await rm(path);
 }
 
@@ -158,41 +161,44 @@ export async function adoptMap(dataDirectory: string): Promise<void> {
  * Writes the locations file from the text of a `tablespace_map`, where each line has an OID, a
  * space and a location (xlogbackup.c).
  */
-export async function noteMap(dataDirectory: string, text: string): Promise<void> {
+export async function importTablespaceMap(dataDirectory: string, text: string): Promise<void> {
   const places = [...text.matchAll(/^(\d+) ((?:\\[^]|[^\\\n])+)$/gm)].flatMap(
     ([, oid = '', location = '']) =>
       location.startsWith('/') ? [{ oid, location: location.replaceAll(/\\([^])/g, '$1') }] : [],
   );
-  if (places.length > 0) await notePlaces(dataDirectory, places);
+  if (places.length > 0) await writeTablespaceLocations(dataDirectory, places);
 }
 
 /** Adds entries to the locations file, replacing any with the same OID. */
-export async function addPlaces(
+export async function addTablespaceLocations(
   dataDirectory: string,
   places: readonly Tablespace[],
 ): Promise<void> {
-  const others = (await readPlaces(dataDirectory)).filter(({ oid }) =>
+  const others = (await readTablespaceLocations(dataDirectory)).filter(({ oid }) =>
     places.every((place) => place.oid !== oid),
   );
-  await notePlaces(dataDirectory, [...others, ...places]);
+  await writeTablespaceLocations(dataDirectory, [...others, ...places]);
 }
 
-async function readPlaces(dataDirectory: string): Promise<readonly Tablespace[]> {
-  const text = await readText(join(dataDirectory, PLACES_FILE));
+async function readTablespaceLocations(dataDirectory: string): Promise<readonly Tablespace[]> {
+  const text = await readText(join(dataDirectory, TABLESPACE_LOCATIONS_FILE));
   return text === null ? [] : (JSON.parse(text) as readonly Tablespace[]);
 }
 
 /** Paths of a `pg_tblspc` entry (a symlink or a directory) and of its temporary replacements. */
-const namesOf = (dataDirectory: string, oid: string): Record<'own' | 'files' | 'link', string> => {
+const entryPaths = (
+  dataDirectory: string,
+  oid: string,
+): Record<'own' | 'files' | 'link', string> => {
   const own = join(dataDirectory, LINKS, oid);
   return { own, files: `${own}.files`, link: `${own}.link` };
 };
 
-async function takeIn(dataDirectory: string, oid: string, from: string): Promise<void> {
-  const { own, files, link } = namesOf(dataDirectory, oid);
-  const kind = await kindOf(own);
-  const isHalfOut = (await kindOf(link)) !== null;
-  const isHalfIn = (await kindOf(files)) !== null;
+async function moveIn(dataDirectory: string, oid: string, from: string): Promise<void> {
+  const { own, files, link } = entryPaths(dataDirectory, oid);
+  const kind = await entryKind(own);
+  const isHalfOut = (await entryKind(link)) !== null;
+  const isHalfIn = (await entryKind(files)) !== null;
   if (!isHalfOut && !isHalfIn && kind !== 'link') return;
   await mkdir(files, { recursive: true, mode: 0o700 });
   await moveFiles(from, files);
@@ -205,11 +211,11 @@ async function takeIn(dataDirectory: string, oid: string, from: string): Promise
   await rename(files, own);
 }
 
-async function putOut(dataDirectory: string, { oid, location }: Tablespace): Promise<void> {
-  const { own, files, link } = namesOf(dataDirectory, oid);
-  const kind = await kindOf(own);
-  const isHalfIn = (await kindOf(files)) !== null;
-  const isHalfOut = (await kindOf(link)) !== null;
+async function moveOut(dataDirectory: string, { oid, location }: Tablespace): Promise<void> {
+  const { own, files, link } = entryPaths(dataDirectory, oid);
+  const kind = await entryKind(own);
+  const isHalfIn = (await entryKind(files)) !== null;
+  const isHalfOut = (await entryKind(link)) !== null;
   // The tablespace was dropped or is already at its location.
   if (!isHalfIn && !isHalfOut && kind !== 'directory') return;
   if (!isHalfOut && kind !== 'link') await symlink(location, link);
@@ -226,15 +232,15 @@ async function putOut(dataDirectory: string, { oid, location }: Tablespace): Pro
  * than deleted.
  */
 async function moveFiles(from: string, to: string): Promise<void> {
-  const names = (await readdir(from).catch(ifMissing([]))).filter(isTablespaceFolder);
+  const names = (await readdir(from).catch(fallbackIfMissing([]))).filter(isTablespaceFolder);
   for (const name of names) {
     const target = join(to, name);
-    if ((await kindOf(target)) !== null) {
+    if ((await entryKind(target)) !== null) {
       await rm(`${target}${SET_ASIDE}`, { recursive: true, force: true });
       await rename(target, `${target}${SET_ASIDE}`);
     }
     await rename(join(from, name), target).catch((error: unknown) => {
-      const message = `could not move the tablespace files from ${join(from, name)} to ${to}: ${messageOf(error)}`;
+      const message = `could not move the tablespace files from ${join(from, name)} to ${to}: ${errorMessage(error)}`;
       throw new OperatingError('refused', 'TablespaceStuck', message, error);
     });
   }
@@ -243,8 +249,8 @@ async function moveFiles(from: string, to: string): Promise<void> {
   await syncDirectory(from);
 }
 
-async function kindOf(path: string): Promise<'link' | 'directory' | null> {
-  const found = await lstat(path).catch(ifMissing(null));
+async function entryKind(path: string): Promise<'link' | 'directory' | null> {
+  const found = await lstat(path).catch(fallbackIfMissing(null));
   if (found === null) return null;
   return found.isSymbolicLink() ? 'link' : 'directory';
 }
@@ -253,7 +259,7 @@ async function kindOf(path: string): Promise<'link' | 'directory' | null> {
  * Throws if a tablespace is outside the data volume. It cannot move with the data directory, so a
  * copy would either lack it or share it with the original.
  */
-export async function refuseForeignTablespaces(
+export async function rejectExternalTablespaces(
   dataDirectory: string,
   attempted: string,
 ): Promise<void> {

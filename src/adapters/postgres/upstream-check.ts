@@ -5,17 +5,21 @@ import { OperatingError } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { REPLICATION_ROLE } from '../../core/names';
 import { type Upstream } from '../../core/protocol';
-import { COLUMN_TYPES } from './column-types';
-import { CLONE_APPLICATION_NAME, SWITCH_WAL, type SwitchRow } from './sql';
-import { historyFile, parseTimelineHistory, type Lineage } from '../../core/replication/timelines';
-import { enter, type Entrance } from './session';
+import { COLUMN_TYPE_PARSERS } from './column-types';
+import { CLONE_APPLICATION_NAME, SWITCH_WAL_SQL, type WalSwitchRow } from './sql';
 import {
-  CHECKPOINT_TIMELINE,
-  HAS_SEGMENT,
-  READ_WAL,
-  TABLESPACE_LOCATIONS,
+  historyFile,
+  parseTimelineHistory,
+  type TimelineLineage,
+} from '../../core/replication/timelines';
+import { connectWithFallback, type SessionTarget } from './session';
+import {
+  CHECKPOINT_TIMELINE_SQL,
+  HAS_SEGMENT_SQL,
+  READ_WAL_SQL,
+  TABLESPACE_LOCATIONS_SQL,
   UPSTREAM_APPLICATION_NAME,
-  UPSTREAM_SIZE,
+  UPSTREAM_SIZE_SQL,
 } from './upstream-sql';
 
 const TIMEOUT_MS = 5000;
@@ -34,7 +38,7 @@ const INVALID_PASSWORD = '28P01';
 const ROLES_MAX_MS = 5000;
 const ROLES_POLL_MS = 100;
 
-export interface UpstreamSeen extends Lineage {
+export interface UpstreamTimelineInfo extends TimelineLineage {
   /** The upstream's WAL flush LSN. */
   readonly lsn: Lsn;
 }
@@ -63,7 +67,7 @@ export async function prepareUpstream(upstream: Upstream, password: string): Pro
 }
 
 async function reserveSlot(upstream: Upstream, password: string): Promise<void> {
-  await connected(forReplication(upstream, password), async (client) => {
+  await withConnection(replicationConfig(upstream, password), async (client) => {
     await identify(client, upstream);
     if (upstream.slot === null) return;
     await client
@@ -78,10 +82,13 @@ async function reserveSlot(upstream: Upstream, password: string): Promise<void> 
  * Returns the upstream's timeline history and LSN, which takes a few milliseconds. Throws if the
  * upstream is still a standby, because its timeline switch point is unknown until it is promoted.
  */
-export async function lookAtUpstream(upstream: Upstream, password: string): Promise<UpstreamSeen> {
-  return await connected(forReplication(upstream, password), async (client) => {
+export async function inspectUpstream(
+  upstream: Upstream,
+  password: string,
+): Promise<UpstreamTimelineInfo> {
+  return await withConnection(replicationConfig(upstream, password), async (client) => {
     const { timeline, lsn } = await identify(client, upstream);
-    if (await isStandby(client)) throw notPrimary(upstream);
+    if (await isStandby(client)) throw notPrimaryError(upstream);
     if (timeline === 1) return { timeline, lsn, history: [] };
     const { rows } = await client.query<{ content: string }>(`TIMELINE_HISTORY ${timeline}`);
     return { timeline, lsn, history: parseTimelineHistory(rows[0]?.content ?? '') };
@@ -92,13 +99,13 @@ export async function lookAtUpstream(upstream: Upstream, password: string): Prom
  * Returns the primary's timeline history file, or null on timeline 1. Waits briefly for a promotion
  * in progress.
  */
-export async function historyOfUpstream(
+export async function fetchUpstreamHistoryFile(
   upstream: Upstream,
   password: string,
 ): Promise<{ readonly file: string; readonly text: string } | null> {
-  return await connected(forReplication(upstream, password), async (client) => {
+  return await withConnection(replicationConfig(upstream, password), async (client) => {
     for (const giveUpAtMs = performance.now() + PROMOTED_MAX_MS; await isStandby(client);) {
-      if (performance.now() > giveUpAtMs) throw notPrimary(upstream);
+      if (performance.now() > giveUpAtMs) throw notPrimaryError(upstream);
       await sleep(PROMOTED_POLL_MS);
     }
     const { timeline } = await identify(client, upstream);
@@ -109,39 +116,47 @@ export async function historyOfUpstream(
 }
 
 /** Returns the upstream database that the replication role can use, for example for pg_rewind. */
-export async function openDatabase(upstream: Upstream, password: string): Promise<string> {
-  return await connected(inDatabase(upstream, password), async (client) => {
+export async function findConnectableDatabase(
+  upstream: Upstream,
+  password: string,
+): Promise<string> {
+  return await withConnection(databaseConfig(upstream, password), async (client) => {
     return await Promise.resolve(client.database ?? '');
   });
 }
 
 /** Bytes in the upstream's databases and in its WAL. */
-export async function sizeOfUpstream(upstream: Upstream, password: string): Promise<UpstreamSize> {
-  return await connected(inDatabase(upstream, password), async (client) => {
-    const { rows } = await client.query<{ data_bytes: string; wal_bytes: string }>(UPSTREAM_SIZE);
+export async function queryUpstreamSize(
+  upstream: Upstream,
+  password: string,
+): Promise<UpstreamSize> {
+  return await withConnection(databaseConfig(upstream, password), async (client) => {
+    const { rows } = await client.query<{ data_bytes: string; wal_bytes: string }>(
+      UPSTREAM_SIZE_SQL,
+    );
     return { dataBytes: Number(rows[0]?.data_bytes), walBytes: Number(rows[0]?.wal_bytes) };
   });
 }
 
 /** Returns the upstream's tablespace locations. */
-export async function tablespacesOfUpstream(
+export async function listUpstreamTablespaces(
   upstream: Upstream,
   password: string,
 ): Promise<readonly string[]> {
-  return await connected(inDatabase(upstream, password), async (client) => {
-    const { rows } = await client.query<{ location: string }>(TABLESPACE_LOCATIONS);
+  return await withConnection(databaseConfig(upstream, password), async (client) => {
+    const { rows } = await client.query<{ location: string }>(TABLESPACE_LOCATIONS_SQL);
     return rows.map(({ location }) => location);
   });
 }
 
 /** Whether the upstream has the WAL segment, on the given timeline or a later one. */
-export async function hasSegment(
+export async function upstreamHasSegment(
   upstream: Upstream,
   password: string,
   segment: string,
 ): Promise<boolean> {
-  return await connected(inDatabase(upstream, password), async (client) => {
-    const { rows } = await client.query<{ found: boolean }>(HAS_SEGMENT, [segment]);
+  return await withConnection(databaseConfig(upstream, password), async (client) => {
+    const { rows } = await client.query<{ found: boolean }>(HAS_SEGMENT_SQL, [segment]);
     return rows[0]?.found === true;
   });
 }
@@ -163,13 +178,13 @@ export async function readUpstreamWal(
   password: string,
   { segment, offset, length }: Record<'offset' | 'length', number> & { readonly segment: string },
 ): Promise<UpstreamWal | null> {
-  const config = { ...inDatabase(upstream, password), query_timeout: TIMEOUT_MS };
-  return await connected(config, async (client) => {
+  const config = { ...databaseConfig(upstream, password), query_timeout: TIMEOUT_MS };
+  return await withConnection(config, async (client) => {
     const { rows } = await client.query<{
       endLsn: Lsn;
       segment: string | null;
       bytes: string | null;
-    }>(READ_WAL, [segment, offset, length]);
+    }>(READ_WAL_SQL, [segment, offset, length]);
     const [row] = rows;
     if (row === undefined || row.segment === null || row.bytes === null) return null;
     return { segment: row.segment, endLsn: row.endLsn, bytes: Buffer.from(row.bytes, 'base64') };
@@ -177,12 +192,12 @@ export async function readUpstreamWal(
 }
 
 /** Makes the upstream switch to a new WAL segment. */
-export async function closeSegmentOf(
+export async function switchUpstreamWal(
   upstream: Upstream,
   password: string,
-): Promise<SwitchRow | null> {
-  return await connected(inDatabase(upstream, password), async (client) => {
-    const { rows } = await client.query<SwitchRow>(SWITCH_WAL);
+): Promise<WalSwitchRow | null> {
+  return await withConnection(databaseConfig(upstream, password), async (client) => {
+    const { rows } = await client.query<WalSwitchRow>(SWITCH_WAL_SQL);
     return rows[0] ?? null;
   });
 }
@@ -192,30 +207,30 @@ export async function closeSegmentOf(
  * after a promotion is spread and can be slow (manual: `checkpoint_completion_target`).
  */
 export async function awaitCheckpoint(upstream: Upstream, password: string): Promise<void> {
-  const { timeline } = await lookAtUpstream(upstream, password);
-  await connected(inDatabase(upstream, password), async (client) => {
+  const { timeline } = await inspectUpstream(upstream, password);
+  await withConnection(databaseConfig(upstream, password), async (client) => {
     const deadlineMs = performance.now() + CHECKPOINT_MAX_MS;
     while ((await checkpointTimeline(client)) < timeline) {
-      if (performance.now() > deadlineMs) throw notCheckpointed(upstream);
+      if (performance.now() > deadlineMs) throw checkpointPendingError(upstream);
       await sleep(CHECKPOINT_POLL_MS);
     }
   });
 }
 
 async function checkpointTimeline(client: Client): Promise<number> {
-  const { rows } = await client.query<{ timeline: number }>(CHECKPOINT_TIMELINE);
+  const { rows } = await client.query<{ timeline: number }>(CHECKPOINT_TIMELINE_SQL);
   return rows[0]?.timeline ?? 0;
 }
 
 /**
  * Uses the clone application name so that the upstream does not count the connection as a standby.
  */
-function forReplication(upstream: Upstream, password: string): ClientConfig {
+function replicationConfig(upstream: Upstream, password: string): ClientConfig {
   const replication = { replication: 'true' };
   return { ...connectionTo(upstream, password, CLONE_APPLICATION_NAME), ...replication };
 }
 
-function inDatabase(upstream: Upstream, password: string): ClientConfig {
+function databaseConfig(upstream: Upstream, password: string): ClientConfig {
   const to = connectionTo(upstream, password, UPSTREAM_APPLICATION_NAME);
   return { ...to, query_timeout: SLOW_TIMEOUT_MS };
 }
@@ -232,35 +247,35 @@ function connectionTo(upstream: Upstream, password: string, applicationName: str
   };
 }
 
-async function connected<T>(
+async function withConnection<T>(
   config: ClientConfig,
   work: (client: Client) => Promise<T>,
 ): Promise<T> {
-  const { client } = await enter('replication', {
+  const { client } = await connectWithFallback('replication', {
     open: async (entrance) => ({ client: await connect({ ...config, ...entrance }) }),
-    leave: (session) => leave(session.client),
+    leave: (session) => disconnect(session.client),
   });
   try {
     return await work(client);
   } finally {
-    leave(client);
+    disconnect(client);
   }
 }
 
-async function connect(config: ClientConfig & Entrance): Promise<Client> {
-  const client = new Client({ ...config, types: COLUMN_TYPES });
+async function connect(config: ClientConfig & SessionTarget): Promise<Client> {
+  const client = new Client({ ...config, types: COLUMN_TYPE_PARSERS });
   client.on('error', () => undefined);
   try {
     await client.connect();
     return client;
   } catch (error) {
-    leave(client);
+    disconnect(client);
     throw error;
   }
 }
 
 /** Closes the connection without waiting. */
-function leave(client: Client): void {
+function disconnect(client: Client): void {
   void client.end().catch(() => undefined);
 }
 
@@ -272,7 +287,8 @@ async function identify(
     'IDENTIFY_SYSTEM',
   );
   const found = rows[0]?.systemid ?? 'unknown';
-  if (rows[0] === undefined || found !== upstream.systemIdentifier) throw foreign(upstream, found);
+  if (rows[0] === undefined || found !== upstream.systemIdentifier)
+    throw identifierMismatchError(upstream, found);
   return { timeline: rows[0].timeline, lsn: rows[0].xlogpos };
 }
 
@@ -281,19 +297,19 @@ async function isStandby(client: Client): Promise<boolean> {
   return rows[0]?.in_hot_standby === 'on';
 }
 
-function foreign(upstream: Upstream, found: string): OperatingError {
+function identifierMismatchError(upstream: Upstream, found: string): OperatingError {
   const message =
     `${upstream.server} at ${upstream.host}:${upstream.port} belongs to a different database cluster: its ` +
     `system identifier is ${found}, expected ${upstream.systemIdentifier}. No data was copied`;
   return new OperatingError('refused', 'UpstreamForeign', message);
 }
 
-function notPrimary({ server }: Upstream): OperatingError {
+function notPrimaryError({ server }: Upstream): OperatingError {
   const message = `${server} is still a standby; waiting for it to be promoted`;
   return new OperatingError('transient', 'UpstreamNotPrimary', message);
 }
 
-function notCheckpointed({ server }: Upstream): OperatingError {
+function checkpointPendingError({ server }: Upstream): OperatingError {
   const message = `waiting for ${server} to complete its first checkpoint after promotion`;
   return new OperatingError('transient', 'UpstreamNotCheckpointed', message);
 }

@@ -3,7 +3,7 @@
 export const UPSTREAM_APPLICATION_NAME = 'pgswarm rejoin';
 
 /** Uses only `REPLICATION_FUNCTIONS`, as pg_rewind does, so it needs no additional privileges. */
-export const UPSTREAM_SIZE = `
+export const UPSTREAM_SIZE_SQL = `
 select
   (select coalesce(sum(file.size), 0)
      from (select 'base' as folder
@@ -22,7 +22,7 @@ select
  * can substitute the segment from a later timeline, but never from an earlier one (walsender.c,
  * `WalSndSegmentOpen`).
  */
-export const HAS_SEGMENT = `
+export const HAS_SEGMENT_SQL = `
 select exists (select from pg_ls_dir('pg_wal', true, false) name
                 where length(name) = 24 and right(name, 16) = right($1, 16)
                   and name collate "C" >= $1) as found`;
@@ -31,7 +31,7 @@ select exists (select from pg_ls_dir('pg_wal', true, false) name
  * Reads part of a segment from the newest timeline that has it. Also returns the flush LSN taken
  * before the read; WAL before that LSN is final.
  */
-export const READ_WAL = `
+export const READ_WAL_SQL = `
 with here as materialized (select pg_current_wal_flush_lsn() as lsn)
 select here.lsn::text as "endLsn", newest.name as segment,
        encode(pg_read_binary_file('pg_wal/' || newest.name, $2, $3, true), 'base64') as bytes
@@ -41,7 +41,8 @@ select here.lsn::text as "endLsn", newest.name as segment,
          where length(name) = 24 and right(name, 16) = right($1, 16)
            and name collate "C" >= $1) newest`;
 
-export const CHECKPOINT_TIMELINE = 'select timeline_id as timeline from pg_control_checkpoint()';
+export const CHECKPOINT_TIMELINE_SQL =
+  'select timeline_id as timeline from pg_control_checkpoint()';
 
 /**
  * Lists the tablespace locations that a clone will contain. It reads the symlinks rather than the
@@ -49,7 +50,7 @@ export const CHECKPOINT_TIMELINE = 'select timeline_id as timeline from pg_contr
  * uncataloged symlink that pg_basebackup still sends. In-place tablespaces have relative paths and
  * are excluded.
  */
-export const TABLESPACE_LOCATIONS = `
+export const TABLESPACE_LOCATIONS_SQL = `
 select pg_tablespace_location(oid) as location
   from (select name::oid as oid from pg_ls_dir('pg_tblspc', true, false) name
          where name ~ '^[0-9]+$' offset 0) link

@@ -22,13 +22,13 @@ interface Segments {
  * Returns the bytes from `start` to the end of the last written page, or null if the WAL is
  * missing.
  */
-export async function walBytesFrom(walDirectory: string, start: Lsn): Promise<number | null> {
+export async function measureWalAfterLsn(walDirectory: string, start: Lsn): Promise<number | null> {
   const segments = await listSegments(walDirectory);
   if (segments === null) return null;
   const startBytes = lsnBytes(start);
   const firstPage = startBytes / PAGE_BYTES;
   if (!(await isWritten(segments, firstPage))) return null;
-  let [written, absent] = [firstPage, pageBehind(segments, startBytes)];
+  let [written, absent] = [firstPage, firstMissingPage(segments, startBytes)];
   while (absent - written > 1n) {
     const middle = (written + absent) / 2n;
     if (await isWritten(segments, middle)) written = middle;
@@ -55,7 +55,7 @@ async function listSegments(walDirectory: string): Promise<Segments | null> {
 }
 
 /** Returns the first page of the first missing segment, the upper bound for the search. */
-function pageBehind({ bytes, paths }: Segments, start: bigint): bigint {
+function firstMissingPage({ bytes, paths }: Segments, start: bigint): bigint {
   let segment = start / bytes;
   while (paths.has(segment)) segment += 1n;
   return (segment * bytes) / PAGE_BYTES;

@@ -6,7 +6,7 @@
  */
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
-import { nameOfSegmentAt } from '../../core/archive/wal-files';
+import { segmentNameAtLsn } from '../../core/archive/wal-files';
 import { formatLsn, lsnBytes, type Lsn } from '../../core/postgres/lsn';
 
 const PAGE_BYTES = 8192n;
@@ -16,7 +16,7 @@ const SEGMENT_HEADER_BYTES = 40n;
 const ALIGNMENT_BYTES = 8n;
 const LENGTH_BYTES = 4;
 
-export interface WalPlace {
+export interface WalSegmentLayout {
   readonly timeline: number;
   readonly segmentBytes: number;
 }
@@ -24,12 +24,12 @@ export interface WalPlace {
 /**
  * Returns the end LSN of the record at `start`, or null if the segment or the record is missing.
  */
-export async function recordEnd(
+export async function readRecordEndLsn(
   walDirectory: string,
-  place: WalPlace,
+  place: WalSegmentLayout,
   start: Lsn,
 ): Promise<Lsn | null> {
-  const segment = join(walDirectory, nameOfSegmentAt(place.timeline, start, place.segmentBytes));
+  const segment = join(walDirectory, segmentNameAtLsn(place.timeline, start, place.segmentBytes));
   const offset = Number(lsnBytes(start) % BigInt(place.segmentBytes));
   const file = await open(segment, 'r').catch(() => null);
   if (file === null) return null;
@@ -41,21 +41,21 @@ export async function recordEnd(
       offset,
     );
     const length = bytesRead === LENGTH_BYTES ? buffer.readUInt32LE() : 0;
-    return length === 0 ? null : endOf(start, length, place.segmentBytes);
+    return length === 0 ? null : computeRecordEndLsn(start, length, place.segmentBytes);
   } finally {
     await file.close();
   }
 }
 
 /** End of a record of `length` bytes that starts at `start`. */
-export function endOf(start: Lsn, length: number, segmentBytes: number): Lsn {
+export function computeRecordEndLsn(start: Lsn, length: number, segmentBytes: number): Lsn {
   let position = lsnBytes(start);
   let left = BigInt(length);
   for (;;) {
-    const room = PAGE_BYTES - (position % PAGE_BYTES);
-    if (left <= room) break;
-    left -= room;
-    position += room;
+    const pageBytesLeft = PAGE_BYTES - (position % PAGE_BYTES);
+    if (left <= pageBytesLeft) break;
+    left -= pageBytesLeft;
+    position += pageBytesLeft;
     position += position % BigInt(segmentBytes) === 0n ? SEGMENT_HEADER_BYTES : PAGE_HEADER_BYTES;
   }
   const end = position + left;

@@ -12,8 +12,8 @@ import {
   unlink,
 } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { messageOf, OperatingError } from '../../core/errors';
-import { ifMissing } from '../files/missing';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { fallbackIfMissing } from '../files/missing';
 import { syncDirectory } from '../postgres/durable-files';
 import { collectPages, type ListedObject, type ObjectStore } from './object-store';
 
@@ -51,7 +51,7 @@ export class FolderStore implements ObjectStore {
 
   async get(name: string, signal?: AbortSignal): Promise<Buffer> {
     const content = await this.#run(`read "${name}"`, signal, async () => {
-      const bytes = await readFile(this.#path(name)).catch(ifMissing(null));
+      const bytes = await readFile(this.#path(name)).catch(fallbackIfMissing(null));
       if (bytes === null) await this.#requireRoot();
       return bytes;
     });
@@ -93,7 +93,7 @@ export class FolderStore implements ObjectStore {
       if (children === null) {
         if (TEMPORARY.test(name)) this.#temporaryFiles.add(name);
         else if (name.startsWith(prefix)) {
-          const file = await stat(this.#path(name)).catch(ifMissing(null));
+          const file = await stat(this.#path(name)).catch(fallbackIfMissing(null));
           if (file !== null) page.push({ name, bytes: file.size });
         }
         return;
@@ -112,12 +112,12 @@ export class FolderStore implements ObjectStore {
 
   /** Also prunes empty directories, which would otherwise slow down every later listing. */
   async #delete(name: string): Promise<void> {
-    await unlink(this.#path(name)).catch(ifMissing(undefined));
+    await unlink(this.#path(name)).catch(fallbackIfMissing(undefined));
     // Callers rely on the order of deletions, even across a crash.
-    await syncDirectory(dirname(this.#path(name))).catch(ifMissing(undefined));
+    await syncDirectory(dirname(this.#path(name))).catch(fallbackIfMissing(undefined));
     for (const parent of parentsOf(name)) {
       try {
-        await rmdir(this.#path(parent)).catch(ifMissing(undefined));
+        await rmdir(this.#path(parent)).catch(fallbackIfMissing(undefined));
       } catch (error) {
         if (NOT_PRUNABLE.includes(codeOf(error))) return;
         throw error;
@@ -128,7 +128,7 @@ export class FolderStore implements ObjectStore {
   async #deleteAbandonedFiles(): Promise<void> {
     for (const name of this.#temporaryFiles) {
       this.#temporaryFiles.delete(name);
-      const file = await stat(this.#path(name)).catch(ifMissing(null));
+      const file = await stat(this.#path(name)).catch(fallbackIfMissing(null));
       if (file !== null && Date.now() - file.mtimeMs > ABANDONED_AFTER_MS) await this.#delete(name);
     }
   }
@@ -152,7 +152,7 @@ export class FolderStore implements ObjectStore {
       return await work();
     } catch (error) {
       const [reason, hint] = diagnose(codeOf(error));
-      const message = `could not ${action} on the off-site volume: ${messageOf(error)}. ${hint}`;
+      const message = `could not ${action} on the off-site volume: ${errorMessage(error)}. ${hint}`;
       throw new OperatingError('transient', reason, message, error);
     }
   }
@@ -183,7 +183,7 @@ function parentsOf(name: string): readonly string[] {
  */
 async function childrenOf(path: string): Promise<readonly string[] | null> {
   try {
-    return await readdir(path).catch(ifMissing([]));
+    return await readdir(path).catch(fallbackIfMissing([]));
   } catch (error) {
     if (codeOf(error) === 'ENOTDIR') return null;
     throw error;
@@ -217,6 +217,6 @@ async function publish(temporary: string, path: string): Promise<void> {
   } catch (error) {
     if (codeOf(error) === 'EEXIST') return;
     if (!['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'].includes(codeOf(error))) throw error;
-    if ((await stat(path).catch(ifMissing(null))) === null) await rename(temporary, path);
+    if ((await stat(path).catch(fallbackIfMissing(null))) === null) await rename(temporary, path);
   }
 }

@@ -5,14 +5,14 @@ import { type Socket } from 'node:net';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { HttpProxyAgent } from 'http-proxy-agent';
 import { HttpsProxyAgent } from 'https-proxy-agent';
-import { type RemoteKeys } from '../../core/remote/secret';
-import { within } from '../time-limit';
+import { type OffSiteCredentials } from '../../core/remote/secret';
+import { runWithTimeout } from '../timeout';
 
 /** Unused connections close after the timeout, so a store does not need to be closed. */
 const POOL = { keepAlive: true, timeout: 15_000 };
 
 export function createAgents(
-  { caCertificates, proxy }: RemoteKeys,
+  { caCertificates, proxy }: OffSiteCredentials,
   connectMs: number,
 ): { readonly httpAgent: HttpAgent; readonly httpsAgent: HttpAgent } {
   const options = { ...POOL, ca: caCertificates };
@@ -48,7 +48,7 @@ class TunnelAgent extends HttpsProxyAgent<string> {
       checkServerIdentity: (_: string, certificate: PeerCertificate) =>
         checkServerIdentity(options.host ?? '', certificate),
     };
-    const socket = await within(this.#connectMs, [], async (signal) => {
+    const socket = await runWithTimeout(this.#connectMs, [], async (signal) => {
       // Read synchronously by `connect`. Aborting the request does not close a pending tunnel.
       Object.assign(this.connectOpts, { signal });
       return await super.connect(request, verified);

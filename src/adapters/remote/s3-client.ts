@@ -1,8 +1,8 @@
 /** Configures the AWS SDK. Only s3-loader.ts may load this module. */
 import { S3, S3ServiceException } from '@aws-sdk/client-s3';
-import { messageOf } from '../../core/errors';
-import { type RemoteKeys } from '../../core/remote/secret';
-import { s3Endpoint, type S3Place } from '../../core/remote/spec';
+import { errorMessage } from '../../core/errors';
+import { type OffSiteCredentials } from '../../core/remote/secret';
+import { s3Endpoint, type S3Location } from '../../core/remote/spec';
 import { InvalidResponseError, StatusError } from './s3-errors';
 import { S3Transport, type Timeouts } from './s3-transport';
 
@@ -10,7 +10,7 @@ import { S3Transport, type Timeouts } from './s3-transport';
 // put plain text into the JSON log.
 process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
 
-export function createClient(place: S3Place, keys: RemoteKeys, timeouts: Timeouts): S3 {
+export function createClient(place: S3Location, keys: OffSiteCredentials, timeouts: Timeouts): S3 {
   const client = new S3({
     // Explicit values keep the SDK from using the environment, ~/.aws or instance metadata.
     credentials: {
@@ -59,7 +59,7 @@ function translateError(error: unknown): never {
   }
   const { location, 'x-amz-bucket-region': region } = response.headers;
   throw new StatusError(response.statusCode, code, [
-    error instanceof S3ServiceException && code !== '' ? messageOf(error) : '',
+    error instanceof S3ServiceException && code !== '' ? errorMessage(error) : '',
     region === undefined ? '' : `the bucket is in region ${region}`,
     location === undefined ? '' : `redirected to ${location.replace(/\?.*/, '')}`,
   ]);

@@ -1,5 +1,5 @@
 /** Translates failed S3 requests into condition reasons and hints. */
-import { messageOf, OperatingError, type ErrorKind } from '../../core/errors';
+import { errorMessage, OperatingError, type ErrorKind } from '../../core/errors';
 
 /** The store returned a status other than 2xx. */
 export class StatusError extends Error {
@@ -119,10 +119,10 @@ function diagnose(error: unknown): Diagnosis {
 export const isRetryable = (error: unknown): boolean =>
   [BUSY, INVALID, UNREACHABLE].includes(diagnose(error));
 
-export function requestFailure(action: string, error: unknown): OperatingError {
+export function toS3RequestError(action: string, error: unknown): OperatingError {
   const [kind, reason, hint] = diagnose(error);
   // If every address of a host fails, Node throws an AggregateError with an empty message.
   const causes: unknown[] = error instanceof AggregateError ? error.errors : [error];
-  const message = `could not ${action}: ${causes.map(messageOf).join(', ')}. ${hint}`;
+  const message = `could not ${action}: ${causes.map(errorMessage).join(', ')}. ${hint}`;
   return new OperatingError(kind, reason, message, error);
 }

@@ -1,8 +1,8 @@
 /** Loads the AWS SDK only in processes that use S3. */
 import { join } from 'node:path';
-import { messageOf } from '../../core/errors';
+import { errorMessage } from '../../core/errors';
 import { REMOTE_SECRET_FILE } from '../../core/names';
-import { parseRemoteSecret } from '../../core/remote/secret';
+import { parseOffSiteSecret } from '../../core/remote/secret';
 import { type Log } from '../log';
 import { readText } from '../postgres/durable-files';
 import type * as Client from './s3-client';
@@ -21,9 +21,9 @@ export async function preloadS3Client(
 ): Promise<void> {
   try {
     const secret = await readText(join(secretsDirectory, REMOTE_SECRET_FILE));
-    if (secret !== null && parseRemoteSecret(secret).accessKeyId !== null) loadS3Client();
+    if (secret !== null && parseOffSiteSecret(secret).accessKeyId !== null) loadS3Client();
   } catch (error) {
     // PostgreSQL must start regardless. The off-site workers report the same error in a condition.
-    log.warn('Could not prepare the off-site store', { error: messageOf(error) });
+    log.warn('Could not prepare the off-site store', { error: errorMessage(error) });
   }
 }

@@ -3,13 +3,13 @@ import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ListObjectsV2Output, S3 } from '@aws-sdk/client-s3';
 import { OperatingError } from '../../core/errors';
-import { type RemoteKeys } from '../../core/remote/secret';
-import { s3Endpoint, type S3Place } from '../../core/remote/spec';
+import { type OffSiteCredentials } from '../../core/remote/secret';
+import { s3Endpoint, type S3Location } from '../../core/remote/spec';
 import { collectPages, type ListedObject, type ObjectStore } from './object-store';
 import {
   InvalidResponseError,
   isRetryable,
-  requestFailure,
+  toS3RequestError,
   StalledError,
   StatusError,
 } from './s3-errors';
@@ -44,12 +44,12 @@ interface Page {
 
 export class S3Store implements ObjectStore {
   readonly #client: S3;
-  readonly #place: S3Place;
+  readonly #place: S3Location;
   readonly #prefix: string;
   readonly #backoffMs: number;
   #supportsConditionalWrites = true;
 
-  constructor(place: S3Place, keys: RemoteKeys, timing = S3_TIMING) {
+  constructor(place: S3Location, keys: OffSiteCredentials, timing = S3_TIMING) {
     if (keys.accessKeyId === null || keys.secretAccessKey === null) {
       const message =
         'could not open the S3 store: the secret lacks `access-key-id` or `secret-access-key`. Create a new secret with both and update `archive.remote.secret`';
@@ -153,7 +153,7 @@ export class S3Store implements ObjectStore {
         if (error instanceof StalledError) stalls += 1;
         if (!isRetryable(error) || attempt === MAX_ATTEMPTS || stalls === MAX_STALLS) {
           const bucket = `bucket ${this.#place.bucket} at ${s3Endpoint(this.#place)}`;
-          throw requestFailure(`${action} (${bucket})`, error);
+          throw toS3RequestError(`${action} (${bucket})`, error);
         }
       }
       const delayMs = this.#backoffMs * 2 ** (attempt - 1) * (0.5 + Math.random() / 2);

@@ -1,8 +1,8 @@
 /** HTTP transport for the AWS SDK that reads whole responses and times out on lack of progress. */
 import { Readable } from 'node:stream';
 import { NodeHttpHandler } from '@smithy/node-http-handler';
-import { type RemoteKeys } from '../../core/remote/secret';
-import { afterReading } from '../time-limit';
+import { type OffSiteCredentials } from '../../core/remote/secret';
+import { runAfterPendingIo } from '../timeout';
 import { createAgents } from './s3-agents';
 import { InvalidResponseError, StalledError } from './s3-errors';
 
@@ -25,7 +25,7 @@ const RESPONSE_MAX_BYTES = 32 * 1024 * 1024;
 export class S3Transport extends NodeHttpHandler {
   readonly #timeouts: Timeouts;
 
-  constructor(keys: RemoteKeys, timeouts: Timeouts) {
+  constructor(keys: OffSiteCredentials, timeouts: Timeouts) {
     const { connectMs } = timeouts;
     super({ ...createAgents(keys, connectMs), connectionTimeout: connectMs, socketTimeout: 0 });
     this.#timeouts = timeouts;
@@ -72,7 +72,7 @@ function watchProgress(
   let isIdle = false;
   const timer = setTimeout(() => {
     isIdle = true;
-    afterReading(() => {
+    runAfterPendingIo(() => {
       if (isIdle) {
         controller.abort(new StalledError(`timed out after ${idleMs / 1000} s without progress`));
       }

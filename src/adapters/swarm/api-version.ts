@@ -6,18 +6,18 @@ import { isLaterVersion } from '../../core/versions';
 /**
  * The version this code targets. Engine 20.10 and later support it, unless their minimum is higher.
  */
-const OURS = '1.41';
+const TARGET_API_VERSION = '1.41';
 
 /** Chooses the oldest version that both sides support, to avoid depending on later changes. */
-export const commonVersion = (minimum: unknown): string =>
+export const chooseApiVersion = (minimum: unknown): string =>
   typeof minimum === 'string' &&
   /^\d+\.\d+$/.test(minimum) &&
-  isLaterVersion(minimum, OURS) === true
+  isLaterVersion(minimum, TARGET_API_VERSION) === true
     ? minimum
-    : OURS;
+    : TARGET_API_VERSION;
 
 /** Queries the supported versions (`GET /version`) once per client. */
-export class ApiVersion {
+export class ApiVersionNegotiator {
   readonly #modem: Dockerode['modem'];
   #agreed: Promise<void> | null = null;
 
@@ -29,7 +29,7 @@ export class ApiVersion {
    * Sets the version for subsequent calls. If Docker is unreachable, the call that follows reports
    * the error.
    */
-  async agree(signal?: AbortSignal): Promise<void> {
+  async negotiate(signal?: AbortSignal): Promise<void> {
     this.#agreed ??= this.#ask(signal);
     await this.#agreed;
   }
@@ -48,7 +48,7 @@ export class ApiVersion {
         resolve(hasAnswered ? (answer as Version | null)?.MinAPIVersion : null);
       });
     });
-    if (minimum !== null) Object.assign(this.#modem, { version: `v${commonVersion(minimum)}` });
+    if (minimum !== null) Object.assign(this.#modem, { version: `v${chooseApiVersion(minimum)}` });
   }
 }
 

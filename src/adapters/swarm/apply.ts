@@ -2,31 +2,31 @@
  * Applies one step to Swarm. Steps are idempotent. If an object already exists or has changed, a
  * `stale` error makes the controller observe again. Removing a missing object succeeds.
  */
-import { differences } from '../../core/swarm/diff';
+import { diffServiceSpec } from '../../core/swarm/diff';
 import { OperatingError } from '../../core/errors';
-import { registryOf } from '../../core/swarm/image-name';
+import { imageRegistry } from '../../core/swarm/image-name';
 import {
-  FROM_SPEC_LABEL,
-  keepTheirs,
-  ROTATING_DRIVER,
+  MANAGED_SETTINGS_LABEL,
+  mergeUserSettings,
+  ROTATING_LOG_DRIVER,
   withLogRotation,
-} from '../../core/swarm/kept';
+} from '../../core/swarm/user-settings';
 import { CLUSTER_LABEL, secretName } from '../../core/names';
 import {
-  type NetworkDesired,
-  type SecretDesired,
-  type ServiceSpecDesired,
+  type DesiredNetwork,
+  type DesiredSecret,
+  type DesiredServiceSpec,
   type SwarmStep,
 } from '../../core/steps';
-import { markOf } from '../keys';
+import { secretFingerprint } from '../keys';
 import { NO_CREDENTIALS } from '../registry-credentials';
 import { type RegistryAuth } from '../registry-secrets';
 import { type Docker } from './docker';
-import { hasCode } from './errors';
+import { hasErrorCode } from './errors';
 import { removeVolumes } from './volumes';
 
 /** Returns the value of a cluster secret, or null if it cannot be derived yet. */
-export type SecretValue = (secret: SecretDesired) => string | null;
+export type SecretValueProvider = (secret: DesiredSecret) => string | null;
 
 /** Service calls take longer than others if Swarm contacts a registry. */
 const SERVICE_TIMEOUT_MS = 15_000;
@@ -34,7 +34,7 @@ const SERVICE_TIMEOUT_MS = 15_000;
 export async function applyStep(
   docker: Docker,
   step: SwarmStep,
-  valueOf: SecretValue,
+  valueOf: SecretValueProvider,
   authFor: RegistryAuth,
 ): Promise<void> {
   switch (step.kind) {
@@ -57,7 +57,7 @@ export async function applyStep(
   }
 }
 
-async function createNetwork(docker: Docker, network: NetworkDesired): Promise<void> {
+async function createNetwork(docker: Docker, network: DesiredNetwork): Promise<void> {
   await docker.post('/networks/create', {
     body: {
       Name: network.name,
@@ -74,11 +74,11 @@ async function createNetwork(docker: Docker, network: NetworkDesired): Promise<v
 
 async function createSecret(
   docker: Docker,
-  { name, cluster, purpose }: SecretDesired,
+  { name, cluster, purpose }: DesiredSecret,
   value: string | null,
 ): Promise<void> {
   // The name contains the value's fingerprint. A mismatch could never be detected after creation.
-  if (value === null || name !== secretName(cluster, purpose, markOf(purpose, value))) {
+  if (value === null || name !== secretName(cluster, purpose, secretFingerprint(purpose, value))) {
     const text = `Could not create the secret ${name}: the cluster's key changed after this step was planned.`;
     throw new OperatingError('stale', 'StaleSecret', text);
   }
@@ -87,12 +87,12 @@ async function createSecret(
   await docker.post('/secrets/create', { body });
 }
 
-const imageOf = ({ TaskTemplate: template }: ServiceSpecDesired): string =>
+const imageOf = ({ TaskTemplate: template }: DesiredServiceSpec): string =>
   String(template.ContainerSpec['Image']);
 
 async function createService(
   docker: Docker,
-  spec: ServiceSpecDesired,
+  spec: DesiredServiceSpec,
   authFor: RegistryAuth,
 ): Promise<void> {
   const body = await withRotation(docker, await withIds(docker, spec));
@@ -106,13 +106,13 @@ async function updateService(
   authFor: RegistryAuth,
 ): Promise<void> {
   const path = `/services/${id}`;
-  const { Spec: seen } = (await docker.get(path)) as { readonly Spec: ServiceSpecDesired };
+  const { Spec: seen } = (await docker.get(path)) as { readonly Spec: DesiredServiceSpec };
   const wanted = await withIds(docker, spec);
   // An update replaces the whole service spec, so omitted fields would be lost.
-  const next = keepTheirs(wanted, seen);
-  const isReplaced = differences(wanted, seen).some(replacesContainer);
+  const next = mergeUserSettings(wanted, seen);
+  const isReplaced = diffServiceSpec(wanted, seen).some(replacesContainer);
   const body = isReplaced ? await withRotation(docker, next) : next;
-  const registryAuth = authFor(imageOf(next)) ?? keptAuth(imageOf(seen), imageOf(next));
+  const registryAuth = authFor(imageOf(next)) ?? fallbackAuth(imageOf(seen), imageOf(next));
   const options = { query: { version }, registryAuth, timeoutMs: SERVICE_TIMEOUT_MS };
   await docker.post(`${path}/update`, { ...options, body });
 }
@@ -121,22 +121,22 @@ async function updateService(
  * Returning null omits the header, so Swarm keeps the service's credentials. They are cleared if
  * the registry changes. Changing credentials does not replace running containers.
  */
-const keptAuth = (before: string, after: string): string | null =>
-  registryOf(before) === registryOf(after) ? null : NO_CREDENTIALS;
+const fallbackAuth = (before: string, after: string): string | null =>
+  imageRegistry(before) === imageRegistry(after) ? null : NO_CREDENTIALS;
 
 /** Service label changes do not replace the container, except for changes to FROM_SPEC_LABEL. */
 const replacesContainer = (difference: string): boolean =>
-  !difference.startsWith('label ') || difference.includes(FROM_SPEC_LABEL);
+  !difference.startsWith('label ') || difference.includes(MANAGED_SETTINGS_LABEL);
 
 /**
  * Adds log rotation, unless the daemon is configured with a different log driver, which is then
  * respected.
  */
-async function withRotation(docker: Docker, spec: ServiceSpecDesired): Promise<ServiceSpecDesired> {
+async function withRotation(docker: Docker, spec: DesiredServiceSpec): Promise<DesiredServiceSpec> {
   const { LoggingDriver: usual } = (await docker.get('/info')) as {
     readonly LoggingDriver?: string;
   };
-  return usual === ROTATING_DRIVER ? withLogRotation(spec) : spec;
+  return usual === ROTATING_LOG_DRIVER ? withLogRotation(spec) : spec;
 }
 
 async function removeNetwork(
@@ -146,7 +146,7 @@ async function removeNetwork(
   try {
     await remove(docker, `/networks/${id}`);
   } catch (error) {
-    if (ifUnused !== true || !hasCode(error, 'StillInUse')) throw error;
+    if (ifUnused !== true || !hasErrorCode(error, 'StillInUse')) throw error;
   }
 }
 
@@ -154,7 +154,7 @@ async function remove(docker: Docker, path: string): Promise<void> {
   try {
     await docker.delete(path);
   } catch (error) {
-    if (!hasCode(error, 'NotFound')) throw error;
+    if (!hasErrorCode(error, 'NotFound')) throw error;
   }
 }
 
@@ -165,7 +165,7 @@ interface SecretReference {
 }
 
 /** Resolves names to ids. Network names can be ambiguous, and Docker requires ids for secrets. */
-async function withIds(docker: Docker, spec: ServiceSpecDesired): Promise<ServiceSpecDesired> {
+async function withIds(docker: Docker, spec: DesiredServiceSpec): Promise<DesiredServiceSpec> {
   const { TaskTemplate: template } = spec;
   const references = (template.ContainerSpec['Secrets'] ?? []) as readonly SecretReference[];
   const networks = await Promise.all(
@@ -193,7 +193,7 @@ async function withIds(docker: Docker, spec: ServiceSpecDesired): Promise<Servic
 async function networkId(docker: Docker, name: string): Promise<string> {
   const query = { filters: { name: [name], scope: ['swarm'] } };
   const found = (await docker.get('/networks', { query })) as { Id: string; Name: string }[];
-  return only(
+  return requireSingleId(
     `network ${name}`,
     found.filter((each) => each.Name === name).map((each) => each.Id),
   );
@@ -210,13 +210,13 @@ async function secretId(docker: Docker, name: string): Promise<string> {
     const text = `The Docker secret ${name} does not exist. Create it (docker secret create ${name} FILE), or correct the name in the cluster file.`;
     throw new OperatingError('refused', 'SecretMissing', text);
   }
-  return only(`secret ${name}`, ids);
+  return requireSingleId(`secret ${name}`, ids);
 }
 
 /**
  * Requires exactly one id. Callers must filter by exact name, since Docker also matches prefixes.
  */
-function only(what: string, ids: readonly string[]): string {
+function requireSingleId(what: string, ids: readonly string[]): string {
   const [id, ...others] = ids;
   if (id !== undefined && others.length === 0) return id;
   const text = `There ${id === undefined ? 'is no' : 'is more than one'} ${what} in the Swarm.`;

@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { type Readable } from 'node:stream';
 import type Dockerode from 'dockerode';
 import { OperatingError } from '../../core/errors';
-import { within } from '../time-limit';
-import { ApiVersion } from './api-version';
+import { runWithTimeout } from '../timeout';
+import { ApiVersionNegotiator } from './api-version';
 import { DockerClient } from './dockerode';
-import { findDocker, type DockerEndpoint } from './endpoint';
+import { findDockerEndpoint, type DockerEndpoint } from './endpoint';
 import { dockerError } from './errors';
 import { SshAgent } from './ssh';
 
@@ -18,7 +18,7 @@ const CALL_TIMEOUT_MS = 5_000;
 /** Every call over SSH logs in first, which may prompt the user for a passphrase or a host key. */
 const LOGIN_TIMEOUT_MS = 60_000;
 
-export interface CallOptions {
+export interface DockerCallOptions {
   /** Object values, such as `filters`, are encoded as JSON. */
   readonly query?: Readonly<Record<string, unknown>>;
   readonly body?: unknown;
@@ -33,30 +33,33 @@ export class Docker {
   /** The daemon's address, for use in error messages. */
   readonly address: string;
   readonly #modem: Dockerode['modem'];
-  readonly #version: ApiVersion;
+  readonly #version: ApiVersionNegotiator;
   readonly #loginMs: number;
 
   constructor(endpoint: DockerEndpoint) {
     this.address = endpoint.address;
-    this.#modem = new DockerClient(connectionOf(endpoint)).modem;
-    this.#version = new ApiVersion(this.#modem);
+    this.#modem = new DockerClient(dockerConnectionOptions(endpoint)).modem;
+    this.#version = new ApiVersionNegotiator(this.#modem);
     this.#loginMs = endpoint.address.startsWith('ssh:') ? LOGIN_TIMEOUT_MS : 0;
   }
 
-  get(path: string, options: CallOptions = {}): Promise<unknown> {
+  get(path: string, options: DockerCallOptions = {}): Promise<unknown> {
     return this.#call('GET', path, options);
   }
 
-  post(path: string, options: CallOptions = {}): Promise<unknown> {
+  post(path: string, options: DockerCallOptions = {}): Promise<unknown> {
     return this.#call('POST', path, options);
   }
 
-  delete(path: string, options: CallOptions = {}): Promise<unknown> {
+  delete(path: string, options: DockerCallOptions = {}): Promise<unknown> {
     return this.#call('DELETE', path, options);
   }
 
   /** Opens a streaming response, such as `/events`. Abort `signal` to close it. */
-  async stream(path: string, options: CallOptions & { signal: AbortSignal }): Promise<Readable> {
+  async stream(
+    path: string,
+    options: DockerCallOptions & { signal: AbortSignal },
+  ): Promise<Readable> {
     return (await this.#dial('GET', path, { ...options, isStream: true })) as Readable;
   }
 
@@ -64,9 +67,9 @@ export class Docker {
    * Posts a long-running request that streams progress, such as `/build`, with an optional tar
    * body. Abort `signal` to cancel it.
    */
-  async converse(
+  async postStream(
     path: string,
-    options: Omit<CallOptions, 'body'> & { signal?: AbortSignal; body?: Readable },
+    options: Omit<DockerCallOptions, 'body'> & { signal?: AbortSignal; body?: Readable },
   ): Promise<Readable> {
     const { body: file, signal = new AbortController().signal, ...others } = options;
     const sent = file === undefined ? {} : { file };
@@ -78,9 +81,9 @@ export class Docker {
     })) as Readable;
   }
 
-  async #call(method: Method, path: string, options: CallOptions): Promise<unknown> {
+  async #call(method: Method, path: string, options: DockerCallOptions): Promise<unknown> {
     const timeoutMs = this.#loginMs + (options.timeoutMs ?? CALL_TIMEOUT_MS);
-    return await within(timeoutMs, [], (signal) =>
+    return await runWithTimeout(timeoutMs, [], (signal) =>
       this.#dial(method, path, { ...options, signal, isStream: false }),
     );
   }
@@ -88,13 +91,13 @@ export class Docker {
   async #dial(
     method: Method,
     path: string,
-    options: CallOptions & {
+    options: DockerCallOptions & {
       readonly signal: AbortSignal;
       readonly isStream: boolean;
       readonly file?: Readable;
     },
   ): Promise<unknown> {
-    await this.#version.agree(options.signal);
+    await this.#version.negotiate(options.signal);
     const { registryAuth = null, file } = options;
     return await new Promise((resolve, reject) => {
       this.#modem.dial(
@@ -129,7 +132,7 @@ const SUCCESS = { 200: true, 201: true, 202: true, 204: true };
 
 /** Creates a client for the Docker daemon selected by the environment. Does not connect yet. */
 export function openDocker(): Docker {
-  return new Docker(findDocker());
+  return new Docker(findDockerEndpoint());
 }
 
 /** Throws an error with a hint unless the daemon is a Swarm manager. */
@@ -153,7 +156,7 @@ export async function requireManager(docker: Docker): Promise<void> {
 type Connection = Dockerode.DockerOptions & { readonly agent?: Agent };
 
 /** Converts a Docker endpoint to dockerode options. */
-export function connectionOf({ address, certificates }: DockerEndpoint): Connection {
+export function dockerConnectionOptions({ address, certificates }: DockerEndpoint): Connection {
   const url = new URL(address);
   // Set these explicitly, or docker-modem would take defaults from the environment.
   const common = { host: undefined, port: undefined, socketPath: undefined };

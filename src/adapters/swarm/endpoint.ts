@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { messageOf, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 
 export interface DockerEndpoint {
   /** A URL such as `unix:///var/run/docker.sock`, `tcp://host:2375` or `ssh://user@host`. */
@@ -17,14 +17,14 @@ export interface DockerEndpoint {
 }
 
 /** Whether the connection is protected against eavesdropping. */
-export const isPrivate = ({ address, certificates }: DockerEndpoint): boolean =>
+export const isSecureDockerEndpoint = ({ address, certificates }: DockerEndpoint): boolean =>
   certificates !== null || /^(unix|ssh):/.test(address);
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
 const DEFAULT_SOCKET = 'unix:///var/run/docker.sock';
 
-export function findDocker(environment: Environment = process.env): DockerEndpoint {
+export function findDockerEndpoint(environment: Environment = process.env): DockerEndpoint {
   const { DOCKER_HOST: host } = environment;
   if (host !== undefined && host !== '') {
     const isTls = (environment['DOCKER_TLS_VERIFY'] ?? '') !== '';
@@ -67,7 +67,7 @@ function readJson(file: string): unknown {
   try {
     return JSON.parse(readFileSync(file, 'utf8'));
   } catch (error) {
-    const message = `Could not read ${file} as JSON: ${messageOf(error)}. Fix the file and try again.`;
+    const message = `Could not read ${file} as JSON: ${errorMessage(error)}. Fix the file and try again.`;
     throw new OperatingError('refused', 'DockerConfigBroken', message, error);
   }
 }

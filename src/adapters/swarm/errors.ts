@@ -2,7 +2,7 @@
  * Classifies Docker errors. The HTTP status is not sufficient, because the daemon returns Swarm's
  * gRPC errors as text with status 500. The first matching rule wins.
  */
-import { messageOf, OperatingError, type ErrorKind } from '../../core/errors';
+import { errorMessage, OperatingError, type ErrorKind } from '../../core/errors';
 
 interface ErrorRule {
   readonly code: string;
@@ -94,25 +94,25 @@ const UNKNOWN: ErrorRule = { code: 'DockerError', kind: 'transient', remedy: '' 
 /** Converts a docker-modem error. `attempt` describes the operation and `address` the daemon. */
 export function dockerError(error: unknown, attempt: string, address: string): OperatingError {
   if (error instanceof OperatingError) return error;
-  const facts = factsOf(error);
+  const facts = extractErrorDetails(error);
   const rule = RULES.find((each) => applies(each, facts)) ?? UNKNOWN;
   const sentence = `${attempt} at ${address}: ${facts.message}${/[.?!]$/.test(facts.message) ? '' : '.'}`;
   const text = rule.remedy === '' ? sentence : `${sentence} ${rule.remedy}`;
   return new OperatingError(rule.kind, rule.code, text, error);
 }
 
-export function hasCode(error: unknown, code: string): boolean {
+export function hasErrorCode(error: unknown, code: string): boolean {
   return error instanceof OperatingError && error.code === code;
 }
 
-interface ErrorFacts {
+interface ErrorDetails {
   readonly status: number | null;
   readonly errno: string | null;
   readonly message: string;
 }
 
 /** docker-modem stores the HTTP status in `statusCode` and Docker's message in `json.message`. */
-function factsOf(error: unknown): ErrorFacts {
+function extractErrorDetails(error: unknown): ErrorDetails {
   const fields = (typeof error === 'object' && error !== null ? error : {}) as {
     statusCode?: number;
     code?: unknown;
@@ -122,11 +122,11 @@ function factsOf(error: unknown): ErrorFacts {
   return {
     status: fields.statusCode ?? null,
     errno: typeof fields.code === 'string' ? fields.code : (fields.name ?? null),
-    message: (fields.json?.message ?? messageOf(error)).trim(),
+    message: (fields.json?.message ?? errorMessage(error)).trim(),
   };
 }
 
-function applies(rule: ErrorRule, facts: ErrorFacts): boolean {
+function applies(rule: ErrorRule, facts: ErrorDetails): boolean {
   if (rule.status !== undefined && rule.status !== facts.status) return false;
   if (rule.errno !== undefined && !rule.errno.includes(facts.errno ?? '')) return false;
   return rule.message === undefined || rule.message.test(facts.message);

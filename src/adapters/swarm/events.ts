@@ -7,7 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type Docker } from './docker';
 import { ignoreAbort } from '../abort';
 
-export interface Changed {
+export interface SwarmChangeEvent {
   /**
    * `service`, `node`, `network`, `secret` or `config`; `connection` if anything may have changed.
    */
@@ -20,7 +20,7 @@ const RECONNECT_AFTER_MS = 1_000;
 const FILTERS = { scope: ['swarm'], type: ['service', 'node', 'network', 'secret', 'config'] };
 
 /** Calls `changed` for each event. Returns a function that stops watching. */
-export function watchEvents(docker: Docker, changed: (what: Changed) => void): () => void {
+export function watchEvents(docker: Docker, changed: (what: SwarmChangeEvent) => void): () => void {
   const stop = new AbortController();
   void follow(docker, changed, stop.signal);
   return () => stop.abort();
@@ -28,7 +28,7 @@ export function watchEvents(docker: Docker, changed: (what: Changed) => void): (
 
 async function follow(
   docker: Docker,
-  changed: (what: Changed) => void,
+  changed: (what: SwarmChangeEvent) => void,
   signal: AbortSignal,
 ): Promise<void> {
   while (!signal.aborted) {
@@ -46,13 +46,13 @@ async function follow(
   }
 }
 
-interface EventAnswer {
+interface DockerEvent {
   readonly Type?: string;
   readonly Actor?: { readonly Attributes?: { readonly name?: string } };
 }
 
-function parseEvent(line: string): Changed | null {
-  const event = JSON.parse(line) as EventAnswer;
+function parseEvent(line: string): SwarmChangeEvent | null {
+  const event = JSON.parse(line) as DockerEvent;
   if (event.Type === undefined) return null;
   return { type: event.Type, name: event.Actor?.Attributes?.name ?? '' };
 }

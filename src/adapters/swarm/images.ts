@@ -3,9 +3,9 @@ import { Readable } from 'node:stream';
 import { type DockerMessage } from '../../core/building/progress';
 import { NO_CREDENTIALS } from '../registry-credentials';
 import { type Docker } from './docker';
-import { dockerError, hasCode } from './errors';
+import { dockerError, hasErrorCode } from './errors';
 
-export interface ImageSeen {
+export interface ImageInfo {
   /**
    * Creation time. Together with the layers it identifies an image, as ids differ between image
    * stores.
@@ -16,7 +16,7 @@ export interface ImageSeen {
   readonly environment: readonly string[];
 }
 
-export interface Build {
+export interface ImageBuildRequest {
   readonly name: string;
   /** The build context, a tar archive that contains a Dockerfile. */
   readonly context: Readable;
@@ -27,9 +27,9 @@ export interface Build {
 }
 
 /** Docker's progress messages. The consumer must check them for errors. */
-export type Messages = AsyncIterable<DockerMessage>;
+export type DockerProgressStream = AsyncIterable<DockerMessage>;
 
-export class Images {
+export class ImageClient {
   readonly #docker: Docker;
   readonly #signal: AbortSignal;
 
@@ -45,63 +45,70 @@ export class Images {
   }
 
   /** Returns null if the image does not exist. */
-  async find(name: string): Promise<ImageSeen | null> {
+  async find(name: string): Promise<ImageInfo | null> {
     try {
-      const seen = (await this.#docker.get(`/images/${name}/json`)) as ImageAnswer;
+      const seen = (await this.#docker.get(`/images/${name}/json`)) as ImageResponse;
       const { Created: createdAt = '', RootFS: files, Config: config } = seen;
       return { createdAt, layers: files?.Layers ?? [], environment: config?.Env ?? [] };
     } catch (error) {
-      if (hasCode(error, 'NotFound')) return null;
+      if (hasErrorCode(error, 'NotFound')) return null;
       throw error;
     }
   }
 
-  async *pull(name: string, registryAuth: string | null): Messages {
+  async *pull(name: string, registryAuth: string | null): DockerProgressStream {
     const query = { fromImage: name };
-    yield* this.#told('/images/create', { query, registryAuth });
+    yield* this.#postWithProgress('/images/create', { query, registryAuth });
   }
 
-  async *build({ name, context, values, network }: Build): Messages {
+  async *build({ name, context, values, network }: ImageBuildRequest): DockerProgressStream {
     const networkmode = network === undefined ? {} : { networkmode: network };
     const query = { t: name, buildargs: values, forcerm: true, ...networkmode };
-    yield* this.#told('/build', { query, body: context });
+    yield* this.#postWithProgress('/build', { query, body: context });
   }
 
-  async *push(name: string, registryAuth: string | null): Messages {
+  async *push(name: string, registryAuth: string | null): DockerProgressStream {
     const tag = /:([^:/]+)$/.exec(name)?.[1] ?? 'latest';
     const path = `/images/${name.replace(/:[^:/]+$/, '')}/push`;
     // Docker requires the header even for an anonymous push.
     const auth = registryAuth ?? NO_CREDENTIALS;
-    yield* this.#told(path, { query: { tag }, registryAuth: auth });
+    yield* this.#postWithProgress(path, { query: { tag }, registryAuth: auth });
   }
 
   /**
    * Copies an image from another daemon, keeping its name. `sent` receives the running byte count.
    */
-  async *load(name: string, from: Images, sent: (bytes: number) => void): Messages {
+  async *load(
+    name: string,
+    from: ImageClient,
+    sent: (bytes: number) => void,
+  ): DockerProgressStream {
     const image = await from.#docker.stream(`/images/${name}/get`, { signal: from.#signal });
-    const body = Readable.from(counted(image, sent), { objectMode: false });
+    const body = Readable.from(countBytes(image, sent), { objectMode: false });
     try {
-      yield* this.#told('/images/load', { query: { quiet: true }, body });
+      yield* this.#postWithProgress('/images/load', { query: { quiet: true }, body });
     } finally {
       image.destroy();
     }
   }
 
   /** Returns the Swarm's nodes and this daemon's node id. Throws unless the daemon is a manager. */
-  async nodes(): Promise<{ readonly own: string; readonly all: readonly NodeOfSwarm[] }> {
+  async nodes(): Promise<{ readonly own: string; readonly all: readonly SwarmNodeRef[] }> {
     const [info, nodes] = await Promise.all([
       this.#docker.get('/info') as Promise<{ readonly Swarm?: { readonly NodeID?: string } }>,
-      this.#docker.get('/nodes') as Promise<readonly NodeAnswer[]>,
+      this.#docker.get('/nodes') as Promise<readonly NodeResponse[]>,
     ]);
     const all = nodes.map(({ ID: id, Description: { Hostname: name } }) => ({ id, name }));
     return { own: info.Swarm?.NodeID ?? '', all };
   }
 
-  async *#told(path: string, options: Parameters<Docker['converse']>[1]): Messages {
-    const answer = await this.#docker.converse(path, { ...options, signal: this.#signal });
+  async *#postWithProgress(
+    path: string,
+    options: Parameters<Docker['postStream']>[1],
+  ): DockerProgressStream {
+    const answer = await this.#docker.postStream(path, { ...options, signal: this.#signal });
     try {
-      yield* messagesIn(answer);
+      yield* parseMessages(answer);
     } catch (error) {
       throw dockerError(error, `Could not complete Docker request POST ${path}`, this.address);
     } finally {
@@ -110,7 +117,7 @@ export class Images {
   }
 }
 
-async function* counted(
+async function* countBytes(
   image: AsyncIterable<Buffer>,
   sent: (bytes: number) => void,
 ): AsyncGenerator<Buffer> {
@@ -121,13 +128,13 @@ async function* counted(
   }
 }
 
-export interface NodeOfSwarm {
+export interface SwarmNodeRef {
   readonly id: string;
   readonly name: string;
 }
 
 /** Parses newline-delimited JSON. */
-async function* messagesIn(answer: Readable): Messages {
+async function* parseMessages(answer: Readable): DockerProgressStream {
   let begun = '';
   for await (const part of answer.setEncoding('utf8') as AsyncIterable<string>) {
     const lines = `${begun}${part}`.split('\n');
@@ -139,13 +146,13 @@ async function* messagesIn(answer: Readable): Messages {
 
 // ── Docker API responses ─────────────────────────────────────────────────────────────────────────
 
-interface ImageAnswer {
+interface ImageResponse {
   readonly Created?: string;
   readonly RootFS?: { readonly Layers?: readonly string[] };
   readonly Config?: { readonly Env?: readonly string[] | null } | null;
 }
 
-interface NodeAnswer {
+interface NodeResponse {
   readonly ID: string;
   readonly Description: { readonly Hostname: string };
 }

@@ -1,11 +1,15 @@
 /** Inspects, creates and updates the operator's service, network and root key. */
 import { OperatingError } from '../../core/errors';
-import { isLocal, withTag } from '../../core/swarm/image-name';
-import { type ImageChosen } from '../../core/installation/choices';
-import { controlNetwork, MTU_OPTION, STACK } from '../../core/installation/first-service';
-import { type Secrets } from '../../core/installation/git';
-import { type OperatorTask, type ServiceSeen } from '../../core/installation/progress';
-import { unusedLogins } from '../../core/installation/registries';
+import { isLocalImage, withDefaultTag } from '../../core/swarm/image-name';
+import { type ResolvedImage } from '../../core/installation/options';
+import {
+  controlNetworkSpec,
+  MTU_OPTION,
+  STACK_LABELS,
+} from '../../core/installation/initial-service';
+import { type SecretIdsByName } from '../../core/installation/git';
+import { type OperatorTask, type OperatorServiceState } from '../../core/installation/progress';
+import { findUnusedLoginSecrets } from '../../core/installation/registries';
 import { type Platform, type ServiceSpec } from '../../core/installation/service-spec';
 import {
   CLUSTER_LABEL,
@@ -13,9 +17,9 @@ import {
   OPERATOR_SERVICE,
   ROOT_KEY_SECRET,
 } from '../../core/names';
-import { type LoginSecret } from '../registry-secrets';
+import { type RegistrySecret } from '../registry-secrets';
 import { requireManager, type Docker } from './docker';
-import { hasCode } from './errors';
+import { hasErrorCode } from './errors';
 import { ensureRootKey } from './root-key';
 
 /** Timeout for registry queries, which go through the manager. */
@@ -23,7 +27,7 @@ const REGISTRY_TIMEOUT_MS = 15_000;
 /** The same timeout as for cluster services. */
 const SERVICE_TIMEOUT_MS = 15_000;
 
-export class Installation {
+export class InstallationClient {
   readonly #docker: Docker;
   readonly #isPrivate: boolean;
 
@@ -37,18 +41,20 @@ export class Installation {
    * Returns the operator service, or null if it does not exist. Throws unless the daemon is a
    * manager.
    */
-  async service(): Promise<ServiceSeen | null> {
+  async service(): Promise<OperatorServiceState | null> {
     await requireManager(this.#docker);
     try {
-      return seenIn((await this.#docker.get(`/services/${OPERATOR_SERVICE}`)) as ServiceAnswer);
+      return parseService(
+        (await this.#docker.get(`/services/${OPERATOR_SERVICE}`)) as ServiceResponse,
+      );
     } catch (error) {
-      if (hasCode(error, 'NotFound')) return null;
+      if (hasErrorCode(error, 'NotFound')) return null;
       throw error;
     }
   }
 
-  async secrets(): Promise<Secrets> {
-    const all = (await this.#docker.get('/secrets')) as readonly SecretAnswer[];
+  async secrets(): Promise<SecretIdsByName> {
+    const all = (await this.#docker.get('/secrets')) as readonly SecretResponse[];
     return Object.fromEntries(all.map(({ ID: id, Spec: { Name: name } }) => [name, id]));
   }
 
@@ -57,7 +63,7 @@ export class Installation {
    * unprotected connection. In that case the result is undefined, and the leading operator creates
    * the key through its local socket.
    */
-  async rootKey(secrets: Secrets): Promise<string | undefined> {
+  async rootKey(secrets: SecretIdsByName): Promise<string | undefined> {
     const existing = secrets[ROOT_KEY_SECRET];
     if (existing !== undefined || !this.#isPrivate) return existing;
     return await ensureRootKey(this.#docker);
@@ -66,7 +72,7 @@ export class Installation {
   /** Returns the images used by the services of all clusters. */
   async serverImages(): Promise<readonly string[]> {
     const query = { filters: { label: [CLUSTER_LABEL] } };
-    const all = (await this.#docker.get('/services', { query })) as readonly ServiceAnswer[];
+    const all = (await this.#docker.get('/services', { query })) as readonly ServiceResponse[];
     return all.map(({ Spec: spec }) => spec.TaskTemplate.ContainerSpec.Image);
   }
 
@@ -74,8 +80,8 @@ export class Installation {
    * Stores registry credentials and returns the secret's id. `docker stack rm pgswarm` removes the
    * secret.
    */
-  async keepLogin({ name, text }: LoginSecret): Promise<string> {
-    const body = { Name: name, Labels: STACK, Data: Buffer.from(text).toString('base64') };
+  async createRegistrySecret({ name, text }: RegistrySecret): Promise<string> {
+    const body = { Name: name, Labels: STACK_LABELS, Data: Buffer.from(text).toString('base64') };
     const { ID: id } = (await this.#docker.post('/secrets/create', { body })) as { ID: string };
     return id;
   }
@@ -84,11 +90,11 @@ export class Installation {
    * Removes the registry secrets that neither the operator service's current spec nor its rollback
    * spec uses.
    */
-  async forgetLogins(): Promise<void> {
+  async removeUnusedRegistrySecrets(): Promise<void> {
     const path = `/services/${OPERATOR_SERVICE}`;
-    const { Spec: spec, PreviousSpec: before } = (await this.#docker.get(path)) as ServiceAnswer;
+    const { Spec: spec, PreviousSpec: before } = (await this.#docker.get(path)) as ServiceResponse;
     const specs = before == null ? [spec] : [spec, before];
-    for (const id of unusedLogins(await this.secrets(), specs)) {
+    for (const id of findUnusedLoginSecrets(await this.secrets(), specs)) {
       await this.#docker.delete(`/secrets/${id}`);
     }
   }
@@ -98,17 +104,17 @@ export class Installation {
    */
   async ensureNetwork(mtu?: number): Promise<void> {
     const query = { filters: { name: [CONTROL_NETWORK], scope: ['swarm'] } };
-    const found = (await this.#docker.get('/networks', { query })) as readonly NetworkAnswer[];
+    const found = (await this.#docker.get('/networks', { query })) as readonly NetworkResponse[];
     // Docker's name filter also matches substrings.
     const network = found.find(({ Name: name }) => name === CONTROL_NETWORK);
     if (network !== undefined) {
-      refuseOther(mtu, network.Options?.[MTU_OPTION] ?? '1500');
+      requireSameMtu(mtu, network.Options?.[MTU_OPTION] ?? '1500');
       return;
     }
     try {
-      await this.#docker.post('/networks/create', { body: controlNetwork(mtu) });
+      await this.#docker.post('/networks/create', { body: controlNetworkSpec(mtu) });
     } catch (error) {
-      if (!hasCode(error, 'AlreadyExists')) throw error;
+      if (!hasErrorCode(error, 'AlreadyExists')) throw error;
     }
   }
 
@@ -119,7 +125,7 @@ export class Installation {
 
   /** Throws a `stale` error if the service has changed since it was read. */
   async update(
-    { id, version }: ServiceSeen,
+    { id, version }: OperatorServiceState,
     spec: ServiceSpec,
     registryAuth: string | null,
   ): Promise<void> {
@@ -130,15 +136,15 @@ export class Installation {
   async tasks(): Promise<readonly OperatorTask[]> {
     const query = { filters: { service: [OPERATOR_SERVICE] } };
     const [tasks, nodes] = await Promise.all([
-      this.#docker.get('/tasks', { query }) as Promise<readonly TaskAnswer[]>,
-      this.#docker.get('/nodes') as Promise<readonly NodeAnswer[]>,
+      this.#docker.get('/tasks', { query }) as Promise<readonly TaskResponse[]>,
+      this.#docker.get('/nodes') as Promise<readonly NodeResponse[]>,
     ]);
     const names = new Map(nodes.map((node) => [node.ID, node.Description.Hostname]));
     return tasks.map(({ ID: id, NodeID: node = '', DesiredState: desired, Status: status }) => ({
       id,
       node: names.get(node) ?? node,
       state: status.State,
-      isWanted: WANTED.includes(desired),
+      isWanted: ACTIVE_DESIRED_STATES.includes(desired),
       error: (status.Err ?? '').trim(),
     }));
   }
@@ -147,13 +153,16 @@ export class Installation {
    * Pins a tag to its current registry digest, as `docker` does, so that all nodes run the same
    * image.
    */
-  async resolve(name: string, registryAuth: string | null): Promise<ImageChosen> {
-    if (isLocal(name) || name.includes('@')) return { name, pinned: null };
-    const image = withTag(name);
+  async resolve(name: string, registryAuth: string | null): Promise<ResolvedImage> {
+    if (isLocalImage(name) || name.includes('@')) return { name, pinned: null };
+    const image = withDefaultTag(name);
     const options = { registryAuth, timeoutMs: REGISTRY_TIMEOUT_MS };
     const found = await this.#docker.get(`/distribution/${image}/json`, options);
-    const { Descriptor: descriptor, Platforms: platforms } = found as DistributionAnswer;
-    const pinned = { image: `${image}@${descriptor.digest}`, platforms: platformsIn(platforms) };
+    const { Descriptor: descriptor, Platforms: platforms } = found as DistributionResponse;
+    const pinned = {
+      image: `${image}@${descriptor.digest}`,
+      platforms: normalizePlatforms(platforms),
+    };
     return { name, pinned };
   }
 
@@ -172,7 +181,7 @@ export class Installation {
       const image = (await this.#docker.get(`/images/${name}/json`)) as { Id: string };
       return image.Id !== container.ImageID;
     } catch (error) {
-      if (hasCode(error, 'NotFound')) return false;
+      if (hasErrorCode(error, 'NotFound')) return false;
       throw error;
     }
   }
@@ -181,9 +190,9 @@ export class Installation {
 // ── Docker API responses ─────────────────────────────────────────────────────────────────────────
 
 /** Desired states of a task that should run, or is waiting for its predecessor to stop. */
-const WANTED: readonly string[] = ['running', 'ready'];
+const ACTIVE_DESIRED_STATES: readonly string[] = ['running', 'ready'];
 
-interface ServiceAnswer {
+interface ServiceResponse {
   readonly ID: string;
   readonly Version: { readonly Index: number };
   readonly Spec: ServiceSpec;
@@ -191,40 +200,45 @@ interface ServiceAnswer {
   readonly UpdateStatus?: { readonly State?: string; readonly Message?: string } | null;
 }
 
-interface NetworkAnswer {
+interface NetworkResponse {
   readonly Name: string;
   readonly Options?: Readonly<Record<string, string>> | null;
 }
 
-interface SecretAnswer {
+interface SecretResponse {
   readonly ID: string;
   readonly Spec: { readonly Name: string };
 }
 
-interface TaskAnswer {
+interface TaskResponse {
   readonly ID: string;
   readonly NodeID?: string;
   readonly DesiredState: string;
   readonly Status: { readonly State: string; readonly Err?: string };
 }
 
-interface NodeAnswer {
+interface NodeResponse {
   readonly ID: string;
   readonly Description: { readonly Hostname: string };
 }
 
-interface DistributionAnswer {
+interface DistributionResponse {
   readonly Descriptor: { readonly digest: string };
   readonly Platforms?: readonly { readonly architecture: string; readonly os: string }[] | null;
 }
 
-function refuseOther(mtu: number | undefined, present: string): void {
+function requireSameMtu(mtu: number | undefined, present: string): void {
   if (mtu === undefined || String(mtu) === present) return;
   const text = `The network ${CONTROL_NETWORK} has an MTU of ${present}, and Docker cannot change the MTU of an existing network. Remove the operators and all servers, then run: docker network rm ${CONTROL_NETWORK}`;
   throw new OperatingError('refused', 'NetworkDiffers', text);
 }
 
-function seenIn({ ID: id, Version, Spec: spec, UpdateStatus: status }: ServiceAnswer): ServiceSeen {
+function parseService({
+  ID: id,
+  Version,
+  Spec: spec,
+  UpdateStatus: status,
+}: ServiceResponse): OperatorServiceState {
   // An empty state means that no update has started.
   const update =
     status?.State === undefined || status.State === ''
@@ -237,7 +251,7 @@ function seenIn({ ID: id, Version, Spec: spec, UpdateStatus: status }: ServiceAn
  * Normalizes platforms as the Docker client does. Attestation entries are dropped, and the `arm`
  * architecture is omitted because nodes report it as `armv7l`.
  */
-function platformsIn(all: DistributionAnswer['Platforms']): readonly Platform[] {
+function normalizePlatforms(all: DistributionResponse['Platforms']): readonly Platform[] {
   const found = (all ?? [])
     .filter(({ architecture, os }) => architecture !== 'unknown' && os !== 'unknown')
     .map(({ architecture, os }) =>

@@ -1,40 +1,43 @@
 /** Reads the Swarm state relevant to one cluster or to all clusters. */
 import { CLUSTER_LABEL } from '../../core/names';
 import {
-  type NetworkSeen,
-  type NodeSeen,
-  type SecretSeen,
-  type ServiceSeen,
-  type SwarmSeen,
-  type TaskSeen,
+  type ObservedNetwork,
+  type ObservedNode,
+  type ObservedSecret,
+  type ObservedService,
+  type ObservedSwarm,
+  type ObservedTask,
 } from '../../core/observation';
-import { isEnd } from '../../core/swarm/tasks';
+import { isTerminalTaskState } from '../../core/swarm/tasks';
 import { type Docker } from './docker';
-import { type Sight } from './shared-look';
+import { type SwarmSnapshotLookup } from './batched-observer';
 
 export async function observeSwarm(
   docker: Docker,
   cluster: string,
   nowMs: () => number,
-): Promise<SwarmSeen> {
-  return seenIn(await askSwarm(docker, `${CLUSTER_LABEL}=${cluster}`, nowMs));
+): Promise<ObservedSwarm> {
+  return buildSnapshot(await querySwarm(docker, `${CLUSTER_LABEL}=${cluster}`, nowMs));
 }
 
 /** Whether the task's node has reported that it exited. */
-export async function hasEnded(docker: Docker, taskId: string): Promise<boolean> {
-  const task = (await docker.get(`/tasks/${encodeURIComponent(taskId)}`)) as TaskAnswer;
-  return isEnd(task.Status.State);
+export async function hasTaskExited(docker: Docker, taskId: string): Promise<boolean> {
+  const task = (await docker.get(`/tasks/${encodeURIComponent(taskId)}`)) as TaskResponse;
+  return isTerminalTaskState(task.Status.State);
 }
 
 /** Observes all clusters with the same number of requests as a single cluster needs. */
-export async function observeAll(docker: Docker, nowMs: () => number): Promise<Sight> {
-  const { services, secrets, tasks, ...rest } = await askSwarm(docker, CLUSTER_LABEL, nowMs);
-  const servicesOf = grouped(services, ({ Spec: spec }) => spec.Labels?.[CLUSTER_LABEL] ?? '');
-  const secretsOf = grouped(secrets, ({ Spec: spec }) => spec.Labels?.[CLUSTER_LABEL] ?? '');
-  const tasksOfService = grouped(tasks, ({ ServiceID: id }) => id);
-  const seen = (cluster: string): SwarmSeen => {
+export async function observeAllClusters(
+  docker: Docker,
+  nowMs: () => number,
+): Promise<SwarmSnapshotLookup> {
+  const { services, secrets, tasks, ...rest } = await querySwarm(docker, CLUSTER_LABEL, nowMs);
+  const servicesOf = groupBy(services, ({ Spec: spec }) => spec.Labels?.[CLUSTER_LABEL] ?? '');
+  const secretsOf = groupBy(secrets, ({ Spec: spec }) => spec.Labels?.[CLUSTER_LABEL] ?? '');
+  const tasksOfService = groupBy(tasks, ({ ServiceID: id }) => id);
+  const seen = (cluster: string): ObservedSwarm => {
     const own = servicesOf.get(cluster) ?? [];
-    return seenIn({
+    return buildSnapshot({
       ...rest,
       services: own,
       secrets: secretsOf.get(cluster) ?? [],
@@ -48,7 +51,7 @@ export async function observeAll(docker: Docker, nowMs: () => number): Promise<S
   return (cluster) => known.get(cluster) ?? unknown;
 }
 
-function grouped<T>(
+function groupBy<T>(
   items: readonly T[],
   keyOf: (item: T) => string,
 ): ReadonlyMap<string, readonly T[]> {
@@ -62,47 +65,51 @@ function grouped<T>(
 }
 
 /** Docker's responses for the objects that match the label. */
-interface Answers extends Pick<SwarmSeen, 'seenAtMs' | 'nodes' | 'networks'> {
-  readonly services: readonly ServiceAnswer[];
-  readonly secrets: readonly SecretAnswer[];
-  readonly tasks: readonly TaskAnswer[];
+interface SwarmResponses extends Pick<ObservedSwarm, 'seenAtMs' | 'nodes' | 'networks'> {
+  readonly services: readonly ServiceResponse[];
+  readonly secrets: readonly SecretResponse[];
+  readonly tasks: readonly TaskResponse[];
 }
 
 /** Requests run in parallel so that one slow response does not delay the others. */
-async function askSwarm(docker: Docker, label: string, nowMs: () => number): Promise<Answers> {
+async function querySwarm(
+  docker: Docker,
+  label: string,
+  nowMs: () => number,
+): Promise<SwarmResponses> {
   // Take the timestamp first, so that the data is at least this recent.
   const seenAtMs = nowMs();
   const query = { filters: { label: [label] } };
   const [nodes, services, networks, secrets, tasks] = await Promise.all([
-    docker.get('/nodes') as Promise<NodeAnswer[]>,
-    docker.get('/services', { query }) as Promise<ServiceAnswer[]>,
-    docker.get('/networks') as Promise<NetworkAnswer[]>,
-    docker.get('/secrets', { query }) as Promise<SecretAnswer[]>,
-    docker.get('/tasks', { query }) as Promise<TaskAnswer[]>,
+    docker.get('/nodes') as Promise<DockerNodeResponse[]>,
+    docker.get('/services', { query }) as Promise<ServiceResponse[]>,
+    docker.get('/networks') as Promise<DockerNetworkResponse[]>,
+    docker.get('/secrets', { query }) as Promise<SecretResponse[]>,
+    docker.get('/tasks', { query }) as Promise<TaskResponse[]>,
   ]);
   return {
     seenAtMs,
-    nodes: nodes.map(nodeSeen).toSorted((a, b) => a.hostname.localeCompare(b.hostname)),
-    networks: networks.map(networkSeen).toSorted(byName),
+    nodes: nodes.map(parseDockerNode).toSorted((a, b) => a.hostname.localeCompare(b.hostname)),
+    networks: networks.map(parseDockerNetwork).toSorted(byName),
     services,
     secrets,
     tasks,
   };
 }
 
-function seenIn({ services, secrets, tasks, ...rest }: Answers): SwarmSeen {
+function buildSnapshot({ services, secrets, tasks, ...rest }: SwarmResponses): ObservedSwarm {
   const serviceNames = new Map(services.map(({ ID: id, Spec: { Name: name } }) => [id, name]));
   return {
     ...rest,
-    services: services.map(serviceSeen).toSorted(byName),
-    secrets: secrets.map(secretSeen).toSorted(byName),
-    tasks: [...serviceNames].flatMap(([id, name]) => tasksOf(tasks, id, name)),
+    services: services.map(parseService).toSorted(byName),
+    secrets: secrets.map(parseSecret).toSorted(byName),
+    tasks: [...serviceNames].flatMap(([id, name]) => listServiceTasks(tasks, id, name)),
   };
 }
 
 // ── response fields used here (Docker API v1.41) ─────────────────────────────────────────────
 
-export interface NodeAnswer {
+export interface DockerNodeResponse {
   readonly ID: string;
   readonly Spec: {
     readonly Labels?: Record<string, string> | null;
@@ -114,13 +121,13 @@ export interface NodeAnswer {
   readonly ManagerStatus?: { readonly Addr?: string; readonly Leader?: boolean } | null;
 }
 
-interface ServiceAnswer {
+interface ServiceResponse {
   readonly ID: string;
   readonly Version: { readonly Index: number };
-  readonly Spec: Labelled;
+  readonly Spec: LabelledSpec;
 }
 
-export interface NetworkAnswer {
+export interface DockerNetworkResponse {
   readonly Id: string;
   readonly Name: string;
   readonly Driver: string;
@@ -129,17 +136,17 @@ export interface NetworkAnswer {
   readonly IPAM?: { readonly Config?: readonly { readonly Subnet?: string }[] | null } | null;
 }
 
-interface SecretAnswer {
+interface SecretResponse {
   readonly ID: string;
-  readonly Spec: Labelled;
+  readonly Spec: LabelledSpec;
 }
 
-interface Labelled {
+interface LabelledSpec {
   readonly Name: string;
   readonly Labels?: Readonly<Record<string, string>> | null;
 }
 
-interface TaskAnswer {
+interface TaskResponse {
   readonly ID: string;
   readonly ServiceID: string;
   readonly NodeID?: string;
@@ -153,7 +160,7 @@ interface TaskAnswer {
 const byName = (a: { readonly name: string }, b: { readonly name: string }): number =>
   a.name.localeCompare(b.name);
 
-export function nodeSeen(node: NodeAnswer): NodeSeen {
+export function parseDockerNode(node: DockerNodeResponse): ObservedNode {
   return {
     id: node.ID,
     hostname: node.Description.Hostname,
@@ -162,7 +169,7 @@ export function nodeSeen(node: NodeAnswer): NodeSeen {
     availability: node.Spec.Availability,
     isManager: node.Spec.Role === 'manager',
     isSwarmLeader: node.ManagerStatus?.Leader === true,
-    address: addressOf(node),
+    address: nodeAddress(node),
   };
 }
 
@@ -170,16 +177,19 @@ export function nodeSeen(node: NodeAnswer): NodeSeen {
  * A manager that joined without an explicit address reports 0.0.0.0. Its real address is in
  * ManagerStatus.
  */
-function addressOf({ Status: { Addr: address = '' }, ManagerStatus: manager }: NodeAnswer): string {
+function nodeAddress({
+  Status: { Addr: address = '' },
+  ManagerStatus: manager,
+}: DockerNodeResponse): string {
   if (address !== '' && address !== '0.0.0.0') return address;
   return (manager?.Addr ?? '').replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1');
 }
 
-function serviceSeen({ ID: id, Version: version, Spec: spec }: ServiceAnswer): ServiceSeen {
+function parseService({ ID: id, Version: version, Spec: spec }: ServiceResponse): ObservedService {
   return { id, name: spec.Name, version: version.Index, spec };
 }
 
-export function networkSeen(network: NetworkAnswer): NetworkSeen {
+export function parseDockerNetwork(network: DockerNetworkResponse): ObservedNetwork {
   const configs = network.IPAM?.Config ?? [];
   return {
     id: network.Id,
@@ -191,19 +201,23 @@ export function networkSeen(network: NetworkAnswer): NetworkSeen {
   };
 }
 
-function secretSeen({ ID: id, Spec: { Name: name } }: SecretAnswer): SecretSeen {
+function parseSecret({ ID: id, Spec: { Name: name } }: SecretResponse): ObservedSecret {
   return { id, name };
 }
 
 /** Returns a service's tasks, oldest first. */
-function tasksOf(tasks: readonly TaskAnswer[], id: string, name: string): readonly TaskSeen[] {
+function listServiceTasks(
+  tasks: readonly TaskResponse[],
+  id: string,
+  name: string,
+): readonly ObservedTask[] {
   return tasks
     .filter(({ ServiceID: serviceId }) => serviceId === id)
     .toSorted((a, b) => a.CreatedAt.localeCompare(b.CreatedAt))
-    .map((task) => taskSeen(task, name));
+    .map((task) => parseTask(task, name));
 }
 
-function taskSeen(task: TaskAnswer, service: string): TaskSeen {
+function parseTask(task: TaskResponse, service: string): ObservedTask {
   const { State: state, Err: error = '' } = task.Status;
   return {
     id: task.ID,

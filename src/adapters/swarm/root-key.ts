@@ -11,7 +11,7 @@ import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { OperatingError } from '../../core/errors';
 import {
-  rootKeyIn,
+  findRootKeySecret,
   withNextRootKey,
   withOnlyRootKey,
   withRootKey,
@@ -20,14 +20,14 @@ import {
 import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../core/names';
 import { fingerprint } from '../keys';
 import { type Docker } from './docker';
-import { hasCode } from './errors';
+import { hasErrorCode } from './errors';
 
 const KEY_BYTES = 32;
 const ATTEMPTS_MAX = 5;
 /** Label that identifies the key in a secret without reading it. */
 const FINGERPRINT_LABEL = 'dev.pgswarm.fingerprint';
 
-export type Mounted = 'mounted' | 'was mounted already';
+export type RootKeyMountResult = 'mounted' | 'was mounted already';
 
 /**
  * Adds the root key to the operator service. Only the leader may call this, and only if the key
@@ -36,7 +36,7 @@ export type Mounted = 'mounted' | 'was mounted already';
 export async function mountRootKey(
   docker: Docker,
   containerId: string = hostname(),
-): Promise<Mounted> {
+): Promise<RootKeyMountResult> {
   const [present, next] = [
     await findSecret(docker, ROOT_KEY_SECRET),
     await findSecret(docker, NEXT_ROOT_KEY_SECRET),
@@ -56,20 +56,20 @@ export async function mountRootKey(
  * secrets. Returns true when finished. Does nothing during an update of the operator service,
  * because a rollback would need the previous secrets.
  */
-export async function settleRootKey(
+export async function finishRootKeyRotation(
   docker: Docker,
   rootKey: Buffer,
   containerId: string = hostname(),
 ): Promise<boolean> {
   // Outside Swarm, the user supplies the key.
-  if ((await ownImage(docker, containerId)) === null) return true;
+  if ((await findOwnServiceImage(docker, containerId)) === null) return true;
   const service = await readService(docker, await ownService(docker, containerId));
   if (/^(updating|rollback_started)$/.test(service.UpdateStatus?.State ?? '')) return false;
   const next = await findSecret(docker, NEXT_ROOT_KEY_SECRET);
   if (next === null) return true;
   const text = rootKey.toString('hex');
   const mark = fingerprint(text);
-  if (rootKeyIn(service.Spec)?.SecretName !== NEXT_ROOT_KEY_SECRET) {
+  if (findRootKeySecret(service.Spec)?.SecretName !== NEXT_ROOT_KEY_SECRET) {
     // Keep the next secret if it holds a different key, which belongs to a pending rotation.
     if (next.mark === mark) await docker.delete(`/secrets/${next.id}`);
     return true;
@@ -84,7 +84,7 @@ export async function settleRootKey(
 }
 
 /** Returns the image of the service that this process runs in, or null outside Swarm. */
-export async function ownImage(
+export async function findOwnServiceImage(
   docker: Docker,
   containerId: string = hostname(),
 ): Promise<string | null> {
@@ -92,20 +92,20 @@ export async function ownImage(
     const service = await readService(docker, await ownService(docker, containerId));
     return service.Spec.TaskTemplate.ContainerSpec.Image;
   } catch (error) {
-    if (hasCode(error, 'NotFound') || hasCode(error, 'NotInService')) return null;
+    if (hasErrorCode(error, 'NotFound') || hasErrorCode(error, 'NotInService')) return null;
     throw error;
   }
 }
 
-interface ServiceAnswer {
+interface ServiceResponse {
   readonly ID: string;
   readonly Version: { readonly Index: number };
   readonly Spec: ServiceSpec;
   readonly UpdateStatus?: { readonly State?: string } | null;
 }
 
-const readService = async (docker: Docker, name: string): Promise<ServiceAnswer> =>
-  (await docker.get(`/services/${name}`)) as ServiceAnswer;
+const readService = async (docker: Docker, name: string): Promise<ServiceResponse> =>
+  (await docker.get(`/services/${name}`)) as ServiceResponse;
 
 /** Swarm labels every container with its service; a container's host name is its short id. */
 async function ownService(docker: Docker, containerId: string): Promise<string> {
@@ -144,7 +144,7 @@ async function ensureSecret(docker: Docker, name: string): Promise<string> {
     return await createSecret(docker, name, randomBytes(KEY_BYTES).toString('hex'));
   } catch (error) {
     // Another process may have created the secret concurrently. Its key is equally valid.
-    const other = hasCode(error, 'AlreadyExists') ? await findSecret(docker, name) : null;
+    const other = hasErrorCode(error, 'AlreadyExists') ? await findSecret(docker, name) : null;
     if (other === null) throw error;
     return other.id;
   }
@@ -157,14 +157,14 @@ async function createSecret(docker: Docker, name: string, text: string): Promise
   return id;
 }
 
-interface SecretFound {
+interface SecretInfo {
   readonly id: string;
   readonly name: string;
   /** The key's fingerprint. Absent if an older version created the secret. */
   readonly mark?: string;
 }
 
-async function findSecret(docker: Docker, wanted: string): Promise<SecretFound | null> {
+async function findSecret(docker: Docker, wanted: string): Promise<SecretInfo | null> {
   const query = { filters: { name: [wanted] } };
   const found = (await docker.get('/secrets', { query })) as {
     ID: string;
@@ -181,7 +181,7 @@ async function changeService(
   docker: Docker,
   containerId: string,
   change: (spec: ServiceSpec) => ServiceSpec,
-): Promise<Mounted> {
+): Promise<RootKeyMountResult> {
   const name = await ownService(docker, containerId);
   for (let attempt = 1; ; attempt += 1) {
     try {

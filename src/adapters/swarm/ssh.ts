@@ -61,7 +61,7 @@ type Program = ChildProcessByStdio<Writable, Readable, Readable>;
 
 function dial(address: string, options: readonly string[]): Duplex {
   const program: Program = spawn('ssh', options, { stdio: ['pipe', 'pipe', 'pipe'] });
-  let complaint = '';
+  let stderr = '';
   const connection = new Duplex({
     read: () => void program.stdout.resume(),
     write: (chunk: Buffer, _, done) => void program.stdin.write(chunk, () => done()),
@@ -75,21 +75,21 @@ function dial(address: string, options: readonly string[]): Duplex {
     if (!connection.push(chunk)) program.stdout.pause();
   });
   program.stderr.on('data', (chunk: Buffer) => {
-    complaint = (complaint + chunk.toString()).slice(-COMPLAINT_MAX);
+    stderr = (stderr + chunk.toString()).slice(-STDERR_LENGTH_MAX);
   });
   // ssh may exit before reading all its input. The `close` handler reports the cause.
   program.stdin.on('error', () => undefined);
   program.once('error', (error) => connection.destroy(sshError(address, error.message)));
   // With ControlPersist, older ssh versions leave a process that keeps stderr open and so blocks
   // `close`.
-  program.once('exit', () => setTimeout(() => program.stderr.destroy(), LAST_WORDS_MS).unref());
+  program.once('exit', () => setTimeout(() => program.stderr.destroy(), STDERR_DRAIN_MS).unref());
   program.once('close', (code) => {
     if (code === 0) connection.push(null);
     else {
       connection.destroy(
         sshError(
           address,
-          complaint.trim() || `ssh exited with ${code === null ? 'a signal' : `status ${code}`}`,
+          stderr.trim() || `ssh exited with ${code === null ? 'a signal' : `status ${code}`}`,
         ),
       );
     }
@@ -97,8 +97,8 @@ function dial(address: string, options: readonly string[]): Duplex {
   return connection;
 }
 
-const COMPLAINT_MAX = 2_000;
-const LAST_WORDS_MS = 500;
+const STDERR_LENGTH_MAX = 2_000;
+const STDERR_DRAIN_MS = 500;
 
 interface SshRule {
   readonly says: RegExp;
@@ -143,12 +143,12 @@ const RULES: readonly SshRule[] = [
   },
 ];
 
-function sshError(address: string, complaint: string): OperatingError {
+function sshError(address: string, stderr: string): OperatingError {
   const { hostname, username, port } = new URL(address);
   const login = `ssh ${port === '' ? '' : `-p ${port} `}${username === '' ? '' : `${username}@`}${hostname}`;
-  const rule = RULES.find(({ says }) => says.test(complaint));
+  const rule = RULES.find(({ says }) => says.test(stderr));
   const remedy = rule?.remedy(login) ?? `Check that \`${login}\` works.`;
-  const said = `${complaint}${/[.?!]$/.test(complaint) ? '' : '.'}`;
-  const text = `Could not connect to Docker at ${address} over SSH: ${said} ${remedy}`;
+  const cause = `${stderr}${/[.?!]$/.test(stderr) ? '' : '.'}`;
+  const text = `Could not connect to Docker at ${address} over SSH: ${cause} ${remedy}`;
   return new OperatingError(rule?.kind ?? 'transient', 'DockerUnreachable', text);
 }

@@ -4,13 +4,13 @@
  * The version parameter makes an update a compare-and-set, which fails with "update out of
  * sequence" after a concurrent write.
  */
-import { recordToStore, upgradedRecord } from '../../core/earlier-records';
+import { toStoredRecord, upgradeRecord } from '../../core/earlier-records';
 import { OperatingError } from '../../core/errors';
-import { withoutVersion, withVersion } from '../../core/format-version';
+import { stripFormatVersion, withFormatVersion } from '../../core/format-version';
 import { PAYLOAD_LABEL } from '../../core/names';
 import { type Store, type StoredRecord } from '../../core/ports';
 import { type Docker } from './docker';
-import { hasCode } from './errors';
+import { hasErrorCode } from './errors';
 
 /** Swarm accepts labels of 900 kB. No normal record comes close to that size. */
 const PAYLOAD_BYTES_MAX = 800_000;
@@ -27,7 +27,7 @@ interface LabelledRecord<T> extends StoredRecord<T> {
 }
 
 /** The parts of Docker's `Config` that are read. */
-interface ConfigSeen {
+interface ConfigResponse {
   readonly ID: string;
   readonly Version: { readonly Index: number };
   readonly Spec: { readonly Name: string; readonly Labels?: Labels };
@@ -36,23 +36,23 @@ interface ConfigSeen {
 export function createStore(docker: Docker): Store {
   async function list(): Promise<readonly StoredRecord<unknown>[]> {
     const filters = { label: [PAYLOAD_LABEL] };
-    const configs = (await docker.get('/configs', { query: { filters } })) as ConfigSeen[];
+    const configs = (await docker.get('/configs', { query: { filters } })) as ConfigResponse[];
     return configs
-      .map((config) => listedOf(config))
+      .map((config) => parseRecordOrPlaceholder(config))
       .toSorted((a, b) => a.name.localeCompare(b.name));
   }
 
   async function read<T>(name: string): Promise<StoredRecord<T> | null> {
     const config = await find(name);
-    return config === null ? null : recordOf<T>(config);
+    return config === null ? null : parseRecord<T>(config);
   }
 
   /** Docker also accepts id prefixes here, but record names contain dots and cannot match an id. */
-  async function find(name: string): Promise<ConfigSeen | null> {
+  async function find(name: string): Promise<ConfigResponse | null> {
     try {
-      return (await docker.get(`/configs/${encodeURIComponent(name)}`)) as ConfigSeen;
+      return (await docker.get(`/configs/${encodeURIComponent(name)}`)) as ConfigResponse;
     } catch (error) {
-      if (hasCode(error, 'NotFound')) return await findListed(name);
+      if (hasErrorCode(error, 'NotFound')) return await findListed(name);
       throw error;
     }
   }
@@ -61,14 +61,14 @@ export function createStore(docker: Docker): Store {
    * During a Swarm leader election, a manager may return "not found" for an existing object,
    * whereas listing fails. Only a successful listing proves that a record does not exist.
    */
-  async function findListed(name: string): Promise<ConfigSeen | null> {
+  async function findListed(name: string): Promise<ConfigResponse | null> {
     const query = { filters: { name: [name] } };
-    const configs = (await docker.get('/configs', { query })) as readonly ConfigSeen[];
+    const configs = (await docker.get('/configs', { query })) as readonly ConfigResponse[];
     return configs.find(({ Spec }) => Spec.Name === name) ?? null;
   }
 
   async function create<T>(name: string, value: T, labels: Labels = {}): Promise<StoredRecord<T>> {
-    const written = { ...labels, ...payloadOf(name, value) };
+    const written = { ...labels, ...encodePayload(name, value) };
     const body = { Name: name, Data: DATA, Labels: written };
     const { ID: id } = (await docker.post('/configs/create', { body })) as { ID: string };
     return readBack<T>(id, written);
@@ -76,7 +76,7 @@ export function createStore(docker: Docker): Store {
 
   async function update<T>(record: StoredRecord<unknown>, value: T): Promise<StoredRecord<T>> {
     const { id, name, version, labels } = record as LabelledRecord<unknown>;
-    const written = { ...labels, ...payloadOf(name, value) };
+    const written = { ...labels, ...encodePayload(name, value) };
     const body = { Name: name, Labels: written };
     await docker.post(`/configs/${id}/update`, { query: { version }, body });
     return readBack<T>(id, written);
@@ -87,8 +87,9 @@ export function createStore(docker: Docker): Store {
    * the version of a later write is not mistaken for that of this one.
    */
   async function readBack<T>(id: string, written: Labels): Promise<StoredRecord<T>> {
-    const config = (await docker.get(`/configs/${id}`)) as ConfigSeen;
-    if (config.Spec.Labels?.[PAYLOAD_LABEL] === written[PAYLOAD_LABEL]) return recordOf<T>(config);
+    const config = (await docker.get(`/configs/${id}`)) as ConfigResponse;
+    if (config.Spec.Labels?.[PAYLOAD_LABEL] === written[PAYLOAD_LABEL])
+      return parseRecord<T>(config);
     const text = `The record ${config.Spec.Name} was modified concurrently by another process.`;
     throw new OperatingError('stale', 'StaleVersion', text);
   }
@@ -100,8 +101,8 @@ export function createStore(docker: Docker): Store {
   return { list, read, create, update, remove };
 }
 
-function payloadOf(name: string, value: unknown): Labels {
-  const json = JSON.stringify(withVersion(recordToStore(name, value) as object));
+function encodePayload(name: string, value: unknown): Labels {
+  const json = JSON.stringify(withFormatVersion(toStoredRecord(name, value) as object));
   const bytes = Buffer.byteLength(json);
   if (bytes <= PAYLOAD_BYTES_MAX) return { [PAYLOAD_LABEL]: json };
   const text = `The record ${name} is ${bytes} bytes long, which exceeds the limit of ${PAYLOAD_BYTES_MAX} bytes for records in Swarm. Reduce the size of the spec.`;
@@ -111,9 +112,9 @@ function payloadOf(name: string, value: unknown): Labels {
 /**
  * An unreadable record must not break the listing. Its value is null, and `read` reports the error.
  */
-function listedOf(config: ConfigSeen): StoredRecord<unknown> {
+function parseRecordOrPlaceholder(config: ConfigResponse): StoredRecord<unknown> {
   try {
-    return recordOf(config);
+    return parseRecord(config);
   } catch (error) {
     if (!(error instanceof OperatingError)) throw error;
     const { ID: id, Version: version, Spec: spec } = config;
@@ -121,7 +122,7 @@ function listedOf(config: ConfigSeen): StoredRecord<unknown> {
   }
 }
 
-function recordOf<T>(config: ConfigSeen): LabelledRecord<T> {
+function parseRecord<T>(config: ConfigResponse): LabelledRecord<T> {
   const { Name: name, Labels: labels = {} } = config.Spec;
   return {
     name,
@@ -137,8 +138,8 @@ function recordOf<T>(config: ConfigSeen): LabelledRecord<T> {
  * exist.
  */
 function parsePayload(name: string, json: string | undefined): unknown {
-  const record = withoutVersion(parseJson(name, json), `Could not read the record ${name}`);
-  return upgradedRecord(name, record);
+  const record = stripFormatVersion(parseJson(name, json), `Could not read the record ${name}`);
+  return upgradeRecord(name, record);
 }
 
 function parseJson(name: string, json: string | undefined): unknown {

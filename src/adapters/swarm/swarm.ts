@@ -1,27 +1,27 @@
 /** Assembles the operator's `Swarm` port from the Docker adapters. */
 import { type Clock, type Swarm } from '../../core/ports';
 import { type RegistryAuth } from '../registry-secrets';
-import { applyStep, type SecretValue } from './apply';
+import { applyStep, type SecretValueProvider } from './apply';
 import { type Docker } from './docker';
 import { watchEvents } from './events';
-import { hasEnded, observeAll, observeSwarm } from './observe';
-import { SharedLook } from './shared-look';
+import { hasTaskExited, observeAllClusters, observeSwarm } from './observe';
+import { BatchedSwarmObserver } from './batched-observer';
 
 export function createSwarm(
   docker: Docker,
   clock: Clock,
-  valueOf: SecretValue,
+  valueOf: SecretValueProvider,
   authFor: RegistryAuth = () => null,
 ): Swarm {
   const nowMs = (): number => clock.monotonicMs();
-  const look = new SharedLook({
+  const observer = new BatchedSwarmObserver({
     one: (cluster) => observeSwarm(docker, cluster, nowMs),
-    all: () => observeAll(docker, nowMs),
+    all: () => observeAllClusters(docker, nowMs),
     nowMs,
   });
   return {
-    observe: (cluster, sinceMs) => look.observe(cluster, sinceMs),
-    hasEnded: (taskId) => hasEnded(docker, taskId),
+    observe: (cluster, sinceMs) => observer.observe(cluster, sinceMs),
+    hasEnded: (taskId) => hasTaskExited(docker, taskId),
     apply: (step) => applyStep(docker, step, valueOf, authFor),
     watch: (changed) => watchEvents(docker, changed),
   };

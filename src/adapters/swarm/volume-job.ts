@@ -3,9 +3,9 @@
  * It retries because a recently removed container may still hold them briefly.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { messageOf } from '../../core/errors';
+import { errorMessage } from '../../core/errors';
 import { openDocker, type Docker } from './docker';
-import { hasCode } from './errors';
+import { hasErrorCode } from './errors';
 
 const ATTEMPTS_MAX = 30;
 const RETRY_AFTER_MS = 1_000;
@@ -16,7 +16,7 @@ async function removeVolume(docker: Docker, name: string): Promise<void> {
       await docker.delete(`/volumes/${encodeURIComponent(name)}`);
       return;
     } catch (error) {
-      if (hasCode(error, 'NotFound')) return;
+      if (hasErrorCode(error, 'NotFound')) return;
       if (attempt === ATTEMPTS_MAX) throw error;
       await pause(RETRY_AFTER_MS);
     }
@@ -29,6 +29,6 @@ async function main(names: readonly string[]): Promise<void> {
 }
 
 main(process.argv.slice(2)).catch((error: unknown) => {
-  process.stderr.write(`${messageOf(error)}\n`);
+  process.stderr.write(`${errorMessage(error)}\n`);
   process.exitCode = 1;
 });

@@ -6,10 +6,10 @@
  */
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
-import { messageOf, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { type SwarmStep } from '../../core/steps';
 import { type Docker } from './docker';
-import { hasCode } from './errors';
+import { hasErrorCode } from './errors';
 
 type RemoveVolumes = Extract<SwarmStep, { kind: 'remove-volumes' }>;
 
@@ -17,7 +17,7 @@ type RemoveVolumes = Extract<SwarmStep, { kind: 'remove-volumes' }>;
 const PROGRAM = '/opt/pgswarm/dist/adapters/swarm/volume-job.js';
 const SOCKET = '/var/run/docker.sock';
 const JOB_TIMEOUT_MS = 60_000;
-const LOOK_EVERY_MS = 300;
+const POLL_INTERVAL_MS = 300;
 /** Docker's task error when the node does not have the image and cannot pull it. */
 const IMAGE_MISSING = 'No such image';
 
@@ -36,7 +36,7 @@ export async function removeVolumes(
       return;
     } catch (error) {
       const isLast = index === step.images.length - 1;
-      if (isLast || !messageOf(error).includes(IMAGE_MISSING)) throw error;
+      if (isLast || !errorMessage(error).includes(IMAGE_MISSING)) throw error;
     } finally {
       await removeService(docker, name);
     }
@@ -75,8 +75,8 @@ interface JobTask {
 async function waitForJob(docker: Docker, service: string, step: RemoveVolumes): Promise<void> {
   const query = { filters: { service: [service] } };
   let state = 'new';
-  for (let waitedMs = 0; waitedMs < JOB_TIMEOUT_MS; waitedMs += LOOK_EVERY_MS) {
-    await pause(LOOK_EVERY_MS);
+  for (let waitedMs = 0; waitedMs < JOB_TIMEOUT_MS; waitedMs += POLL_INTERVAL_MS) {
+    await pause(POLL_INTERVAL_MS);
     const [task] = (await docker.get('/tasks', { query })) as JobTask[];
     state = task?.Status.State ?? state;
     if (state === 'complete') return;
@@ -105,6 +105,6 @@ async function removeService(docker: Docker, name: string): Promise<void> {
   try {
     await docker.delete(`/services/${name}`);
   } catch (error) {
-    if (!hasCode(error, 'NotFound')) throw error;
+    if (!hasErrorCode(error, 'NotFound')) throw error;
   }
 }

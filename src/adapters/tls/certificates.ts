@@ -31,7 +31,7 @@ export interface CertificateOptions {
 
 const CURVE = 'prime256v1';
 const AUTHORITY_DAYS = 7300;
-export const CERTIFICATE_DAYS = 365;
+export const CERTIFICATE_VALIDITY_DAYS = 365;
 
 export const tlsFiles = (directory: string): TlsFiles => ({
   certificate: join(directory, 'server.crt'),
@@ -51,7 +51,7 @@ export async function writeCertificate(options: CertificateOptions): Promise<Tls
   await writeSecret(part('key'), privateKey.export({ type: 'sec1', format: 'pem' }));
   await openssl('req', '-new', '-config', settings, '-key', part('key'), '-out', request);
   await openssl(
-    ...['x509', '-req', '-in', request, '-days', String(CERTIFICATE_DAYS), '-sha256'],
+    ...['x509', '-req', '-in', request, '-days', String(CERTIFICATE_VALIDITY_DAYS), '-sha256'],
     ...['-CA', files.authority, '-CAkey', part('ca.key'), '-CAcreateserial'],
     ...['-extfile', settings, '-extensions', 'leaf', '-out', part('certificate')],
   );
@@ -66,7 +66,9 @@ export async function writeCertificate(options: CertificateOptions): Promise<Tls
 }
 
 /** Returns the CA certificate in PEM format, for clients to verify the cluster's servers. */
-export async function authorityOf(options: Omit<CertificateOptions, 'names'>): Promise<string> {
+export async function generateCaCertificate(
+  options: Omit<CertificateOptions, 'names'>,
+): Promise<string> {
   await writeAuthority(options);
   const text = await readFile(tlsFiles(options.directory).authority, 'utf8');
   await rm(options.directory, { recursive: true });

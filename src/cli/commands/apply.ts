@@ -1,15 +1,20 @@
 /** `pgswarm apply`: writes specs to the store and optionally waits until they take effect. */
-import { stampOf } from '../../adapters/files/stamp';
+import { readFileStamp } from '../../adapters/files/stamp';
 import { OperatingError } from '../../core/errors';
-import { acceptSpec, requireGeneration, type Acceptance } from '../../operator/accept-spec';
-import { expectationsOf } from '../../core/spec/expectations';
+import { acceptSpec, requireGeneration, type AcceptSpecResult } from '../../operator/accept-spec';
+import { computeClusterEstimates } from '../../core/spec/expectations';
 import { hasErrors } from '../../core/spec/findings';
-import { checkFile, showFindings } from '../documents';
-import { DONE, FAILED, refusal, type ExitCode } from '../exit';
-import { expectationsText } from '../text/expectations-text';
+import { validateClusterFile, printFindings } from '../documents';
+import { EXIT_SUCCESS, EXIT_FAILURE, commandError, type ExitCode } from '../exit';
+import { formatExpectations } from '../text/expectations-text';
 import { type CliPorts } from '../ports';
-import { requireItsPostgres } from '../image-version';
-import { changeLines, consequenceLines, propose, type Proposal } from '../proposal';
+import { assertImagePostgresVersion } from '../image-version';
+import {
+  formatSpecChanges,
+  formatConsequences,
+  buildSpecProposal,
+  type SpecProposal,
+} from '../proposal';
 import { waitUntilReady } from '../wait';
 import { acceptNewCluster } from '../subnet-claim';
 
@@ -27,9 +32,9 @@ export interface ApplyOptions {
 const WAIT_SECONDS = 300;
 
 /** Polling interval for a watched file. */
-const LOOK_EVERY_MS = 250;
+const POLL_INTERVAL_MS = 250;
 
-interface Applied {
+interface ApplyResult {
   readonly cluster: string;
   readonly generation: number;
   readonly hasNewSettings: boolean;
@@ -39,37 +44,40 @@ export async function run(ports: CliPorts, options: ApplyOptions): Promise<ExitC
   const { file: files } = options;
   if (options.watch === true) {
     if (files.includes('-')) {
-      throw refusal('NotAFile', 'Cannot watch standard input. Specify a file with -f.');
+      throw commandError('NotAFile', 'Cannot watch standard input. Specify a file with -f.');
     }
     await Promise.all(files.map((file) => watch(ports, options, file)));
-    return DONE;
+    return EXIT_SUCCESS;
   }
   if (files.length > 1 && options.ifGeneration !== undefined) {
-    throw refusal('OneFileOnly', '--if-generation can only be used with a single cluster file.');
+    throw commandError(
+      'OneFileOnly',
+      '--if-generation can only be used with a single cluster file.',
+    );
   }
   // Validate all files before applying any of them.
-  if (files.length > 1 && !areSound(ports, files)) return FAILED;
+  if (files.length > 1 && !validateFiles(ports, files)) return EXIT_FAILURE;
   const codes: ExitCode[] = [];
-  const applied: Applied[] = [];
+  const applied: ApplyResult[] = [];
   for (const file of files) {
     const result = await apply(ports, options, file);
-    if (result === null) codes.push(FAILED);
+    if (result === null) codes.push(EXIT_FAILURE);
     else if (result !== 'dry run') applied.push(result);
   }
-  for (const each of applied) codes.push(await finish(ports, options, each));
-  return codes.find((code) => code !== DONE) ?? DONE;
+  for (const each of applied) codes.push(await waitIfRequested(ports, options, each));
+  return codes.find((code) => code !== EXIT_SUCCESS) ?? EXIT_SUCCESS;
 }
 
 /**
  * Validates the files. Standard input can be read only once, so it is skipped here and validated
  * when it is applied.
  */
-function areSound(ports: CliPorts, files: readonly string[]): boolean {
+function validateFiles(ports: CliPorts, files: readonly string[]): boolean {
   const faulty = files
     .filter((file) => file !== '-')
-    .map((file) => checkFile(file, []))
+    .map((file) => validateClusterFile(file, []))
     .filter(({ findings }) => hasErrors(findings));
-  for (const each of faulty) showFindings(ports.output, each);
+  for (const each of faulty) printFindings(ports.output, each);
   if (faulty.length > 0) ports.output.note('No files were applied.');
   return faulty.length === 0;
 }
@@ -82,7 +90,7 @@ async function watch(ports: CliPorts, options: ApplyOptions, file: string): Prom
   let before: string | null = null;
   let applied: string | null = null;
   do {
-    const stamp = await stampOf(file);
+    const stamp = await readFileStamp(file);
     // The file may be missing or partly written while an editor saves it, so wait until it is
     // unchanged between two polls.
     const isStill = stamp !== null && stamp === before;
@@ -91,14 +99,14 @@ async function watch(ports: CliPorts, options: ApplyOptions, file: string): Prom
     applied = stamp;
     try {
       const result = await apply(ports, options, file);
-      if (result !== null && result !== 'dry run') await finish(ports, options, result);
+      if (result !== null && result !== 'dry run') await waitIfRequested(ports, options, result);
     } catch (error) {
       if (!(error instanceof OperatingError)) throw error;
       ports.output.note(`pgswarm: ${error.message}`);
       // Retry at the next poll, when the store may be available again.
       if (error.kind === 'transient') applied = null;
     }
-  } while (await ports.clock.pause(LOOK_EVERY_MS));
+  } while (await ports.clock.pause(POLL_INTERVAL_MS));
 }
 
 /** Applies one file. If the file is invalid, prints its errors and returns null. */
@@ -106,28 +114,31 @@ async function apply(
   ports: CliPorts,
   options: ApplyOptions,
   file: string,
-): Promise<Applied | 'dry run' | null> {
-  const proposal = await propose(ports, file);
+): Promise<ApplyResult | 'dry run' | null> {
+  const proposal = await buildSpecProposal(ports, file);
   if (proposal === null) return null;
   const { ifGeneration } = options;
   const expected = ifGeneration === undefined ? {} : { replaces: ifGeneration };
   requireGeneration({ spec: proposal.record.spec, ...expected }, proposal.before ?? 0);
   if (options.dryRun === true) {
-    show(ports, proposal, { outcome: proposal.outcome, generation: proposal.record.generation });
+    printResult(ports, proposal, {
+      outcome: proposal.outcome,
+      generation: proposal.record.generation,
+    });
     ports.output.print('Dry run: no changes were made.');
     return 'dry run';
   }
   const { spec, document, source, appliedAt } = proposal.record;
   const { outcome } = proposal;
   if (outcome !== 'unchanged' && spec.image !== null) {
-    await requireItsPostgres(ports, spec.image, spec);
+    await assertImagePostgresVersion(ports, spec.image, spec);
   }
   const offer = { spec, document, source, digest: null, now: appliedAt, ...expected };
   const acceptance =
     outcome === 'created'
       ? await acceptNewCluster(ports, offer)
       : await acceptSpec(ports.connect().store, offer);
-  show(ports, proposal, acceptance);
+  printResult(ports, proposal, acceptance);
   const hasNewSettings = proposal.changes.some(({ path }) =>
     /^spec\.(?:postgres|roles|databases)\./u.test(path),
   );
@@ -135,28 +146,34 @@ async function apply(
 }
 
 /** Waits until the cluster is ready if `--wait` was given. */
-async function finish(
+async function waitIfRequested(
   ports: CliPorts,
   { wait }: ApplyOptions,
-  applied: Applied,
+  applied: ApplyResult,
 ): Promise<ExitCode> {
   if (wait === undefined) {
     ports.output.note(`Check progress with: pgswarm status ${applied.cluster}`);
-    return DONE;
+    return EXIT_SUCCESS;
   }
   if ((await ports.connect().operatorImage()) === null) {
     const sentence = `The spec of ${applied.cluster} was saved, but the cluster cannot be created because pgswarm is not installed in this Swarm. Run: pgswarm install`;
-    throw refusal('NotInstalled', sentence);
+    throw commandError('NotInstalled', sentence);
   }
   return waitUntilReady(ports, { ...applied, seconds: wait === true ? WAIT_SECONDS : wait });
 }
 
-function show({ output }: CliPorts, proposal: Proposal, { outcome, generation }: Acceptance): void {
+function printResult(
+  { output }: CliPorts,
+  proposal: SpecProposal,
+  { outcome, generation }: AcceptSpecResult,
+): void {
   const { cluster } = proposal.record.spec;
   output.print(`${output.paint('strong', cluster)} ${outcome} (generation ${generation})`);
-  for (const line of changeLines(proposal.changes, output.paint)) output.print(line);
-  for (const line of consequenceLines(proposal.consequences, output.paint)) output.print(line);
+  for (const line of formatSpecChanges(proposal.changes, output.paint)) output.print(line);
+  for (const line of formatConsequences(proposal.consequences, output.paint)) output.print(line);
   // Print the expectations only for a new cluster. `plan` shows them at any time.
   if (outcome !== 'created') return;
-  output.print(`\n${expectationsText(expectationsOf(proposal.record.spec), output.paint)}`);
+  output.print(
+    `\n${formatExpectations(computeClusterEstimates(proposal.record.spec), output.paint)}`,
+  );
 }

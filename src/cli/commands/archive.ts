@@ -4,12 +4,12 @@
  */
 import { ARCHIVE_PAUSE_MAX_MS } from '../../core/archive/pause';
 import { formatDuration } from '../../core/spec/quantities';
-import { archivePaused, archiveResumed } from '../../core/transitions/maintenance';
+import { setArchivePause, clearArchivePause } from '../../core/transitions/maintenance';
 import { readSpec } from '../cluster';
-import { DONE, refusal, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { fileWish } from '../record';
-import { serverNamed } from '../servers';
+import { submitRequest } from '../submit-request';
+import { requireServer } from '../servers';
 
 export interface ArchiveOptions {
   readonly server?: string;
@@ -22,25 +22,28 @@ export async function pause(
   cluster: string,
   { server, for: forMs }: ArchiveOptions,
 ): Promise<ExitCode> {
-  const servers = await serversMeant(ports, cluster, server);
+  const servers = await selectServers(ports, cluster, server);
   const length = formatDuration(forMs);
   if (forMs === 0 || forMs > ARCHIVE_PAUSE_MAX_MS) {
     const most = formatDuration(ARCHIVE_PAUSE_MAX_MS);
-    throw refusal('PauseLength', `The pause duration must be greater than 0s and at most ${most}.`);
+    throw commandError(
+      'PauseLength',
+      `The pause duration must be greater than 0s and at most ${most}.`,
+    );
   }
   const { user: by, output } = ports;
   const until = new Date(ports.now().getTime() + forMs).toISOString();
-  await fileWish(ports, cluster, {
+  await submitRequest(ports, cluster, {
     verb: 'archive',
     message: `${by} paused archiving on ${servers.join(', ')} for ${length}`,
-    grant: (state) => archivePaused(state, servers, { until, by }),
+    grant: (state) => setArchivePause(state, servers, { until, by }),
   });
   output.print(`Archiving is paused on ${servers.join(', ')} for ${length}, until ${until}.`);
   output.print(
     'WAL accumulates on the data volume and is unavailable for recovery until archived.',
   );
   output.print(`Resume archiving early with: pgswarm archive resume ${cluster}`);
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
 export async function resume(
@@ -48,22 +51,22 @@ export async function resume(
   cluster: string,
   { server }: Pick<ArchiveOptions, 'server'>,
 ): Promise<ExitCode> {
-  await serversMeant(ports, cluster, server);
-  const { before, after } = await fileWish(ports, cluster, {
+  await selectServers(ports, cluster, server);
+  const { before, after } = await submitRequest(ports, cluster, {
     verb: 'archive',
     message: `${ports.user} resumed archiving${server === undefined ? '' : ` on ${server}`}`,
     grant: (state) =>
-      archiveResumed(state, server === undefined ? Object.keys(state.archivePauses) : [server]),
+      clearArchivePause(state, server === undefined ? Object.keys(state.archivePauses) : [server]),
   });
   ports.output.print(
     before === after
       ? 'Archiving is not paused.'
       : `Archiving resumed. See: pgswarm status ${cluster}`,
   );
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
-async function serversMeant(
+async function selectServers(
   ports: CliPorts,
   cluster: string,
   server: string | undefined,
@@ -71,5 +74,5 @@ async function serversMeant(
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
   return server === undefined
     ? spec.servers.map(({ name }) => name)
-    : [serverNamed(spec, server).name];
+    : [requireServer(spec, server).name];
 }

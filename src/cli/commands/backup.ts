@@ -3,15 +3,15 @@ import { type BackupMethod } from '../../core/backup/backup';
 import { type BackupRequest, type BackupResult } from '../../core/backup/task';
 import { type BackupStatus, type ScheduleStatus, type Status } from '../../core/status';
 import { type ClusterState } from '../../core/state';
-import { backupEnded, backupRequested } from '../../core/transitions/backups';
+import { recordBackupResult, recordBackupRequest } from '../../core/transitions/backups';
 import { loadCluster, readSpec } from '../cluster';
-import { DONE, refusal, type ExitCode } from '../exit';
-import { fold, serialised, table, type Format } from '../text/output';
+import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { wrapText, serializeOutput, formatTable, type OutputFormat } from '../text/output';
 import { type CliPorts } from '../ports';
-import { ago, sizeText } from '../text/quantity-text';
-import { fileWish } from '../record';
-import { serverNamed } from '../servers';
-import { goesOn, waitFor } from '../wait';
+import { formatAge, formatByteCount } from '../text/quantity-text';
+import { submitRequest } from '../submit-request';
+import { requireServer } from '../servers';
+import { addStillRunningHint, waitForCluster } from '../wait';
 
 export interface BackupOptions {
   readonly server?: string;
@@ -25,14 +25,14 @@ export interface BackupOptions {
   readonly cancel?: boolean;
 }
 
-export async function backup(
+export async function runBackup(
   ports: CliPorts,
   cluster: string,
   options: BackupOptions,
 ): Promise<ExitCode> {
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
   if (options.cancel === true) return await cancel(ports, cluster);
-  if (options.server !== undefined) serverNamed(spec, options.server);
+  if (options.server !== undefined) requireServer(spec, options.server);
   const request: BackupRequest = {
     method: options.method,
     incremental: options.incremental ?? false,
@@ -43,28 +43,28 @@ export async function backup(
     at: ports.now().toISOString(),
   };
   if (request.incremental && request.method !== 'base') {
-    throw refusal('MethodUnsuitable', 'Only a base backup can be incremental.');
+    throw commandError('MethodUnsuitable', 'Only a base backup can be incremental.');
   }
-  await fileWish(ports, cluster, {
+  await submitRequest(ports, cluster, {
     verb: 'backup',
     message: `${ports.user} requested a ${request.method} backup`,
     grant: (state) => {
-      refuseUnfit(state);
-      return backupRequested(state, request);
+      assertCanBackUp(state);
+      return recordBackupRequest(state, request);
     },
   });
-  const result = await waitUntilEnded(ports, cluster, request, options.wait);
+  const result = await waitForBackup(ports, cluster, request, options.wait);
   if (result.problem !== null) {
-    throw refusal('BackupFailed', `Backup ${result.id} failed: ${result.problem}`);
+    throw commandError('BackupFailed', `Backup ${result.id} failed: ${result.problem}`);
   }
   ports.output.print(`Backup ${result.id} completed on ${result.server} and passed verification.`);
   ports.output.print(`See: pgswarm backups ${cluster}`);
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
 async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
   const at = ports.now().toISOString();
-  const { before, after } = await fileWish(ports, cluster, {
+  const { before, after } = await submitRequest(ports, cluster, {
     verb: 'backup',
     message: `${ports.user} cancelled the backup`,
     grant: (state) => {
@@ -73,7 +73,7 @@ async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
       const id = begun?.order.id ?? 'not begun';
       const result = { id, server: begun?.server ?? '-', at };
       const problem = `called off by ${ports.user}`;
-      return backupEnded(state, { ...result, problem, isCalledOff: true });
+      return recordBackupResult(state, { ...result, problem, isCalledOff: true });
     },
   });
   ports.output.print(
@@ -81,13 +81,13 @@ async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
       ? 'No backup is in progress.'
       : 'Backup cancelled. Its partial files will be removed.',
   );
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
-function refuseUnfit({ cluster, primary, paused, backup: before }: ClusterState): void {
-  if (primary === null) throw refusal('NoPrimary', `${cluster} has no primary yet.`);
+function assertCanBackUp({ cluster, primary, paused, backup: before }: ClusterState): void {
+  if (primary === null) throw commandError('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {
-    throw refusal(
+    throw commandError(
       'Paused',
       `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
     );
@@ -95,21 +95,21 @@ function refuseUnfit({ cluster, primary, paused, backup: before }: ClusterState)
   if (before !== null) {
     const since = `requested by ${before.request.by} at ${before.request.at}`;
     const end = `Cancel it with: pgswarm backup ${cluster} --cancel`;
-    throw refusal(
+    throw commandError(
       'BackupUnderWay',
       `A backup of ${cluster} is already in progress (${since}). ${end}`,
     );
   }
 }
 
-async function waitUntilEnded(
+async function waitForBackup(
   ports: CliPorts,
   cluster: string,
   { at }: BackupRequest,
   seconds: number,
 ): Promise<BackupResult> {
   try {
-    const { view } = await waitFor(ports, {
+    const { view } = await waitForCluster(ports, {
       cluster,
       seconds,
       missed: 'the backup to complete',
@@ -118,33 +118,36 @@ async function waitUntilEnded(
     });
     const { lastBackup } = view.state;
     if (lastBackup !== null) return lastBackup;
-    throw refusal('BackupUnknown', 'Could not find the result of the backup in the cluster state.');
+    throw commandError(
+      'BackupUnknown',
+      'Could not find the result of the backup in the cluster state.',
+    );
   } catch (error) {
-    throw goesOn(error, cluster);
+    throw addStillRunningHint(error, cluster);
   }
 }
 
 export interface BackupsOptions {
-  readonly output?: Format;
+  readonly output?: OutputFormat;
 }
 
-export async function backups(
+export async function runBackups(
   ports: CliPorts,
   cluster: string,
   { output: format }: BackupsOptions,
 ): Promise<ExitCode> {
   const { status } = await loadCluster(ports, cluster);
   const { output } = ports;
-  if (format !== undefined) output.print(serialised(status.backups, format));
-  else output.print(backupsText(status, ports.now()));
-  return DONE;
+  if (format !== undefined) output.print(serializeOutput(status.backups, format));
+  else output.print(formatBackups(status, ports.now()));
+  return EXIT_SUCCESS;
 }
 
-export function backupsText(status: Status, now: Date): string {
+export function formatBackups(status: Status, now: Date): string {
   const { cluster, backups: known, backupUnderWay, schedules } = status;
   const below = [
-    ...(schedules.length === 0 ? [] : ['', schedulesText(schedules)]),
-    ...(backupUnderWay === null ? [] : ['', fold(backupUnderWay, 0)]),
+    ...(schedules.length === 0 ? [] : ['', formatSchedules(schedules)]),
+    ...(backupUnderWay === null ? [] : ['', wrapText(backupUnderWay, 0)]),
   ];
   if (known.length === 0) {
     const words = `Cluster ${cluster} has no backups. Take one with: pgswarm backup ${cluster}`;
@@ -153,47 +156,49 @@ export function backupsText(status: Status, now: Date): string {
   const rows = known.map((each) => [
     each.id,
     each.parent === null ? each.method : `${each.method}, since ${each.parent}`,
-    sizeText(each.bytes),
-    `${ago(each.stoppedAt, now)} ago`,
+    formatByteCount(each.bytes),
+    `${formatAge(each.stoppedAt, now)} ago`,
     each.on
       .map((name) => (each.unconfirmedOn?.includes(name) === true ? `${name} (unconfirmed)` : name))
       .join(', '),
-    verdictOf(each, now),
+    formatVerification(each, now),
   ]);
   const head = ['BACKUP', 'METHOD', 'SIZE', 'TAKEN', 'ON', 'VERIFIED'];
-  const fates = known.flatMap(({ id, retention }) =>
-    retention === null ? [] : [fold(`${id} ${retention}`, 2)],
+  const retentionNotes = known.flatMap(({ id, retention }) =>
+    retention === null ? [] : [wrapText(`${id} ${retention}`, 2)],
   );
-  const remarks = known.flatMap((each) => remarksOn(each).map((words) => fold(words, 2)));
+  const remarks = known.flatMap((each) => backupRemarks(each).map((words) => wrapText(words, 2)));
   // Verification errors can span several lines, so they are printed below the table.
   const problems = known.flatMap(({ id, problem }) =>
-    problem === null ? [] : [fold(`${id} failed verification ${problem}`, 2)],
+    problem === null ? [] : [wrapText(`${id} failed verification ${problem}`, 2)],
   );
-  const notes = [...problems, ...remarks, ...fates];
-  return [table(head, rows), ...(notes.length === 0 ? [] : ['', ...notes]), ...below].join('\n');
+  const notes = [...problems, ...remarks, ...retentionNotes];
+  return [formatTable(head, rows), ...(notes.length === 0 ? [] : ['', ...notes]), ...below].join(
+    '\n',
+  );
 }
 
 /**
  * Describes how a backup differs from what was requested. In `because`, these remarks follow the
  * first clause, which identifies the requester.
  */
-function remarksOn({ id, because, partly }: BackupStatus): readonly string[] {
+function backupRemarks({ id, because, partly }: BackupStatus): readonly string[] {
   const [, ...remarks] = because.split('; ');
   const words = [...remarks, ...(partly === undefined ? [] : [partly])].join('; ');
   return words === '' ? [] : [`${id}: ${words}`];
 }
 
-function schedulesText(schedules: readonly ScheduleStatus[]): string {
+function formatSchedules(schedules: readonly ScheduleStatus[]): string {
   const rows = schedules.map(({ name, schedule, timeZone, suspended, ...times }) => [
     name,
     `${schedule} ${timeZone}`,
     suspended ? 'suspended' : (times.nextDueAt ?? 'not yet known'),
     times.lastBegunAt ?? 'never',
   ]);
-  return table(['SCHEDULE', 'WHEN', 'NEXT', 'LAST'], rows);
+  return formatTable(['SCHEDULE', 'WHEN', 'NEXT', 'LAST'], rows);
 }
 
-function verdictOf({ problem, verifiedAt }: BackupStatus, now: Date): string {
+function formatVerification({ problem, verifiedAt }: BackupStatus, now: Date): string {
   if (problem !== null) return 'failed';
-  return verifiedAt === null ? 'not yet' : `${ago(verifiedAt, now)} ago`;
+  return verifiedAt === null ? 'not yet' : `${formatAge(verifiedAt, now)} ago`;
 }

@@ -5,45 +5,49 @@
 import { type Command } from 'commander';
 import { specRecordName } from '../../core/names';
 import { type SpecRecord } from '../../core/spec/spec';
-import { clusterNames } from '../cluster';
-import { complete, completionText, type Names } from '../completion';
-import { DONE, type ExitCode } from '../exit';
+import { listClusterNames } from '../cluster';
+import { completeCommandLine, formatCompletion, type NameLookup } from '../completion';
+import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 
 /** Timeout for name lookups. Beyond this, typing the name is faster. */
-const PATIENCE_MS = 1_500;
+const LOOKUP_TIMEOUT_MS = 1_500;
 
 export async function run(
   ports: CliPorts,
   program: Command,
   words: readonly string[],
 ): Promise<ExitCode> {
-  const text = completionText(await complete(program, words, namesIn(ports)));
+  const text = formatCompletion(await completeCommandLine(program, words, createNameLookup(ports)));
   if (text !== '') ports.output.print(text);
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
-function namesIn({ connect }: CliPorts): Names {
-  const patient = async (look: () => Promise<readonly string[]>): Promise<readonly string[]> => {
-    const late = new Promise<[]>((resolve) => {
-      setTimeout(resolve, PATIENCE_MS, []).unref();
+function createNameLookup({ connect }: CliPorts): NameLookup {
+  const withTimeout = async (
+    lookup: () => Promise<readonly string[]>,
+  ): Promise<readonly string[]> => {
+    const timeout = new Promise<[]>((resolve) => {
+      setTimeout(resolve, LOOKUP_TIMEOUT_MS, []).unref();
     });
     // If the Swarm is unreachable, offer no names rather than print an error.
     return Promise.race([
       Promise.resolve()
-        .then(look)
+        .then(lookup)
         .catch(() => []),
-      late,
+      timeout,
     ]);
   };
   return {
-    clusters: () => patient(() => clusterNames(connect().store)),
+    clusters: () => withTimeout(() => listClusterNames(connect().store)),
     servers: (cluster) =>
-      patient(async () => {
+      withTimeout(async () => {
         const record = await connect().store.read<SpecRecord>(specRecordName(cluster));
         return record === null ? [] : record.value.spec.servers.map(({ name }) => name);
       }),
     nodes: (cluster) =>
-      patient(async () => (await connect().observe(cluster)).nodes.map(({ hostname }) => hostname)),
+      withTimeout(async () =>
+        (await connect().observe(cluster)).nodes.map(({ hostname }) => hostname),
+      ),
   };
 }

@@ -2,15 +2,15 @@
 import { applicationNetworkName, endpointAlias, POSTGRES_PORT } from '../../core/names';
 import { loginName } from '../../core/postgres/logins';
 import { isDelayed } from '../../core/replication/delayed';
-import { endpointNodes, type View } from '../../core/situation';
+import { endpointNodes, type ClusterView } from '../../core/situation';
 import { type Spec } from '../../core/spec/spec';
 import { type ServerStatus, type Status } from '../../core/status';
 import { loadCluster } from '../cluster';
-import { DONE, refusal, type ExitCode } from '../exit';
-import { askLeader } from '../operator/leader';
+import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts, type Credentials } from '../ports';
-import { FORMS, type Form } from '../text/connection-forms';
-import { plainUri, type SessionRole } from '../text/uri';
+import { CONNECTION_FORMATS, type ConnectionFormat } from '../text/connection-formats';
+import { buildBaseUri, type SessionRole } from '../text/uri';
 
 export interface ConnectOptions {
   readonly role: SessionRole;
@@ -20,7 +20,7 @@ export interface ConnectOptions {
   /** Defaults to the role's own database, or else the cluster's initial database. */
   readonly database?: string;
   /** Defaults to a URI. */
-  readonly format?: Form;
+  readonly format?: ConnectionFormat;
   /** Print the CA certificate instead. */
   readonly ca?: boolean;
   /** Connect directly to the servers even if the cluster has an endpoint. */
@@ -36,39 +36,40 @@ export async function run(
 ): Promise<ExitCode> {
   if (options.ca === true) {
     const { operator } = ports.connect();
-    const pem = await askLeader(ports, () => operator.authority(cluster));
+    const pem = await queryLeaderWithRetry(ports, () => operator.authority(cluster));
     ports.output.print(pem.trimEnd());
-    return DONE;
+    return EXIT_SUCCESS;
   }
   const { view, status } = await loadCluster(ports, cluster);
-  const { owner, database } = await identityOf(ports, view, options);
+  const { owner, database } = await resolveLogin(ports, view, options);
   if (options.secret !== undefined) {
     const { secret: name, role, as } = options;
-    return await keepInSecret(ports, view.spec, { name, role, as, owner, database });
+    return await storeUriInSecret(ports, view.spec, { name, role, as, owner, database });
   }
-  const endpoints = options.direct === true ? [] : endpointsOf(view, status, options.role);
+  const endpoints =
+    options.direct === true ? [] : listEndpointAddresses(view, status, options.role);
   const late = view.spec.servers.filter(isDelayed).map(({ name }) => name);
-  const hosts = hostsOf(status, { role: options.role, late });
+  const hosts = listServerAddresses(status, { role: options.role, late });
   if (hosts.length === 0) {
     const sentence = `Could not determine an address for ${cluster}: none of its nodes was found in the Swarm. See: pgswarm why ${cluster}`;
-    throw refusal('NoAddress', sentence);
+    throw commandError('NoAddress', sentence);
   }
   const password =
-    options.withPassword === true ? await passwordOf(ports, cluster, options.as) : null;
+    options.withPassword === true ? await fetchPassword(ports, cluster, options.as) : null;
   const { role, format = 'uri' } = options;
   const [endpoint, ...others] = endpoints;
   const parts = { owner, password, database, role };
   ports.output.print(
     endpoint === undefined
-      ? FORMS[format]({ ...parts, hosts, isOneAddress: false })
-      : FORMS[format]({ ...parts, hosts: [endpoint], isOneAddress: true }),
+      ? CONNECTION_FORMATS[format]({ ...parts, hosts, isOneAddress: false })
+      : CONNECTION_FORMATS[format]({ ...parts, hosts: [endpoint], isOneAddress: true }),
   );
   if (others.length > 0)
     ports.output.note(`The endpoint is also available at: ${others.join(', ')}`);
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
-interface ForServices extends Pick<Credentials, 'owner' | 'database'> {
+interface UriSecretOptions extends Pick<Credentials, 'owner' | 'database'> {
   readonly name: string;
   readonly role: SessionRole;
   readonly as: string | undefined;
@@ -78,20 +79,20 @@ interface ForServices extends Pick<Credentials, 'owner' | 'database'> {
  * Stores the URI, including the password, in a Docker secret without displaying it. Prints the
  * stack file entries needed to use the secret.
  */
-async function keepInSecret(
+async function storeUriInSecret(
   ports: CliPorts,
   { cluster, endpoint }: Spec,
-  { name, role, as, owner, database }: ForServices,
+  { name, role, as, owner, database }: UriSecretOptions,
 ): Promise<ExitCode> {
   const port = role === 'rw' ? endpoint?.port : endpoint?.readOnlyPort;
   if (port == null) {
     const field = role === 'rw' ? 'endpoint' : 'endpoint.readOnlyPort';
     const sentence = `Could not create the secret: Swarm services connect through an endpoint, and ${cluster} has no matching endpoint port. Add \`spec.${field}\` to the cluster file.`;
-    throw refusal('NoEndpoint', sentence);
+    throw commandError('NoEndpoint', sentence);
   }
-  const password = await passwordOf(ports, cluster, as);
+  const password = await fetchPassword(ports, cluster, as);
   const hosts = [`${endpointAlias(cluster, role)}:${POSTGRES_PORT}`];
-  await ports.connect().createSecret(name, plainUri({ owner, password, database, hosts }));
+  await ports.connect().createSecret(name, buildBaseUri({ owner, password, database, hosts }));
   ports.output.print(
     [
       `# The Docker secret ${name} holds the URI. In your stack file:`,
@@ -105,15 +106,15 @@ async function keepInSecret(
       `  ${name}: { external: true }`,
     ].join('\n'),
   );
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
 /**
  * Returns one endpoint address per node, in server order unless `endpoint.nodes` is set. Empty if
  * the spec has no endpoint port for `role`.
  */
-function endpointsOf(
-  { spec: { endpoint, servers }, swarm }: View,
+function listEndpointAddresses(
+  { spec: { endpoint, servers }, swarm }: ClusterView,
   status: Status,
   role: SessionRole,
 ): readonly string[] {
@@ -129,9 +130,9 @@ function endpointsOf(
   return [...new Set(places)];
 }
 
-async function identityOf(
+async function resolveLogin(
   ports: CliPorts,
-  { spec: { cluster, postgres }, state }: View,
+  { spec: { cluster, postgres }, state }: ClusterView,
   { as, database }: ConnectOptions,
 ): Promise<Pick<Credentials, 'owner' | 'database'>> {
   const { operator } = ports.connect();
@@ -139,29 +140,29 @@ async function identityOf(
   const usual =
     as === undefined
       ? { ...postgres, owner: loginName(owner, state.logins?.[owner]) }
-      : await askLeader(ports, async () => await operator.credentials(cluster, as));
+      : await queryLeaderWithRetry(ports, async () => await operator.credentials(cluster, as));
   return { owner: usual.owner, database: database ?? usual.database };
 }
 
-async function passwordOf(
+async function fetchPassword(
   ports: CliPorts,
   cluster: string,
   role: string | undefined,
 ): Promise<string> {
   const { operator } = ports.connect();
-  const { owner, password, isChanged } = await askLeader(ports, () =>
+  const { owner, password, isChanged } = await queryLeaderWithRetry(ports, () =>
     operator.credentials(cluster, role),
   );
   if (isChanged !== true) return password;
   const sentence = `pgswarm does not know the password of ${owner} because it was set with ALTER ROLE or comes from a Docker secret. Omit --with-password to print the URI without it.`;
-  throw refusal('PasswordChanged', sentence);
+  throw commandError('PasswordChanged', sentence);
 }
 
 /**
  * Returns the server addresses with the most likely match first, because libpq tries them in order.
  * Delayed standbys are excluded for read-only sessions.
  */
-function hostsOf(
+function listServerAddresses(
   { servers, primary }: Status,
   { role, late }: { readonly role: SessionRole; readonly late: readonly string[] },
 ): readonly string[] {

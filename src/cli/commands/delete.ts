@@ -1,18 +1,18 @@
 /** `pgswarm delete`: marks the spec for deletion and shows the operator's progress. */
 import { dirname } from 'node:path';
 import { OperatingError } from '../../core/errors';
-import { sourceText } from '../../core/history';
+import { describeSpecSource } from '../../core/history';
 import { applicationNetworkName, archiveVolumeName, specRecordName } from '../../core/names';
 import { type SpecRecord } from '../../core/spec/spec';
-import { dataPlaceOf, volumesOf as namesOfVolumes } from '../../core/spec/volumes';
+import { serverDataLocation, serverVolumeNames as namesOfVolumes } from '../../core/spec/volumes';
 import { type Store, type StoredRecord } from '../../core/ports';
-import { clusterNames, loadCluster, readSpec, type Known } from '../cluster';
+import { listClusterNames, loadCluster, readSpec, type LoadedCluster } from '../cluster';
 import { type ServerView } from '../../core/situation';
 import { confirm } from '../confirm';
-import { DONE, refusal, type ExitCode } from '../exit';
-import { askLeader } from '../operator/leader';
+import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts } from '../ports';
-import { createProgress } from '../text/progress';
+import { createProgressPrinter } from '../text/progress';
 
 export interface DeleteOptions {
   readonly volumes?: boolean;
@@ -21,7 +21,7 @@ export interface DeleteOptions {
 
 /** Services stop one at a time, and a busy primary can take a minute to shut down. */
 const WAIT_SECONDS = 300;
-const LOOK_EVERY_MS = 500;
+const POLL_INTERVAL_MS = 500;
 
 export async function run(
   ports: CliPorts,
@@ -31,27 +31,30 @@ export async function run(
   const { store } = ports.connect();
   const known = await loadCluster(ports, cluster);
   if (known.view.state.paused !== null) {
-    throw refusal(
+    throw commandError(
       'Paused',
       `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
     );
   }
   const removeVolumes = options.volumes === true;
-  if (removeVolumes) await refuseMounted(store, known);
+  if (removeVolumes) await assertArchivesNotMounted(store, known);
   const access = ports.connect();
   const network = applicationNetworkName(cluster);
   if (options.yes !== true) {
     const users = (await access.attachedTo(network)) ?? [];
     const served =
       users.length === 0 ? '' : ` The following services use the cluster: ${users.join(', ')}.`;
-    await confirm(ports, { warning: warningOf(known, removeVolumes) + served, word: cluster });
+    await confirm(ports, {
+      warning: deletionWarning(known, removeVolumes) + served,
+      word: cluster,
+    });
   }
-  await askLeader(ports, async () => {
-    await mark(ports, await readSpec(store, cluster), removeVolumes);
+  await queryLeaderWithRetry(ports, async () => {
+    await markForDeletion(ports, await readSpec(store, cluster), removeVolumes);
   });
-  await waitUntilGone(ports, cluster);
+  await waitForDeletion(ports, cluster);
   ports.output.print(`Cluster ${cluster} deleted.`);
-  ports.output.print(farewell(known, removeVolumes));
+  ports.output.print(formatVolumeSummary(known, removeVolumes));
   const users = await access.attachedTo(network);
   if (users !== null) {
     const who = users.length === 0 ? 'containers' : users.join(', ');
@@ -59,25 +62,28 @@ export async function run(
       `Network ${network} was kept because it is in use by ${who}. Remove it later with: docker network rm ${network}`,
     );
   }
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
 /**
  * Refuses if another cluster was bootstrapped from one of these archive volumes. That cluster keeps
  * the volume mounted for as long as its spec contains `bootstrap`.
  */
-async function refuseMounted(store: Store, { view: { spec } }: Known): Promise<void> {
+async function assertArchivesNotMounted(
+  store: Store,
+  { view: { spec } }: LoadedCluster,
+): Promise<void> {
   const archives = spec.servers.map(({ name }) => archiveVolumeName(spec.cluster, name));
-  for (const name of await clusterNames(store)) {
+  for (const name of await listClusterNames(store)) {
     const volume = (await readSpec(store, name)).value.spec.bootstrap?.restore.volume;
     if (name === spec.cluster || volume === undefined || !archives.includes(volume)) continue;
     const advice = `Remove \`bootstrap\` from the cluster file of ${name} and apply it, or delete ${spec.cluster} without --volumes`;
     const text = `Cannot remove volume ${volume}: cluster ${name} was restored from it and still mounts it. ${advice}.`;
-    throw refusal('VolumeInUse', text);
+    throw commandError('VolumeInUse', text);
   }
 }
 
-function warningOf({ view, status }: Known, removeVolumes: boolean): string {
+function deletionWarning({ view, status }: LoadedCluster, removeVolumes: boolean): string {
   const servers = view.servers.map(({ name }) => name).join(', ');
   const isShared = view.spec.sharedStorage !== undefined;
   const fate = removeVolumes
@@ -88,7 +94,7 @@ function warningOf({ view, status }: Known, removeVolumes: boolean): string {
   return `The cluster ${view.spec.cluster} (${status.phase}; servers ${servers}) will be stopped and deleted. ${fate}`;
 }
 
-async function mark(
+async function markForDeletion(
   ports: CliPorts,
   record: StoredRecord<SpecRecord>,
   removeVolumes: boolean,
@@ -99,7 +105,7 @@ async function mark(
     await ports.connect().store.update(record, { ...record.value, deletion: { removeVolumes } });
   } catch (error) {
     if (!(error instanceof OperatingError) || error.kind !== 'stale') throw error;
-    throw refusal(
+    throw commandError(
       'Stale',
       'Could not delete the cluster: its spec was changed concurrently. Review the change and retry.',
     );
@@ -110,26 +116,26 @@ async function mark(
  * Prints the operator's decisions until the spec record is deleted. Fails if the cluster is
  * recreated in the meantime.
  */
-async function waitUntilGone(ports: CliPorts, cluster: string): Promise<void> {
+async function waitForDeletion(ports: CliPorts, cluster: string): Promise<void> {
   const { store } = ports.connect();
   const startedMs = ports.clock.monotonicMs();
-  const show = createProgress(ports);
+  const show = createProgressPrinter(ports);
   for (;;) {
     const record = await store.read<SpecRecord>(specRecordName(cluster));
     if (record === null) return;
     const { deletion, source } = record.value;
     if (deletion === null) {
-      const text = `Cluster ${cluster} was deleted but then recreated by ${sourceText(source)}. Remove the cluster file from that source, then delete the cluster again.`;
-      throw refusal('MadeAgain', text);
+      const text = `Cluster ${cluster} was deleted but then recreated by ${describeSpecSource(source)}. Remove the cluster file from that source, then delete the cluster again.`;
+      throw commandError('MadeAgain', text);
     }
     const sentence = await nextStep(ports, cluster);
     if (sentence !== null) show(sentence);
     if (ports.clock.monotonicMs() - startedMs > WAIT_SECONDS * 1000) {
       const text = `Timed out after ${WAIT_SECONDS} s waiting for ${cluster} to be deleted: ${sentence ?? ''}. Deletion continues in the background.`;
-      throw refusal('NotGoneInTime', text);
+      throw commandError('NotGoneInTime', text);
     }
-    if (!(await ports.clock.pause(LOOK_EVERY_MS))) {
-      throw refusal('Interrupted', 'Interrupted. Deletion continues in the background.');
+    if (!(await ports.clock.pause(POLL_INTERVAL_MS))) {
+      throw commandError('Interrupted', 'Interrupted. Deletion continues in the background.');
     }
   }
 }
@@ -150,11 +156,11 @@ async function nextStep(ports: CliPorts, cluster: string): Promise<string | null
  * Lists the volumes that were removed and those that remain. A server's volumes are never removed
  * if its node is unknown.
  */
-function farewell({ view }: Known, areRemoved: boolean): string {
+function formatVolumeSummary({ view }: LoadedCluster, areRemoved: boolean): string {
   const { sharedStorage } = view.spec;
   const isGone = ({ nodeName }: ServerView): boolean => areRemoved && nodeName !== null;
   const volumesOf = ({ name }: ServerView): string => namesOfVolumes(view.spec, name).join(' ');
-  const folder = dirname(dataPlaceOf(view.spec, 'x'));
+  const folder = dirname(serverDataLocation(view.spec, 'x'));
   const gone = view.servers
     .filter(isGone)
     .map((server) => `  ${server.nodeName ?? ''}: ${volumesOf(server)}`);
@@ -170,11 +176,11 @@ function farewell({ view }: Known, areRemoved: boolean): string {
       : [
           `The ${sharedStorage === undefined ? 'data' : 'archive'} is kept in these volumes:`,
           ...kept,
-          ADVICE,
+          RETAINED_VOLUMES_HINT,
         ]),
     ...(sharedStorage === undefined ? [] : [`The data remains on shared storage in ${folder}`]),
   ].join('\n');
 }
 
-const ADVICE =
+const RETAINED_VOLUMES_HINT =
   'Run these commands to delete the volumes permanently, or reapply the cluster file to reuse them.';

@@ -1,76 +1,92 @@
 /** `pgswarm doctor`: checks the Swarm against pgswarm's requirements and suggests fixes. */
 import { version } from '../../adapters/version';
-import { diagnose } from '../../core/doctor/diagnose';
-import { type Answer, type Examined, type OperatorExamined } from '../../core/doctor/examined';
+import { runDoctorChecks } from '../../core/doctor/diagnose';
+import {
+  type DiagnosticResult,
+  type DiagnosticResults,
+  type OperatorDiagnostics,
+} from '../../core/doctor/diagnostics';
 import { type DoctorFinding, type Severity } from '../../core/doctor/finding';
-import { messageOf, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { type Spec } from '../../core/spec/spec';
-import { clusterNames, readSpec } from '../cluster';
-import { DONE, FAILED, type ExitCode } from '../exit';
-import { fold, serialised, type Format, type Output, type Tone } from '../text/output';
+import { listClusterNames, readSpec } from '../cluster';
+import { EXIT_SUCCESS, EXIT_FAILURE, type ExitCode } from '../exit';
+import {
+  wrapText,
+  serializeOutput,
+  type OutputFormat,
+  type CliOutput,
+  type TextStyle,
+} from '../text/output';
 import { type CliPorts, type SwarmAccess } from '../ports';
 
 export interface DoctorOptions {
-  readonly output?: Format;
+  readonly output?: OutputFormat;
 }
 
 export async function run(ports: CliPorts, options: DoctorOptions): Promise<ExitCode> {
   const { output } = ports;
-  const findings = diagnose(await examine(ports.connect()));
-  if (options.output !== undefined) output.print(serialised(findings, options.output));
-  else output.print(textOf(findings, output));
-  return findings.some(({ severity }) => severity === 'error') ? FAILED : DONE;
+  const findings = runDoctorChecks(await collectDiagnostics(ports.connect()));
+  if (options.output !== undefined) output.print(serializeOutput(findings, options.output));
+  else output.print(formatDoctorFindings(findings, output));
+  return findings.some(({ severity }) => severity === 'error') ? EXIT_FAILURE : EXIT_SUCCESS;
 }
 
-async function examine(access: SwarmAccess): Promise<Examined> {
+async function collectDiagnostics(access: SwarmAccess): Promise<DiagnosticResults> {
   const swarm = await access.examine();
   // If the Swarm could not be queried, the store and the operator are unreachable too.
   if ('unknown' in swarm.nodes) {
     const { nodes } = swarm;
     return { ...swarm, clusters: nodes, operator: { value: { kind: 'absent' } } };
   }
-  const [clusters, operator] = await Promise.all([clustersOf(access), operatorOf(access)]);
+  const [clusters, operator] = await Promise.all([readClusterSpecs(access), probeOperator(access)]);
   return { ...swarm, clusters, operator: { value: operator } };
 }
 
-async function clustersOf({ store }: SwarmAccess): Promise<Answer<readonly Spec[]>> {
+async function readClusterSpecs({
+  store,
+}: SwarmAccess): Promise<DiagnosticResult<readonly Spec[]>> {
   try {
-    const names = await clusterNames(store);
+    const names = await listClusterNames(store);
     const records = await Promise.all(names.map((name) => readSpec(store, name)));
     return { value: records.map(({ value }) => value.spec) };
   } catch (error) {
-    return { unknown: messageOf(error) };
+    return { unknown: errorMessage(error) };
   }
 }
 
-async function operatorOf({ operator }: SwarmAccess): Promise<OperatorExamined> {
+async function probeOperator({ operator }: SwarmAccess): Promise<OperatorDiagnostics> {
   try {
     return { kind: 'answers', version: await operator.version(), versionHere: version() };
   } catch (error) {
     const isAbsent = error instanceof OperatingError && error.code === 'OperatorMissing';
-    return isAbsent ? { kind: 'absent' } : { kind: 'silent', because: messageOf(error) };
+    return isAbsent ? { kind: 'absent' } : { kind: 'silent', because: errorMessage(error) };
   }
 }
 
 // ── text ─────────────────────────────────────────────────────────────────────────────────────
 
-const TONES: Readonly<Record<Severity, Tone>> = { error: 'bad', warning: 'warn', note: 'strong' };
+const TONES: Readonly<Record<Severity, TextStyle>> = {
+  error: 'bad',
+  warning: 'warn',
+  note: 'strong',
+};
 
 /** Wraps text without breaking commands in backticks, so that they can be copied. */
-function foldAround(text: string): string {
+function wrapPreservingCommands(text: string): string {
   const joined = text.replaceAll(/`[^`]*`/g, (command) => command.replaceAll(' ', '\u00a0'));
-  return fold(joined, 2).replaceAll('\u00a0', ' ');
+  return wrapText(joined, 2).replaceAll('\u00a0', ' ');
 }
 
-function textOf(findings: readonly DoctorFinding[], { paint }: Output): string {
-  const isWell = findings.every(({ severity }) => severity === 'note');
+function formatDoctorFindings(findings: readonly DoctorFinding[], { paint }: CliOutput): string {
+  const isHealthy = findings.every(({ severity }) => severity === 'note');
   const blocks = findings.map(({ severity, what, why, remedy }) =>
     [
-      fold(`${paint(TONES[severity], `${severity}:`)} ${what}`, 0),
+      wrapText(`${paint(TONES[severity], `${severity}:`)} ${what}`, 0),
       // Omit the reason for notes to keep a healthy result short. `-o json` includes it.
-      ...(severity === 'note' ? [] : [fold(why, 2)]),
-      ...(remedy === null ? [] : [foldAround(`→ ${remedy}`)]),
+      ...(severity === 'note' ? [] : [wrapText(why, 2)]),
+      ...(remedy === null ? [] : [wrapPreservingCommands(`→ ${remedy}`)]),
     ].join('\n'),
   );
-  return [...(isWell ? [paint('good', 'No problems found.')] : []), ...blocks].join('\n\n');
+  return [...(isHealthy ? [paint('good', 'No problems found.')] : []), ...blocks].join('\n\n');
 }

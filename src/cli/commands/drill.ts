@@ -1,18 +1,18 @@
 /** `pgswarm drill`: runs a restore drill on a separate copy and reports its duration. */
 import {
-  TEST_TARGET,
-  outcomeText,
-  type TrialRequest,
-  type TrialResult,
-} from '../../core/restore/trial';
+  DRILL_RECOVERY_TARGET,
+  formatRestoreOutcome,
+  type ScratchRestoreRequest,
+  type ScratchRestoreResult,
+} from '../../core/restore/scratch-restore';
 import { type ClusterState } from '../../core/state';
-import { trialCancelled, trialRequested } from '../../core/transitions/backups';
+import { clearScratchRestore, recordScratchRestoreRequest } from '../../core/transitions/backups';
 import { readSpec } from '../cluster';
-import { DONE, refusal, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { fileWish } from '../record';
-import { serverNamed } from '../servers';
-import { goesOn, waitFor } from '../wait';
+import { submitRequest } from '../submit-request';
+import { requireServer } from '../servers';
+import { addStillRunningHint, waitForCluster } from '../wait';
 
 export interface DrillOptions {
   readonly server?: string;
@@ -29,53 +29,58 @@ export async function run(
   { server, wait, remote, cancel }: DrillOptions,
 ): Promise<ExitCode> {
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
-  if (cancel === true) return await callOff(ports, cluster);
-  if (server !== undefined) serverNamed(spec, server);
+  if (cancel === true) return await cancelDrill(ports, cluster);
+  if (server !== undefined) requireServer(spec, server);
   const isRemote = remote ?? spec.backup.drill?.remote ?? false;
   if (isRemote && spec.archive.remote === undefined) {
     const words = `Cannot run an off-site restore drill: spec.archive.remote is not set for ${cluster}.`;
-    throw refusal('RemoteMissing', words);
+    throw commandError('RemoteMissing', words);
   }
-  const request: TrialRequest = {
+  const request: ScratchRestoreRequest = {
     kind: 'drill',
-    target: TEST_TARGET,
+    target: DRILL_RECOVERY_TARGET,
     backup: null,
     server: server ?? spec.backup.drill?.server ?? null,
     ...(isRemote ? { isRemote } : {}),
     by: ports.user,
     at: ports.now().toISOString(),
   };
-  const { before } = await fileWish(ports, cluster, {
+  const { before } = await submitRequest(ports, cluster, {
     verb: 'drill',
     message: `${ports.user} requested a restore drill`,
     grant: (state) => {
-      refuseUnfit(state);
-      return trialRequested(state, request);
+      assertCanStartScratchRestore(state);
+      return recordScratchRestoreRequest(state, request);
     },
   });
-  const result = await untilEnded(ports, before, request, wait);
+  const result = await waitForDrill(ports, before, request, wait);
   return printResult(ports, result, isRemote);
 }
 
-function printResult(ports: CliPorts, result: TrialResult, isRemote: boolean): ExitCode {
+function printResult(ports: CliPorts, result: ScratchRestoreResult, isRemote: boolean): ExitCode {
   const { problem, server: on } = result;
   if (problem !== null)
-    throw refusal(problem.reason, `Restore drill failed on ${on}: ${problem.message}`);
+    throw commandError(problem.reason, `Restore drill failed on ${on}: ${problem.message}`);
   ports.output.print(
-    `${isRemote ? 'Off-site restore' : 'Restore'} drill passed: restored on ${on} ${outcomeText(result)}.`,
+    `${isRemote ? 'Off-site restore' : 'Restore'} drill passed: restored on ${on} ${formatRestoreOutcome(result)}.`,
   );
   if (result.damage !== undefined) ports.output.print(`Warning: ${result.damage.message}.`);
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
 /**
  * Refuses a drill or preview if the cluster has no primary, is paused, or already has a drill or
  * preview.
  */
-export function refuseUnfit({ cluster, primary, paused, rehearsal }: ClusterState): void {
-  if (primary === null) throw refusal('NoPrimary', `${cluster} has no primary yet.`);
+export function assertCanStartScratchRestore({
+  cluster,
+  primary,
+  paused,
+  rehearsal,
+}: ClusterState): void {
+  if (primary === null) throw commandError('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {
-    throw refusal(
+    throw commandError(
       'Paused',
       `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
     );
@@ -88,31 +93,32 @@ export function refuseUnfit({ cluster, primary, paused, rehearsal }: ClusterStat
       : `pgswarm restore ${cluster} --end-preview`;
   const what = kind === 'drill' ? 'A restore drill' : 'A preview';
   const sentence = `${what} of ${cluster} is already running (requested by ${by} at ${at}). Stop it with: ${end}`;
-  throw refusal('RehearsalUnderWay', sentence);
+  throw commandError('RehearsalUnderWay', sentence);
 }
 
-async function callOff(ports: CliPorts, cluster: string): Promise<ExitCode> {
-  const { before, after } = await fileWish(ports, cluster, {
+async function cancelDrill(ports: CliPorts, cluster: string): Promise<ExitCode> {
+  const { before, after } = await submitRequest(ports, cluster, {
     verb: 'drill',
     message: `${ports.user} cancelled the restore drill`,
-    grant: (state) => (state.rehearsal?.request.kind === 'drill' ? trialCancelled(state) : state),
+    grant: (state) =>
+      state.rehearsal?.request.kind === 'drill' ? clearScratchRestore(state) : state,
   });
   ports.output.print(
     before === after
       ? 'No restore drill is in progress.'
       : 'Restore drill cancelled. The temporary copy will be deleted.',
   );
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
-async function untilEnded(
+async function waitForDrill(
   ports: CliPorts,
   { cluster, lastDrill: before }: ClusterState,
-  { at }: TrialRequest,
+  { at }: ScratchRestoreRequest,
   seconds: number,
-): Promise<TrialResult> {
+): Promise<ScratchRestoreResult> {
   try {
-    const { view } = await waitFor(ports, {
+    const { view } = await waitForCluster(ports, {
       cluster,
       seconds,
       missed: 'the restore drill to complete',
@@ -121,8 +127,8 @@ async function untilEnded(
     });
     const { lastDrill } = view.state;
     if (lastDrill !== null && lastDrill.id !== before?.id) return lastDrill;
-    throw refusal('DrillCalledOff', 'The restore drill was cancelled.');
+    throw commandError('DrillCalledOff', 'The restore drill was cancelled.');
   } catch (error) {
-    throw goesOn(error, cluster);
+    throw addStillRunningHint(error, cluster);
   }
 }

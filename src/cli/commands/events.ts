@@ -1,24 +1,24 @@
 /** `pgswarm events`: shows the event history from the operators' volumes and the state record. */
-import { keyOfEntry, type HistoryEntry } from '../../core/history';
+import { historyEntryKey, type HistoryEntry } from '../../core/history';
 import { formatDuration } from '../../core/spec/quantities';
 import { readSpec } from '../cluster';
-import { DONE, type ExitCode } from '../exit';
-import { historyOf } from '../history';
-import { fold, serialised, type Format, type Paint } from '../text/output';
+import { EXIT_SUCCESS, type ExitCode } from '../exit';
+import { loadEventHistory } from '../history';
+import { wrapText, serializeOutput, type OutputFormat, type TextStyler } from '../text/output';
 import { type CliPorts } from '../ports';
 
 /** A relative or absolute start time. */
-export type Since = { readonly agoMs: number } | { readonly at: string };
+export type StartTime = { readonly agoMs: number } | { readonly at: string };
 
 export interface EventsOptions {
   readonly number?: number;
-  readonly since?: Since;
+  readonly since?: StartTime;
   readonly watch?: boolean;
   readonly long?: boolean;
-  readonly output?: Format;
+  readonly output?: OutputFormat;
 }
 
-const NUMBER = 20;
+const DEFAULT_EVENT_COUNT = 20;
 /** Polling interval for `--watch`. */
 const WATCH_EVERY_MS = 2_000;
 
@@ -29,45 +29,45 @@ export async function run(
 ): Promise<ExitCode> {
   const { output, clock, connect } = ports;
   await readSpec(connect().store, cluster);
-  let since = sinceText(options.since, ports.now());
-  let entries = await look(ports, cluster, since);
-  if (entries.length === 0) output.note(nothing(cluster, options.since !== undefined));
-  show(ports, newest(entries, options), options);
+  let since = resolveStartTime(options.since, ports.now());
+  let entries = await fetchEntries(ports, cluster, since);
+  if (entries.length === 0) output.note(noEventsMessage(cluster, options.since !== undefined));
+  printEntries(ports, selectRecentEntries(entries, options), options);
   // Include the entries that `--number` omitted, so that `--watch` does not report them as new.
-  const seenKeys = new Set(entries.map(keyOfEntry));
+  const seenKeys = new Set(entries.map(historyEntryKey));
   while (options.watch === true && (await clock.pause(WATCH_EVERY_MS))) {
     since = entries.at(-1)?.at ?? since;
-    entries = await look(ports, cluster, since);
-    const added = entries.filter((entry) => !seenKeys.has(keyOfEntry(entry)));
-    for (const entry of added) seenKeys.add(keyOfEntry(entry));
-    show(ports, added, options);
+    entries = await fetchEntries(ports, cluster, since);
+    const added = entries.filter((entry) => !seenKeys.has(historyEntryKey(entry)));
+    for (const entry of added) seenKeys.add(historyEntryKey(entry));
+    printEntries(ports, added, options);
   }
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
-const nothing = (cluster: string, isBounded: boolean): string =>
+const noEventsMessage = (cluster: string, isBounded: boolean): string =>
   `No events for ${cluster} ${isBounded ? 'in this period' : 'yet'}.`;
 
-function sinceText(since: Since | undefined, now: Date): string | null {
+function resolveStartTime(since: StartTime | undefined, now: Date): string | null {
   if (since === undefined) return null;
   return 'at' in since ? since.at : new Date(now.getTime() - since.agoMs).toISOString();
 }
 
 /** Returns the most recent entries. The default limit does not apply with `--since`. */
-function newest(
+function selectRecentEntries(
   entries: readonly HistoryEntry[],
   { number, since }: EventsOptions,
 ): readonly HistoryEntry[] {
-  const count = number ?? (since === undefined ? NUMBER : entries.length);
+  const count = number ?? (since === undefined ? DEFAULT_EVENT_COUNT : entries.length);
   return count === 0 ? [] : entries.slice(-count);
 }
 
-async function look(
+async function fetchEntries(
   ports: CliPorts,
   cluster: string,
   since: string | null,
 ): Promise<readonly HistoryEntry[]> {
-  const { entries, silence } = await historyOf(ports, cluster, since);
+  const { entries, silence } = await loadEventHistory(ports, cluster, since);
   if (silence !== null)
     ports.output.note(
       `Showing only recent events because the full history is unavailable: ${silence}`,
@@ -75,23 +75,23 @@ async function look(
   return entries;
 }
 
-function show(
+function printEntries(
   { output }: CliPorts,
   entries: readonly HistoryEntry[],
   { output: format, watch, long }: EventsOptions,
 ): void {
   if (format === undefined) {
-    for (const entry of entries) output.print(entryText(entry, long === true, output.paint));
-  } else if (watch !== true) output.print(serialised(entries, format));
+    for (const entry of entries) output.print(formatEntry(entry, long === true, output.paint));
+  } else if (watch !== true) output.print(serializeOutput(entries, format));
   // With `--watch` the list is never complete, so serialize each entry separately.
   else {
     for (const entry of entries) {
-      output.print(format === 'json' ? JSON.stringify(entry) : serialised([entry], format));
+      output.print(format === 'json' ? JSON.stringify(entry) : serializeOutput([entry], format));
     }
   }
 }
 
-function entryText(entry: HistoryEntry, isLong: boolean, paint: Paint): string {
+function formatEntry(entry: HistoryEntry, isLong: boolean, paint: TextStyler): string {
   const { at, term, rule, message, durationMs, generation, appliedBy, evidence } = entry;
   const head = `${paint('dim', at)}  term ${term}  ${paint('dim', `[${rule}]`)}`;
   const facts = [
@@ -99,5 +99,9 @@ function entryText(entry: HistoryEntry, isLong: boolean, paint: Paint): string {
     ...(durationMs === undefined ? [] : [`completed in ${formatDuration(durationMs)}`]),
   ].join(', ');
   const details = isLong ? [facts, ...(evidence ?? [])].filter((line) => line !== '') : [];
-  return [head, fold(message, 2), ...details.map((line) => paint('dim', fold(line, 4)))].join('\n');
+  return [
+    head,
+    wrapText(message, 2),
+    ...details.map((line) => paint('dim', wrapText(line, 4))),
+  ].join('\n');
 }

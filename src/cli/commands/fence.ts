@@ -1,19 +1,19 @@
 /** `pgswarm fence` and `unfence`: keep PostgreSQL stopped on a server, or let it run again. */
 import { type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
-import { serverFenced, serverUnfenced } from '../../core/transitions/maintenance';
+import { markServerFenced, markServerUnfenced } from '../../core/transitions/maintenance';
 import { readSpec, readState } from '../cluster';
 import { confirm } from '../confirm';
-import { DONE, refusal, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { fileWish } from '../record';
-import { serverNamed, whyCommitsWait } from '../servers';
+import { submitRequest } from '../submit-request';
+import { requireServer, explainBlockedCommits } from '../servers';
 
 export interface FenceOptions {
   readonly yes?: boolean;
 }
 
-export async function fence(
+export async function runFence(
   ports: CliPorts,
   cluster: string,
   server: string,
@@ -21,16 +21,16 @@ export async function fence(
 ): Promise<ExitCode> {
   const { store } = ports.connect();
   const { spec } = (await readSpec(store, cluster)).value;
-  serverNamed(spec, server);
+  requireServer(spec, server);
   const state = (await readState(store, cluster))?.value ?? null;
-  const warning = state === null ? null : warningOf(state, spec, server);
+  const warning = state === null ? null : fencingWarning(state, spec, server);
   if (warning !== null && options.yes !== true) await confirm(ports, { warning, word: server });
-  const { before, after } = await fileWish(ports, cluster, {
+  const { before, after } = await submitRequest(ports, cluster, {
     verb: 'fence',
     message: `${ports.user} fenced ${server}`,
     grant: (record) => {
-      refuseWhileChanging(record, server);
-      return record.fenced.includes(server) ? record : serverFenced(record, server);
+      assertNotChangingRole(record, server);
+      return record.fenced.includes(server) ? record : markServerFenced(record, server);
     },
   });
   const { output } = ports;
@@ -40,42 +40,46 @@ export async function fence(
       : `${server} is fenced: PostgreSQL will be stopped and will not restart.`,
   );
   output.print(`Undo with: pgswarm unfence ${cluster} ${server}`);
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
-export async function unfence(ports: CliPorts, cluster: string, server: string): Promise<ExitCode> {
+export async function runUnfence(
+  ports: CliPorts,
+  cluster: string,
+  server: string,
+): Promise<ExitCode> {
   const { store } = ports.connect();
   const { spec } = (await readSpec(store, cluster)).value;
   // Accept a fenced server that was removed from the spec. Otherwise it would still be fenced if it
   // were added again.
   const fenced = (await readState(store, cluster))?.value.fenced ?? [];
-  if (!fenced.includes(server)) serverNamed(spec, server);
-  const { before, after } = await fileWish(ports, cluster, {
+  if (!fenced.includes(server)) requireServer(spec, server);
+  const { before, after } = await submitRequest(ports, cluster, {
     verb: 'unfence',
     message: `${ports.user} unfenced ${server}`,
-    grant: (state) => (state.fenced.includes(server) ? serverUnfenced(state, server) : state),
+    grant: (state) => (state.fenced.includes(server) ? markServerUnfenced(state, server) : state),
   });
   ports.output.print(
     before === after
       ? `${server} is not fenced.`
       : `${server} is unfenced: PostgreSQL will start again. See: pgswarm status ${cluster}`,
   );
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
 /** Describes how fencing the server affects writes, or returns null if it does not. */
-function warningOf(state: ClusterState, spec: Spec, server: string): string | null {
+function fencingWarning(state: ClusterState, spec: Spec, server: string): string | null {
   if (state.fenced.includes(server)) return null;
   if (state.primary === server) {
     return `${server} is the primary. Fencing it does not trigger a failover, so all writes will stop until you unfence it or promote another server.`;
   }
-  const why = whyCommitsWait(state, spec, server);
+  const why = explainBlockedCommits(state, spec, server);
   return why === null ? null : `${why} until ${server} is unfenced.`;
 }
 
-function refuseWhileChanging({ change }: ClusterState, server: string): void {
+function assertNotChangingRole({ change }: ClusterState, server: string): void {
   if (change === null || change.phase === 'electing') return;
   if (change.from !== server && change.to !== server) return;
   const sentence = `Cannot fence ${server}: a ${change.kind} from ${change.from} to ${change.to ?? 'another server'} is in progress. Retry when it has finished.`;
-  throw refusal('ChangeUnderWay', sentence);
+  throw commandError('ChangeUnderWay', sentence);
 }

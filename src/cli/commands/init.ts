@@ -1,8 +1,8 @@
 /** `pgswarm init`: inspects the Swarm and prints a cluster file for production use. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { swarmTrouble } from '../../core/doctor/engine';
-import { type Answer } from '../../core/doctor/examined';
+import { checkSwarmMembership } from '../../core/doctor/engine';
+import { type DiagnosticResult } from '../../core/doctor/diagnostics';
 import { renderClusterFile } from '../../core/init/cluster-file';
 import {
   assertValidClusterName,
@@ -11,10 +11,10 @@ import {
   type InstalledImage,
   type SwarmInventory,
 } from '../../core/init/plan';
-import { clusterNames, readSpec } from '../cluster';
-import { DONE, type ExitCode } from '../exit';
+import { listClusterNames, readSpec } from '../cluster';
+import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { fold } from '../text/output';
+import { wrapText } from '../text/output';
 
 /** The relative path works from both `src` and `dist`. */
 const SCHEMA_PATH = join(__dirname, '../../../crds/postgrescluster.schema.json');
@@ -25,19 +25,19 @@ export async function run(ports: CliPorts, cluster: string): Promise<ExitCode> {
   const plan = planNewCluster(cluster, await collectInventory(ports));
   output.print(renderClusterFile(plan, pathToFileURL(SCHEMA_PATH).href));
   for (const warning of plan.warnings) {
-    output.note(fold(`${output.paint('warn', 'warning:')} ${warning}`, 0));
+    output.note(wrapText(`${output.paint('warn', 'warning:')} ${warning}`, 0));
   }
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
 async function collectInventory(ports: CliPorts): Promise<SwarmInventory> {
   const access = ports.connect();
   const { engine, nodes, services, containers } = await access.examine();
-  const problem = swarmTrouble(requireValue(engine));
+  const problem = checkSwarmMembership(requireValue(engine));
   if (problem !== null) {
     throw createInitError(problem.code, `${problem.what} ${problem.remedy ?? ''}`.trim());
   }
-  const names = await clusterNames(access.store);
+  const names = await listClusterNames(access.store);
   const records = await Promise.all(names.map((name) => readSpec(access.store, name)));
   return {
     nodes: requireValue(nodes),
@@ -58,7 +58,7 @@ async function findInstalledImage({ connect, signal }: CliPorts): Promise<Instal
 }
 
 /** A failed query is fatal, because incomplete data could make a used port appear free. */
-function requireValue<T>(result: Answer<T>): T {
+function requireValue<T>(result: DiagnosticResult<T>): T {
   if ('value' in result) return result.value;
   throw createInitError('InspectionFailed', result.unknown ?? 'the Swarm is unavailable.');
 }

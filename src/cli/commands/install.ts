@@ -1,32 +1,36 @@
 /** `pgswarm install` and `pgswarm upgrade`: create or update the operator service. */
 import { isDeepStrictEqual } from 'node:util';
 import { NO_CREDENTIALS } from '../../adapters/registry-credentials';
-import { messageOf, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 import {
-  builtImage,
-  imageOfVersion,
-  isLocal,
-  registryOf,
+  builtImageName,
+  imageForVersion,
+  isLocalImage,
+  imageRegistry,
   withoutDigest,
 } from '../../core/swarm/image-name';
 import {
-  choicesIn,
-  wantedService,
-  type Choices,
-  type ImageChosen,
-} from '../../core/installation/choices';
-import { firstService } from '../../core/installation/first-service';
-import { type Secrets } from '../../core/installation/git';
-import { type ServiceSeen } from '../../core/installation/progress';
-import { restarted, withRootKey, type ServiceSpec } from '../../core/installation/service-spec';
+  summarizeInstallationOptions,
+  applyInstallationOptions,
+  type InstallationOptions,
+  type ResolvedImage,
+} from '../../core/installation/options';
+import { initialOperatorService } from '../../core/installation/initial-service';
+import { type SecretIdsByName } from '../../core/installation/git';
+import { type OperatorServiceState } from '../../core/installation/progress';
+import {
+  withForcedRestart,
+  withRootKey,
+  type ServiceSpec,
+} from '../../core/installation/service-spec';
 import { ROOT_KEY_SECRET } from '../../core/names';
-import { DONE, refusal, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
 import { waitForOperators } from '../operator/wait';
 import { type CliPorts } from '../ports';
-import { findLogins } from '../operator/registry-logins';
+import { findRegistryLogins } from '../operator/registry-logins';
 import { version } from '../../adapters/version';
 
-export interface InstallOptions extends Omit<Choices, 'image'> {
+export interface InstallOptions extends Omit<InstallationOptions, 'image'> {
   readonly image?: string;
   readonly mtu?: number;
   readonly wait: number;
@@ -37,45 +41,51 @@ export interface UpgradeOptions {
   readonly wait: number;
 }
 
-export async function install(
+export async function runInstall(
   ports: CliPorts,
   { image, mtu, wait, ...choices }: InstallOptions,
 ): Promise<ExitCode> {
   const { output } = ports;
-  const { before, after } = await bring(ports, {
+  const { before, after } = await deployOperators(ports, {
     name: image ?? null,
     choices,
     wait,
     ...(mtu === undefined ? {} : { mtu }),
   });
-  const earlier = new Map(before === null ? [] : choicesIn(before));
-  const all = choicesIn(after);
+  const earlier = new Map(before === null ? [] : summarizeInstallationOptions(before));
+  const all = summarizeInstallationOptions(after);
   const width = Math.max(...all.map(([what]) => what.length));
   for (const [what, is] of all) {
     const was = earlier.get(what) ?? is;
     output.print(`  ${what.padEnd(width)}  ${was === is ? is : `${was} → ${is}`}`);
   }
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
-export async function upgrade(ports: CliPorts, { image, wait }: UpgradeOptions): Promise<ExitCode> {
+export async function runUpgrade(
+  ports: CliPorts,
+  { image, wait }: UpgradeOptions,
+): Promise<ExitCode> {
   const present = await ports.connect().installation().service();
   if (present === null) {
-    throw refusal('NotInstalled', 'pgswarm is not installed in this Swarm. Run: pgswarm install');
+    throw commandError(
+      'NotInstalled',
+      'pgswarm is not installed in this Swarm. Run: pgswarm install',
+    );
   }
-  const before = imageIn(present.spec);
-  const name = image ?? imageOfVersion(before, version());
+  const before = serviceImage(present.spec);
+  const name = image ?? imageForVersion(before, version());
   if (image === undefined && name !== before) await requireBuilt(ports, name);
-  await bring(ports, { name, choices: {}, wait, isUpgrade: true });
-  return DONE;
+  await deployOperators(ports, { name, choices: {}, wait, isUpgrade: true });
+  return EXIT_SUCCESS;
 }
 
 // ── shared by install and upgrade ────────────────────────────────────────────────────────────
 
-interface Wish {
+interface DeploymentRequest {
   /** The image name, or null to keep the current image (the default one on first install). */
   readonly name: string | null;
-  readonly choices: Omit<Choices, 'image'>;
+  readonly choices: Omit<InstallationOptions, 'image'>;
   readonly wait: number;
   /** MTU of the operator network. */
   readonly mtu?: number;
@@ -83,7 +93,7 @@ interface Wish {
   readonly isUpgrade?: boolean;
 }
 
-interface Changed {
+interface DeploymentResult {
   /** The previous service spec, or null if the service did not exist. */
   readonly before: ServiceSpec | null;
   readonly after: ServiceSpec;
@@ -94,26 +104,32 @@ interface Changed {
 /** Limits the attempts after concurrent service updates. Each one recomputes the spec. */
 const ATTEMPTS_MAX = 5;
 
-async function bring(ports: CliPorts, wish: Wish): Promise<Changed> {
+async function deployOperators(
+  ports: CliPorts,
+  request: DeploymentRequest,
+): Promise<DeploymentResult> {
   const { output } = ports;
-  const changed = await change(ports, wish);
+  const changed = await applyWithRetry(ports, request);
   const { before, after, known } = changed;
-  const image = imageIn(after);
+  const image = serviceImage(after);
   if (isSame(before, after)) {
     output.print(`The operators are already running ${image}. No changes were made.`);
     return changed;
   }
-  output.note(intention(before, after));
-  await waitForOperators(ports, { seconds: wish.wait, known, isFirst: before === null, image });
+  output.note(describeRollout(before, after));
+  await waitForOperators(ports, { seconds: request.wait, known, isFirst: before === null, image });
   output.print(`The operators are running ${image}.`);
-  await forgetLogins(ports);
+  await cleanUpRegistryLogins(ports);
   return changed;
 }
 
-async function change(ports: CliPorts, wish: Wish): Promise<Changed> {
+async function applyWithRetry(
+  ports: CliPorts,
+  request: DeploymentRequest,
+): Promise<DeploymentResult> {
   for (let attempt = 1; ; attempt += 1) {
     try {
-      return await attemptTo(ports, wish);
+      return await createOrUpdateService(ports, request);
     } catch (error) {
       const isStale = error instanceof OperatingError && error.kind === 'stale';
       if (!isStale || attempt === ATTEMPTS_MAX) throw error;
@@ -121,55 +137,75 @@ async function change(ports: CliPorts, wish: Wish): Promise<Changed> {
   }
 }
 
-async function attemptTo(ports: CliPorts, wish: Wish): Promise<Changed> {
+async function createOrUpdateService(
+  ports: CliPorts,
+  request: DeploymentRequest,
+): Promise<DeploymentResult> {
   const seen = await ports.connect().installation().service();
-  return seen === null ? await first(ports, wish) : await next(ports, wish, seen);
+  return seen === null
+    ? await createOperatorService(ports, request)
+    : await updateOperatorService(ports, request, seen);
 }
 
-async function first(ports: CliPorts, wish: Wish): Promise<Changed> {
+async function createOperatorService(
+  ports: CliPorts,
+  request: DeploymentRequest,
+): Promise<DeploymentResult> {
   const installation = ports.connect().installation();
-  const name = wish.name ?? builtImage(version());
-  if (wish.name === null) await requireBuilt(ports, name);
-  const logins = await findLogins(ports, name);
+  const name = request.name ?? builtImageName(version());
+  if (request.name === null) await requireBuilt(ports, name);
+  const logins = await findRegistryLogins(ports, name);
   const auth = logins.authFor(name);
-  const image = await resolved(ports, name, auth);
+  const image = await resolveImageDigest(ports, name, auth);
   const secrets = await installation.secrets();
-  const wanted = wantedOrRefused(firstService(name), { ...wish.choices, image }, secrets);
-  await installation.ensureNetwork(wish.mtu);
-  const complete = await logins.keptIn(wanted, secrets);
+  const wanted = requireValidService(
+    initialOperatorService(name),
+    { ...request.choices, image },
+    secrets,
+  );
+  await installation.ensureNetwork(request.mtu);
+  const complete = await logins.addToService(wanted, secrets);
   const after = withRootKey(complete, await installation.rootKey(secrets));
   await installation.create(after, auth);
   return { before: null, after, known: new Set() };
 }
 
-async function next(ports: CliPorts, wish: Wish, seen: ServiceSeen): Promise<Changed> {
+async function updateOperatorService(
+  ports: CliPorts,
+  request: DeploymentRequest,
+  seen: OperatorServiceState,
+): Promise<DeploymentResult> {
   const installation = ports.connect().installation();
   const { spec: before } = seen;
-  const name = wish.name ?? imageIn(before);
-  const logins = await findLogins(ports, name);
+  const name = request.name ?? serviceImage(before);
+  const logins = await findRegistryLogins(ports, name);
   const auth = logins.authFor(name);
-  const image = wish.name === null ? {} : { image: await resolved(ports, name, auth) };
+  const image = request.name === null ? {} : { image: await resolveImageDigest(ports, name, auth) };
   const secrets = await installation.secrets();
-  const chosen = wantedOrRefused(before, { ...wish.choices, ...image }, secrets);
-  if (wish.mtu !== undefined) await installation.ensureNetwork(wish.mtu);
-  const wanted = await logins.keptIn(chosen, secrets);
-  const isAnew =
-    wish.isUpgrade === true && isSame(before, wanted) && (await isOutdated(ports, wanted));
-  const after = isAnew ? restarted(wanted) : wanted;
+  const chosen = requireValidService(before, { ...request.choices, ...image }, secrets);
+  if (request.mtu !== undefined) await installation.ensureNetwork(request.mtu);
+  const wanted = await logins.addToService(chosen, secrets);
+  const needsRestart =
+    request.isUpgrade === true && isSame(before, wanted) && (await isOutdated(ports, wanted));
+  const after = needsRestart ? withForcedRestart(wanted) : wanted;
   if (isSame(before, after)) return { before, after, known: new Set() };
   const known = new Set((await installation.tasks()).map(({ id }) => id));
   // Mount the root key in the same update. Otherwise the leading operator would add it, which would
   // restart all operators a second time.
   const complete = withRootKey(after, secrets[ROOT_KEY_SECRET]);
   // Keep the credentials that Swarm stores with the service, unless the registry has changed.
-  const isElsewhere = registryOf(imageIn(before)) !== registryOf(name);
+  const isElsewhere = imageRegistry(serviceImage(before)) !== imageRegistry(name);
   await installation.update(seen, complete, auth ?? (isElsewhere ? NO_CREDENTIALS : null));
   return { before, after, known };
 }
 
-function wantedOrRefused(before: ServiceSpec, choices: Choices, secrets: Secrets): ServiceSpec {
-  const wanted = wantedService(before, choices, secrets);
-  if (wanted.kind === 'problem') throw refusal('ChoiceRefused', wanted.message);
+function requireValidService(
+  before: ServiceSpec,
+  choices: InstallationOptions,
+  secrets: SecretIdsByName,
+): ServiceSpec {
+  const wanted = applyInstallationOptions(before, choices, secrets);
+  if (wanted.kind === 'problem') throw commandError('ChoiceRefused', wanted.message);
   return wanted.spec;
 }
 
@@ -177,12 +213,13 @@ const isSame = (before: ServiceSpec | null, after: ServiceSpec): boolean =>
   isDeepStrictEqual(before, after);
 
 /** Returns the image name without its digest. */
-const imageIn = (spec: ServiceSpec): string => withoutDigest(spec.TaskTemplate.ContainerSpec.Image);
+const serviceImage = (spec: ServiceSpec): string =>
+  withoutDigest(spec.TaskTemplate.ContainerSpec.Image);
 
-function intention(before: ServiceSpec | null, after: ServiceSpec): string {
-  const to = imageIn(after);
+function describeRollout(before: ServiceSpec | null, after: ServiceSpec): string {
+  const to = serviceImage(after);
   if (before === null) return `Starting an operator on every manager with image ${to}.`;
-  const from = imageIn(before);
+  const from = serviceImage(before);
   const what =
     from === to
       ? `Restarting the operators with ${to}`
@@ -200,20 +237,20 @@ async function isOutdated(ports: CliPorts, spec: ServiceSpec): Promise<boolean> 
  * cannot pull the image.
  */
 async function requireBuilt({ connect, signal }: CliPorts, image: string): Promise<void> {
-  if (!isLocal(image) || (await connect().images(signal).find(image)) !== null) return;
+  if (!isLocalImage(image) || (await connect().images(signal).find(image)) !== null) return;
   const text = `Image ${image} was not found on this manager. Build it (pgswarm image build) and copy it to the other nodes (pgswarm image load), or specify a different image with --image.`;
-  throw refusal('ImageMissing', text);
+  throw commandError('ImageMissing', text);
 }
 
 /**
  * Resolves the image's digest. A registry failure is not fatal, because the managers may already
  * have the image.
  */
-async function resolved(
+async function resolveImageDigest(
   { output, connect }: CliPorts,
   image: string,
   auth: string | null,
-): Promise<ImageChosen> {
+): Promise<ResolvedImage> {
   try {
     return await connect().installation().resolve(image, auth);
   } catch (error) {
@@ -224,10 +261,12 @@ async function resolved(
 }
 
 /** Removes unused registry credentials. Failure is not fatal: the next update retries. */
-async function forgetLogins({ output, connect }: CliPorts): Promise<void> {
+async function cleanUpRegistryLogins({ output, connect }: CliPorts): Promise<void> {
   try {
-    await connect().installation().forgetLogins();
+    await connect().installation().removeUnusedRegistrySecrets();
   } catch (error) {
-    output.note(`Could not remove secrets with unused registry credentials: ${messageOf(error)}`);
+    output.note(
+      `Could not remove secrets with unused registry credentials: ${errorMessage(error)}`,
+    );
   }
 }

@@ -1,7 +1,7 @@
 /** `pgswarm load`: loads one database from a dump into the running primary. */
 import {
-  describeLoad,
-  replicationObstacle,
+  describeDumpLoad,
+  describeReplicationConflict,
   type LoadRequest,
   type LoadResult,
 } from '../../core/backup/load';
@@ -9,14 +9,14 @@ import { isBackupId } from '../../core/backup/names';
 import { type Spec } from '../../core/spec/spec';
 import { type Status } from '../../core/status';
 import { type ClusterState } from '../../core/state';
-import { loadRequested } from '../../core/transitions/backups';
+import { recordLoadRequest } from '../../core/transitions/backups';
 import { loadCluster, readSpec } from '../cluster';
 import { confirm } from '../confirm';
-import { DONE, refusal, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { fileWish } from '../record';
+import { submitRequest } from '../submit-request';
 import { loadFileHint } from '../text/local-file-hints';
-import { goesOn, waitFor } from '../wait';
+import { addStillRunningHint, waitForCluster } from '../wait';
 
 export interface LoadOptions {
   readonly database?: string;
@@ -34,41 +34,46 @@ export async function run(
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
   const database = options.database ?? spec.postgres.database;
   const { status } = await loadCluster(ports, cluster);
-  refuseUnknown(status, backup, database);
-  refuseSubscribed(spec, database);
+  assertDumpAvailable(status, backup, database);
+  assertNoSubscriptions(spec, database);
   const replace = options.replace ?? false;
   if (options.yes !== true) {
     const loss = replace
       ? ' The existing database will be replaced, its sessions will be terminated, and all changes made since the dump will be lost.'
       : '';
-    const warning = `This will load ${describeLoad({ database, backup })} into ${status.primary ?? ''}, the primary of ${cluster}.${loss}`;
+    const warning = `This will load ${describeDumpLoad({ database, backup })} into ${status.primary ?? ''}, the primary of ${cluster}.${loss}`;
     await confirm(ports, { warning, word: database });
   }
   const at = ports.now().toISOString();
   const request: LoadRequest = { backup, database, replace, by: ports.user, at };
-  await fileWish(ports, cluster, {
+  await submitRequest(ports, cluster, {
     verb: 'load',
-    message: `${ports.user} requested a load of ${describeLoad(request)}`,
+    message: `${ports.user} requested a load of ${describeDumpLoad(request)}`,
     grant: (state) => {
-      refuseUnfit(state);
-      return loadRequested(state, request);
+      assertCanLoad(state);
+      return recordLoadRequest(state, request);
     },
   });
-  const { problem, server } = await waitUntilEnded(ports, cluster, request, options.wait);
-  if (problem !== null) throw refusal('LoadFailed', problem);
-  ports.output.print(`Loaded ${describeLoad(request)} on ${server}.`);
-  return DONE;
+  const { problem, server } = await waitForLoad(ports, cluster, request, options.wait);
+  if (problem !== null) throw commandError('LoadFailed', problem);
+  ports.output.print(`Loaded ${describeDumpLoad(request)} on ${server}.`);
+  return EXIT_SUCCESS;
 }
 
-function refuseUnknown({ cluster, backups, primary }: Status, id: string, database: string): void {
+function assertDumpAvailable(
+  { cluster, backups, primary }: Status,
+  id: string,
+  database: string,
+): void {
   const see = isBackupId(id)
     ? `See: pgswarm backups ${cluster}`
     : loadFileHint(cluster, id, database);
   const found = backups.find((each) => each.id === id);
-  if (found === undefined) throw refusal('BackupUnknown', `Backup ${id} does not exist. ${see}`);
+  if (found === undefined)
+    throw commandError('BackupUnknown', `Backup ${id} does not exist. ${see}`);
   if (found.method !== 'dump') {
     const sentence = `Cannot load ${id}: it is a ${found.method} backup of the whole server, not a dump. Use pgswarm restore, or take a dump with: pgswarm backup ${cluster} --method dump`;
-    throw refusal('MethodUnsuitable', sentence);
+    throw commandError('MethodUnsuitable', sentence);
   }
   if (primary === null || found.on.includes(primary)) return;
   const hint =
@@ -76,41 +81,41 @@ function refuseUnknown({ cluster, backups, primary }: Status, id: string, databa
       ? `Verified dumps are copied automatically. Retry later, and check for copy failures with: pgswarm status ${cluster}`
       : `The dump will not be copied because it ${found.problem === null ? 'has not been verified' : `failed verification ${found.problem}`}. Take a new dump with: pgswarm backup ${cluster} --method dump. To try this dump anyway, first promote a server that has it.`;
   const location = `${id} is stored on ${found.on.join(', ')} but not on the primary ${primary}`;
-  throw refusal('BackupElsewhere', `Could not load the dump: ${location}. ${hint}`);
+  throw commandError('BackupElsewhere', `Could not load the dump: ${location}. ${hint}`);
 }
 
 /**
  * Rejects a subscribed database, even a new one, because the subscription would copy rows into it
  * during the load.
  */
-function refuseSubscribed({ subscriptions = [] }: Spec, database: string): void {
+function assertNoSubscriptions({ subscriptions = [] }: Spec, database: string): void {
   const names = subscriptions.filter((each) => each.database === database).map(({ name }) => name);
-  const obstacle = replicationObstacle(database, names, []);
-  if (obstacle !== null) throw refusal('DatabaseReplicated', obstacle);
+  const obstacle = describeReplicationConflict(database, names, []);
+  if (obstacle !== null) throw commandError('DatabaseReplicated', obstacle);
 }
 
-function refuseUnfit({ cluster, primary, paused, load }: ClusterState): void {
-  if (primary === null) throw refusal('NoPrimary', `${cluster} has no primary yet.`);
+function assertCanLoad({ cluster, primary, paused, load }: ClusterState): void {
+  if (primary === null) throw commandError('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {
-    throw refusal(
+    throw commandError(
       'Paused',
       `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
     );
   }
   if (load === null) return;
   const { by, at } = load.request;
-  const sentence = `A load of ${describeLoad(load.request)} is already in progress (requested by ${by} at ${at}).`;
-  throw refusal('LoadUnderWay', sentence);
+  const sentence = `A load of ${describeDumpLoad(load.request)} is already in progress (requested by ${by} at ${at}).`;
+  throw commandError('LoadUnderWay', sentence);
 }
 
-async function waitUntilEnded(
+async function waitForLoad(
   ports: CliPorts,
   cluster: string,
   { at }: LoadRequest,
   seconds: number,
 ): Promise<LoadResult> {
   try {
-    const { view } = await waitFor(ports, {
+    const { view } = await waitForCluster(ports, {
       cluster,
       seconds,
       missed: 'the database to be loaded',
@@ -119,8 +124,11 @@ async function waitUntilEnded(
     });
     const { lastLoad } = view.state;
     if (lastLoad?.id === at) return lastLoad;
-    throw refusal('LoadUnknown', 'Could not find the result of the load in the cluster state.');
+    throw commandError(
+      'LoadUnknown',
+      'Could not find the result of the load in the cluster state.',
+    );
   } catch (error) {
-    throw goesOn(error, cluster);
+    throw addStillRunningHint(error, cluster);
   }
 }

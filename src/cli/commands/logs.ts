@@ -2,11 +2,11 @@
 import { serviceName } from '../../core/names';
 import { type Spec } from '../../core/spec/spec';
 import { readSpec } from '../cluster';
-import { DONE, type ExitCode } from '../exit';
-import { readableLine } from '../text/log-lines';
+import { EXIT_SUCCESS, type ExitCode } from '../exit';
+import { formatLogLine } from '../text/log-lines';
 import { followLog } from '../operator/log-stream';
 import { type CliPorts } from '../ports';
-import { serverNamed } from '../servers';
+import { requireServer } from '../servers';
 
 export interface LogsOptions {
   readonly follow?: boolean;
@@ -20,15 +20,15 @@ export async function run(
   options: LogsOptions,
 ): Promise<ExitCode> {
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
-  const servers = server === undefined ? spec.servers : [serverNamed(spec, server)];
+  const servers = server === undefined ? spec.servers : [requireServer(spec, server)];
   const width = Math.max(...servers.map(({ name }) => name.length));
   const show = (name: string): Promise<void> =>
     showLog(ports, spec, { name, label: servers.length > 1 ? name.padEnd(width) : null, options });
   await Promise.all(servers.map(({ name }) => show(name)));
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
-interface Shown {
+interface ServerLogOptions {
   readonly name: string;
   /** Prefix for each line, or null if only one server is shown. */
   readonly label: string | null;
@@ -38,7 +38,7 @@ interface Shown {
 async function showLog(
   ports: CliPorts,
   { cluster }: Spec,
-  { name, label, options }: Shown,
+  { name, label, options }: ServerLogOptions,
 ): Promise<void> {
   const { output } = ports;
   const { paint, isTerminal } = output;
@@ -47,6 +47,6 @@ async function showLog(
   const isFollowed = options.follow === true;
   const service = serviceName(cluster, name);
   await followLog(ports, service, { isFollowed, tail: options.tail }, (line) => {
-    output.print(prefix + (isTerminal ? readableLine(line, paint) : line));
+    output.print(prefix + (isTerminal ? formatLogLine(line, paint) : line));
   });
 }

@@ -1,22 +1,22 @@
 /** `pgswarm page`: prints a link to the web page, including the access token. */
-import { DONE, refusal, type ExitCode } from '../exit';
-import { askLeader } from '../operator/leader';
+import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts } from '../ports';
 
 export async function run(ports: CliPorts): Promise<ExitCode> {
   const { output } = ports;
   const access = ports.connect();
-  const { port, token } = await askLeader(ports, () => access.operator.page());
+  const { port, token } = await queryLeaderWithRetry(ports, () => access.operator.page());
   // Only the nodes are needed, so the cluster name is empty.
   const { nodes } = await access.observe('');
   const [manager] = nodes.filter(({ isManager, state }) => isManager && state === 'ready');
   if (manager === undefined) {
-    throw refusal('NoManager', 'No Swarm manager is ready. See: docker node ls');
+    throw commandError('NoManager', 'No Swarm manager is ready. See: docker node ls');
   }
   // Browsers do not send the URL fragment, which keeps the token out of server and proxy logs.
   output.print(`http://${manager.address}:${port}/#token=${token}`);
   output.note(
     'Anyone with this link has read-only access to the status of all clusters. The page is available on every manager.',
   );
-  return DONE;
+  return EXIT_SUCCESS;
 }

@@ -2,14 +2,14 @@
  * `pgswarm password`: rotates the password of a database role. The previous password stays valid
  * until the user has updated all clients and runs `--finish`.
  */
-import { type Login } from '../../core/postgres/logins';
-import { PROTOCOL_OF_HANDOVER } from '../../core/protocol';
+import { type LoginRotation } from '../../core/postgres/logins';
+import { MIN_PROTOCOL_HANDOVER } from '../../core/protocol';
 import { type ClusterState } from '../../core/state';
-import { loadCluster, type Known } from '../cluster';
-import { DONE, refusal, type ExitCode } from '../exit';
+import { loadCluster, type LoadedCluster } from '../cluster';
+import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { fileWish } from '../record';
-import { passwordRotated, previousPasswordRevoked } from '../../core/transitions/credentials';
+import { submitRequest } from '../submit-request';
+import { recordPasswordRotation, revokePreviousPassword } from '../../core/transitions/credentials';
 
 export interface PasswordOptions {
   readonly rotate?: boolean;
@@ -17,7 +17,7 @@ export interface PasswordOptions {
 }
 
 const WAIT_SECONDS = 60;
-const LOOK_EVERY_MS = 300;
+const POLL_INTERVAL_MS = 300;
 
 export async function run(
   ports: CliPorts,
@@ -29,88 +29,91 @@ export async function run(
   requireRole(known, role);
   const login = known.view.state.logins?.[role];
   if (!rotate && !finish) {
-    ports.output.print(stateText(cluster, role, login));
-    return DONE;
+    ports.output.print(describeRotation(cluster, role, login));
+    return EXIT_SUCCESS;
   }
   requireVersion(known);
   const verb = rotate ? 'rotated the password' : 'revoked the previous password';
-  await fileWish(ports, cluster, {
+  await submitRequest(ports, cluster, {
     verb: 'password',
     message: `${ports.user} ${verb} of role ${role}`,
     grant: (state) =>
-      rotate ? rotated(state, { cluster, role }) : finished(state, { cluster, role }),
+      rotate ? startRotation(state, { cluster, role }) : finishRotation(state, { cluster, role }),
   });
-  await untilMade(ports, cluster);
+  await waitForPasswordChange(ports, cluster);
   ports.output.print(
     rotate
       ? `Role ${role} has a new password. Update all clients with the URI from: pgswarm connect ${cluster} --as ${role} --with-password\nThe previous password remains valid until you run: pgswarm password ${cluster} ${role} --finish`
       : `The previous password of role ${role} has been revoked. Open sessions are not affected.`,
   );
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
-function stateText(cluster: string, role: string, login: Login | undefined): string {
+function describeRotation(cluster: string, role: string, login: LoginRotation | undefined): string {
   const again = `pgswarm password ${cluster} ${role}`;
   return login?.isOverlapping === true
     ? `Both the new and the previous password of role ${role} are valid. Revoke the previous password with: ${again} --finish`
     : `Role ${role} has one valid password. Rotate it with: ${again} --rotate`;
 }
 
-interface Wanted {
+interface RotationTarget {
   readonly cluster: string;
   readonly role: string;
 }
 
-function rotated(state: ClusterState, { cluster, role }: Wanted): ClusterState {
+function startRotation(state: ClusterState, { cluster, role }: RotationTarget): ClusterState {
   if (state.logins?.[role]?.isOverlapping === true) {
     const sentence = `A password rotation is already in progress for role ${role}. Finish it first: pgswarm password ${cluster} ${role} --finish`;
-    throw refusal('PasswordsOverlap', sentence);
+    throw commandError('PasswordsOverlap', sentence);
   }
-  return passwordRotated(state, role);
+  return recordPasswordRotation(state, role);
 }
 
-function finished(state: ClusterState, { cluster, role }: Wanted): ClusterState {
+function finishRotation(state: ClusterState, { cluster, role }: RotationTarget): ClusterState {
   const login = state.logins?.[role];
   if (login === undefined) {
     const sentence = `The password of role ${role} has not been rotated. Start a rotation with: pgswarm password ${cluster} ${role} --rotate`;
-    throw refusal('NothingToFinish', sentence);
+    throw commandError('NothingToFinish', sentence);
   }
-  return previousPasswordRevoked(state, role);
+  return revokePreviousPassword(state, role);
 }
 
-function requireRole({ view: { spec } }: Known, role: string): void {
+function requireRole({ view: { spec } }: LoadedCluster, role: string): void {
   const secret = spec.roles?.find(({ name }) => name === role)?.passwordSecret;
   if (secret !== undefined) {
     const sentence = `The password of role ${role} comes from the Docker secret ${secret}. To change it, create a new secret and update passwordSecret in the cluster file.`;
-    throw refusal('PasswordInSecret', sentence);
+    throw commandError('PasswordInSecret', sentence);
   }
   const names = [spec.postgres.owner, ...(spec.roles ?? []).map(({ name }) => name)];
   if (names.includes(role)) return;
   const sentence = `pgswarm manages passwords only for the roles in the cluster file (${names.join(', ')}). Use ALTER ROLE to change the password of ${role}.`;
-  throw refusal('UnknownRole', sentence);
+  throw commandError('UnknownRole', sentence);
 }
 
-function requireVersion({ view: { primary, spec } }: Known): void {
-  if ((primary?.report?.protocol ?? 1) >= PROTOCOL_OF_HANDOVER) return;
+function requireVersion({ view: { primary, spec } }: LoadedCluster): void {
+  if ((primary?.report?.protocol ?? 1) >= MIN_PROTOCOL_HANDOVER) return;
   const sentence = `Cannot change the password: the primary is not responding or runs an older version of pgswarm. To upgrade it, run: pgswarm upgrade ${spec.cluster}`;
-  throw refusal('ServersTooOld', sentence);
+  throw commandError('ServersTooOld', sentence);
 }
 
-async function untilMade(ports: CliPorts, cluster: string): Promise<void> {
+async function waitForPasswordChange(ports: CliPorts, cluster: string): Promise<void> {
   const sinceMs = ports.clock.monotonicMs();
   for (;;) {
     const { view } = await loadCluster(ports, cluster);
     const declared = view.primary?.report?.declared;
     if (declared?.loginsDone === JSON.stringify(view.state.logins)) {
       if (declared.problem === null) return;
-      throw refusal('StatementRefused', `Could not change the password: ${declared.problem}`);
+      throw commandError('StatementRefused', `Could not change the password: ${declared.problem}`);
     }
     if (ports.clock.monotonicMs() - sinceMs > WAIT_SECONDS * 1000) {
       const sentence = `Timed out after ${WAIT_SECONDS} s waiting for the primary to apply the password change. The change remains pending. See: pgswarm status ${cluster}`;
-      throw refusal('NotDoneInTime', sentence);
+      throw commandError('NotDoneInTime', sentence);
     }
-    if (!(await ports.clock.pause(LOOK_EVERY_MS))) {
-      throw refusal('Interrupted', 'Interrupted. The password change continues in the background.');
+    if (!(await ports.clock.pause(POLL_INTERVAL_MS))) {
+      throw commandError(
+        'Interrupted',
+        'Interrupted. The password change continues in the background.',
+      );
     }
   }
 }

@@ -1,23 +1,23 @@
 /** `pgswarm pause` and `resume`: suspend and resume the operator's actions on a cluster. */
 import { type ClusterState } from '../../core/state';
-import { pausedFor } from '../../core/transitions/maintenance';
+import { setClusterPause } from '../../core/transitions/maintenance';
 import { readSpec } from '../cluster';
-import { DONE, refusal, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { ago } from '../text/quantity-text';
-import { fileWish } from '../record';
+import { formatAge } from '../text/quantity-text';
+import { submitRequest } from '../submit-request';
 
-export async function pause(ports: CliPorts, cluster: string): Promise<ExitCode> {
+export async function runPause(ports: CliPorts, cluster: string): Promise<ExitCode> {
   const { output, connect } = ports;
   await readSpec(connect().store, cluster);
   const by = ports.user;
-  const { before } = await fileWish(ports, cluster, {
+  const { before } = await submitRequest(ports, cluster, {
     verb: 'pause',
     message: `${by} paused the cluster`,
     grant: (state) => {
-      refuseWhileChanging(state);
+      assertNoPrimaryChange(state);
       return state.paused === null
-        ? pausedFor(state, { since: ports.now().toISOString(), by })
+        ? setClusterPause(state, { since: ports.now().toISOString(), by })
         : state;
     },
   });
@@ -25,32 +25,32 @@ export async function pause(ports: CliPorts, cluster: string): Promise<ExitCode>
     output.print(`Cluster ${cluster} is paused. The operator will make no changes to it.`);
     output.print('The primary keeps running, but automatic failover is disabled.');
   } else {
-    const age = ago(before.paused.since, ports.now());
+    const age = formatAge(before.paused.since, ports.now());
     output.print(`Cluster ${cluster} was already paused by ${before.paused.by} ${age} ago.`);
   }
   output.print(`Resume with: pgswarm resume ${cluster}`);
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
-export async function resume(ports: CliPorts, cluster: string): Promise<ExitCode> {
+export async function runResume(ports: CliPorts, cluster: string): Promise<ExitCode> {
   const { output, connect } = ports;
   await readSpec(connect().store, cluster);
-  const { before } = await fileWish(ports, cluster, {
+  const { before } = await submitRequest(ports, cluster, {
     verb: 'resume',
     message: `${ports.user} resumed the cluster`,
-    grant: (state) => (state.paused === null ? state : pausedFor(state, null)),
+    grant: (state) => (state.paused === null ? state : setClusterPause(state, null)),
   });
   output.print(
     before.paused === null
       ? `Cluster ${cluster} is not paused.`
       : `Cluster ${cluster} resumed. To see what the operator is doing, run: pgswarm why ${cluster}`,
   );
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
 /** Pausing in the middle of a primary change could leave no server accepting writes. */
-function refuseWhileChanging({ change, cluster }: ClusterState): void {
+function assertNoPrimaryChange({ change, cluster }: ClusterState): void {
   if (change === null || change.phase === 'electing') return;
   const sentence = `Cannot pause ${cluster}: a ${change.kind} from ${change.from} to ${change.to ?? 'another server'} is in progress. Retry when it has finished.`;
-  throw refusal('ChangeUnderWay', sentence);
+  throw commandError('ChangeUnderWay', sentence);
 }

@@ -1,70 +1,80 @@
 /** `pgswarm plan`: lists the steps that `apply` would cause, without changing anything. */
 import { forecast, type Forecast, type ForecastLine } from '../../core/forecast';
-import { expectationsOf, type Expectations } from '../../core/spec/expectations';
-import { afterNewParameters } from '../../core/spec/parameter-changes';
-import { loadSituation, type Known } from '../cluster';
-import { DONE, FAILED, refusal, type ExitCode } from '../exit';
-import { expectationsText, smallestDataVolume } from '../text/expectations-text';
-import { fold, serialised, type Format, type Output } from '../text/output';
+import { computeClusterEstimates, type ClusterEstimates } from '../../core/spec/expectations';
+import { simulateParameterChange } from '../../core/spec/parameter-changes';
+import { loadClusterWithSpec, type LoadedCluster } from '../cluster';
+import { EXIT_SUCCESS, EXIT_FAILURE, commandError, type ExitCode } from '../exit';
+import { formatExpectations, smallestDataVolumeBytes } from '../text/expectations-text';
+import { wrapText, serializeOutput, type OutputFormat, type CliOutput } from '../text/output';
 import { type CliPorts } from '../ports';
 import { formatRuleSuffix } from '../verbose';
-import { changeLines, consequenceLines, propose, type Proposal } from '../proposal';
+import {
+  formatSpecChanges,
+  formatConsequences,
+  buildSpecProposal,
+  type SpecProposal,
+} from '../proposal';
 
 export interface PlanOptions {
   readonly file: readonly string[];
-  readonly output?: Format;
+  readonly output?: OutputFormat;
 }
 
-interface Planned {
-  readonly proposal: Proposal;
-  readonly known: Known;
+interface FilePlan {
+  readonly proposal: SpecProposal;
+  readonly known: LoadedCluster;
   readonly plan: Forecast;
-  readonly expected: Expectations;
+  readonly expected: ClusterEstimates;
 }
 
 export async function run(ports: CliPorts, options: PlanOptions): Promise<ExitCode> {
   const { output } = ports;
   const { file: files, output: format } = options;
-  const plans: Planned[] = [];
+  const plans: FilePlan[] = [];
   for (const file of files) {
-    const planned = await planFor(ports, file);
+    const planned = await planFile(ports, file);
     if (planned === null) continue;
     plans.push(planned);
     // In machine-readable output, each plan is a separate document.
     if (plans.length > 1 && format !== 'json') output.print(format === 'yaml' ? '---' : '');
     if (format !== undefined) {
-      output.print(serialised(asJson(planned), format));
+      output.print(serializeOutput(asJson(planned), format));
       continue;
     }
-    show(ports, planned.proposal, planned.plan);
-    output.print(`\n${expectationsText(planned.expected, output.paint)}`);
+    printPlan(ports, planned.proposal, planned.plan);
+    output.print(`\n${formatExpectations(planned.expected, output.paint)}`);
   }
   for (const { known } of plans) {
-    if (known.silence !== null) output.note(`\n${silenceText(known, known.silence)}`);
+    if (known.silence !== null)
+      output.note(`\n${describeUnreachableOperator(known, known.silence)}`);
   }
-  return plans.length === files.length ? DONE : FAILED;
+  return plans.length === files.length ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
 /** Plans one file. If the file is invalid, prints its errors and returns null. */
-async function planFor(ports: CliPorts, file: string): Promise<Planned | null> {
-  const proposal = await propose(ports, file);
+async function planFile(ports: CliPorts, file: string): Promise<FilePlan | null> {
+  const proposal = await buildSpecProposal(ports, file);
   if (proposal === null) return null;
-  if (proposal.record.deletion !== null) throw deletionUnderWay(proposal.record.spec.cluster);
-  const known = await loadSituation(ports, proposal.record);
+  if (proposal.record.deletion !== null)
+    throw deletionInProgressError(proposal.record.spec.cluster);
+  const known = await loadClusterWithSpec(ports, proposal.record);
   const before = (proposal.present ?? proposal.record.spec).postgres.parameters;
-  const plan = forecast(afterNewParameters(known.situation, before));
-  const expected = expectationsOf(proposal.record.spec, smallestDataVolume(known.view));
+  const plan = forecast(simulateParameterChange(known.situation, before));
+  const expected = computeClusterEstimates(
+    proposal.record.spec,
+    smallestDataVolumeBytes(known.view),
+  );
   return { proposal, known, plan, expected };
 }
 
-const deletionUnderWay = (cluster: string): Error =>
-  refusal(
+const deletionInProgressError = (cluster: string): Error =>
+  commandError(
     'BeingDeleted',
     `Cluster ${cluster} is being deleted. Apply the file again after the deletion has finished.`,
   );
 
 /** Explains how an unreachable operator affects the plan. */
-function silenceText({ situation }: Known, silence: string): string {
+function describeUnreachableOperator({ situation }: LoadedCluster, silence: string): string {
   const consequence =
     situation.state === null
       ? 'The plan can only be executed once an operator is running.'
@@ -72,7 +82,7 @@ function silenceText({ situation }: Known, silence: string): string {
   return `${silence}\n${consequence}`;
 }
 
-function asJson({ proposal, known, plan, expected: expectations }: Planned) {
+function asJson({ proposal, known, plan, expected: expectations }: FilePlan) {
   const { outcome, changes, consequences, record } = proposal;
   return {
     cluster: record.spec.cluster,
@@ -90,11 +100,11 @@ function asJson({ proposal, known, plan, expected: expectations }: Planned) {
   };
 }
 
-function show(ports: CliPorts, proposal: Proposal, plan: Forecast): void {
+function printPlan(ports: CliPorts, proposal: SpecProposal, plan: Forecast): void {
   const { output } = ports;
   output.print(headline(output, proposal));
-  for (const line of changeLines(proposal.changes, output.paint)) output.print(line);
-  for (const line of consequenceLines(proposal.consequences, output.paint)) output.print(line);
+  for (const line of formatSpecChanges(proposal.changes, output.paint)) output.print(line);
+  for (const line of formatConsequences(proposal.consequences, output.paint)) output.print(line);
   output.print('');
   for (const line of stepLines(ports, plan.lines)) output.print(line);
   if (plan.lines.length === 0 && isSteady(plan)) {
@@ -106,7 +116,7 @@ function show(ports: CliPorts, proposal: Proposal, plan: Forecast): void {
   if (!isSteady(plan)) showWaiting(ports, plan);
   if (plan.writeGap !== null) output.print(`\nExpected write downtime: ${plan.writeGap}.`);
   else if (plan.lines.length > 0) output.print('\nNo write downtime is expected.');
-  for (const sentence of plan.leftBehind) output.print(fold(sentence, 0));
+  for (const sentence of plan.leftBehind) output.print(wrapText(sentence, 0));
 }
 
 /** Prints all remaining findings, since any one of them keeps the cluster from converging. */
@@ -118,14 +128,14 @@ function showWaiting(ports: CliPorts, { lines, end }: Forecast): void {
       : '\nAfter these steps, the operator will wait:',
   );
   for (const { rule, because } of end.findings) {
-    print(fold(because, 2) + formatRuleSuffix(ports, rule));
+    print(wrapText(because, 2) + formatRuleSuffix(ports, rule));
   }
 }
 
 const isSteady = ({ end }: Forecast): boolean =>
   end.findings.length === 0 || end.rule === 'delete-records';
 
-function headline({ paint }: Output, { outcome, before, record }: Proposal): string {
+function headline({ paint }: CliOutput, { outcome, before, record }: SpecProposal): string {
   const name = paint('strong', record.spec.cluster);
   switch (outcome) {
     case 'created':

@@ -3,102 +3,106 @@
  * running.
  */
 import {
-  describeTrial,
-  PREVIEW_KEPT_MS,
-  type TrialRequest,
-  type TrialWork,
-} from '../../core/restore/trial';
+  describeScratchRestore,
+  PREVIEW_LIFETIME_MS,
+  type ScratchRestoreRequest,
+  type ScratchRestoreProgress,
+} from '../../core/restore/scratch-restore';
 import { formatDuration } from '../../core/spec/quantities';
-import { type View } from '../../core/situation';
-import { trialCancelled, trialRequested } from '../../core/transitions/backups';
+import { type ClusterView } from '../../core/situation';
+import { clearScratchRestore, recordScratchRestoreRequest } from '../../core/transitions/backups';
 import { readSpec } from '../cluster';
-import { DONE, refusal, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { fileWish } from '../record';
-import { targetOf, type TargetOptions } from '../restore-target';
-import { serverNamed } from '../servers';
-import { goesOn, waitFor } from '../wait';
-import { refuseUnfit } from './drill';
+import { submitRequest } from '../submit-request';
+import { parseTargetOptions, type RecoveryTargetOptions } from '../restore-target';
+import { requireServer } from '../servers';
+import { addStillRunningHint, waitForCluster } from '../wait';
+import { assertCanStartScratchRestore } from './drill';
 
-export interface PreviewOptions extends TargetOptions {
+export interface PreviewOptions extends RecoveryTargetOptions {
   readonly server?: string;
   readonly wait: number;
 }
 
-export async function preview(
+export async function startPreview(
   ports: CliPorts,
   cluster: string,
   options: PreviewOptions,
 ): Promise<ExitCode> {
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
   const { server = null, backup = null, wait } = options;
-  const target = targetOf(options);
-  if (server !== null) serverNamed(spec, server);
+  const target = parseTargetOptions(options);
+  if (server !== null) requireServer(spec, server);
   const at = ports.now().toISOString();
   const by = ports.user;
-  const request: TrialRequest = { kind: 'preview', target, backup, server, by, at };
-  await fileWish(ports, cluster, {
+  const request: ScratchRestoreRequest = { kind: 'preview', target, backup, server, by, at };
+  await submitRequest(ports, cluster, {
     verb: 'restore',
-    message: `${ports.user} requested ${describeTrial(request)}`,
+    message: `${ports.user} requested ${describeScratchRestore(request)}`,
     grant: (state) => {
-      refuseUnfit(state);
-      return trialRequested(state, request);
+      assertCanStartScratchRestore(state);
+      return recordScratchRestoreRequest(state, request);
     },
   });
-  const { words } = await untilReady(ports, cluster, request, wait);
+  const { words } = await waitForPreview(ports, cluster, request, wait);
   const { output } = ports;
   output.print(`${words}. Cluster ${cluster} is unchanged.`);
   output.print(`Inspect: pgswarm psql ${cluster} --preview`);
-  const kept = formatDuration(PREVIEW_KEPT_MS);
+  const kept = formatDuration(PREVIEW_LIFETIME_MS);
   output.print(
     `Delete:  pgswarm restore ${cluster} --end-preview (the preview expires after ${kept})`,
   );
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
 export async function endPreview(ports: CliPorts, cluster: string): Promise<ExitCode> {
-  const { before, after } = await fileWish(ports, cluster, {
+  const { before, after } = await submitRequest(ports, cluster, {
     verb: 'restore',
     message: `${ports.user} ended the preview`,
-    grant: (state) => (state.rehearsal?.request.kind === 'preview' ? trialCancelled(state) : state),
+    grant: (state) =>
+      state.rehearsal?.request.kind === 'preview' ? clearScratchRestore(state) : state,
   });
   ports.output.print(
     before === after
       ? `There is no preview of ${cluster}.`
       : 'Preview ended. The temporary copy will be deleted.',
   );
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
-async function untilReady(
+async function waitForPreview(
   ports: CliPorts,
   cluster: string,
-  { at }: TrialRequest,
+  { at }: ScratchRestoreRequest,
   seconds: number,
-): Promise<TrialWork> {
+): Promise<ScratchRestoreProgress> {
   try {
-    const { view } = await waitFor(ports, {
+    const { view } = await waitForCluster(ports, {
       cluster,
       seconds,
       missed: 'the preview to become ready',
       isReached: (known) =>
-        known.view.state.rehearsal?.request.at !== at || readyIn(known.view) !== null,
+        known.view.state.rehearsal?.request.at !== at || findReadyPreview(known.view) !== null,
       refused: () => null,
     });
     const { rehearsal, lastPreview } = view.state;
-    const ready = rehearsal?.request.at === at ? readyIn(view) : null;
+    const ready = rehearsal?.request.at === at ? findReadyPreview(view) : null;
     if (ready !== null) return ready;
     const problem = lastPreview?.problem ?? null;
     if (problem !== null) {
-      throw refusal(problem.reason, `Could not create a preview of ${cluster}: ${problem.message}`);
+      throw commandError(
+        problem.reason,
+        `Could not create a preview of ${cluster}: ${problem.message}`,
+      );
     }
-    throw refusal('PreviewEnded', `The preview of ${cluster} was cancelled.`);
+    throw commandError('PreviewEnded', `The preview of ${cluster} was cancelled.`);
   } catch (error) {
-    throw goesOn(error, cluster);
+    throw addStillRunningHint(error, cluster);
   }
 }
 
-function readyIn({ state, servers }: View): TrialWork | null {
+function findReadyPreview({ state, servers }: ClusterView): ScratchRestoreProgress | null {
   const begun = state.rehearsal?.begun ?? null;
   const work = servers.find(({ name }) => name === begun?.server)?.report?.rehearsal ?? null;
   return work?.id === begun?.order.id && work?.state === 'ready' ? work : null;

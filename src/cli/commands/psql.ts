@@ -5,13 +5,13 @@
  */
 import { PassThrough, Writable } from 'node:stream';
 import { POSTGRES_PORT, PREVIEW_PORT, serviceName } from '../../core/names';
-import { type TrialTask } from '../../core/restore/trial';
+import { type ScratchRestoreTask } from '../../core/restore/scratch-restore';
 import { type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { readSpec, readState } from '../cluster';
-import { FAILED, refusal, type ExitCode } from '../exit';
+import { EXIT_FAILURE, commandError, type ExitCode } from '../exit';
 import { type ExecutionStreams } from '../operator/docker-exec';
-import { askLeader } from '../operator/leader';
+import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts, type Credentials } from '../ports';
 import { psqlFileHint } from '../text/local-file-hints';
 import { SESSION_ATTRIBUTES, type SessionRole } from '../text/uri';
@@ -25,7 +25,7 @@ export interface PsqlOptions {
 }
 
 /** Writes one line of input to an in-memory file with mode 0600, and prints the file's path. */
-const KEEP_PASSWORD =
+const WRITE_PASSWORD_SCRIPT =
   'umask 077; IFS= read -r line && file=$(mktemp /dev/shm/pgpass.XXXXXX) && printf "%s\\n" "$line" > "$file" && printf "%s" "$file"';
 /**
  * psql runs as nobody:nogroup so that its shell commands cannot access the Docker socket or the
@@ -52,14 +52,14 @@ export async function run(
     preview === true
       ? previewEnvironment(spec, state?.value.rehearsal ?? null)
       : libpqEnvironment(spec, state?.value ?? null, role);
-  const credentials = await askLeader(ports, () =>
+  const credentials = await queryLeaderWithRetry(ports, () =>
     superuser === true
       ? access.operator.superuser(cluster, ports.user)
       : access.operator.credentials(cluster),
   );
   // If pgswarm does not know the password, psql prompts for it.
   const isKnown = credentials.isChanged !== true;
-  const passFile = isKnown ? await keepPassword(ports, credentials) : NO_PASSWORD;
+  const passFile = isKnown ? await writePasswordFile(ports, credentials) : NO_PASSWORD;
   const environment = [
     ...server,
     `PGUSER=${credentials.owner}`,
@@ -72,9 +72,9 @@ export async function run(
   ];
   const command = ['sh', '-c', RUN_PSQL, 'psql', ...args];
   // The command exits with psql's exit code.
-  const streams = ownStreams();
+  const streams = processStreams();
   const code = await access.execute({ command, environment, streams, user: USER });
-  if (code === FAILED) noteLocalFiles(ports, cluster, args, options);
+  if (code === EXIT_FAILURE) noteLocalFiles(ports, cluster, args, options);
   return code as ExitCode;
 }
 
@@ -101,17 +101,17 @@ export function libpqEnvironment(
   role: SessionRole,
 ): readonly string[] {
   const { primary = null, restore = null } = state ?? {};
-  const isOnTrial = restore?.current != null;
+  const isRestorePending = restore?.current != null;
   const names = servers
     .map(({ name }) => name)
-    .filter((name) => !isOnTrial || name === restore.server)
+    .filter((name) => !isRestorePending || name === restore.server)
     .toSorted((a, b) => Number(b === primary) - Number(a === primary));
   const ordered = role === 'rw' ? names : names.toReversed();
   return [
     `PGHOST=${ordered.map((name) => serviceName(cluster, name)).join(',')}`,
     `PGPORT=${POSTGRES_PORT}`,
     `PGDATABASE=${postgres.database}`,
-    `PGTARGETSESSIONATTRS=${isOnTrial ? 'any' : SESSION_ATTRIBUTES[role]}`,
+    `PGTARGETSESSIONATTRS=${isRestorePending ? 'any' : SESSION_ATTRIBUTES[role]}`,
     'PGCONNECT_TIMEOUT=2',
     'PGAPPNAME=pgswarm psql',
   ];
@@ -120,11 +120,11 @@ export function libpqEnvironment(
 /** Returns the libpq variables for the server that hosts the preview. */
 export function previewEnvironment(
   { cluster, postgres }: Spec,
-  rehearsal: TrialTask | null,
+  rehearsal: ScratchRestoreTask | null,
 ): readonly string[] {
   if (rehearsal?.begun == null || rehearsal.request.kind !== 'preview') {
     const sentence = `There is no preview of ${cluster}. Create one with: pgswarm restore ${cluster} --preview --time TIME`;
-    throw refusal('NoPreview', sentence);
+    throw commandError('NoPreview', sentence);
   }
   return [
     `PGHOST=${serviceName(cluster, rehearsal.begun.server)}`,
@@ -136,28 +136,33 @@ export function previewEnvironment(
   ];
 }
 
-async function keepPassword(
+async function writePasswordFile(
   { connect }: CliPorts,
   { owner, password }: Credentials,
 ): Promise<string> {
   const stdin = new PassThrough();
-  stdin.end(`*:*:*:${escaped(owner)}:${escaped(password)}\n`);
-  const said = collector();
-  const complaint = collector();
-  const streams = { stdin, stdout: said.stream, stderr: complaint.stream, terminal: null };
+  stdin.end(`*:*:*:${escapePgpassField(owner)}:${escapePgpassField(password)}\n`);
+  const capturedStdout = collector();
+  const capturedStderr = collector();
+  const streams = {
+    stdin,
+    stdout: capturedStdout.stream,
+    stderr: capturedStderr.stream,
+    terminal: null,
+  };
   const code = await connect().execute({
-    command: ['sh', '-c', KEEP_PASSWORD],
+    command: ['sh', '-c', WRITE_PASSWORD_SCRIPT],
     environment: [],
     streams,
     user: USER,
   });
-  if (code === 0) return said.text();
-  const sentence = `Could not write the password file in the operator's container: ${complaint.text()}`;
-  throw refusal('PasswordFile', sentence);
+  if (code === 0) return capturedStdout.text();
+  const sentence = `Could not write the password file in the operator's container: ${capturedStderr.text()}`;
+  throw commandError('PasswordFile', sentence);
 }
 
 /** Escapes a field as described in the PostgreSQL manual, "The Password File". */
-const escaped = (text: string): string => text.replaceAll(/[\\:]/g, '\\$&');
+const escapePgpassField = (text: string): string => text.replaceAll(/[\\:]/g, '\\$&');
 
 function collector(): { readonly stream: Writable; readonly text: () => string } {
   const chunks: Buffer[] = [];
@@ -174,7 +179,7 @@ function collector(): { readonly stream: Writable; readonly text: () => string }
  * Returns this process's streams. A terminal is put in raw mode, because psql handles line editing,
  * completion and paging.
  */
-function ownStreams(): ExecutionStreams {
+function processStreams(): ExecutionStreams {
   const { stdin, stdout, stderr } = process;
   const isTerminal = stdin.isTTY && stdout.isTTY;
   if (!isTerminal) return { stdin, stdout, stderr, terminal: null };

@@ -1,16 +1,16 @@
 /** `pgswarm reclone`: clones a standby again from the primary. */
 import { randomUUID } from 'node:crypto';
-import { whyUnable } from '../../core/replication/reclone';
+import { recloneUnsupportedReason } from '../../core/replication/reclone';
 import { type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
-import { recloneEnded, recloneRequested } from '../../core/transitions/maintenance';
-import { volumeForgotten } from '../../core/transitions/roles';
-import { loadCluster, readSpec, readState, type Known } from '../cluster';
+import { clearRecloneRequest, recordRecloneRequest } from '../../core/transitions/maintenance';
+import { unregisterVolume } from '../../core/transitions/roles';
+import { loadCluster, readSpec, readState, type LoadedCluster } from '../cluster';
 import { confirm } from '../confirm';
-import { DONE, refusal, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { fileWish, type Wish } from '../record';
-import { serverNamed, whyCommitsWait } from '../servers';
+import { submitRequest, type UserRequest } from '../submit-request';
+import { requireServer, explainBlockedCommits } from '../servers';
 
 export interface RecloneOptions {
   readonly yes?: boolean;
@@ -27,22 +27,26 @@ export async function run(
 ): Promise<ExitCode> {
   const { store } = ports.connect();
   const { spec } = (await readSpec(store, cluster)).value;
-  serverNamed(spec, server);
+  requireServer(spec, server);
   if (spec.sharedStorage !== undefined) {
     const text = `Cannot reclone ${server}: all servers of ${cluster} use the same data directory on shared storage.`;
-    throw refusal('SharedStorage', text);
+    throw commandError('SharedStorage', text);
   }
   if (options.cancel === true) return await cancel(ports, cluster, server);
   const state = (await readState(store, cluster))?.value ?? null;
-  refuseUnfit(state, server);
+  assertCanReclone(state, server);
   const isReplacing = options.replaceData === true;
-  if (isReplacing) refuseUnable(await loadCluster(ports, cluster), server);
-  else refuseUnknown(state, server);
+  if (isReplacing) assertRecloneSupported(await loadCluster(ports, cluster), server);
+  else assertVolumeRecorded(state, server);
   const warning = isReplacing
-    ? `PostgreSQL on ${server} will be stopped and its data replaced with a fresh copy from the primary. Any data that exists only on ${server} will be lost.${waitingFor(state, spec, server)}`
+    ? `PostgreSQL on ${server} will be stopped and its data replaced with a fresh copy from the primary. Any data that exists only on ${server} will be lost.${blockedCommitsWarning(state, spec, server)}`
     : `${server} will be recloned from the primary. Any data that exists only on its old volume will be lost.`;
   if (options.yes !== true) await confirm(ports, { warning, word: server });
-  await fileWish(ports, cluster, isReplacing ? replacing(ports, server) : filling(server));
+  await submitRequest(
+    ports,
+    cluster,
+    isReplacing ? replaceDataRequest(ports, server) : emptyVolumeRequest(server),
+  );
   ports.output.print(
     isReplacing
       ? `Recloning ${server}. Check progress with: pgswarm status ${cluster}`
@@ -52,72 +56,75 @@ export async function run(
     const command = `pgswarm reclone ${cluster} ${server} --replace-data`;
     ports.output.note(`To replace existing data on the volume, run: ${command}`);
   }
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
-function filling(server: string): Wish {
+function emptyVolumeRequest(server: string): UserRequest {
   return {
     verb: 'reclone',
     message: `a user confirmed that the data of ${server} is lost and allowed a reclone`,
     grant: (state) => {
-      refuseUnfit(state, server);
-      refuseUnknown(state, server);
-      return volumeForgotten(state, server);
+      assertCanReclone(state, server);
+      assertVolumeRecorded(state, server);
+      return unregisterVolume(state, server);
     },
   };
 }
 
-function replacing({ now, user }: CliPorts, server: string): Wish {
+function replaceDataRequest({ now, user }: CliPorts, server: string): UserRequest {
   const id = `${now().toISOString()} ${randomUUID().slice(0, 8)}`;
   return {
     verb: 'reclone',
     message: `${user} requested a reclone of ${server}, replacing its data`,
     grant: (state) => {
-      refuseUnfit(state, server);
-      return recloneRequested(volumeForgotten(state, server), server, { id, by: user });
+      assertCanReclone(state, server);
+      return recordRecloneRequest(unregisterVolume(state, server), server, { id, by: user });
     },
   };
 }
 
 async function cancel(ports: CliPorts, cluster: string, server: string): Promise<ExitCode> {
-  const { before, after } = await fileWish(ports, cluster, {
+  const { before, after } = await submitRequest(ports, cluster, {
     verb: 'reclone',
     message: `${ports.user} cancelled the reclone of ${server}`,
-    grant: (state) => recloneEnded(state, server),
+    grant: (state) => clearRecloneRequest(state, server),
   });
   ports.output.print(
     before === after
       ? `No reclone of ${server} is pending.`
       : `Reclone cancelled. ${server} keeps its data unless the new copy has already replaced it.`,
   );
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
-function waitingFor(state: ClusterState | null, spec: Spec, server: string): string {
-  const why = state === null ? null : whyCommitsWait(state, spec, server);
+function blockedCommitsWarning(state: ClusterState | null, spec: Spec, server: string): string {
+  const why = state === null ? null : explainBlockedCommits(state, spec, server);
   return why === null ? '' : ` ${why} until ${server} is streaming again.`;
 }
 
-function refuseUnable({ view }: Known, name: string): void {
+function assertRecloneSupported({ view }: LoadedCluster, name: string): void {
   const server = view.servers.find((each) => each.name === name);
-  const because = server === undefined ? null : whyUnable(server, view);
-  if (because !== null) throw refusal('VersionTooOld', `${because}.`);
+  const because = server === undefined ? null : recloneUnsupportedReason(server, view);
+  if (because !== null) throw commandError('VersionTooOld', `${because}.`);
 }
 
-function refuseUnfit(state: ClusterState | null, server: string): void {
+function assertCanReclone(state: ClusterState | null, server: string): void {
   if (state?.primary === server) {
     const sentence = `Cannot reclone ${server} because it is the primary. Switch over to another server first.`;
-    throw refusal('IsPrimary', sentence);
+    throw commandError('IsPrimary', sentence);
   }
   if (state?.change?.to === server) {
-    throw refusal('SwitchoverUnderWay', `Cannot reclone ${server} because it is being promoted.`);
+    throw commandError(
+      'SwitchoverUnderWay',
+      `Cannot reclone ${server} because it is being promoted.`,
+    );
   }
 }
 
 /** A server whose volume was never recorded, or already forgotten, is cloned automatically. */
-function refuseUnknown(state: ClusterState | null, server: string): void {
+function assertVolumeRecorded(state: ClusterState | null, server: string): void {
   if (state?.volumes[server] === undefined) {
-    throw refusal(
+    throw commandError(
       'NothingKnown',
       `No data volume is recorded for ${server}, so it will be cloned automatically.`,
     );

@@ -1,12 +1,12 @@
 /** `pgswarm report`: writes a support bundle to a single file, with secrets redacted. */
 import { writeFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
-import { messageOf } from '../../core/errors';
-import { DONE, refusal, type ExitCode } from '../exit';
+import { errorMessage } from '../../core/errors';
+import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { sizeText } from '../text/quantity-text';
-import { collectBundle } from '../report/bundle';
-import { tarOf } from '../report/tar';
+import { formatByteCount } from '../text/quantity-text';
+import { collectSupportBundle } from '../report/bundle';
+import { createTarArchive } from '../report/tar';
 
 export interface ReportOptions {
   readonly output?: string;
@@ -18,16 +18,16 @@ export async function run(
   options: ReportOptions,
 ): Promise<ExitCode> {
   const { output, now } = ports;
-  const { files, missing } = await collectBundle(ports, cluster);
+  const { files, missing } = await collectSupportBundle(ports, cluster);
   const name = `pgswarm-report-${cluster}-${stamp(now())}`;
   const file = options.output ?? `${name}.tar.gz`;
   const inFolder = files.map(({ path, text }) => ({ path: `${name}/${path}`, text }));
-  const packed = gzipSync(await tarOf(inFolder, now()));
+  const packed = gzipSync(await createTarArchive(inFolder, now()));
   write(file, packed);
   for (const each of missing) output.note(`Could not collect ${each}`);
-  output.print(`${file}: ${files.length} files, ${sizeText(packed.length)}`);
+  output.print(`${file}: ${files.length} files, ${formatByteCount(packed.length)}`);
   output.note('Passwords and keys are redacted. Review the logs in the bundle before sharing it.');
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
 /** Formats a time as `20260101T001200Z`. */
@@ -38,7 +38,7 @@ function write(file: string, packed: Buffer): void {
   try {
     writeFileSync(file, packed, { mode: 0o600, flag: 'wx' });
   } catch (error) {
-    const sentence = `Could not write the support bundle to ${file}: ${messageOf(error)}. Specify a different file with -o FILE.`;
-    throw refusal('ReportNotWritten', sentence);
+    const sentence = `Could not write the support bundle to ${file}: ${errorMessage(error)}. Specify a different file with -o FILE.`;
+    throw commandError('ReportNotWritten', sentence);
   }
 }

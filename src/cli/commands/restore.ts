@@ -2,15 +2,15 @@
 import { describeTarget, type RestoreTarget } from '../../core/restore/target';
 import { type RestoreProgress, type RestoreTask } from '../../core/restore/task';
 import { type ClusterState } from '../../core/state';
-import { restoreDecided, restoreRequested } from '../../core/transitions/restore';
-import { loadCluster, readSpec, type Known } from '../cluster';
+import { recordRestoreDecision, recordRestoreRequest } from '../../core/transitions/restore';
+import { loadCluster, readSpec, type LoadedCluster } from '../cluster';
 import { confirm } from '../confirm';
-import { DONE, refusal, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { fileWish } from '../record';
-import { targetOf } from '../restore-target';
-import { goesOn, waitFor, type Refused } from '../wait';
-import { endPreview, preview, type PreviewOptions } from './preview';
+import { submitRequest } from '../submit-request';
+import { parseTargetOptions } from '../restore-target';
+import { addStillRunningHint, waitForCluster, type BlockingProblem } from '../wait';
+import { endPreview, startPreview, type PreviewOptions } from './preview';
 
 export interface RestoreOptions extends PreviewOptions {
   readonly accept?: boolean;
@@ -27,35 +27,39 @@ export async function restore(
 ): Promise<ExitCode> {
   await readSpec(ports.connect().store, cluster);
   if (options.accept === true && options.undo === true) {
-    throw refusal('TargetInvalid', '--accept and --undo cannot be used together.');
+    throw commandError('TargetInvalid', '--accept and --undo cannot be used together.');
   }
   if (options.endPreview === true) return await endPreview(ports, cluster);
-  if (options.preview === true) return await preview(ports, cluster, options);
+  if (options.preview === true) return await startPreview(ports, cluster, options);
   if (options.accept === true) return await accept(ports, cluster, options);
   if (options.undo === true) return await undo(ports, cluster, options);
-  return await begin(ports, cluster, options);
+  return await startRestore(ports, cluster, options);
 }
 
-async function begin(ports: CliPorts, cluster: string, options: RestoreOptions): Promise<ExitCode> {
+async function startRestore(
+  ports: CliPorts,
+  cluster: string,
+  options: RestoreOptions,
+): Promise<ExitCode> {
   const { output } = ports;
   const { backup, yes, wait } = options;
-  const target = targetOf(options);
+  const target = parseTargetOptions(options);
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
   if (spec.sharedStorage !== undefined) {
     const text = `Cannot restore ${cluster} in place: on shared storage, a failover could expose the restored data before you accept it. Create a new cluster from the backup instead (spec.bootstrap.restore).`;
-    throw refusal('SharedStorage', text);
+    throw commandError('SharedStorage', text);
   }
   if (yes !== true) {
     const warning = `PostgreSQL will be stopped on all servers of ${cluster}. The current data will be kept, and applications cannot write, until you accept or undo the restore.`;
     await confirm(ports, { warning, word: cluster });
   }
   const by = ports.user;
-  const { after } = await fileWish(ports, cluster, {
+  const { after } = await submitRequest(ports, cluster, {
     verb: 'restore',
     message: `${by} requested a restore to ${describeTarget(target)}`,
     grant: (state) => {
-      refuseUnfit(state);
-      return restoreRequested(state, {
+      assertCanRestore(state);
+      return recordRestoreRequest(state, {
         target,
         backup: backup ?? null,
         by,
@@ -64,7 +68,7 @@ async function begin(ports: CliPorts, cluster: string, options: RestoreOptions):
     },
   });
   const id = after.restore?.wanted?.id;
-  await until(ports, cluster, wait, {
+  await waitForGoal(ports, cluster, wait, {
     missed: `${cluster} to be restored`,
     isReached: ({ view: { state, servers } }) => {
       const server = servers.find(({ name }) => name === state.restore?.server);
@@ -77,7 +81,7 @@ async function begin(ports: CliPorts, cluster: string, options: RestoreOptions):
       }
       const restored = servers.find(({ name }) => name === state.restore?.server)?.report?.restored;
       if (restored?.id !== id || restored?.state !== 'ended') return null;
-      const message = `${whyMissed(restored, target)}. Try a different recovery target, or undo the restore with: pgswarm restore ${cluster} --undo`;
+      const message = `${describeMissedTarget(restored, target)}. Try a different recovery target, or undo the restore with: pgswarm restore ${cluster} --undo`;
       return { reason: 'TargetMissed', message };
     },
   });
@@ -90,10 +94,10 @@ async function begin(ports: CliPorts, cluster: string, options: RestoreOptions):
   output.print(`Inspect: pgswarm psql ${cluster}`);
   output.print(`Accept:  pgswarm restore ${cluster} --accept`);
   output.print(`Undo:    pgswarm restore ${cluster} --undo`);
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
-const whyMissed = ({ remark, lsn }: RestoreProgress, target: RestoreTarget): string =>
+const describeMissedTarget = ({ remark, lsn }: RestoreProgress, target: RestoreTarget): string =>
   remark ??
   `recovery reached the end of the WAL at ${lsn ?? '?'} without finding the recovery target (${describeTarget(target)})`;
 
@@ -109,102 +113,118 @@ async function accept(
   const { view } = await loadCluster(ports, cluster);
   const server = view.servers.find(({ name }) => name === view.state.restore?.server);
   const seen = server?.report?.restored ?? null;
-  await fileWish(ports, cluster, {
+  await submitRequest(ports, cluster, {
     verb: 'restore',
     message: `${ports.user} accepted the restore`,
     grant: (state) => {
-      demandRestored(state);
+      assertRestored(state);
       if (seen?.state !== 'reached' || seen.id !== state.restore?.current?.id) {
         const sentence = `Cannot accept the restore: the recovery target has not been reached. See: pgswarm why ${cluster}`;
-        throw refusal('NotRestored', sentence);
+        throw commandError('NotRestored', sentence);
       }
-      return restoreDecided(state, 'accept');
+      return recordRestoreDecision(state, 'accept');
     },
   });
-  await untilOver(ports, cluster, wait);
+  await waitForRestoreEnd(ports, cluster, wait);
   ports.output.print(
     `Restore accepted: ${cluster} is running with the restored data. See: pgswarm status ${cluster}`,
   );
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
 async function undo(ports: CliPorts, cluster: string, { wait }: RestoreOptions): Promise<ExitCode> {
-  const { before } = await fileWish(ports, cluster, {
+  const { before } = await submitRequest(ports, cluster, {
     verb: 'restore',
     message: `${ports.user} undid the restore`,
     grant: (state) => {
       if (state.restore?.decision === 'accepted') {
-        throw refusal('RestoreAccepted', 'Cannot undo the restore: it has already been accepted.');
+        throw commandError(
+          'RestoreAccepted',
+          'Cannot undo the restore: it has already been accepted.',
+        );
       }
-      return restoreDecided(state, 'undo');
+      return recordRestoreDecision(state, 'undo');
     },
   });
   if (before.restore === null) {
     ports.output.print(`Cluster ${cluster} has no restore to undo.`);
-    return DONE;
+    return EXIT_SUCCESS;
   }
-  await untilOver(ports, cluster, wait);
+  await waitForRestoreEnd(ports, cluster, wait);
   ports.output.print(`Restore undone: ${cluster} is running with its previous data.`);
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
 /** Waits until the restore has ended and the primary accepts writes again. */
-const untilOver = async (ports: CliPorts, cluster: string, seconds: number): Promise<void> =>
-  await until(ports, cluster, seconds, {
+const waitForRestoreEnd = async (
+  ports: CliPorts,
+  cluster: string,
+  seconds: number,
+): Promise<void> =>
+  await waitForGoal(ports, cluster, seconds, {
     missed: `${cluster} to accept writes`,
     isReached: ({ view: { state, primary } }) =>
       state.restore === null && primary?.asPrimary != null,
     refused: () => null,
   });
 
-interface Ending {
+interface RestoreGoal {
   readonly missed: string;
-  readonly isReached: (known: Known) => boolean;
-  readonly refused: (known: Known) => Refused | null;
+  readonly isReached: (known: LoadedCluster) => boolean;
+  readonly refused: (known: LoadedCluster) => BlockingProblem | null;
 }
 
-async function until(
+async function waitForGoal(
   ports: CliPorts,
   cluster: string,
   seconds: number,
-  ending: Ending,
+  goal: RestoreGoal,
 ): Promise<void> {
   try {
-    await waitFor(ports, { cluster, seconds, ...ending });
+    await waitForCluster(ports, { cluster, seconds, ...goal });
   } catch (error) {
-    throw goesOn(error, cluster);
+    throw addStillRunningHint(error, cluster);
   }
 }
 
-function refuseUnfit({ cluster, primary, paused, change, restore, request }: ClusterState): void {
-  if (primary === null) throw refusal('NoPrimary', `${cluster} has no primary yet.`);
+function assertCanRestore({
+  cluster,
+  primary,
+  paused,
+  change,
+  restore,
+  request,
+}: ClusterState): void {
+  if (primary === null) throw commandError('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {
-    throw refusal(
+    throw commandError(
       'Paused',
       `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
     );
   }
   if (change !== null || request !== null) {
-    throw refusal(
+    throw commandError(
       'ChangeUnderWay',
       `Cannot restore ${cluster}: a switchover or failover is in progress. Retry when it has finished.`,
     );
   }
-  if (restore?.wanted != null || restore?.decision != null) throw underWay(cluster, restore);
+  if (restore?.wanted != null || restore?.decision != null)
+    throw restoreInProgressError(cluster, restore);
 }
 
-function demandRestored({ cluster, restore }: ClusterState): void {
+function assertRestored({ cluster, restore }: ClusterState): void {
   if (restore?.current == null) {
-    throw refusal('NotRestoring', `Cluster ${cluster} has no restore to accept.`);
+    throw commandError('NotRestoring', `Cluster ${cluster} has no restore to accept.`);
   }
-  if (restore.wanted !== null || restore.decision === 'undo') throw underWay(cluster, restore);
+  if (restore.wanted !== null || restore.decision === 'undo')
+    throw restoreInProgressError(cluster, restore);
 }
 
-function underWay(cluster: string, { wanted, decision }: RestoreTask): Error {
+function restoreInProgressError(cluster: string, { wanted, decision }: RestoreTask): Error {
   const what =
     wanted === null
       ? `it is being ${decision === 'undo' ? 'undone' : 'accepted'}`
       : `requested by ${wanted.by}`;
   const sentence = `A restore of ${cluster} is already in progress (${what}). See: pgswarm why ${cluster}`;
-  return refusal('RestoreUnderWay', sentence);
+  return commandError('RestoreUnderWay', sentence);
 }

@@ -2,22 +2,22 @@
 import { type LeaderRecord } from '../../core/failover/leadership';
 import { LEADER_RECORD, specRecordName, stateRecordName } from '../../core/names';
 import { resolveNode } from '../../core/swarm/nodes';
-import { type NodeSeen } from '../../core/observation';
+import { type ObservedNode } from '../../core/observation';
 import { type Store } from '../../core/ports';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
-import { findLost, type Lost } from '../../core/what-if/lost';
-import { whatIf } from '../../core/what-if/what-if';
-import { clusterNames, type Known } from '../cluster';
-import { DONE, refusal, type ExitCode } from '../exit';
-import { loadHeard } from '../operator/leader';
-import { serialised, type Format } from '../text/output';
+import { resolveFailureTargets, type FailureTargets } from '../../core/what-if/failure-targets';
+import { predictFailureImpact } from '../../core/what-if/what-if';
+import { listClusterNames, type LoadedCluster } from '../cluster';
+import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { loadClusterWithReports } from '../operator/leader';
+import { serializeOutput, type OutputFormat } from '../text/output';
 import { type CliPorts } from '../ports';
-import { whatIfText, type Neighbour } from '../text/what-if-text';
+import { formatSimulation, type ColocatedServer } from '../text/what-if-text';
 
 export interface SimulateOptions {
   readonly lose: readonly string[];
-  readonly output?: Format;
+  readonly output?: OutputFormat;
 }
 
 export async function run(
@@ -25,28 +25,28 @@ export async function run(
   cluster: string,
   { lose, output: format }: SimulateOptions,
 ): Promise<ExitCode> {
-  const known = await loadHeard(ports, cluster);
+  const known = await loadClusterWithReports(ports, cluster);
   const { situation, view } = known;
-  if (situation.state === null || known.silence !== null) throw unknownState(known, cluster);
-  const found = findLost(view, lose);
-  if (found.kind === 'problem') throw refusal('UnknownNode', found.message);
+  if (situation.state === null || known.silence !== null) throw unknownStateError(known, cluster);
+  const found = resolveFailureTargets(view, lose);
+  if (found.kind === 'problem') throw commandError('UnknownNode', found.message);
   const { store } = ports.connect();
   const leadingNode = await nodeOfLeader(store);
-  const outcome = whatIf(situation, situation.state, found.lost, { leadingNode });
+  const outcome = predictFailureImpact(situation, situation.state, found.lost, { leadingNode });
   const nodes = view.swarm?.nodes ?? [];
-  const neighbours = await neighboursOn(store, cluster, found.lost, nodes);
+  const neighbours = await findColocatedServers(store, cluster, found.lost, nodes);
   ports.output.print(
     format === undefined
-      ? whatIfText({ view, outcome, neighbours }, ports)
-      : serialised({ ...outcome, neighbours }, format),
+      ? formatSimulation({ view, outcome, neighbours }, ports)
+      : serializeOutput({ ...outcome, neighbours }, format),
   );
-  return DONE;
+  return EXIT_SUCCESS;
 }
 
-function unknownState({ silence }: Known, cluster: string): Error {
+function unknownStateError({ silence }: LoadedCluster, cluster: string): Error {
   const reason = silence ?? `the operator has not processed ${cluster} yet`;
   const sentence = `Cannot run the simulation because the state of the servers is unknown: ${reason}`;
-  return refusal('StateUnknown', sentence);
+  return commandError('StateUnknown', sentence);
 }
 
 /** Returns the leading operator's node. `holder` is the node, a dash and a 36-character ID. */
@@ -56,13 +56,13 @@ async function nodeOfLeader(store: Store): Promise<string | null> {
 }
 
 /** Returns the servers of other clusters that run on the lost nodes. */
-async function neighboursOn(
+async function findColocatedServers(
   store: Store,
   cluster: string,
-  lost: Lost,
-  nodes: readonly NodeSeen[],
-): Promise<readonly Neighbour[]> {
-  const others = (await clusterNames(store)).filter((name) => name !== cluster);
+  lost: FailureTargets,
+  nodes: readonly ObservedNode[],
+): Promise<readonly ColocatedServer[]> {
+  const others = (await listClusterNames(store)).filter((name) => name !== cluster);
   const found = await Promise.all(
     others.map(async (name) => {
       const [spec, state] = await Promise.all([

@@ -1,13 +1,13 @@
 /** `pgswarm status`: shows server roles, lag, term, problems and the last primary change. */
-import { clusterNames, loadCluster } from '../cluster';
-import { DONE, type ExitCode } from '../exit';
-import { serialised, type Format } from '../text/output';
+import { listClusterNames, loadCluster } from '../cluster';
+import { EXIT_SUCCESS, type ExitCode } from '../exit';
+import { serializeOutput, type OutputFormat } from '../text/output';
 import { type CliPorts } from '../ports';
-import { replicationText } from '../text/replication-text';
-import { statusLines, statusText, type StatusView } from '../text/status-text';
+import { formatReplicationStatus } from '../text/replication-text';
+import { formatClusterList, formatClusterStatus, type StatusView } from '../text/status-text';
 
 export interface StatusOptions {
-  readonly output?: Format;
+  readonly output?: OutputFormat;
   readonly watch?: boolean;
   readonly replication?: boolean;
 }
@@ -22,39 +22,41 @@ export async function run(
 ): Promise<ExitCode> {
   let shown: string | null = null;
   for (;;) {
-    const text = await look(ports, cluster, options);
+    const text = await renderStatus(ports, cluster, options);
     if (options.watch !== true) ports.output.print(text);
     else if (ports.output.isTerminal) ports.output.redraw(text);
     else if (text !== shown) ports.output.print(text);
     shown = text;
-    if (options.watch !== true || !(await ports.clock.pause(WATCH_EVERY_MS))) return DONE;
+    if (options.watch !== true || !(await ports.clock.pause(WATCH_EVERY_MS))) return EXIT_SUCCESS;
   }
 }
 
-async function look(
+async function renderStatus(
   ports: CliPorts,
   cluster: string | undefined,
   { output: format, replication = false }: StatusOptions,
 ): Promise<string> {
-  const textOf = replication ? replicationOf : wholeOf;
+  const textOf = replication ? renderReplication : renderFullStatus;
   if (cluster !== undefined) {
     const view = await loadCluster(ports, cluster);
-    return format === undefined ? textOf(ports, view) : serialised(view.status, format);
+    return format === undefined ? textOf(ports, view) : serializeOutput(view.status, format);
   }
-  const names = await clusterNames(ports.connect().store);
+  const names = await listClusterNames(ports.connect().store);
   const views = await Promise.all(names.map((name) => loadCluster(ports, name)));
   const statuses = views.map(({ status }) => status);
-  if (format !== undefined) return serialised(statuses, format);
+  if (format !== undefined) return serializeOutput(statuses, format);
   const [only, ...others] = views;
   if (only === undefined) return 'No clusters found. Create one with: pgswarm apply -f FILE';
   if (others.length === 0) return textOf(ports, only);
   if (replication) return views.map((view) => textOf(ports, view)).join('\n\n');
   const silence = only.silence === null ? '' : `\n\n${only.silence}`;
-  return statusLines(statuses, ports.output.paint) + silence;
+  return formatClusterList(statuses, ports.output.paint) + silence;
 }
 
-const wholeOf = ({ output, now }: CliPorts, view: StatusView): string =>
-  statusText(view, now(), output.paint);
+const renderFullStatus = ({ output, now }: CliPorts, view: StatusView): string =>
+  formatClusterStatus(view, now(), output.paint);
 
-const replicationOf = ({ output }: CliPorts, { status, silence }: StatusView): string =>
-  [replicationText(status, output.paint), ...(silence === null ? [] : ['', silence])].join('\n');
+const renderReplication = ({ output }: CliPorts, { status, silence }: StatusView): string =>
+  [formatReplicationStatus(status, output.paint), ...(silence === null ? [] : ['', silence])].join(
+    '\n',
+  );

@@ -3,21 +3,27 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { FolderStore } from '../../adapters/remote/folder-store';
-import { Remote } from '../../adapters/remote/remote';
+import { OffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { S3Store } from '../../adapters/remote/s3-store';
-import { messageOf } from '../../core/errors';
+import { errorMessage } from '../../core/errors';
 import { type DatabaseListing, type StoreListing } from '../../core/remote/listing';
-import { parseRemoteSecret } from '../../core/remote/secret';
-import { type S3Place } from '../../core/remote/spec';
+import { parseOffSiteSecret } from '../../core/remote/secret';
+import { type S3Location } from '../../core/remote/spec';
 import { listStore } from '../../instance/restore/list-store';
-import { checkFile, showFindings } from '../documents';
-import { DONE, FAILED, refusal, WRONG_USAGE, type ExitCode } from '../exit';
+import { validateClusterFile, printFindings } from '../documents';
+import { EXIT_SUCCESS, EXIT_FAILURE, commandError, EXIT_USAGE, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
-import { fold, serialised, table, type Format, type Output } from '../text/output';
-import { sizeText } from '../text/quantity-text';
+import {
+  wrapText,
+  serializeOutput,
+  formatTable,
+  type OutputFormat,
+  type CliOutput,
+} from '../text/output';
+import { formatByteCount } from '../text/quantity-text';
 
 export interface StoreBackupsOptions {
-  readonly output?: Format;
+  readonly output?: OutputFormat;
   readonly keyFile?: string;
   readonly file?: string;
   readonly directory?: string;
@@ -34,57 +40,65 @@ export async function run(
   const { keyFile, file, verify = false } = options;
   if (keyFile === undefined || (file === undefined) === (options.directory === undefined)) {
     output.note('To list an off-site store, specify --key-file and either --file or --directory.');
-    return WRONG_USAGE;
+    return EXIT_USAGE;
   }
   const secret = await readFile(keyFile, 'utf8').catch((error: unknown) => {
-    throw refusal('KeyFileUnreadable', `Could not read the key file: ${messageOf(error)}`);
+    throw commandError('KeyFileUnreadable', `Could not read the key file: ${errorMessage(error)}`);
   });
-  const keys = parseRemoteSecret(secret);
+  const keys = parseOffSiteSecret(secret);
   const store =
     file === undefined
       ? new FolderStore(options.directory ?? '')
-      : new S3Store(bucketOf(file, output), keys);
-  const remote = new Remote(store, keys.encryption);
+      : new S3Store(readBucketSettings(file, output), keys);
+  const remote = new OffSiteRepository(store, keys.encryption);
   const directory = await mkdtemp(join(tmpdir(), 'pgswarm-backups-'));
   try {
     const listing = await listStore({ remote, cluster, directory, signal }, verify);
     output.print(
-      options.output === undefined ? listingText(listing) : serialised(listing, options.output),
+      options.output === undefined
+        ? formatListing(listing)
+        : serializeOutput(listing, options.output),
     );
-    return listing.problem === null ? DONE : FAILED;
+    return listing.problem === null ? EXIT_SUCCESS : EXIT_FAILURE;
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
 }
 
-function bucketOf(file: string, output: Output): S3Place {
-  const checked = checkFile(file, []);
+function readBucketSettings(file: string, output: CliOutput): S3Location {
+  const checked = validateClusterFile(file, []);
   if (checked.spec === null) {
-    showFindings(output, checked);
-    throw refusal('SpecInvalid', `Could not list the store: ${file} is not a valid cluster file.`);
+    printFindings(output, checked);
+    throw commandError(
+      'SpecInvalid',
+      `Could not list the store: ${file} is not a valid cluster file.`,
+    );
   }
   const bucket = checked.spec.archive.remote?.s3;
   if (bucket !== undefined) return bucket;
-  throw refusal(
+  throw commandError(
     'RemoteMissing',
     `Could not list the store: ${file} has no archive.remote.s3. For a volume, mount it and use --directory instead of --file.`,
   );
 }
 
-function listingText({ databases, problem, isVerified }: StoreListing): string {
+function formatListing({ databases, problem, isVerified }: StoreListing): string {
   const success = isVerified
     ? 'All objects needed to restore to the latest point were downloaded and decrypted.'
     : 'All objects needed to restore to the latest point are present. To check that they are readable, add --verify.';
   const verdict = problem === null ? success : `Cannot restore to latest: ${problem}`;
-  return [...databases.map((each) => databaseText(each, problem)), fold(verdict, 0)].join('\n\n');
+  return [
+    ...databases.map((each) => formatDatabaseListing(each, problem)),
+    wrapText(verdict, 0),
+  ].join('\n\n');
 }
 
-function databaseText(database: DatabaseListing, overallProblem: string | null): string {
+function formatDatabaseListing(database: DatabaseListing, overallProblem: string | null): string {
   const { systemIdentifier, backups, reaches, unreadable, problem } = database;
   const rows = backups.map(({ id, method = '-', parent, stoppedAt = '-', bytes, wal, state }) => [
     id,
     parent == null ? method : 'incremental',
-    bytes === undefined ? '-' : sizeText(bytes),
+    bytes === undefined ? '-' : formatByteCount(bytes),
     stoppedAt.replace(/\.\d+Z$/, 'Z'),
     String(wal?.timeline ?? '-'),
     state,
@@ -102,7 +116,7 @@ function databaseText(database: DatabaseListing, overallProblem: string | null):
   ];
   return [
     `Database ${systemIdentifier}`,
-    table(['BACKUP', 'METHOD', 'SIZE', 'FINISHED', 'TIMELINE', 'STATE'], rows),
-    ...notes.map((note) => fold(note, 2)),
+    formatTable(['BACKUP', 'METHOD', 'SIZE', 'FINISHED', 'TIMELINE', 'STATE'], rows),
+    ...notes.map((note) => wrapText(note, 2)),
   ].join('\n');
 }

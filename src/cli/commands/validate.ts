@@ -1,57 +1,57 @@
 /** `pgswarm validate`: reports all problems in the given files in one run. */
-import { expectationsOf } from '../../core/spec/expectations';
+import { computeClusterEstimates } from '../../core/spec/expectations';
 import { hasErrors } from '../../core/spec/findings';
-import { type OtherCluster } from '../../core/spec/others';
-import { NOTHING_AROUND, type Around } from '../../core/spec/free-subnet';
+import { type ExistingCluster } from '../../core/spec/existing-clusters';
+import { EMPTY_VALIDATION_CONTEXT, type ValidationContext } from '../../core/spec/free-subnet';
 import { NO_CLUSTER } from '../../core/names';
-import { otherClusters } from '../../operator/accept-spec';
-import { checkFile, showFindings, type Checked } from '../documents';
-import { DONE, FAILED, type ExitCode } from '../exit';
-import { serialised, type Format } from '../text/output';
+import { listExistingClusters } from '../../operator/accept-spec';
+import { validateClusterFile, printFindings, type FileValidationResult } from '../documents';
+import { EXIT_SUCCESS, EXIT_FAILURE, type ExitCode } from '../exit';
+import { serializeOutput, type OutputFormat } from '../text/output';
 import { type CliPorts } from '../ports';
-import { messageOf, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 
 export interface ValidateOptions {
   readonly file: readonly string[];
-  readonly output?: Format;
+  readonly output?: OutputFormat;
 }
 
 export async function run(ports: CliPorts, options: ValidateOptions): Promise<ExitCode> {
-  const { others, around } = await neighbours(ports);
-  const checked = options.file.map((file) => checkFile(file, others, around));
+  const { others, around } = await loadValidationContext(ports);
+  const checked = options.file.map((file) => validateClusterFile(file, others, around));
   const { output: format } = options;
-  if (format !== undefined) ports.output.print(serialised(checked.map(asJson), format));
+  if (format !== undefined) ports.output.print(serializeOutput(checked.map(asJson), format));
   else for (const each of checked) show(ports, each);
-  return checked.some(({ findings }) => hasErrors(findings)) ? FAILED : DONE;
+  return checked.some(({ findings }) => hasErrors(findings)) ? EXIT_FAILURE : EXIT_SUCCESS;
 }
 
-interface Neighbours {
-  readonly others: readonly OtherCluster[];
-  readonly around: Around;
+interface ValidationInputs {
+  readonly others: readonly ExistingCluster[];
+  readonly around: ValidationContext;
 }
 
 /**
  * Loads the existing clusters and Swarm objects. If Docker is unavailable, validation continues
  * without the checks that need them.
  */
-async function neighbours(ports: CliPorts): Promise<Neighbours> {
+async function loadValidationContext(ports: CliPorts): Promise<ValidationInputs> {
   try {
     const access = ports.connect();
-    const asked = [otherClusters(access.store), access.observe(NO_CLUSTER)] as const;
+    const asked = [listExistingClusters(access.store), access.observe(NO_CLUSTER)] as const;
     const [others, around] = await Promise.all(asked);
     return { others, around };
   } catch (error) {
     if (!(error instanceof OperatingError) || error.code !== 'DockerUnreachable') {
       ports.output.note(
-        `Could not check for conflicts with existing clusters: ${messageOf(error)}`,
+        `Could not check for conflicts with existing clusters: ${errorMessage(error)}`,
       );
     }
-    return { others: [], around: NOTHING_AROUND };
+    return { others: [], around: EMPTY_VALIDATION_CONTEXT };
   }
 }
 
-function show({ output }: CliPorts, checked: Checked): void {
-  showFindings(output, checked);
+function show({ output }: CliPorts, checked: FileValidationResult): void {
+  printFindings(output, checked);
   const { file, spec } = checked;
   if (spec === null) return;
   const servers = `${spec.servers.length} ${spec.servers.length === 1 ? 'server' : 'servers'}`;
@@ -59,10 +59,10 @@ function show({ output }: CliPorts, checked: Checked): void {
   output.print(`${file}: ${valid} (cluster ${spec.cluster}, ${servers}, primary ${spec.primary})`);
 }
 
-const asJson = ({ file, spec, findings }: Checked) => ({
+const asJson = ({ file, spec, findings }: FileValidationResult) => ({
   file,
   valid: spec !== null,
   cluster: spec?.cluster ?? null,
   findings,
-  expectations: spec === null ? null : expectationsOf(spec),
+  expectations: spec === null ? null : computeClusterEstimates(spec),
 });

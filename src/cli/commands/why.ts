@@ -1,16 +1,16 @@
 /** `pgswarm why`: explains each server's eligibility for promotion and the current decision. */
-import { judgeCandidates } from '../../core/failover/candidates';
+import { evaluateCandidates } from '../../core/failover/candidates';
 import { decide } from '../../core/decide';
 import { formatDuration } from '../../core/spec/quantities';
-import { describe } from '../../core/steps';
-import { loadCluster, type Known } from '../cluster';
-import { DONE, type ExitCode } from '../exit';
+import { describeStep } from '../../core/steps';
+import { loadCluster, type LoadedCluster } from '../cluster';
+import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { formatFailedCondition } from '../text/condition-text';
-import { fold, serialised, type Format, type Output } from '../text/output';
+import { wrapText, serializeOutput, type OutputFormat, type CliOutput } from '../text/output';
 import { type CliPorts } from '../ports';
 
 export interface WhyOptions {
-  readonly output?: Format;
+  readonly output?: OutputFormat;
 }
 
 export async function run(
@@ -21,20 +21,20 @@ export async function run(
   const known = await loadCluster(ports, cluster);
   const { output } = ports;
   if (format !== undefined) {
-    output.print(serialised(asValue(known), format));
-    return DONE;
+    output.print(serializeOutput(buildExplanation(known), format));
+    return EXIT_SUCCESS;
   }
-  output.print(output.paint('strong', fold('Eligible for switchover:', 0)));
+  output.print(output.paint('strong', wrapText('Eligible for switchover:', 0)));
   for (const line of serverLines(known, output)) output.print(line);
   for (const line of failoverLines(known, output)) output.print(line);
   output.print('');
   for (const line of decisionLines(known, output)) output.print(line);
-  if (known.silence !== null) output.note(`\n${fold(known.silence, 0)}`);
-  return DONE;
+  if (known.silence !== null) output.note(`\n${wrapText(known.silence, 0)}`);
+  return EXIT_SUCCESS;
 }
 
-function asValue({ situation, view, status, silence }: Known) {
-  const { fit, rejected } = judgeCandidates(view);
+function buildExplanation({ situation, view, status, silence }: LoadedCluster) {
+  const { fit, rejected } = evaluateCandidates(view);
   const { rule, because, steps, findings } = decide(situation);
   return {
     cluster: status.cluster,
@@ -49,13 +49,13 @@ function asValue({ situation, view, status, silence }: Known) {
       ...rejected.map(({ server, because }) => ({ name: server, eligible: false, because })),
     ],
     lease: status.lease,
-    decision: { rule, because, steps: steps.map(describe) },
+    decision: { rule, because, steps: steps.map(describeStep) },
     findings: findings.map((finding) => ({ rule: finding.rule, because: finding.because })),
     operator: silence === null ? 'answers' : 'silent',
   };
 }
 
-function serverLines({ status }: Known, { paint }: Output): readonly string[] {
+function serverLines({ status }: LoadedCluster, { paint }: CliOutput): readonly string[] {
   return status.servers.map(({ name, eligible, because }) => {
     const isPrimary = name === status.primary;
     const answer = isPrimary
@@ -63,21 +63,21 @@ function serverLines({ status }: Known, { paint }: Output): readonly string[] {
       : eligible
         ? paint('good', 'yes')
         : paint('warn', 'no');
-    return `  ${name}  ${answer}  ${fold(because, name.length + 9).trimStart()}`;
+    return `  ${name}  ${answer}  ${wrapText(because, name.length + 9).trimStart()}`;
   });
 }
 
 /** Lists the failover candidates, best first, then the rejected servers with their reasons. */
-function failoverLines(known: Known, { paint }: Output): readonly string[] {
+function failoverLines(known: LoadedCluster, { paint }: CliOutput): readonly string[] {
   const { view } = known;
   const { state } = view;
   if (state.primary === null || view.servers.length < 2) return [];
-  const { fit, rejected } = judgeCandidates(view);
+  const { fit, rejected } = evaluateCandidates(view);
   const row = (name: string, answer: string, because: string): string =>
-    `  ${name}  ${answer}  ${fold(because, name.length + 9).trimStart()}`;
+    `  ${name}  ${answer}  ${wrapText(because, name.length + 9).trimStart()}`;
   return [
     '',
-    paint('strong', fold(`Eligible for failover if ${state.primary} fails:`, 0)),
+    paint('strong', wrapText(`Eligible for failover if ${state.primary} fails:`, 0)),
     ...fit.map(({ server, receivedLsn, priority }, index) =>
       row(
         server.name,
@@ -86,12 +86,12 @@ function failoverLines(known: Known, { paint }: Output): readonly string[] {
       ),
     ),
     ...rejected.map(({ server, because }) => row(server, paint('warn', 'no'), because)),
-    ...leaseLines(known).map((line) => fold(line, 2)),
+    ...leaseLines(known).map((line) => wrapText(line, 2)),
   ];
 }
 
 /** Describes the primary's lease, which determines how soon a failover is possible. */
-function leaseLines({ view, status: { lease, cluster } }: Known): readonly string[] {
+function leaseLines({ view, status: { lease, cluster } }: LoadedCluster): readonly string[] {
   const primary = view.state.primary ?? 'the primary';
   if (lease === null) {
     return view.spec.failover.mode === 'manual'
@@ -119,7 +119,10 @@ function leaseLines({ view, status: { lease, cluster } }: Known): readonly strin
 }
 
 /** Evaluates the operator's rules locally against the leading operator's observation. */
-function decisionLines({ situation, status }: Known, { paint }: Output): readonly string[] {
+function decisionLines(
+  { situation, status }: LoadedCluster,
+  { paint }: CliOutput,
+): readonly string[] {
   const { rule, because, steps, findings } = decide(situation);
   const title =
     steps.length > 0 ? 'Current action' : findings.length > 0 ? 'Waiting' : 'Nothing to do';
@@ -129,13 +132,13 @@ function decisionLines({ situation, status }: Known, { paint }: Output): readonl
   );
   return [
     `${paint('strong', title)} ${paint('dim', `(${rule})`)}:`,
-    fold(isSteady && failures.length > 0 ? 'no automatic action applies' : because, 2),
-    ...steps.map((step) => fold(`→ ${describe(step)}`, 4)),
+    wrapText(isSteady && failures.length > 0 ? 'no automatic action applies' : because, 2),
+    ...steps.map((step) => wrapText(`→ ${describeStep(step)}`, 4)),
     ...findings
       .filter((finding) => finding.rule !== rule)
       .flatMap((finding) => [
         `${paint('strong', 'Additional finding')} ${paint('dim', `(${finding.rule})`)}:`,
-        fold(finding.because, 2),
+        wrapText(finding.because, 2),
       ]),
     ...failures.map((each) => formatFailedCondition(each, new Date(situation.now), paint)),
   ];

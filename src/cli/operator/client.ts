@@ -8,17 +8,17 @@ import { request, type IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
 import { type Duplex } from 'node:stream';
 import { gunzipSync } from 'node:zlib';
-import { timeLimit } from '../../adapters/time-limit';
-import { messageOf, OperatingError } from '../../core/errors';
+import { createTimeoutSignal } from '../../adapters/timeout';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { type HistoryEntry } from '../../core/history';
 import { type Recording } from '../../core/memory/recording';
 import { OPERATOR_SOCKET } from '../../core/names';
-import { type ClusterAnswer } from '../../operator/operator';
+import { type ClusterStatusResponse } from '../../operator/operator';
 import { type PageAccess } from '../../operator/page';
 import { type Credentials, type OperatorClient } from '../ports';
 
 /** A response normally takes milliseconds, provided that there is a leading operator. */
-const ANSWER_TIMEOUT_MS = 5_000;
+const RESPONSE_TIMEOUT_MS = 5_000;
 
 const SOCAT = ['socat', '-', `UNIX-CONNECT:${OPERATOR_SOCKET}`];
 
@@ -31,14 +31,14 @@ export function createOperatorClient(tunnel: Tunnel): OperatorClient {
   const get = async (path: string): Promise<unknown> => getJson(await dial(), path);
   return {
     cluster: async (name) =>
-      (await get(`/v1/clusters/${encodeURIComponent(name)}`)) as ClusterAnswer,
+      (await get(`/v1/clusters/${encodeURIComponent(name)}`)) as ClusterStatusResponse,
     history: async (name, since) =>
       (await get(
         `/v1/clusters/${encodeURIComponent(name)}/history/${encodeURIComponent(since ?? 'ever')}`,
       )) as readonly HistoryEntry[],
     recordings: async (name) => {
       const packed = await get(`/v1/clusters/${encodeURIComponent(name)}/recordings`);
-      return (packed as readonly string[]).map(unpacked);
+      return (packed as readonly string[]).map(decodeRecording);
     },
     credentials: async (name, role) => {
       const path = `/v1/clusters/${encodeURIComponent(name)}/credentials`;
@@ -54,15 +54,15 @@ export function createOperatorClient(tunnel: Tunnel): OperatorClient {
       return (answer as { readonly pem: string }).pem;
     },
     nextRootKey: async () => ((await get('/v1/next-root-key')) as { readonly id: string }).id,
-    version: () => versionOf(get),
+    version: () => fetchVersion(get),
     page: async () => (await get('/v1/page')) as PageAccess,
   };
 }
 
-const unpacked = (packed: string): Recording =>
+const decodeRecording = (packed: string): Recording =>
   JSON.parse(gunzipSync(Buffer.from(packed, 'base64')).toString()) as Recording;
 
-async function versionOf(get: (path: string) => Promise<unknown>): Promise<string | null> {
+async function fetchVersion(get: (path: string) => Promise<unknown>): Promise<string | null> {
   try {
     return ((await get('/v1/version')) as { readonly version: string }).version;
   } catch (error) {
@@ -76,21 +76,21 @@ export async function getJson(connection: Duplex, path: string): Promise<unknown
   let status: number;
   let text: string;
   try {
-    const response = await ask(connection, path);
+    const response = await sendRequest(connection, path);
     status = response.statusCode ?? 0;
-    text = await textOf(response);
+    text = await readBody(response);
   } catch (error) {
-    const sentence = `Could not reach the operator: ${reasonOf(error)}. See: docker service ps pgswarm_operator`;
+    const sentence = `Could not reach the operator: ${describeRequestError(error)}. See: docker service ps pgswarm_operator`;
     throw new OperatingError('transient', 'OperatorSilent', sentence, error);
   } finally {
     connection.destroy();
   }
-  return answerOf(status, text);
+  return parseResponse(status, text);
 }
 
-function ask(connection: Duplex, path: string): Promise<IncomingMessage> {
+function sendRequest(connection: Duplex, path: string): Promise<IncomingMessage> {
   return new Promise((resolve, reject) => {
-    const signal = timeLimit(ANSWER_TIMEOUT_MS);
+    const signal = createTimeoutSignal(RESPONSE_TIMEOUT_MS);
     const headers = { host: 'operator', connection: 'close' };
     request({ createConnection: () => connection, path, headers, signal }, resolve)
       .once('error', reject)
@@ -98,18 +98,18 @@ function ask(connection: Duplex, path: string): Promise<IncomingMessage> {
   });
 }
 
-async function textOf(response: IncomingMessage): Promise<string> {
+async function readBody(response: IncomingMessage): Promise<string> {
   const chunks: Buffer[] = [];
   for await (const chunk of response) chunks.push(chunk as Buffer);
   return Buffer.concat(chunks).toString();
 }
 
-const reasonOf = (error: unknown): string =>
+const describeRequestError = (error: unknown): string =>
   error instanceof Error && error.name === 'AbortError'
-    ? `timed out after ${ANSWER_TIMEOUT_MS / 1000} s`
-    : messageOf(error);
+    ? `timed out after ${RESPONSE_TIMEOUT_MS / 1000} s`
+    : errorMessage(error);
 
-function answerOf(status: number, text: string): unknown {
+function parseResponse(status: number, text: string): unknown {
   const isGood = status >= 200 && status < 300;
   try {
     const answer = JSON.parse(text) as { readonly message?: string; readonly code?: string };

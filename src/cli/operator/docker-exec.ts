@@ -3,15 +3,15 @@ import { Duplex, type Readable, type Writable } from 'node:stream';
 import type Dockerode from 'dockerode';
 import { OperatingError } from '../../core/errors';
 import { OPERATOR_SERVICE } from '../../core/names';
-import { ApiVersion } from '../../adapters/swarm/api-version';
+import { ApiVersionNegotiator } from '../../adapters/swarm/api-version';
 import { DockerClient } from '../../adapters/swarm/dockerode';
-import { connectionOf } from '../../adapters/swarm/docker';
+import { dockerConnectionOptions } from '../../adapters/swarm/docker';
 import { type DockerEndpoint } from '../../adapters/swarm/endpoint';
 import { dockerError } from '../../adapters/swarm/errors';
 import { readFrames } from './frames';
 
 /** A program to run, and the local streams to attach to it. */
-export interface Execution {
+export interface ExecRequest {
   readonly command: readonly string[];
   /** `NAME=value` entries. Anyone with access to the Docker daemon can read them. */
   readonly environment: readonly string[];
@@ -25,10 +25,10 @@ export interface ExecutionStreams {
   readonly stdout: Writable;
   readonly stderr: Writable;
   /** The local terminal to attach, or null to run without a TTY. */
-  readonly terminal: PassedTerminal | null;
+  readonly terminal: AttachedTerminal | null;
 }
 
-export interface PassedTerminal {
+export interface AttachedTerminal {
   /** Starts passing all keystrokes to the program, including Ctrl-C. */
   begin(): void;
   end(): void;
@@ -41,12 +41,12 @@ const SWARM_SERVICE_LABEL = 'com.docker.swarm.service.name';
 
 export class DockerExec {
   readonly #engine: Dockerode;
-  readonly #version: ApiVersion;
+  readonly #version: ApiVersionNegotiator;
   readonly #address: string;
 
   constructor(endpoint: DockerEndpoint) {
-    this.#engine = new DockerClient(connectionOf(endpoint));
-    this.#version = new ApiVersion(this.#engine.modem);
+    this.#engine = new DockerClient(dockerConnectionOptions(endpoint));
+    this.#version = new ApiVersionNegotiator(this.#engine.modem);
     this.#address = endpoint.address;
   }
 
@@ -56,11 +56,11 @@ export class DockerExec {
    */
   async tunnel(command: readonly string[]): Promise<Duplex> {
     const { stream } = await this.#start({ Cmd: [...command] });
-    return duplexOf(stream);
+    return createTunnelStream(stream);
   }
 
   /** Runs a program to completion and returns its exit code. */
-  async run({ command, environment, streams, user }: Execution): Promise<number> {
+  async run({ command, environment, streams, user }: ExecRequest): Promise<number> {
     const { terminal, stdin, stdout, stderr } = streams;
     const Tty = terminal !== null;
     const { exec, stream } = await this.#start({
@@ -77,7 +77,7 @@ export class DockerExec {
     stream.on('data', Tty ? (bytes: Buffer) => stdout.write(bytes) : frames);
     stdin.pipe(stream);
     try {
-      await ended(stream);
+      await waitForStreamEnd(stream);
     } finally {
       stopResizing?.();
       terminal?.end();
@@ -115,7 +115,7 @@ export class DockerExec {
     const filters = { label: [`${SWARM_SERVICE_LABEL}=${OPERATOR_SERVICE}`], status: ['running'] };
     let found: Dockerode.ContainerInfo[];
     try {
-      await this.#version.agree();
+      await this.#version.negotiate();
       found = await this.#engine.listContainers({ filters });
     } catch (error) {
       throw dockerError(error, 'Could not find the operator container', this.#address);
@@ -131,14 +131,14 @@ export class DockerExec {
 /** Ignores resize errors, which occur if the terminal has already closed. */
 const ignore = (): void => undefined;
 
-function ended(stream: Duplex): Promise<void> {
+function waitForStreamEnd(stream: Duplex): Promise<void> {
   return new Promise((resolve, reject) => {
     stream.once('end', resolve).once('close', resolve).once('error', reject);
   });
 }
 
-function duplexOf(stream: Duplex): Duplex {
-  let complaint = '';
+function createTunnelStream(stream: Duplex): Duplex {
+  let stderrText = '';
   const tunnel = new Duplex({
     read: () => void stream.resume(),
     write: (chunk: Buffer, _, done) => void stream.write(chunk, done),
@@ -149,14 +149,14 @@ function duplexOf(stream: Duplex): Duplex {
     },
   });
   const frames = readFrames((name, bytes) => {
-    if (name === 'stderr') complaint += bytes.toString();
+    if (name === 'stderr') stderrText += bytes.toString();
     else if (!tunnel.push(bytes)) stream.pause();
   });
   stream.on('data', frames);
   stream.once('error', (error) => tunnel.destroy(error));
   stream.once('end', () => {
-    if (complaint === '') tunnel.push(null);
-    else tunnel.destroy(new Error(complaint.trim()));
+    if (stderrText === '') tunnel.push(null);
+    else tunnel.destroy(new Error(stderrText.trim()));
   });
   return tunnel;
 }

@@ -3,39 +3,45 @@
  * for it rather than fail.
  */
 import { OperatingError } from '../../core/errors';
-import { loadCluster, type Known } from '../cluster';
+import { loadCluster, type LoadedCluster } from '../cluster';
 import { type CliPorts } from '../ports';
-import { createProgress } from '../text/progress';
+import { createProgressPrinter } from '../text/progress';
 
 /** Long enough for a Swarm leader election followed by an operator takeover. */
-const PATIENCE_MS = 20_000;
-const ASK_EVERY_MS = 500;
+const LEADER_TIMEOUT_MS = 20_000;
+const RETRY_INTERVAL_MS = 500;
 
 /**
  * Runs `question`, retrying and showing progress while there is no leading operator. Throws on a
  * permanent error, on timeout, or on Ctrl-C.
  */
-export async function askLeader<T>(ports: CliPorts, question: () => Promise<T>): Promise<T> {
-  const deadlineMs = ports.clock.monotonicMs() + PATIENCE_MS;
-  const show = createProgress(ports);
+export async function queryLeaderWithRetry<T>(
+  ports: CliPorts,
+  question: () => Promise<T>,
+): Promise<T> {
+  const deadlineMs = ports.clock.monotonicMs() + LEADER_TIMEOUT_MS;
+  const show = createProgressPrinter(ports);
   for (;;) {
     try {
       return await question();
     } catch (error) {
       // `stale` can mean that the operator's container has just disappeared, so retry it too.
-      const isPassing =
+      const isRetryable =
         error instanceof OperatingError && (error.kind === 'transient' || error.kind === 'stale');
-      if (!isPassing || ports.clock.monotonicMs() >= deadlineMs) throw error;
+      if (!isRetryable || ports.clock.monotonicMs() >= deadlineMs) throw error;
       show(error.message);
-      if (!(await ports.clock.pause(ASK_EVERY_MS))) throw error;
+      if (!(await ports.clock.pause(RETRY_INTERVAL_MS))) throw error;
     }
   }
 }
 
 /** Loads a cluster including its instance reports, waiting for a leading operator if needed. */
-export async function loadHeard(ports: CliPorts, cluster: string): Promise<Known> {
+export async function loadClusterWithReports(
+  ports: CliPorts,
+  cluster: string,
+): Promise<LoadedCluster> {
   const known = await loadCluster(ports, cluster);
   if (known.silence === null) return known;
-  await askLeader(ports, () => ports.connect().operator.cluster(cluster));
+  await queryLeaderWithRetry(ports, () => ports.connect().operator.cluster(cluster));
   return await loadCluster(ports, cluster);
 }

@@ -5,8 +5,8 @@ import { splitLines } from '../text/log-lines';
 import { type CliPorts, type LogOptions } from '../ports';
 
 /** Idle timeout. The manager waits for every node that ran the service, even unreachable ones. */
-const SILENT_MS = 10_000;
-const NOT_WHOLE = 'The log may be incomplete because a node did not respond.';
+const IDLE_TIMEOUT_MS = 10_000;
+const INCOMPLETE_LOG_WARNING = 'The log may be incomplete because a node did not respond.';
 
 /**
  * Calls `found` for each line until the log ends or the user presses Ctrl-C. When not following the
@@ -15,7 +15,10 @@ const NOT_WHOLE = 'The log may be incomplete because a node did not respond.';
 export async function followLog(
   { connect, signal, output }: CliPorts,
   service: string,
-  { silentMs = SILENT_MS, ...options }: Omit<LogOptions, 'signal'> & { readonly silentMs?: number },
+  {
+    silentMs = IDLE_TIMEOUT_MS,
+    ...options
+  }: Omit<LogOptions, 'signal'> & { readonly silentMs?: number },
   found: (line: string) => void,
 ): Promise<void> {
   const lines = splitLines(found);
@@ -40,7 +43,7 @@ export async function followLog(
     if (timer !== null) clearTimeout(timer);
   }
   lines.flush();
-  if (silence.signal.aborted) output.note(`${service}: ${NOT_WHOLE}`);
+  if (silence.signal.aborted) output.note(`${service}: ${INCOMPLETE_LOG_WARNING}`);
 }
 
 /** Returns the last `tail` lines of the log, unformatted. */

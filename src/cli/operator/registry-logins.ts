@@ -1,28 +1,32 @@
 /** Finds the `docker login` credentials for the registries of the operator and server images. */
-import { headerOf, loginOf, type Credentials } from '../../adapters/registry-credentials';
-import { secretFor } from '../../adapters/registry-secrets';
-import { messageOf } from '../../core/errors';
-import { isLocal, registryOf } from '../../core/swarm/image-name';
-import { type Secrets } from '../../core/installation/git';
-import { registriesOf, withLogins } from '../../core/installation/registries';
+import {
+  encodeRegistryAuth,
+  findRegistryCredentials,
+  type RegistryCredentials,
+} from '../../adapters/registry-credentials';
+import { buildRegistrySecret } from '../../adapters/registry-secrets';
+import { errorMessage } from '../../core/errors';
+import { isLocalImage, imageRegistry } from '../../core/swarm/image-name';
+import { type SecretIdsByName } from '../../core/installation/git';
+import { listImageRegistries, withRegistryLogins } from '../../core/installation/registries';
 import { type ServiceSpec } from '../../core/installation/service-spec';
 import { type CliPorts } from '../ports';
 
-export interface Logins {
+export interface RegistryLogins {
   /** Returns the X-Registry-Auth header value, or null if there are no credentials. */
   authFor(image: string): string | null;
   /**
    * Adds the credentials to the operator service as secrets. The operators need them for the
    * services that they create.
    */
-  keptIn(spec: ServiceSpec, secrets: Secrets): Promise<ServiceSpec>;
+  addToService(spec: ServiceSpec, secrets: SecretIdsByName): Promise<ServiceSpec>;
 }
 
 /** `image` is the operator image. The server images are looked up in the Swarm. */
-export async function findLogins(ports: CliPorts, image: string): Promise<Logins> {
+export async function findRegistryLogins(ports: CliPorts, image: string): Promise<RegistryLogins> {
   const installation = ports.connect().installation();
-  const registries = registriesOf([image, ...(await installation.serverImages())]);
-  const known = new Map<string, Credentials>();
+  const registries = listImageRegistries([image, ...(await installation.serverImages())]);
+  const known = new Map<string, RegistryCredentials>();
   // Look up one registry at a time, because a credential helper may prompt the user.
   for (const registry of registries) {
     const found = await find(ports, registry);
@@ -30,26 +34,26 @@ export async function findLogins(ports: CliPorts, image: string): Promise<Logins
   }
   return {
     authFor: (name) => {
-      const found = isLocal(name) ? undefined : known.get(registryOf(name));
-      return found === undefined ? null : headerOf(found);
+      const found = isLocalImage(name) ? undefined : known.get(imageRegistry(name));
+      return found === undefined ? null : encodeRegistryAuth(found);
     },
-    keptIn: async (spec, secrets) => {
+    addToService: async (spec, secrets) => {
       const kept = [...known].map(async ([registry, credentials]) => {
-        const secret = secretFor(credentials);
-        const id = secrets[secret.name] ?? (await installation.keepLogin(secret));
+        const secret = buildRegistrySecret(credentials);
+        const id = secrets[secret.name] ?? (await installation.createRegistrySecret(secret));
         return { registry, name: secret.name, id };
       });
-      return withLogins(spec, registries, await Promise.all(kept));
+      return withRegistryLogins(spec, registries, await Promise.all(kept));
     },
   };
 }
 
 /** A failed lookup is not fatal, because the image may be public or already on the nodes. */
-async function find({ output }: CliPorts, registry: string): Promise<Credentials | null> {
+async function find({ output }: CliPorts, registry: string): Promise<RegistryCredentials | null> {
   try {
-    return await loginOf(registry);
+    return await findRegistryCredentials(registry);
   } catch (error) {
-    output.note(`${messageOf(error)} Continuing without registry credentials.`);
+    output.note(`${errorMessage(error)} Continuing without registry credentials.`);
     return null;
   }
 }

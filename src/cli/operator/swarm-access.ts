@@ -2,44 +2,45 @@
 import { performance } from 'node:perf_hooks';
 import { OperatingError } from '../../core/errors';
 import { CLUSTER_LABEL, OPERATOR_SERVICE } from '../../core/names';
-import { attachedTo } from '../../adapters/swarm/attached';
+import { listAttachedServices } from '../../adapters/swarm/attached-services';
 import { Docker } from '../../adapters/swarm/docker';
-import { findDocker, isPrivate } from '../../adapters/swarm/endpoint';
-import { hasCode } from '../../adapters/swarm/errors';
-import { examineSwarm } from '../../adapters/swarm/examine';
-import { Images } from '../../adapters/swarm/images';
-import { Installation } from '../../adapters/swarm/installation';
+import { findDockerEndpoint, isSecureDockerEndpoint } from '../../adapters/swarm/endpoint';
+import { hasErrorCode } from '../../adapters/swarm/errors';
+import { collectSwarmDiagnostics } from '../../adapters/swarm/diagnostics';
+import { ImageClient } from '../../adapters/swarm/images';
+import { InstallationClient } from '../../adapters/swarm/installation';
 import { observeSwarm } from '../../adapters/swarm/observe';
 import { createStore } from '../../adapters/swarm/store';
 import { DockerExec } from './docker-exec';
 import { createOperatorClient } from './client';
-import { type Fact, type LogOptions, type SwarmAccess } from '../ports';
+import { type SupportBundleQuery, type LogOptions, type SwarmAccess } from '../ports';
 
-export function openSwarm(endpoint = findDocker()): SwarmAccess {
+export function openSwarm(endpoint = findDockerEndpoint()): SwarmAccess {
   const docker = new Docker(endpoint);
   const exec = new DockerExec(endpoint);
   return {
     store: createStore(docker),
     operator: createOperatorClient((command) => exec.tunnel(command)),
-    installation: () => new Installation(docker, isPrivate(endpoint)),
-    images: (signal, address) => new Images(address === undefined ? docker : at(address), signal),
+    installation: () => new InstallationClient(docker, isSecureDockerEndpoint(endpoint)),
+    images: (signal, address) =>
+      new ImageClient(address === undefined ? docker : connectToDaemon(address), signal),
     observe: (cluster) => observeSwarm(docker, cluster, () => performance.now()),
     operatorImage: () => imageOfOperator(docker),
     serviceLog: (service, options) => serviceLog(docker, service, options),
-    facts: (cluster) => Promise.resolve(factsOf(docker, cluster)),
-    examine: () => examineSwarm(docker),
+    facts: (cluster) => Promise.resolve(supportBundleQueries(docker, cluster)),
+    examine: () => collectSwarmDiagnostics(docker),
     createSecret: (name, value) => createSecret(docker, name, value),
-    attachedTo: (network) => attachedTo(docker, network),
+    attachedTo: (network) => listAttachedServices(docker, network),
     execute: (execution) => exec.run(execution),
   };
 }
 
 /** Creates a client as if DOCKER_HOST were `address`. All other Docker settings still apply. */
-const at = (address: string): Docker =>
-  new Docker(findDocker({ ...process.env, DOCKER_HOST: address }));
+const connectToDaemon = (address: string): Docker =>
+  new Docker(findDockerEndpoint({ ...process.env, DOCKER_HOST: address }));
 
 /** Lists the Docker queries for a support bundle. Unrelated services are excluded for privacy. */
-function factsOf(docker: Docker, cluster: string): readonly Fact[] {
+function supportBundleQueries(docker: Docker, cluster: string): readonly SupportBundleQuery[] {
   const ofCluster = { filters: { label: [`${CLUSTER_LABEL}=${cluster}`] } };
   const ofOperator = { filters: { name: [OPERATOR_SERVICE] } };
   const ask = (path: string, query?: object) => (): Promise<unknown> =>
@@ -64,7 +65,7 @@ async function createSecret(docker: Docker, name: string, value: string): Promis
     const body = { Name: name, Data: Buffer.from(value).toString('base64') };
     await docker.post('/secrets/create', { body });
   } catch (error) {
-    if (!hasCode(error, 'AlreadyExists')) throw error;
+    if (!hasErrorCode(error, 'AlreadyExists')) throw error;
     const text = `Docker secret ${name} already exists and cannot be modified. Use a different name, or remove the secret first (docker secret rm ${name}).`;
     throw new OperatingError('refused', 'SecretExists', text, error);
   }
@@ -77,7 +78,7 @@ async function imageOfOperator(docker: Docker): Promise<string | null> {
     };
     return service.Spec.TaskTemplate.ContainerSpec.Image;
   } catch (error) {
-    if (hasCode(error, 'NotFound')) return null;
+    if (hasErrorCode(error, 'NotFound')) return null;
     throw error;
   }
 }

@@ -1,18 +1,18 @@
 /** Waits for a rollout of the operator service and shows its progress. */
-import { messageOf, OperatingError } from '../../core/errors';
-import { isLocal, loginFor } from '../../core/swarm/image-name';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { isLocalImage, dockerLoginCommand } from '../../core/swarm/image-name';
 import {
-  presentTroubleIn,
-  progressOf,
-  troubleIn,
-  type Progress,
+  findUnresolvedTaskError,
+  getRolloutProgress,
+  findTaskError,
+  type RolloutProgress,
 } from '../../core/installation/progress';
-import { refusal } from '../exit';
+import { commandError } from '../exit';
 import { type CliPorts } from '../ports';
-import { createProgress } from '../text/progress';
-import { createPatience } from '../wait';
+import { createProgressPrinter } from '../text/progress';
+import { createGracePeriodFilter } from '../wait';
 
-export interface OperatorsWait {
+export interface RolloutWaitOptions {
   readonly seconds: number;
   /** IDs of the tasks that existed before the change. Their failures are ignored. */
   readonly known: ReadonlySet<string>;
@@ -20,91 +20,96 @@ export interface OperatorsWait {
   readonly image: string;
 }
 
-const LOOK_EVERY_MS = 500;
+const POLL_INTERVAL_MS = 500;
 /** How long the operators must stay running. Matches Swarm's update monitoring period. */
-const LASTING_MS = 5_000;
+const STABILITY_PERIOD_MS = 5_000;
 
 /** Returns once all operators are running. Otherwise throws with the error from Swarm. */
-export async function waitForOperators(ports: CliPorts, wait: OperatorsWait): Promise<void> {
+export async function waitForOperators(ports: CliPorts, wait: RolloutWaitOptions): Promise<void> {
   const { clock } = ports;
   const startedMs = clock.monotonicMs();
-  const show = createProgress(ports);
-  const patience = createPatience(ports);
+  const show = createProgressPrinter(ports);
+  const patience = createGracePeriodFilter(ports);
   let runningSinceMs: number | null = null;
   for (;;) {
-    const { progress, trouble } = await look(ports, wait);
+    const { progress, trouble } = await pollRollout(ports, wait);
     const nowMs = clock.monotonicMs();
-    if (progress.kind === 'stopped') throw stopped(progress, trouble, wait);
+    if (progress.kind === 'stopped') throw rolloutStoppedError(progress, trouble, wait);
     runningSinceMs = progress.kind === 'running' ? (runningSinceMs ?? nowMs) : null;
-    if (runningSinceMs !== null && nowMs - runningSinceMs >= LASTING_MS) return;
+    if (runningSinceMs !== null && nowMs - runningSinceMs >= STABILITY_PERIOD_MS) return;
     show(progress.sentence);
     const refused = trouble === null ? null : { reason: 'OperatorsFail', message: trouble };
     // An error that moves from node to node is temporary: each new operator has to wait for its
     // predecessor to release the port.
     const problem = patience(refused, trouble ?? '');
-    if (problem !== null) throw stuck(problem.message, wait);
+    if (problem !== null) throw rolloutStuckError(problem.message, wait);
     if (nowMs - startedMs >= wait.seconds * 1000) {
-      const text = `Timed out after ${wait.seconds} s waiting for the operators to start: ${progress.sentence}. ${GOES_ON}`;
-      throw refusal('NotReachedInTime', text);
+      const text = `Timed out after ${wait.seconds} s waiting for the operators to start: ${progress.sentence}. ${ROLLOUT_CONTINUES_HINT}`;
+      throw commandError('NotReachedInTime', text);
     }
-    if (!(await clock.pause(LOOK_EVERY_MS))) {
-      throw refusal('Interrupted', `Interrupted. ${GOES_ON}`);
+    if (!(await clock.pause(POLL_INTERVAL_MS))) {
+      throw commandError('Interrupted', `Interrupted. ${ROLLOUT_CONTINUES_HINT}`);
     }
   }
 }
 
-interface Seen {
-  readonly progress: Progress;
+interface RolloutSnapshot {
+  readonly progress: RolloutProgress;
   /** The task error that blocks the rollout, or null if none needs attention. */
   readonly trouble: string | null;
 }
 
-async function look(ports: CliPorts, { known }: OperatorsWait): Promise<Seen> {
+async function pollRollout(
+  ports: CliPorts,
+  { known }: RolloutWaitOptions,
+): Promise<RolloutSnapshot> {
   const installation = ports.connect().installation();
   try {
     const service = await installation.service();
-    if (service === null) throw refusal('NotInstalled', 'The operator service no longer exists.');
+    if (service === null)
+      throw commandError('NotInstalled', 'The operator service no longer exists.');
     const tasks = await installation.tasks();
-    const progress = progressOf(service, tasks);
-    if (progress.kind === 'stopped') return { progress, trouble: troubleIn(tasks, known) };
+    const progress = getRolloutProgress(service, tasks);
+    if (progress.kind === 'stopped') return { progress, trouble: findTaskError(tasks, known) };
     const isGoingBack = service.update?.state === 'rollback_started';
-    return { progress, trouble: isGoingBack ? null : presentTroubleIn(tasks, known) };
+    return { progress, trouble: isGoingBack ? null : findUnresolvedTaskError(tasks, known) };
   } catch (error) {
     // Swarm can briefly lose its leader, especially while the managers are busy.
     if (!(error instanceof OperatingError) || error.kind !== 'transient') throw error;
-    return { progress: { kind: 'waiting', sentence: messageOf(error) }, trouble: null };
+    return { progress: { kind: 'waiting', sentence: errorMessage(error) }, trouble: null };
   }
 }
 
 // ── error messages ───────────────────────────────────────────────────────────────────────────
 
-const GOES_ON = 'The rollout continues in the background. See: docker service ps pgswarm_operator';
-const GO_BACK = 'Roll back with: docker service rollback pgswarm_operator';
+const ROLLOUT_CONTINUES_HINT =
+  'The rollout continues in the background. See: docker service ps pgswarm_operator';
+const ROLLBACK_HINT = 'Roll back with: docker service rollback pgswarm_operator';
 
-function stopped(
-  { outcome }: Extract<Progress, { kind: 'stopped' }>,
+function rolloutStoppedError(
+  { outcome }: Extract<RolloutProgress, { kind: 'stopped' }>,
   trouble: string | null,
-  wait: OperatorsWait,
+  wait: RolloutWaitOptions,
 ): OperatingError {
   const why = trouble ?? 'no reason reported';
   const text =
     outcome === 'rolled back'
       ? `Could not start the new operators (${why}). Swarm rolled back the update.`
-      : `Could not start the new operators (${why}). Swarm paused the update. ${GO_BACK}.`;
-  return refusal('OperatorsFail', `${text} ${remedyFor(why, wait)}`);
+      : `Could not start the new operators (${why}). Swarm paused the update. ${ROLLBACK_HINT}.`;
+  return commandError('OperatorsFail', `${text} ${remedyFor(why, wait)}`);
 }
 
-function stuck(trouble: string, wait: OperatorsWait): OperatingError {
-  const way = wait.isFirst ? '' : ` ${GO_BACK}.`;
+function rolloutStuckError(trouble: string, wait: RolloutWaitOptions): OperatingError {
+  const way = wait.isFirst ? '' : ` ${ROLLBACK_HINT}.`;
   const text = `Could not start an operator (${trouble}). Swarm will keep retrying.${way}`;
-  return refusal('OperatorsFail', `${text} ${remedyFor(trouble, wait)}`);
+  return commandError('OperatorsFail', `${text} ${remedyFor(trouble, wait)}`);
 }
 
-function remedyFor(trouble: string, { image }: OperatorsWait): string {
+function remedyFor(trouble: string, { image }: RolloutWaitOptions): string {
   if (/no such image/i.test(trouble)) {
-    const login = isLocal(image)
+    const login = isLocalImage(image)
       ? ''
-      : ` If the registry is private, log in first: ${loginFor(image)}`;
+      : ` If the registry is private, log in first: ${dockerLoginCommand(image)}`;
     return `Copy the image to every manager (pgswarm image load ${image}), or use an image from a registry.${login}`;
   }
   if (/bind source path does not exist/.test(trouble))

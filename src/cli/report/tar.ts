@@ -8,7 +8,10 @@ export interface TarFile {
   readonly text: string;
 }
 
-export const tarOf = async (files: readonly TarFile[], modifiedAt: Date): Promise<Buffer> =>
+export const createTarArchive = async (
+  files: readonly TarFile[],
+  modifiedAt: Date,
+): Promise<Buffer> =>
   await buffer(
     tarStream(
       files.map(({ path, text }) => ({

@@ -3,13 +3,13 @@ import { conditionHeadline } from '../../core/conditions/headlines';
 import { AWAITING_EVIDENCE } from '../../core/conditions/tracking';
 import { SERVER_UNAVAILABLE } from '../../core/conditions/verdict';
 import { type Condition, type Status } from '../../core/status';
-import { fold, type Paint } from './output';
-import { ago } from './quantity-text';
+import { wrapText, type TextStyler } from './output';
+import { formatAge } from './quantity-text';
 
-export function conditionLines(
+export function formatConditions(
   { conditions, warnings = [] }: Status,
   now: Date,
-  paint: Paint,
+  paint: TextStyler,
 ): readonly string[] {
   // An unavailable server affects many conditions, so group them by their shared cause.
   const unknown = conditions.filter(({ reason }) =>
@@ -17,7 +17,7 @@ export function conditionLines(
   );
   const failed = conditions.filter((each) => each.status === 'False' && !unknown.includes(each));
   const labelled = (label: string, text: string): string =>
-    fold(`${paint('warn', label)}: ${text}`, 2).trimStart();
+    wrapText(`${paint('warn', label)}: ${text}`, 2).trimStart();
   return [
     ...failed.map((each) => formatFailedCondition(each, now, paint)),
     ...[...new Set(unknown.map(({ message }) => message))].map((message) => {
@@ -32,15 +32,15 @@ export function conditionLines(
 export function formatFailedCondition(
   { type, reason, message, since }: Condition,
   now: Date,
-  paint: Paint,
+  paint: TextStyler,
 ): string {
-  const age = since === undefined ? '' : ` (for ${ago(since, now)})`;
+  const age = since === undefined ? '' : ` (for ${formatAge(since, now)})`;
   return [
-    fold(
+    wrapText(
       `${paint('warn', 'Warning')}: ${conditionHeadline({ type, reason })}${age}`,
       2,
     ).trimStart(),
-    fold(message, 2),
-    paint('dim', fold(`Runbook: docs/runbooks/${type}.md (${reason})`, 2)),
+    wrapText(message, 2),
+    paint('dim', wrapText(`Runbook: docs/runbooks/${type}.md (${reason})`, 2)),
   ].join('\n');
 }

@@ -1,9 +1,9 @@
 /** Creates a command with its help text. The caller adds the arguments and options. */
 import { Command } from 'commander';
-import { COMMANDS } from './descriptions';
+import { COMMAND_DESCRIPTIONS } from './descriptions';
 
-export function describe(name: keyof typeof COMMANDS): Command {
-  const { does, summary, examples } = COMMANDS[name];
+export function createCommandWithHelp(name: keyof typeof COMMAND_DESCRIPTIONS): Command {
+  const { does, summary, examples } = COMMAND_DESCRIPTIONS[name];
   const lines = examples.map((line) => `  $ ${line}`);
   return new Command(name)
     .summary(summary)

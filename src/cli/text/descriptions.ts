@@ -1,13 +1,13 @@
 /** Command descriptions, used in the help, the command list and the reference. */
 
-export interface Description {
+export interface CommandDescription {
   readonly does: string;
   /** A few words for the list of commands. */
   readonly summary: string;
   readonly examples: readonly string[];
 }
 
-export const COMMANDS = {
+export const COMMAND_DESCRIPTIONS = {
   doctor: {
     does: 'Checks the managers, nodes, subnets, ports and operators of the Swarm, and suggests a fix for each problem. Disk space and log settings are checked only on the connected node. Makes no changes. Exits with code 1 if it finds an error.',
     summary: 'check the Swarm',
@@ -257,4 +257,4 @@ export const COMMANDS = {
     summary: 'print the version',
     examples: ['pgswarm version'],
   },
-} satisfies Readonly<Record<string, Description>>;
+} satisfies Readonly<Record<string, CommandDescription>>;

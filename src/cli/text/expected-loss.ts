@@ -1,44 +1,44 @@
 /** Describes the data that a promotion may lose, before the user accepts the loss. */
-import { knownEnd, receivedBy } from '../../core/failover/candidates';
+import { lastKnownPrimaryLsn, highestReceivedLsn } from '../../core/failover/candidates';
 import { lagBytes, type Lsn } from '../../core/postgres/lsn';
-import { type ServerView, type View } from '../../core/situation';
-import { refusal } from '../exit';
-import { ago, sizeText } from './quantity-text';
+import { type ServerView, type ClusterView } from '../../core/situation';
+import { commandError } from '../exit';
+import { formatAge, formatByteCount } from './quantity-text';
 
 /** Returns the statements of the warning. Throws if the target's received LSN is unknown. */
-export function expectedLoss(view: View, target: ServerView): readonly string[] {
-  const received = receivedBy(target);
+export function describeExpectedLoss(view: ClusterView, target: ServerView): readonly string[] {
+  const received = highestReceivedLsn(target);
   const primary = view.state.primary ?? 'the primary';
   if (received === null) {
     const sentence = `Could not estimate the data loss: ${target.name} is not responding as a standby, so its LSN is unknown. See: pgswarm why ${view.spec.cluster}`;
-    throw refusal('PositionUnknown', sentence);
+    throw commandError('PositionUnknown', sentence);
   }
-  const known = knownEnd(view);
+  const known = lastKnownPrimaryLsn(view);
   return [
     `${target.name} has received WAL up to ${received}.`,
     known === null
       ? `The last LSN of ${primary} is unknown, so any amount of data may be lost.`
-      : `The last known LSN of ${primary} is ${known}, which is ${behindText(known, received)} of ${target.name}.`,
-    `${heardText(view, primary)} It may have accepted further writes.`,
-    ...guaranteeOf(view, target.name),
+      : `The last known LSN of ${primary} is ${known}, which is ${describeLsnGap(known, received)} of ${target.name}.`,
+    `${describeLastReport(view, primary)} It may have accepted further writes.`,
+    ...describeSyncGuarantee(view, target.name),
     `Transactions that ${target.name} has not received will be lost. If ${primary} rejoins, any WAL it still has for them will be saved and listed by pgswarm status.`,
   ];
 }
 
-function behindText(known: Lsn, received: Lsn): string {
+function describeLsnGap(known: Lsn, received: Lsn): string {
   const bytes = lagBytes(known, received);
-  return bytes === 0 ? 'not ahead' : `${sizeText(bytes)} ahead`;
+  return bytes === 0 ? 'not ahead' : `${formatByteCount(bytes)} ahead`;
 }
 
-function heardText({ primary, nowMs, situation }: View, name: string): string {
+function describeLastReport({ primary, nowMs, situation }: ClusterView, name: string): string {
   if (primary?.lastSeenMs == null)
     return `${name} has never reported to the current leading operator.`;
   const since = new Date(Date.parse(situation.now) - (nowMs - primary.lastSeenMs)).toISOString();
-  return `${name} last reported ${ago(since, new Date(situation.now))} ago.`;
+  return `${name} last reported ${formatAge(since, new Date(situation.now))} ago.`;
 }
 
 /** States whether synchronous replication guarantees that `server` has all acknowledged commits. */
-function guaranteeOf({ state }: View, server: string): readonly string[] {
+function describeSyncGuarantee({ state }: ClusterView, server: string): readonly string[] {
   const set = state.sync.guaranteed;
   if (set === null) return [];
   const hasAll = set.names.includes(server) && set.number === set.names.length;

@@ -4,15 +4,15 @@ const STANDARD_INPUT: readonly string[] = ['-', '/dev/stdin'];
 /** psql's `-f` or `--file`, possibly after flags that take no value, and an attached file name. */
 const FILE_OPTION = /^(?:(-[01aAbeEHnqsStwWxXz]*f)|--file(?:=|$))(.*)$/s;
 
-const quoted = (word: string): string =>
+const shellQuote = (word: string): string =>
   /^[\w./:=@,+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 
 export function loadFileHint(cluster: string, file: string, database: string): string {
-  const psql = `pgswarm psql ${cluster} -- -d ${quoted(database)} -v ON_ERROR_STOP=1`;
+  const psql = `pgswarm psql ${cluster} -- -d ${shellQuote(database)} -v ON_ERROR_STOP=1`;
   const command = (): string => {
-    if (file.endsWith('.sql')) return `${psql} < ${quoted(file)}`;
-    if (file.endsWith('.sql.gz')) return `gzip -dc ${quoted(file)} | ${psql}`;
-    return `pg_restore --no-owner --no-acl -f - ${quoted(file)} | ${psql}`;
+    if (file.endsWith('.sql')) return `${psql} < ${shellQuote(file)}`;
+    if (file.endsWith('.sql.gz')) return `gzip -dc ${shellQuote(file)} | ${psql}`;
+    return `pg_restore --no-owner --no-acl -f - ${shellQuote(file)} | ${psql}`;
   };
   return `pgswarm load takes the id of a backup, not a file. To restore a local file into an existing database, run:\n  ${command()}`;
 }
@@ -25,8 +25,8 @@ export function psqlFileHint(command: string, args: readonly string[]): string |
   for (let arg = remaining.shift(); arg !== undefined; arg = remaining.shift()) {
     const [, flags = '-f', attached] = FILE_OPTION.exec(arg) ?? [];
     const file = attached === '' ? remaining.shift() : attached;
-    rewritten.push(...(file === undefined ? [quoted(arg)] : [flags, '-']));
-    if (file !== undefined && !STANDARD_INPUT.includes(file)) files.push(quoted(file));
+    rewritten.push(...(file === undefined ? [shellQuote(arg)] : [flags, '-']));
+    if (file !== undefined && !STANDARD_INPUT.includes(file)) files.push(shellQuote(file));
   }
   if (files.length === 0) return null;
   return `psql runs in the Swarm and cannot read local files. Use standard input instead:\n  cat ${files.join(' ')} | ${command} -- ${rewritten.join(' ')}`;

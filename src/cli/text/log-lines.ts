@@ -1,10 +1,10 @@
 /** Formats server log lines for display. */
-import { type Paint, type Tone } from './output';
+import { type TextStyler, type TextStyle } from './output';
 
-const TONES: Readonly<Record<string, Tone>> = { error: 'bad', warn: 'warn', debug: 'dim' };
+const TONES: Readonly<Record<string, TextStyle>> = { error: 'bad', warn: 'warn', debug: 'dim' };
 
 /** Fields that are the same on every line of a server. */
-const SAID_ELSEWHERE: readonly string[] = ['cluster', 'server', 'component', 'node'];
+const OMITTED_FIELDS: readonly string[] = ['cluster', 'server', 'component', 'node'];
 
 /** Splits a stream of chunks into lines. `flush` emits a final unterminated line. */
 export function splitLines(found: (line: string) => void): {
@@ -28,17 +28,18 @@ export function splitLines(found: (line: string) => void): {
 }
 
 /** Formats a pgswarm JSON log line. Returns any other line unchanged. */
-export function readableLine(line: string, paint: Paint): string {
+export function formatLogLine(line: string, paint: TextStyler): string {
   const fields = parse(line);
   if (fields === null) return line;
   const { timestamp, level, message, ...others } = fields;
-  const tone = TONES[textOf(level)];
-  const said = tone === undefined ? textOf(message) : paint(tone, textOf(message));
+  const tone = TONES[stringifyField(level)];
+  const styledMessage =
+    tone === undefined ? stringifyField(message) : paint(tone, stringifyField(message));
   const extra = Object.entries(others)
-    .filter(([name]) => !SAID_ELSEWHERE.includes(name))
-    .map(([name, value]) => `${name}=${textOf(value)}`);
+    .filter(([name]) => !OMITTED_FIELDS.includes(name))
+    .map(([name, value]) => `${name}=${stringifyField(value)}`);
   const tail = extra.length === 0 ? '' : `  ${paint('dim', extra.join(' '))}`;
-  return `${paint('dim', textOf(timestamp))}  ${said}${tail}`;
+  return `${paint('dim', stringifyField(timestamp))}  ${styledMessage}${tail}`;
 }
 
 function parse(line: string): Readonly<Record<string, unknown>> | null {
@@ -52,7 +53,7 @@ function parse(line: string): Readonly<Record<string, unknown>> | null {
   }
 }
 
-function textOf(value: unknown): string {
+function stringifyField(value: unknown): string {
   if (typeof value === 'string') return value;
   return value === undefined ? '' : JSON.stringify(value);
 }

@@ -5,9 +5,9 @@ import Table from 'cli-table3';
 import { dump } from 'js-yaml';
 import { ignoreAbort } from '../../adapters/abort';
 
-export type Tone = 'good' | 'warn' | 'bad' | 'dim' | 'strong';
+export type TextStyle = 'good' | 'warn' | 'bad' | 'dim' | 'strong';
 
-export interface Output {
+export interface CliOutput {
   /** Whether standard output is a terminal. */
   readonly isTerminal: boolean;
   /** Prints a result to standard output. */
@@ -18,13 +18,13 @@ export interface Output {
   readonly redraw: (text: string) => void;
   /** Prompts the user. Returns null if standard input is not a terminal. */
   readonly ask: (question: string) => Promise<string | null>;
-  readonly paint: Paint;
+  readonly paint: TextStyler;
 }
 
 /** Colours text, or returns it unchanged if colour is disabled. */
-export type Paint = (tone: Tone, text: string) => string;
+export type TextStyler = (tone: TextStyle, text: string) => string;
 
-const STYLES: Readonly<Record<Tone, Parameters<typeof styleText>[0]>> = {
+const STYLES: Readonly<Record<TextStyle, Parameters<typeof styleText>[0]>> = {
   good: 'green',
   warn: 'yellow',
   bad: 'red',
@@ -32,16 +32,17 @@ const STYLES: Readonly<Record<Tone, Parameters<typeof styleText>[0]>> = {
   strong: 'bold',
 };
 
-export const plain: Paint = (_, text) => text;
-const coloured: Paint = (tone, text) => styleText(STYLES[tone], text, { validateStream: false });
+export const plainTextStyler: TextStyler = (_, text) => text;
+const colourTextStyler: TextStyler = (tone, text) =>
+  styleText(STYLES[tone], text, { validateStream: false });
 
 const CLEAR_SCREEN = '\u001b[H\u001b[2J';
 
-/** Creates an `Output` on the standard streams of this process. */
-export function standardOutput(environment = process.env): Output {
+/** Creates an `CliOutput` on the standard streams of this process. */
+export function createStandardOutput(environment = process.env): CliOutput {
   const { stdin, stdout, stderr } = process;
   const isTerminal = stdout.isTTY;
-  if (isTerminal) fitTo(stdout.columns);
+  if (isTerminal) setTerminalWidth(stdout.columns);
   stdout.on('error', (error: NodeJS.ErrnoException) => {
     // The reader has closed the pipe, as in `pgswarm why orders | head`.
     if (error.code === 'EPIPE') process.exit(0);
@@ -51,11 +52,11 @@ export function standardOutput(environment = process.env): Output {
   const isColoured = isTerminal && (environment['NO_COLOR'] ?? '') === '';
   return {
     isTerminal,
-    print: (text) => void stdout.write(`${isTerminal ? harmless(text) : text}\n`),
-    note: (text) => void stderr.write(`${stderr.isTTY ? harmless(text) : text}\n`),
-    redraw: (text) => void stdout.write(`${CLEAR_SCREEN}${harmless(text)}\n`),
+    print: (text) => void stdout.write(`${isTerminal ? escapeControlCharacters(text) : text}\n`),
+    note: (text) => void stderr.write(`${stderr.isTTY ? escapeControlCharacters(text) : text}\n`),
+    redraw: (text) => void stdout.write(`${CLEAR_SCREEN}${escapeControlCharacters(text)}\n`),
     ask: (question) => (stdin.isTTY ? askTerminal(question) : Promise.resolve(null)),
-    paint: isColoured ? coloured : plain,
+    paint: isColoured ? colourTextStyler : plainTextStyler,
   };
 }
 
@@ -63,7 +64,7 @@ export function standardOutput(environment = process.env): Output {
  * Escapes control characters, except for tabs, newlines and colour sequences. Server logs and
  * cluster files could otherwise make the terminal display misleading output.
  */
-export const harmless = (text: string): string =>
+export const escapeControlCharacters = (text: string): string =>
   text.replaceAll(
     // eslint-disable-next-line no-control-regex -- matching control characters is intended
     /\u001b(?!\[\d+m)|[\u0000-\u0008\u000b-\u001a\u001c-\u001f\u007f-\u009f]/g,
@@ -92,10 +93,10 @@ const GAP = 2;
 
 /** The terminal width, or Infinity without a terminal. Global because a process has only one. */
 let terminalColumns = Infinity;
-const foldedAt = (): number => Math.min(WIDTH_MAX, terminalColumns);
+const wrapWidth = (): number => Math.min(WIDTH_MAX, terminalColumns);
 
 /** Sets the terminal width for subsequent output. Infinity means no terminal. */
-export function fitTo(columns: number): void {
+export function setTerminalWidth(columns: number): void {
   terminalColumns = Math.max(columns, WIDTH_MIN);
 }
 
@@ -103,7 +104,7 @@ export function fitTo(columns: number): void {
  * Formats a table without borders. The column at index `wide` wraps to keep lines within 80
  * characters. If the table is wider than the terminal, each row is printed as a paragraph.
  */
-export function table(
+export function formatTable(
   head: readonly string[],
   rows: readonly (readonly string[])[],
   wide: number | null = null,
@@ -112,9 +113,9 @@ export function table(
     (title, column) =>
       Math.max(title.length, ...rows.map((row) => printedLength(row[column] ?? ''))) + GAP,
   );
-  if (wide !== null) widths[wide] = foldedWidth(widths, wide, head[wide]?.length ?? 0);
+  if (wide !== null) widths[wide] = wrappedColumnWidth(widths, wide, head[wide]?.length ?? 0);
   const printed = widths.reduce((sum, width) => sum + width, -GAP);
-  if (printed > terminalColumns) return stacked(head, rows);
+  if (printed > terminalColumns) return formatStackedTable(head, rows);
   const drawn = new Table({
     head: [...head],
     colWidths: widths,
@@ -130,14 +131,14 @@ export function table(
     .join('\n');
 }
 
-function foldedWidth(widths: readonly number[], wide: number, least: number): number {
+function wrappedColumnWidth(widths: readonly number[], wide: number, least: number): number {
   const others = widths.reduce((sum, width, column) => (column === wide ? sum : sum + width), 0);
   const own = widths[wide] ?? 0;
-  return Math.min(own, Math.max(least + GAP, foldedAt() + GAP - others));
+  return Math.min(own, Math.max(least + GAP, wrapWidth() + GAP - others));
 }
 
 /** The first column is the title of each paragraph. */
-function stacked(head: readonly string[], rows: readonly (readonly string[])[]): string {
+function formatStackedTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const [, ...names] = head;
   const nameWidth = Math.max(0, ...names.map(({ length }) => length));
   return rows
@@ -164,18 +165,18 @@ const NO_BORDERS = Object.fromEntries(
 Object.assign(NO_BORDERS, { mid: '', 'mid-mid': '', middle: '' });
 
 /** The values of the `-o` option. */
-export type Format = 'json' | 'yaml';
+export type OutputFormat = 'json' | 'yaml';
 
-export const serialised = (value: unknown, format: Format): string =>
-  format === 'json' ? json(value) : dump(JSON.parse(json(value))).trimEnd();
+export const serializeOutput = (value: unknown, format: OutputFormat): string =>
+  format === 'json' ? formatJson(value) : dump(JSON.parse(formatJson(value))).trimEnd();
 
-export const json = (value: unknown): string => JSON.stringify(value, null, 2);
+export const formatJson = (value: unknown): string => JSON.stringify(value, null, 2);
 
 /**
  * Indents text and wraps it at 80 characters, or at the terminal width if that is smaller. Existing
  * line breaks and the relative indentation of each line are preserved.
  */
-export const fold = (text: string, indent: number): string =>
+export const wrapText = (text: string, indent: number): string =>
   text
     .trimEnd()
     .split(/\r?\n/)
@@ -188,7 +189,7 @@ function wrapLine(text: string, indent: number): string {
   for (const word of text.split(' ')) {
     const line = lines.at(-1) ?? '';
     const longer = line === '' ? word : `${line} ${word}`;
-    if (line !== '' && printedLength(longer) > foldedAt() - indent) lines.push(word);
+    if (line !== '' && printedLength(longer) > wrapWidth() - indent) lines.push(word);
     else lines[lines.length - 1] = longer;
   }
   return lines.map((line) => ' '.repeat(indent) + line).join('\n');

@@ -5,16 +5,16 @@ import { type CliPorts } from '../ports';
 const REPEAT_MS = 10_000;
 
 /** Returns a function that prints each new message with the elapsed time. */
-export function createProgress({ output, clock }: CliPorts): (sentence: string) => void {
+export function createProgressPrinter({ output, clock }: CliPorts): (sentence: string) => void {
   const startedMs = clock.monotonicMs();
   let shown = '';
   let shownAtMs = -Infinity;
   return (sentence) => {
     const nowMs = clock.monotonicMs();
-    const isNews = gist(sentence) !== gist(shown);
+    const isNews = maskNumbers(sentence) !== maskNumbers(shown);
     const isOlder = sentence !== shown && nowMs - shownAtMs >= REPEAT_MS;
     if (!isNews && !isOlder) return;
-    const prefix = `${sinceStart(nowMs - startedMs)}  `;
+    const prefix = `${formatElapsed(nowMs - startedMs)}  `;
     output.note(prefix + sentence.trimEnd().replaceAll('\n', `\n${' '.repeat(prefix.length)}`));
     shown = sentence;
     shownAtMs = nowMs;
@@ -22,6 +22,6 @@ export function createProgress({ output, clock }: CliPorts): (sentence: string) 
 }
 
 /** Masks the numbers in a message for comparison. */
-const gist = (sentence: string): string => sentence.replaceAll(/\b\d+\b/g, '#');
+const maskNumbers = (sentence: string): string => sentence.replaceAll(/\b\d+\b/g, '#');
 
-const sinceStart = (ms: number): string => `${(ms / 1000).toFixed(1).padStart(5)} s`;
+const formatElapsed = (ms: number): string => `${(ms / 1000).toFixed(1).padStart(5)} s`;

@@ -1,10 +1,13 @@
 /** Formats each standby's LSNs and replication lag, as reported by PostgreSQL. */
-import { POSITION_NAMES, type ReplicationStatus } from '../../core/replication/seen-from-upstream';
+import { POSITION_NAMES, type ReplicationStatus } from '../../core/replication/replication-status';
 import { type ServerStatus, type Status } from '../../core/status';
-import { fold, table, type Paint } from './output';
-import { sizeText } from './quantity-text';
+import { wrapText, formatTable, type TextStyler } from './output';
+import { formatByteCount } from './quantity-text';
 
-export function replicationText({ cluster, servers, primary }: Status, paint: Paint): string {
+export function formatReplicationStatus(
+  { cluster, servers, primary }: Status,
+  paint: TextStyler,
+): string {
   const first = servers.find(({ name }) => name === primary);
   const standbys = servers.filter((server) => server !== first);
   return [
@@ -27,25 +30,25 @@ function primaryText(primary: ServerStatus | undefined): string {
 const HEAD = ['STANDBY', 'FROM', 'STATE', 'SYNC STATE', 'WAL', 'LSN', 'BEHIND', 'DELAY'];
 
 const standbyTable = (standbys: readonly ServerStatus[]): string =>
-  table(
+  formatTable(
     HEAD,
     standbys.flatMap(({ name, state, replication }) =>
       replication === undefined
         ? [[name, '-', state, '-', '-', '-', '-', '-']]
-        : rowsOf(name, replication),
+        : standbyRows(name, replication),
     ),
     STATE_COLUMN,
   );
 const STATE_COLUMN = 2;
 
 /** Returns one row per WAL position. Only the first row has the per-standby columns. */
-function rowsOf(name: string, replication: ReplicationStatus): readonly (readonly string[])[] {
+function standbyRows(name: string, replication: ReplicationStatus): readonly (readonly string[])[] {
   const { from, state, synchronous, positions } = replication;
   const about = [name, from, state, synchronous ?? '-'];
   const rows = POSITION_NAMES.flatMap((position) => {
     const { lsn, behindBytes, delayMs } = positions[position] ?? {};
     if (lsn === undefined || behindBytes === undefined) return [];
-    return [[position, lsn, sizeText(behindBytes), delayText(delayMs ?? null)]];
+    return [[position, lsn, formatByteCount(behindBytes), delayText(delayMs ?? null)]];
   });
   if (rows.length === 0) return [[...about, '-', '-', '-', '-']];
   return rows.map((row, index) => [...(index === 0 ? about : about.map(() => '')), ...row]);
@@ -60,5 +63,5 @@ function remarks(standbys: readonly ServerStatus[]): readonly string[] {
   const held = standbys.flatMap(({ name, replayHeldBy }) =>
     replayHeldBy === undefined ? [] : [`WAL replay on ${name} is blocked: ${replayHeldBy}`],
   );
-  return held.length === 0 ? [] : ['', ...held.map((line) => fold(line, 2).trimStart())];
+  return held.length === 0 ? [] : ['', ...held.map((line) => wrapText(line, 2).trimStart())];
 }

@@ -1,19 +1,24 @@
 /** Lists the differences between two specs, using the field names of the cluster file. */
-import { specDifferences, type Difference } from '../../core/spec/compare';
-import { effectOf } from '../../core/spec/parameter-changes';
+import { specDifferences, type SpecDifference } from '../../core/spec/compare';
+import { describeParameterEffect } from '../../core/spec/parameter-changes';
 import { formatDuration, formatSize } from '../../core/spec/quantities';
-import { describeOrder } from '../../core/restore/bootstrap';
-import { type Amounts, type LateSpec, type NodeSelector, type Spec } from '../../core/spec/spec';
+import { describeBootstrapRestore } from '../../core/restore/bootstrap';
+import {
+  type ResourceAmounts,
+  type DelayedStandbySpec,
+  type NodeSelector,
+  type Spec,
+} from '../../core/spec/spec';
 
-export interface SpecChange extends Difference {
+export interface SpecChange extends SpecDifference {
   /** For a PostgreSQL parameter, how the change takes effect. */
   readonly effect?: string;
 }
 
 /** Returns the changes in the field order of the new spec, followed by removed fields. */
-export function specChanges(before: Spec, after: Spec): readonly SpecChange[] {
-  const old = new Map(fieldsOf(before));
-  const fields = new Map(fieldsOf(after));
+export function listSpecChanges(before: Spec, after: Spec): readonly SpecChange[] {
+  const old = new Map(flattenSpec(before));
+  const fields = new Map(flattenSpec(after));
   const formatted = [...new Set([...fields.keys(), ...old.keys()])]
     .map((path) => ({ path, from: old.get(path) ?? null, to: fields.get(path) ?? null }))
     .filter(({ from, to }) => from !== to)
@@ -24,32 +29,32 @@ export function specChanges(before: Spec, after: Spec): readonly SpecChange[] {
   return [...formatted, ...others];
 }
 
-const sectionOf = ({ path }: Difference): string | undefined => path.split('.')[1];
+const sectionOf = ({ path }: SpecDifference): string | undefined => path.split('.')[1];
 
 const PARAMETER = 'spec.postgres.parameters.';
 
 function withEffect(change: SpecChange, before: Spec, after: Spec): SpecChange {
   if (!change.path.startsWith(PARAMETER)) return change;
   const name = change.path.slice(PARAMETER.length);
-  const effect = effectOf(name, before.postgres, after.postgres);
+  const effect = describeParameterEffect(name, before.postgres, after.postgres);
   return { ...change, effect };
 }
 
 type Field = readonly [path: string, value: string];
 
-function fieldsOf(spec: Spec): Field[] {
+function flattenSpec(spec: Spec): Field[] {
   const { postgres, switchover } = spec;
   return [
     ['spec.primary', spec.primary],
     ...spec.servers.flatMap(({ name, node, port, late, upstream }): Field[] => [
       [`spec.servers.${name}.node`, selectorText(node)],
       [`spec.servers.${name}.port`, String(port)],
-      ...(late === undefined ? [] : lateFields(`spec.servers.${name}`, late)),
+      ...(late === undefined ? [] : delayedStandbyFields(`spec.servers.${name}`, late)),
       ...(upstream === undefined ? [] : [[`spec.servers.${name}.upstream`, upstream] as const]),
     ]),
     ...bootstrapFields(spec),
     ['spec.image', spec.image ?? "the operator's image"],
-    ...statedFields('spec.network', spec.network),
+    ...flattenFields('spec.network', spec.network),
     ['spec.postgres.version', String(postgres.version)],
     ...Object.entries(postgres.parameters).map(([name, value]): Field => [
       `spec.postgres.parameters.${name}`,
@@ -67,11 +72,11 @@ function fieldsOf(spec: Spec): Field[] {
     ...endpointFields(spec),
     ...declaredFields(spec),
     ...logicalFields(spec),
-    ...statedFields('spec.tls', spec.tls ?? {}),
+    ...flattenFields('spec.tls', spec.tls ?? {}),
     ['spec.archive.compression', spec.archive.compression],
     ['spec.archive.timeout', formatDuration(spec.archive.timeoutMs)],
-    ...statedFields('spec.archive.remote', spec.archive.remote ?? {}),
-    ...statedFields('spec.sharedStorage', spec.sharedStorage ?? {}),
+    ...flattenFields('spec.archive.remote', spec.archive.remote ?? {}),
+    ...flattenFields('spec.sharedStorage', spec.sharedStorage ?? {}),
     ...backupFields(spec.backup),
     ...containerFields(spec),
     ['spec.deletionPolicy', spec.deletionPolicy ?? 'retain'],
@@ -80,21 +85,21 @@ function fieldsOf(spec: Spec): Field[] {
 
 const declaredFields = ({ roles = [], databases = [] }: Spec): Field[] => [
   ...roles.flatMap(({ name, settings, memberOf, ...fields }) => [
-    ...statedFields(`spec.roles.${name}`, { ...fields, memberOf: memberOf.join(', ') || null }),
-    ...statedFields(`spec.roles.${name}.settings`, settings),
+    ...flattenFields(`spec.roles.${name}`, { ...fields, memberOf: memberOf.join(', ') || null }),
+    ...flattenFields(`spec.roles.${name}.settings`, settings),
   ]),
   ...databases.flatMap(({ name, extensions, settings = {}, ...fields }) => [
-    ...statedFields(`spec.databases.${name}`, {
+    ...flattenFields(`spec.databases.${name}`, {
       ...fields,
       extensions: extensions.join(', ') || null,
     }),
-    ...statedFields(`spec.databases.${name}.settings`, settings),
+    ...flattenFields(`spec.databases.${name}.settings`, settings),
   ]),
 ];
 
 const logicalFields = ({ publications = [], subscriptions = [] }: Spec): Field[] => [
   ...publications.flatMap(({ name, database, tables, schemas, publish }) =>
-    statedFields(`spec.publications.${name}`, {
+    flattenFields(`spec.publications.${name}`, {
       database,
       tables: tables.join(', ') || null,
       schemas: schemas.join(', ') || null,
@@ -102,8 +107,8 @@ const logicalFields = ({ publications = [], subscriptions = [] }: Spec): Field[]
     }),
   ),
   ...subscriptions.flatMap(({ name, database, publications: of, from }) => [
-    ...statedFields(`spec.subscriptions.${name}`, { database, publications: of.join(', ') }),
-    ...statedFields(`spec.subscriptions.${name}.from`, { ...from, hosts: from.hosts.join(', ') }),
+    ...flattenFields(`spec.subscriptions.${name}`, { database, publications: of.join(', ') }),
+    ...flattenFields(`spec.subscriptions.${name}.from`, { ...from, hosts: from.hosts.join(', ') }),
   ]),
 ];
 
@@ -114,12 +119,12 @@ function endpointFields({ endpoint }: Spec): Field[] {
     ...(nodes === undefined
       ? []
       : [['spec.endpoint.nodes', nodes.map(selectorText).join(', ')] as const]),
-    ...statedFields('spec.endpoint', { ...fields, maxClients: clientsMax }),
+    ...flattenFields('spec.endpoint', { ...fields, maxClients: clientsMax }),
   ];
 }
 
 function containerFields({ resources, ulimits, logging }: Spec): Field[] {
-  const amounts = (at: string, { cpus, memoryBytes }: Amounts): Field[] => [
+  const amounts = (at: string, { cpus, memoryBytes }: ResourceAmounts): Field[] => [
     ...(cpus === 0 ? [] : [[`${at}.cpus`, String(cpus)] as const]),
     ...(memoryBytes === 0 ? [] : [[`${at}.memory`, formatSize(memoryBytes)] as const]),
   ];
@@ -130,9 +135,9 @@ function containerFields({ resources, ulimits, logging }: Spec): Field[] {
           ...amounts('spec.resources.limits', resources.limits),
           ...amounts('spec.resources.reservations', resources.reservations),
         ]),
-    ...statedFields('spec.ulimits', ulimits ?? {}),
+    ...flattenFields('spec.ulimits', ulimits ?? {}),
     ...(logging === undefined ? [] : [['spec.logging.driver', logging.driver] as const]),
-    ...statedFields('spec.logging.options', logging?.options ?? {}),
+    ...flattenFields('spec.logging.options', logging?.options ?? {}),
   ];
 }
 
@@ -142,15 +147,15 @@ function backupFields({ retention, schedules, drill }: Spec['backup']): Field[] 
   return [
     ...(keep === null ? [] : [[`${at}.retention.keep`, String(keep)] as const]),
     ...(maxAgeMs === null ? [] : [[`${at}.retention.maxAge`, formatDuration(maxAgeMs)] as const]),
-    ...schedules.flatMap(({ name, ...fields }) => statedFields(`${at}.schedules.${name}`, fields)),
-    ...statedFields(`${at}.drill`, drill ?? {}),
+    ...schedules.flatMap(({ name, ...fields }) => flattenFields(`${at}.schedules.${name}`, fields)),
+    ...flattenFields(`${at}.drill`, drill ?? {}),
   ];
 }
 
 function windowFields({ window }: Spec['update']): Field[] {
   if (window === undefined) return [];
   const { schedule, timeZone, forMs } = window;
-  return statedFields('spec.update.window', {
+  return flattenFields('spec.update.window', {
     schedule,
     timeZone,
     duration: formatDuration(forMs),
@@ -158,16 +163,16 @@ function windowFields({ window }: Spec['update']): Field[] {
 }
 
 /** The fields that are not null, including those of nested objects. */
-const statedFields = (at: string, fields: object): Field[] =>
+const flattenFields = (at: string, fields: object): Field[] =>
   Object.entries(fields as Record<string, string | boolean | object | null>).flatMap(
     ([field, value]): Field[] => {
       if (value === null) return [];
       const path = `${at}.${field}`;
-      return typeof value === 'object' ? statedFields(path, value) : [[path, String(value)]];
+      return typeof value === 'object' ? flattenFields(path, value) : [[path, String(value)]];
     },
   );
 
-const lateFields = (at: string, late: LateSpec): Field[] => [
+const delayedStandbyFields = (at: string, late: DelayedStandbySpec): Field[] => [
   [`${at}.replication`, late.replication],
   [`${at}.hotStandby`, String(late.hotStandby)],
   [`${at}.applyDelay`, formatDuration(late.applyDelayMs)],
@@ -176,7 +181,7 @@ const lateFields = (at: string, late: LateSpec): Field[] => [
 function bootstrapFields({ bootstrap }: Spec): Field[] {
   return bootstrap === undefined
     ? []
-    : [['spec.bootstrap.restore', describeOrder(bootstrap.restore)]];
+    : [['spec.bootstrap.restore', describeBootstrapRestore(bootstrap.restore)]];
 }
 
 function synchronousFields({ synchronous }: Spec['replication']): Field[] {

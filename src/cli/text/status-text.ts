@@ -1,15 +1,26 @@
 /** Formats a status for 80 columns, with the current state first and problems after it. */
-import { bestWindow, type WindowPoint } from '../../core/archive/window-report';
+import {
+  selectBestRecoveryWindow,
+  type RecoveryWindowPoint,
+} from '../../core/archive/window-report';
 import { describeCommit } from '../../core/git/source';
 import { offSiteSummary } from '../../core/remote/summary';
-import { outcomeText, type TrialResult } from '../../core/restore/trial';
+import {
+  formatRestoreOutcome,
+  type ScratchRestoreResult,
+} from '../../core/restore/scratch-restore';
 import { formatDuration } from '../../core/spec/quantities';
 import { type LastChange, type PromotionRequest } from '../../core/state';
-import { type Phase, type ServerStatus, type Status, type Synchronous } from '../../core/status';
-import { conditionLines } from './condition-text';
-import { ledgerLines, lossSummary } from './ledger';
-import { fold, table, type Paint, type Tone } from './output';
-import { ago, sizeText } from './quantity-text';
+import {
+  type Phase,
+  type ServerStatus,
+  type Status,
+  type SynchronousStatus,
+} from '../../core/status';
+import { formatConditions } from './condition-text';
+import { formatDataLossHistory, summarizeDataLoss } from './data-loss-text';
+import { wrapText, formatTable, type TextStyler, type TextStyle } from './output';
+import { formatAge, formatByteCount } from './quantity-text';
 
 export interface StatusView {
   readonly status: Status;
@@ -18,8 +29,12 @@ export interface StatusView {
 }
 
 /** Formats the full status of one cluster. */
-export function statusText({ status, silence }: StatusView, now: Date, paint: Paint): string {
-  const problems = conditionLines(status, now, paint);
+export function formatClusterStatus(
+  { status, silence }: StatusView,
+  now: Date,
+  paint: TextStyler,
+): string {
+  const problems = formatConditions(status, now, paint);
   return [
     header(status, paint),
     '',
@@ -28,15 +43,15 @@ export function statusText({ status, silence }: StatusView, now: Date, paint: Pa
     ...paragraph(remarks(status, now)),
     ...paragraph([
       ...(status.lastChange === null ? [] : [changeText(status.lastChange, now)]),
-      ...ledgerLines(status, now),
+      ...formatDataLossHistory(status, now),
     ]),
-    ...(silence === null ? [] : ['', paint('warn', fold(silence, 0))]),
+    ...(silence === null ? [] : ['', paint('warn', wrapText(silence, 0))]),
   ].join('\n');
 }
 
 /** Wraps the lines and, if there are any, adds a blank line before them. */
 const paragraph = (lines: readonly string[]): readonly string[] =>
-  lines.length === 0 ? [] : ['', ...lines.map((line) => fold(line, 2).trimStart())];
+  lines.length === 0 ? [] : ['', ...lines.map((line) => wrapText(line, 2).trimStart())];
 
 /** Returns notes on user actions, replication, the recovery window and similar details. */
 function remarks(status: Status, now: Date): readonly string[] {
@@ -48,12 +63,12 @@ function remarks(status: Status, now: Date): readonly string[] {
     ...(pause === null
       ? []
       : [
-          `paused by ${pause.by} ${ago(pause.since, now)} ago; resume with: pgswarm resume ${cluster}`,
+          `paused by ${pause.by} ${formatAge(pause.since, now)} ago; resume with: pgswarm resume ${cluster}`,
         ]),
     ...(request === null ? [] : [requestText(request, now)]),
     ...(synchronous === null ? [] : [synchronousText(synchronous)]),
-    ...followsText(status),
-    ...heldText(status),
+    ...upstreamText(status),
+    ...blockedReplayText(status),
     ...connectionsText(status),
     ...swarmLeadText(status),
     ...recoveryText(status, now),
@@ -73,25 +88,25 @@ const endpointText = ({ endpoints = [] }: Status): readonly string[] =>
   endpoints.length === 0 ? [] : [`endpoint: ${endpoints.join(', ')}`];
 
 /** Shows the current upstream of each cascading standby. */
-const followsText = ({ servers }: Status): readonly string[] =>
+const upstreamText = ({ servers }: Status): readonly string[] =>
   servers.flatMap(({ name, follows }) => {
     if (follows === undefined) return [];
     const why = follows.because === undefined ? '' : ` temporarily: ${follows.because}`;
     return [`${name} replicates from ${follows.server}${why}`];
   });
 
-const heldText = ({ servers }: Status): readonly string[] =>
+const blockedReplayText = ({ servers }: Status): readonly string[] =>
   servers.flatMap(({ name, replayHeldBy }) =>
     replayHeldBy === undefined ? [] : [`WAL replay on ${name} is blocked: ${replayHeldBy}`],
   );
 
 /** Connection usage is shown once it reaches this fraction of a server's limit. */
-const CONNECTIONS_MANY = 0.9;
+const CONNECTION_USAGE_THRESHOLD = 0.9;
 
 const connectionsText = ({ cluster, servers }: Status): readonly string[] =>
   servers.flatMap(({ name, connections }) => {
     const { used = 0, allowed = Infinity } = connections ?? {};
-    if (used < CONNECTIONS_MANY * allowed) return [];
+    if (used < CONNECTION_USAGE_THRESHOLD * allowed) return [];
     const way =
       used < allowed ? '' : `; superusers can still connect: pgswarm psql ${cluster} --superuser`;
     return [`connections: ${used} of ${allowed} in use on ${name}${way}`];
@@ -101,12 +116,12 @@ const connectionsText = ({ cluster, servers }: Status): readonly string[] =>
 function sourceText({ source, followed }: Status, now: Date): readonly string[] {
   if (source.kind === 'git') {
     const { path, commit } = source;
-    return [`from Git: ${describeCommit(commit)}, ${ago(commit.at, now)} ago, ${path}`];
+    return [`from Git: ${describeCommit(commit)}, ${formatAge(commit.at, now)} ago, ${path}`];
   }
   if (followed === null || source.kind !== 'apply') return [];
   const { commit, path } = followed;
   return [
-    `applied manually by ${source.by} ${ago(source.appliedAt, now)} ago, overriding ${path} in Git (${describeCommit(commit)})`,
+    `applied manually by ${source.by} ${formatAge(source.appliedAt, now)} ago, overriding ${path} in Git (${describeCommit(commit)})`,
   ];
 }
 
@@ -117,10 +132,11 @@ const upgradeText = ({ cluster, image, upgrade }: Status): readonly string[] =>
         `the servers run ${image ?? 'a different image'}, but the operator runs ${upgrade}; upgrade with: pgswarm upgrade ${cluster}`,
       ];
 
-function drillText(drill: TrialResult, now: Date): string {
-  const verdict = drill.problem === null ? `passed, restored ${outcomeText(drill)}` : 'failed';
+function drillText(drill: ScratchRestoreResult, now: Date): string {
+  const verdict =
+    drill.problem === null ? `passed, restored ${formatRestoreOutcome(drill)}` : 'failed';
   const from = drill.isRemote === true ? ' off-site' : '';
-  return `last${from} restore drill: ${ago(drill.at, now)} ago on ${drill.server}, ${verdict}`;
+  return `last${from} restore drill: ${formatAge(drill.at, now)} ago on ${drill.server}, ${verdict}`;
 }
 
 const swarmLeadText = ({ swarmLead: node }: Status): readonly string[] =>
@@ -132,7 +148,9 @@ const swarmLeadText = ({ swarmLead: node }: Status): readonly string[] =>
 
 /** Shows the best recovery window among the servers' archives. */
 function recoveryText({ cluster, servers }: Status, now: Date): readonly string[] {
-  const best = bestWindow(servers.flatMap(({ archive }) => archive?.recoveryWindow ?? []));
+  const best = selectBestRecoveryWindow(
+    servers.flatMap(({ archive }) => archive?.recoveryWindow ?? []),
+  );
   if (best === null) return [];
   const { points, because } = best;
   if (points === null) {
@@ -140,22 +158,22 @@ function recoveryText({ cluster, servers }: Status, now: Date): readonly string[
       `point-in-time recovery: unavailable (${because ?? 'reason unknown'}); see pgswarm backups ${cluster}`,
     ];
   }
-  const text = ({ at, lsn }: WindowPoint): string =>
-    at === null ? lsn : `${ago(at, now)} ago (${lsn})`;
+  const text = ({ at, lsn }: RecoveryWindowPoint): string =>
+    at === null ? lsn : `${formatAge(at, now)} ago (${lsn})`;
   const gaps = because === null ? '' : `, with gaps`;
   return [`point-in-time recovery: from ${text(points.earliest)} to ${text(points.latest)}${gaps}`];
 }
 
 /** Smaller archive lag is not shown, because it is sampled only once a second. */
-const BEHIND_SHOWN_MS = 5000;
+const ARCHIVE_LAG_THRESHOLD_MS = 5000;
 
 function archivesText({ servers }: Status): readonly string[] {
   const known = servers.flatMap(({ name, archive }) =>
     archive?.behindMs == null ? [] : [{ name, behindMs: archive.behindMs }],
   );
   if (known.length === 0) return [];
-  const late = known.filter(({ behindMs }) => behindMs > BEHIND_SHOWN_MS);
-  const current = `less than ${seconds(BEHIND_SHOWN_MS)} behind`;
+  const late = known.filter(({ behindMs }) => behindMs > ARCHIVE_LAG_THRESHOLD_MS);
+  const current = `less than ${seconds(ARCHIVE_LAG_THRESHOLD_MS)} behind`;
   // An idle server on shared storage has no WAL to archive.
   const unknown = servers.filter(
     ({ archive, state }) => archive?.behindMs == null && state !== 'ready to take over',
@@ -180,9 +198,9 @@ const subscriptionsText = ({ subscriptions = [] }: Status): readonly string[] =>
     const { errors, problem, lacksSince } = each;
     const failed = errors === 0 ? '' : `, ${errors} ${errors === 1 ? 'error' : 'errors'} so far`;
     if (problem !== null) return `subscription ${name}: stalled${failed}`;
-    const size = copiedBytes === 0 ? '' : ` (${sizeText(copiedBytes)} in progress)`;
+    const size = copiedBytes === 0 ? '' : ` (${formatByteCount(copiedBytes)} in progress)`;
     const copy = copied === tables ? '' : `, ${copied} of ${tables} tables copied${size}`;
-    const lag = lagBytes === null ? 'lag unknown' : `${sizeText(lagBytes)} behind`;
+    const lag = lagBytes === null ? 'lag unknown' : `${formatByteCount(lagBytes)} behind`;
     const lack =
       lacksSince === undefined ? '' : ', may be missing changes after data loss in this cluster';
     return `subscription ${name}: ${lag}${copy}${failed}${lack}`;
@@ -192,10 +210,10 @@ const seconds = (ms: number): string => formatDuration(Math.round(ms / 1000) * 1
 
 function requestText({ to, by, at, acceptsLoss }: PromotionRequest, now: Date): string {
   const terms = acceptsLoss ? ' (data loss accepted)' : '';
-  return `pending promotion: ${to}${terms}, requested by ${by} ${ago(at, now)} ago`;
+  return `pending promotion: ${to}${terms}, requested by ${by} ${formatAge(at, now)} ago`;
 }
 
-function synchronousText({ wanted, guaranteed }: Synchronous): string {
+function synchronousText({ wanted, guaranteed }: SynchronousStatus): string {
   const fact =
     guaranteed === null
       ? 'commits are not currently guaranteed to be on a standby'
@@ -205,7 +223,7 @@ function synchronousText({ wanted, guaranteed }: Synchronous): string {
 }
 
 /** Formats a table with one row per cluster. */
-export function statusLines(statuses: readonly Status[], paint: Paint): string {
+export function formatClusterList(statuses: readonly Status[], paint: TextStyler): string {
   const head = ['CLUSTER', 'PHASE', 'PRIMARY', 'SERVERS', 'TERM', 'GENERATION'];
   const rows = statuses.map((status) => [
     status.cluster,
@@ -215,10 +233,10 @@ export function statusLines(statuses: readonly Status[], paint: Paint): string {
     String(status.term),
     String(status.generation),
   ]);
-  return table(head, rows);
+  return formatTable(head, rows);
 }
 
-const PHASE_TONES: Readonly<Record<Phase, Tone>> = {
+const PHASE_TONES: Readonly<Record<Phase, TextStyle>> = {
   Creating: 'warn',
   Switchover: 'warn',
   Failover: 'bad',
@@ -229,7 +247,7 @@ const PHASE_TONES: Readonly<Record<Phase, Tone>> = {
   Deleting: 'warn',
 };
 
-function header(status: Status, paint: Paint): string {
+function header(status: Status, paint: TextStyler): string {
   const { cluster, phase, term, timeline, generation } = status;
   const facts = [
     `primary ${primaryText(status)}`,
@@ -240,7 +258,7 @@ function header(status: Status, paint: Paint): string {
   // Non-breaking spaces keep each item on one line.
   const whole = facts.map((fact) => fact.replaceAll(' ', '\u00a0')).join(' · ');
   const line = `${paint('strong', cluster)}  ${paint(PHASE_TONES[phase], phase)}  ${whole}`;
-  return fold(line, 2).trimStart().replaceAll('\u00a0', ' ');
+  return wrapText(line, 2).trimStart().replaceAll('\u00a0', ' ');
 }
 
 const primaryText = ({ primary, declaredPrimary }: Status): string =>
@@ -251,7 +269,7 @@ const isUp = ({ state }: ServerStatus): boolean =>
 
 const STATE_COLUMN = 3;
 
-function serverTable({ servers }: Status, paint: Paint): string {
+function serverTable({ servers }: Status, paint: TextStyler): string {
   const head = ['SERVER', 'ROLE', 'NODE', 'STATE', 'TL', 'LAG', 'ADDRESS'];
   const rows = servers.map((server) => [
     server.name,
@@ -259,31 +277,32 @@ function serverTable({ servers }: Status, paint: Paint): string {
     server.node ?? '-',
     paint(stateTone(server), server.state),
     String(server.timeline ?? '-'),
-    server.lagBytes === null ? '-' : sizeText(server.lagBytes),
+    server.lagBytes === null ? '-' : formatByteCount(server.lagBytes),
     server.address ?? '-',
   ]);
-  return table(head, rows, STATE_COLUMN);
+  return formatTable(head, rows, STATE_COLUMN);
 }
 
-function stateTone(server: ServerStatus): Tone {
+function stateTone(server: ServerStatus): TextStyle {
   if (isUp(server)) return 'good';
   return server.state === 'unknown' ? 'bad' : 'warn';
 }
 
 function changeText(change: LastChange, now: Date): string {
-  const [what = '', ...facts] = changeFacts(change);
-  return `last change: ${[what, `${ago(change.at, now)} ago`, ...facts].join(', ')}`;
+  const [what = '', ...facts] = describePrimaryChange(change);
+  return `last change: ${[what, `${formatAge(change.at, now)} ago`, ...facts].join(', ')}`;
 }
 
 /** Describes a primary change, followed by its write downtime and data loss. */
-export function changeFacts(change: LastChange): readonly string[] {
+export function describePrimaryChange(change: LastChange): readonly string[] {
   const { kind, from, to, writeGapMs, areCommitsWaiting } = change;
   const moved = from === null ? to : `${from} → ${to}`;
-  const goesOn =
+  const waitingNote =
     areCommitsWaiting === true ? ', commits are still waiting for a synchronous standby' : '';
-  const gap = writeGapMs === null ? [] : [`write downtime ${Math.round(writeGapMs)} ms${goesOn}`];
+  const gap =
+    writeGapMs === null ? [] : [`write downtime ${Math.round(writeGapMs)} ms${waitingNote}`];
   const isFirst = kind === 'initialised' || kind === 'adopted';
   // A restore deliberately discards the data after its target. The loss history shows the amount.
-  const lost = isFirst || kind === 'restore' ? [] : [lossSummary(change)];
+  const lost = isFirst || kind === 'restore' ? [] : [summarizeDataLoss(change)];
   return [`${kind} ${moved}`, ...gap, ...lost];
 }

@@ -21,15 +21,15 @@ export const SESSION_ATTRIBUTES: Readonly<Record<SessionRole, string>> = {
   ro: 'prefer-standby',
 };
 
-export function connectionUri({ role, ...parts }: UriParts): string {
+export function buildConnectionUri({ role, ...parts }: UriParts): string {
   const query = `target_session_attrs=${SESSION_ATTRIBUTES[role]}&connect_timeout=${CONNECT_TIMEOUT_S}`;
-  return `${plainUri(parts)}?${query}`;
+  return `${buildBaseUri(parts)}?${query}`;
 }
 
 /** Returns a URI without query parameters, which some clients do not support. */
-export function plainUri({ owner, password, database, hosts }: Omit<UriParts, 'role'>): string {
+export function buildBaseUri({ owner, password, database, hosts }: Omit<UriParts, 'role'>): string {
   const secret = password === null ? '' : `:${encode(password)}`;
-  const places = hosts.map(bracketed).join(',');
+  const places = hosts.map(bracketIpv6).join(',');
   return `postgresql://${encode(owner)}${secret}@${places}/${encode(database)}`;
 }
 
@@ -41,7 +41,7 @@ const encode = (text: string): string =>
   );
 
 /** Adds brackets to an IPv6 address: `fd00::1:5432` becomes `[fd00::1]:5432`. */
-function bracketed(host: string): string {
+function bracketIpv6(host: string): string {
   const colon = host.lastIndexOf(':');
   const address = host.slice(0, colon);
   return address.includes(':') && !address.startsWith('[')

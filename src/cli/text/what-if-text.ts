@@ -1,25 +1,31 @@
 /** Formats the result of `pgswarm simulate`. */
-import { type View } from '../../core/situation';
-import { describeManagers } from '../../core/what-if/managers';
-import { type CandidateJudged, type Outcome, type WhatIf } from '../../core/what-if/what-if';
+import { type ClusterView } from '../../core/situation';
+import { describeManagerQuorum } from '../../core/what-if/managers';
+import {
+  type CandidateEligibility,
+  type FailureOutcome,
+  type FailurePrediction,
+} from '../../core/what-if/what-if';
 import { type CliPorts } from '../ports';
 import { formatRuleSuffix } from '../verbose';
-import { secondsText } from './expectations-text';
-import { fold, type Paint, type Tone } from './output';
+import { formatRoundedSeconds } from './expectations-text';
+import { wrapText, type TextStyler, type TextStyle } from './output';
 
-export interface Neighbour {
+export interface ColocatedServer {
   readonly cluster: string;
   readonly server: string;
   readonly isPrimary: boolean;
 }
 
-interface Subject {
-  readonly view: View;
-  readonly outcome: WhatIf;
-  readonly neighbours: readonly Neighbour[];
+interface SimulationReport {
+  readonly view: ClusterView;
+  readonly outcome: FailurePrediction;
+  readonly neighbours: readonly ColocatedServer[];
 }
 
-const TITLES: Readonly<Record<Outcome, readonly [Tone, (outcome: WhatIf) => string]>> = {
+const TITLES: Readonly<
+  Record<FailureOutcome, readonly [TextStyle, (outcome: FailurePrediction) => string]>
+> = {
   'goes-on': ['good', ({ primary }) => `${primary ?? ''} keeps accepting writes`],
   'commits-wait': ['bad', ({ primary }) => `${primary ?? ''} keeps running, but commits block`],
   pauses: ['warn', ({ primary }) => `${primary ?? ''} temporarily stops accepting writes`],
@@ -28,22 +34,25 @@ const TITLES: Readonly<Record<Outcome, readonly [Tone, (outcome: WhatIf) => stri
   waits: ['bad', () => 'No standby is promoted'],
 };
 
-export function whatIfText({ view, outcome, neighbours }: Subject, ports: CliPorts): string {
+export function formatSimulation(
+  { view, outcome, neighbours }: SimulationReport,
+  ports: CliPorts,
+): string {
   const { paint } = ports.output;
   const [tone, title] = TITLES[outcome.outcome];
   return [
-    fold(`If ${lostText(view, outcome)} were lost now:`, 0),
+    wrapText(`If ${lostText(view, outcome)} were lost now:`, 0),
     '',
     paint(tone, title(outcome)),
-    fold(outcome.because, 2),
-    ...storyLines(outcome, ports),
+    wrapText(outcome.because, 2),
+    ...decisionLines(outcome, ports),
     ...candidateLines(outcome, paint),
     '',
-    ...facts(view, outcome, neighbours).map((line) => `  ${fold(line, 4).trimStart()}`),
+    ...facts(view, outcome, neighbours).map((line) => `  ${wrapText(line, 4).trimStart()}`),
   ].join('\n');
 }
 
-function lostText({ spec, swarm, state }: View, { lost }: WhatIf): string {
+function lostText({ spec, swarm, state }: ClusterView, { lost }: FailurePrediction): string {
   const nodes = (swarm?.nodes ?? []).filter(({ id }) => lost.nodes.includes(id));
   const servers = lost.servers.map((name) => {
     const role = name === state.primary ? ', the primary' : '';
@@ -54,37 +63,41 @@ function lostText({ spec, swarm, state }: View, { lost }: WhatIf): string {
   return `${nodes.map(({ hostname }) => `node ${hostname}`).join(' and ')} (${of})`;
 }
 
-function storyLines({ story }: WhatIf, ports: CliPorts): readonly string[] {
+function decisionLines({ story }: FailurePrediction, ports: CliPorts): readonly string[] {
   return story.flatMap(({ rule, because, does }) => [
-    `  ${fold(`· ${because}${formatRuleSuffix(ports, rule)}`, 4).trimStart()}`,
-    ...does.map((step) => fold(`→ ${step}`, 6)),
+    `  ${wrapText(`· ${because}${formatRuleSuffix(ports, rule)}`, 4).trimStart()}`,
+    ...does.map((step) => wrapText(`→ ${step}`, 6)),
   ]);
 }
 
-function candidateLines({ candidates }: WhatIf, paint: Paint): readonly string[] {
+function candidateLines({ candidates }: FailurePrediction, paint: TextStyler): readonly string[] {
   if (candidates.length === 0) return [];
-  const row = ({ server, isFit, because }: CandidateJudged): string => {
+  const row = ({ server, isFit, because }: CandidateEligibility): string => {
     const answer = isFit ? paint('good', 'yes') : paint('warn', 'no');
-    return `  ${server}  ${answer}  ${fold(because, server.length + 9).trimStart()}`;
+    return `  ${server}  ${answer}  ${wrapText(because, server.length + 9).trimStart()}`;
   };
   return ['', paint('strong', 'Eligible for failover:'), ...candidates.map(row)];
 }
 
-function facts(view: View, outcome: WhatIf, neighbours: readonly Neighbour[]): readonly string[] {
+function facts(
+  view: ClusterView,
+  outcome: FailurePrediction,
+  neighbours: readonly ColocatedServer[],
+): readonly string[] {
   const { outage, loss, lost, managers, isSwarmLeaderLost, isLeadingOperatorLost } = outcome;
   const gone = lost.nodes.length > 0;
   const left = view.servers
     .map(({ name }) => name)
-    .filter((name) => !lost.servers.includes(name) && name !== serving(outcome));
+    .filter((name) => !lost.servers.includes(name) && name !== resultingPrimary(outcome));
   return [
     ...(outage === null
       ? []
       : [
-          `write downtime: ${secondsText(outage.bestMs)} at best, ${secondsText(outage.typicalMs)} typically, ${secondsText(outage.worstMs)} at worst`,
+          `write downtime: ${formatRoundedSeconds(outage.bestMs)} at best, ${formatRoundedSeconds(outage.typicalMs)} typically, ${formatRoundedSeconds(outage.worstMs)} at worst`,
         ]),
     ...(loss === null ? [] : [`data loss: ${loss.because}`]),
     `remaining standbys: ${left.join(', ') || 'none'}`,
-    ...(gone ? [`Swarm: ${describeManagers(managers)}`] : []),
+    ...(gone ? [`Swarm: ${describeManagerQuorum(managers)}`] : []),
     ...(isSwarmLeaderLost
       ? [
           'also affected: the Swarm leader; the cluster state cannot change until a new leader is elected',
@@ -100,5 +113,5 @@ function facts(view: View, outcome: WhatIf, neighbours: readonly Neighbour[]): r
   ];
 }
 
-const serving = ({ successor, outcome, primary }: WhatIf): string | null =>
+const resultingPrimary = ({ successor, outcome, primary }: FailurePrediction): string | null =>
   successor ?? (outcome === 'waits' ? null : primary);

@@ -1,20 +1,20 @@
 /** Determines how far each base backup can be replayed with the WAL in an archive. */
-import { isOfDataDirectory } from '../backup/backup';
+import { isPhysicalBackup } from '../backup/backup';
 import { type BackupSummary } from '../backup/task';
-import { compareLsn, furthestLsn, type Lsn } from '../postgres/lsn';
-import { wayOf, type Lineage } from '../replication/timelines';
+import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
+import { timelineRanges, type TimelineLineage } from '../replication/timelines';
 import {
-  contains,
-  describeRange,
-  fromNumber,
-  intersect,
-  subtract,
-  type Inventory,
+  containsSegment,
+  describeSegmentRange,
+  segmentsStartingAt,
+  intersectInventories,
+  subtractInventory,
+  type SegmentInventory,
   type SegmentRange,
 } from './inventory';
-import { segmentAt, segmentBefore, segmentEnd, segmentStart } from './wal-files';
-import { type WalEnd } from './behind';
-import { segmentsOnWay } from './way';
+import { segmentNumberAt, segmentNumberBefore, segmentEnd, segmentStart } from './wal-files';
+import { type WalEnd } from './archive-lag';
+import { segmentsInLineage } from './lineage-segments';
 
 /** The catalogue entry of a base backup. */
 export interface BaseBackup {
@@ -38,11 +38,11 @@ export interface BaseBackup {
 }
 
 /** Selects the physical backups that have not failed verification. */
-export const baseBackupsOf = (
+export const selectBaseBackups = (
   backups: readonly Omit<BackupSummary, 'retention'>[],
 ): readonly BaseBackup[] =>
   backups.flatMap(({ id, parent, method, wal, startedAt, stoppedAt, verification }) => {
-    if (!isOfDataDirectory(method) || wal === null || verification?.problem != null) return [];
+    if (!isPhysicalBackup(method) || wal === null || verification?.problem != null) return [];
     const [startedAtMs, stoppedAtMs] = [Date.parse(startedAt), Date.parse(stoppedAt)];
     return [{ id, parent, ...wal, startedAtMs, stoppedAtMs, hasOwnWal: true }];
   });
@@ -50,24 +50,24 @@ export const baseBackupsOf = (
 /** The contents of one archive, or of all archives combined. */
 export interface ArchiveContents {
   readonly segmentBytes: number;
-  readonly inventory: Inventory;
+  readonly inventory: SegmentInventory;
   readonly backups: readonly BaseBackup[];
   /** The end of WAL in each open segment of the inventory. Absent if all segments are complete. */
   readonly begun?: readonly WalEnd[];
 }
 
 /** The end of the archived WAL in the last segment of a range, which may be an open segment. */
-export function endOfLast(
+export function rangeEndLsn(
   { timeline, to }: Pick<SegmentRange, 'timeline' | 'to'>,
   { begun = [], segmentBytes }: ArchiveContents,
 ): Lsn {
   const isLast = (end: WalEnd): boolean =>
-    end.timeline === timeline && segmentBefore(end.lsn, segmentBytes) === to;
+    end.timeline === timeline && segmentNumberBefore(end.lsn, segmentBytes) === to;
   return begun.find(isLast)?.lsn ?? segmentEnd(to, segmentBytes);
 }
 
 /** How far a backup can be replayed toward a target timeline. */
-export type BackupReach =
+export type BackupReplayRange =
   | {
       readonly kind: 'usable';
       readonly backup: BaseBackup;
@@ -78,24 +78,28 @@ export type BackupReach =
     }
   | { readonly kind: 'unusable'; readonly backup: BaseBackup; readonly because: string };
 
-export type UsableBackup = Extract<BackupReach, { kind: 'usable' }>;
+export type UsableBackup = Extract<BackupReplayRange, { kind: 'usable' }>;
 
 /**
  * Computes how far each backup can be replayed along a lineage, ordered by stop LSN. A backup is
  * usable only if all its ancestors exist and the WAL it needs for consistency is in the archive or
  * in the backup.
  */
-export function reachOf(contents: ArchiveContents, lineage: Lineage): readonly BackupReach[] {
-  const onWay = segmentsOnWay(lineage, contents.segmentBytes);
-  return inOrder(contents.backups).map((backup): BackupReach => {
-    const because = whyBrokenChain(backup, contents.backups) ?? whyElsewhere(backup, lineage);
+export function computeReplayRanges(
+  contents: ArchiveContents,
+  lineage: TimelineLineage,
+): readonly BackupReplayRange[] {
+  const lineageSegments = segmentsInLineage(lineage, contents.segmentBytes);
+  return sortByStopLsn(contents.backups).map((backup): BackupReplayRange => {
+    const because =
+      brokenChainReason(backup, contents.backups) ?? lineageMismatchReason(backup, lineage);
     if (because !== null) return { kind: 'unusable', backup, because };
-    return walReach(backup, onWay, contents);
+    return computeWalRange(backup, lineageSegments, contents);
   });
 }
 
 /** Returns a backup and its ancestors. `isWhole` is false if an ancestor is missing. */
-export function chainOf(
+export function resolveBackupChain(
   backup: BaseBackup,
   backups: readonly BaseBackup[],
 ): { readonly chain: readonly BaseBackup[]; readonly isWhole: boolean } {
@@ -111,7 +115,7 @@ export function chainOf(
 }
 
 /** Sorts backups by ascending stop LSN, which is chronological order within one lineage. */
-export const inOrder = (backups: readonly BaseBackup[]): readonly BaseBackup[] =>
+export const sortByStopLsn = (backups: readonly BaseBackup[]): readonly BaseBackup[] =>
   backups.toSorted(
     (a, b) =>
       compareLsn(a.stopLsn, b.stopLsn) ||
@@ -119,10 +123,11 @@ export const inOrder = (backups: readonly BaseBackup[]): readonly BaseBackup[] =
       a.id.localeCompare(b.id, 'en'),
   );
 
-export const isUsable = (reach: BackupReach): reach is UsableBackup => reach.kind === 'usable';
+export const isUsableBackup = (reach: BackupReplayRange): reach is UsableBackup =>
+  reach.kind === 'usable';
 
-function whyBrokenChain(backup: BaseBackup, backups: readonly BaseBackup[]): string | null {
-  const { chain, isWhole } = chainOf(backup, backups);
+function brokenChainReason(backup: BaseBackup, backups: readonly BaseBackup[]): string | null {
+  const { chain, isWhole } = resolveBackupChain(backup, backups);
   if (isWhole) return null;
   const last = chain.at(-1) ?? backup;
   const builds = last === backup ? '' : `backup ${backup.id} depends on ${last.id}, and `;
@@ -134,11 +139,11 @@ function whyBrokenChain(backup: BaseBackup, backups: readonly BaseBackup[]): str
  * PostgreSQL rejects such a backup with "requested timeline … is not a child of this server's
  * history" or "does not contain minimum recovery point" (xlogrecovery.c, `InitWalRecovery`).
  */
-export function whyElsewhere(
+export function lineageMismatchReason(
   { id, timeline, stopLsn }: BaseBackup,
-  lineage: Lineage,
+  lineage: TimelineLineage,
 ): string | null {
-  const stretch = wayOf(lineage).find((each) => each.timeline === timeline);
+  const stretch = timelineRanges(lineage).find((each) => each.timeline === timeline);
   if (stretch === undefined) {
     return `backup ${id} was taken on timeline ${timeline}, which is not an ancestor of timeline ${lineage.timeline}`;
   }
@@ -149,70 +154,78 @@ export function whyElsewhere(
   );
 }
 
-function walReach(backup: BaseBackup, onWay: Inventory, contents: ArchiveContents): BackupReach {
+function computeWalRange(
+  backup: BaseBackup,
+  lineageSegments: SegmentInventory,
+  contents: ArchiveContents,
+): BackupReplayRange {
   const { segmentBytes, inventory } = contents;
-  const stop = segmentBefore(backup.stopLsn, segmentBytes);
-  const first = backup.hasOwnWal ? stop : segmentAt(backup.startLsn, segmentBytes);
-  const needed = fromNumber(onWay, first);
+  const stop = segmentNumberBefore(backup.stopLsn, segmentBytes);
+  const first = backup.hasOwnWal ? stop : segmentNumberAt(backup.startLsn, segmentBytes);
+  const needed = segmentsStartingAt(lineageSegments, first);
   // Timelines and segment numbers both increase along a lineage, so the last range is the furthest.
-  const furthest = intersect(needed, inventory).at(-1);
+  const furthest = intersectInventories(needed, inventory).at(-1);
   const highest = furthest?.to;
   const last = Math.max(stop, highest ?? stop);
-  const [hole = null] = subtract(upTo(needed, last), inventory);
-  const truncated = truncatedReach(
+  const [hole = null] = subtractInventory(segmentsUpTo(needed, last), inventory);
+  const truncated = findTruncatedRange(
     backup,
-    upTo(needed, (hole ?? { from: last }).from - 1),
+    segmentsUpTo(needed, (hole ?? { from: last }).from - 1),
     contents,
   );
   if (truncated !== null) return truncated;
-  if (hole === null) return usable(backup, endBehind(backup, furthest, contents), null);
+  if (hole === null) return usableBackup(backup, replayEndLsn(backup, furthest, contents), null);
   if (hole.from <= stop) {
     // The backup's copy of its last segment contains WAL only up to the stop LSN.
     const isEnd = highest === undefined;
-    if (backup.hasOwnWal) return usable(backup, backup.stopLsn, isEnd ? null : hole);
-    const own = describeRange({ ...hole, to: Math.min(hole.to, stop) }, segmentBytes);
+    if (backup.hasOwnWal) return usableBackup(backup, backup.stopLsn, isEnd ? null : hole);
+    const own = describeSegmentRange({ ...hole, to: Math.min(hole.to, stop) }, segmentBytes);
     const because = `backup ${backup.id} requires WAL that is missing from the archive: ${own}`;
     return { kind: 'unusable', backup, because };
   }
-  return usable(backup, segmentStart(hole.from, segmentBytes), hole);
+  return usableBackup(backup, segmentStart(hole.from, segmentBytes), hole);
 }
 
 /** Replay ends in the first open segment among `segments`, even though later segments exist. */
-function truncatedReach(
+function findTruncatedRange(
   backup: BaseBackup,
-  segments: Inventory,
+  segments: SegmentInventory,
   { begun = [], segmentBytes }: ArchiveContents,
-): BackupReach | null {
+): BackupReplayRange | null {
   for (const { timeline, lsn } of begun.toSorted((a, b) => compareLsn(a.lsn, b.lsn))) {
-    const number = segmentBefore(lsn, segmentBytes);
-    const isFull = segmentAt(lsn, segmentBytes) > number;
-    if (isFull || !contains(segments, { timeline, number })) continue;
-    const untilLsn = furthestLsn([lsn, backup.stopLsn]) ?? lsn;
-    return usable(backup, untilLsn, { timeline, from: number, to: number });
+    const number = segmentNumberBefore(lsn, segmentBytes);
+    const isFull = segmentNumberAt(lsn, segmentBytes) > number;
+    if (isFull || !containsSegment(segments, { timeline, number })) continue;
+    const untilLsn = maxLsn([lsn, backup.stopLsn]) ?? lsn;
+    return usableBackup(backup, untilLsn, { timeline, from: number, to: number });
   }
   return null;
 }
 
 /** Returns the end of replay, allowing for WAL in the backup that extends beyond the archive. */
-function endBehind(
+function replayEndLsn(
   { stopLsn }: BaseBackup,
   furthest: SegmentRange | undefined,
   contents: ArchiveContents,
 ): Lsn {
   const { segmentBytes } = contents;
-  const stop = segmentBefore(stopLsn, segmentBytes);
+  const stop = segmentNumberBefore(stopLsn, segmentBytes);
   if (furthest === undefined || furthest.to < stop) return segmentEnd(stop, segmentBytes);
-  return furthestLsn([endOfLast(furthest, contents), stopLsn]) ?? stopLsn;
+  return maxLsn([rangeEndLsn(furthest, contents), stopLsn]) ?? stopLsn;
 }
 
-const usable = (backup: BaseBackup, untilLsn: Lsn, hole: SegmentRange | null): BackupReach => ({
+const usableBackup = (
+  backup: BaseBackup,
+  untilLsn: Lsn,
+  hole: SegmentRange | null,
+): BackupReplayRange => ({
   kind: 'usable',
   backup,
   untilLsn,
   hole,
 });
 
-const upTo = (inventory: Inventory, highest: number): Inventory =>
+const segmentsUpTo = (inventory: SegmentInventory, highest: number): SegmentInventory =>
   inventory.flatMap((range) =>
     range.from > highest ? [] : [{ ...range, to: Math.min(range.to, highest) }],
   );

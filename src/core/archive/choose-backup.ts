@@ -3,21 +3,26 @@
  * older backup needs the same segments and more. If the target is unreachable, the result explains
  * why and describes the recovery window.
  */
-import { compareLsn, furthestLsn, type Lsn } from '../postgres/lsn';
-import { newestLineage, lineageOf, isOnWay, type Histories } from '../replication/timelines';
+import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
+import {
+  newestLineage,
+  findLineage,
+  isInLineage,
+  type TimelineHistories,
+} from '../replication/timelines';
 import { describeTarget, type RestoreTarget } from '../restore/target';
 import {
-  endOfLast,
-  inOrder,
-  isUsable,
+  rangeEndLsn,
+  sortByStopLsn,
+  isUsableBackup,
   type ArchiveContents,
   type BaseBackup,
   type UsableBackup,
 } from './backups';
-import { describeRange, intersect, type Inventory } from './inventory';
+import { describeSegmentRange, intersectInventories, type SegmentInventory } from './inventory';
 import { segmentEnd, segmentStart } from './wal-files';
-import { segmentsOnWay } from './way';
-import { windowOf, type RecoveryWindow } from './window';
+import { segmentsInLineage } from './lineage-segments';
+import { computeRecoveryWindow, type RecoveryWindow } from './window';
 
 export interface RestoreRequest {
   readonly target: RestoreTarget;
@@ -26,26 +31,26 @@ export interface RestoreRequest {
 }
 
 export interface RestorableArchive extends ArchiveContents {
-  readonly histories: Histories;
+  readonly histories: TimelineHistories;
   /** Known WAL positions over time, in addition to the stop positions of the backups. */
-  readonly milestones: readonly Milestone[];
+  readonly milestones: readonly WalMilestone[];
 }
 
 /** Records that a timeline's WAL had reached at least `lsn` by `atMs`. */
-export interface Milestone {
+export interface WalMilestone {
   readonly timeline: number;
   readonly lsn: Lsn;
   readonly atMs: number;
 }
 
-export type Choice =
+export type BackupChoice =
   | {
       readonly kind: 'chosen';
       readonly backup: BaseBackup;
       /** PostgreSQL is always given a numeric timeline; see `newestLineage`. */
       readonly timeline: number;
       /** The archived segments that lead to the timeline. There may be gaps. */
-      readonly segments: Inventory;
+      readonly segments: SegmentInventory;
       /** WAL is known to extend at least to this LSN. */
       readonly walEndsAtLsn: Lsn | null;
       /** How far the backup can be replayed, and the gap that stops replay. */
@@ -68,20 +73,20 @@ export type Choice =
  * `latest` selects the highest timeline. A target on a timeline that an earlier restore abandoned
  * requires an explicit timeline number.
  */
-export function chooseBackup(request: RestoreRequest, archive: RestorableArchive): Choice {
-  const timeline = timelineOf(request, archive);
-  const window = windowOf(archive, archive.histories, timeline);
-  const usable = window.backups.filter(isUsable).toReversed();
+export function chooseBackup(request: RestoreRequest, archive: RestorableArchive): BackupChoice {
+  const timeline = resolveTargetTimeline(request, archive);
+  const window = computeRecoveryWindow(archive, archive.histories, timeline);
+  const usable = window.backups.filter(isUsableBackup).toReversed();
   const before = usable.filter(({ backup }) => endsBefore(backup, request));
   const chosen =
     request.backup === null ? before[0] : before.find(({ backup }) => backup.id === request.backup);
-  if (chosen === undefined) return refused(whyNone(request, window), window, archive);
-  const verdict = judge(chosen, request, { archive, window });
-  if (verdict.kind === 'unreachable') return refused(verdict.because, window, archive);
-  const isSearched = request.backup === null && isUnknown(request);
+  if (chosen === undefined) return rejectTarget(noBackupReason(request, window), window, archive);
+  const verdict = checkReachability(chosen, request, { archive, window });
+  if (verdict.kind === 'unreachable') return rejectTarget(verdict.because, window, archive);
+  const isSearched = request.backup === null && hasUnknownPosition(request);
   const older = isSearched ? before.slice(1).map(({ backup }) => backup) : [];
   const segments = segmentsTo(timeline, archive);
-  const walEndsAtLsn = surelyUntil(segments, chosen, archive);
+  const walEndsAtLsn = walEndLowerBound(segments, chosen, archive);
   const { caveat } = verdict;
   const { backup, untilLsn, hole } = chosen;
   const way = { timeline, segments, walEndsAtLsn, reach: { untilLsn, hole } };
@@ -92,8 +97,8 @@ export function chooseBackup(request: RestoreRequest, archive: RestorableArchive
  * A lower bound for the end of WAL. An open segment does not count, because even its first record
  * may be incomplete.
  */
-function surelyUntil(
-  segments: Inventory,
+function walEndLowerBound(
+  segments: SegmentInventory,
   { backup, untilLsn }: UsableBackup,
   archive: RestorableArchive,
 ): Lsn | null {
@@ -101,28 +106,32 @@ function surelyUntil(
   if (last === undefined) return untilLsn;
   const { segmentBytes } = archive;
   const endLsn = segmentEnd(last.to, segmentBytes);
-  if (endOfLast(last, archive) === endLsn) return furthestLsn([endLsn, untilLsn]);
-  return furthestLsn([segmentStart(last.to, segmentBytes), backup.stopLsn]);
+  if (rangeEndLsn(last, archive) === endLsn) return maxLsn([endLsn, untilLsn]);
+  return maxLsn([segmentStart(last.to, segmentBytes), backup.stopLsn]);
 }
 
 /**
  * Explains a target that proved unreachable after the backup was chosen, and describes the recovery
  * window.
  */
-export function describeRefusal(
+export function describeUnreachableTarget(
   because: string,
   request: RestoreRequest,
   archive: RestorableArchive,
 ): string {
-  const window = windowOf(archive, archive.histories, timelineOf(request, archive));
-  return `${because}. ${describeWindow(window, archive)}`;
+  const window = computeRecoveryWindow(
+    archive,
+    archive.histories,
+    resolveTargetTimeline(request, archive),
+  );
+  return `${because}. ${describeRecoveryWindow(window, archive)}`;
 }
 
 /**
  * Resolves the target timeline. `current` is the timeline of the named backup, or else of the
  * newest backup.
  */
-export function timelineOf(
+export function resolveTargetTimeline(
   { target, backup: id }: RestoreRequest,
   archive: RestorableArchive,
 ): number {
@@ -130,13 +139,15 @@ export function timelineOf(
   const newest = newestLineage(archive.histories).timeline;
   if (target.timeline === 'latest') return newest;
   const named = archive.backups.find((backup) => backup.id === id);
-  return (named ?? inOrder(archive.backups).at(-1))?.timeline ?? newest;
+  return (named ?? sortByStopLsn(archive.backups).at(-1))?.timeline ?? newest;
 }
 
-function segmentsTo(to: number, archive: RestorableArchive): Inventory {
+function segmentsTo(to: number, archive: RestorableArchive): SegmentInventory {
   const { histories, inventory, segmentBytes } = archive;
-  const lineage = lineageOf(to, histories);
-  return lineage === null ? [] : intersect(segmentsOnWay(lineage, segmentBytes), inventory);
+  const lineage = findLineage(to, histories);
+  return lineage === null
+    ? []
+    : intersectInventories(segmentsInLineage(lineage, segmentBytes), inventory);
 }
 
 /**
@@ -149,10 +160,10 @@ function endsBefore(backup: BaseBackup, { target }: RestoreRequest): boolean {
   return point.kind !== 'lsn' || compareLsn(backup.stopLsn, point.lsn) <= 0;
 }
 
-const isUnknown = ({ target }: RestoreRequest): boolean =>
+const hasUnknownPosition = ({ target }: RestoreRequest): boolean =>
   target.point.kind === 'xid' || target.point.kind === 'name';
 
-function whyNone({ target, backup: id }: RestoreRequest, window: RecoveryWindow): string {
+function noBackupReason({ target, backup: id }: RestoreRequest, window: RecoveryWindow): string {
   const newest = window.backups.at(-1);
   if (newest === undefined) return 'the archive contains no backup';
   const named = window.backups.find(({ backup }) => backup.id === id);
@@ -171,7 +182,7 @@ type Verdict =
   | { readonly kind: 'reachable'; readonly caveat: string | null }
   | { readonly kind: 'unreachable'; readonly because: string };
 
-interface Archived {
+interface ArchiveContext {
   readonly archive: RestorableArchive;
   readonly window: RecoveryWindow;
 }
@@ -179,11 +190,15 @@ interface Archived {
 const reachable = (caveat: string | null = null): Verdict => ({ kind: 'reachable', caveat });
 
 /** Determines whether replay reaches the target before a gap or the end of WAL. */
-function judge(reach: UsableBackup, { target }: RestoreRequest, around: Archived): Verdict {
+function checkReachability(
+  reach: UsableBackup,
+  { target }: RestoreRequest,
+  context: ArchiveContext,
+): Verdict {
   const { untilLsn, hole } = reach;
   const { point } = target;
   const asked = describeTarget(target);
-  const end = describeEnd(reach, around.archive);
+  const end = describeEnd(reach, context.archive);
   const unreachable = {
     kind: 'unreachable',
     because: `the recovery target (${asked}) is unreachable: ${end}`,
@@ -197,8 +212,8 @@ function judge(reach: UsableBackup, { target }: RestoreRequest, around: Archived
       // The WAL up to `untilLsn` is contiguous.
       return compareLsn(point.lsn, untilLsn) <= 0 ? reachable() : unreachable;
     case 'time':
-      if (isBehind(Date.parse(point.time), untilLsn, around)) return unreachable;
-      if (isBefore(Date.parse(point.time), untilLsn, around)) return reachable();
+      if (hadPassedLsn(Date.parse(point.time), untilLsn, context)) return unreachable;
+      if (hadNotPassedLsn(Date.parse(point.time), untilLsn, context)) return reachable();
       return reachable(`the recovery target (${asked}) may be unreachable: ${end}`);
     case 'xid':
     case 'name':
@@ -208,39 +223,43 @@ function judge(reach: UsableBackup, { target }: RestoreRequest, around: Archived
 
 function describeEnd({ untilLsn, hole }: UsableBackup, { segmentBytes }: ArchiveContents): string {
   if (hole === null) return `the archived WAL ends at ${untilLsn}`;
-  return `replay ends at ${untilLsn} because the archive is missing ${describeRange(hole, segmentBytes)}`;
+  return `replay ends at ${untilLsn} because the archive is missing ${describeSegmentRange(hole, segmentBytes)}`;
 }
 
 /** Whether the WAL had certainly passed `lsn` by `atMs`. */
-const isBehind = (atMs: number, lsn: Lsn, around: Archived): boolean =>
-  milestonesOf(around).some((each) => each.atMs <= atMs && compareLsn(each.lsn, lsn) > 0);
+const hadPassedLsn = (atMs: number, lsn: Lsn, context: ArchiveContext): boolean =>
+  collectMilestones(context).some((each) => each.atMs <= atMs && compareLsn(each.lsn, lsn) > 0);
 
 /**
  * Whether the WAL had probably not passed `lsn` by `atMs`. This is not certain, because a milestone
  * recorded late or on a lagging standby understates the WAL position.
  */
-const isBefore = (atMs: number, lsn: Lsn, around: Archived): boolean =>
-  milestonesOf(around).some((each) => each.atMs >= atMs && compareLsn(each.lsn, lsn) <= 0);
+const hadNotPassedLsn = (atMs: number, lsn: Lsn, context: ArchiveContext): boolean =>
+  collectMilestones(context).some((each) => each.atMs >= atMs && compareLsn(each.lsn, lsn) <= 0);
 
 /** The milestones in the target timeline's history, including the stop positions of backups. */
-function milestonesOf({ archive, window }: Archived): readonly Milestone[] {
-  const lineage = lineageOf(window.timeline, archive.histories);
+function collectMilestones({ archive, window }: ArchiveContext): readonly WalMilestone[] {
+  const lineage = findLineage(window.timeline, archive.histories);
   const ends = window.backups.map(({ backup: { timeline, stopLsn: lsn, stoppedAtMs: atMs } }) => ({
     timeline,
     lsn,
     atMs,
   }));
   return [...archive.milestones, ...ends].filter(
-    (each) => lineage !== null && isOnWay(each, lineage),
+    (each) => lineage !== null && isInLineage(each, lineage),
   );
 }
 
-function refused(because: string, window: RecoveryWindow, archive: RestorableArchive): Choice {
-  return { kind: 'refused', because: `${because}. ${describeWindow(window, archive)}` };
+function rejectTarget(
+  because: string,
+  window: RecoveryWindow,
+  archive: RestorableArchive,
+): BackupChoice {
+  return { kind: 'refused', because: `${because}. ${describeRecoveryWindow(window, archive)}` };
 }
 
 /** Describes the start, end and gaps of a recovery window. */
-export function describeWindow(
+export function describeRecoveryWindow(
   { timeline, earliest, latestLsn, gaps }: RecoveryWindow,
   { segmentBytes }: ArchiveContents,
 ): string {
@@ -251,7 +270,7 @@ export function describeWindow(
   const holes = gaps.map(
     ({ fromLsn, toLsn, toMs, hole }) =>
       `; there is a gap between ${fromLsn} and ${toLsn} (${moment(toMs)}) because ` +
-      `the archive is missing ${describeRange(hole, segmentBytes)}`,
+      `the archive is missing ${describeSegmentRange(hole, segmentBytes)}`,
   );
   return (
     `The recovery window on timeline ${timeline} starts at ${earliest.lsn} (${moment(earliest.atMs)}) ` +

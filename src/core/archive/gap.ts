@@ -1,18 +1,24 @@
 /** Distinguishes a lasting gap in one server's archive from an archive that is being filled. */
-import { historyFile, newestLineage, type Histories } from '../replication/timelines';
-import { inOrder, whyElsewhere, type ArchiveContents } from './backups';
-import { countSegments, fromNumber, intersect, subtract, type Inventory } from './inventory';
-import { nameOfSegment, segmentBefore } from './wal-files';
-import { segmentsOnWay } from './way';
+import { historyFile, newestLineage, type TimelineHistories } from '../replication/timelines';
+import { sortByStopLsn, lineageMismatchReason, type ArchiveContents } from './backups';
+import {
+  countSegments,
+  segmentsStartingAt,
+  intersectInventories,
+  subtractInventory,
+  type SegmentInventory,
+} from './inventory';
+import { formatSegmentName, segmentNumberBefore } from './wal-files';
+import { segmentsInLineage } from './lineage-segments';
 
-export interface ComparedArchive extends ArchiveContents {
+export interface GapCheckInput extends ArchiveContents {
   /** All segments known to have been archived, on any server, including lost ones. */
-  readonly known: Inventory;
-  readonly histories: Histories;
+  readonly known: SegmentInventory;
+  readonly histories: TimelineHistories;
   readonly hasHistory: (timeline: number) => boolean;
 }
 
-export interface Gap {
+export interface ArchiveGap {
   /** The first missing file. */
   readonly file: string;
   /**
@@ -22,7 +28,7 @@ export interface Gap {
   readonly segmentsBefore: number;
 }
 
-export interface TrackedGap extends Gap {
+export interface TrackedGap extends ArchiveGap {
   readonly stalledMs: number;
   readonly seenAtMs: number;
 }
@@ -31,34 +37,37 @@ export interface TrackedGap extends Gap {
  * A gap counts as persistent after this time, which exceeds two repair passes plus the timeout for
  * fetching one file.
  */
-const LASTING_AFTER_MS = 90_000;
+const PERSISTENT_AFTER_MS = 90_000;
 
 /** Finds the first file that the archive lacks for replay from its oldest backup. */
-export function findGap(archive: ComparedArchive): Gap | null {
+export function findGap(archive: GapCheckInput): ArchiveGap | null {
   const { segmentBytes, inventory, histories } = archive;
   const lineage = newestLineage(histories);
-  const oldest = inOrder(archive.backups).find((each) => whyElsewhere(each, lineage) === null);
+  const oldest = sortByStopLsn(archive.backups).find(
+    (each) => lineageMismatchReason(each, lineage) === null,
+  );
   if (oldest === undefined) return null;
   const history = [...lineage.history, lineage].find(
     ({ timeline }) =>
       timeline > oldest.timeline && timeline in histories && !archive.hasHistory(timeline),
   );
   if (history !== undefined) return { file: historyFile(history.timeline), segmentsBefore: 0 };
-  const first = segmentBefore(oldest.stopLsn, segmentBytes);
-  const needed = fromNumber(segmentsOnWay(lineage, segmentBytes), first);
-  const last = intersect(needed, archive.known).at(-1);
-  const [hole] = subtract(needed, inventory);
+  const first = segmentNumberBefore(oldest.stopLsn, segmentBytes);
+  const needed = segmentsStartingAt(segmentsInLineage(lineage, segmentBytes), first);
+  const last = intersectInventories(needed, archive.known).at(-1);
+  const [hole] = subtractInventory(needed, inventory);
   if (hole === undefined || last === undefined || hole.from > last.to) return null;
   return {
-    file: nameOfSegment({ timeline: hole.timeline, number: hole.from }, segmentBytes),
-    segmentsBefore: countSegments(inventory) - countSegments(fromNumber(inventory, hole.from)),
+    file: formatSegmentName({ timeline: hole.timeline, number: hole.from }, segmentBytes),
+    segmentsBefore:
+      countSegments(inventory) - countSegments(segmentsStartingAt(inventory, hole.from)),
   };
 }
 
 /** Measures how long repair has made no progress. Time during a pause does not count. */
 export function trackGap(
   before: TrackedGap | null,
-  gap: Gap | null,
+  gap: ArchiveGap | null,
   { nowMs, isPaused }: { readonly nowMs: number; readonly isPaused: boolean },
 ): TrackedGap | null {
   if (gap === null) return null;
@@ -69,5 +78,5 @@ export function trackGap(
   return { ...gap, stalledMs, seenAtMs: nowMs };
 }
 
-export const isLasting = (gap: TrackedGap | null): gap is TrackedGap =>
-  gap !== null && gap.stalledMs >= LASTING_AFTER_MS;
+export const isPersistentGap = (gap: TrackedGap | null): gap is TrackedGap =>
+  gap !== null && gap.stalledMs >= PERSISTENT_AFTER_MS;

@@ -3,7 +3,7 @@
  * contain them. Segment numbers are comparable across a cluster, since all servers use the segment
  * size chosen by initdb.
  */
-import { nameOfSegment, type Segment } from './wal-files';
+import { formatSegmentName, type Segment } from './wal-files';
 
 /** An inclusive range of segment numbers on one timeline. */
 export interface SegmentRange {
@@ -16,10 +16,10 @@ export interface SegmentRange {
  * Ranges sorted by timeline and number. They never overlap or touch, so each set has exactly one
  * representation.
  */
-export type Inventory = readonly SegmentRange[];
+export type SegmentInventory = readonly SegmentRange[];
 
 /** Builds an inventory. The segments may be unordered and contain duplicates. */
-export function inventoryOf(segments: Iterable<Segment>): Inventory {
+export function buildInventory(segments: Iterable<Segment>): SegmentInventory {
   const numbers = new Map<number, number[]>();
   for (const { timeline, number } of segments) {
     const known = numbers.get(timeline);
@@ -28,13 +28,15 @@ export function inventoryOf(segments: Iterable<Segment>): Inventory {
   }
   return [...numbers.keys()]
     .toSorted((a, b) => a - b)
-    .flatMap((timeline) => rangesOf(timeline, numbers.get(timeline) ?? []));
+    .flatMap((timeline) => groupIntoRanges(timeline, numbers.get(timeline) ?? []));
 }
 
 /** Set union. The input ranges may be unordered and may overlap. */
-export function merge(...inventories: readonly (readonly SegmentRange[])[]): Inventory {
+export function mergeInventories(
+  ...inventories: readonly (readonly SegmentRange[])[]
+): SegmentInventory {
   const merged: SegmentRange[] = [];
-  for (const range of sorted(inventories.flat())) {
+  for (const range of sortRanges(inventories.flat())) {
     const last = merged.at(-1);
     if (last?.timeline === range.timeline && range.from <= last.to + 1) {
       merged[merged.length - 1] = { ...last, to: Math.max(last.to, range.to) };
@@ -44,7 +46,10 @@ export function merge(...inventories: readonly (readonly SegmentRange[])[]): Inv
 }
 
 /** Set difference. */
-export function subtract(from: Inventory, taken: Inventory): Inventory {
+export function subtractInventory(
+  from: SegmentInventory,
+  taken: SegmentInventory,
+): SegmentInventory {
   const left: SegmentRange[] = [];
   forEachOverlap(from, taken, (range, overlaps) => {
     let next = range.from;
@@ -57,14 +62,17 @@ export function subtract(from: Inventory, taken: Inventory): Inventory {
   return left;
 }
 
-export function intersect(one: Inventory, other: Inventory): Inventory {
+export function intersectInventories(
+  one: SegmentInventory,
+  other: SegmentInventory,
+): SegmentInventory {
   const common: SegmentRange[] = [];
   forEachOverlap(one, other, (_, overlaps) => common.push(...overlaps));
   return common;
 }
 
 /** The segments numbered `lowest` or higher, on any timeline. */
-export const fromNumber = (inventory: Inventory, lowest: number): Inventory =>
+export const segmentsStartingAt = (inventory: SegmentInventory, lowest: number): SegmentInventory =>
   inventory.flatMap((range) =>
     range.to < lowest ? [] : [{ ...range, from: Math.max(range.from, lowest) }],
   );
@@ -72,35 +80,41 @@ export const fromNumber = (inventory: Inventory, lowest: number): Inventory =>
 /**
  * The segments that only the peer has. Those below `lowest` are no longer needed and are excluded.
  */
-export const lacking = (own: Inventory, peer: Inventory, lowest: number): Inventory =>
-  subtract(fromNumber(peer, lowest), own);
+export const findMissingSegments = (
+  own: SegmentInventory,
+  peer: SegmentInventory,
+  lowest: number,
+): SegmentInventory => subtractInventory(segmentsStartingAt(peer, lowest), own);
 
-export function contains(inventory: Inventory, { timeline, number }: Segment): boolean {
+export function containsSegment(
+  inventory: SegmentInventory,
+  { timeline, number }: Segment,
+): boolean {
   let [low, high] = [0, inventory.length - 1];
   while (low <= high) {
     const middle = (low + high) >> 1;
     const range = inventory[middle];
     if (range === undefined) return false;
-    if (isBehind(range, timeline, number)) high = middle - 1;
+    if (isAfter(range, timeline, number)) high = middle - 1;
     else if (range.timeline < timeline || range.to < number) low = middle + 1;
     else return true;
   }
   return false;
 }
 
-export const countSegments = (inventory: Inventory): number =>
+export const countSegments = (inventory: SegmentInventory): number =>
   inventory.reduce((sum, { from, to }) => sum + to - from + 1, 0);
 
 /** Formats a range as `segment 00000001000000000000000A` or `7 segments from … to …`. */
-export function describeRange(range: SegmentRange, segmentBytes: number): string {
+export function describeSegmentRange(range: SegmentRange, segmentBytes: number): string {
   const name = (number: number): string =>
-    nameOfSegment({ timeline: range.timeline, number }, segmentBytes);
+    formatSegmentName({ timeline: range.timeline, number }, segmentBytes);
   if (range.from === range.to) return `segment ${name(range.from)}`;
   const count = range.to - range.from + 1;
   return `${count} segments from ${name(range.from)} to ${name(range.to)}`;
 }
 
-function rangesOf(timeline: number, numbers: readonly number[]): SegmentRange[] {
+function groupIntoRanges(timeline: number, numbers: readonly number[]): SegmentRange[] {
   const ranges: { timeline: number; from: number; to: number }[] = [];
   // A typed array sorts numerically without a comparator, which is several times faster.
   for (const number of Float64Array.from(numbers).sort()) {
@@ -113,8 +127,8 @@ function rangesOf(timeline: number, numbers: readonly number[]): SegmentRange[] 
 
 /** Calls `visit` with each range and its intersection with `others`, in a single pass. */
 function forEachOverlap(
-  ranges: Inventory,
-  others: Inventory,
+  ranges: SegmentInventory,
+  others: SegmentInventory,
   visit: (range: SegmentRange, overlaps: readonly SegmentRange[]) => void,
 ): void {
   let first = 0;
@@ -123,7 +137,7 @@ function forEachOverlap(
     const overlaps: SegmentRange[] = [];
     for (let at = first; ; at += 1) {
       const other = others[at];
-      if (other === undefined || isBehind(other, range.timeline, range.to)) break;
+      if (other === undefined || isAfter(other, range.timeline, range.to)) break;
       const [from, to] = [Math.max(other.from, range.from), Math.min(other.to, range.to)];
       overlaps.push({ timeline: range.timeline, from, to });
     }
@@ -137,8 +151,8 @@ const isBefore = (range: SegmentRange | undefined, other: SegmentRange): boolean
   (range.timeline < other.timeline || (range.timeline === other.timeline && range.to < other.from));
 
 /** Whether `range` lies entirely after the given segment. */
-const isBehind = (range: SegmentRange, timeline: number, number: number): boolean =>
+const isAfter = (range: SegmentRange, timeline: number, number: number): boolean =>
   range.timeline > timeline || (range.timeline === timeline && range.from > number);
 
-const sorted = (ranges: readonly SegmentRange[]): readonly SegmentRange[] =>
+const sortRanges = (ranges: readonly SegmentRange[]): readonly SegmentRange[] =>
   ranges.toSorted((a, b) => a.timeline - b.timeline || a.from - b.from);

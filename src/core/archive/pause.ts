@@ -17,7 +17,7 @@ export type ArchivePauses = Readonly<Record<string, ArchivePause>>;
 export const ARCHIVE_PAUSE_MAX_MS = 24 * 60 * 60_000;
 
 /** The time remaining at `now` (ISO 8601), or null if there is no pause or it has expired. */
-export function archivePauseLeftMs(
+export function archivePauseRemainingMs(
   pauses: ArchivePauses,
   server: string,
   now: string,

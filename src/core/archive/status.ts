@@ -1,7 +1,7 @@
 /** A server's archive as it appears in the cluster status. */
 import { type VolumeSpace } from '../disk-space';
 import { type ArchiveReport } from '../protocol';
-import { type WindowReport } from './window-report';
+import { type RecoveryWindowReport } from './window-report';
 
 export interface ArchiveStatus {
   readonly lastArchivedWal: string | null;
@@ -18,7 +18,7 @@ export interface ArchiveStatus {
   readonly freeBytes: number | null;
   /** Disk space on the archive volume, or null if unknown. */
   readonly room: VolumeSpace | null;
-  readonly recoveryWindow: WindowReport | null;
+  readonly recoveryWindow: RecoveryWindowReport | null;
 }
 
 /** Returns null if there is no report. `now` is ISO 8601. */

@@ -15,24 +15,25 @@ export interface StoredFile {
   readonly compression: Compression;
 }
 
-const ENDINGS: Readonly<Record<Compression, string>> = {
+const EXTENSIONS: Readonly<Record<Compression, string>> = {
   none: '',
   gzip: '.gz',
   lz4: '.lz4',
   zstd: '.zst',
 };
 
-const COMPRESSIONS = Object.keys(ENDINGS) as Compression[];
+const COMPRESSIONS = Object.keys(EXTENSIONS) as Compression[];
 const HASH_DIGITS = 32;
 const FORM = /^([0-9A-Za-z.]+)-([0-9a-f]{32})(|\.[a-z0-9]+)$/;
 
 /** Truncates a hexadecimal SHA-256 for use in a file name. */
-export const nameHash = (sha256: string): string => sha256.slice(0, HASH_DIGITS).toLowerCase();
+export const truncateFileHash = (sha256: string): string =>
+  sha256.slice(0, HASH_DIGITS).toLowerCase();
 
 /** Returns null if `name` is not a valid archive file name. */
 export function parseStoredFile(name: string): StoredFile | null {
   const [, fileName = '', hash, ending] = FORM.exec(name) ?? [];
-  const compression = COMPRESSIONS.find((each) => ENDINGS[each] === ending);
+  const compression = COMPRESSIONS.find((each) => EXTENSIONS[each] === ending);
   const file = parseWalFile(fileName);
   if (file === null || hash === undefined || compression === undefined) return null;
   return { file, hash, compression };
@@ -40,11 +41,11 @@ export function parseStoredFile(name: string): StoredFile | null {
 
 /** The inverse of `parseStoredFile`. */
 export const renderStoredFile = ({ file, hash, compression }: StoredFile): string =>
-  `${renderWalFile(file)}-${hash}${ENDINGS[compression]}`;
+  `${renderWalFile(file)}-${hash}${EXTENSIONS[compression]}`;
 
 /**
  * The subdirectory of `wal/` for a file. The first 16 digits of a segment name cover 4 GB of WAL on
  * one timeline, or 256 files of the default size, which keeps directory listings short.
  */
-export const folderOf = (file: WalFile): string =>
+export const walSubdirectory = (file: WalFile): string =>
   file.kind === 'history' ? 'histories' : file.segment.slice(0, 16);

@@ -81,14 +81,14 @@ export function parseSegment(name: string, segmentBytes: number): Segment | null
 }
 
 /** The inverse of `parseSegment`. */
-export function nameOfSegment({ timeline, number }: Segment, segmentBytes: number): string {
+export function formatSegmentName({ timeline, number }: Segment, segmentBytes: number): string {
   const perHigh = HIGH_BYTES / segmentBytes;
   return [timeline, Math.floor(number / perHigh), number % perHigh].map(digits).join('');
 }
 
 /** The name of the segment that contains the byte at `lsn`. */
-export const nameOfSegmentAt = (timeline: number, lsn: Lsn, segmentBytes: number): string =>
-  nameOfSegment({ timeline, number: segmentAt(lsn, segmentBytes) }, segmentBytes);
+export const segmentNameAtLsn = (timeline: number, lsn: Lsn, segmentBytes: number): string =>
+  formatSegmentName({ timeline, number: segmentNumberAt(lsn, segmentBytes) }, segmentBytes);
 
 export const nextSegment = ({ timeline, number }: Segment): Segment => ({
   timeline,
@@ -96,11 +96,11 @@ export const nextSegment = ({ timeline, number }: Segment): Segment => ({
 });
 
 /** The number of the segment that contains the byte at `lsn`. */
-export const segmentAt = (lsn: Lsn, segmentBytes: number): number =>
+export const segmentNumberAt = (lsn: Lsn, segmentBytes: number): number =>
   Number(lsnBytes(lsn) / BigInt(segmentBytes));
 
 /** The number of the segment that contains the last byte before `lsn`. */
-export function segmentBefore(lsn: Lsn, segmentBytes: number): number {
+export function segmentNumberBefore(lsn: Lsn, segmentBytes: number): number {
   const bytes = lsnBytes(lsn);
   return bytes === 0n ? 0 : Number((bytes - 1n) / BigInt(segmentBytes));
 }
@@ -120,29 +120,29 @@ export interface SegmentPart {
 }
 
 /** The segment files that contain a timeline's WAL from `fromLsn` to `endLsn`. */
-export function segmentsOf(
+export function listSegmentFiles(
   range: { readonly timeline: number; readonly fromLsn: Lsn; readonly endLsn: Lsn },
   segmentBytes: number,
 ): readonly SegmentPart[] {
   const { timeline, fromLsn, endLsn } = range;
-  const last = segmentBefore(endLsn, segmentBytes);
+  const last = segmentNumberBefore(endLsn, segmentBytes);
   const lastBytes = lagBytes(endLsn, segmentStart(last, segmentBytes));
   const parts: SegmentPart[] = [];
-  for (let number = segmentAt(fromLsn, segmentBytes); number <= last; number += 1) {
-    const name = nameOfSegment({ timeline, number }, segmentBytes);
+  for (let number = segmentNumberAt(fromLsn, segmentBytes); number <= last; number += 1) {
+    const name = formatSegmentName({ timeline, number }, segmentBytes);
     parts.push({ name, usedBytes: number === last ? lastBytes : segmentBytes });
   }
   return parts;
 }
 
 /** The LSN just past the named segment, or null if `name` does not denote a complete segment. */
-export function endOfSegment(name: string, segmentBytes: number): Lsn | null {
+export function segmentFileEndLsn(name: string, segmentBytes: number): Lsn | null {
   const segment = parseSegment(name, segmentBytes);
   return segment === null ? null : segmentEnd(segment.number, segmentBytes);
 }
 
 /** The highest segment number that a 64-bit LSN allows. */
-export const lastSegment = (segmentBytes: number): number => 2 ** 64 / segmentBytes - 1;
+export const maxSegmentNumber = (segmentBytes: number): number => 2 ** 64 / segmentBytes - 1;
 
 /** Whether PostgreSQL supports this segment size. */
 export const isSegmentSize = (bytes: number): boolean =>

@@ -1,41 +1,44 @@
 /** A compact form of the recovery window for server reports, with gaps described as text. */
 import { compareLsn, type Lsn } from '../postgres/lsn';
-import { type Histories } from '../replication/timelines';
+import { type TimelineHistories } from '../replication/timelines';
 import { type ArchiveContents } from './backups';
-import { type WalEnd } from './behind';
-import { describeRange, type SegmentRange } from './inventory';
-import { nameOfSegment, segmentAt, segmentBefore, type WalFile } from './wal-files';
-import { windowOf, type RecoveryWindow, type WindowGap } from './window';
+import { type WalEnd } from './archive-lag';
+import { describeSegmentRange, type SegmentRange } from './inventory';
+import { formatSegmentName, segmentNumberAt, segmentNumberBefore, type WalFile } from './wal-files';
+import { computeRecoveryWindow, type RecoveryWindow, type RecoveryWindowGap } from './window';
 
-export interface WindowReport {
+export interface RecoveryWindowReport {
   readonly timeline: number;
   /**
    * The end of the oldest usable backup and the end of the WAL after it. Null if no backup is
    * usable.
    */
-  readonly points: { readonly earliest: WindowPoint; readonly latest: WindowPoint } | null;
+  readonly points: {
+    readonly earliest: RecoveryWindowPoint;
+    readonly latest: RecoveryWindowPoint;
+  } | null;
   /** Why the window is empty or has gaps, or null if it is complete. */
   readonly because: string | null;
   /** A backup exists, but some later points are unrecoverable. This requires user action. */
   readonly isDisturbed: boolean;
 }
 
-export interface WindowPoint {
+export interface RecoveryWindowPoint {
   readonly lsn: Lsn;
   /** ISO 8601, or null if unknown. */
   readonly at: string | null;
 }
 
 /** Additional gaps are counted but not described. */
-const GAPS_TOLD_MAX = 3;
+const GAPS_DESCRIBED_MAX = 3;
 
 /** Summarizes the recovery window for a target timeline. */
-export function windowReport(
+export function buildRecoveryWindowReport(
   contents: ArchiveContents,
-  histories: Histories,
+  histories: TimelineHistories,
   timeline: number,
-): WindowReport {
-  const window = windowOf(contents, histories, timeline);
+): RecoveryWindowReport {
+  const window = computeRecoveryWindow(contents, histories, timeline);
   const { earliest, latestLsn, backups } = window;
   if (earliest === null || latestLsn === null) {
     const newest = backups.at(-1);
@@ -43,8 +46,8 @@ export function windowReport(
     return { timeline, points: null, because, isDisturbed: newest !== undefined };
   }
   const { segmentBytes } = contents;
-  const gaps = window.gaps.filter((gap) => !isInUse(gap, segmentBytes));
-  const because = gapsInWords({ ...window, gaps }, segmentBytes);
+  const gaps = window.gaps.filter((gap) => !isOpenSegmentGap(gap, segmentBytes));
+  const because = describeGaps({ ...window, gaps }, segmentBytes);
   // The time is known here only if the window ends at a backup. Otherwise it must come from the
   // last segment's file.
   const last = backups.find(({ backup }) => backup.stopLsn === latestLsn)?.backup;
@@ -69,19 +72,19 @@ export interface StoredSegments {
  * Extends the window to the stored part of the current segment. The report may be older than that segment,
  * so every segment in between must be in the archive.
  */
-export function withSegmentInUse(
-  report: WindowReport | null,
+export function extendWindowToOpenSegment(
+  report: RecoveryWindowReport | null,
   copied: (WalEnd & { readonly at: string }) | null,
   { segmentBytes, has }: StoredSegments,
-): WindowReport | null {
+): RecoveryWindowReport | null {
   if (report?.points == null || copied === null || report.isDisturbed) return report;
   const { timeline, lsn, at } = copied;
   const isFurther = compareLsn(lsn, report.points.latest.lsn) > 0;
   if (timeline !== report.timeline || !isFurther) return report;
-  const current = segmentBefore(lsn, segmentBytes);
-  const first = segmentAt(report.points.latest.lsn, segmentBytes);
+  const current = segmentNumberBefore(lsn, segmentBytes);
+  const first = segmentNumberAt(report.points.latest.lsn, segmentBytes);
   for (let number = first; number < current; number += 1) {
-    const segment = nameOfSegment({ timeline, number }, segmentBytes);
+    const segment = formatSegmentName({ timeline, number }, segmentBytes);
     if (!has({ kind: 'segment', timeline, segment })) return report;
   }
   return { ...report, points: { ...report.points, latest: { lsn, at } } };
@@ -91,25 +94,30 @@ export function withSegmentInUse(
  * Whether the only missing segment is the one in which the backup ended. It will be archived once
  * it is full.
  */
-const isInUse = ({ isAtEnd, hole, toLsn }: WindowGap, segmentBytes: number): boolean =>
-  isAtEnd && hole.from === segmentBefore(toLsn, segmentBytes);
+const isOpenSegmentGap = (
+  { isAtEnd, hole, toLsn }: RecoveryWindowGap,
+  segmentBytes: number,
+): boolean => isAtEnd && hole.from === segmentNumberBefore(toLsn, segmentBytes);
 
 const timeText = (ms: number): string => new Date(ms).toISOString();
 
-function gapsInWords({ gaps, hole }: RecoveryWindow, segmentBytes: number): string | null {
-  const missing = (range: SegmentRange): string => `missing: ${describeRange(range, segmentBytes)}`;
+function describeGaps({ gaps, hole }: RecoveryWindow, segmentBytes: number): string | null {
+  const missing = (range: SegmentRange): string =>
+    `missing: ${describeSegmentRange(range, segmentBytes)}`;
   const words = gaps.map(
     ({ fromLsn, toLsn, hole: range }) =>
       `points between ${fromLsn} and ${toLsn} are not recoverable (${missing(range)})`,
   );
   if (hole !== null) words.push(`later points are not recoverable (${missing(hole)})`);
   if (words.length === 0) return null;
-  const told = words.slice(-GAPS_TOLD_MAX).join('; ');
-  return words.length > GAPS_TOLD_MAX ? `${words.length} gaps, most recently: ${told}` : told;
+  const told = words.slice(-GAPS_DESCRIBED_MAX).join('; ');
+  return words.length > GAPS_DESCRIBED_MAX ? `${words.length} gaps, most recently: ${told}` : told;
 }
 
 /** Prefers the highest timeline, then windows without gaps, then the highest end LSN. */
-export function bestWindow(windows: readonly WindowReport[]): WindowReport | null {
+export function selectBestRecoveryWindow(
+  windows: readonly RecoveryWindowReport[],
+): RecoveryWindowReport | null {
   const [best] = windows.toSorted(
     (a, b) =>
       b.timeline - a.timeline ||

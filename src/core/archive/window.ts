@@ -4,17 +4,22 @@
  * the next backup is unrecoverable.
  */
 import { compareLsn, type Lsn } from '../postgres/lsn';
-import { historyFile, lineageOf, type Histories, type Lineage } from '../replication/timelines';
 import {
-  isUsable,
-  reachOf,
+  historyFile,
+  findLineage,
+  type TimelineHistories,
+  type TimelineLineage,
+} from '../replication/timelines';
+import {
+  isUsableBackup,
+  computeReplayRanges,
   type ArchiveContents,
-  type BackupReach,
+  type BackupReplayRange,
   type UsableBackup,
 } from './backups';
-import { fromNumber, type Inventory, type SegmentRange } from './inventory';
-import { segmentAt, segmentBefore } from './wal-files';
-import { segmentsOnWay } from './way';
+import { segmentsStartingAt, type SegmentInventory, type SegmentRange } from './inventory';
+import { segmentNumberAt, segmentNumberBefore } from './wal-files';
+import { segmentsInLineage } from './lineage-segments';
 
 export interface RecoveryWindow {
   readonly timeline: number;
@@ -23,14 +28,14 @@ export interface RecoveryWindow {
   /** The end of the last segment that replay can reach. */
   readonly latestLsn: Lsn | null;
   /** Unrecoverable ranges between `earliest` and `latestLsn`. */
-  readonly gaps: readonly WindowGap[];
+  readonly gaps: readonly RecoveryWindowGap[];
   /** The missing segments that stop replay at `latestLsn`, or null if there is no later WAL. */
   readonly hole: SegmentRange | null;
   /** All backups, ordered by stop LSN. */
-  readonly backups: readonly BackupReach[];
+  readonly backups: readonly BackupReplayRange[];
 }
 
-export interface WindowGap {
+export interface RecoveryWindowGap {
   readonly fromLsn: Lsn;
   /** The stop LSN and stop time of the first backup after the gap. */
   readonly toLsn: Lsn;
@@ -42,33 +47,33 @@ export interface WindowGap {
 }
 
 /** Computes the recovery window for a target timeline, across timeline switches. */
-export function windowOf(
+export function computeRecoveryWindow(
   contents: ArchiveContents,
-  histories: Histories,
+  histories: TimelineHistories,
   timeline: number,
 ): RecoveryWindow {
-  const lineage = lineageOf(timeline, histories);
-  const backups = reachOn(contents, lineage, timeline);
-  const usable = backups.filter(isUsable);
-  const last = furthest(usable);
+  const lineage = findLineage(timeline, histories);
+  const backups = replayRangesForTimeline(contents, lineage, timeline);
+  const usable = backups.filter(isUsableBackup);
+  const last = findFurthestBackup(usable);
   const oldest = usable[0]?.backup;
   return {
     timeline,
     earliest: oldest === undefined ? null : { lsn: oldest.stopLsn, atMs: oldest.stoppedAtMs },
     latestLsn: last?.untilLsn ?? null,
-    gaps: lineage === null ? [] : gapsOf(usable, lineage, contents.segmentBytes),
+    gaps: lineage === null ? [] : findGaps(usable, lineage, contents.segmentBytes),
     hole: last?.hole ?? null,
     backups,
   };
 }
 
 /** No backup is usable without the target timeline's history. */
-function reachOn(
+function replayRangesForTimeline(
   contents: ArchiveContents,
-  lineage: Lineage | null,
+  lineage: TimelineLineage | null,
   timeline: number,
-): readonly BackupReach[] {
-  if (lineage !== null) return reachOf(contents, lineage);
+): readonly BackupReplayRange[] {
+  if (lineage !== null) return computeReplayRanges(contents, lineage);
   const because = `the history of timeline ${timeline} is unknown: ${historyFile(timeline)} is missing from the archive`;
   return contents.backups.map((backup) => ({ kind: 'unusable', backup, because }));
 }
@@ -77,35 +82,37 @@ function reachOn(
  * Backups are ordered by stop LSN. There is a gap wherever no earlier backup can be replayed to the
  * next one.
  */
-function gapsOf(
+function findGaps(
   usable: readonly UsableBackup[],
-  lineage: Lineage,
+  lineage: TimelineLineage,
   segmentBytes: number,
-): readonly WindowGap[] {
-  const onWay = segmentsOnWay(lineage, segmentBytes);
-  return usable.flatMap(({ backup: { stopLsn: toLsn, stoppedAtMs: toMs } }, index): WindowGap[] => {
-    const before = furthest(usable.slice(0, index));
-    if (before === null || compareLsn(before.untilLsn, toLsn) >= 0) return [];
-    const { untilLsn: fromLsn } = before;
-    const between = {
-      from: segmentAt(fromLsn, segmentBytes),
-      to: segmentBefore(toLsn, segmentBytes),
-    };
-    const hole = before.hole ?? firstOf(onWay, between);
-    return hole === null ? [] : [{ fromLsn, toLsn, toMs, hole, isAtEnd: before.hole === null }];
-  });
+): readonly RecoveryWindowGap[] {
+  const lineageSegments = segmentsInLineage(lineage, segmentBytes);
+  return usable.flatMap(
+    ({ backup: { stopLsn: toLsn, stoppedAtMs: toMs } }, index): RecoveryWindowGap[] => {
+      const before = findFurthestBackup(usable.slice(0, index));
+      if (before === null || compareLsn(before.untilLsn, toLsn) >= 0) return [];
+      const { untilLsn: fromLsn } = before;
+      const between = {
+        from: segmentNumberAt(fromLsn, segmentBytes),
+        to: segmentNumberBefore(toLsn, segmentBytes),
+      };
+      const hole = before.hole ?? firstTimelineRange(lineageSegments, between);
+      return hole === null ? [] : [{ fromLsn, toLsn, toMs, hole, isAtEnd: before.hole === null }];
+    },
+  );
 }
 
 /** The part of an inclusive range of segment numbers that lies on its first timeline. */
-function firstOf(
-  onWay: Inventory,
+function firstTimelineRange(
+  lineageSegments: SegmentInventory,
   { from, to }: Pick<SegmentRange, 'from' | 'to'>,
 ): SegmentRange | null {
-  const [first] = fromNumber(onWay, from);
+  const [first] = segmentsStartingAt(lineageSegments, from);
   return first === undefined ? null : { ...first, to: Math.min(first.to, to) };
 }
 
-const furthest = (usable: readonly UsableBackup[]): UsableBackup | null =>
+const findFurthestBackup = (usable: readonly UsableBackup[]): UsableBackup | null =>
   usable.reduce<UsableBackup | null>(
     (far, each) => (far === null || compareLsn(each.untilLsn, far.untilLsn) > 0 ? each : far),
     null,

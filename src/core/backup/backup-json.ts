@@ -1,9 +1,9 @@
 /**
  * Parses and validates `backup.json` and `verified.json`, which may have been corrupted or edited.
  */
-import { whyTooNew, withoutVersion } from '../format-version';
+import { unsupportedFormatReason, stripFormatVersion } from '../format-version';
 import { lsnBytes } from '../postgres/lsn';
-import { type Backup, type BackupWal, type Verification } from './backup';
+import { type Backup, type BackupWalRange, type BackupVerification } from './backup';
 
 type Check = (value: unknown) => boolean;
 type Raw<T> = Readonly<Partial<Record<keyof T, unknown>>>;
@@ -39,25 +39,25 @@ const CHECKS: Readonly<Record<keyof Backup, Check>> = {
 export function parseBackup(text: string): Backup | string {
   const value = parseObject<Backup>(text);
   if (value === null) return 'invalid JSON';
-  const because = whyTooNew(value);
+  const because = unsupportedFormatReason(value);
   if (because !== null) return because;
   const fields = Object.keys(CHECKS) as (keyof Backup)[];
   const wrong = fields.filter((field) => !CHECKS[field](value[field]));
   return wrong.length > 0
     ? `missing or invalid fields: ${wrong.join(', ')}`
-    : withoutVersion(value as unknown as Backup, '');
+    : stripFormatVersion(value as unknown as Backup, '');
 }
 
 /** Returns null for invalid content, so that the backup counts as unverified. */
-export function parseVerification(text: string): Verification | null {
-  const value = parseObject<Verification>(text);
-  if (value === null || whyTooNew(value) !== null) return null;
+export function parseVerification(text: string): BackupVerification | null {
+  const value = parseObject<BackupVerification>(text);
+  if (value === null || unsupportedFormatReason(value) !== null) return null;
   if (!isMoment(value.at) || !isTextOrNull(value.problem)) return null;
-  return withoutVersion(value as unknown as Verification, '');
+  return stripFormatVersion(value as unknown as BackupVerification, '');
 }
 
 function isWal(value: unknown): boolean {
-  const { timeline, startLsn, stopLsn } = (value ?? {}) as Raw<BackupWal>;
+  const { timeline, startLsn, stopLsn } = (value ?? {}) as Raw<BackupWalRange>;
   return isCount(timeline) && isLsn(startLsn) && isLsn(stopLsn);
 }
 

@@ -12,10 +12,10 @@ import { type Compression } from '../spec/spec';
 export type BackupMethod = 'base' | 'dump' | 'snapshot';
 
 /** Whether the method produces a physical backup, on which WAL can be replayed. */
-export const isOfDataDirectory = (method: BackupMethod): boolean => method !== 'dump';
+export const isPhysicalBackup = (method: BackupMethod): boolean => method !== 'dump';
 
 /** Instructs an instance manager to take one backup. */
-export interface BackupOrder {
+export interface BackupInstruction {
   /**
    * Also the directory name, such as `20261121T180000Z`. A suffix distinguishes backups started in
    * the same second.
@@ -52,7 +52,7 @@ export interface Backup {
   /** The full PostgreSQL version, such as `17.6`. */
   readonly postgresVersion: string;
   /** Null for a dump, on which WAL cannot be replayed. */
-  readonly wal: BackupWal | null;
+  readonly wal: BackupWalRange | null;
   /** When the backup started, in ISO 8601. */
   readonly startedAt: string;
   readonly stoppedAt: string;
@@ -64,7 +64,7 @@ export interface Backup {
 }
 
 /** The WAL range needed to make the copied files consistent. */
-export interface BackupWal {
+export interface BackupWalRange {
   readonly timeline: number;
   readonly startLsn: Lsn;
   readonly stopLsn: Lsn;
@@ -74,7 +74,7 @@ export interface BackupWal {
  * The result of the last check against the backup manifest or, for a dump, of the last test
  * restore.
  */
-export interface Verification {
+export interface BackupVerification {
   /** When the backup was verified, in ISO 8601. */
   readonly at: string;
   /** The error from pg_verifybackup or pg_restore, or null on success. */
@@ -88,7 +88,7 @@ export interface Verification {
 /** A backup in the catalogue of one archive volume. */
 export interface CataloguedBackup extends Backup {
   /** Null if not yet verified. */
-  readonly verification: Verification | null;
+  readonly verification: BackupVerification | null;
   /**
    * The backup was taken on this server but could not be verified, for example for lack of disk
    * space. It can be restored, but does not count toward the retention limit. Never set on a copy,

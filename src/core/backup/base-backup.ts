@@ -1,8 +1,8 @@
 /** Builds pg_basebackup arguments and parses its progress output (manual: "pg_basebackup"). */
-import { isOfDataDirectory, type Backup, type BackupOrder } from './backup';
+import { isPhysicalBackup, type Backup, type BackupInstruction } from './backup';
 
 export interface BaseBackupPlan {
-  readonly order: BackupOrder;
+  readonly order: BackupInstruction;
   /** The target directory. `connection` is the source's libpq connection string. */
   readonly directory: string;
   readonly connection: string;
@@ -74,8 +74,8 @@ const INCREMENT_SHARE = 0.2;
 /**
  * Estimates a backup's disk space from the last comparable backup, or else from the database size.
  */
-export function expectedBytes(
-  order: Pick<BackupOrder, 'method' | 'parent' | 'format' | 'compression'>,
+export function estimateBackupBytes(
+  order: Pick<BackupInstruction, 'method' | 'parent' | 'format' | 'compression'>,
   databaseBytes: number,
   backups: readonly Backup[],
 ): number {
@@ -100,8 +100,11 @@ export const storedCompression = ({
   method,
   format,
   compression,
-}: Pick<BackupOrder, 'method' | 'format' | 'compression'>): BackupOrder['compression'] =>
-  isOfDataDirectory(method) && format === 'plain' ? 'none' : compression;
+}: Pick<
+  BackupInstruction,
+  'method' | 'format' | 'compression'
+>): BackupInstruction['compression'] =>
+  isPhysicalBackup(method) && format === 'plain' ? 'none' : compression;
 
 const kilobytes = (bytes: number): number =>
   Math.min(Math.max(Math.floor(bytes / KILOBYTE), RATE_MIN), RATE_MAX);

@@ -1,7 +1,7 @@
 /** Semantic validation of the schedules for backups, restore drills and updates. */
 import { type ScheduleDraft, type SpecDraft } from '../spec/draft';
-import { errorAt, quoted, warningAt, type Finding } from '../spec/findings';
-import { isTimeZone, whyNoSchedule } from './schedule';
+import { errorAt, quoteForMessage, warningAt, type Finding } from '../spec/findings';
+import { isTimeZone, validateCronExpression } from './schedule';
 
 export function checkSchedules(spec: SpecDraft): Finding[] {
   const { backup, servers, postgres, update, archive } = spec;
@@ -51,7 +51,7 @@ function checkTime(
   at: string,
   { schedule, timeZone }: Pick<ScheduleDraft, 'schedule' | 'timeZone'>,
 ): Finding[] {
-  const because = schedule === undefined ? null : whyNoSchedule(schedule);
+  const because = schedule === undefined ? null : validateCronExpression(schedule);
   const isKnown = timeZone === undefined || isTimeZone(timeZone);
   return [
     ...(because === null
@@ -59,7 +59,7 @@ function checkTime(
       : [
           errorAt(
             `${at}.schedule`,
-            `invalid schedule ${quoted(schedule ?? '')}: ${because}`,
+            `invalid schedule ${quoteForMessage(schedule ?? '')}: ${because}`,
             'use a cron expression, such as "0 2 * * *" for daily at 02:00',
           ),
         ]),
@@ -68,7 +68,7 @@ function checkTime(
       : [
           errorAt(
             `${at}.timeZone`,
-            `unknown time zone ${quoted(timeZone)}`,
+            `unknown time zone ${quoteForMessage(timeZone)}`,
             'use an IANA name, such as Europe/Berlin or UTC',
           ),
         ]),
@@ -85,7 +85,7 @@ function checkServer(
   if (names.has(server)) return [];
   const known = [...names].sort().join(', ');
   const hint = `specify a declared server (${known}), or remove this field`;
-  return [errorAt(`${at}.server`, `unknown server ${quoted(server)}`, hint)];
+  return [errorAt(`${at}.server`, `unknown server ${quoteForMessage(server)}`, hint)];
 }
 
 function checkMethod(

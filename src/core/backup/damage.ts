@@ -1,12 +1,14 @@
 /** Determines how a corrupt backup copy affects restores, retention and dependent backups. */
-import { isOfDataDirectory, type CataloguedBackup } from './backup';
+import { isPhysicalBackup, type CataloguedBackup } from './backup';
 import { type BackupSummary } from './task';
 
 export const isCorrupt = ({ verification }: Pick<CataloguedBackup, 'verification'>): boolean =>
   verification?.isCorrupt === true;
 
 /** The backups as they will be once every corrupt copy has been repaired. */
-export const asRepaired = (backups: readonly BackupSummary[]): readonly BackupSummary[] =>
+export const assumeBackupsRepaired = (
+  backups: readonly BackupSummary[],
+): readonly BackupSummary[] =>
   backups.map((backup) => (isCorrupt(backup) ? { ...backup, verification: null } : backup));
 
 /** Marks incremental backups that depend on a corrupt copy. `backups` is sorted oldest first. */
@@ -33,13 +35,13 @@ export function describeDamage(backups: readonly CataloguedBackup[]): string | n
  * The copies to check before `expired` is deleted: the oldest and the newest remaining backup of its
  * kind, and their ancestors. `remaining` is sorted oldest first.
  */
-export function successorsOf(
+export function backupsToVerifyBeforeDeletion(
   expired: BackupSummary,
   remaining: readonly BackupSummary[],
 ): readonly string[] {
   const usable = withInheritedDamage(remaining).filter(
     ({ method, verification, isUnverified }) =>
-      isOfDataDirectory(method) === isOfDataDirectory(expired.method) &&
+      isPhysicalBackup(method) === isPhysicalBackup(expired.method) &&
       verification?.problem == null &&
       isUnverified !== true,
   );

@@ -1,5 +1,5 @@
 /** Builds the arguments of pg_dump and pg_restore (see their manual pages). */
-import { assignments, LOG_LINE_PREFIX } from '../postgres/settings';
+import { renderParameterLines, LOG_LINE_PREFIX } from '../postgres/settings';
 import { type Compression } from '../spec/spec';
 
 export interface DumpPlan {
@@ -31,7 +31,7 @@ const SESSION = [
 ];
 
 /** Uses a connection string so that special characters in the database name are taken literally. */
-const sessionIn = (database: string): string =>
+const connectionArgument = (database: string): string =>
   `--dbname=dbname=${quote(database)} options=${quote(SESSION.map((each) => `-c ${each}`).join(' '))}`;
 
 /** The effective compression method, given what this version of pg_dump supports. */
@@ -43,13 +43,13 @@ export const dumpArguments = (plan: DumpPlan): readonly string[] => [
   `--file=${plan.directory}`,
   `--jobs=${plan.jobs}`,
   `--compress=${compressionOf(plan)}`,
-  sessionIn(plan.database),
+  connectionArgument(plan.database),
 ];
 
 /** Definitions, then rows, then indexes, constraints and triggers (manual: pg_restore, `--section`). */
 export type RestoreSection = 'pre-data' | 'data' | 'post-data';
 
-export interface RestorePart {
+export interface PgRestoreOptions {
   readonly section: RestoreSection;
   /**
    * Creates the database, which must not exist. `database` is then used only for the initial
@@ -62,18 +62,18 @@ export interface RestorePart {
 }
 
 /** The number of parallel jobs, kept low to leave capacity for other work. */
-export const JOBS = 2;
+export const PARALLEL_JOBS = 2;
 
 export const restoreArguments = (
   directory: string,
-  { section, create, database, list }: RestorePart,
+  { section, create, database, list }: PgRestoreOptions,
 ): readonly string[] => [
-  sessionIn(database),
+  connectionArgument(database),
   `--section=${section}`,
   ...(create ? ['--create'] : []),
   ...(list === undefined ? [] : [`--use-list=${list}`]),
   '--exit-on-error',
-  `--jobs=${JOBS}`,
+  `--jobs=${PARALLEL_JOBS}`,
   directory,
 ];
 
@@ -81,19 +81,19 @@ export const restoreArguments = (
 const ENTRY = /^\d+; \d+ \d+ (.*)$/;
 
 /** The type, schema, name and owner in a line of `pg_restore --list`. */
-export const entryOf = (line: string): string | undefined => ENTRY.exec(line)?.[1];
+export const parseTocEntry = (line: string): string | undefined => ENTRY.exec(line)?.[1];
 
 /**
  * Separates the data entries that only a superuser may write: large objects, and the
  * superuser-owned tables and sequences listed in `superusers`.
  */
-export function rowsOfSuperusers(
+export function splitSuperuserEntries(
   list: string,
   superusers: readonly string[],
 ): { readonly superusers: readonly string[]; readonly others: readonly string[] } {
   const theirs = new Set(superusers);
   const entries = list.split('\n').flatMap((line) => {
-    const entry = entryOf(line);
+    const entry = parseTocEntry(line);
     return entry === undefined
       ? []
       : [{ line, isTheirs: theirs.has(entry) || /^BLOB/.test(entry) }];
@@ -108,18 +108,18 @@ export function rowsOfSuperusers(
  * inside its data directory (`allow_in_place_tablespaces`), never at the original server's
  * locations.
  */
-export const withOwnTablespaces = (globals: string): string =>
+export const withInPlaceTablespaces = (globals: string): string =>
   globals.replaceAll(/^(CREATE TABLESPACE .*) LOCATION .*$/gm, "$1 LOCATION '';");
 
 /**
  * Renders `postgresql.conf` for the temporary server that verifies a dump. It has no TCP listener
  * and needs no durability.
  */
-export const renderTrialSettings = (
+export const renderDumpVerificationSettings = (
   socketDirectory: string,
   parameters: Readonly<Record<string, string>>,
 ): string =>
-  `${assignments({
+  `${renderParameterLines({
     ...parameters,
     allow_in_place_tablespaces: 'on',
     archive_mode: 'off',

@@ -3,8 +3,8 @@
  * be retried if its outcome is unknown, because clients may already have written to the loaded
  * database.
  */
-import { quotedName } from '../postgres/declared';
-import { type BackupWork } from './task';
+import { quoteSqlIdentifier } from '../postgres/declared';
+import { type BackupTaskProgress } from './task';
 
 export interface LoadRequest {
   /** The ID of the dump. */
@@ -27,12 +27,12 @@ export interface LoadTask {
 }
 
 /** The instruction sent to the primary. */
-export type LoadOrder = Pick<LoadRequest, 'backup' | 'database' | 'replace'> & {
+export type DumpLoadInstruction = Pick<LoadRequest, 'backup' | 'database' | 'replace'> & {
   readonly id: string;
 };
 
 /** The progress reported by the primary. */
-export type LoadWork = BackupWork;
+export type DumpLoadProgress = BackupTaskProgress;
 
 /** The outcome of the last load. */
 export interface LoadResult {
@@ -43,7 +43,12 @@ export interface LoadResult {
   readonly problem: string | null;
 }
 
-export const orderOf = ({ at, backup, database, replace }: LoadRequest): LoadOrder => ({
+export const buildLoadInstruction = ({
+  at,
+  backup,
+  database,
+  replace,
+}: LoadRequest): DumpLoadInstruction => ({
   id: at,
   backup,
   database,
@@ -51,14 +56,14 @@ export const orderOf = ({ at, backup, database, replace }: LoadRequest): LoadOrd
 });
 
 /** Formats a load as `database app from backup 20261121T050000Z`. */
-export const describeLoad = ({
+export const describeDumpLoad = ({
   database,
   backup,
 }: Pick<LoadRequest, 'database' | 'backup'>): string =>
   `database ${database} from backup ${backup}`;
 
 /** Why logical replication prevents loading a database, with a hint; null if it does not. */
-export function replicationObstacle(
+export function describeReplicationConflict(
   database: string,
   subscriptions: readonly string[],
   slots: readonly string[],
@@ -72,7 +77,9 @@ export function replicationObstacle(
     `could not load database ${database}: it is used by ${users.join(', ')}, and logical replication cannot continue from a dump.`,
   ];
   if (subscriptions.length > 0) {
-    const drop = subscriptions.map((name) => `DROP SUBSCRIPTION ${quotedName(name)}`).join('; ');
+    const drop = subscriptions
+      .map((name) => `DROP SUBSCRIPTION ${quoteSqlIdentifier(name)}`)
+      .join('; ');
     sentences.push(
       `Remove declared subscriptions from spec.subscriptions and apply the file; drop any others in that database (${drop}).`,
     );
@@ -90,5 +97,5 @@ export function replicationObstacle(
  * The temporary name of the existing database while its replacement is loaded. Identifiers are
  * limited to 63 bytes, so it contains the timestamp instead of the original name.
  */
-export const keptName = (id: string): string =>
+export const replacedDatabaseName = (id: string): string =>
   `pgswarm_kept_${id.toLowerCase().replaceAll(/[^0-9a-z]/g, '')}`;

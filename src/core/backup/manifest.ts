@@ -3,13 +3,13 @@
  * Manifest Format").
  */
 import { compareLsn, type Lsn } from '../postgres/lsn';
-import { type BackupWal } from './backup';
-import { type ListedFile } from './stored-list';
+import { type BackupWalRange } from './backup';
+import { type BackupFileEntry } from './file-list';
 
 export interface Manifest {
-  readonly wal: BackupWal;
+  readonly wal: BackupWalRange;
   /** Paths are relative to the data directory. WAL files and the manifest itself are not listed. */
-  readonly files: readonly ListedFile[];
+  readonly files: readonly BackupFileEntry[];
 }
 
 /** The manifest data for a copy created by pgswarm. */
@@ -17,8 +17,8 @@ export interface ManifestContent {
   readonly majorVersion: number;
   readonly systemIdentifier: string;
   /** Paths are relative to the data directory. */
-  readonly files: readonly (ListedFile & { readonly modifiedAt: Date })[];
-  readonly wal: readonly BackupWal[];
+  readonly files: readonly (BackupFileEntry & { readonly modifiedAt: Date })[];
+  readonly wal: readonly BackupWalRange[];
 }
 
 /** The first major version whose manifests contain the system identifier. */
@@ -45,7 +45,7 @@ export function parseManifest(text: string): Manifest {
   const [first, ...others] = ranges;
   if (first === undefined) throw new Error('the backup manifest contains no WAL range');
   // There are several ranges if a standby switched timelines during the backup.
-  const wal = others.reduce<BackupWal>((all, range) => join(all, walOf(range)), walOf(first));
+  const wal = others.reduce<BackupWalRange>((all, range) => join(all, walOf(range)), walOf(first));
   return {
     wal,
     files: files.flatMap(({ Path: path, Size: bytes, Checksum: sha256, ...rest }) =>
@@ -57,7 +57,7 @@ export function parseManifest(text: string): Manifest {
 }
 
 /** Reads the required WAL range of each timeline from the end of a manifest. */
-export function walRangesOf(text: string): readonly BackupWal[] {
+export function parseManifestWalRanges(text: string): readonly BackupWalRange[] {
   const end = text.slice(text.lastIndexOf('"WAL-Ranges"'));
   const list = /^"WAL-Ranges":\s*(\[[^\]]*\])/.exec(end)?.[1];
   if (list === undefined) throw new Error('the backup manifest contains no WAL range');
@@ -65,7 +65,7 @@ export function walRangesOf(text: string): readonly BackupWal[] {
 }
 
 /**
- * Renders everything except the final checksum line, which `sealOf` produces (manual: "Backup
+ * Renders everything except the final checksum line, which `renderManifestChecksum` produces (manual: "Backup
  * Manifest Format").
  */
 export function renderManifest(content: ManifestContent): string {
@@ -92,15 +92,16 @@ export function renderManifest(content: ManifestContent): string {
 }
 
 /** Renders the last line from the SHA-256 of all preceding lines. */
-export const sealOf = (sha256: string): string => `"Manifest-Checksum": "${sha256}"}\n`;
+export const renderManifestChecksum = (sha256: string): string =>
+  `"Manifest-Checksum": "${sha256}"}\n`;
 
-const walOf = (range: NonNullable<RawManifest['WAL-Ranges']>[number]): BackupWal => ({
+const walOf = (range: NonNullable<RawManifest['WAL-Ranges']>[number]): BackupWalRange => ({
   timeline: range.Timeline,
   startLsn: range['Start-LSN'],
   stopLsn: range['End-LSN'],
 });
 
-const join = (a: BackupWal, b: BackupWal): BackupWal => ({
+const join = (a: BackupWalRange, b: BackupWalRange): BackupWalRange => ({
   timeline: Math.max(a.timeline, b.timeline),
   startLsn: compareLsn(a.startLsn, b.startLsn) <= 0 ? a.startLsn : b.startLsn,
   stopLsn: compareLsn(a.stopLsn, b.stopLsn) >= 0 ? a.stopLsn : b.stopLsn,

@@ -6,7 +6,7 @@ const ID = /^[0-9A-Za-z][0-9A-Za-z-]{0,62}$/;
 export const isBackupId = (text: string): boolean => ID.test(text);
 
 /** Whether a relative path received from a peer stays inside its base directory. */
-export function isInnerPath(path: string): boolean {
+export function isSafeRelativePath(path: string): boolean {
   const names = path.split('/');
   return !path.includes('\0') && names.every((name) => !['', '.', '..'].includes(name));
 }

@@ -5,9 +5,9 @@
 import { Cron } from 'croner';
 import { type ScheduleSpec } from '../spec/spec';
 
-export type CronTime = Pick<ScheduleSpec, 'schedule' | 'timeZone'>;
+export type CronSchedule = Pick<ScheduleSpec, 'schedule' | 'timeZone'>;
 
-export interface Due {
+export interface DueOccurrences {
   /** The latest occurrence, in ISO 8601. */
   readonly at: string;
   /** The number of occurrences. */
@@ -20,17 +20,17 @@ export interface Due {
  */
 const FROM = '2000-01-01T00:00:00.000Z';
 const FIELDS = 5;
-/** The maximum number of occurrences that `dueBy` counts. */
-export const COUNT_MAX = 1000;
+/** The maximum number of occurrences that `countDueOccurrences` counts. */
+export const OCCURRENCES_MAX = 1000;
 
 /** Returns why an expression is invalid, or null if it is valid. */
-export function whyNoSchedule(schedule: string): string | null {
+export function validateCronExpression(schedule: string): string | null {
   const fields = schedule.trim().split(/\s+/).length;
   if (!schedule.startsWith('@') && fields !== FIELDS) {
     return `expected ${FIELDS} fields (minute, hour, day of month, month, day of week), but found ${fields}`;
   }
   try {
-    return nextDue({ schedule, timeZone: 'UTC' }, FROM) === null
+    return nextOccurrence({ schedule, timeZone: 'UTC' }, FROM) === null
       ? 'the expression never matches a date'
       : null;
   } catch (error) {
@@ -47,22 +47,26 @@ export function isTimeZone(name: string): boolean {
 }
 
 /** The first occurrence after `after`, or null if there is none. */
-export const nextDue = (time: CronTime, after: string): string | null =>
-  parsed(time).nextRun(new Date(after))?.toISOString() ?? null;
+export const nextOccurrence = (time: CronSchedule, after: string): string | null =>
+  parseCron(time).nextRun(new Date(after))?.toISOString() ?? null;
 
 /** Counts the occurrences from `first` to `now`. Returns null if `first` is in the future. */
-export function dueBy(time: CronTime, first: string, now: string): Due | null {
+export function countDueOccurrences(
+  time: CronSchedule,
+  first: string,
+  now: string,
+): DueOccurrences | null {
   if (Date.parse(first) > Date.parse(now)) return null;
-  const cron = parsed(time);
+  const cron = parseCron(time);
   const until = new Date(now);
   let at = new Date(first);
-  for (let count = 1; count < COUNT_MAX; count += 1) {
+  for (let count = 1; count < OCCURRENCES_MAX; count += 1) {
     const next = cron.nextRun(at);
     if (next === null || next > until) return { at: at.toISOString(), count };
     at = next;
   }
-  return { at: at.toISOString(), count: COUNT_MAX };
+  return { at: at.toISOString(), count: OCCURRENCES_MAX };
 }
 
-const parsed = ({ schedule, timeZone }: CronTime): Cron =>
+const parseCron = ({ schedule, timeZone }: CronSchedule): Cron =>
   new Cron(schedule, { timezone: timeZone, mode: '5-part', paused: true });

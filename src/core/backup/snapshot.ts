@@ -3,14 +3,14 @@
  * running server's data directory (manual: "Making a Base Backup Using the Low-Level API").
  */
 import { compareLsn, type Lsn } from '../postgres/lsn';
-import { wayOf, type Lineage } from '../replication/timelines';
-import { type BackupWal } from './backup';
+import { timelineRanges, type TimelineLineage } from '../replication/timelines';
+import { type BackupWalRange } from './backup';
 
 /**
  * Directories that must exist but are copied empty. WAL is copied later, once the required range is
  * known.
  */
-const EMPTIED = [
+const EMPTY_DIRECTORIES = [
   'pg_wal',
   'pg_replslot',
   'pg_dynshmem',
@@ -24,7 +24,7 @@ const EMPTIED = [
  * Excluded files. Any label or manifest here describes the backup this server was created from, not
  * the snapshot.
  */
-const FILES = [
+const EXCLUDED_FILES = [
   'postmaster.pid',
   'postmaster.opts',
   'backup_label',
@@ -37,18 +37,18 @@ const FILES = [
 const TEMPORARY = /^(pgsql_tmp|pg_internal\.init|t\d+_\d+(_[a-z]+)?(\.\d+)?$)/;
 
 /** Whether a path relative to the data directory is excluded. The list matches basebackup.c. */
-export function isLeftOut(path: string): boolean {
+export function isExcludedFromSnapshot(path: string): boolean {
   const names = path.split('/');
   const [first = '', ...inner] = names;
-  if (inner.length > 0 && EMPTIED.includes(first)) return true;
-  return FILES.includes(path) || TEMPORARY.test(names.at(-1) ?? '');
+  if (inner.length > 0 && EMPTY_DIRECTORIES.includes(first)) return true;
+  return EXCLUDED_FILES.includes(path) || TEMPORARY.test(names.at(-1) ?? '');
 }
 
 /** The position at which replay of a snapshot starts. */
-export type LabelStart = Pick<BackupWal, 'timeline' | 'startLsn'>;
+export type BackupStartPosition = Pick<BackupWalRange, 'timeline' | 'startLsn'>;
 
 /** Reads the start position from `backup_label`. Returns null if it is missing. */
-export function parseBackupLabel(text: string): LabelStart | null {
+export function parseBackupLabel(text: string): BackupStartPosition | null {
   const startLsn = /^START WAL LOCATION: ([0-9A-F]+\/[0-9A-F]+) /m.exec(text)?.[1];
   const timeline = /^START TIMELINE: (\d+)$/m.exec(text)?.[1];
   if (startLsn === undefined || timeline === undefined) return null;
@@ -59,12 +59,12 @@ export function parseBackupLabel(text: string): LabelStart | null {
  * The WAL needed for consistency, as one range per timeline, oldest first. A standby can switch
  * timelines during the copy. Returns null if the lineage does not contain the start timeline.
  */
-export function walOfCopy(
-  { timeline, startLsn }: LabelStart,
+export function snapshotWalRanges(
+  { timeline, startLsn }: BackupStartPosition,
   stopLsn: Lsn,
-  lineage: Lineage,
-): readonly BackupWal[] | null {
-  const way = wayOf(lineage);
+  lineage: TimelineLineage,
+): readonly BackupWalRange[] | null {
+  const way = timelineRanges(lineage);
   const first = way.findIndex((stretch) => stretch.timeline === timeline);
   if (first < 0) return null;
   return way

@@ -1,6 +1,6 @@
 /** Backups and their schedules as they appear in the cluster status. */
 import { backupListStaleness } from '../conditions/evidence';
-import { type View } from '../situation';
+import { type ClusterView } from '../situation';
 import { type BackupSummary } from './task';
 
 export interface BackupStatus extends Omit<BackupSummary, 'verification'> {
@@ -34,7 +34,7 @@ export interface ScheduleStatus {
   readonly lastBegunAt: string | null;
 }
 
-export function backupsOf({ servers }: View): readonly BackupStatus[] {
+export function buildBackupStatuses({ servers }: ClusterView): readonly BackupStatus[] {
   const copies = servers.flatMap(({ name, report, lastReport }) =>
     (lastReport?.backups ?? []).map((backup) => ({ name, report, backup })),
   );
@@ -70,7 +70,7 @@ export function backupsOf({ servers }: View): readonly BackupStatus[] {
   });
 }
 
-export const schedulesOf = ({ spec, state }: View): readonly ScheduleStatus[] =>
+export const buildScheduleStatuses = ({ spec, state }: ClusterView): readonly ScheduleStatus[] =>
   spec.backup.schedules.map(({ name, schedule, timeZone, suspend }) => {
     const followed = state.schedules[name];
     return {

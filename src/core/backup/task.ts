@@ -2,14 +2,14 @@
  * The lifecycle of a manual or scheduled backup: requested, assigned to a server, finished. A
  * cluster runs one backup at a time, and the task survives a change of leading operator.
  */
-import { type BackupMethod, type BackupOrder, type CataloguedBackup } from './backup';
+import { type BackupMethod, type BackupInstruction, type CataloguedBackup } from './backup';
 
 /** A request for a backup. The server is chosen when the backup starts. */
 export interface BackupRequest {
   readonly method: BackupMethod;
   /** Stores only the changes since the newest backup on the chosen server. */
   readonly incremental: boolean;
-  readonly format: BackupOrder['format'];
+  readonly format: BackupInstruction['format'];
   readonly bytesPerSecondMax: number | null;
   /** If null, a standby is preferred. */
   readonly server: string | null;
@@ -22,7 +22,7 @@ export interface BackupRequest {
 export interface BackupTask {
   readonly request: BackupRequest;
   /** Null until the backup starts. */
-  readonly begun: { readonly server: string; readonly order: BackupOrder } | null;
+  readonly begun: { readonly server: string; readonly order: BackupInstruction } | null;
 }
 
 /** The outcome of the last backup. */
@@ -38,7 +38,7 @@ export interface BackupResult {
 }
 
 /** An instance manager's progress on a backup order. */
-export interface BackupWork {
+export interface BackupTaskProgress {
   readonly id: string;
   readonly state: 'running' | 'done' | 'failed';
   /** Progress text for the user, or the error message. */
@@ -55,7 +55,7 @@ export interface BackupSummary extends Pick<
   readonly retention: string | null;
 }
 
-export const summaryOf = (
+export const summarizeBackup = (
   backup: CataloguedBackup,
   retention: string | null = null,
 ): BackupSummary => ({

@@ -6,7 +6,7 @@ import { withoutDigest } from '../swarm/image-name';
  * official image and its derivatives, or else the binary directory in PATH. Returns null if neither
  * is present.
  */
-export function postgresIn(environment: readonly string[]): number | null {
+export function postgresVersionFromEnv(environment: readonly string[]): number | null {
   const text = environment.join('\n');
   const found = /^PG_MAJOR=(\d+)$/m.exec(text) ?? /\/usr\/lib\/postgresql\/(\d+)\/bin/.exec(text);
   return found === null ? null : Number(found[1]);
@@ -16,7 +16,7 @@ export function postgresIn(environment: readonly string[]): number | null {
  * The suffix that identifies the base in a derived image's name, such as `postgis-3.5` for
  * `postgis/postgis:17-3.5`. It omits the PostgreSQL version, which the name already contains.
  */
-export function nameOfBase(image: string, postgres: number): string {
+export function baseImageSuffix(image: string, postgres: number): string {
   const [name = '', tag = ''] = (withoutDigest(image).split('/').at(-1) ?? '').split(':');
   const known = ['', 'latest', String(postgres), `pg${postgres}`];
   return [name, ...tag.split('-').filter((part) => !known.includes(part))].join('-');

@@ -9,23 +9,23 @@ export interface Package {
   readonly needs: readonly string[];
 }
 
-export interface PlacedPackage {
+export interface PackagePlacement {
   /** The path in the image, relative to the program. */
   readonly path: string;
   readonly folder: string;
 }
 
 /** `find` resolves a package name from a directory as Node would. */
-export function placePackages(
+export function layOutPackages(
   program: Package,
   find: (name: string, from: string) => Package,
-): readonly PlacedPackage[] {
+): readonly PackagePlacement[] {
   const places = new Map<string, string>();
   const users = [{ at: '', user: program }];
   for (const { at, user } of users) {
     for (const name of user.needs) {
       const needed = find(name, user.folder);
-      const seen = visibleFrom(at, name, places);
+      const seen = findVisiblePackage(at, name, places);
       if (seen === needed.folder) continue;
       // Hoist the package to the top level, or nest it if a different version is already visible.
       const path = `${seen === undefined ? '' : at}${MODULES}${name}`;
@@ -39,12 +39,12 @@ export function placePackages(
 const MODULES = 'node_modules/';
 
 /** Node searches `node_modules` in every ancestor directory. */
-function visibleFrom(
+function findVisiblePackage(
   at: string,
   name: string,
   places: ReadonlyMap<string, string>,
 ): string | undefined {
   const folder = places.get(`${at}${MODULES}${name}`);
   if (folder !== undefined || at === '') return folder;
-  return visibleFrom(at.slice(0, at.lastIndexOf(MODULES)), name, places);
+  return findVisiblePackage(at.slice(0, at.lastIndexOf(MODULES)), name, places);
 }

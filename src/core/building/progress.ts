@@ -12,13 +12,13 @@ export interface DockerMessage {
 }
 
 /** The transfer progress of each layer, in bytes. */
-export type Layers = ReadonlyMap<string, { readonly done: number; readonly all: number }>;
+export type LayerProgress = ReadonlyMap<string, { readonly done: number; readonly all: number }>;
 
 /** Matches the first line of a build step, such as `Step 3/17 : RUN apt-get update`. */
 const STEP = /^Step (\d+)\/(\d+) : (.*)/;
 const STEP_WIDTH = 60;
 
-export function stepIn({ stream = '' }: DockerMessage): string | null {
+export function parseBuildStep({ stream = '' }: DockerMessage): string | null {
   const [, number, count, text = ''] = STEP.exec(stream) ?? [];
   if (number === undefined) return null;
   const words = text.replaceAll(/\s+/g, ' ').trim();
@@ -26,12 +26,12 @@ export function stepIn({ stream = '' }: DockerMessage): string | null {
   return `step ${number} of ${count ?? ''}: ${short}`;
 }
 
-const MOVING: readonly string[] = ['Downloading', 'Pushing'];
+const TRANSFER_STATUSES: readonly string[] = ['Downloading', 'Pushing'];
 
 /** Updates a layer's progress from a message. */
-export function withLayer(layers: Layers, message: DockerMessage): Layers {
+export function updateLayerProgress(layers: LayerProgress, message: DockerMessage): LayerProgress {
   const { id, status = '', progressDetail } = message;
-  if (id === undefined || !MOVING.includes(status)) return layers;
+  if (id === undefined || !TRANSFER_STATUSES.includes(status)) return layers;
   const { current: done = 0, total = 0 } = progressDetail ?? {};
   return new Map([...layers, [id, { done, all: Math.max(done, total) }]]);
 }
@@ -39,7 +39,7 @@ export function withLayer(layers: Layers, message: DockerMessage): Layers {
 const MEGABYTE = 1e6;
 
 /** Returns null if no transfer has started. */
-export function amountOf(layers: Layers): string | null {
+export function formatTransferProgress(layers: LayerProgress): string | null {
   const sum = (key: 'done' | 'all'): number =>
     Math.round([...layers.values()].reduce((total, each) => total + each[key], 0) / MEGABYTE);
   return layers.size === 0 ? null : `${sum('done')} of ${sum('all')} MB`;

@@ -6,18 +6,18 @@ import { type PostgresVersion } from '../spec/spec';
 export const POSTGRES_VERSIONS: readonly PostgresVersion[] = [15, 16, 17, 18];
 
 /** PostgreSQL is either installed from packages on Debian or provided by a base image. */
-export type Recipe =
+export type ImageRecipe =
   | { readonly kind: 'packages'; readonly postgres: number }
   | { readonly kind: 'image'; readonly postgres: number; readonly from: string };
 
 /** Fragments in manifests/image. The first provides PostgreSQL and the second adds pgswarm. */
-export const dockerfileParts = ({ kind }: Pick<Recipe, 'kind'>): readonly string[] => [
+export const dockerfileParts = ({ kind }: Pick<ImageRecipe, 'kind'>): readonly string[] => [
   `${kind}.Dockerfile`,
   'program.Dockerfile',
 ];
 
 /** Values for the `ARG`s of the Dockerfile. */
-export const buildArguments = (recipe: Recipe): Readonly<Record<string, string>> => ({
+export const buildArguments = (recipe: ImageRecipe): Readonly<Record<string, string>> => ({
   PG_MAJOR: String(recipe.postgres),
   ...(recipe.kind === 'image' ? { BASE: recipe.from } : {}),
 });

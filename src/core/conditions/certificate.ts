@@ -1,13 +1,13 @@
 /** Expiry of the certificate in `tls.secret`, which pgswarm cannot renew. */
-import { checkRunningServers, missing } from './evidence';
-import { failed, met, notConfigured, type Check } from './verdict';
+import { checkRunningServers, missingEvidenceVerdict } from './evidence';
+import { failedVerdict, passedVerdict, notConfiguredVerdict, type ConditionCheck } from './verdict';
 
 /** ACME clients usually renew 30 days before expiry, so a routine renewal raises no alert. */
 const WARNING_MS = 14 * 86_400_000;
 
-export const certificateValid: Check = (view) => {
+export const checkCertificateValid: ConditionCheck = (view) => {
   if (view.spec.tls?.secret === undefined) {
-    return notConfigured('no user-supplied certificate is configured');
+    return notConfiguredVerdict('no user-supplied certificate is configured');
   }
   const [first] = view.servers
     .flatMap(({ report }) => report?.certificateExpiresAt ?? [])
@@ -16,7 +16,7 @@ export const certificateValid: Check = (view) => {
     first === undefined ? Infinity : Date.parse(first) - Date.parse(view.situation.now);
   const expiry = `the certificate ${leftMs <= 0 ? 'expired' : 'expires'} at ${first ?? ''}`;
   if (leftMs < WARNING_MS) {
-    return failed(
+    return failedVerdict(
       leftMs <= 0 ? 'CertificateExpired' : 'CertificateExpiring',
       `${expiry}; store its replacement in a new secret and update tls.secret`,
     );
@@ -24,8 +24,11 @@ export const certificateValid: Check = (view) => {
   return (
     checkRunningServers(view, (report) => {
       const { server, certificateProblem: problem, certificateExpiresAt: expiresAt } = report;
-      if (problem !== undefined) return failed('CertificateUnusable', `${server}: ${problem}`);
-      return expiresAt === undefined ? missing(report, 'when its certificate expires') : null;
-    }) ?? met(expiry)
+      if (problem !== undefined)
+        return failedVerdict('CertificateUnusable', `${server}: ${problem}`);
+      return expiresAt === undefined
+        ? missingEvidenceVerdict(report, 'when its certificate expires')
+        : null;
+    }) ?? passedVerdict(expiry)
   );
 };

@@ -1,42 +1,48 @@
 /**
  * Conditions on each server's volumes and data. Unhealthy measurements are reported by the rules.
  */
-import { isShared } from '../shared-storage/shared-storage';
+import { usesSharedStorage } from '../shared-storage/shared-storage';
 import {
-  ARCHIVE_CONTENTS,
-  ARCHIVE_LAG,
+  ARCHIVE_CONTENTS_MEASUREMENT,
+  ARCHIVE_LAG_MEASUREMENT,
   checkRunningServers,
   checkServers,
-  COLLATIONS,
-  DATA_SPACE,
-  seconds,
-  unlessMeasured,
+  COLLATION_MEASUREMENT,
+  DATA_SPACE_MEASUREMENT,
+  formatRoundedDuration,
+  requireFreshMeasurement,
 } from './evidence';
-import { failed, met, type Check } from './verdict';
+import { failedVerdict, passedVerdict, type ConditionCheck } from './verdict';
 
 /** A hanging archive volume produces no error, only a growing lag. */
 const ARCHIVE_LAG_MAX_MS = 60_000;
 
-export const walArchived: Check = (view) =>
+export const checkWalArchived: ConditionCheck = (view) =>
   checkRunningServers(view, (report) => {
     const behindMs = report.archive?.behindMs;
     return behindMs !== undefined && behindMs > ARCHIVE_LAG_MAX_MS
-      ? failed('ArchiveBehind', `the archive of ${report.server} is ${seconds(behindMs)} behind`)
-      : unlessMeasured(report, ARCHIVE_LAG, behindMs);
-  }) ?? met('every running server archives its WAL');
+      ? failedVerdict(
+          'ArchiveBehind',
+          `the archive of ${report.server} is ${formatRoundedDuration(behindMs)} behind`,
+        )
+      : requireFreshMeasurement(report, ARCHIVE_LAG_MEASUREMENT, behindMs);
+  }) ?? passedVerdict('every running server archives its WAL');
 
-export const dataVolume: Check = (view) =>
-  checkServers(isShared(view) && view.primary !== null ? [view.primary] : view.servers, (report) =>
-    unlessMeasured(report, DATA_SPACE, report.dataVolume),
-  ) ?? met('every data volume has free disk space');
+export const checkDataVolume: ConditionCheck = (view) =>
+  checkServers(
+    usesSharedStorage(view) && view.primary !== null ? [view.primary] : view.servers,
+    (report) => requireFreshMeasurement(report, DATA_SPACE_MEASUREMENT, report.dataVolume),
+  ) ?? passedVerdict('every data volume has free disk space');
 
-export const archiveVolume: Check = (view) =>
+export const checkArchiveVolume: ConditionCheck = (view) =>
   checkRunningServers(view, (report) =>
-    unlessMeasured(report, ARCHIVE_CONTENTS, report.archive?.room),
-  ) ?? met('every archive volume in use has free disk space');
+    requireFreshMeasurement(report, ARCHIVE_CONTENTS_MEASUREMENT, report.archive?.room),
+  ) ?? passedVerdict('every archive volume in use has free disk space');
 
 /** A warm standby accepts no connections, so it can neither be checked nor return wrong results. */
-export const collations: Check = (view) =>
+export const checkCollations: ConditionCheck = (view) =>
   checkRunningServers(view, (report, { asStandby }) =>
-    asStandby?.isWarm === true ? null : unlessMeasured(report, COLLATIONS, report.contents),
-  ) ?? met('collation versions match the libraries in the image');
+    asStandby?.isWarm === true
+      ? null
+      : requireFreshMeasurement(report, COLLATION_MEASUREMENT, report.contents),
+  ) ?? passedVerdict('collation versions match the libraries in the image');

@@ -1,6 +1,6 @@
 /** Turns verdicts into conditions: applies the grace period and records when each status changed. */
 import { type ConditionType } from '../rules/rule';
-import { type Situation } from '../situation';
+import { type ClusterSnapshot } from '../situation';
 import { type ConditionVerdict } from './verdicts';
 
 export interface Condition {
@@ -22,13 +22,18 @@ export interface TrackedCondition {
 }
 
 /** The grace period is long enough to replace a container and take its first measurements. */
-export const GRACE_MS = 60_000;
+export const EVIDENCE_GRACE_PERIOD_MS = 60_000;
 export const AWAITING_EVIDENCE = 'AwaitingEvidence';
 
 /**
  * Converts a verdict directly. No grace period applies, because the previous condition is unknown.
  */
-export const conditionOf = ({ type, kind, reason, message }: ConditionVerdict): Condition => ({
+export const verdictToCondition = ({
+  type,
+  kind,
+  reason,
+  message,
+}: ConditionVerdict): Condition => ({
   type,
   status: kind === 'met' || kind === 'inactive' ? 'True' : 'False',
   reason,
@@ -39,15 +44,17 @@ export const conditionOf = ({ type, kind, reason, message }: ConditionVerdict): 
 export function trackConditions(
   before: readonly TrackedCondition[],
   verdicts: readonly ConditionVerdict[],
-  { now, nowMs }: Pick<Situation, 'now' | 'nowMs'>,
+  { now, nowMs }: Pick<ClusterSnapshot, 'now' | 'nowMs'>,
 ): readonly TrackedCondition[] {
   return verdicts.map((verdict) => {
     const { condition: previous, unknownSinceMs: earlierMs } =
       before.find(({ condition }) => condition.type === verdict.type) ?? {};
     const unknownSinceMs = unknownSince(verdict, earlierMs ?? nowMs, nowMs);
     const isInGrace =
-      unknownSinceMs !== null && nowMs - unknownSinceMs < GRACE_MS && mayWait(previous);
-    const condition = conditionOf(
+      unknownSinceMs !== null &&
+      nowMs - unknownSinceMs < EVIDENCE_GRACE_PERIOD_MS &&
+      allowsGracePeriod(previous);
+    const condition = verdictToCondition(
       isInGrace ? { ...verdict, kind: 'inactive', reason: AWAITING_EVIDENCE } : verdict,
     );
     const since = previous?.status === condition.status ? previous.since : undefined;
@@ -62,5 +69,5 @@ const unknownSince = (
 ): number | null => (kind === 'unknown' ? Math.min(earlierMs, nowMs - forMs) : null);
 
 /** A new cluster also needs time for its first measurements. */
-const mayWait = (previous: Condition | undefined): boolean =>
+const allowsGracePeriod = (previous: Condition | undefined): boolean =>
   previous?.status === 'True' || previous?.reason === 'Creating';

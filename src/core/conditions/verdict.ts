@@ -1,6 +1,6 @@
 /** The input and the result of a condition check. */
 import { type ConditionType } from '../rules/rule';
-import { type View } from '../situation';
+import { type ClusterView } from '../situation';
 
 export interface Verdict {
   /**
@@ -17,22 +17,22 @@ export interface Verdict {
 }
 
 /** Problems that the operator encountered outside the rules. */
-export interface Troubles {
+export interface OperatorProblems {
   /** Why a new spec was rejected; the last valid one remains in effect. */
   readonly specRefusal: string | null;
   /** Why the last step failed. */
   readonly failure: string | null;
   /** Null if the last poll of the Git repository succeeded; absent if there was no poll. */
-  readonly source?: SourceTrouble | null;
+  readonly source?: SourceProblem | null;
 }
 
-export interface SourceTrouble {
+export interface SourceProblem {
   /** A stable CamelCase identifier. */
   readonly reason: string;
   readonly message: string;
 }
 
-export interface CheckContext extends Troubles {
+export interface CheckContext extends OperatorProblems {
   /**
    * Returns the failure that the rules report for a condition. Null does not prove that the
    * condition holds.
@@ -40,23 +40,28 @@ export interface CheckContext extends Troubles {
   readonly objection: (type: ConditionType) => Verdict | null;
 }
 
-export type Check = (view: View, context: CheckContext) => Verdict;
+export type ConditionCheck = (view: ClusterView, context: CheckContext) => Verdict;
 
 /**
  * The reason of a verified condition. Any other reason on a True condition means that it was not
  * verified.
  */
-export const VERIFIED = 'AsDeclared';
+export const VERIFIED_REASON = 'AsDeclared';
 
 const verdict =
   (kind: Verdict['kind']) =>
   (reason: string, message: string): Verdict => ({ kind, reason, message });
 
-export const failed = verdict('failed');
-export const unknown = verdict('unknown');
-export const inactive = verdict('inactive');
-export const met = (message: string): Verdict => ({ kind: 'met', reason: VERIFIED, message });
-export const notConfigured = (message: string): Verdict => inactive('NotConfigured', message);
+export const failedVerdict = verdict('failed');
+export const unknownVerdict = verdict('unknown');
+export const inactiveVerdict = verdict('inactive');
+export const passedVerdict = (message: string): Verdict => ({
+  kind: 'met',
+  reason: VERIFIED_REASON,
+  message,
+});
+export const notConfiguredVerdict = (message: string): Verdict =>
+  inactiveVerdict('NotConfigured', message);
 
 export const SERVER_UNAVAILABLE = 'ServerUnavailable';
 
@@ -65,7 +70,7 @@ const severity = ({ kind, reason }: Verdict): number =>
   ({ met: 0, inactive: 1, unknown: reason === SERVER_UNAVAILABLE ? 2 : 3, failed: 4 })[kind];
 
 /** The most severe verdict, with the messages of all that are equally severe. */
-export function worstOf(verdicts: readonly (Verdict | null)[]): Verdict | null {
+export function worstVerdict(verdicts: readonly (Verdict | null)[]): Verdict | null {
   const sorted = verdicts
     .filter((each) => each !== null)
     .toSorted((a, b) => severity(b) - severity(a));

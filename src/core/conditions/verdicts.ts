@@ -1,33 +1,43 @@
 /** Evaluates every condition, regardless of which rule acts or blocks. */
 import { diagnose, type Decision } from '../decide';
-import { messageOf } from '../errors';
+import { errorMessage } from '../errors';
 import { type ConditionType } from '../rules/rule';
-import { type View } from '../situation';
-import { primaryAsDeclared, ready, serversReady, synchronous } from './availability';
-import { certificateValid } from './certificate';
+import { type ClusterView } from '../situation';
 import {
-  databasesReady,
-  endpointReady,
-  objectsReady,
-  sourceFollowed,
-  specValid,
-  upToDate,
+  checkPrimaryAsDeclared,
+  checkReady,
+  checkServersReady,
+  checkSynchronous,
+} from './availability';
+import { checkCertificateValid } from './certificate';
+import {
+  checkDatabasesReady,
+  checkEndpointReady,
+  checkObjectsReady,
+  checkGitSync,
+  checkSpecValid,
+  checkUpToDate,
 } from './declaration';
-import { backupRecent, offSiteCopy, recoveryWindow, restoreDrill } from './recovery';
-import { archiveVolume, collations, dataVolume, walArchived } from './storage';
 import {
-  failed,
-  inactive,
-  worstOf,
-  type Check,
+  checkBackupRecent,
+  checkOffSiteCopy,
+  checkRecoveryWindow,
+  checkRestoreDrill,
+} from './recovery';
+import { checkArchiveVolume, checkCollations, checkDataVolume, checkWalArchived } from './storage';
+import {
+  failedVerdict,
+  inactiveVerdict,
+  worstVerdict,
+  type ConditionCheck,
   type CheckContext,
-  type Troubles,
+  type OperatorProblems,
   type Verdict,
 } from './verdict';
-import { workersHealthy } from './workers';
+import { checkWorkersHealthy } from './workers';
 
 interface Definition {
-  readonly check: Check;
+  readonly check: ConditionCheck;
   /** Replaces the check until the cluster has been initialized. */
   readonly whileCreating?: Verdict;
   /**
@@ -38,83 +48,95 @@ interface Definition {
   readonly isPrecaution?: true;
 }
 
-const CREATING = failed('Creating', 'the cluster is being created');
-const NO_DATA = inactive('NoDataYet', 'there is no data yet');
+const CREATING = failedVerdict('Creating', 'the cluster is being created');
+const NO_DATA = inactiveVerdict('NoDataYet', 'there is no data yet');
 
 const DEFINITIONS: Readonly<Record<ConditionType, Definition>> = {
-  Ready: { check: ready, whileCreating: CREATING },
-  ObjectsReady: { check: objectsReady },
-  ServersReady: { check: serversReady, whileCreating: CREATING },
-  Synchronous: { check: synchronous, whileCreating: NO_DATA },
-  DatabasesReady: { check: databasesReady, whileCreating: NO_DATA },
-  EndpointReady: { check: endpointReady, whileCreating: NO_DATA },
-  WalArchived: { check: walArchived, whileCreating: CREATING, isPrecaution: true },
+  Ready: { check: checkReady, whileCreating: CREATING },
+  ObjectsReady: { check: checkObjectsReady },
+  ServersReady: { check: checkServersReady, whileCreating: CREATING },
+  Synchronous: { check: checkSynchronous, whileCreating: NO_DATA },
+  DatabasesReady: { check: checkDatabasesReady, whileCreating: NO_DATA },
+  EndpointReady: { check: checkEndpointReady, whileCreating: NO_DATA },
+  WalArchived: { check: checkWalArchived, whileCreating: CREATING, isPrecaution: true },
   OffSiteCopy: {
-    check: offSiteCopy,
+    check: checkOffSiteCopy,
     whileCreating: NO_DATA,
     isPrecaution: true,
     overridesRules: true,
   },
-  RecoveryWindow: { check: recoveryWindow, whileCreating: NO_DATA, isPrecaution: true },
-  RestoreDrill: { check: restoreDrill, whileCreating: NO_DATA, isPrecaution: true },
-  BackupRecent: { check: backupRecent, whileCreating: NO_DATA, isPrecaution: true },
-  DataVolume: { check: dataVolume, whileCreating: NO_DATA, isPrecaution: true },
-  ArchiveVolume: { check: archiveVolume, whileCreating: NO_DATA, isPrecaution: true },
-  Collations: { check: collations, whileCreating: NO_DATA, isPrecaution: true },
-  UpToDate: { check: upToDate, whileCreating: NO_DATA },
-  PrimaryAsDeclared: { check: primaryAsDeclared, whileCreating: NO_DATA, overridesRules: true },
-  SpecValid: { check: specValid, overridesRules: true },
-  SourceFollowed: { check: sourceFollowed, isPrecaution: true },
-  CertificateValid: { check: certificateValid, whileCreating: NO_DATA, isPrecaution: true },
-  WorkersHealthy: { check: workersHealthy, whileCreating: NO_DATA, isPrecaution: true },
+  RecoveryWindow: { check: checkRecoveryWindow, whileCreating: NO_DATA, isPrecaution: true },
+  RestoreDrill: { check: checkRestoreDrill, whileCreating: NO_DATA, isPrecaution: true },
+  BackupRecent: { check: checkBackupRecent, whileCreating: NO_DATA, isPrecaution: true },
+  DataVolume: { check: checkDataVolume, whileCreating: NO_DATA, isPrecaution: true },
+  ArchiveVolume: { check: checkArchiveVolume, whileCreating: NO_DATA, isPrecaution: true },
+  Collations: { check: checkCollations, whileCreating: NO_DATA, isPrecaution: true },
+  UpToDate: { check: checkUpToDate, whileCreating: NO_DATA },
+  PrimaryAsDeclared: {
+    check: checkPrimaryAsDeclared,
+    whileCreating: NO_DATA,
+    overridesRules: true,
+  },
+  SpecValid: { check: checkSpecValid, overridesRules: true },
+  SourceFollowed: { check: checkGitSync, isPrecaution: true },
+  CertificateValid: { check: checkCertificateValid, whileCreating: NO_DATA, isPrecaution: true },
+  WorkersHealthy: { check: checkWorkersHealthy, whileCreating: NO_DATA, isPrecaution: true },
 };
 
 const TYPES = Object.keys(DEFINITIONS) as readonly ConditionType[];
 
 /** Conditions that must hold before a waiting command reports success. */
-export const REQUIRED_FOR_SERVICE = TYPES.filter((type) => DEFINITIONS[type].isPrecaution !== true);
+export const REQUIRED_CONDITION_TYPES = TYPES.filter(
+  (type) => DEFINITIONS[type].isPrecaution !== true,
+);
 
-export const NO_TROUBLES: Troubles = { specRefusal: null, failure: null };
+export const NO_OPERATOR_PROBLEMS: OperatorProblems = { specRefusal: null, failure: null };
 
 export interface ConditionVerdict extends Verdict {
   readonly type: ConditionType;
 }
 
-export function verdictsOf(
-  view: View,
+export function evaluateConditions(
+  view: ClusterView,
   decision: Decision | null,
-  troubles: Troubles = NO_TROUBLES,
+  problems: OperatorProblems = NO_OPERATOR_PROBLEMS,
 ): readonly ConditionVerdict[] {
   let findings: Decision['findings'] | undefined;
   const objection = (type: ConditionType): Verdict | null =>
-    worstOf(
+    worstVerdict(
       (findings ??= diagnose(view, decision)).map(({ condition, because }) =>
-        condition?.type === type ? failed(condition.reason, because) : null,
+        condition?.type === type ? failedVerdict(condition.reason, because) : null,
       ),
     );
-  const context = { ...troubles, objection };
+  const context = { ...problems, objection };
   return TYPES.map((type) => {
     try {
-      return { type, ...verdictOf(type, view, context) };
+      return { type, ...evaluateCondition(type, view, context) };
     } catch (error) {
       // A malformed report must not interrupt the control loop, which also tracks conditions.
       return {
         type,
-        ...failed('EvaluationFailed', `could not evaluate the condition: ${messageOf(error)}`),
+        ...failedVerdict(
+          'EvaluationFailed',
+          `could not evaluate the condition: ${errorMessage(error)}`,
+        ),
       };
     }
   });
 }
 
-function verdictOf(type: ConditionType, view: View, context: CheckContext): Verdict {
+function evaluateCondition(type: ConditionType, view: ClusterView, context: CheckContext): Verdict {
   const { check, whileCreating, overridesRules } = DEFINITIONS[type];
   if (type === 'ObjectsReady' && context.failure !== null) {
-    return failed('StepFailed', context.failure);
+    return failedVerdict('StepFailed', context.failure);
   }
   const objection = overridesRules === true ? null : context.objection(type);
   if (objection !== null) return objection;
   if (view.situation.record.deletion !== null && !['SpecValid', 'SourceFollowed'].includes(type)) {
-    return (type === 'Ready' ? failed : inactive)('Deleting', 'the cluster is being deleted');
+    return (type === 'Ready' ? failedVerdict : inactiveVerdict)(
+      'Deleting',
+      'the cluster is being deleted',
+    );
   }
   if (view.state.systemIdentifier === null && whileCreating !== undefined) return whileCreating;
   return check(view, context);

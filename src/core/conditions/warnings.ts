@@ -1,5 +1,5 @@
 /** Risks that deserve attention even if every condition is True. */
-import { type View } from '../situation';
+import { type ClusterView } from '../situation';
 import { backupListStaleness, checkRunningServers } from './evidence';
 import { usableBackups } from './recovery';
 
@@ -8,7 +8,7 @@ export interface Warning {
   readonly message: string;
 }
 
-export function warningsOf(view: View): readonly Warning[] {
+export function collectWarnings(view: ClusterView): readonly Warning[] {
   const { state, situation, spec } = view;
   if (state.systemIdentifier === null || situation.record.deletion !== null) return [];
   if (usableBackups(view).length > 0) return [];

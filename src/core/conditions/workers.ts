@@ -1,24 +1,30 @@
 /** Health of the instance managers' background workers. */
 import { WORKER_FAILED, WORKER_STALLED, type WorkerReport } from '../workers';
-import { checkServers, missing, seconds } from './evidence';
-import { failed, met, worstOf, type Check, type Verdict } from './verdict';
+import { checkServers, missingEvidenceVerdict, formatRoundedDuration } from './evidence';
+import {
+  failedVerdict,
+  passedVerdict,
+  worstVerdict,
+  type ConditionCheck,
+  type Verdict,
+} from './verdict';
 
 const FAILING_AFTER_MS = 60_000;
 
-export const workersHealthy: Check = ({ servers }) =>
+export const checkWorkersHealthy: ConditionCheck = ({ servers }) =>
   checkServers(servers, (report) =>
     report.workers === undefined
-      ? missing(report, 'its workers')
-      : worstOf(report.workers.map((worker) => judgeWorker(report.server, worker))),
-  ) ?? met('no background worker has been failing for more than a minute');
+      ? missingEvidenceVerdict(report, 'its workers')
+      : worstVerdict(report.workers.map((worker) => evaluateWorker(report.server, worker))),
+  ) ?? passedVerdict('no background worker has been failing for more than a minute');
 
-function judgeWorker(server: string, { name, failure }: WorkerReport): Verdict | null {
+function evaluateWorker(server: string, { name, failure }: WorkerReport): Verdict | null {
   // `OffSiteCopy` covers the off-site workers: one outage should raise one alert.
   if (name.startsWith('off-site-')) return null;
   if (failure === null || failure.forMs < FAILING_AFTER_MS) return null;
   const isStalled = failure.reason === WORKER_STALLED;
-  return failed(
+  return failedVerdict(
     isStalled ? WORKER_STALLED : WORKER_FAILED,
-    `worker ${name} on ${server} has been ${isStalled ? 'stalled' : 'failing'} for ${seconds(failure.forMs)}: ${failure.message}`,
+    `worker ${name} on ${server} has been ${isStalled ? 'stalled' : 'failing'} for ${formatRoundedDuration(failure.forMs)}: ${failure.message}`,
   );
 }

@@ -1,12 +1,12 @@
 /** Checks the Swarm membership and configuration of the connected Docker daemon. */
-import { type EngineSeen, type OperatorExamined } from './examined';
-import { listed, type DoctorFinding } from './finding';
+import { type EngineDiagnostics, type OperatorDiagnostics } from './diagnostics';
+import { joinWithAnd, type DoctorFinding } from './finding';
 
 /** The first release that supports Docker API 1.41. */
 export const ENGINE_VERSION_MIN = '20.10';
 
 /** The only finding if the initial request to Docker fails. */
-export const silence = (because: string): DoctorFinding => ({
+export const dockerUnreachableFinding = (because: string): DoctorFinding => ({
   severity: 'error',
   code: 'DockerSilent',
   what: 'Could not query Docker, so no checks were run.',
@@ -18,9 +18,14 @@ export const silence = (because: string): DoctorFinding => ({
 });
 
 /** Returns why the Swarm cannot be queried, or null if it can. */
-export function swarmTrouble(engine: EngineSeen): DoctorFinding | null {
+export function checkSwarmMembership(engine: EngineDiagnostics): DoctorFinding | null {
   const { hostname, swarmState, isManager, swarmError, managers } = engine;
-  const trouble = (code: string, what: string, why: string, remedy: string): DoctorFinding => ({
+  const errorFinding = (
+    code: string,
+    what: string,
+    why: string,
+    remedy: string,
+  ): DoctorFinding => ({
     severity: 'error',
     code,
     what,
@@ -28,7 +33,7 @@ export function swarmTrouble(engine: EngineSeen): DoctorFinding | null {
     remedy,
   });
   if (swarmState === 'locked') {
-    return trouble(
+    return errorFinding(
       'SwarmLocked',
       `The Swarm is locked on ${hostname}.`,
       'With autolock enabled, a restarted manager cannot rejoin the Swarm until it is unlocked.',
@@ -36,7 +41,7 @@ export function swarmTrouble(engine: EngineSeen): DoctorFinding | null {
     );
   }
   if (swarmState === 'pending' || swarmState === 'error') {
-    return trouble(
+    return errorFinding(
       'SwarmNotJoined',
       `${hostname} is not an active Swarm member: its state is ${swarmState}${swarmError === null ? '' : ` (${swarmError})`}.`,
       'pgswarm stores all of its state in the Swarm.',
@@ -44,7 +49,7 @@ export function swarmTrouble(engine: EngineSeen): DoctorFinding | null {
     );
   }
   if (swarmState !== 'active') {
-    return trouble(
+    return errorFinding(
       'SwarmInactive',
       `${hostname} is not in a Swarm.`,
       'pgswarm runs as Swarm services and stores all of its state in the Swarm.',
@@ -52,8 +57,8 @@ export function swarmTrouble(engine: EngineSeen): DoctorFinding | null {
     );
   }
   if (!isManager) {
-    const known = managers.length === 0 ? '' : ` (${listed(managers)})`;
-    return trouble(
+    const known = managers.length === 0 ? '' : ` (${joinWithAnd(managers)})`;
+    return errorFinding(
       'NotManager',
       `${hostname} is a Swarm worker, not a manager.`,
       'Only managers serve the Swarm API and run operators.',
@@ -61,7 +66,7 @@ export function swarmTrouble(engine: EngineSeen): DoctorFinding | null {
     );
   }
   if (swarmError !== null) {
-    return trouble(
+    return errorFinding(
       'SwarmWithoutLeader',
       `Could not read the Swarm state on ${hostname}: ${swarmError}`,
       'Swarm requires a quorum of more than half of its managers. Without quorum, neither changes nor failovers are possible.',
@@ -72,11 +77,15 @@ export function swarmTrouble(engine: EngineSeen): DoctorFinding | null {
 }
 
 /** Clock skew below this threshold is ignored. */
-const CLOCKS_DIFFER_MS = 5_000;
+const CLOCK_SKEW_THRESHOLD_MS = 5_000;
 
-export function findClock({ engine }: { readonly engine: EngineSeen }): DoctorFinding[] {
+export function checkClockSkew({
+  engine,
+}: {
+  readonly engine: EngineDiagnostics;
+}): DoctorFinding[] {
   const { hostname, clockAheadMs } = engine;
-  if (clockAheadMs === null || Math.abs(clockAheadMs) < CLOCKS_DIFFER_MS) return [];
+  if (clockAheadMs === null || Math.abs(clockAheadMs) < CLOCK_SKEW_THRESHOLD_MS) return [];
   const seconds = Math.round(Math.abs(clockAheadMs) / 1000);
   return [
     {
@@ -91,9 +100,9 @@ export function findClock({ engine }: { readonly engine: EngineSeen }): DoctorFi
 
 // ── container confinement ────────────────────────────────────────────────────────────────────
 
-interface Confined {
-  readonly engine: EngineSeen;
-  readonly operator: OperatorExamined;
+interface SecurityCheckInputs {
+  readonly engine: EngineDiagnostics;
+  readonly operator: OperatorDiagnostics;
 }
 
 const SOCKET = '/var/run/docker.sock';
@@ -102,7 +111,7 @@ const SOCKET = '/var/run/docker.sock';
  * A responding operator on this node proves that the Docker socket is accessible despite any
  * confinement.
  */
-export function findConfinement({ engine, operator }: Confined): DoctorFinding[] {
+export function checkSecurityOptions({ engine, operator }: SecurityCheckInputs): DoctorFinding[] {
   const { hostname } = engine;
   const options = new Set(engine.securityOptions.flatMap((option) => option.split(',')));
   const has = (name: string): boolean => options.has(`name=${name}`) || options.has(name);
@@ -120,12 +129,12 @@ export function findConfinement({ engine, operator }: Confined): DoctorFinding[]
     ];
   }
   return [
-    ...(has('userns') && !works ? [remapped(hostname)] : []),
-    ...(has('selinux') && !works ? [labelled(hostname)] : []),
+    ...(has('userns') && !works ? [usernsRemapFinding(hostname)] : []),
+    ...(has('selinux') && !works ? [selinuxFinding(hostname)] : []),
   ];
 }
 
-const remapped = (hostname: string): DoctorFinding => ({
+const usernsRemapFinding = (hostname: string): DoctorFinding => ({
   severity: 'error',
   code: 'UsersRemapped',
   what: `Docker on ${hostname} has user namespace remapping enabled (userns-remap).`,
@@ -134,7 +143,7 @@ const remapped = (hostname: string): DoctorFinding => ({
     'Remove `userns-remap` from /etc/docker/daemon.json on the managers and restart Docker. Do this before storing any data, because existing Docker objects become inaccessible when the setting changes.',
 });
 
-const labelled = (hostname: string): DoctorFinding => ({
+const selinuxFinding = (hostname: string): DoctorFinding => ({
   severity: 'note',
   code: 'SocketLabelled',
   what: `SELinux on ${hostname} may deny the operators access to the Docker socket.`,

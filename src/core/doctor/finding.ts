@@ -22,11 +22,11 @@ export interface DoctorFinding {
 export const SEVERITIES: readonly Severity[] = ['error', 'warning', 'note'];
 
 /** Joins names into an English list, such as `n1, n2 and n3`. */
-export function listed(names: readonly string[]): string {
+export function joinWithAnd(names: readonly string[]): string {
   const last = names.at(-1) ?? '';
   return names.length < 2 ? last : `${names.slice(0, -1).join(', ')} and ${last}`;
 }
 
 /** Chooses the singular or plural form for a count. */
-export const forNumber = (number: number, one: string, many: string): string =>
+export const singularOrPlural = (number: number, one: string, many: string): string =>
   number === 1 ? one : many;

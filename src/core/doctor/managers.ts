@@ -1,33 +1,34 @@
 /** Checks the fault tolerance of the Swarm managers and whether they can run operators. */
-import { badlyPlacedLead } from '../failover/swarm-lead';
+import { findSwarmLeaderOnPrimaryNode } from '../failover/swarm-lead';
 import { type Spec } from '../spec/spec';
 import { resolveNode } from '../swarm/nodes';
-import { type EngineSeen, type NodeExamined } from './examined';
-import { forNumber, listed, type DoctorFinding } from './finding';
+import { type EngineDiagnostics, type NodeDiagnostics } from './diagnostics';
+import { singularOrPlural, joinWithAnd, type DoctorFinding } from './finding';
 
 interface Nodes {
-  readonly nodes: readonly NodeExamined[];
+  readonly nodes: readonly NodeDiagnostics[];
 }
 
-const managersOf = ({ nodes }: Nodes): readonly NodeExamined[] =>
+const managersOf = ({ nodes }: Nodes): readonly NodeDiagnostics[] =>
   nodes.filter(({ isManager }) => isManager);
-const namesOf = (nodes: readonly NodeExamined[]): readonly string[] =>
+const namesOf = (nodes: readonly NodeDiagnostics[]): readonly string[] =>
   nodes.map(({ hostname }) => hostname);
 /** The Raft quorum is a majority of all members, including those that are down. */
-const majorityOf = (number: number): number => Math.floor(number / 2) + 1;
+const quorumSize = (number: number): number => Math.floor(number / 2) + 1;
 
-export function findManagerNumber(seen: Nodes): DoctorFinding[] {
+export function checkManagerCount(seen: Nodes): DoctorFinding[] {
   const managers = namesOf(managersOf(seen));
   const { length: number } = managers;
-  if (number === 0 || number % 2 === 1) return number === 1 ? [single(seen, managers)] : [];
+  if (number === 0 || number % 2 === 1)
+    return number === 1 ? [singleManagerFinding(seen, managers)] : [];
   if (number === 2) {
     return [
       {
         severity: 'warning',
         code: 'TwoManagers',
-        what: `The Swarm has two managers, ${listed(managers)}, and loses quorum if either fails.`,
+        what: `The Swarm has two managers, ${joinWithAnd(managers)}, and loses quorum if either fails.`,
         why: 'Quorum requires more than half of the managers, so two managers are less reliable than one. Failover is not possible without quorum.',
-        remedy: `Add a third manager${promotion(seen, 1)}, or demote one of the two: \`docker node demote ${managers[1] ?? 'NODE'}\`.`,
+        remedy: `Add a third manager${promotionHint(seen, 1)}, or demote one of the two: \`docker node demote ${managers[1] ?? 'NODE'}\`.`,
       },
     ];
   }
@@ -42,28 +43,28 @@ export function findManagerNumber(seen: Nodes): DoctorFinding[] {
   ];
 }
 
-const single = (seen: Nodes, managers: readonly string[]): DoctorFinding => ({
+const singleManagerFinding = (seen: Nodes, managers: readonly string[]): DoctorFinding => ({
   severity: 'warning',
   code: 'OneManager',
-  what: `The Swarm has one manager, ${listed(managers)}.`,
+  what: `The Swarm has one manager, ${joinWithAnd(managers)}.`,
   why: 'If the only manager fails, neither changes nor failovers are possible.',
-  remedy: `To tolerate a manager failure, add two more managers${promotion(seen, 2)}.`,
+  remedy: `To tolerate a manager failure, add two more managers${promotionHint(seen, 2)}.`,
 });
 
 /** Suggests a command to promote workers, or to join new nodes if there are too few. */
-function promotion({ nodes }: Nodes, wanted: number): string {
+function promotionHint({ nodes }: Nodes, wanted: number): string {
   const able = nodes.filter(({ isManager, state }) => !isManager && state === 'ready');
   return able.length < wanted
     ? ' (`docker swarm join-token manager` prints the join command)'
     : `: \`docker node promote ${namesOf(able.slice(0, wanted)).join(' ')}\``;
 }
 
-export function findUnreachable(seen: Nodes): DoctorFinding[] {
+export function checkManagerReachability(seen: Nodes): DoctorFinding[] {
   const managers = managersOf(seen);
   const away = managers.filter(({ reachability }) => reachability !== 'reachable');
   if (away.length === 0) return [];
-  const names = listed(namesOf(away));
-  const spare = managers.length - away.length - majorityOf(managers.length);
+  const names = joinWithAnd(namesOf(away));
+  const spare = managers.length - away.length - quorumSize(managers.length);
   const left =
     spare > 0
       ? `the Swarm can tolerate the loss of ${spare} more`
@@ -73,15 +74,15 @@ export function findUnreachable(seen: Nodes): DoctorFinding[] {
     {
       severity: 'warning',
       code: 'ManagersUnreachable',
-      what: `${forNumber(away.length, 'Manager', 'Managers')} ${names} cannot be reached by the other managers.`,
-      why: `Quorum requires ${majorityOf(managers.length)} of ${managers.length} managers, so ${left}.`,
-      remedy: `Restart the unreachable ${forNumber(away.length, 'manager', 'managers')}. A permanently lost manager counts toward the quorum size until you remove it: \`docker node demote ${first ?? 'NODE'}\`, then \`docker node rm ${first ?? 'NODE'}\`.`,
+      what: `${singularOrPlural(away.length, 'Manager', 'Managers')} ${names} cannot be reached by the other managers.`,
+      why: `Quorum requires ${quorumSize(managers.length)} of ${managers.length} managers, so ${left}.`,
+      remedy: `Restart the unreachable ${singularOrPlural(away.length, 'manager', 'managers')}. A permanently lost manager counts toward the quorum size until you remove it: \`docker node demote ${first ?? 'NODE'}\`, then \`docker node rm ${first ?? 'NODE'}\`.`,
     },
   ];
 }
 
 /** Reports a Swarm leader that also hosts a declared primary. The current primary may differ. */
-export function findSwarmLead({
+export function checkSwarmLeaderPlacement({
   nodes,
   clusters,
 }: Nodes & { readonly clusters: readonly Spec[] }): DoctorFinding[] {
@@ -90,14 +91,14 @@ export function findSwarmLead({
     const found = server === undefined ? null : resolveNode(server.node, nodes);
     return found === null || 'problem' in found ? [] : [{ cluster, nodeId: found.nodeId }];
   });
-  const lead = badlyPlacedLead(nodes, new Set(primaries.map(({ nodeId }) => nodeId)));
+  const lead = findSwarmLeaderOnPrimaryNode(nodes, new Set(primaries.map(({ nodeId }) => nodeId)));
   if (lead === null) return [];
   const theirs = primaries.filter(({ nodeId }) => nodeId === lead.id);
   return [
     {
       severity: 'note',
       code: 'PrimaryBesideSwarmLead',
-      what: `${lead.hostname} is the Swarm leader and also hosts the primary of ${listed(theirs.map(({ cluster }) => cluster))}.`,
+      what: `${lead.hostname} is the Swarm leader and also hosts the primary of ${joinWithAnd(theirs.map(({ cluster }) => cluster))}.`,
       why: 'If this node fails, failover must wait for a Swarm leader election, which takes 10 to 20 s.',
       remedy: 'Run `pgswarm install --move-swarm-lead` to move the Swarm leader elsewhere.',
     },
@@ -109,7 +110,9 @@ export function findSwarmLead({
 const IDLE: Readonly<Record<string, string>> = { drain: 'drained', pause: 'paused' };
 
 /** Swarm schedules new tasks only on active nodes, even for global services. */
-export function findIdleManagers(seen: Nodes & { readonly engine: EngineSeen }): DoctorFinding[] {
+export function checkManagerAvailability(
+  seen: Nodes & { readonly engine: EngineDiagnostics },
+): DoctorFinding[] {
   const managers = managersOf(seen);
   const idle = managers.filter(({ availability }) => availability !== 'active');
   const [first, ...others] = idle;
@@ -117,10 +120,10 @@ export function findIdleManagers(seen: Nodes & { readonly engine: EngineSeen }):
   const fit = managers.filter(
     ({ availability, state }) => availability === 'active' && state === 'ready',
   );
-  const names = listed(
+  const names = joinWithAnd(
     idle.map(({ hostname, availability }) => `${hostname} (${IDLE[availability] ?? availability})`),
   );
-  const activate = `Activate the ${forNumber(idle.length, 'manager', 'managers')}: ${[first, ...others].map(({ hostname }) => `\`docker node update --availability active ${hostname}\``).join(', ')}. To keep other services off the managers, use the constraint node.role==worker.`;
+  const activate = `Activate the ${singularOrPlural(idle.length, 'manager', 'managers')}: ${[first, ...others].map(({ hostname }) => `\`docker node update --availability active ${hostname}\``).join(', ')}. To keep other services off the managers, use the constraint node.role==worker.`;
   if (fit.length === 0) {
     return [
       {
@@ -136,7 +139,7 @@ export function findIdleManagers(seen: Nodes & { readonly engine: EngineSeen }):
     {
       severity: 'warning',
       code: 'IdleManagers',
-      what: `No operator can start on ${forNumber(idle.length, 'manager', 'managers')} ${names}.`,
+      what: `No operator can start on ${singularOrPlural(idle.length, 'manager', 'managers')} ${names}.`,
       why: `Swarm silently skips drained and paused nodes when scheduling tasks. ${consequence(seen.engine, idle, fit)}`,
       remedy: activate,
     },
@@ -144,14 +147,14 @@ export function findIdleManagers(seen: Nodes & { readonly engine: EngineSeen }):
 }
 
 function consequence(
-  { nodeId, hostname }: EngineSeen,
-  idle: readonly NodeExamined[],
-  fit: readonly NodeExamined[],
+  { nodeId, hostname }: EngineDiagnostics,
+  idle: readonly NodeDiagnostics[],
+  fit: readonly NodeDiagnostics[],
 ): string {
   const [only] = fit.length === 1 ? fit : [];
   const rest =
     only === undefined
-      ? `Operators can still run on ${listed(namesOf(fit))}.`
+      ? `Operators can still run on ${joinWithAnd(namesOf(fit))}.`
       : `If ${only.hostname} fails, no operator will be available to perform a failover.`;
   return idle.some(({ id }) => id === nodeId)
     ? `${rest} Commands that need an operator will fail when connected to ${hostname}.`

@@ -3,23 +3,23 @@ import { resolveNode } from '../swarm/nodes';
 import { type Spec } from '../spec/spec';
 import { isLaterVersion } from '../versions';
 import { ENGINE_VERSION_MIN } from './engine';
-import { type NodeExamined } from './examined';
-import { forNumber, listed, type DoctorFinding } from './finding';
+import { type NodeDiagnostics } from './diagnostics';
+import { singularOrPlural, joinWithAnd, type DoctorFinding } from './finding';
 
 interface Nodes {
-  readonly nodes: readonly NodeExamined[];
+  readonly nodes: readonly NodeDiagnostics[];
 }
 
-const isReady = ({ state }: NodeExamined): boolean => state === 'ready';
+const isReady = ({ state }: NodeDiagnostics): boolean => state === 'ready';
 
 /** Groups of nodes that share a host name. */
-const namesakes = ({ nodes }: Nodes): readonly (readonly NodeExamined[])[] =>
+const groupDuplicateHostnames = ({ nodes }: Nodes): readonly (readonly NodeDiagnostics[])[] =>
   [...new Set(nodes.map(({ hostname }) => hostname))]
     .map((name) => nodes.filter(({ hostname }) => hostname === name))
     .filter(({ length }) => length > 1);
 
-export function findNamesakes(seen: Nodes): DoctorFinding[] {
-  return namesakes(seen).map((nodes): DoctorFinding => {
+export function checkDuplicateHostnames(seen: Nodes): DoctorFinding[] {
+  return groupDuplicateHostnames(seen).map((nodes): DoctorFinding => {
     const hostname = nodes[0]?.hostname ?? '';
     const ready = nodes.filter(isReady);
     const left = nodes.filter((node) => !isReady(node)).map(({ id }) => id);
@@ -27,7 +27,7 @@ export function findNamesakes(seen: Nodes): DoctorFinding[] {
       return {
         severity: 'warning',
         code: 'HostnamesRepeat',
-        what: `${ready.length} nodes share the host name ${hostname}: ${listed(ready.map(({ id }) => id))}.`,
+        what: `${ready.length} nodes share the host name ${hostname}: ${joinWithAnd(ready.map(({ id }) => id))}.`,
         why: 'A server that selects its node by this host name cannot start because the name is ambiguous.',
         remedy:
           'Give each machine a unique host name (`hostnamectl set-hostname`) and restart Docker, or select nodes by ID: `node: { id: … }`.',
@@ -44,8 +44,8 @@ export function findNamesakes(seen: Nodes): DoctorFinding[] {
 }
 
 /** Reports nodes that are not ready, except unreachable managers, which have their own check. */
-export function findAway(seen: Nodes): DoctorFinding[] {
-  const double = new Set(namesakes(seen).flat());
+export function checkNodeReadiness(seen: Nodes): DoctorFinding[] {
+  const double = new Set(groupDuplicateHostnames(seen).flat());
   const away = seen.nodes.filter(
     (node) =>
       !isReady(node) && !double.has(node) && (!node.isManager || node.reachability === 'reachable'),
@@ -55,16 +55,16 @@ export function findAway(seen: Nodes): DoctorFinding[] {
     {
       severity: 'warning',
       code: 'NodesAway',
-      what: `${listed(away.map(({ hostname, state }) => `${hostname} is ${state}`))}.`,
+      what: `${joinWithAnd(away.map(({ hostname, state }) => `${hostname} is ${state}`))}.`,
       why: 'Swarm cannot run tasks on a node that is not ready.',
-      remedy: `Check that Docker is running on the affected ${forNumber(away.length, 'node', 'nodes')} and that ports 2377/tcp, 7946/tcp, 7946/udp and 4789/udp are open between all nodes.`,
+      remedy: `Check that Docker is running on the affected ${singularOrPlural(away.length, 'node', 'nodes')} and that ports 2377/tcp, 7946/tcp, 7946/udp and 4789/udp are open between all nodes.`,
     },
   ];
 }
 
 // ── server placement ─────────────────────────────────────────────────────────────────────────
 
-export function findHomeless({
+export function checkServerPlacement({
   nodes,
   clusters,
 }: Nodes & { readonly clusters: readonly Spec[] }): DoctorFinding[] {
@@ -85,12 +85,15 @@ export function findHomeless({
       const node = nodes.find(({ id }) => id === found.nodeId);
       // A node that is down has its own finding.
       if (node === undefined || !isReady(node) || node.availability === 'active') return [];
-      return [idleHome(`${name} of ${cluster}`, node)];
+      return [inactiveNodeFinding(`${name} of ${cluster}`, node)];
     }),
   );
 }
 
-const idleHome = (server: string, { hostname, availability }: NodeExamined): DoctorFinding => ({
+const inactiveNodeFinding = (
+  server: string,
+  { hostname, availability }: NodeDiagnostics,
+): DoctorFinding => ({
   severity: 'warning',
   code: 'ServerAway',
   what:
@@ -104,44 +107,44 @@ const idleHome = (server: string, { hostname, availability }: NodeExamined): Doc
 // ── version and platform differences ─────────────────────────────────────────────────────────
 
 /** Returns text such as `24.0.7 on n1, 29.1.3 on n2 and n3`, or null if all values are equal. */
-function differing(
-  nodes: readonly NodeExamined[],
-  valueOf: (node: NodeExamined) => string | null,
+function describeDifferences(
+  nodes: readonly NodeDiagnostics[],
+  valueOf: (node: NodeDiagnostics) => string | null,
 ): string | null {
   const values = [...new Set(nodes.flatMap((node) => valueOf(node) ?? []))].toSorted();
   if (values.length < 2) return null;
   return values
     .map((value) => {
       const having = nodes.filter((node) => valueOf(node) === value);
-      return `${value} on ${listed(having.map(({ hostname }) => hostname))}`;
+      return `${value} on ${joinWithAnd(having.map(({ hostname }) => hostname))}`;
     })
     .join(', ');
 }
 
 /** Only differences in the major version count. */
-const areFarApart = (nodes: readonly NodeExamined[]): boolean =>
+const haveMixedMajorVersions = (nodes: readonly NodeDiagnostics[]): boolean =>
   new Set(nodes.flatMap(({ engineVersion }) => engineVersion?.split('.')[0] ?? [])).size > 1;
 
-export function findDifferences({ nodes }: Nodes): DoctorFinding[] {
-  const versions = areFarApart(nodes)
-    ? differing(nodes, ({ engineVersion }) => engineVersion)
+export function checkNodeCompatibility({ nodes }: Nodes): DoctorFinding[] {
+  const versions = haveMixedMajorVersions(nodes)
+    ? describeDifferences(nodes, ({ engineVersion }) => engineVersion)
     : null;
-  const platforms = differing(nodes, ({ platform }) => platform);
+  const platforms = describeDifferences(nodes, ({ platform }) => platform);
   const old = nodes.filter(
     ({ engineVersion }) =>
       engineVersion !== null && isLaterVersion(ENGINE_VERSION_MIN, engineVersion) === true,
   );
   return [
-    ...(old.length === 0 ? [] : [outdated(old)]),
+    ...(old.length === 0 ? [] : [outdatedDockerFinding(old)]),
     ...(versions === null ? [] : [mixedVersions(versions)]),
     ...(platforms === null ? [] : [mixedPlatforms(platforms)]),
   ];
 }
 
-const outdated = (old: readonly NodeExamined[]): DoctorFinding => ({
+const outdatedDockerFinding = (old: readonly NodeDiagnostics[]): DoctorFinding => ({
   severity: 'warning',
   code: 'NodesTooOld',
-  what: `Docker is too old on ${listed(old.map(({ hostname, engineVersion }) => `${hostname} (${engineVersion ?? ''})`))}.`,
+  what: `Docker is too old on ${joinWithAnd(old.map(({ hostname, engineVersion }) => `${hostname} (${engineVersion ?? ''})`))}.`,
   why: `The operator requires Docker ${ENGINE_VERSION_MIN} or later.`,
   remedy: 'Upgrade Docker on the affected nodes.',
 });

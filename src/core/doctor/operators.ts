@@ -1,29 +1,29 @@
 /** Checks that operators run on the expected nodes and that nodes have the required images. */
-import { isLocal, loginFor, withoutDigest } from '../swarm/image-name';
+import { isLocalImage, dockerLoginCommand, withoutDigest } from '../swarm/image-name';
 import { OPERATOR_SERVICE } from '../names';
 import { type Spec } from '../spec/spec';
 import {
-  type EngineSeen,
-  type NodeExamined,
-  type OperatorExamined,
-  type ServiceExamined,
-  type TaskExamined,
-} from './examined';
-import { listed, type DoctorFinding } from './finding';
+  type EngineDiagnostics,
+  type NodeDiagnostics,
+  type OperatorDiagnostics,
+  type ServiceDiagnostics,
+  type TaskDiagnostics,
+} from './diagnostics';
+import { joinWithAnd, type DoctorFinding } from './finding';
 
-interface Seen {
-  readonly nodes: readonly NodeExamined[];
-  readonly services: readonly ServiceExamined[];
-  readonly tasks: readonly TaskExamined[];
+interface OperatorCheckInputs {
+  readonly nodes: readonly NodeDiagnostics[];
+  readonly services: readonly ServiceDiagnostics[];
+  readonly tasks: readonly TaskDiagnostics[];
   readonly clusters: readonly Spec[];
 }
 
 const INSTALL = 'pgswarm install';
 
-const operatorService = (services: readonly ServiceExamined[]): ServiceExamined | null =>
+const operatorService = (services: readonly ServiceDiagnostics[]): ServiceDiagnostics | null =>
   services.find(({ name }) => name === OPERATOR_SERVICE) ?? null;
 
-export function findOperators(seen: Seen): DoctorFinding[] {
+export function checkOperatorDeployment(seen: OperatorCheckInputs): DoctorFinding[] {
   const service = operatorService(seen.services);
   if (service === null) return [notDeployed(seen)];
   const fit = seen.nodes.filter(
@@ -32,26 +32,29 @@ export function findOperators(seen: Seen): DoctorFinding[] {
   );
   const running = fit.filter(({ id }) => isRunning(seen.tasks, service, id));
   const missing = fit.filter((node) => !running.includes(node));
-  const images = imagesOf(seen, service);
+  const images = describeRunningImages(seen, service);
   return [
     ...(missing.length === 0 ? [] : [notRunning(seen, service, missing, running.length === 0)]),
-    ...(images.length < 2 ? [] : [mixed(images)]),
+    ...(images.length < 2 ? [] : [mixedImagesFinding(images)]),
   ];
 }
 
 /** Describes each running operator image, for example `pgswarm:0.1.0 on n1`. */
-function imagesOf({ nodes, tasks }: Seen, { id }: ServiceExamined): readonly string[] {
+function describeRunningImages(
+  { nodes, tasks }: OperatorCheckInputs,
+  { id }: ServiceDiagnostics,
+): readonly string[] {
   const running = tasks.filter(({ serviceId, state }) => serviceId === id && state === 'running');
   const images = [...new Set(running.map(({ image }) => image))].toSorted();
   return images.map((image) => {
     const places = running.filter((task) => task.image === image).map(({ nodeId }) => nodeId);
     const names = nodes.filter((node) => places.includes(node.id)).map(({ hostname }) => hostname);
     // Keep a digest prefix to distinguish images with the same name.
-    return `${image.replace(/(@sha256:.{12}).*/, '$1')} on ${listed(names)}`;
+    return `${image.replace(/(@sha256:.{12}).*/, '$1')} on ${joinWithAnd(names)}`;
   });
 }
 
-const mixed = (images: readonly string[]): DoctorFinding => ({
+const mixedImagesFinding = (images: readonly string[]): DoctorFinding => ({
   severity: 'warning',
   code: 'OperatorsDiffer',
   what: `The operators are running different images: ${images.join(', ')}.`,
@@ -59,7 +62,7 @@ const mixed = (images: readonly string[]): DoctorFinding => ({
   remedy: `If this persists, check \`docker service ps ${OPERATOR_SERVICE}\` for the cause, then run \`pgswarm upgrade\`.`,
 });
 
-function notDeployed({ services, clusters }: Seen): DoctorFinding {
+function notDeployed({ services, clusters }: OperatorCheckInputs): DoctorFinding {
   const misnamed = services.find(({ isOperator }) => isOperator);
   if (misnamed !== undefined) {
     const stack = misnamed.name.replace(/_[^_]*$/, '');
@@ -79,14 +82,14 @@ function notDeployed({ services, clusters }: Seen): DoctorFinding {
     why:
       names.length === 0
         ? 'The operator must be installed before it can create clusters.'
-        : `No operator is managing ${listed(names)}, so failover is not possible.`,
+        : `No operator is managing ${joinWithAnd(names)}, so failover is not possible.`,
     remedy: `\`${INSTALL}\``,
   };
 }
 
 const isRunning = (
-  tasks: readonly TaskExamined[],
-  { id }: ServiceExamined,
+  tasks: readonly TaskDiagnostics[],
+  { id }: ServiceDiagnostics,
   node: string,
 ): boolean =>
   tasks.some(
@@ -95,42 +98,43 @@ const isRunning = (
   );
 
 function notRunning(
-  { tasks }: Seen,
-  service: ServiceExamined,
-  missing: readonly NodeExamined[],
+  { tasks }: OperatorCheckInputs,
+  service: ServiceDiagnostics,
+  missing: readonly NodeDiagnostics[],
   isNone: boolean,
 ): DoctorFinding {
   const reasons = missing.map(
-    ({ hostname, id }) => `${hostname}: ${troubleOf(tasks, service, id) ?? 'no task was started'}`,
+    ({ hostname, id }) =>
+      `${hostname}: ${describeTaskProblem(tasks, service, id) ?? 'no task was started'}`,
   );
   return {
     severity: isNone && !isStarting(service) ? 'error' : 'warning',
     code: 'OperatorsMissing',
-    what: `No operator is running on ${listed(missing.map(({ hostname }) => hostname))}.`,
+    what: `No operator is running on ${joinWithAnd(missing.map(({ hostname }) => hostname))}.`,
     why: `Swarm reports: ${reasons.join('; ')}.`,
-    remedy: reasons.some(isOfImage)
-      ? bringImage(service.image)
+    remedy: reasons.some(isImageError)
+      ? missingImageHint(service.image)
       : `For details, run \`docker service ps --no-trunc ${OPERATOR_SERVICE}\` and \`docker service logs ${OPERATOR_SERVICE}\`.`,
   };
 }
 
-const isOfImage = (text: string): boolean =>
+const isImageError = (text: string): boolean =>
   /no such image|pull access denied|manifest (?:for|unknown)/i.test(text);
 
-function bringImage(image: string): string {
+function missingImageHint(image: string): string {
   const load = `\`pgswarm image load ${withoutDigest(image)}\``;
-  return isLocal(image)
+  return isLocalImage(image)
     ? `Copy the image to the nodes with ${load}, or push it to a registry that every node can reach and run \`pgswarm install --image NAME\`.`
-    : `If the registry is private, run \`${loginFor(image)}\`, then \`${INSTALL}\`. To copy the image without a registry, run ${load}.`;
+    : `If the registry is private, run \`${dockerLoginCommand(image)}\`, then \`${INSTALL}\`. To copy the image without a registry, run ${load}.`;
 }
 
 /**
  * The state of the newest task on a node, with the latest error. Null if that task is running or
  * there is none.
  */
-function troubleOf(
-  tasks: readonly TaskExamined[],
-  { id }: ServiceExamined,
+function describeTaskProblem(
+  tasks: readonly TaskDiagnostics[],
+  { id }: ServiceDiagnostics,
   node: string,
 ): string | null {
   const own = tasks
@@ -143,11 +147,11 @@ function troubleOf(
 }
 
 /** Finds servers whose containers fail to start, for example because the node lacks the image. */
-export function findStuckServers({
+export function checkServerStartup({
   services,
   tasks,
   nodes,
-}: Omit<Seen, 'clusters'>): DoctorFinding[] {
+}: Omit<OperatorCheckInputs, 'clusters'>): DoctorFinding[] {
   return services
     .filter(({ cluster }) => cluster !== null)
     .flatMap((service) =>
@@ -158,7 +162,8 @@ export function findStuckServers({
             task.nodeId === id &&
             ['ready', 'running'].includes(task.desiredState),
         );
-        const trouble = isWanted && state === 'ready' ? troubleOf(tasks, service, id) : null;
+        const trouble =
+          isWanted && state === 'ready' ? describeTaskProblem(tasks, service, id) : null;
         // A task without an error is still starting.
         if (trouble?.includes(', ') !== true) return [];
         return [
@@ -167,8 +172,8 @@ export function findStuckServers({
             code: 'ServerNotStarted',
             what: `The container of ${service.name} is not running on ${hostname}: ${trouble}.`,
             why: 'Swarm will keep trying to start the container.',
-            remedy: isOfImage(trouble)
-              ? bringImage(service.image)
+            remedy: isImageError(trouble)
+              ? missingImageHint(service.image)
               : `For details, run \`docker service ps --no-trunc ${service.name}\`.`,
           },
         ];
@@ -181,22 +186,22 @@ export function findStuckServers({
 /**
  * Operators restart once to receive the root key, and cannot authenticate each other until then.
  */
-const isStarting = ({ isUpdating, hasRootKey }: ServiceExamined): boolean =>
+const isStarting = ({ isUpdating, hasRootKey }: ServiceDiagnostics): boolean =>
   isUpdating || !hasRootKey;
 
-export function findAnswer({
+export function checkOperatorHealth({
   engine,
   operator,
   services,
 }: {
-  readonly engine: EngineSeen;
-  readonly operator: OperatorExamined;
-  readonly services: readonly ServiceExamined[];
+  readonly engine: EngineDiagnostics;
+  readonly operator: OperatorDiagnostics;
+  readonly services: readonly ServiceDiagnostics[];
 }): DoctorFinding[] {
   if (operator.kind === 'absent') return [];
   if (operator.kind === 'silent') {
     const service = operatorService(services);
-    if (service !== null && isStarting(service)) return [starting(engine)];
+    if (service !== null && isStarting(service)) return [operatorsStartingFinding(engine)];
     return [
       {
         severity: 'error',
@@ -221,7 +226,7 @@ export function findAnswer({
   ];
 }
 
-const starting = ({ hostname }: EngineSeen): DoctorFinding => ({
+const operatorsStartingFinding = ({ hostname }: EngineDiagnostics): DoctorFinding => ({
   severity: 'warning',
   code: 'OperatorsStarting',
   what: `The operators are starting, and the operator on ${hostname} is not responding yet.`,

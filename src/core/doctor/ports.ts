@@ -4,25 +4,25 @@ import { serviceName } from '../names';
 import { resolveNode } from '../swarm/nodes';
 import { type Spec } from '../spec/spec';
 import {
-  type ContainerExamined,
-  type EngineSeen,
-  type NodeExamined,
-  type ServiceExamined,
-  type TaskExamined,
-} from './examined';
+  type ContainerDiagnostics,
+  type EngineDiagnostics,
+  type NodeDiagnostics,
+  type ServiceDiagnostics,
+  type TaskDiagnostics,
+} from './diagnostics';
 import { type DoctorFinding } from './finding';
 
-interface Seen {
-  readonly engine: EngineSeen;
-  readonly nodes: readonly NodeExamined[];
-  readonly services: readonly ServiceExamined[];
-  readonly tasks: readonly TaskExamined[];
-  readonly containers: readonly ContainerExamined[];
+interface PortCheckInputs {
+  readonly engine: EngineDiagnostics;
+  readonly nodes: readonly NodeDiagnostics[];
+  readonly services: readonly ServiceDiagnostics[];
+  readonly tasks: readonly TaskDiagnostics[];
+  readonly containers: readonly ContainerDiagnostics[];
   readonly clusters: readonly Spec[];
 }
 
 /** A service or container that publishes a port. */
-interface Holder {
+interface PortOwner {
   /** A display name, such as `the service web`. */
   readonly name: string;
   /** Null for a standalone container. */
@@ -32,7 +32,12 @@ interface Holder {
   readonly nodeIds: readonly string[] | null;
 }
 
-function holdersIn({ engine, services, tasks, containers }: Seen): readonly Holder[] {
+function listPortOwners({
+  engine,
+  services,
+  tasks,
+  containers,
+}: PortCheckInputs): readonly PortOwner[] {
   const nodesOf = (id: string): readonly string[] =>
     tasks
       .filter(({ serviceId, desiredState }) => serviceId === id && isWanted(desiredState))
@@ -57,10 +62,10 @@ function holdersIn({ engine, services, tasks, containers }: Seen): readonly Hold
 
 const isWanted = (desiredState: string): boolean => ['ready', 'running'].includes(desiredState);
 
-export function findPorts(seen: Seen): DoctorFinding[] {
+export function checkPortConflicts(seen: PortCheckInputs): DoctorFinding[] {
   const { nodes, clusters } = seen;
-  const holders = holdersIn(seen);
-  if (clusters.length === 0) return findDefaultPort(holders);
+  const holders = listPortOwners(seen);
+  if (clusters.length === 0) return checkDefaultPort(holders);
   return clusters.flatMap(({ cluster, servers }) =>
     servers.flatMap(({ name, port, node: selector }): DoctorFinding[] => {
       const found = resolveNode(selector, nodes);
@@ -81,7 +86,7 @@ export function findPorts(seen: Seen): DoctorFinding[] {
 }
 
 /** Checks the default server port when no cluster exists yet. */
-const findDefaultPort = (holders: readonly Holder[]): DoctorFinding[] =>
+const checkDefaultPort = (holders: readonly PortOwner[]): DoctorFinding[] =>
   holders
     .filter(({ port }) => port === DEFAULTS.servers.port)
     .map(({ name, port }) => ({

@@ -1,18 +1,24 @@
 /** Checks pgswarm's subnets for overlaps with other Docker networks and with node addresses. */
-import { freeSubnet, subnetsIn, takenSubnets, type Around, type Taken } from '../spec/free-subnet';
+import {
+  findFreeSubnet,
+  parseDockerSubnet,
+  listUsedSubnets,
+  type ValidationContext,
+  type UsedSubnet,
+} from '../spec/free-subnet';
 import { CONTROL_NETWORK, networkName } from '../names';
 import { type Spec } from '../spec/spec';
-import { formatSubnet, isIn, overlaps } from '../spec/subnet';
-import { type NetworkExamined, type NodeExamined } from './examined';
-import { listed, type DoctorFinding } from './finding';
+import { formatSubnet, subnetContainsAddress, subnetsOverlap } from '../spec/subnet';
+import { type NetworkDiagnostics, type NodeDiagnostics } from './diagnostics';
+import { joinWithAnd, type DoctorFinding } from './finding';
 
-interface Seen {
-  readonly nodes: readonly NodeExamined[];
-  readonly networks: readonly NetworkExamined[];
+interface SubnetCheckInputs {
+  readonly nodes: readonly NodeDiagnostics[];
+  readonly networks: readonly NetworkDiagnostics[];
   readonly clusters: readonly Spec[];
 }
 
-interface Own {
+interface ManagedNetwork {
   /** The network name. */
   readonly name: string;
   /** Null for the operators' network. */
@@ -23,7 +29,7 @@ interface Own {
   readonly isMade: boolean;
 }
 
-function ownNetworks({ networks, clusters }: Seen): readonly Own[] {
+function listManagedNetworks({ networks, clusters }: SubnetCheckInputs): readonly ManagedNetwork[] {
   const subnetOf = (name: string): string | undefined =>
     networks.find((each) => each.name === name)?.subnets[0];
   const control = subnetOf(CONTROL_NETWORK);
@@ -39,19 +45,19 @@ function ownNetworks({ networks, clusters }: Seen): readonly Own[] {
   ];
 }
 
-export function findOverlaps(seen: Seen): DoctorFinding[] {
+export function checkSubnetOverlaps(seen: SubnetCheckInputs): DoctorFinding[] {
   const { nodes, networks } = seen;
-  const ours = ownNetworks(seen);
-  const free = freeSubnet(takenBeside(ours, { nodes, networks }), { nodes });
+  const ours = listManagedNetworks(seen);
+  const free = findFreeSubnet(listOccupiedSubnets(ours, { nodes, networks }), { nodes });
   return ours.flatMap((own, index) => {
     const names = ours.slice(index).map(({ name }) => name);
     // Report an overlap between two pgswarm networks only for the later one, which should be moved.
     const others = networks.filter(({ name }) => !names.includes(name));
-    const rivals = takenBeside(ours.slice(0, index), { nodes, networks: others });
+    const rivals = listOccupiedSubnets(ours.slice(0, index), { nodes, networks: others });
     return [
-      ...subnetsIn(own.subnet).flatMap((subnet) =>
+      ...parseDockerSubnet(own.subnet).flatMap((subnet) =>
         rivals
-          .filter((rival) => overlaps(subnet, rival.subnet))
+          .filter((rival) => subnetsOverlap(subnet, rival.subnet))
           .map((rival) => overlap(own, rival, free)),
       ),
       ...nodesWithin(own, nodes, free),
@@ -59,15 +65,18 @@ export function findOverlaps(seen: Seen): DoctorFinding[] {
   });
 }
 
-const takenBeside = (ours: readonly Own[], around: Around): readonly Taken[] =>
-  takenSubnets(
+const listOccupiedSubnets = (
+  ours: readonly ManagedNetwork[],
+  around: ValidationContext,
+): readonly UsedSubnet[] =>
+  listUsedSubnets(
     undefined,
     ours.flatMap(({ cluster, subnet }) => (cluster === null ? [] : [{ cluster, subnet }])),
     around,
   );
 
 /** Uses the same wording as the error from `pgswarm apply`. */
-const overlap = (own: Own, rival: Taken, free: string): DoctorFinding => ({
+const overlap = (own: ManagedNetwork, rival: UsedSubnet, free: string): DoctorFinding => ({
   severity: 'error',
   code: 'SubnetsOverlap',
   what: `Network ${own.name}: ${own.subnet} overlaps ${formatSubnet(rival.subnet)}, ${rival.what}.`,
@@ -75,31 +84,31 @@ const overlap = (own: Own, rival: Taken, free: string): DoctorFinding => ({
     ? 'Docker cannot start a container that is attached to both networks.'
     : 'Swarm cannot create a network with an overlapping subnet, so the cluster cannot start.',
   remedy: own.isMade
-    ? `Remove the other network if it is unused, or change the subnet of ${own.name}. ${moving(own, free)}`
-    : moving(own, free),
+    ? `Remove the other network if it is unused, or change the subnet of ${own.name}. ${subnetChangeHint(own, free)}`
+    : subnetChangeHint(own, free),
 });
 
 /** Packets from a container to a node address inside the subnet never leave the overlay network. */
 function nodesWithin(
-  own: Own,
-  nodes: readonly NodeExamined[],
+  own: ManagedNetwork,
+  nodes: readonly NodeDiagnostics[],
   free: string,
 ): readonly DoctorFinding[] {
-  const within = nodes.filter(({ address }) => isIn(own.subnet, address));
+  const within = nodes.filter(({ address }) => subnetContainsAddress(own.subnet, address));
   if (within.length === 0) return [];
   const names = within.map(({ hostname, address }) => `${hostname} (${address})`);
   return [
     {
       severity: 'error',
       code: 'NodesInSubnet',
-      what: `The subnet of network ${own.name} (${own.subnet}) contains the addresses of ${listed(names)}.`,
+      what: `The subnet of network ${own.name} (${own.subnet}) contains the addresses of ${joinWithAnd(names)}.`,
       why: 'Clients at these addresses cannot receive replies from the servers.',
-      remedy: moving(own, free),
+      remedy: subnetChangeHint(own, free),
     },
   ];
 }
 
-function moving({ name, cluster, isMade }: Own, free: string): string {
+function subnetChangeHint({ name, cluster, isMade }: ManagedNetwork, free: string): string {
   if (cluster === null) {
     return `To recreate the network, run \`pgswarm delete\` for each cluster (volumes are kept), then \`docker stack rm pgswarm\`, \`docker network create --driver overlay --attachable --subnet ${free} ${name}\` and \`pgswarm install\`.`;
   }

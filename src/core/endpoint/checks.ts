@@ -1,6 +1,6 @@
 /** Validation of `spec.endpoint` that the schema cannot express. */
 import { type SpecDraft } from '../spec/draft';
-import { errorAt, quoted, type Finding } from '../spec/findings';
+import { errorAt, quoteForMessage, type Finding } from '../spec/findings';
 import { DEFAULTS } from '../spec/generated';
 import { endpointServiceName } from '../names';
 import { translateHba } from './hba';
@@ -49,7 +49,7 @@ export function checkEndpoint(
     ...(postgres?.hba ?? []).flatMap((line, index) => {
       const { unsupported } = translateHba(line ?? '');
       if (unsupported === null) return [];
-      const message = `the endpoint cannot enforce this line, because it does not support ${unsupported}: ${quoted(line ?? '')}`;
+      const message = `the endpoint cannot enforce this line, because it does not support ${unsupported}: ${quoteForMessage(line ?? '')}`;
       return [
         errorAt(
           `spec.postgres.hba[${index}]`,

@@ -4,7 +4,7 @@
  */
 
 /** Accepts `ADDRESS/PREFIX`, or an address and a netmask. Returns null for anything else. */
-export function canonicalRange(range: string, netmask = ''): string | null {
+export function normalizeAddressRange(range: string, netmask = ''): string | null {
   const [text = '', prefix] = range.split('/');
   const address = groupsOf(text);
   if (address === null) return null;

@@ -3,9 +3,9 @@
  * that it cannot parse. Each line is parsed as in PostgreSQL (`src/backend/libpq/hba.c`) and
  * written in a form that has the same meaning in PgBouncer (`src/hba.c`).
  */
-import { canonicalRange } from './hba-address';
+import { normalizeAddressRange } from './hba-address';
 
-export interface Translation {
+export interface HbaTranslation {
   /** These never admit a client that PostgreSQL would reject, even if the line is unsupported. */
   readonly rules: readonly string[];
   /** The feature of the line that PgBouncer lacks; null if the rules are equivalent to the line. */
@@ -29,8 +29,8 @@ const DATABASE_KEYWORDS = ['all', 'sameuser', 'replication'];
 /** PgBouncer supports the address `all` only since 1.23. */
 const ALL_ADDRESSES = ['0.0.0.0/0', '::/0'];
 
-export function translateHba(line: string): Translation {
-  const [first = [], databases = [], users = [], ...rest] = fieldsOf(line);
+export function translateHba(line: string): HbaTranslation {
+  const [first = [], databases = [], users = [], ...rest] = parseFields(line);
   const type = textOf(first).replace('hostnogssenc', 'host');
   // Clients of an endpoint use neither Unix-domain sockets nor GSSAPI encryption.
   if (['', 'local', 'hostgssenc'].includes(type)) return { rules: [], unsupported: null };
@@ -48,7 +48,7 @@ export function translateHba(line: string): Translation {
 }
 
 /** Whitespace separates fields; a comma directly after a token continues the field. */
-function fieldsOf(line: string): readonly (readonly Token[])[] {
+function parseFields(line: string): readonly (readonly Token[])[] {
   const fields: Token[][] = [];
   let isContinued = false;
   for (const [, word, comma] of line.matchAll(/#|((?:"[^"]*"|[^ \t,#"])+)(,?)/g)) {
@@ -65,21 +65,22 @@ function fieldsOf(line: string): readonly (readonly Token[])[] {
 
 const textOf = (field: readonly Token[]): string => field.map(({ text }) => text).join(',');
 
-const widened = (unsupported: string): Column => ({ text: 'all', unsupported });
+const unsupportedColumn = (unsupported: string): Column => ({ text: 'all', unsupported });
 
 const databaseColumn = (tokens: readonly Token[]): Column =>
   tokens.some(({ text, isQuoted }) => !isQuoted && ['samerole', 'samegroup'].includes(text))
-    ? widened('samerole')
+    ? unsupportedColumn('samerole')
     : nameColumn(tokens, DATABASE_KEYWORDS);
 
 const userColumn = (tokens: readonly Token[]): Column =>
   tokens.some(({ text, isQuoted }) => !isQuoted && text.startsWith('+'))
-    ? widened('role membership (+)')
+    ? unsupportedColumn('role membership (+)')
     : nameColumn(tokens, ['all']);
 
 /** Quotes every name, because PgBouncer recognizes database keywords in the user column, too. */
 function nameColumn(tokens: readonly Token[], keywords: readonly string[]): Column {
-  if (tokens.some(({ text }) => text.startsWith('/'))) return widened('regular expressions');
+  if (tokens.some(({ text }) => text.startsWith('/')))
+    return unsupportedColumn('regular expressions');
   const names = tokens.map(({ text, isQuoted }) =>
     !isQuoted && keywords.includes(text) ? text : `"${text.replaceAll('"', '""')}"`,
   );
@@ -93,9 +94,9 @@ function addressAndMethod(fields: readonly (readonly Token[])[]): {
 } {
   const [address = '', ...rest] = fields.map(textOf);
   const netmask = /^[\d.]+$|:/.test(rest[0] ?? '') ? rest.shift() : undefined;
-  const text = address === 'all' ? address : canonicalRange(address, netmask);
+  const text = address === 'all' ? address : normalizeAddressRange(address, netmask);
   return {
-    address: text === null ? widened('addresses other than IP ranges and all') : { text },
+    address: text === null ? unsupportedColumn('addresses other than IP ranges and all') : { text },
     method: rest.join(' '),
   };
 }

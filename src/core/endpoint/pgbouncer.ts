@@ -10,7 +10,7 @@ export interface PoolerFiles {
   readonly tls: { readonly certificate: string; readonly key: string } | null;
 }
 
-export interface PoolerMachine {
+export interface PoolerEnvironment {
   readonly port: number;
   /** The database role that looks up passwords. */
   readonly role: string;
@@ -30,15 +30,15 @@ const PASSWORD_QUERY =
   "AND NOT pg_catalog.starts_with(rolname, 'pgswarm_')";
 
 /** A closed port, used as a placeholder until a server is known. */
-const NOWHERE = 'host=127.0.0.1 port=1';
+const PLACEHOLDER_DESTINATION = 'host=127.0.0.1 port=1';
 
 /** The first 1.x release that supports prepared statements with transaction pooling. */
 const PREPARED_SINCE = 21;
 const PREPARED_MAX = 200;
 
-export function renderPooler(
+export function renderPgBouncerConfig(
   to: readonly RouteReport[],
-  { port, role, files, version: [major, minor] }: PoolerMachine,
+  { port, role, files, version: [major, minor] }: PoolerEnvironment,
 ): string {
   const [first] = to;
   const settings = first?.settings;
@@ -103,12 +103,12 @@ function tlsSettings({ tls }: PoolerFiles, isRequired: boolean): Readonly<Record
 
 function destination(to: readonly RouteReport[]): string {
   const [first] = to;
-  if (first === undefined) return NOWHERE;
+  if (first === undefined) return PLACEHOLDER_DESTINATION;
   return `host=${to.map(({ address }) => address).join(',')} port=${first.port}`;
 }
 
 /** Parses the output of `pgbouncer --version`, such as `PgBouncer 1.24.1`. */
-export function versionOf(text: string): readonly [major: number, minor: number] {
+export function parsePgBouncerVersion(text: string): readonly [major: number, minor: number] {
   const [, major, minor] = /PgBouncer (\d+)\.(\d+)/i.exec(text) ?? [];
   return [Number(major ?? 1), Number(minor ?? 0)];
 }

@@ -42,7 +42,7 @@ export type Route =
   | { readonly kind: 'held'; readonly because: string };
 
 /** `reports` contains only the servers that are responding. */
-export function routeFor(kind: EndpointKind, reports: readonly RouteReport[]): Route {
+export function chooseRoute(kind: EndpointKind, reports: readonly RouteReport[]): Route {
   const primary = routeToPrimary(reports);
   if (kind === 'rw') return primary;
   const standbys = reports.filter(({ serves, isEnding }) => serves === 'reads' && !isEnding);

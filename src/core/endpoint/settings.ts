@@ -6,14 +6,14 @@ import { type EndpointSettings } from './route';
 /** PostgreSQL's default `max_connections`. */
 const CONNECTIONS = 100;
 /** Reserved for standbys, pgswarm and users who connect directly. */
-const CONNECTIONS_KEPT = 15;
+const RESERVED_CONNECTIONS = 15;
 
 export function endpointSettings(spec: Spec, endpoint: EndpointSpec): EndpointSettings {
   const { parameters, hba } = spec.postgres;
   const all = Number(parameters['max_connections'] ?? CONNECTIONS);
-  const kept = Math.min(CONNECTIONS_KEPT, Math.floor(all / 2));
-  const share = Math.floor((all - kept) / endpointsAtMost(spec));
-  const rules = hbaOfClients(hba);
+  const kept = Math.min(RESERVED_CONNECTIONS, Math.floor(all / 2));
+  const share = Math.floor((all - kept) / maxEndpointCount(spec));
+  const rules = clientHbaRules(hba);
   return {
     pooling: endpoint.pooling,
     clientsMax: endpoint.clientsMax,
@@ -24,16 +24,16 @@ export function endpointSettings(spec: Spec, endpoint: EndpointSpec): EndpointSe
 }
 
 /** There is one endpoint per node. This is an upper bound because servers may share a node. */
-const endpointsAtMost = ({ servers, endpoint }: Spec): number =>
+const maxEndpointCount = ({ servers, endpoint }: Spec): number =>
   endpoint?.nodes?.length ?? servers.length;
 
-const EVERYBODY = translateHba('host all all all scram-sha-256').rules.join('\n');
+const ALLOW_ALL_RULES = translateHba('host all all all scram-sha-256').rules.join('\n');
 
 /**
  * The endpoint must enforce the HBA rules, because PostgreSQL sees the endpoint's address instead
  * of the client's. Returns null if any client may log in with a password.
  */
-function hbaOfClients(lines: readonly string[]): readonly string[] | null {
+function clientHbaRules(lines: readonly string[]): readonly string[] | null {
   const rules = lines.flatMap((line) => translateHba(line).rules);
-  return rules.join('\n') === EVERYBODY ? null : rules;
+  return rules.join('\n') === ALLOW_ALL_RULES ? null : rules;
 }

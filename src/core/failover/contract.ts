@@ -4,23 +4,24 @@
  * must know all recorded peers, and neither its lease duration nor its `maySkip` may exceed the
  * recorded value. See docs/development/decisions/007.
  */
-import { isFed } from '../replication/cascade';
+import { isReceivingPrimaryData } from '../replication/cascade';
 import { isDelayed } from '../replication/delayed';
-import { PROTOCOL_OF_SKIPPING, type Contract } from '../protocol';
-import { isShared } from '../shared-storage/shared-storage';
-import { type ServerView, type View } from '../situation';
+import { MIN_PROTOCOL_PEER_SKIPPING, type LeaseContract } from '../protocol';
+import { usesSharedStorage } from '../shared-storage/shared-storage';
+import { type ServerView, type ClusterView } from '../situation';
 import { type ServerSpec } from '../spec/spec';
 
 /** A peer that has not reported for this long is removed from the contract. */
 const PEER_SILENCE_MAX_MS = 60_000;
 
 /** Returns how many peers may be unreachable when the primary asks them to extend its lease. */
-export const skippedBy = (contract: Contract | null): number => contract?.maySkip ?? 0;
+export const skippablePeerCount = (contract: LeaseContract | null): number =>
+  contract?.maySkip ?? 0;
 
 /** The contract that the spec currently requires; null means no lease. */
-export function wantedContract(view: View): Contract | null {
+export function desiredLeaseContract(view: ClusterView): LeaseContract | null {
   const peers = view.servers.filter((server) => isPeer(server, view)).map(({ name }) => name);
-  return contractOf(view, peers, canSkip(view.primary, view));
+  return buildContract(view, peers, canSkip(view.primary, view));
 }
 
 /**
@@ -28,27 +29,27 @@ export function wantedContract(view: View): Contract | null {
  * such as a failed primary that is rejoining, are omitted because their missing promises could stop
  * the new primary. They are added once they stream.
  */
-export function contractOfNewPrimary(view: View, primary: string): Contract | null {
+export function initialLeaseContract(view: ClusterView, primary: string): LeaseContract | null {
   const { change } = view.state;
-  const relieved = change?.kind === 'switchover' ? change.from : null;
+  const oldPrimary = change?.kind === 'switchover' ? change.from : null;
   const peers = view.servers
     .filter(({ name, spec }) => name !== primary && isCandidate(name, spec, view))
     .filter(
       ({ name, asStandby, report }) =>
-        asStandby !== null || name === relieved || (isShared(view) && report !== null),
+        asStandby !== null || name === oldPrimary || (usesSharedStorage(view) && report !== null),
     )
     .map(({ name }) => name);
   const successor = view.servers.find(({ name }) => name === primary) ?? null;
-  return contractOf(view, peers, canSkip(successor, view));
+  return buildContract(view, peers, canSkip(successor, view));
 }
 
 /** The contract sent to the primary in its assignment. */
-export function assignedContract(view: View): Contract | null {
+export function assignedLeaseContract(view: ClusterView): LeaseContract | null {
   const recorded = view.state.contract;
-  const wanted = wantedContract(view);
+  const wanted = desiredLeaseContract(view);
   // The lease requirement is lifted only after the state record no longer relies on it.
   if (wanted === null || recorded === null) return wanted ?? recorded;
-  return skipping(Math.min(skippedBy(recorded), skippedBy(wanted)), {
+  return withMaySkip(Math.min(skippablePeerCount(recorded), skippablePeerCount(wanted)), {
     ttlMs: Math.min(recorded.ttlMs, wanted.ttlMs),
     peers: union(recorded.peers, wanted.peers),
   });
@@ -58,47 +59,50 @@ export function assignedContract(view: View): Contract | null {
  * Applies the changes that must be recorded before the primary learns of them: fewer peers, a
  * longer lease, no lease, or a higher `maySkip` once there are enough peers.
  */
-export function narrowedContract(view: View): Contract | null {
+export function narrowLeaseContract(view: ClusterView): LeaseContract | null {
   const recorded = view.state.contract;
-  const wanted = wantedContract(view);
+  const wanted = desiredLeaseContract(view);
   if (wanted === null || recorded === null) return null;
   const ttlMs = Math.max(recorded.ttlMs, wanted.ttlMs);
-  const [skipped, toSkip] = [skippedBy(recorded), skippedBy(wanted)];
+  const [skipped, toSkip] = [skippablePeerCount(recorded), skippablePeerCount(wanted)];
   // Keep all peers until the primary has confirmed the lower `maySkip`. Otherwise, too few might
   // remain to prove that its lease has not been extended.
-  if (toSkip < skipped) return skipping(skipped, { ttlMs, peers: recorded.peers });
+  if (toSkip < skipped) return withMaySkip(skipped, { ttlMs, peers: recorded.peers });
   const peers = recorded.peers.filter((name) => wanted.peers.includes(name));
-  return skipping(peers.length > toSkip ? toSkip : skipped, { ttlMs, peers });
+  return withMaySkip(peers.length > toSkip ? toSkip : skipped, { ttlMs, peers });
 }
 
 /** Whether the primary has acknowledged the assigned contract in the current term. */
-export function isContractUnderstood({ state, primary }: View, assigned: Contract | null): boolean {
+export function isContractAcknowledged(
+  { state, primary }: ClusterView,
+  assigned: LeaseContract | null,
+): boolean {
   const obeys = primary?.report?.obeys;
   return obeys?.term === state.term && isSameContract(obeys.contract, assigned);
 }
 
-export const isSameContract = (a: Contract | null, b: Contract | null): boolean =>
+export const isSameContract = (a: LeaseContract | null, b: LeaseContract | null): boolean =>
   JSON.stringify(a) === JSON.stringify(b);
 
-function contractOf(
-  { spec }: View,
+function buildContract(
+  { spec }: ClusterView,
   peers: readonly string[],
   isSkipping: boolean,
-): Contract | null {
+): LeaseContract | null {
   const { mode, ttlMs } = spec.failover;
   if (mode === 'manual') return null;
   // A peer may be skipped only if at least one other peer remains to give a promise.
-  return skipping(isSkipping && peers.length > 1 ? 1 : 0, { ttlMs, peers: peers.toSorted() });
+  return withMaySkip(isSkipping && peers.length > 1 ? 1 : 0, { ttlMs, peers: peers.toSorted() });
 }
 
-const skipping = (maySkip: number, contract: Contract): Contract =>
+const withMaySkip = (maySkip: number, contract: LeaseContract): LeaseContract =>
   maySkip === 0 ? contract : { ...contract, maySkip };
 
 /** If the primary is not reporting, keep the recorded value: it still uses its last assignment. */
-function canSkip(primary: ServerView | null, { state }: View): boolean {
+function canSkip(primary: ServerView | null, { state }: ClusterView): boolean {
   const report = primary?.report ?? null;
-  if (report === null) return skippedBy(state.contract) > 0;
-  return (report.protocol ?? 1) >= PROTOCOL_OF_SKIPPING;
+  if (report === null) return skippablePeerCount(state.contract) > 0;
+  return (report.protocol ?? 1) >= MIN_PROTOCOL_PEER_SKIPPING;
 }
 
 /**
@@ -106,13 +110,13 @@ function canSkip(primary: ServerView | null, { state }: View): boolean {
  * long-absent peer is removed because it cannot give promises, but only while the primary is
  * running and can add it again.
  */
-function isPeer(server: ServerView, view: View): boolean {
+function isPeer(server: ServerView, view: ClusterView): boolean {
   const { name, spec, lastSeenMs } = server;
   const { state, nowMs, situation, primary } = view;
   if (name === state.primary || !isCandidate(name, spec, view)) return false;
   const heardMs = lastSeenMs ?? situation.observation.leadingSinceMs;
   const isGone = primary?.asPrimary != null && nowMs - heardMs > PEER_SILENCE_MAX_MS;
-  return !isGone && (isKnownPeer(name, view) || isFed(server, view));
+  return !isGone && (isKnownPeer(name, view) || isReceivingPrimaryData(server, view));
 }
 
 /**
@@ -120,14 +124,14 @@ function isPeer(server: ServerView, view: View): boolean {
  * new peer were withdrawn when its stream breaks, the record could list a peer that the primary has
  * just been told to drop.
  */
-function isKnownPeer(name: string, { state, primary }: View): boolean {
+function isKnownPeer(name: string, { state, primary }: ClusterView): boolean {
   const obeys = primary?.report?.obeys;
   const told = obeys?.term === state.term ? obeys.contract : null;
   return [state.contract, told].some((contract) => contract?.peers.includes(name) === true);
 }
 
-const isCandidate = (name: string, spec: ServerSpec, view: View): boolean =>
-  isShared(view) || (view.state.volumes[name] !== undefined && !isDelayed(spec));
+const isCandidate = (name: string, spec: ServerSpec, view: ClusterView): boolean =>
+  usesSharedStorage(view) || (view.state.volumes[name] !== undefined && !isDelayed(spec));
 
 const union = (a: readonly string[], b: readonly string[]): readonly string[] =>
   [...new Set([...a, ...b])].sort();

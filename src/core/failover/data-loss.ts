@@ -1,16 +1,16 @@
 /** What is known about the data lost in a change of primary. */
-import { type LastChange, type Loss, type LossVerdict } from '../state';
+import { type LastChange, type DataLoss, type LossVerdict } from '../state';
 
 /** Versions before 0.3.0 report no verdict, and zero bytes if the loss is unknown. */
 export const lossVerdict = ({ kind, loss }: LastChange): LossVerdict =>
   loss ?? (kind === 'failover' ? 'unknown' : 'none');
 
 /** Whether the entry describes acknowledged commits that a failover lost or may have lost. */
-export const isDataLoss = ({ isGivenUp, isUnacknowledged }: Loss): boolean =>
+export const isDataLoss = ({ isGivenUp, isUnacknowledged }: DataLoss): boolean =>
   isGivenUp !== true && isUnacknowledged !== true;
 
 /** The WAL known to be lost. Several servers can hold the same WAL, so each term counts once. */
-export function lostBytesOf(losses: readonly Loss[]): number {
+export function totalLostBytes(losses: readonly DataLoss[]): number {
   const byTerm = new Map<number, number>();
   for (const { term, measured, estimatedBytes } of losses) {
     byTerm.set(term, Math.max(byTerm.get(term) ?? 0, measured?.bytes ?? estimatedBytes ?? 0));
@@ -19,12 +19,12 @@ export function lostBytesOf(losses: readonly Loss[]): number {
 }
 
 /** Summarizes the data lost in the given terms. */
-export function lossInTerms(
-  losses: readonly Loss[],
+export function summarizeLossForTerms(
+  losses: readonly DataLoss[],
   terms: readonly number[],
 ): Required<Pick<LastChange, 'loss' | 'lostBytes'>> {
   const entries = losses.filter((loss) => terms.includes(loss.term) && isDataLoss(loss));
   if (entries.length === 0) return { loss: 'none', lostBytes: 0 };
   const isUnknown = entries.some(({ measured }) => measured === null);
-  return { loss: isUnknown ? 'unknown' : 'measured', lostBytes: lostBytesOf(entries) };
+  return { loss: isUnknown ? 'unknown' : 'measured', lostBytes: totalLostBytes(entries) };
 }

@@ -25,7 +25,7 @@ export interface LeaderRecord {
 }
 
 /** The identity that an operator records when it takes over. */
-export type Self = Pick<LeaderRecord, 'holder' | 'address'> & { readonly node: string };
+export type OperatorIdentity = Pick<LeaderRecord, 'holder' | 'address'> & { readonly node: string };
 
 export interface LeadershipTiming {
   /** Time between the starts of two renewals. */
@@ -57,13 +57,13 @@ export const LEADERSHIP_TIMING: LeadershipTiming = {
 
 /** One operator's view of the election. Times are on its own monotonic clock. */
 export interface LeadershipView {
-  readonly self: Pick<Self, 'holder' | 'node'>;
+  readonly self: Pick<OperatorIdentity, 'holder' | 'node'>;
   /** The latest record that this operator has read or written; null if there is none. */
   readonly record: LeaderRecord | null;
   /** When this operator first read a record with this epoch and counter. */
   readonly firstSeenMs: number;
   /** This operator's current period of leadership; null if it is not the leader. */
-  readonly reign: Reign | null;
+  readonly reign: LeadershipPeriod | null;
   /**
    * When the leases that this operator granted as leader expire at the latest. They can outlast a
    * leadership that ended early.
@@ -72,13 +72,13 @@ export interface LeadershipView {
   readonly nowMs: number;
 }
 
-export interface Reign {
+export interface LeadershipPeriod {
   readonly epoch: number;
   /** Start of the last successful renewal. */
   readonly renewedAtMs: number;
 }
 
-export type LeadershipMove =
+export type LeadershipAction =
   /** This operator leads and should increment the counter. */
   | { readonly kind: 'renew' }
   /** Another operator leads, or did until recently. */
@@ -97,10 +97,13 @@ export type LeadershipMove =
   /** Stop acting as leader immediately. */
   | { readonly kind: 'standDown'; readonly because: string };
 
-export function decideLeadership(view: LeadershipView, timing = LEADERSHIP_TIMING): LeadershipMove {
+export function decideLeadership(
+  view: LeadershipView,
+  timing = LEADERSHIP_TIMING,
+): LeadershipAction {
   const { self, record, reign, nowMs } = view;
   if (reign !== null) {
-    if (leadershipLeftMs(reign, nowMs, timing) <= 0) {
+    if (remainingLeadershipMs(reign, nowMs, timing) <= 0) {
       return {
         kind: 'standDown',
         because: `The last successful renewal was started more than ${timing.leaseMs} ms ago.`,
@@ -112,7 +115,7 @@ export function decideLeadership(view: LeadershipView, timing = LEADERSHIP_TIMIN
     }
     return { kind: 'renew' };
   }
-  const takeOver = (because: string, areLeasesOver: boolean): LeadershipMove => ({
+  const takeOver = (because: string, areLeasesOver: boolean): LeadershipAction => ({
     kind: 'takeOver',
     because,
     areLeasesOver,
@@ -136,8 +139,8 @@ export function decideLeadership(view: LeadershipView, timing = LEADERSHIP_TIMIN
 }
 
 /** Time until the leadership expires unless renewed; zero or negative if it has expired. */
-export function leadershipLeftMs(
-  reign: Reign,
+export function remainingLeadershipMs(
+  reign: LeadershipPeriod,
   nowMs: number,
   timing: LeadershipTiming = LEADERSHIP_TIMING,
 ): number {
@@ -145,7 +148,7 @@ export function leadershipLeftMs(
 }
 
 /** The record that a renewal writes. */
-export const renewed = (record: LeaderRecord): LeaderRecord => ({
+export const renewLeaderRecord = (record: LeaderRecord): LeaderRecord => ({
   ...record,
   counter: record.counter + 1,
 });
@@ -154,7 +157,7 @@ export const renewed = (record: LeaderRecord): LeaderRecord => ({
  * The highest leader epoch in the clusters' records, used if the leader record is missing. A leader
  * with a lower epoch could not write those records, and servers would reject its assignments.
  */
-export const lastEpochIn = (records: readonly unknown[]): number =>
+export const highestLeaderEpoch = (records: readonly unknown[]): number =>
   Math.max(
     0,
     ...records.map((value) => {
@@ -164,9 +167,9 @@ export const lastEpochIn = (records: readonly unknown[]): number =>
   );
 
 /** The record that a takeover writes. `lastEpoch` is used only if no record exists. */
-export function takenOver(
+export function claimLeaderRecord(
   record: LeaderRecord | null,
-  { holder, address }: Self,
+  { holder, address }: OperatorIdentity,
   lastEpoch = 0,
 ): LeaderRecord {
   const epoch = (record?.epoch ?? lastEpoch) + 1;
@@ -174,8 +177,11 @@ export function takenOver(
 }
 
 /** The record that a leader writes when it resigns, optionally naming its successor's node. */
-export const released = (record: LeaderRecord, handedTo: string | null = null): LeaderRecord => ({
-  ...renewed(record),
+export const releaseLeaderRecord = (
+  record: LeaderRecord,
+  handedTo: string | null = null,
+): LeaderRecord => ({
+  ...renewLeaderRecord(record),
   released: true,
   handedTo,
 });

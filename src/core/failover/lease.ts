@@ -26,7 +26,7 @@ import { formatDuration } from '../spec/quantities';
 /** The number of heartbeats that may go unanswered without stopping a healthy primary. */
 export const HEARTBEATS_MISSED_MAX = 2;
 /** Time allowed for the response to the heartbeat that follows the missed ones. */
-export const ANSWER_ROOM_MS = 600;
+export const RESPONSE_ALLOWANCE_MS = 600;
 /**
  * Time allowed for a fast shutdown, which refuses new connections and rolls back open transactions.
  */
@@ -57,41 +57,41 @@ export interface LeaseTimes {
   readonly endMs: number;
 }
 
-export const driftMs = (ttlMs: number): number =>
+export const clockDriftAllowanceMs = (ttlMs: number): number =>
   Math.max(DRIFT_MIN_MS, Math.ceil((ttlMs * DRIFT_PPM) / 1_000_000));
 
 export function leaseTimes(ttlMs: number): LeaseTimes {
-  const goneAtMs = ttlMs - driftMs(ttlMs);
+  const goneAtMs = ttlMs - clockDriftAllowanceMs(ttlMs);
   const killAtMs = goneAtMs - KILL_MARGIN_MS;
   const quitAtMs = killAtMs - QUIT_MARGIN_MS;
   return { stopAtMs: quitAtMs - STOP_BUDGET_MS, quitAtMs, killAtMs, goneAtMs, endMs: ttlMs };
 }
 
 /** The sum of the margins that must fit into a lease of this length. */
-export function ttlNeededMs(ttlMs: number, heartbeatMs = HEARTBEAT_MS): number {
+export function requiredTtlMs(ttlMs: number, heartbeatMs = HEARTBEAT_MS): number {
   const kill = QUIT_MARGIN_MS + KILL_MARGIN_MS;
-  const silence = HEARTBEATS_MISSED_MAX * heartbeatMs + ANSWER_ROOM_MS;
-  return silence + STOP_BUDGET_MS + kill + driftMs(ttlMs);
+  const silence = HEARTBEATS_MISSED_MAX * heartbeatMs + RESPONSE_ALLOWANCE_MS;
+  return silence + STOP_BUDGET_MS + kill + clockDriftAllowanceMs(ttlMs);
 }
 
 /** Validates a lease duration. If it is too short, the finding lists the required margins. */
 export function checkLease(path: string, ttlMs: number): Finding[] {
-  const neededMs = ttlNeededMs(ttlMs);
-  if (ttlMs < neededMs) return [tooShort(path, ttlMs, neededMs)];
+  const neededMs = requiredTtlMs(ttlMs);
+  if (ttlMs < neededMs) return [leaseTooShortError(path, ttlMs, neededMs)];
   if (ttlMs <= TTL_MAX_MS) return [];
   const [length, most] = [formatDuration(ttlMs), formatDuration(TTL_MAX_MS)];
   const message = `a lease of ${length} is too long, because failover must wait for the lease to expire`;
   return [errorAt(path, message, `use ${most} or less; the default is 5s`)];
 }
 
-function tooShort(path: string, ttlMs: number, neededMs: number): Finding {
+function leaseTooShortError(path: string, ttlMs: number, neededMs: number): Finding {
   const seconds = (ms: number) => `${ms / 1000}s`;
   const sum = [
     `${seconds(HEARTBEATS_MISSED_MAX * HEARTBEAT_MS)} for ${HEARTBEATS_MISSED_MAX} missed heartbeats`,
-    `${seconds(ANSWER_ROOM_MS)} for a slow response`,
+    `${seconds(RESPONSE_ALLOWANCE_MS)} for a slow response`,
     `${seconds(STOP_BUDGET_MS)} for shutdown`,
     `${seconds(QUIT_MARGIN_MS + KILL_MARGIN_MS)} for forced termination`,
-    `${seconds(driftMs(ttlMs))} for clock drift`,
+    `${seconds(clockDriftAllowanceMs(ttlMs))} for clock drift`,
   ].join(' + ');
   return errorAt(
     path,

@@ -3,18 +3,21 @@
  * primary is not evidence, because it may have committed more after that report.
  */
 import { compareLsn, type Lsn } from '../postgres/lsn';
-import { isShared } from '../shared-storage/shared-storage';
-import { type View } from '../situation';
-import { hasUnflushedCommits, uncoveredCommits } from '../spec/uncovered-commits';
-import { type Loss } from '../state';
-import { endOfStopped } from './candidates';
+import { usesSharedStorage } from '../shared-storage/shared-storage';
+import { type ClusterView } from '../situation';
+import { hasUnflushedCommits, listUnprotectedSessions } from '../spec/unprotected-commits';
+import { type DataLoss } from '../state';
+import { cleanShutdownLsn } from './candidates';
 
-export type LossProof = 'clean-shutdown' | 'shared-storage' | 'synchronous';
+export type NoDataLossProof = 'clean-shutdown' | 'shared-storage' | 'synchronous';
 
 /** Why promoting the elected standby at this position loses nothing; null if that is unproven. */
-export function proofAtPromotion(view: View, receivedLsn: Lsn): LossProof | null {
+export function proveLosslessPromotion(
+  view: ClusterView,
+  receivedLsn: Lsn,
+): NoDataLossProof | null {
   const { request, sync } = view.state;
-  if (isShared(view)) {
+  if (usesSharedStorage(view)) {
     // A primary that was only declared dead may still write to its folder after the copy.
     return request?.primaryIsDead === true || hasUnflushedCommits(view.spec)
       ? null
@@ -23,16 +26,16 @@ export function proofAtPromotion(view: View, receivedLsn: Lsn): LossProof | null
   // If the user accepts data loss, the election skips the quorum and timeline checks, so the LSNs
   // prove nothing.
   if (request?.acceptsLoss === true) return null;
-  const end = endOfStopped(view);
+  const end = cleanShutdownLsn(view);
   if (end !== null && compareLsn(receivedLsn, end) >= 0) return 'clean-shutdown';
-  return sync.guaranteed !== null && uncoveredCommits(view.spec).length === 0
+  return sync.guaranteed !== null && listUnprotectedSessions(view.spec).length === 0
     ? 'synchronous'
     : null;
 }
 
 /** An unknown loss for which the old primary has since verified that no commit is missing. */
-export function disprovenLoss({ state, servers, spec }: View): Loss | null {
-  const isDisproven = ({ server, term, measured }: Loss): boolean => {
+export function findDisprovenLoss({ state, servers, spec }: ClusterView): DataLoss | null {
+  const isDisproven = ({ server, term, measured }: DataLoss): boolean => {
     const report = servers.find(({ name }) => name === server)?.report;
     return measured === null && report?.losslessTerm === term && (report.obeys?.term ?? 0) > term;
   };

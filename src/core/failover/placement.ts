@@ -2,20 +2,20 @@
  * The leading operator should run on a node without a primary. If one node fails with both, the
  * failover cannot begin until the leadership expires and another operator takes over.
  */
-import { type NodeSeen } from '../observation';
+import { type ObservedNode } from '../observation';
 
 /** The current topology and the time since which it has been stable. */
-export interface Stillness {
+export interface TopologyStability {
   readonly formation: string;
   readonly sinceMs: number;
 }
 
 /** `formation` identifies the replication topology and the nodes; it is null during a change. */
-export function stillness(
-  before: Stillness | null,
+export function trackTopologyStability(
+  before: TopologyStability | null,
   formation: string | null,
   nowMs: number,
-): Stillness | null {
+): TopologyStability | null {
   if (formation === null) return null;
   return before?.formation === formation ? before : { formation, sinceMs: nowMs };
 }
@@ -25,9 +25,9 @@ export function stillness(
  * well placed or no manager is better. `primaryNodes` holds the ids of the nodes that run a primary
  * of any cluster.
  */
-export function betterPlace(
+export function findBetterLeaderNode(
   own: string,
-  nodes: readonly NodeSeen[],
+  nodes: readonly ObservedNode[],
   primaryNodes: ReadonlySet<string>,
 ): string | null {
   const [here, twin] = nodes.filter(({ hostname }) => hostname === own);

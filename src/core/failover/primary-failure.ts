@@ -1,24 +1,24 @@
 /** Detects primary failure. Slowness, a restart or missing reports alone are not a failure. */
-import { judgeCandidates } from './candidates';
-import { canBeRuledOut, ruledOutNow } from './rule-out';
+import { evaluateCandidates } from './candidates';
+import { isFencingQuorumReachable, currentFencingQuorum } from './fencing-quorum';
 import { type Report } from '../protocol';
 import { isRestoring } from '../restore/task';
-import { type Grant } from '../observation';
-import { type ServerView, type View } from '../situation';
+import { type LeaseGrant } from '../observation';
+import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState, type RoleChange } from '../state';
-import { turnOf } from '../restarts/turn';
-import { hasEnded } from '../swarm/tasks';
-import { RECEPTION_MS } from './timing';
+import { nextServerToRestart } from '../restarts/order';
+import { isTaskTerminated } from '../swarm/tasks';
+import { LEADER_DISCOVERY_MS } from './timing';
 
 /** A primary that reports but is unusable for this long is replaced, if there is a candidate. */
 const UNUSABLE_MAX_MS = 10_000;
 /** A conservative crash recovery rate. Measured rates were 60 MB/s and higher. */
 const RECOVERY_BYTES_PER_MS = 50 * 1024;
 /** If crash recovery takes less than this, a failover is not worth rewinding the old primary. */
-const RESTART_WORTH_MS = 3_000;
+const ACCEPTABLE_RECOVERY_MS = 3_000;
 
 /** Whether all leases have expired. The operator's deadline never precedes the primary's. */
-export const isLeaseOver = ({ situation, nowMs }: View): boolean =>
+export const isLeaseExpired = ({ situation, nowMs }: ClusterView): boolean =>
   situation.observation.grants.every(({ endsAtMs }) => nowMs >= endsAtMs);
 
 /**
@@ -27,59 +27,59 @@ export const isLeaseOver = ({ situation, nowMs }: View): boolean =>
  * first process exits (pid_namespaces(7)). That also closes the connections, so an open connection
  * shows that Swarm is wrong, and the lease must expire instead.
  */
-export function isExited(view: View): boolean {
+export function haveActiveLeaseHoldersExited(view: ClusterView): boolean {
   const { swarm, situation, nowMs } = view;
   const running = situation.observation.grants.filter(({ endsAtMs }) => nowMs < endsAtMs);
   const areGone = running.every(
-    ({ taskId, isConnected }) => isConnected !== true && hasEnded(swarm, taskId),
+    ({ taskId, isConnected }) => isConnected !== true && isTaskTerminated(swarm, taskId),
   );
-  return running.length > 0 && areGone && !isStreamedFrom(view);
+  return running.length > 0 && areGone && !hasDirectStandby(view);
 }
 
 /**
- * Like `isExited`, but includes holders of expired leases in this term. An exited container cannot
+ * Like `haveActiveLeaseHoldersExited`, but includes holders of expired leases in this term. An exited container cannot
  * keep running on its peers' promises.
  */
-export function haveAllExited(view: View): boolean {
+export function haveAllLeaseHoldersExited(view: ClusterView): boolean {
   const { grants } = view.situation.observation;
-  const isGone = ({ taskId, isConnected }: Grant): boolean =>
-    isConnected !== true && hasEnded(view.swarm, taskId);
-  return grants.length > 0 && grants.every(isGone) && !isStreamedFrom(view);
+  const isGone = ({ taskId, isConnected }: LeaseGrant): boolean =>
+    isConnected !== true && isTaskTerminated(view.swarm, taskId);
+  return grants.length > 0 && grants.every(isGone) && !hasDirectStandby(view);
 }
 
 /** Whether any standby streams directly from the primary. Cascading standbys do not count. */
-const isStreamedFrom = ({ servers }: View): boolean =>
+const hasDirectStandby = ({ servers }: ClusterView): boolean =>
   servers.some(
     ({ asStandby, report }) =>
       asStandby?.receiver?.status === 'streaming' && asStandby.receiver.host !== report?.follows,
   );
 
 /** Why a primary is considered failed. */
-export interface WhyLost extends Pick<RoleChange, 'cause'> {
+export interface PrimaryFailure extends Pick<RoleChange, 'cause'> {
   /** A clause for use in messages. */
   readonly reason: string;
 }
 
-const ASKED_FOR: WhyLost = { reason: 'a user requested a different primary' };
+const USER_REQUESTED: PrimaryFailure = { reason: 'a user requested a different primary' };
 
 /** Why the recorded primary should be replaced; null if it should not. */
-export function whyLost(view: View): WhyLost | null {
+export function detectPrimaryFailure(view: ClusterView): PrimaryFailure | null {
   const { state, spec, primary } = view;
   if (primary === null || state.change?.phase === 'electing') return null;
   // A primary that the user has fenced is replaced only on request.
-  if (state.fenced.includes(primary.name)) return isAskedFor(view) ? ASKED_FOR : null;
+  if (state.fenced.includes(primary.name)) return isFailoverRequested(view) ? USER_REQUESTED : null;
   if (isRestoring(state))
-    return isGivenUp(state) ? { reason: 'a user declared the primary dead' } : null;
-  if (isAskedFor(view)) {
+    return isDeclaredDead(state) ? { reason: 'a user declared the primary dead' } : null;
+  if (isFailoverRequested(view)) {
     // Prefer the `unusable` cause, so that a primary that cannot run is not reinstated, even if it
     // has the most WAL.
-    return whyUnusable(view, primary) ?? ASKED_FOR;
+    return detectUnusablePrimary(view, primary) ?? USER_REQUESTED;
   }
-  const untaken = whyUntaken(view, primary);
+  const untaken = detectFailedTakeover(view, primary);
   if (untaken !== null) return untaken;
   if (spec.failover.mode === 'manual') return null;
-  const reason = whyGone(view, primary);
-  return reason === null ? whyUnusable(view, primary) : { reason };
+  const reason = detectUnreachablePrimary(view, primary);
+  return reason === null ? detectUnusablePrimary(view, primary) : { reason };
 }
 
 /**
@@ -87,10 +87,11 @@ export function whyLost(view: View): WhyLost | null {
  * and still holds the data. This applies in manual failover mode too, because the user did not ask
  * for this outage.
  */
-function whyUntaken(view: View, { report }: ServerView): WhyLost | null {
+function detectFailedTakeover(view: ClusterView, { report }: ServerView): PrimaryFailure | null {
   if (report?.obeys?.task !== 'take-over' || report.problem === null) return null;
   const sinceMs = view.situation.observation.phaseSinceMs ?? view.nowMs;
-  if (view.nowMs - sinceMs < UNUSABLE_MAX_MS || judgeCandidates(view).fit.length === 0) return null;
+  if (view.nowMs - sinceMs < UNUSABLE_MAX_MS || evaluateCandidates(view).fit.length === 0)
+    return null;
   return {
     reason: `could not take over the data on shared storage: ${report.problem.message}`,
     cause: 'unusable',
@@ -101,36 +102,42 @@ function whyUntaken(view: View, { report }: ServerView): WhyLost | null {
  * During an in-place restore, only the user can declare the server dead, which also abandons the
  * restored copy.
  */
-const isGivenUp = ({ request, change }: ClusterState): boolean =>
+const isDeclaredDead = ({ request, change }: ClusterState): boolean =>
   request?.primaryIsDead === true && request.acceptsLoss && change?.kind !== 'failover';
 
 /** Whether the user has run `pgswarm promote` and the primary is down. */
-function isAskedFor(view: View): boolean {
+function isFailoverRequested(view: ClusterView): boolean {
   const { request, contract, change } = view.state;
   // A requested switchover also stops the primary, which must not be mistaken for a failure.
   if (request === null || request.to === view.state.primary || change !== null) return false;
   if (view.primary?.asPrimary != null) return false;
-  if (request.primaryIsDead || isKeptStopped(view)) return true;
-  return isExited(view) || (contract !== null && isLeaseOver(view) && isWithinReach(view));
+  if (request.primaryIsDead || isFenceConfirmed(view)) return true;
+  return (
+    haveActiveLeaseHoldersExited(view) ||
+    (contract !== null && isLeaseExpired(view) && canRuleOutPrimary(view))
+  );
 }
 
 /** Whether the primary has confirmed that it is stopped by `pgswarm fence`. */
-function isKeptStopped({ primary, state }: View): boolean {
+function isFenceConfirmed({ primary, state }: ClusterView): boolean {
   const { obeys, postgres } = primary?.report ?? {};
   const isTold = obeys?.task === 'stop' && state.fenced.includes(primary?.name ?? '');
   return isTold && postgres?.state === 'stopped';
 }
 
-function whyGone(view: View, { lastSeenMs, report }: ServerView): string | null {
+function detectUnreachablePrimary(
+  view: ClusterView,
+  { lastSeenMs, report }: ServerView,
+): string | null {
   const { spec, state, nowMs, swarm } = view;
   const { delayMs } = spec.failover;
   // If a replacement container is reporting, the exit of the previous one is irrelevant.
-  const isBack = report !== null && !hasEnded(swarm, report.taskId);
-  if (!isBack && isExited(view)) {
+  const isBack = report !== null && !isTaskTerminated(swarm, report.taskId);
+  if (!isBack && haveActiveLeaseHoldersExited(view)) {
     return nowMs - (lastSeenMs ?? 0) >= delayMs ? 'its container exited' : null;
   }
-  if (report !== null || state.contract === null || !isLeaseOver(view)) return null;
-  if (nowMs - view.situation.observation.leadingSinceMs < RECEPTION_MS) return null;
+  if (report !== null || state.contract === null || !isLeaseExpired(view)) return null;
+  if (nowMs - view.situation.observation.leadingSinceMs < LEADER_DISCOVERY_MS) return null;
   const endMs = Math.max(...view.situation.observation.grants.map(({ endsAtMs }) => endsAtMs));
   // Peers can extend the primary's lease without a leading operator, so expiry alone is not
   // sufficient.
@@ -138,22 +145,25 @@ function whyGone(view: View, { lastSeenMs, report }: ServerView): string | null 
 }
 
 /** Whether it is certain that the primary's peers have not extended its lease. */
-const isRuledOut = (view: View): boolean => haveAllExited(view) || ruledOutNow(view).isCertain;
+const isRuledOut = (view: ClusterView): boolean =>
+  haveAllLeaseHoldersExited(view) || currentFencingQuorum(view).isCertain;
 
 /** Whether querying the peers could prove that they have not extended the primary's lease. */
-const isWithinReach = (view: View): boolean => haveAllExited(view) || canBeRuledOut(view);
+const canRuleOutPrimary = (view: ClusterView): boolean =>
+  haveAllLeaseHoldersExited(view) || isFencingQuorumReachable(view);
 
 /**
  * Describes the peers that must still confirm that they have not extended an unreachable primary's
  * expired lease. Returns null if the failover is not waiting for such a confirmation.
  */
-export function doubtedBy(view: View): string | null {
+export function describeUnconfirmedPeers(view: ClusterView): string | null {
   const { state, spec, primary, situation, nowMs } = view;
   if (primary?.report !== null || state.change !== null || isRestoring(state)) return null;
-  if (state.contract === null || spec.failover.mode === 'manual' || !isLeaseOver(view)) return null;
-  if (nowMs - situation.observation.leadingSinceMs < RECEPTION_MS) return null;
+  if (state.contract === null || spec.failover.mode === 'manual' || !isLeaseExpired(view))
+    return null;
+  if (nowMs - situation.observation.leadingSinceMs < LEADER_DISCOVERY_MS) return null;
   if (state.fenced.includes(primary.name) || isRuledOut(view)) return null;
-  return ruledOutNow(view).missing || null;
+  return currentFencingQuorum(view).missing || null;
 }
 
 /**
@@ -161,13 +171,16 @@ export function doubtedBy(view: View): string | null {
  * preferring the faster option that loses no data. A restart in place never loses data; a failover
  * is lossless only with a synchronous guarantee.
  */
-function whyUnusable(view: View, { report, asPrimary }: ServerView): WhyLost | null {
+function detectUnusablePrimary(
+  view: ClusterView,
+  { report, asPrimary }: ServerView,
+): PrimaryFailure | null {
   const { state } = view;
-  if (report === null || asPrimary !== null || isMeantToBeAway(state, report)) return null;
-  if (!hasItsTask(state, report) || judgeCandidates(view).fit.length === 0) return null;
+  if (report === null || asPrimary !== null || isPlannedDowntime(state, report)) return null;
+  if (!hasPrimaryTask(state, report) || evaluateCandidates(view).fit.length === 0) return null;
   const { postgres, problem } = report;
   if (postgres.state === 'starting') {
-    const reason = whyNotAwaited(view, postgres.recoveryBytes ?? 0);
+    const reason = detectSlowRecovery(view, postgres.recoveryBytes ?? 0);
     return reason === null ? null : { reason };
   }
   // A full volume does not recover unaided, and the synchronous guarantee makes an immediate
@@ -179,10 +192,10 @@ function whyUnusable(view: View, { report, asPrimary }: ServerView): WhyLost | n
   return { reason: `it cannot run: ${words}`, cause: 'unusable' };
 }
 
-const hasItsTask = ({ term }: ClusterState, { obeys }: Report): boolean =>
+const hasPrimaryTask = ({ term }: ClusterState, { obeys }: Report): boolean =>
   obeys?.term === term && obeys.task === 'primary';
 
-const isMeantToBeAway = (state: ClusterState, report: Report): boolean =>
+const isPlannedDowntime = (state: ClusterState, report: Report): boolean =>
   state.change !== null || isBeingRestarted(state, report);
 
 /** Whether the primary is performing an ordered restart, with no known obstacle to starting. */
@@ -190,23 +203,23 @@ function isBeingRestarted(
   state: ClusterState,
   { postgres, problem, restartedFor }: Report,
 ): boolean {
-  if (state.restart === null || turnOf(state) !== state.primary) return false;
+  if (state.restart === null || nextServerToRestart(state) !== state.primary) return false;
   if (postgres.state === 'stopping') return true;
   if (problem !== null) return false;
   return postgres.state === 'stopped' || restartedFor === state.restart.id;
 }
 
 /** Returns how long the assigned primary has not accepted writes, minus `failover.delay`. */
-function downMs({ situation, nowMs, spec }: View): number {
+function downMs({ situation, nowMs, spec }: ClusterView): number {
   const { acceptedAtMs, obeyingSinceMs } = situation.observation;
   const sinceMs = Math.max(acceptedAtMs ?? 0, obeyingSinceMs ?? nowMs);
   return nowMs - sinceMs - spec.failover.delayMs;
 }
 
 /** Why a failover is preferable to waiting for crash recovery; null if it is not. */
-function whyNotAwaited(view: View, recoveryBytes: number): string | null {
+function detectSlowRecovery(view: ClusterView, recoveryBytes: number): string | null {
   const expectedMs = recoveryBytes / RECOVERY_BYTES_PER_MS;
-  const isWorthIt = view.state.sync.guaranteed !== null && expectedMs > RESTART_WORTH_MS;
+  const isWorthIt = view.state.sync.guaranteed !== null && expectedMs > ACCEPTABLE_RECOVERY_MS;
   if (!isWorthIt || downMs(view) <= 0) return null;
   return `crash recovery would take about ${Math.round(expectedMs / 1000)} s, and a standby has all acknowledged commits`;
 }

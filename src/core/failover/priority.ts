@@ -1,12 +1,12 @@
 /** The failover priority of a server. */
 import { isDelayed } from '../replication/delayed';
-import { type View } from '../situation';
+import { type ClusterView } from '../situation';
 
 /** The priority of a server that is not listed in `failover.priorities`. */
-export const PRIORITY_DEFAULT = 100;
+export const DEFAULT_FAILOVER_PRIORITY = 100;
 
 /** A delayed standby always has priority 0. */
-export function priorityOf(server: string, { spec }: View): number {
-  const isLateOne = spec.servers.some((each) => each.name === server && isDelayed(each));
-  return isLateOne ? 0 : (spec.failover.priorities[server] ?? PRIORITY_DEFAULT);
+export function failoverPriority(server: string, { spec }: ClusterView): number {
+  const isDelayedStandby = spec.servers.some((each) => each.name === server && isDelayed(each));
+  return isDelayedStandby ? 0 : (spec.failover.priorities[server] ?? DEFAULT_FAILOVER_PRIORITY);
 }

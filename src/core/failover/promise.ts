@@ -8,10 +8,15 @@
  */
 import { isSameContract } from './contract';
 import { TTL_MAX_MS } from './lease';
-import { type Contract, type PromiseAnswer, type PromiseRequest, type Task } from '../protocol';
+import {
+  type LeaseContract,
+  type PromiseResponse,
+  type PromiseRequest,
+  type Task,
+} from '../protocol';
 
 /** The state of the instance manager that receives the request. */
-export interface PromisingSelf {
+export interface PromiseResponderState {
   readonly cluster: string;
   readonly server: string;
   /** The term of the latest accepted assignment; 0 if there is none. */
@@ -23,12 +28,15 @@ export interface PromisingSelf {
 }
 
 /** Decides whether to promise. The caller must record a promise before doing anything else. */
-export function answerPromise(request: PromiseRequest, self: PromisingSelf): PromiseAnswer {
+export function answerPromiseRequest(
+  request: PromiseRequest,
+  self: PromiseResponderState,
+): PromiseResponse {
   const because = reasonToRefuse(request, self);
   return because === null ? { promised: true } : { promised: false, because };
 }
 
-function reasonToRefuse(request: PromiseRequest, self: PromisingSelf): string | null {
+function reasonToRefuse(request: PromiseRequest, self: PromiseResponderState): string | null {
   const { cluster, from, to, term, forMs } = request;
   if (cluster !== self.cluster)
     return `this server belongs to cluster ${self.cluster}, not ${cluster}`;
@@ -56,14 +64,19 @@ function reasonToRefuse(request: PromiseRequest, self: PromisingSelf): string | 
  * Whether a contract change invalidates the promises that the primary holds. The new contract may
  * allow other servers to be promoted, or let a restarted peer wait for less time than it promised.
  */
-export const endsPromises = (contract: Contract | null, next: Contract | null): boolean =>
-  !isSameContract(contract, next);
+export const invalidatesPromises = (
+  contract: LeaseContract | null,
+  next: LeaseContract | null,
+): boolean => !isSameContract(contract, next);
 
 /**
  * When all promises expire, on the clock of `nowMs`. A new promise never shortens an earlier one.
  */
-export const promisedUntil = (before: number | null, nowMs: number, forMs: number): number =>
-  Math.max(before ?? -Infinity, nowMs + forMs);
+export const extendPromiseDeadline = (
+  before: number | null,
+  nowMs: number,
+  forMs: number,
+): number => Math.max(before ?? -Infinity, nowMs + forMs);
 
 /**
  * How much longer this server must not be promoted; null if it is unrestricted. This covers its

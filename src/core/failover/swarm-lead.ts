@@ -4,10 +4,10 @@
  * that node. Docker has no command to transfer leadership, so the manager is demoted and
  * immediately promoted again.
  */
-import { type NodeSeen } from '../observation';
+import { type ObservedNode } from '../observation';
 
 /** `moving <time>` until the node is a manager again, then `moved <time>`. */
-export const LEAD_LABEL = 'pgswarm.swarm-lead';
+export const SWARM_LEADER_LABEL = 'pgswarm.swarm-lead';
 /** Minimum interval between moves. The old leader needs up to 30 s to rejoin Raft fully. */
 const PAUSE_MS = 10 * 60_000;
 /** With fewer managers, the others would have no quorum while the leader is away. */
@@ -16,23 +16,23 @@ const MANAGERS_MIN = 3;
 const MOVING = 'moving';
 const MOVED = 'moved';
 
-export const noteMoving = (now: string): string => `${MOVING} ${now}`;
-export const noteMoved = (now: string): string => `${MOVED} ${now}`;
+export const formatMoveStartedLabel = (now: string): string => `${MOVING} ${now}`;
+export const formatMoveFinishedLabel = (now: string): string => `${MOVED} ${now}`;
 
-export interface LeadMove {
+export interface SwarmLeaderMove {
   /** `finish` completes a move that was interrupted. */
   readonly kind: 'begin' | 'finish';
-  readonly node: NodeSeen;
+  readonly node: ObservedNode;
 }
 
 /**
  * The Raft leader, if it runs a primary and the leadership can safely move to a manager that does
  * not; otherwise null.
  */
-export function badlyPlacedLead(
-  nodes: readonly NodeSeen[],
+export function findSwarmLeaderOnPrimaryNode(
+  nodes: readonly ObservedNode[],
   primaryNodes: ReadonlySet<string>,
-): NodeSeen | null {
+): ObservedNode | null {
   const managers = nodes.filter(({ isManager }) => isManager);
   const areReady = managers.every(({ state }) => state === 'ready');
   if (managers.length < MANAGERS_MIN || !areReady) return null;
@@ -44,20 +44,21 @@ export function badlyPlacedLead(
 /**
  * The next move, if any. `mayBegin` means that moves are enabled and no other change is running.
  */
-export function leadMove(
-  nodes: readonly NodeSeen[],
+export function planSwarmLeaderMove(
+  nodes: readonly ObservedNode[],
   primaryNodes: ReadonlySet<string>,
   { mayBegin, now }: { readonly mayBegin: boolean; readonly now: string },
-): LeadMove | null {
+): SwarmLeaderMove | null {
   const left = nodes.find(
-    ({ isManager, labels }) => !isManager && labels[LEAD_LABEL]?.startsWith(MOVING) === true,
+    ({ isManager, labels }) =>
+      !isManager && labels[SWARM_LEADER_LABEL]?.startsWith(MOVING) === true,
   );
   if (left !== undefined) return { kind: 'finish', node: left };
   if (!mayBegin) return null;
   const isRecent = nodes.some(({ labels }) => {
-    const [, at = ''] = labels[LEAD_LABEL]?.split(' ') ?? [];
+    const [, at = ''] = labels[SWARM_LEADER_LABEL]?.split(' ') ?? [];
     return Date.parse(now) - Date.parse(at) < PAUSE_MS;
   });
-  const lead = isRecent ? null : badlyPlacedLead(nodes, primaryNodes);
+  const lead = isRecent ? null : findSwarmLeaderOnPrimaryNode(nodes, primaryNodes);
   return lead === null ? null : { kind: 'begin', node: lead };
 }

@@ -1,33 +1,40 @@
 /** The preconditions of a switchover. */
-import { inDoubt } from './rule-out';
-import { wayToTakeOver, whyDelayed } from '../replication/delayed';
+import { describeSplitBrainRisk } from './fencing-quorum';
+import { delayedPromotionHint, delayedStandbyReason } from '../replication/delayed';
 import { lagBytes } from '../postgres/lsn';
 import {
-  PROTOCOL_OF_HANDOVER,
+  MIN_PROTOCOL_HANDOVER,
   type PrimaryReport,
   type StandbyReport,
   type StreamingStandby,
 } from '../protocol';
-import { isShared, whyNotReady, whyTooLong } from '../shared-storage/shared-storage';
-import { type ServerView, type View } from '../situation';
-import { doubtedBy } from './primary-failure';
+import {
+  usesSharedStorage,
+  sharedTakeoverObstacle,
+  slowCopyReason,
+} from '../shared-storage/shared-storage';
+import { type ServerView, type ClusterView } from '../situation';
+import { describeUnconfirmedPeers } from './primary-failure';
 
 /** Why `target` cannot become primary by a switchover now; null when it can. */
-export function switchoverObstacle(view: View, target: ServerView): Obstacle | null {
+export function switchoverObstacle(
+  view: ClusterView,
+  target: ServerView,
+): SwitchoverObstacle | null {
   const { primary, state } = view;
   const limit = view.spec.switchover.lagBytesMax;
   if (primary === null) return { reason: 'NoPrimary', because: 'the cluster has no primary yet' };
   if (primary.asPrimary === null) {
-    const missing = doubtedBy(view);
+    const missing = describeUnconfirmedPeers(view);
     const because =
       missing === null
         ? `the primary ${primary.name} is not responding or not accepting writes; changing the primary now could lose unreplicated commits`
-        : inDoubt(view, missing);
+        : describeSplitBrainRisk(view, missing);
     return { reason: 'PrimaryUnknown', because };
   }
-  const late = whyDelayed(target.spec);
+  const late = delayedStandbyReason(target.spec);
   if (late !== null) {
-    const because = `${target.name} cannot be promoted: ${late}; ${wayToTakeOver(target.spec)}`;
+    const because = `${target.name} cannot be promoted: ${late}; ${delayedPromotionHint(target.spec)}`;
     return { reason: 'TargetLate', because };
   }
   if (state.fenced.includes(target.name)) {
@@ -37,7 +44,7 @@ export function switchoverObstacle(view: View, target: ServerView): Obstacle | n
   if (target.report === null) {
     return { reason: 'TargetUnknown', because: `${target.name} is not responding` };
   }
-  if (isShared(view)) return obstacleOnSharedStorage(view, target);
+  if (usesSharedStorage(view)) return obstacleOnSharedStorage(view, target);
   if (target.asStandby === null) {
     const because = `${target.name} is not running as a standby (state: ${target.report.postgres.state})`;
     return { reason: 'TargetNotStandby', because };
@@ -51,17 +58,17 @@ export function switchoverObstacle(view: View, target: ServerView): Obstacle | n
     return { reason: 'TargetNotStreaming', because: whyNotStreaming(target, primary, stream) };
   }
   return (
-    momentaryObstacle(view, target) ??
+    transientObstacle(view, target) ??
     lagObstacle(primary.asPrimary, target.asStandby, { limit, name: target.name })
   );
 }
 
-function obstacleOnSharedStorage(view: View, target: ServerView): Obstacle | null {
-  const because = whyNotReady(target, view);
+function obstacleOnSharedStorage(view: ClusterView, target: ServerView): SwitchoverObstacle | null {
+  const because = sharedTakeoverObstacle(target, view);
   if (because !== null) return { reason: 'TargetNotReady', because };
-  const isLong = whyTooLong(target);
+  const isLong = slowCopyReason(target);
   if (isLong !== null) return { reason: 'CopyTooLong', because: isLong };
-  return momentaryObstacle(view, target);
+  return transientObstacle(view, target);
 }
 
 function whyNotStreaming(
@@ -78,10 +85,10 @@ function whyNotStreaming(
 }
 
 /** Temporary states in which the target could not carry out a promotion. */
-function momentaryObstacle(
-  { state }: View,
+function transientObstacle(
+  { state }: ClusterView,
   { name, report, asStandby }: ServerView,
-): Obstacle | null {
+): SwitchoverObstacle | null {
   if (report?.isLeaving === true) {
     return { reason: 'TargetLeaving', because: `the container of ${name} is shutting down` };
   }
@@ -91,7 +98,7 @@ function momentaryObstacle(
       because: `WAL replay on ${name} is blocked: ${asStandby.heldBy}`,
     };
   }
-  const isBound = state.contract !== null && (report?.protocol ?? 1) < PROTOCOL_OF_HANDOVER;
+  const isBound = state.contract !== null && (report?.protocol ?? 1) < MIN_PROTOCOL_HANDOVER;
   const promiseLeftMs = isBound ? (report?.promiseLeftMs ?? null) : null;
   if (promiseLeftMs === null) return null;
   const because = `${name} cannot be promoted for another ${(promiseLeftMs / 1000).toFixed(1)} s because it recently started or extended the primary's lease`;
@@ -102,7 +109,7 @@ function lagObstacle(
   { lsn }: PrimaryReport,
   { replayedLsn }: StandbyReport,
   { limit, name }: { readonly limit: number; readonly name: string },
-): Obstacle | null {
+): SwitchoverObstacle | null {
   const lag = lagBytes(lsn, replayedLsn);
   if (lag > limit) {
     const because = `${name} is ${lag} bytes behind, which exceeds switchover.maxLag (${limit} bytes)`;
@@ -111,7 +118,7 @@ function lagObstacle(
   return null;
 }
 
-export interface Obstacle {
+export interface SwitchoverObstacle {
   readonly reason: string;
   readonly because: string;
 }

@@ -1,7 +1,7 @@
 /** How long a failover waits for reports. */
 
 /** Time allowed for a healthy primary to find a new leading operator. */
-export const RECEPTION_MS = 2_000;
+export const LEADER_DISCOVERY_MS = 2_000;
 
 /** How long to wait for further roll call answers once there is an eligible candidate. */
-export const STRAGGLERS_MS = 1000;
+export const STRAGGLER_TIMEOUT_MS = 1000;

@@ -2,7 +2,7 @@
 import { type SpecRecord } from '../spec/spec';
 import { type ClusterState } from '../state';
 
-export interface Adoption {
+export interface PrimaryAdoption {
   readonly cluster: string;
   readonly from: string;
   readonly to: string;
@@ -11,7 +11,10 @@ export interface Adoption {
 }
 
 /** Returns null if the file is up to date or pgswarm should not change it. */
-export function adoptionOf(record: SpecRecord, state: ClusterState | null): Adoption | null {
+export function planPrimaryAdoption(
+  record: SpecRecord,
+  state: ClusterState | null,
+): PrimaryAdoption | null {
   const { spec, source, deletion } = record;
   const { override, primary, change, paused } = state ?? {};
   const isWanted = spec.failover.failback === 'adopt' && source.kind === 'git' && deletion === null;

@@ -24,7 +24,7 @@ export interface WebhookSettings {
   readonly secretFile: string;
 }
 
-export type Parsed =
+export type GitSettingsResult =
   | { readonly kind: 'none' }
   | { readonly kind: 'settings'; readonly settings: GitSettings }
   | { readonly kind: 'problem'; readonly message: string };
@@ -37,7 +37,7 @@ const POLL_MS = 30_000;
 const POLL_MIN_MS = 1_000;
 
 /** Parses the `PGSWARM_GIT_…` variables. Returns `none` if no repository is configured. */
-export function parseGitSettings(environment: Environment): Parsed {
+export function parseGitSettings(environment: Environment): GitSettingsResult {
   const read = (name: string): string | null => {
     const value = environment[`PGSWARM_GIT_${name}`]?.trim() ?? '';
     return value === '' ? null : value;
@@ -56,18 +56,21 @@ export function parseGitSettings(environment: Environment): Parsed {
     tokenFile: read('TOKEN_FILE'),
     sshKeyFile: read('SSH_KEY_FILE'),
     knownHostsFile: read('KNOWN_HOSTS_FILE'),
-    webhook: webhookOf(read('WEBHOOK_SECRET_FILE'), read('WEBHOOK_PORT')),
+    webhook: parseWebhookSettings(read('WEBHOOK_SECRET_FILE'), read('WEBHOOK_PORT')),
     statusUrl: read('STATUS_URL'),
     statusHeaderFile: read('STATUS_HEADER_FILE'),
   };
-  const message = problemOf(settings);
+  const message = validateSettings(settings);
   return message === null ? { kind: 'settings', settings } : { kind: 'problem', message };
 }
 
-const webhookOf = (secretFile: string | null, port: string | null): GitSettings['webhook'] =>
+const parseWebhookSettings = (
+  secretFile: string | null,
+  port: string | null,
+): GitSettings['webhook'] =>
   secretFile === null ? null : { secretFile, port: Number(port ?? WEBHOOK_PORT) };
 
-const problemOf = (settings: GitSettings): string | null =>
+const validateSettings = (settings: GitSettings): string | null =>
   repositoryProblem(settings.repository) ??
   branchProblem(settings.branch) ??
   pathProblem(settings.path) ??
@@ -75,14 +78,14 @@ const problemOf = (settings: GitSettings): string | null =>
   statusProblem(settings.statusUrl) ??
   userProblem(settings) ??
   keyProblem(settings) ??
-  plainProblem(settings);
+  plaintextTokenProblem(settings);
 
 const URL_FORM = /^(?<scheme>https?|ssh|git|file):\/\/(?:(?<user>[^/@]*)@)?[^/@\s]*\/\S+$/;
 /** Matches `git@host:path`. The host must not start with `-`, which would be read as an option. */
 const SCP_FORM = /^(?:[\w.-]+@)?[\w][\w.-]*:(?!\/\/|:)\S+$/;
 
 /** Recognizes both `ssh://` URLs and the scp-like syntax. */
-export const isSsh = (repository: string): boolean =>
+export const isSshRepository = (repository: string): boolean =>
   repository.startsWith('ssh://') ||
   (!repository.startsWith('/') && !URL_FORM.test(repository) && SCP_FORM.test(repository));
 
@@ -109,7 +112,7 @@ const LOOPBACK = /^http:\/\/(?:[^/@]*@)?(?:localhost|127(?:\.\d+){3}|\[::1\])(?:
 /**
  * The token is sent in a header of every request, so plain HTTP would expose it to eavesdroppers.
  */
-const plainProblem = ({ repository, tokenFile }: GitSettings): string | null =>
+const plaintextTokenProblem = ({ repository, tokenFile }: GitSettings): string | null =>
   tokenFile !== null && repository.startsWith('http:') && !LOOPBACK.test(repository)
     ? 'PGSWARM_GIT_REPOSITORY uses http://, which would send the token in PGSWARM_GIT_TOKEN_FILE unencrypted; use https://, or remove the token if the repository does not require it'
     : null;
@@ -141,7 +144,7 @@ function keyProblem({
   sshKeyFile,
   knownHostsFile,
 }: GitSettings): string | null {
-  if (isSsh(repository) && (sshKeyFile === null || knownHostsFile === null)) {
+  if (isSshRepository(repository) && (sshKeyFile === null || knownHostsFile === null)) {
     return 'SSH requires both PGSWARM_GIT_SSH_KEY_FILE, to authenticate, and PGSWARM_GIT_KNOWN_HOSTS_FILE, to verify the host key';
   }
   if (tokenFile !== null && !/^https?:/.test(repository)) {

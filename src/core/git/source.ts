@@ -15,7 +15,7 @@ export interface Commit {
  * The Git revision last applied to a cluster. It is persisted in the store for later leading
  * operators.
  */
-export interface Followed {
+export interface AppliedGitRevision {
   /** The repository address, which never contains a password. */
   readonly repository: string;
   readonly branch: string;
@@ -28,11 +28,11 @@ export interface Followed {
   readonly commit: Commit;
 }
 
-export const shortId = (id: string): string => id.slice(0, 7);
+export const shortCommitId = (id: string): string => id.slice(0, 7);
 
 /** Formats a commit as `commit 1a2b3c4 by Jane Doe`. */
 export const describeCommit = ({ id, author }: Pick<Commit, 'id' | 'author'>): string =>
-  `commit ${shortId(id)} by ${author}`;
+  `commit ${shortCommitId(id)} by ${author}`;
 
 /** The `git log` format that `parseCommit` reads. */
 export const COMMIT_FORMAT = '--format=%H%x00%an%x00%cI%x00%s';

@@ -1,14 +1,14 @@
 /** Chooses the nodes, ports, memory limit and PostgreSQL version that `pgswarm init` proposes. */
-import { postgresIn } from '../building/base';
-import { type NodeExamined } from '../doctor/examined';
+import { postgresVersionFromEnv } from '../building/base';
+import { type NodeDiagnostics } from '../doctor/diagnostics';
 import { OperatingError } from '../errors';
 import { DEFAULTS } from '../spec/generated';
 import { type Spec } from '../spec/spec';
-import { USUAL_POSTGRES, withoutDigest } from '../swarm/image-name';
+import { DEFAULT_POSTGRES_VERSION, withoutDigest } from '../swarm/image-name';
 import { resolveNode } from '../swarm/nodes';
 
 export interface SwarmInventory {
-  readonly nodes: readonly NodeExamined[];
+  readonly nodes: readonly NodeDiagnostics[];
   /** TCP ports that services and containers publish, regardless of the node. */
   readonly publishedPorts: readonly number[];
   readonly clusters: readonly Spec[];
@@ -71,7 +71,8 @@ export function planNewCluster(cluster: string, swarm: SwarmInventory): NewClust
   const memory = planMemory(nodes, swarm);
   return {
     cluster,
-    postgresVersion: swarm.image === null ? USUAL_POSTGRES : detectPostgresVersion(swarm.image),
+    postgresVersion:
+      swarm.image === null ? DEFAULT_POSTGRES_VERSION : detectPostgresVersion(swarm.image),
     nodes: nodes.map((node) => buildSelector(node, swarm.nodes)),
     serverPort,
     endpointPort: findFreePort(DEFAULTS.endpoint.port, [...usedPorts, serverPort]),
@@ -86,11 +87,12 @@ export function planNewCluster(cluster: string, swarm: SwarmInventory): NewClust
 }
 
 const NOT_INSTALLED_WARNING =
-  `pgswarm is not installed, so the file assumes PostgreSQL ${USUAL_POSTGRES}. ` +
+  `pgswarm is not installed, so the file assumes PostgreSQL ${DEFAULT_POSTGRES_VERSION}. ` +
   'Run `pgswarm install` before you apply the file.';
 
 function detectPostgresVersion({ name, environment }: InstalledImage): number {
-  const version = postgresIn(environment) ?? /:[^/]*-pg(\d+)[^/]*$/.exec(withoutDigest(name))?.[1];
+  const version =
+    postgresVersionFromEnv(environment) ?? /:[^/]*-pg(\d+)[^/]*$/.exec(withoutDigest(name))?.[1];
   if (version !== undefined) return Number(version);
   throw createInitError(
     'VersionUnknown',
@@ -99,16 +101,16 @@ function detectPostgresVersion({ name, environment }: InstalledImage): number {
   );
 }
 
-function findExclusionReason({ state, availability, platform }: NodeExamined): string | null {
+function findExclusionReason({ state, availability, platform }: NodeDiagnostics): string | null {
   if (state !== 'ready') return `its state is "${state}"`;
   if (availability !== 'active') return `its availability is "${availability}"`;
   return platform === null || platform.startsWith('linux') ? null : 'it does not run Linux';
 }
 
 /** Prefers nodes with more memory. The first node of the result is for the primary. */
-function chooseNodes(swarm: SwarmInventory): readonly NodeExamined[] {
+function chooseNodes(swarm: SwarmInventory): readonly NodeDiagnostics[] {
   // Failover is slower if the failed node was also the Swarm leader.
-  const leaderLast = (a: NodeExamined, b: NodeExamined): number =>
+  const leaderLast = (a: NodeDiagnostics, b: NodeDiagnostics): number =>
     Number(a.isSwarmLeader === true) - Number(b.isSwarmLeader === true);
   const candidates = swarm.nodes
     .filter((node) => findExclusionReason(node) === null)
@@ -130,15 +132,18 @@ function chooseNodes(swarm: SwarmInventory): readonly NodeExamined[] {
 }
 
 /** A node that is down still makes a host name ambiguous, because it may come back. */
-function buildSelector({ id, hostname }: NodeExamined, all: readonly NodeExamined[]): PlannedNode {
+function buildSelector(
+  { id, hostname }: NodeDiagnostics,
+  all: readonly NodeDiagnostics[],
+): PlannedNode {
   const isUnique = all.every((other) => other.id === id || other.hostname !== hostname);
   // A node that has not reported a host name is listed under its ID.
   return isUnique && hostname !== id && HOSTNAME_PATTERN.test(hostname) ? { hostname } : { id };
 }
 
 function listRedundancyWarnings(
-  chosen: readonly NodeExamined[],
-  all: readonly NodeExamined[],
+  chosen: readonly NodeDiagnostics[],
+  all: readonly NodeDiagnostics[],
 ): readonly string[] {
   if (chosen.length === RECOMMENDED_SERVER_COUNT) return listQuorumWarnings(all);
   const skipped = all
@@ -157,7 +162,7 @@ function listRedundancyWarnings(
   ];
 }
 
-const listQuorumWarnings = (nodes: readonly NodeExamined[]): readonly string[] =>
+const listQuorumWarnings = (nodes: readonly NodeDiagnostics[]): readonly string[] =>
   nodes.filter(({ isManager }) => isManager).length < 3
     ? ['The Swarm has fewer than three managers, so failover is impossible if a manager fails.']
     : [];
@@ -175,7 +180,7 @@ function findFreePort(first: number, used: readonly number[]): number {
 }
 
 /** Returns half of the node's memory that remains after the limits of existing servers. */
-function memoryBudgetMb(node: NodeExamined, { clusters, nodes }: SwarmInventory): number {
+function memoryBudgetMb(node: NodeDiagnostics, { clusters, nodes }: SwarmInventory): number {
   const allocatedBytes = clusters
     .flatMap(({ servers, resources }) =>
       servers
@@ -190,10 +195,10 @@ function memoryBudgetMb(node: NodeExamined, { clusters, nodes }: SwarmInventory)
 
 /** All servers have the same limit, so the node with the least memory determines it. */
 function planMemory(
-  nodes: readonly NodeExamined[],
+  nodes: readonly NodeDiagnostics[],
   swarm: SwarmInventory,
 ): Pick<NewClusterPlan, 'memoryLimitMb' | 'warnings'> {
-  const budget = (node: NodeExamined): number => memoryBudgetMb(node, swarm);
+  const budget = (node: NodeDiagnostics): number => memoryBudgetMb(node, swarm);
   const smallest = nodes.reduce((a, b) => (budget(b) < budget(a) ? b : a));
   const memoryLimitMb = budget(smallest);
   if (memoryLimitMb < MEMORY_LIMIT_MIN_MB) {

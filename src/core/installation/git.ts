@@ -1,22 +1,22 @@
 /** Configures the operator service's variables, secrets and webhook port for a Git repository. */
-import { isSsh, parseGitSettings, WEBHOOK_PORT } from '../git/settings';
-import { listen, portChosen } from './listening';
+import { isSshRepository, parseGitSettings, WEBHOOK_PORT } from '../git/settings';
+import { setPublishedPort, resolvePortOption } from './published-ports';
 import {
-  environmentOf,
-  keep,
-  mounted,
-  portIn,
-  variable,
-  variableIn,
-  withContainer,
-  type Change,
+  getServiceEnvironment,
+  leaveServiceUnchanged,
+  withMountedSecret,
+  getEnvPort,
+  setEnvVariable,
+  getEnvVariable,
+  withContainerSpec,
+  type ServiceSpecEdit,
   type ServiceSpec,
 } from './service-spec';
 
 /**
  * An omitted option is unchanged, false disables a feature, and true enables it with its default.
  */
-export interface GitChoices {
+export interface GitInstallationOptions {
   readonly git?: string | false;
   readonly gitBranch?: string;
   readonly gitPath?: string;
@@ -26,7 +26,7 @@ export interface GitChoices {
 }
 
 /** Swarm secret IDs by name. */
-export type Secrets = Readonly<Record<string, string>>;
+export type SecretIdsByName = Readonly<Record<string, string>>;
 
 /** Maps each file variable to the secret that provides the file. */
 const GIT_SECRETS = {
@@ -38,21 +38,24 @@ const GIT_SECRETS = {
 } as const;
 type GitFile = keyof typeof GIT_SECRETS;
 
-export const REPOSITORY = 'PGSWARM_GIT_REPOSITORY';
-export const HOOK = 'PGSWARM_GIT_WEBHOOK_PORT';
-export const HOOK_FILE: GitFile = 'PGSWARM_GIT_WEBHOOK_SECRET_FILE';
+export const GIT_REPOSITORY_VARIABLE = 'PGSWARM_GIT_REPOSITORY';
+export const WEBHOOK_PORT_VARIABLE = 'PGSWARM_GIT_WEBHOOK_PORT';
+export const WEBHOOK_SECRET_FILE_VARIABLE: GitFile = 'PGSWARM_GIT_WEBHOOK_SECRET_FILE';
 const STATUS = 'PGSWARM_GIT_STATUS_URL';
 const STATUS_FILE = 'PGSWARM_GIT_STATUS_HEADER_FILE';
 const TOKEN: readonly GitFile[] = ['PGSWARM_GIT_TOKEN_FILE'];
 const KEYS: readonly GitFile[] = ['PGSWARM_GIT_SSH_KEY_FILE', 'PGSWARM_GIT_KNOWN_HOSTS_FILE'];
 
-export function gitChanges(choices: GitChoices, secrets: Secrets): readonly Change[] {
-  if (choices.git === false) return [webhook(false, secrets), forget];
+export function buildGitServiceEdits(
+  choices: GitInstallationOptions,
+  secrets: SecretIdsByName,
+): readonly ServiceSpecEdit[] {
+  if (choices.git === false) return [webhook(false, secrets), removeGitSettings];
   return [
     ...repository(choices.git, secrets),
-    variable('PGSWARM_GIT_BRANCH', choices.gitBranch),
-    variable('PGSWARM_GIT_PATH', choices.gitPath),
-    variable('PGSWARM_GIT_POLL', choices.gitPoll),
+    setEnvVariable('PGSWARM_GIT_BRANCH', choices.gitBranch),
+    setEnvVariable('PGSWARM_GIT_PATH', choices.gitPath),
+    setEnvVariable('PGSWARM_GIT_POLL', choices.gitPoll),
     webhook(choices.gitWebhook, secrets),
     ...status(choices.gitStatus, secrets),
   ];
@@ -62,43 +65,57 @@ export function gitChanges(choices: GitChoices, secrets: Secrets): readonly Chan
  * Sets the repository and mounts its credentials if they exist: a token, or an SSH key and known
  * hosts.
  */
-function repository(address: string | undefined, secrets: Secrets): readonly Change[] {
+function repository(
+  address: string | undefined,
+  secrets: SecretIdsByName,
+): readonly ServiceSpecEdit[] {
   if (address === undefined) return [];
-  const needed = isSsh(address) ? KEYS : /^https:/.test(address) ? TOKEN : [];
+  const needed = isSshRepository(address) ? KEYS : /^https:/.test(address) ? TOKEN : [];
   const others = [...TOKEN, ...KEYS].filter((file) => !needed.includes(file));
   return [
-    variable(REPOSITORY, address),
+    setEnvVariable(GIT_REPOSITORY_VARIABLE, address),
     ...needed.map((file) => withSecret(file, secrets)),
     ...others.map(withoutSecret),
   ];
 }
 
-function webhook(chosen: GitChoices['gitWebhook'], secrets: Secrets): Change {
-  if (chosen === undefined) return keep;
+function webhook(
+  chosen: GitInstallationOptions['gitWebhook'],
+  secrets: SecretIdsByName,
+): ServiceSpecEdit {
+  if (chosen === undefined) return leaveServiceUnchanged;
   return (spec) => {
-    const isOn = variableIn(spec, HOOK_FILE) !== null;
-    const before = isOn ? (portIn(spec, HOOK) ?? WEBHOOK_PORT) : null;
-    const port = portChosen(chosen, before, WEBHOOK_PORT);
-    const secret = port === null ? withoutSecret(HOOK_FILE) : withSecret(HOOK_FILE, secrets);
-    const listening = listen(HOOK, before, port)(secret(spec));
-    return port === WEBHOOK_PORT ? variable(HOOK, null)(listening) : listening;
+    const isOn = getEnvVariable(spec, WEBHOOK_SECRET_FILE_VARIABLE) !== null;
+    const before = isOn ? (getEnvPort(spec, WEBHOOK_PORT_VARIABLE) ?? WEBHOOK_PORT) : null;
+    const port = resolvePortOption(chosen, before, WEBHOOK_PORT);
+    const secret =
+      port === null
+        ? withoutSecret(WEBHOOK_SECRET_FILE_VARIABLE)
+        : withSecret(WEBHOOK_SECRET_FILE_VARIABLE, secrets);
+    const listening = setPublishedPort(WEBHOOK_PORT_VARIABLE, before, port)(secret(spec));
+    return port === WEBHOOK_PORT
+      ? setEnvVariable(WEBHOOK_PORT_VARIABLE, null)(listening)
+      : listening;
   };
 }
 
-function status(url: string | false | undefined, secrets: Secrets): readonly Change[] {
+function status(
+  url: string | false | undefined,
+  secrets: SecretIdsByName,
+): readonly ServiceSpecEdit[] {
   if (url === undefined) return [];
-  if (url === false) return [variable(STATUS, null), withoutSecret(STATUS_FILE)];
-  return [variable(STATUS, url), withSecret(STATUS_FILE, secrets)];
+  if (url === false) return [setEnvVariable(STATUS, null), withoutSecret(STATUS_FILE)];
+  return [setEnvVariable(STATUS, url), withSecret(STATUS_FILE, secrets)];
 }
 
 /** Removes all repository settings, including those set through a stack file. */
-const forget: Change = (spec) => {
+const removeGitSettings: ServiceSpecEdit = (spec) => {
   const files = Object.keys(GIT_SECRETS) as GitFile[];
   const without = files.reduce((each, file) => withoutSecret(file)(each), spec);
-  const names = environmentOf(without).map(([name]) => name);
+  const names = getServiceEnvironment(without).map(([name]) => name);
   return names
     .filter((name) => name.startsWith('PGSWARM_GIT_') && name !== 'PGSWARM_GIT_CACHE')
-    .reduce((each, name) => variable(name, null)(each), without);
+    .reduce((each, name) => setEnvVariable(name, null)(each), without);
 };
 
 const FOLDER = '/run/secrets/';
@@ -106,36 +123,39 @@ const FOLDER = '/run/secrets/';
 /**
  * Mounts the default secret, unless it does not exist or the user has already configured a file.
  */
-function withSecret(file: GitFile, secrets: Secrets): Change {
+function withSecret(file: GitFile, secrets: SecretIdsByName): ServiceSpecEdit {
   const name = GIT_SECRETS[file];
   const id = secrets[name];
-  if (id === undefined) return keep;
+  if (id === undefined) return leaveServiceUnchanged;
   return (spec) =>
-    variableIn(spec, file) === null
-      ? variable(file, `${FOLDER}${name}`)(mounted(spec, name, id, 0o444))
+    getEnvVariable(spec, file) === null
+      ? setEnvVariable(file, `${FOLDER}${name}`)(withMountedSecret(spec, name, id, 0o444))
       : spec;
 }
 
-function withoutSecret(file: GitFile): Change {
+function withoutSecret(file: GitFile): ServiceSpecEdit {
   return (spec) => {
-    const path = variableIn(spec, file);
+    const path = getEnvVariable(spec, file);
     if (path === null) return spec;
     const { Secrets: all } = spec.TaskTemplate.ContainerSpec;
     const left = (all ?? []).filter(({ File: at }) => `${FOLDER}${at?.Name ?? ''}` !== path);
-    return variable(file, null)(withContainer(spec, { Secrets: left }));
+    return setEnvVariable(file, null)(withContainerSpec(spec, { Secrets: left }));
   };
 }
 
 // ── validation ───────────────────────────────────────────────────────────────────────────────
 
 /** Returns why the Git configuration is invalid, or null if it is valid. */
-export function gitProblem(spec: ServiceSpec, choices: GitChoices): string | null {
+export function validateGitOptions(
+  spec: ServiceSpec,
+  choices: GitInstallationOptions,
+): string | null {
   const { git: address, gitWebhook, gitBranch, gitPath, gitPoll, gitStatus } = choices;
   const given = [address, gitBranch, gitPath, gitPoll, gitWebhook, gitStatus];
   if (given.every((each) => each === undefined || each === false)) return null;
   const missing = missingSecret(spec, choices);
   if (missing !== null) return missing;
-  const parsed = parseGitSettings(Object.fromEntries(environmentOf(spec)));
+  const parsed = parseGitSettings(Object.fromEntries(getServiceEnvironment(spec)));
   if (parsed.kind === 'none') return 'No Git repository is configured. Specify one with --git.';
   return parsed.kind === 'problem' ? `${parsed.message}.` : null;
 }
@@ -144,7 +164,7 @@ export function gitProblem(spec: ServiceSpec, choices: GitChoices): string | nul
  * Commands that create the mandatory secrets. The token is optional because public repositories do
  * not need one.
  */
-const HOW_TO_MAKE: Readonly<Partial<Record<GitFile, string>>> = {
+const SECRET_CREATION_COMMANDS: Readonly<Partial<Record<GitFile, string>>> = {
   PGSWARM_GIT_WEBHOOK_SECRET_FILE:
     'openssl rand -hex 32 | docker secret create pgswarm-git-webhook -',
   PGSWARM_GIT_SSH_KEY_FILE: 'docker secret create pgswarm-git-key FILE',
@@ -155,12 +175,15 @@ const HOW_TO_MAKE: Readonly<Partial<Record<GitFile, string>>> = {
  * Required secrets are already mounted if they exist, so an unset variable means that the secret is
  * missing.
  */
-function missingSecret(spec: ServiceSpec, { git, gitWebhook }: GitChoices): string | null {
+function missingSecret(
+  spec: ServiceSpec,
+  { git, gitWebhook }: GitInstallationOptions,
+): string | null {
   const needed: readonly GitFile[] = [
-    ...(typeof git === 'string' && isSsh(git) ? KEYS : []),
-    ...(gitWebhook === undefined || gitWebhook === false ? [] : [HOOK_FILE]),
+    ...(typeof git === 'string' && isSshRepository(git) ? KEYS : []),
+    ...(gitWebhook === undefined || gitWebhook === false ? [] : [WEBHOOK_SECRET_FILE_VARIABLE]),
   ];
-  const missing = needed.find((file) => variableIn(spec, file) === null);
+  const missing = needed.find((file) => getEnvVariable(spec, file) === null);
   if (missing === undefined) return null;
-  return `Docker secret ${GIT_SECRETS[missing]} does not exist. Create it first: ${HOW_TO_MAKE[missing] ?? ''}`;
+  return `Docker secret ${GIT_SECRETS[missing]} does not exist. Create it first: ${SECRET_CREATION_COMMANDS[missing] ?? ''}`;
 }

@@ -1,7 +1,7 @@
 /** Derives the progress of an operator rollout from the service and its tasks. */
 import { hasRootKey, type ServiceSpec } from './service-spec';
 
-export interface ServiceSeen {
+export interface OperatorServiceState {
   readonly id: string;
   readonly version: number;
   readonly spec: ServiceSpec;
@@ -23,7 +23,7 @@ export interface OperatorTask {
   readonly error: string;
 }
 
-export type Progress =
+export type RolloutProgress =
   /**
    * All operators are running. This state must persist to count, because a crashing container also
    * runs briefly.
@@ -35,24 +35,24 @@ export type Progress =
 
 const PAUSED: readonly string[] = ['paused', 'rollback_paused'];
 
-export function progressOf(
-  { spec, update }: ServiceSeen,
+export function getRolloutProgress(
+  { spec, update }: OperatorServiceState,
   tasks: readonly OperatorTask[],
-): Progress {
+): RolloutProgress {
   if (update !== null && PAUSED.includes(update.state)) {
     return { kind: 'stopped', outcome: 'paused' };
   }
   if (update?.state === 'rollback_completed') return { kind: 'stopped', outcome: 'rolled back' };
   const wanted = tasks.filter(({ isWanted }) => isWanted);
-  const late = wanted.filter(({ state }) => state !== 'running');
+  const pending = wanted.filter(({ state }) => state !== 'running');
   const nodes = new Set(wanted.map(({ node }) => node)).size;
-  const count = `${nodes - new Set(late.map(({ node }) => node)).size} of ${nodes} operators running`;
+  const count = `${nodes - new Set(pending.map(({ node }) => node)).size} of ${nodes} operators running`;
   if (update?.state === 'rollback_started') {
     return { kind: 'waiting', sentence: `Swarm is rolling back the operator service; ${count}` };
   }
-  const [next] = late;
+  const [next] = pending;
   if (next !== undefined) {
-    return { kind: 'waiting', sentence: `${count}; ${next.node}: ${doing(next)}` };
+    return { kind: 'waiting', sentence: `${count}; ${next.node}: ${describeTask(next)}` };
   }
   if (nodes === 0) return { kind: 'waiting', sentence: 'no operator has been started yet' };
   if (!hasRootKey(spec)) {
@@ -64,8 +64,8 @@ export function progressOf(
   return { kind: 'running', sentence: count };
 }
 
-function doing({ state, error }: OperatorTask): string {
-  // This error is normal while the previous operator stops. `presentTroubleIn` still reports it, so
+function describeTask({ state, error }: OperatorTask): string {
+  // This error is normal while the previous operator stops. `findUnresolvedTaskError` still reports it, so
   // the command fails if the port is never released.
   if (error.includes('host-mode port already in use')) return 'waiting for a port to be released';
   return error === '' ? (STATES[state] ?? state) : error;
@@ -78,7 +78,7 @@ const STATES: Readonly<Record<string, string>> = {
 };
 
 /** The first error among the new tasks. `before` holds the IDs of tasks that predate the change. */
-export function troubleIn(
+export function findTaskError(
   tasks: readonly OperatorTask[],
   before: ReadonlySet<string>,
 ): string | null {
@@ -86,14 +86,14 @@ export function troubleIn(
   return failed === undefined ? null : `${failed.node}: ${failed.error}`;
 }
 
-/** Like `troubleIn`, but ignores nodes with a running operator, even one that is about to stop. */
-export function presentTroubleIn(
+/** Like `findTaskError`, but ignores nodes with a running operator, even one that is about to stop. */
+export function findUnresolvedTaskError(
   tasks: readonly OperatorTask[],
   before: ReadonlySet<string>,
 ): string | null {
   const runs = tasks.filter(({ state }) => state === 'running');
   const nodes = new Set(runs.map(({ node }) => node));
-  return troubleIn(
+  return findTaskError(
     tasks.filter(({ node }) => !nodes.has(node)),
     before,
   );

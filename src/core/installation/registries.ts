@@ -2,12 +2,12 @@
  * Image registry credentials for the operators. Each registry has its own secret, so that one
  * user's login does not replace another user's login to a different registry.
  */
-import { isLocal, registryOf } from '../swarm/image-name';
+import { isLocalImage, imageRegistry } from '../swarm/image-name';
 import { REGISTRY_FILE, registrySecretName } from '../names';
-import { type Secrets } from './git';
+import { type SecretIdsByName } from './git';
 import { withSecrets, type SecretReference, type ServiceSpec } from './service-spec';
 
-export interface LoginKept {
+export interface RegistryLoginSecret {
   readonly registry: string;
   /** The secret's name. */
   readonly name: string;
@@ -15,8 +15,8 @@ export interface LoginKept {
 }
 
 /** The distinct registries of these images, ignoring local images. */
-export const registriesOf = (images: readonly string[]): readonly string[] => [
-  ...new Set(images.filter((image) => !isLocal(image)).map(registryOf)),
+export const listImageRegistries = (images: readonly string[]): readonly string[] => [
+  ...new Set(images.filter((image) => !isLocalImage(image)).map(imageRegistry)),
 ];
 
 const secretsOf = (spec: ServiceSpec): readonly SecretReference[] =>
@@ -29,10 +29,10 @@ const fileOf = (registry: string): string => `${PREFIX}${registry}`;
  * Mounts the logins in `found`. Any other existing login is kept while its registry is still
  * needed.
  */
-export function withLogins(
+export function withRegistryLogins(
   spec: ServiceSpec,
   needed: readonly string[],
-  found: readonly LoginKept[],
+  found: readonly RegistryLoginSecret[],
 ): ServiceSpec {
   const before = secretsOf(spec);
   const wanted = new Map(found.map((login) => [fileOf(login.registry), login]));
@@ -49,7 +49,7 @@ export function withLogins(
 }
 
 /** Readable only by root, like the root key. */
-const mountedAt = (file: string, { name, id }: LoginKept): SecretReference => ({
+const mountedAt = (file: string, { name, id }: RegistryLoginSecret): SecretReference => ({
   SecretID: id,
   SecretName: name,
   File: { Name: file, UID: '0', GID: '0', Mode: 0o400 },
@@ -59,18 +59,23 @@ const mountedAt = (file: string, { name, id }: LoginKept): SecretReference => ({
  * The registries for which the operators have credentials. A user-supplied secret is listed by
  * name, because its registries are unknown.
  */
-export const loginsIn = (spec: ServiceSpec): readonly string[] =>
+export const listRegistryLogins = (spec: ServiceSpec): readonly string[] =>
   secretsOf(spec).flatMap(({ SecretName: name, File: at }) => {
     if (at?.Name === REGISTRY_FILE) return [`secret ${name}`];
     return at?.Name.startsWith(PREFIX) === true ? [at.Name.slice(PREFIX.length)] : [];
   });
 
-const MADE = new RegExp(`^${registrySecretName('[0-9a-f]{8}').replaceAll('.', '\\.')}$`);
+const GENERATED_SECRET_NAME = new RegExp(
+  `^${registrySecretName('[0-9a-f]{8}').replaceAll('.', '\\.')}$`,
+);
 
 /** The IDs of generated login secrets that none of these specs references. */
-export function unusedLogins(secrets: Secrets, specs: readonly ServiceSpec[]): readonly string[] {
+export function findUnusedLoginSecrets(
+  secrets: SecretIdsByName,
+  specs: readonly ServiceSpec[],
+): readonly string[] {
   const used = new Set(specs.flatMap(secretsOf).map(({ SecretID: id }) => id));
   return Object.entries(secrets).flatMap(([name, id]) =>
-    MADE.test(name) && !used.has(id) ? [id] : [],
+    GENERATED_SECRET_NAME.test(name) && !used.has(id) ? [id] : [],
   );
 }

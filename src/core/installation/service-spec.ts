@@ -71,49 +71,49 @@ export interface Platform {
   readonly OS?: string;
 }
 
-export type Change = (spec: ServiceSpec) => ServiceSpec;
+export type ServiceSpecEdit = (spec: ServiceSpec) => ServiceSpec;
 
-export const keep: Change = (spec) => spec;
+export const leaveServiceUnchanged: ServiceSpecEdit = (spec) => spec;
 
 /** Forces Swarm to restart the tasks without any other change. */
-export const restarted: Change = (spec) => {
+export const withForcedRestart: ServiceSpecEdit = (spec) => {
   const ForceUpdate = (spec.TaskTemplate.ForceUpdate ?? 0) + 1;
   return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate } };
 };
 
 // ── environment ──────────────────────────────────────────────────────────────────────────────
 
-export const environmentOf = (spec: ServiceSpec): readonly (readonly [string, string])[] =>
+export const getServiceEnvironment = (spec: ServiceSpec): readonly (readonly [string, string])[] =>
   (spec.TaskTemplate.ContainerSpec.Env ?? []).map((entry) => {
     const [name = '', ...value] = entry.split('=');
     return [name, value.join('=')];
   });
 
 /** Returns null if the variable is unset. */
-export const variableIn = (spec: ServiceSpec, name: string): string | null =>
-  environmentOf(spec).find(([each]) => each === name)?.[1] ?? null;
+export const getEnvVariable = (spec: ServiceSpec, name: string): string | null =>
+  getServiceEnvironment(spec).find(([each]) => each === name)?.[1] ?? null;
 
-export function portIn(spec: ServiceSpec, name: string): number | null {
-  const port = Number(variableIn(spec, name) ?? '');
+export function getEnvPort(spec: ServiceSpec, name: string): number | null {
+  const port = Number(getEnvVariable(spec, name) ?? '');
   return port > 0 ? port : null;
 }
 
 /** Sets an environment variable. Null removes it, and undefined leaves it unchanged. */
-export function variable(name: string, value: string | null | undefined): Change {
-  if (value === undefined) return keep;
+export function setEnvVariable(name: string, value: string | null | undefined): ServiceSpecEdit {
+  if (value === undefined) return leaveServiceUnchanged;
   return (spec) => {
-    if (variableIn(spec, name) === value) return spec;
+    if (getEnvVariable(spec, name) === value) return spec;
     const { Env: all } = spec.TaskTemplate.ContainerSpec;
     const others = (all ?? []).filter((entry) => entry.split('=', 1)[0] !== name);
     const entries = value === null ? others : [...others, `${name}=${value}`];
     // Sort as `docker stack deploy` does, because Swarm treats a different order as a change.
-    return withContainer(spec, { Env: entries.toSorted(order) });
+    return withContainerSpec(spec, { Env: entries.toSorted(order) });
   };
 }
 
 const order = (a: string, b: string): number => (a < b ? -1 : Number(a > b));
 
-export function withContainer(spec: ServiceSpec, change: Partial<ContainerSpec>): ServiceSpec {
+export function withContainerSpec(spec: ServiceSpec, change: Partial<ContainerSpec>): ServiceSpec {
   const { TaskTemplate: template } = spec;
   const container = { ...template.ContainerSpec, ...change };
   return { ...spec, TaskTemplate: { ...template, ContainerSpec: container } };
@@ -129,8 +129,8 @@ export function withRootKey(spec: ServiceSpec, id: string | undefined): ServiceS
   const { Secrets: there } = spec.TaskTemplate.ContainerSpec;
   if (id === undefined || there?.some((each) => each.SecretID === id) === true) return spec;
   // During rotation, the next key is already in use and is about to take the regular secret name.
-  if (rootKeyIn(spec)?.SecretName === NEXT_ROOT_KEY_SECRET) return spec;
-  return mounted(spec, ROOT_KEY_SECRET, id, ROOT_ONLY);
+  if (findRootKeySecret(spec)?.SecretName === NEXT_ROOT_KEY_SECRET) return spec;
+  return withMountedSecret(spec, ROOT_KEY_SECRET, id, ROOT_ONLY);
 }
 
 /** The operator runs as root to access the Docker socket. */
@@ -138,7 +138,7 @@ const ROOT_ONLY = 0o400;
 
 /** Mounts the next root key. Both keys are valid until the rotation completes. */
 export const withNextRootKey = (spec: ServiceSpec, id: string): ServiceSpec =>
-  mounted(spec, NEXT_ROOT_KEY_SECRET, id, ROOT_ONLY);
+  withMountedSecret(spec, NEXT_ROOT_KEY_SECRET, id, ROOT_ONLY);
 
 /** Replaces all mounted root keys with the given secret. */
 export function withOnlyRootKey(
@@ -146,32 +146,39 @@ export function withOnlyRootKey(
   { id, name }: { readonly id: string; readonly name: string },
 ): ServiceSpec {
   const own = { SecretID: id, SecretName: name, File: fileFor(ROOT_KEY_SECRET, ROOT_ONLY) };
-  const others = secretsIn(spec).filter(({ SecretName: each }) => !ROOT_KEYS.includes(each));
+  const others = listMountedSecrets(spec).filter(
+    ({ SecretName: each }) => !ROOT_KEYS.includes(each),
+  );
   return withSecrets(spec, [...others, own]);
 }
 
 const ROOT_KEYS: readonly string[] = [ROOT_KEY_SECRET, NEXT_ROOT_KEY_SECRET];
 
 /** The secret mounted as the root key, regardless of the secret's name. */
-export const rootKeyIn = (spec: ServiceSpec): SecretReference | undefined =>
-  secretsIn(spec).find(
+export const findRootKeySecret = (spec: ServiceSpec): SecretReference | undefined =>
+  listMountedSecrets(spec).find(
     ({ SecretName: name, File: file }) => (file?.Name ?? name) === ROOT_KEY_SECRET,
   );
 
 /** The next root key, during the phase of a rotation in which both keys are valid. */
-export const nextRootKeyIn = (spec: ServiceSpec): SecretReference | undefined =>
-  secretsIn(spec).find(
+export const findNextRootKeySecret = (spec: ServiceSpec): SecretReference | undefined =>
+  listMountedSecrets(spec).find(
     ({ SecretName: name, File: file }) => (file?.Name ?? name) === NEXT_ROOT_KEY_SECRET,
   );
 
-export const hasRootKey = (spec: ServiceSpec): boolean => rootKeyIn(spec) !== undefined;
+export const hasRootKey = (spec: ServiceSpec): boolean => findRootKeySecret(spec) !== undefined;
 
-const secretsIn = ({ TaskTemplate: template }: ServiceSpec): readonly SecretReference[] =>
+const listMountedSecrets = ({ TaskTemplate: template }: ServiceSpec): readonly SecretReference[] =>
   template.ContainerSpec.Secrets ?? [];
 
-export function mounted(spec: ServiceSpec, name: string, id: string, mode: number): ServiceSpec {
+export function withMountedSecret(
+  spec: ServiceSpec,
+  name: string,
+  id: string,
+  mode: number,
+): ServiceSpec {
   const own = { SecretID: id, SecretName: name, File: fileFor(name, mode) };
-  const others = secretsIn(spec).filter(({ SecretName: other }) => other !== name);
+  const others = listMountedSecrets(spec).filter(({ SecretName: other }) => other !== name);
   return withSecrets(spec, [...others, own]);
 }
 
@@ -183,4 +190,4 @@ const fileFor = (name: string, mode: number): SecretFile => ({
 });
 
 export const withSecrets = (spec: ServiceSpec, all: readonly SecretReference[]): ServiceSpec =>
-  withContainer(spec, { Secrets: all.toSorted((a, b) => order(a.SecretName, b.SecretName)) });
+  withContainerSpec(spec, { Secrets: all.toSorted((a, b) => order(a.SecretName, b.SecretName)) });

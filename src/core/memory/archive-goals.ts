@@ -4,11 +4,11 @@
  * becomes the next one. The age of the goal thus stays low for a standby that keeps up, regardless
  * of WAL volume, and grows for one that is stuck.
  */
-import { compareLsn, furthestLsn, type Lsn } from '../postgres/lsn';
+import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
 import { type Report } from '../protocol';
-import { without } from './streams';
+import { omitKey } from './streams';
 
-export interface ArchiveGoals {
+export interface ArchiveReplayGoals {
   /** Keyed by server; no entry if the server has no goal. */
   readonly goals: Readonly<Record<string, { readonly lsn: Lsn; readonly sinceMs: number }>>;
   /** The primary's name and timeline. */
@@ -16,13 +16,17 @@ export interface ArchiveGoals {
   readonly archivedLsn: Lsn | null;
 }
 
-export const NO_GOALS: ArchiveGoals = { goals: {}, primary: null, archivedLsn: null };
+export const NO_REPLAY_GOALS: ArchiveReplayGoals = { goals: {}, primary: null, archivedLsn: null };
 
-export function goalsReported(before: ArchiveGoals, report: Report, nowMs: number): ArchiveGoals {
+export function updateReplayGoals(
+  before: ArchiveReplayGoals,
+  report: Report,
+  nowMs: number,
+): ArchiveReplayGoals {
   const { server, postgres, archive, restored } = report;
   if (restored !== null) return before;
   if (postgres.state === 'primary') {
-    return archived(
+    return recordArchivedLsn(
       before,
       `${server} ${postgres.timeline}`,
       archive?.last?.endLsn ?? null,
@@ -32,7 +36,7 @@ export function goalsReported(before: ArchiveGoals, report: Report, nowMs: numbe
   if (postgres.state !== 'standby') return before;
   const goal = before.goals[server];
   if (goal !== undefined && compareLsn(postgres.replayedLsn, goal.lsn) < 0) return before;
-  if (before.archivedLsn === null) return { ...before, goals: without(before.goals, server) };
+  if (before.archivedLsn === null) return { ...before, goals: omitKey(before.goals, server) };
   const next = { lsn: before.archivedLsn, sinceMs: nowMs };
   return { ...before, goals: { ...before.goals, [server]: next } };
 }
@@ -41,16 +45,16 @@ export function goalsReported(before: ArchiveGoals, report: Report, nowMs: numbe
  * Resets the goals when the primary changes, because WAL archived by the old primary may not be in
  * the new timeline history.
  */
-function archived(
-  before: ArchiveGoals,
+function recordArchivedLsn(
+  before: ArchiveReplayGoals,
   primary: string,
   archivedLsn: Lsn | null,
   server: string,
-): ArchiveGoals {
-  const known = primary === before.primary ? before : NO_GOALS;
+): ArchiveReplayGoals {
+  const known = primary === before.primary ? before : NO_REPLAY_GOALS;
   return {
     primary,
-    archivedLsn: furthestLsn([known.archivedLsn, archivedLsn]),
-    goals: without(known.goals, server),
+    archivedLsn: maxLsn([known.archivedLsn, archivedLsn]),
+    goals: omitKey(known.goals, server),
   };
 }

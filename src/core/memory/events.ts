@@ -1,5 +1,5 @@
 /** The events through which the leading operator learns everything it knows about a cluster. */
-import { type SwarmSeen } from '../observation';
+import { type ObservedSwarm } from '../observation';
 import { type Report } from '../protocol';
 import { type SpecRecord } from '../spec/spec';
 import { type ClusterState } from '../state';
@@ -16,7 +16,7 @@ export type MemoryEvent =
    * remain valid for `leasesForMs`.
    */
   | { readonly kind: 'taken-over'; readonly leasesForMs: number }
-  | { readonly kind: 'swarm'; readonly seen: SwarmSeen }
+  | { readonly kind: 'swarm'; readonly seen: ObservedSwarm }
   | { readonly kind: 'report'; readonly report: Report }
   /** A report that this operator cannot interpret. The previous report is kept. */
   | { readonly kind: 'report-refused'; readonly report: Report }

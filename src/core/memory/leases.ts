@@ -2,16 +2,16 @@
  * The leases that the current term's primary may hold, on the leading operator's clock. For leases
  * granted by a previous leader, only the maximum duration is known.
  */
-import { type Grant } from '../observation';
+import { type LeaseGrant } from '../observation';
 
 /** The latest-expiring lease of each holder. */
-export type Leases = readonly Grant[];
+export type Leases = readonly LeaseGrant[];
 
 /**
  * At the start of a term or after an operator takeover, assumes that an unknown container holds a
  * lease for `forMs`.
  */
-export const unknownLeases = (forMs: number, nowMs: number): Leases => [
+export const assumeUnknownLease = (forMs: number, nowMs: number): Leases => [
   { taskId: null, endsAtMs: nowMs + forMs },
 ];
 
@@ -25,12 +25,12 @@ export interface GrantedLease {
   readonly isPrimary: boolean;
 }
 
-export function leaseGranted(
+export function recordLeaseGrant(
   before: Leases,
   { taskId, leaseMs, isPrimary }: GrantedLease,
   nowMs: number,
 ): Leases {
-  const isHolder = ({ taskId: holder }: Grant): boolean =>
+  const isHolder = ({ taskId: holder }: LeaseGrant): boolean =>
     holder === taskId || (isPrimary && holder === null);
   const known = before.filter(isHolder).map(({ endsAtMs }) => endsAtMs);
   const others = before.filter((grant) => !isHolder(grant) && grant.endsAtMs >= nowMs);

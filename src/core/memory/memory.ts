@@ -1,22 +1,42 @@
 /**
  * The leading operator's in-memory knowledge of a cluster. It is plain data, updated only by
- * `observe`, so the same events at the same times produce the same memory and the same decisions.
+ * `applyMemoryEvent`, so the same events at the same times produce the same memory and the same decisions.
  */
-import { type Grant, type Observation, type SwarmSeen, type UpdateMade } from '../observation';
+import {
+  type LeaseGrant,
+  type Observation,
+  type ObservedSwarm,
+  type ServiceUpdateRecord,
+} from '../observation';
 import { type Report } from '../protocol';
 import { type SpecRecord } from '../spec/spec';
 import { type ClusterState } from '../state';
-import { goalsReported, NO_GOALS, type ArchiveGoals } from './archive-goals';
-import { endingSeen, isAtWork, type Contacts, type Endings } from './endings';
+import { updateReplayGoals, NO_REPLAY_GOALS, type ArchiveReplayGoals } from './archive-goals';
+import {
+  recordContainerExit,
+  mayContainerBeRunning,
+  type InstanceConnections,
+  type ContainerExits,
+} from './container-exits';
 import { type MemoryEvent } from './events';
-import { feedsReported, type Feeds } from './feeds';
-import { leaseGranted, unknownLeases, type Leases } from './leases';
-import { NO_REPORTS, withReport, withSequence, type Reports } from './reports';
-import { streamsReported, type Streams } from './streams';
-import { NO_VOLUMES, volumesRead, volumesRemoved, type Volumes } from './volumes';
-import { gapBegun, gapReported, NO_GAP, type WriteGap } from './write-gap';
+import { updateUpstreamConnections, type UpstreamConnections } from './upstream-connections';
+import { recordLeaseGrant, assumeUnknownLease, type Leases } from './leases';
+import { NO_REPORTS, withReport, recordReportSequence, type Reports } from './reports';
+import { updateStreamingStartTimes, type StreamingStartTimes } from './streams';
+import {
+  NO_VOLUMES,
+  updateTrackedVolumes,
+  markVolumesRemoved,
+  type TrackedVolumes,
+} from './volumes';
+import {
+  startWriteDowntime,
+  updateWriteDowntime,
+  NO_WRITE_DOWNTIME,
+  type WriteDowntime,
+} from './write-gap';
 
-export interface Memory {
+export interface ClusterMemoryState {
   /** When this operator became the leader. All times in this structure use its monotonic clock. */
   readonly leadingSinceMs: number;
   /** The term whose leases are tracked; null until this operator has taken over the cluster. */
@@ -25,21 +45,21 @@ export interface Memory {
   readonly state: ClusterState | null;
   /** The current phase of the role change in progress. */
   readonly phase: { readonly id: string; readonly sinceMs: number } | null;
-  readonly swarm: SwarmSeen | null;
+  readonly swarm: ObservedSwarm | null;
   readonly reports: Reports;
-  readonly gap: WriteGap;
-  readonly streams: Streams;
+  readonly gap: WriteDowntime;
+  readonly streams: StreamingStartTimes;
   /** Absent in recordings from earlier versions. */
-  readonly feeds?: Feeds;
-  readonly archive: ArchiveGoals;
+  readonly feeds?: UpstreamConnections;
+  readonly archive: ArchiveReplayGoals;
   readonly leases: Leases;
-  readonly contacts: Contacts;
-  readonly endings: Endings;
-  readonly updates: Readonly<Record<string, UpdateMade>>;
-  readonly volumes: Volumes;
+  readonly contacts: InstanceConnections;
+  readonly endings: ContainerExits;
+  readonly updates: Readonly<Record<string, ServiceUpdateRecord>>;
+  readonly volumes: TrackedVolumes;
 }
 
-export const emptyMemory = (nowMs: number): Memory => ({
+export const emptyMemory = (nowMs: number): ClusterMemoryState => ({
   leadingSinceMs: nowMs,
   term: null,
   record: null,
@@ -47,10 +67,10 @@ export const emptyMemory = (nowMs: number): Memory => ({
   phase: null,
   swarm: null,
   reports: NO_REPORTS,
-  gap: NO_GAP,
+  gap: NO_WRITE_DOWNTIME,
   streams: {},
   feeds: {},
-  archive: NO_GOALS,
+  archive: NO_REPLAY_GOALS,
   leases: [],
   contacts: { connected: [], hungUpAtMs: {} },
   endings: {},
@@ -59,29 +79,37 @@ export const emptyMemory = (nowMs: number): Memory => ({
 });
 
 /** Applies an event. Returns the same object if the event is a duplicate or outdated report. */
-export function observe(memory: Memory, event: MemoryEvent, nowMs: number): Memory {
-  const after = told(memory, event, nowMs);
-  return after === memory ? memory : withEndings(after, nowMs);
+export function applyMemoryEvent(
+  memory: ClusterMemoryState,
+  event: MemoryEvent,
+  nowMs: number,
+): ClusterMemoryState {
+  const after = dispatchEvent(memory, event, nowMs);
+  return after === memory ? memory : withContainerExits(after, nowMs);
 }
 
-function told(memory: Memory, event: MemoryEvent, nowMs: number): Memory {
+function dispatchEvent(
+  memory: ClusterMemoryState,
+  event: MemoryEvent,
+  nowMs: number,
+): ClusterMemoryState {
   switch (event.kind) {
     case 'records':
-      return recordsRead({ ...memory, record: event.record, state: event.state }, nowMs);
+      return applyRecords({ ...memory, record: event.record, state: event.state }, nowMs);
     case 'taken-over': {
-      const leases = unknownLeases(event.leasesForMs, nowMs);
+      const leases = assumeUnknownLease(event.leasesForMs, nowMs);
       return { ...memory, leases, term: memory.state?.term ?? 0 };
     }
     case 'swarm':
       return { ...memory, swarm: event.seen };
     case 'report':
-      return reported(memory, event.report, nowMs);
+      return applyReport(memory, event.report, nowMs);
     case 'report-refused':
-      return { ...memory, reports: withSequence(memory.reports, event.report) };
+      return { ...memory, reports: recordReportSequence(memory.reports, event.report) };
     case 'lease':
-      return { ...memory, leases: leaseGranted(memory.leases, event, nowMs) };
+      return { ...memory, leases: recordLeaseGrant(memory.leases, event, nowMs) };
     case 'stop-ordered':
-      return { ...memory, gap: gapBegun(memory.gap, nowMs) };
+      return { ...memory, gap: startWriteDowntime(memory.gap, nowMs) };
     case 'connected':
       return { ...memory, contacts: { ...memory.contacts, connected: event.bootIds } };
     case 'hung-up': {
@@ -93,24 +121,33 @@ function told(memory: Memory, event: MemoryEvent, nowMs: number): Memory {
       return { ...memory, updates: { ...memory.updates, [event.server]: { atMs: nowMs, bootId } } };
     }
     case 'volumes-removed':
-      return { ...memory, volumes: volumesRemoved(memory.volumes, event.server) };
+      return { ...memory, volumes: markVolumesRemoved(memory.volumes, event.server) };
   }
 }
 
-function reported(memory: Memory, report: Report, nowMs: number): Memory {
+function applyReport(
+  memory: ClusterMemoryState,
+  report: Report,
+  nowMs: number,
+): ClusterMemoryState {
   const reports = withReport(memory.reports, report, nowMs);
   if (reports === memory.reports) return memory;
   return {
     ...memory,
     reports,
-    gap: gapReported(memory.gap, report, { state: memory.state, reports: reports.newest }, nowMs),
-    streams: streamsReported(memory.streams, report, nowMs),
-    feeds: feedsReported(memory.feeds ?? {}, report, nowMs),
-    archive: goalsReported(memory.archive, report, nowMs),
+    gap: updateWriteDowntime(
+      memory.gap,
+      report,
+      { state: memory.state, reports: reports.newest },
+      nowMs,
+    ),
+    streams: updateStreamingStartTimes(memory.streams, report, nowMs),
+    feeds: updateUpstreamConnections(memory.feeds ?? {}, report, nowMs),
+    archive: updateReplayGoals(memory.archive, report, nowMs),
   };
 }
 
-function recordsRead(memory: Memory, nowMs: number): Memory {
+function applyRecords(memory: ClusterMemoryState, nowMs: number): ClusterMemoryState {
   const { state, phase } = memory;
   const change = state?.change ?? null;
   const id = change === null ? null : `${change.id} ${change.phase}`;
@@ -118,40 +155,46 @@ function recordsRead(memory: Memory, nowMs: number): Memory {
   return {
     ...memory,
     ...newTerm(memory, nowMs),
-    volumes: volumesRead(memory.volumes, state, nowMs),
+    volumes: updateTrackedVolumes(memory.volumes, state, nowMs),
     phase: isSame ? phase : id === null ? null : { id, sinceMs: nowMs },
   };
 }
 
 /** A new primary has no lease yet. Assuming one gives it time to request its first. */
-function newTerm({ term, state }: Memory, nowMs: number): Partial<Pick<Memory, 'term' | 'leases'>> {
+function newTerm(
+  { term, state }: ClusterMemoryState,
+  nowMs: number,
+): Partial<Pick<ClusterMemoryState, 'term' | 'leases'>> {
   if (term === null || state === null || state.term === term) return {};
-  return { term: state.term, leases: unknownLeases(state.contract?.ttlMs ?? 0, nowMs) };
+  return { term: state.term, leases: assumeUnknownLease(state.contract?.ttlMs ?? 0, nowMs) };
 }
 
-const seenIn = ({ reports, swarm }: Memory): Pick<Observation, 'reports' | 'swarm'> => ({
+const reportsAndSwarm = ({
+  reports,
+  swarm,
+}: ClusterMemoryState): Pick<Observation, 'reports' | 'swarm'> => ({
   reports: reports.newest,
   swarm,
 });
 
-function withEndings(memory: Memory, nowMs: number): Memory {
-  const seen = seenIn(memory);
+function withContainerExits(memory: ClusterMemoryState, nowMs: number): ClusterMemoryState {
+  const seen = reportsAndSwarm(memory);
   const endings = memory.leases.reduce(
     (all, { taskId }) =>
-      taskId === null ? all : endingSeen(all, taskId, seen, memory.contacts, nowMs),
+      taskId === null ? all : recordContainerExit(all, taskId, seen, memory.contacts, nowMs),
     memory.endings,
   );
   return endings === memory.endings ? memory : { ...memory, endings };
 }
 
 /** Derives the current observation, which is the part of the memory that `decide` may use. */
-export function observationOf(memory: Memory, nowMs: number): Observation {
+export function buildObservation(memory: ClusterMemoryState, nowMs: number): Observation {
   const { gap, archive, volumes } = memory;
   return {
-    ...seenIn(memory),
+    ...reportsAndSwarm(memory),
     phaseSinceMs: memory.phase?.sinceMs ?? null,
     writeGapMs: gap.answeredMs ?? gap.measuredMs,
-    grants: grantsOf(withEndings(memory, nowMs), nowMs),
+    grants: currentGrants(withContainerExits(memory, nowMs), nowMs),
     acceptedAtMs: gap.acceptedAtMs,
     obeyingSinceMs: gap.obeying?.sinceMs ?? null,
     streamingSinceMs: memory.streams,
@@ -166,14 +209,20 @@ export function observationOf(memory: Memory, nowMs: number): Observation {
   };
 }
 
-const grantsOf = (memory: Memory, nowMs: number): readonly Grant[] =>
+const currentGrants = (memory: ClusterMemoryState, nowMs: number): readonly LeaseGrant[] =>
   memory.leases.map((grant) => {
     const { taskId } = grant;
     if (taskId === null) return grant;
-    const isAlive = isAtWork(memory.endings, taskId, seenIn(memory), memory.contacts, nowMs);
+    const isAlive = mayContainerBeRunning(
+      memory.endings,
+      taskId,
+      reportsAndSwarm(memory),
+      memory.contacts,
+      nowMs,
+    );
     return isAlive ? { ...grant, isConnected: true } : grant;
   });
 
 /** When the last lease expires. */
-export const leasesEndAtMs = ({ leases }: Memory): number =>
+export const lastLeaseExpiryMs = ({ leases }: ClusterMemoryState): number =>
   Math.max(-Infinity, ...leases.map(({ endsAtMs }) => endsAtMs));

@@ -3,24 +3,24 @@
  * same decisions.
  */
 import { decide } from '../decide';
-import { type Situation } from '../situation';
+import { type ClusterSnapshot } from '../situation';
 import { type MemoryEvent } from './events';
-import { observationOf, observe, type Memory } from './memory';
+import { buildObservation, applyMemoryEvent, type ClusterMemoryState } from './memory';
 
 /** The inputs of a decision other than the memory. */
-export type DecidedFrom = Pick<
-  Situation,
+export type DecisionInputs = Pick<
+  ClusterSnapshot,
   'now' | 'newUid' | 'leaderEpoch' | 'image' | 'fingerprints'
 >;
 
-export interface NotedEvent {
+export interface RecordedEvent {
   readonly atMs: number;
   readonly event: MemoryEvent;
 }
 
-export interface NotedDecision {
+export interface RecordedDecision {
   readonly atMs: number;
-  readonly given: DecidedFrom;
+  readonly given: DecisionInputs;
   readonly rule: string;
   readonly because: string;
   readonly steps: number;
@@ -29,36 +29,44 @@ export interface NotedDecision {
 export interface Recording {
   /** Incremented when an earlier version could not replay the recording. */
   readonly format: 1;
-  readonly from: Memory;
-  readonly entries: readonly (NotedEvent | NotedDecision)[];
+  readonly from: ClusterMemoryState;
+  readonly entries: readonly (RecordedEvent | RecordedDecision)[];
 }
 
-export interface Replayed {
-  readonly noted: NotedDecision;
+export interface ReplayedDecision {
+  readonly noted: RecordedDecision;
   /** The rule that decided during the replay. */
   readonly rule: string;
   readonly because: string;
   readonly steps: number;
 }
 
-export function replay({ from, entries }: Recording): readonly Replayed[] {
-  const decisions: Replayed[] = [];
+export function replay({ from, entries }: Recording): readonly ReplayedDecision[] {
+  const decisions: ReplayedDecision[] = [];
   let memory = from;
   for (const entry of entries) {
-    if ('event' in entry) memory = observe(memory, entry.event, entry.atMs);
-    else decisions.push(...decidedAgain(memory, entry));
+    if ('event' in entry) memory = applyMemoryEvent(memory, entry.event, entry.atMs);
+    else decisions.push(...replayDecision(memory, entry));
   }
   return decisions;
 }
 
-function decidedAgain(memory: Memory, noted: NotedDecision): readonly Replayed[] {
+function replayDecision(
+  memory: ClusterMemoryState,
+  noted: RecordedDecision,
+): readonly ReplayedDecision[] {
   const { record, state } = memory;
   if (record === null) return [];
   const { given, atMs: nowMs } = noted;
-  const observation = observationOf(memory, nowMs);
+  const observation = buildObservation(memory, nowMs);
   const { rule, because, steps } = decide({ ...given, record, state, nowMs, observation });
   return [{ noted, rule, because, steps: steps.length }];
 }
 
-export const isSame = ({ noted, rule, because, steps }: Replayed): boolean =>
+export const matchesRecordedDecision = ({
+  noted,
+  rule,
+  because,
+  steps,
+}: ReplayedDecision): boolean =>
   noted.rule === rule && noted.because === because && noted.steps === steps;

@@ -1,10 +1,10 @@
 /** Keeps each instance manager's latest report and detects significant changes. */
-import { type SeenReport } from '../observation';
+import { type ReceivedReport } from '../observation';
 import { type Report } from '../protocol';
 
 export interface Reports {
   /** The latest report of each server, keyed by server name. */
-  readonly newest: Readonly<Record<string, SeenReport>>;
+  readonly newest: Readonly<Record<string, ReceivedReport>>;
   /** The highest sequence number received, keyed by server and boot id. */
   readonly sequences: Readonly<Record<string, number>>;
   /**
@@ -20,13 +20,13 @@ export const NO_REPORTS: Reports = { newest: {}, sequences: {}, settled: {}, new
 
 /** Returns `before` unchanged for a duplicate or out-of-order report. */
 export function withReport(before: Reports, report: Report, seenAtMs: number): Reports {
-  const book = withSequence(before, report);
-  if (book === before) return before;
+  const sequenced = recordReportSequence(before, report);
+  if (sequenced === before) return before;
   const { server } = report;
-  const settled = withoutPositions(report);
+  const settled = serializeStableFields(report);
   const isNews = before.settled[server] !== settled;
   return {
-    ...book,
+    ...sequenced,
     newest: { ...before.newest, [server]: { report, seenAtMs } },
     settled: isNews ? { ...before.settled, [server]: settled } : before.settled,
     news: before.news + (isNews ? 1 : 0),
@@ -38,13 +38,16 @@ export function withReport(before: Reports, report: Report, seenAtMs: number): R
  * later. A delayed report from an old boot counts as the latest until the running instance manager
  * reports again.
  */
-export function withSequence(before: Reports, { server, bootId, sequence }: Report): Reports {
+export function recordReportSequence(
+  before: Reports,
+  { server, bootId, sequence }: Report,
+): Reports {
   const start = `${server} ${bootId}`;
   if (sequence <= (before.sequences[start] ?? 0)) return before;
   return { ...before, sequences: { ...before.sequences, [start]: sequence } };
 }
 
-const MOVING: readonly string[] = [
+const VOLATILE_FIELDS: readonly string[] = [
   'freeBytes',
   'fullInMs',
   'promiseLeftMs',
@@ -63,9 +66,9 @@ const MOVING: readonly string[] = [
  * Omits fields that change constantly in a steady cluster, such as LSNs, free space, timers and
  * archiving progress.
  */
-function withoutPositions(report: Report): string {
+function serializeStableFields(report: Report): string {
   return JSON.stringify({ ...report, sequence: 0 }, (name, value: unknown) =>
-    name.toLowerCase().endsWith('lsn') || name.endsWith('AgeMs') || MOVING.includes(name)
+    name.toLowerCase().endsWith('lsn') || name.endsWith('AgeMs') || VOLATILE_FIELDS.includes(name)
       ? undefined
       : value,
   );

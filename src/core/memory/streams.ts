@@ -2,26 +2,26 @@
 import { type Report } from '../protocol';
 
 /** Maps each standby's name to the time at which it started streaming. */
-export type Streams = Readonly<Record<string, number>>;
+export type StreamingStartTimes = Readonly<Record<string, number>>;
 
 /**
  * The primary's report lists the streaming standbys. A server's own report removes its entry if it
  * is not running.
  */
-export function streamsReported(
-  before: Streams,
+export function updateStreamingStartTimes(
+  before: StreamingStartTimes,
   { server, postgres }: Report,
   nowMs: number,
-): Streams {
+): StreamingStartTimes {
   if (postgres.state === 'standby') return before;
-  if (postgres.state !== 'primary') return without(before, server);
+  if (postgres.state !== 'primary') return omitKey(before, server);
   const streaming = postgres.standbys.filter(({ state }) => state === 'streaming');
   return Object.fromEntries(
     streaming.map((standby) => [standby.server, before[standby.server] ?? nowMs]),
   );
 }
 
-export const without = <T>(
+export const omitKey = <T>(
   all: Readonly<Record<string, T>>,
   name: string,
 ): Readonly<Record<string, T>> =>

@@ -4,7 +4,7 @@
  */
 import { type ClusterState } from '../state';
 
-export interface Volumes {
+export interface TrackedVolumes {
   /** The servers that have a volume in the state record. */
   readonly known: readonly string[];
   readonly forgottenAtMs: Readonly<Record<string, number>>;
@@ -12,14 +12,18 @@ export interface Volumes {
   readonly removed: readonly string[];
 }
 
-export const NO_VOLUMES: Volumes = { known: [], forgottenAtMs: {}, removed: [] };
+export const NO_VOLUMES: TrackedVolumes = { known: [], forgottenAtMs: {}, removed: [] };
 
-export function volumesRead(before: Volumes, state: ClusterState | null, nowMs: number): Volumes {
+export function updateTrackedVolumes(
+  before: TrackedVolumes,
+  state: ClusterState | null,
+  nowMs: number,
+): TrackedVolumes {
   const known = Object.keys(state?.volumes ?? {});
   const gone = before.known.filter((server) => !known.includes(server));
   const forgotten = Object.fromEntries(gone.map((server) => [server, nowMs]));
   return { ...before, known, forgottenAtMs: { ...before.forgottenAtMs, ...forgotten } };
 }
 
-export const volumesRemoved = (before: Volumes, server: string): Volumes =>
+export const markVolumesRemoved = (before: TrackedVolumes, server: string): TrackedVolumes =>
   before.removed.includes(server) ? before : { ...before, removed: [...before.removed, server] };

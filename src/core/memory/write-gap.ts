@@ -5,10 +5,10 @@
  */
 import { REPORT_AGE_MAX_MS, type Report } from '../protocol';
 import { type Observation } from '../observation';
-import { areCommitsAnswered } from '../replication/sync';
+import { canAcknowledgeCommits } from '../replication/sync';
 import { type ClusterState } from '../state';
 
-export interface WriteGap {
+export interface WriteDowntime {
   readonly stoppedAtMs: number | null;
   /** Time until the new primary accepted writes; null unless both start and end were observed. */
   readonly measuredMs: number | null;
@@ -27,7 +27,7 @@ export interface WriteGap {
   } | null;
 }
 
-export const NO_GAP: WriteGap = {
+export const NO_WRITE_DOWNTIME: WriteDowntime = {
   stoppedAtMs: null,
   measuredMs: null,
   answeredMs: null,
@@ -40,28 +40,31 @@ export const NO_GAP: WriteGap = {
 const UNKNOWN = { measuredMs: null, answeredMs: null };
 
 /** The stop order is repeated in response to every report. Downtime starts with the first one. */
-export const gapBegun = (gap: WriteGap, nowMs: number): WriteGap =>
+export const startWriteDowntime = (gap: WriteDowntime, nowMs: number): WriteDowntime =>
   gap.stoppedAtMs === null ? { ...gap, stoppedAtMs: nowMs, ...UNKNOWN } : gap;
 
-interface Seen {
+interface DowntimeInputs {
   readonly state: ClusterState | null;
   /** Includes the report being processed. */
   readonly reports: Observation['reports'];
 }
 
-export function gapReported(
-  before: WriteGap,
+export function updateWriteDowntime(
+  before: WriteDowntime,
   report: Report,
-  { state, reports }: Seen,
+  { state, reports }: DowntimeInputs,
   nowMs: number,
-): WriteGap {
-  const gap = state === null ? before : accepted(inTerm(before, state.term), report, state, nowMs);
+): WriteDowntime {
+  const gap =
+    state === null
+      ? before
+      : trackPrimaryReport(resetForTerm(before, state.term), report, state, nowMs);
   const open = state === null ? null : openChange(state);
   if (state === null || open === null) return { ...gap, stoppedAtMs: null, ...UNKNOWN };
   const beganAtMs = open.kind === 'failover' ? gap.lostAtMs : gap.stoppedAtMs;
   const postgres = reports[open.to ?? '']?.report.postgres;
   if (!open.isNamed || beganAtMs === null || postgres?.state !== 'primary') return gap;
-  const isAnswered = areCommitsAnswered(state, reports);
+  const isAnswered = canAcknowledgeCommits(state, reports);
   return {
     ...gap,
     measuredMs: gap.measuredMs ?? nowMs - beganAtMs,
@@ -82,7 +85,7 @@ function openChange({ change, lastChange }: ClusterState): OpenChange | null {
   return lastChange?.areCommitsWaiting === true ? { ...lastChange, isNamed: true } : null;
 }
 
-function inTerm(gap: WriteGap, term: number): WriteGap {
+function resetForTerm(gap: WriteDowntime, term: number): WriteDowntime {
   if (term === gap.term) return gap;
   return {
     ...gap,
@@ -93,12 +96,12 @@ function inTerm(gap: WriteGap, term: number): WriteGap {
   };
 }
 
-function accepted(
-  gap: WriteGap,
+function trackPrimaryReport(
+  gap: WriteDowntime,
   { server, postgres, obeys, bootId }: Report,
   state: ClusterState,
   nowMs: number,
-): WriteGap {
+): WriteDowntime {
   if (server !== state.primary || obeys?.term !== state.term) return gap;
   const before = gap.obeying;
   const isSame = before?.bootId === bootId && nowMs - before.lastMs <= REPORT_AGE_MAX_MS;

@@ -3,19 +3,19 @@
  * values are names from the spec or fixed identifiers, so cardinality is bounded.
  */
 import { type BackupStatus, type ServerStatus, type Status } from '../status';
-import { serverFamilies, serverSamples } from './server';
+import { serverMetricFamilies, collectServerSamples } from './server';
 import {
   gauge,
-  oneOf,
-  sampled,
-  secondsOf,
-  timestampOf,
-  type Families,
-  type Sample,
+  buildEnumSamples,
+  buildSamples,
+  msToSeconds,
+  toUnixSeconds,
+  type MetricFamilies,
+  type MetricSample,
 } from './family';
-import { isDataLoss, lossVerdict, lostBytesOf } from '../failover/data-loss';
+import { isDataLoss, lossVerdict, totalLostBytes } from '../failover/data-loss';
 
-export const clusterFamilies = {
+export const clusterMetricFamilies = {
   pgswarm_cluster_phase: gauge(
     'Cluster phase: 1 for the current phase, 0 for the others.',
     'cluster',
@@ -139,10 +139,10 @@ export const clusterFamilies = {
     'cluster',
   ),
   pgswarm_cluster_drill_last_failed: gauge('1 if the last restore drill failed.', 'cluster'),
-  ...serverFamilies,
-} as const satisfies Families;
+  ...serverMetricFamilies,
+} as const satisfies MetricFamilies;
 
-type ClusterSample = Sample<keyof typeof clusterFamilies>;
+type ClusterSample = MetricSample<keyof typeof clusterMetricFamilies>;
 
 const PHASES: Readonly<Record<Status['phase'], true>> = {
   Creating: true,
@@ -161,22 +161,22 @@ const BACKUP_METHODS: Readonly<Record<BackupStatus['method'], true>> = {
   snapshot: true,
 };
 
-export function clusterSamples(status: Status): readonly ClusterSample[] {
+export function collectClusterSamples(status: Status): readonly ClusterSample[] {
   const { cluster, servers } = status;
   return [
-    ...oneOf('pgswarm_cluster_phase', { cluster }, phaseOf(status)),
+    ...buildEnumSamples('pgswarm_cluster_phase', { cluster }, phaseOf(status)),
     ...status.conditions.map(({ type, status: is }): ClusterSample => {
       const labels = { cluster, type };
       return { name: 'pgswarm_cluster_condition', labels, value: Number(is === 'True') };
     }),
     ...status.conditions.flatMap(({ type, reason }) =>
-      sampled({ cluster, type, reason }, { pgswarm_cluster_condition_info: 1 }),
+      buildSamples({ cluster, type, reason }, { pgswarm_cluster_condition_info: 1 }),
     ),
-    ...sampled({ cluster, rule: status.decision.rule }, { pgswarm_cluster_decision_info: 1 }),
+    ...buildSamples({ cluster, rule: status.decision.rule }, { pgswarm_cluster_decision_info: 1 }),
     ...(status.primary === null
       ? []
-      : sampled({ cluster, server: status.primary }, { pgswarm_cluster_primary_info: 1 })),
-    ...sampled(
+      : buildSamples({ cluster, server: status.primary }, { pgswarm_cluster_primary_info: 1 })),
+    ...buildSamples(
       { cluster },
       {
         pgswarm_cluster_primary_up: servers.some((server) => isPrimary(server, status)),
@@ -185,8 +185,8 @@ export function clusterSamples(status: Status): readonly ClusterSample[] {
         pgswarm_cluster_generation: status.generation,
         pgswarm_cluster_term: status.term,
         pgswarm_cluster_timeline: status.timeline,
-        pgswarm_cluster_lease_seconds: secondsOf(status.lease?.ttlMs ?? null),
-        pgswarm_cluster_lease_left_seconds: secondsOf(status.lease?.leftMs ?? null),
+        pgswarm_cluster_lease_seconds: msToSeconds(status.lease?.ttlMs ?? null),
+        pgswarm_cluster_lease_left_seconds: msToSeconds(status.lease?.leftMs ?? null),
         pgswarm_cluster_synchronous_guaranteed:
           status.synchronous === null ? null : status.synchronous.guaranteed !== null,
       },
@@ -196,11 +196,11 @@ export function clusterSamples(status: Status): readonly ClusterSample[] {
     ...offSiteSamples(status),
     ...drillSamples(status),
     ...subscriptionSamples(status),
-    ...servers.flatMap((server) => serverSamples(cluster, server)),
+    ...servers.flatMap((server) => collectServerSamples(cluster, server)),
   ];
 }
 
-const phaseOf = ({ phase }: Status): Parameters<typeof oneOf>[2] => ({
+const phaseOf = ({ phase }: Status): Parameters<typeof buildEnumSamples>[2] => ({
   label: 'phase',
   of: Object.keys(PHASES),
   is: phase,
@@ -219,9 +219,9 @@ function changeSamples({ cluster, lastChange, losses }: Status): readonly Cluste
       .toSorted()
       .at(-1);
     if (at === undefined) return [];
-    return sampled(
+    return buildSamples(
       { cluster, loss },
-      { pgswarm_cluster_last_loss_timestamp_seconds: timestampOf(at) },
+      { pgswarm_cluster_last_loss_timestamp_seconds: toUnixSeconds(at) },
     );
   };
   return [
@@ -229,22 +229,22 @@ function changeSamples({ cluster, lastChange, losses }: Status): readonly Cluste
     ...newest('measured', measured),
     ...(lastChange === null
       ? []
-      : sampled(
+      : buildSamples(
           { cluster, kind: lastChange.kind },
           {
-            pgswarm_cluster_last_change_timestamp_seconds: timestampOf(lastChange.at),
-            pgswarm_cluster_last_change_write_gap_seconds: secondsOf(lastChange.writeGapMs),
+            pgswarm_cluster_last_change_timestamp_seconds: toUnixSeconds(lastChange.at),
+            pgswarm_cluster_last_change_write_gap_seconds: msToSeconds(lastChange.writeGapMs),
             pgswarm_cluster_last_change_lost_bytes:
               lastChange.lostBytes === 0 && lossVerdict(lastChange) === 'unknown'
                 ? null
                 : lastChange.lostBytes,
           },
         )),
-    ...sampled(
+    ...buildSamples(
       { cluster },
       {
         pgswarm_cluster_losses: losses.length,
-        pgswarm_cluster_losses_bytes: lostBytesOf(losses),
+        pgswarm_cluster_losses_bytes: totalLostBytes(losses),
         pgswarm_cluster_losses_unknown: unknown.length,
       },
     ),
@@ -268,12 +268,12 @@ function backupSamples({
     ...Object.keys(BACKUP_METHODS).flatMap((method) => {
       const good = confirmed.filter((each) => each.method === method && each.problem === null);
       const newest = good.toSorted((a, b) => a.stoppedAt.localeCompare(b.stoppedAt)).at(-1);
-      return sampled(
+      return buildSamples(
         { cluster, method },
         { pgswarm_cluster_backups: count(good), ...newestBackup(newest) },
       );
     }),
-    ...sampled(
+    ...buildSamples(
       { cluster },
       {
         pgswarm_cluster_backups_broken: count(backups.filter(({ problem }) => problem !== null)),
@@ -281,7 +281,7 @@ function backupSamples({
           lastBackup === null
             ? null
             : lastBackup.problem !== null && lastBackup.isCalledOff !== true,
-        pgswarm_cluster_backup_next_due_timestamp_seconds: timestampOf(due[0] ?? null),
+        pgswarm_cluster_backup_next_due_timestamp_seconds: toUnixSeconds(due[0] ?? null),
       },
     ),
   ];
@@ -293,7 +293,7 @@ function newestBackup(
   if (newest === undefined) return {};
   const { startedAt, stoppedAt, bytes } = newest;
   return {
-    pgswarm_cluster_backup_last_success_timestamp_seconds: timestampOf(stoppedAt),
+    pgswarm_cluster_backup_last_success_timestamp_seconds: toUnixSeconds(stoppedAt),
     pgswarm_cluster_backup_last_success_bytes: bytes,
     pgswarm_cluster_backup_last_success_duration_seconds:
       (Date.parse(stoppedAt) - Date.parse(startedAt)) / 1000,
@@ -303,7 +303,7 @@ function newestBackup(
 function offSiteSamples({ cluster, offSite }: Status): readonly ClusterSample[] {
   if (offSite?.waiting == null) return [];
   const { waiting, behindMs, backups, restorableUntil } = offSite;
-  return sampled(
+  return buildSamples(
     { cluster },
     {
       pgswarm_cluster_off_site_waiting_files: waiting,
@@ -317,7 +317,7 @@ function offSiteSamples({ cluster, offSite }: Status): readonly ClusterSample[] 
 
 const subscriptionSamples = ({ cluster, subscriptions = [] }: Status): readonly ClusterSample[] =>
   subscriptions.flatMap(({ name, database, lagBytes, problem }) =>
-    sampled(
+    buildSamples(
       { cluster, database, subscription: name },
       {
         pgswarm_cluster_subscription_following: problem === null,
@@ -329,10 +329,10 @@ const subscriptionSamples = ({ cluster, subscriptions = [] }: Status): readonly 
 function drillSamples({ cluster, lastDrill }: Status): readonly ClusterSample[] {
   if (lastDrill === null) return [];
   const { unpackMs, recoverMs, checkMs } = lastDrill.durations;
-  return sampled(
+  return buildSamples(
     { cluster },
     {
-      pgswarm_cluster_drill_last_timestamp_seconds: timestampOf(lastDrill.at),
+      pgswarm_cluster_drill_last_timestamp_seconds: toUnixSeconds(lastDrill.at),
       pgswarm_cluster_drill_last_duration_seconds: (unpackMs + recoverMs + checkMs) / 1000,
       pgswarm_cluster_drill_last_failed: lastDrill.problem !== null,
     },

@@ -5,11 +5,11 @@ import {
   counter,
   gauge,
   histogram,
-  oneOf,
-  sampled,
-  secondsOf,
-  type Families,
-  type Sample,
+  buildEnumSamples,
+  buildSamples,
+  msToSeconds,
+  type MetricFamilies,
+  type MetricSample,
 } from './family';
 
 /** Compressing and syncing a segment can take seconds on a slow volume. */
@@ -18,7 +18,7 @@ const ARCHIVE_SECONDS = [0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30];
 const REQUEST_SECONDS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.5, 3];
 
 /** Gauges read from the instance manager's state at scrape time. */
-export const instanceFamilies = {
+export const instanceMetricFamilies = {
   pgswarm_instance_up: gauge('1 if PostgreSQL is running and responding.'),
   pgswarm_instance_healthy: gauge('1 if PostgreSQL is running or is not expected to run.'),
   pgswarm_instance_role: gauge('Replication role: 1 for the current role, otherwise 0.', 'role'),
@@ -35,10 +35,10 @@ export const instanceFamilies = {
     'Time since the last response from the leading operator.',
   ),
   pgswarm_instance_archive_waiting_files: gauge('Number of WAL files waiting to be archived.'),
-} as const satisfies Families;
+} as const satisfies MetricFamilies;
 
 /** Counters and histograms, updated as events occur. */
-export const instanceEventFamilies = {
+export const instanceEventMetricFamilies = {
   pgswarm_instance_postmaster_starts_total: counter('Number of times PostgreSQL was started.'),
   pgswarm_instance_postmaster_crashes_total: counter(
     'Number of times PostgreSQL exited unexpectedly.',
@@ -63,23 +63,27 @@ export const instanceEventFamilies = {
   pgswarm_instance_operator_request_failures_total: counter(
     'Number of heartbeats that received no response from a leading operator.',
   ),
-} as const satisfies Families;
+} as const satisfies MetricFamilies;
 
-export interface InstanceSeen {
+export interface InstanceMetricsInput {
   readonly report: Pick<Report, 'postgres' | 'obeys' | 'archive'>;
   readonly isHealthy: boolean;
   readonly leaseLeftMs: number | null;
   readonly contactAgeMs: number | null;
 }
 
-type InstanceSample = Sample<keyof typeof instanceFamilies>;
+type InstanceSample = MetricSample<keyof typeof instanceMetricFamilies>;
 
-export function instanceSamples(seen: InstanceSeen): readonly InstanceSample[] {
+export function collectInstanceSamples(seen: InstanceMetricsInput): readonly InstanceSample[] {
   const { postgres, obeys, archive } = seen.report;
-  const { role, timeline, position, received } = runningOf(postgres);
+  const { role, timeline, position, received } = extractRunningState(postgres);
   return [
-    ...oneOf('pgswarm_instance_role', {}, { label: 'role', of: ['primary', 'standby'], is: role }),
-    ...sampled(
+    ...buildEnumSamples(
+      'pgswarm_instance_role',
+      {},
+      { label: 'role', of: ['primary', 'standby'], is: role },
+    ),
+    ...buildSamples(
       {},
       {
         pgswarm_instance_up: role !== null,
@@ -88,22 +92,22 @@ export function instanceSamples(seen: InstanceSeen): readonly InstanceSample[] {
         pgswarm_instance_timeline: timeline,
         pgswarm_instance_wal_position_bytes: bytesOf(position),
         pgswarm_instance_wal_received_position_bytes: bytesOf(received),
-        pgswarm_instance_lease_left_seconds: secondsOf(seen.leaseLeftMs),
-        pgswarm_instance_leader_silence_seconds: secondsOf(seen.contactAgeMs),
+        pgswarm_instance_lease_left_seconds: msToSeconds(seen.leaseLeftMs),
+        pgswarm_instance_leader_silence_seconds: msToSeconds(seen.contactAgeMs),
         pgswarm_instance_archive_waiting_files: archive?.waiting ?? null,
       },
     ),
   ];
 }
 
-interface Running {
+interface RunningState {
   readonly role: 'primary' | 'standby' | null;
   readonly timeline: number | null;
   readonly position: Lsn | null;
   readonly received: Lsn | null;
 }
 
-function runningOf(postgres: PostgresReport): Running {
+function extractRunningState(postgres: PostgresReport): RunningState {
   switch (postgres.state) {
     case 'primary':
       return {

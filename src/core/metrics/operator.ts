@@ -1,20 +1,20 @@
 /** The metrics that every operator exposes, whether or not it is leading. */
-import { counter, gauge, histogram, type Families } from './family';
+import { counter, gauge, histogram, type MetricFamilies } from './family';
 
 /** A round queries Docker at most twice, and a Raft election can take 20 s. */
 const ROUND_SECONDS = [0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10, 30];
 
 /** Gauges read from the operator's state at scrape time. */
-export const operatorFamilies = {
+export const operatorMetricFamilies = {
   pgswarm_operator_leader: gauge('1 if this operator is the leading operator.'),
   pgswarm_operator_leadership_left_seconds: gauge(
     "Time until this operator's leadership expires unless it is renewed.",
   ),
   pgswarm_operator_clusters: gauge('Number of clusters that this operator manages.'),
-} as const satisfies Families;
+} as const satisfies MetricFamilies;
 
 /** Counters and histograms, updated as events occur. */
-export const operatorEventFamilies = {
+export const operatorEventMetricFamilies = {
   pgswarm_operator_round_duration_seconds: histogram(
     'Duration of reconciliation rounds across all clusters.',
     ROUND_SECONDS,
@@ -29,4 +29,4 @@ export const operatorEventFamilies = {
     'record',
     'outcome',
   ),
-} as const satisfies Families;
+} as const satisfies MetricFamilies;

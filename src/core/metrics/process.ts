@@ -1,7 +1,7 @@
 /** Process metrics, named as in the standard Prometheus client libraries. */
-import { counter, gauge, type Families } from './family';
+import { counter, gauge, type MetricFamilies } from './family';
 
-export const processFamilies = {
+export const processMetricFamilies = {
   process_cpu_seconds_total: counter('Total CPU time used by the process.'),
   process_start_time_seconds: gauge('Start time of the process.'),
   process_resident_memory_bytes: gauge('Resident memory size of the process.'),
@@ -10,4 +10,4 @@ export const processFamilies = {
   nodejs_eventloop_active_seconds_total: counter(
     'Total time during which the event loop was active.',
   ),
-} as const satisfies Families;
+} as const satisfies MetricFamilies;

@@ -1,20 +1,20 @@
 /** Exposes each server's status as metrics. */
 import { type VolumeSpace } from '../disk-space';
-import { type ReplicationStatus } from '../replication/seen-from-upstream';
+import { type ReplicationStatus } from '../replication/replication-status';
 import { type ServerStatus } from '../status';
 import {
   gauge,
-  oneOf,
-  sampled,
-  secondsOf,
-  timestampOf,
-  type Families,
-  type Sample,
+  buildEnumSamples,
+  buildSamples,
+  msToSeconds,
+  toUnixSeconds,
+  type MetricFamilies,
+  type MetricSample,
 } from './family';
 
 const LABELS = ['cluster', 'server'] as const;
 
-export const serverFamilies = {
+export const serverMetricFamilies = {
   pgswarm_server_known: gauge('1 if the server is reporting its state.', ...LABELS),
   pgswarm_server_role: gauge(
     'Replication role: 1 for the current role, otherwise 0.',
@@ -94,21 +94,24 @@ export const serverFamilies = {
     ...LABELS,
     'worker',
   ),
-} as const satisfies Families;
+} as const satisfies MetricFamilies;
 
-type ServerSample = Sample<keyof typeof serverFamilies>;
+type ServerSample = MetricSample<keyof typeof serverMetricFamilies>;
 
 /** Unknown values are omitted. `pgswarm_server_known` shows whether the server is reporting. */
-export function serverSamples(cluster: string, server: ServerStatus): readonly ServerSample[] {
+export function collectServerSamples(
+  cluster: string,
+  server: ServerStatus,
+): readonly ServerSample[] {
   const { name, archive } = server;
   const labels = { cluster, server: name };
   return [
-    ...oneOf('pgswarm_server_role', labels, {
+    ...buildEnumSamples('pgswarm_server_role', labels, {
       label: 'role',
       of: ['primary', 'standby'],
       is: server.role,
     }),
-    ...sampled(labels, {
+    ...buildSamples(labels, {
       pgswarm_server_known: server.known,
       pgswarm_server_streaming: server.role === 'primary' ? null : server.streaming,
       pgswarm_server_late: server.late,
@@ -122,8 +125,8 @@ export function serverSamples(cluster: string, server: ServerStatus): readonly S
     }),
     ...managerSamples(labels, server),
     ...replicationSamples(labels, server.replication?.positions ?? {}),
-    ...roomSamples(labels, 'data', server.dataVolume),
-    ...roomSamples(labels, 'archive', archive?.room ?? null),
+    ...diskSpaceSamples(labels, 'data', server.dataVolume),
+    ...diskSpaceSamples(labels, 'archive', archive?.room ?? null),
     ...(archive === null ? [] : archiveSamples(labels, archive)),
   ];
 }
@@ -132,15 +135,17 @@ const managerSamples = (
   labels: Readonly<Record<string, string>>,
   { certificateExpiresAt, workers = [] }: ServerStatus,
 ): readonly ServerSample[] => [
-  ...sampled(labels, {
-    pgswarm_server_certificate_expiry_timestamp_seconds: timestampOf(certificateExpiresAt ?? null),
+  ...buildSamples(labels, {
+    pgswarm_server_certificate_expiry_timestamp_seconds: toUnixSeconds(
+      certificateExpiresAt ?? null,
+    ),
   }),
   ...workers.flatMap(({ name, failure, lastSuccessAgeMs }) =>
-    sampled(
+    buildSamples(
       { ...labels, worker: name },
       {
-        pgswarm_server_worker_failing_seconds: failure === null ? 0 : secondsOf(failure.forMs),
-        pgswarm_server_worker_last_success_age_seconds: secondsOf(lastSuccessAgeMs),
+        pgswarm_server_worker_failing_seconds: failure === null ? 0 : msToSeconds(failure.forMs),
+        pgswarm_server_worker_last_success_age_seconds: msToSeconds(lastSuccessAgeMs),
       },
     ),
   ),
@@ -151,27 +156,27 @@ const replicationSamples = (
   positions: ReplicationStatus['positions'],
 ): readonly ServerSample[] =>
   Object.entries(positions).flatMap(([position, { behindBytes, delayMs }]) =>
-    sampled(
+    buildSamples(
       { ...labels, position },
       {
         pgswarm_server_replication_behind_bytes: behindBytes,
-        pgswarm_server_replication_delay_seconds: secondsOf(delayMs),
+        pgswarm_server_replication_delay_seconds: msToSeconds(delayMs),
       },
     ),
   );
 
-function roomSamples(
+function diskSpaceSamples(
   labels: Readonly<Record<string, string>>,
   volume: 'data' | 'archive',
   room: VolumeSpace | null,
 ): readonly ServerSample[] {
   if (room === null) return [];
-  return sampled(
+  return buildSamples(
     { ...labels, volume },
     {
       pgswarm_server_volume_size_bytes: room.sizeBytes,
       pgswarm_server_volume_free_bytes: room.freeBytes,
-      pgswarm_server_volume_full_in_seconds: secondsOf(room.fullInMs),
+      pgswarm_server_volume_full_in_seconds: msToSeconds(room.fullInMs),
     },
   );
 }
@@ -181,15 +186,15 @@ function archiveSamples(
   archive: NonNullable<ServerStatus['archive']>,
 ): readonly ServerSample[] {
   const { lastArchivedAt, failedSince, waiting, behindMs, recoveryWindow: window } = archive;
-  return sampled(labels, {
-    pgswarm_server_archive_last_success_timestamp_seconds: timestampOf(lastArchivedAt),
-    pgswarm_server_archive_failing_since_timestamp_seconds: timestampOf(failedSince),
+  return buildSamples(labels, {
+    pgswarm_server_archive_last_success_timestamp_seconds: toUnixSeconds(lastArchivedAt),
+    pgswarm_server_archive_failing_since_timestamp_seconds: toUnixSeconds(failedSince),
     pgswarm_server_archive_waiting_files: waiting,
-    pgswarm_server_archive_behind_seconds: secondsOf(behindMs),
-    pgswarm_server_recovery_window_start_timestamp_seconds: timestampOf(
+    pgswarm_server_archive_behind_seconds: msToSeconds(behindMs),
+    pgswarm_server_recovery_window_start_timestamp_seconds: toUnixSeconds(
       window?.points?.earliest.at ?? null,
     ),
-    pgswarm_server_recovery_window_end_timestamp_seconds: timestampOf(
+    pgswarm_server_recovery_window_end_timestamp_seconds: toUnixSeconds(
       window?.points?.latest.at ?? null,
     ),
     pgswarm_server_recovery_window_whole:

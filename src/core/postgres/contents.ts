@@ -3,11 +3,11 @@
  * the image provides, and objects that do not survive a change of primary. Each server reports
  * separately, because each has its own collation library.
  */
-export interface Contents {
+export interface DatabaseContentsReport {
   /** Only databases with a collation version mismatch. */
-  readonly collations: readonly CollationsSeen[];
+  readonly collations: readonly CollationMismatch[];
   /** Unlogged tables are empty after a crash or promotion (manual: "CREATE TABLE"). */
-  readonly unlogged: Named;
+  readonly unlogged: TruncatedNameList;
   /** User-created logical replication slots that exist on only one server. */
   readonly slots: readonly LogicalSlot[];
 }
@@ -20,16 +20,16 @@ export interface LogicalSlot {
 }
 
 /** A truncated list of names and the total count. */
-export interface Named {
+export interface TruncatedNameList {
   readonly count: number;
   readonly names: readonly string[];
 }
 
-export interface CollationsSeen {
+export interface CollationMismatch {
   readonly database: string;
   readonly changed: readonly CollationChange[];
   /** The indexes that depend on the changed collations. */
-  readonly indexes: Named;
+  readonly indexes: TruncatedNameList;
 }
 
 export interface CollationChange {
@@ -41,26 +41,28 @@ export interface CollationChange {
   readonly actual: string;
 }
 
-export const NAMES_MAX = 5;
+export const LISTED_NAMES_MAX = 5;
 
 /** Formats a truncated list as `a, b and 3 more`. */
-export const listNames = ({ count, names }: Named): string =>
+export const formatNameList = ({ count, names }: TruncatedNameList): string =>
   count > names.length ? `${names.join(', ')} and ${count - names.length} more` : names.join(', ');
 
 /** Warnings about objects that the next primary will lack. Empty if there are none. */
-export function leftBehind(contents: Contents | undefined): readonly string[] {
+export function describeUnreplicatedObjects(
+  contents: DatabaseContentsReport | undefined,
+): readonly string[] {
   if (contents === undefined) return [];
   const { unlogged, slots } = contents;
   const tables = unlogged.count === 1 ? 'an unlogged table' : `${unlogged.count} unlogged tables`;
-  const names = slots.slice(0, NAMES_MAX).map(({ name }) => name);
+  const names = slots.slice(0, LISTED_NAMES_MAX).map(({ name }) => name);
   return [
     ...(unlogged.count === 0
       ? []
-      : [`The change of primary empties ${tables} (${listNames(unlogged)}).`]),
+      : [`The change of primary empties ${tables} (${formatNameList(unlogged)}).`]),
     ...(slots.length === 0
       ? []
       : [
-          `Some logical replication slots will not exist on the new primary (${listNames({ count: slots.length, names })}). Their consumers will fail until the slots are recreated.`,
+          `Some logical replication slots will not exist on the new primary (${formatNameList({ count: slots.length, names })}). Their consumers will fail until the slots are recreated.`,
         ]),
   ];
 }
@@ -69,7 +71,7 @@ export function leftBehind(contents: Contents | undefined): readonly string[] {
  * The SQL that repairs the mismatch, to be run in order on the primary (manual: "ALTER COLLATION",
  * Notes).
  */
-export function repairOf({ database, changed, indexes }: CollationsSeen): string {
+export function buildCollationRepairSql({ database, changed, indexes }: CollationMismatch): string {
   const name = quote(database);
   const reindex =
     indexes.count > indexes.names.length

@@ -1,35 +1,40 @@
 /** Validation of `spec.roles` and `spec.databases` that the schema cannot express. */
 import { type SpecDraft } from '../spec/draft';
-import { errorAt, quoted, type Finding } from '../spec/findings';
+import { errorAt, quoteForMessage, type Finding } from '../spec/findings';
 import { DEFAULTS } from '../spec/generated';
 
 /**
  * Membership in these roles gives access to the server's files, and therefore to the cluster's
  * keys.
  */
-const POWERFUL: readonly string[] = [
+const PRIVILEGED_ROLES: readonly string[] = [
   'pg_execute_server_program',
   'pg_read_server_files',
   'pg_write_server_files',
   'postgres',
 ];
-const TAKEN_DATABASES: readonly string[] = ['postgres', 'template0', 'template1', 'replication'];
-const TAKEN_ROLES: readonly string[] = ['postgres', 'public', 'none', 'user', 'current_user'];
+const RESERVED_DATABASES: readonly string[] = ['postgres', 'template0', 'template1', 'replication'];
+const RESERVED_ROLES: readonly string[] = ['postgres', 'public', 'none', 'user', 'current_user'];
 
-export function checkDeclared({ roles = [], databases = [], postgres }: SpecDraft): Finding[] {
+export function checkRolesAndDatabases({
+  roles = [],
+  databases = [],
+  postgres,
+}: SpecDraft): Finding[] {
   const { owner = DEFAULTS.postgres.owner, database = DEFAULTS.postgres.database } = postgres ?? {};
   return [
-    ...checkNames('spec.roles', roles, { taken: TAKEN_ROLES, first: owner }),
-    ...checkNames('spec.databases', databases, { taken: TAKEN_DATABASES }),
+    ...checkNames('spec.roles', roles, { taken: RESERVED_ROLES, first: owner }),
+    ...checkNames('spec.databases', databases, { taken: RESERVED_DATABASES }),
     ...databases.flatMap((each, index) => {
       const other = each?.name === database ? each.owner : undefined;
       if (other === undefined || other === owner) return [];
-      const message = `the owner of ${quoted(database)} is declared by \`spec.postgres.owner\``;
+      const message = `the owner of ${quoteForMessage(database)} is declared by \`spec.postgres.owner\``;
       return [errorAt(`spec.databases[${index}].owner`, message, 'remove this field')];
     }),
     ...roles.flatMap((role, index) =>
       (role?.memberOf ?? []).flatMap((group, place) => {
-        if (group === undefined || !(POWERFUL.includes(group) || isOurs(group))) return [];
+        if (group === undefined || !(PRIVILEGED_ROLES.includes(group) || isInternalName(group)))
+          return [];
         const message = `membership in ${group} is too privileged to be granted in a cluster file`;
         const hint = 'remove this entry; a superuser can grant the membership manually';
         return [errorAt(`spec.roles[${index}].memberOf[${place}]`, message, hint)];
@@ -54,23 +59,25 @@ function checkNames(
     const name = item?.name;
     if (name === undefined) return [];
     const at = `${path}[${index}].name`;
-    const isTwin = seen.has(name);
+    const isDuplicate = seen.has(name);
     seen.add(name);
-    if (isTwin)
-      return [errorAt(at, `${quoted(name)} is declared more than once`, 'remove the duplicate')];
+    if (isDuplicate)
+      return [
+        errorAt(at, `${quoteForMessage(name)} is declared more than once`, 'remove the duplicate'),
+      ];
     if (name === first) {
-      const message = `role ${quoted(name)} is already declared by \`spec.postgres.owner\``;
+      const message = `role ${quoteForMessage(name)} is already declared by \`spec.postgres.owner\``;
       return [errorAt(at, message, 'remove this entry')];
     }
-    if (!taken.includes(name) && !isOurs(name) && !name.startsWith('pg_')) return [];
+    if (!taken.includes(name) && !isInternalName(name) && !name.startsWith('pg_')) return [];
     return [
       errorAt(
         at,
-        `the name ${quoted(name)} is reserved by PostgreSQL or pgswarm`,
+        `the name ${quoteForMessage(name)} is reserved by PostgreSQL or pgswarm`,
         'use a different name',
       ),
     ];
   });
 }
 
-const isOurs = (name: string): boolean => name.startsWith('pgswarm_');
+const isInternalName = (name: string): boolean => name.startsWith('pgswarm_');

@@ -5,7 +5,7 @@
  */
 import { type DatabaseSpec, type RoleSpec } from '../spec/spec';
 
-export interface RoleSeen {
+export interface ObservedRole {
   readonly name: string;
   readonly canLogin: boolean;
   readonly connectionLimit: number;
@@ -17,7 +17,7 @@ export interface RoleSeen {
   readonly canBypassRls?: boolean;
 }
 
-export interface DatabaseSeen {
+export interface ObservedDatabase {
   readonly name: string;
   readonly owner: string;
   readonly connectionLimit: number;
@@ -27,7 +27,7 @@ export interface DatabaseSeen {
   readonly settings: readonly string[];
 }
 
-export interface ExtensionSeen {
+export interface InstalledExtension {
   readonly name: string;
   readonly version: string;
 }
@@ -36,8 +36,8 @@ export interface ExtensionSeen {
  * A custom setting that records, as JSON, what pgswarm has granted or set. It is stored on every
  * declared role and on databases with settings.
  */
-const GIVEN = 'pgswarm.given';
-interface Given {
+const GRANTS_SETTING = 'pgswarm.given';
+interface ManagedGrants {
   readonly memberOf: readonly string[];
   readonly settings: readonly string[];
   readonly replication?: true;
@@ -48,10 +48,10 @@ interface Given {
  * Reconciles only the role itself, so that later statements can refer to it. New roles have no
  * password. A managed role that a user has since set to `NOLOGIN` stays locked.
  */
-export function roleStatements(role: RoleSpec, seen: RoleSeen | undefined): readonly string[] {
+export function roleStatements(role: RoleSpec, seen: ObservedRole | undefined): readonly string[] {
   const [name, limit] = [quoted(role.name), `connection limit ${role.connectionLimit}`];
   if (seen === undefined) return [`create role ${name} login ${limit}`];
-  const isNew = !seen.settings.some((setting) => setting.startsWith(`${GIVEN}=`));
+  const isNew = !seen.settings.some((setting) => setting.startsWith(`${GRANTS_SETTING}=`));
   return [
     ...(isNew && !seen.canLogin ? [`alter role ${name} login`] : []),
     ...(seen.connectionLimit === role.connectionLimit ? [] : [`alter role ${name} ${limit}`]),
@@ -62,15 +62,18 @@ export function roleStatements(role: RoleSpec, seen: RoleSeen | undefined): read
  * Run these statements in one transaction, because the last one records the changes made by the
  * others.
  */
-export function rightsStatements(role: RoleSpec, seen: RoleSeen | undefined): readonly string[] {
+export function rolePrivilegeStatements(
+  role: RoleSpec,
+  seen: ObservedRole | undefined,
+): readonly string[] {
   const name = quoted(role.name);
-  const present = settingsSeen(seen);
-  const before = givenBy(present.get(GIVEN));
+  const present = parseObservedSettings(seen);
+  const before = parseManagedGrants(present.get(GRANTS_SETTING));
   const groups = seen?.memberOf ?? [];
   const attributes = replicationAttributes(role, seen, before);
   const wanted = byLowerCase(role.settings);
   // Memberships that predate the declaration belong to the user and are not recorded as granted.
-  const given: Given = {
+  const given: ManagedGrants = {
     memberOf: role.memberOf.filter(
       (group) => before.memberOf.includes(group) || !groups.includes(group),
     ),
@@ -95,9 +98,9 @@ export function rightsStatements(role: RoleSpec, seen: RoleSeen | undefined): re
  */
 function replicationAttributes(
   role: RoleSpec,
-  seen: RoleSeen | undefined,
-  before: Given,
-): { readonly statements: readonly string[]; readonly given: Partial<Given> } {
+  seen: ObservedRole | undefined,
+  before: ManagedGrants,
+): { readonly statements: readonly string[]; readonly given: Partial<ManagedGrants> } {
   const present = {
     replication: seen?.canReplicate === true,
     bypassrls: seen?.canBypassRls === true,
@@ -119,8 +122,8 @@ interface Settings {
   /** The desired values, keyed by lowercase setting name. */
   readonly wanted: ReadonlyMap<string, string>;
   readonly present: ReadonlyMap<string, string>;
-  /** The new value of the `GIVEN` setting. */
-  readonly given: Given;
+  /** The new value of the `GRANTS_SETTING` setting. */
+  readonly given: ManagedGrants;
 }
 
 /** `subject` is an SQL fragment such as `role "shop"` or `database "shop"`. */
@@ -130,41 +133,43 @@ function settingStatements(
 ): readonly string[] {
   const note = JSON.stringify(given);
   return [
-    ...givenBy(present.get(GIVEN))
+    ...parseManagedGrants(present.get(GRANTS_SETTING))
       .settings.filter((setting) => !wanted.has(setting) && present.has(setting))
       .map((setting) => `alter ${subject} reset ${parameter(setting)}`),
     ...[...wanted]
       .filter(([setting, value]) => !isSame(setting, value, present.get(setting)))
       .map(([setting, value]) => `alter ${subject} set ${assignment(setting, value)}`),
-    ...(present.get(GIVEN) === note ? [] : [`alter ${subject} set ${GIVEN} = ${literal(note)}`]),
+    ...(present.get(GRANTS_SETTING) === note
+      ? []
+      : [`alter ${subject} set ${GRANTS_SETTING} = ${quoteSqlLiteral(note)}`]),
   ];
 }
 
 /** Lowercases the names, because PostgreSQL reports some in mixed case, such as `DateStyle`. */
-const settingsSeen = (
+const parseObservedSettings = (
   seen: { readonly settings: readonly string[] } | undefined,
-): ReadonlyMap<string, string> => new Map((seen?.settings ?? []).map(parted));
+): ReadonlyMap<string, string> => new Map((seen?.settings ?? []).map(splitSetting));
 
 const byLowerCase = (settings: Readonly<Record<string, string>>): ReadonlyMap<string, string> =>
   new Map(Object.entries(settings).map(([setting, value]) => [setting.toLowerCase(), value]));
 
 /**
- * Run these statements in one transaction after the database exists. `GIVEN` is not set on a
+ * Run these statements in one transaction after the database exists. `GRANTS_SETTING` is not set on a
  * database that never had declared settings.
  */
 export function databaseSettingStatements(
   { name, settings = {} }: DatabaseSpec,
-  seen: DatabaseSeen | undefined,
+  seen: ObservedDatabase | undefined,
 ): readonly string[] {
-  const [wanted, present] = [byLowerCase(settings), settingsSeen(seen)];
-  if (wanted.size === 0 && !present.has(GIVEN)) return [];
-  const given: Given = { memberOf: [], settings: [...wanted.keys()].toSorted() };
+  const [wanted, present] = [byLowerCase(settings), parseObservedSettings(seen)];
+  if (wanted.size === 0 && !present.has(GRANTS_SETTING)) return [];
+  const given: ManagedGrants = { memberOf: [], settings: [...wanted.keys()].toSorted() };
   return settingStatements(`database ${quoted(name)}`, { wanted, present, given });
 }
 
 export function databaseStatements(
   database: DatabaseSpec,
-  seen: DatabaseSeen | undefined,
+  seen: ObservedDatabase | undefined,
 ): readonly string[] {
   const [name, owner] = [quoted(database.name), quoted(database.owner)];
   const limit = `connection limit ${database.connectionLimit}`;
@@ -185,14 +190,14 @@ const PLAIN_LOCALES: readonly string[] = ['C', 'POSIX', 'C.UTF-8', 'C.utf8'];
 function localeClause(locale: string | undefined): string {
   if (locale === undefined) return '';
   return PLAIN_LOCALES.includes(locale)
-    ? ` template template0 locale_provider libc locale ${literal(locale)}`
-    : ` template template0 locale_provider icu icu_locale ${literal(locale)} locale 'C.UTF-8'`;
+    ? ` template template0 locale_provider libc locale ${quoteSqlLiteral(locale)}`
+    : ` template template0 locale_provider icu icu_locale ${quoteSqlLiteral(locale)} locale 'C.UTF-8'`;
 }
 
 /** Describes a difference that SQL cannot reconcile, or returns null. */
-export function databaseProblem(
+export function describeLocaleMismatch(
   { name, locale }: DatabaseSpec,
-  seen: DatabaseSeen | undefined,
+  seen: ObservedDatabase | undefined,
 ): string | null {
   if (seen === undefined || locale === undefined || isSameLocale(locale, seen.locale)) return null;
   return `database ${name} has locale ${seen.locale} instead of ${locale}, and PostgreSQL cannot change the locale of an existing database. Load a dump into a new database, or declare the current locale`;
@@ -206,24 +211,24 @@ const plainLocale = (locale: string): string => locale.toLowerCase().replaceAll(
 /** `present` lists the extensions installed in the database. */
 export const extensionStatements = (
   { extensions }: DatabaseSpec,
-  present: readonly ExtensionSeen[],
+  present: readonly InstalledExtension[],
 ): readonly string[] =>
   extensions.flatMap((extension) => {
     const [name = '', version] = extension.split('=');
     const seen = present.find((each) => each.name === name);
     if (seen === undefined) {
-      const exactly = version === undefined ? '' : ` version ${literal(version)}`;
+      const exactly = version === undefined ? '' : ` version ${quoteSqlLiteral(version)}`;
       return [`create extension ${quoted(name)}${exactly} cascade`];
     }
     if (version === undefined || version === seen.version) return [];
-    return [`alter extension ${quoted(name)} update to ${literal(version)}`];
+    return [`alter extension ${quoted(name)} update to ${quoteSqlLiteral(version)}`];
   });
 
-/** Parses `GIVEN` defensively, because a role can change its own settings. */
-function givenBy(note: string | undefined): Given {
+/** Parses `GRANTS_SETTING` defensively, because a role can change its own settings. */
+function parseManagedGrants(note: string | undefined): ManagedGrants {
   try {
     const { memberOf, settings, replication, bypassrls } = JSON.parse(note ?? '{}') as Record<
-      keyof Given,
+      keyof ManagedGrants,
       unknown
     >;
     return {
@@ -254,31 +259,32 @@ const NAME_LISTS: readonly string[] = [
 const isSame = (setting: string, value: string, present: string | undefined): boolean =>
   present !== undefined &&
   (present === value ||
-    (NAME_LISTS.includes(setting) && namesIn(present).join('\0') === namesIn(value).join('\0')));
+    (NAME_LISTS.includes(setting) &&
+      parseIdentifierList(present).join('\0') === parseIdentifierList(value).join('\0')));
 
 const assignment = (setting: string, value: string): string =>
-  `${parameter(setting)} = ${NAME_LISTS.includes(setting) ? namesIn(value).map(literal).join(', ') || "''" : literal(value)}`;
+  `${parameter(setting)} = ${NAME_LISTS.includes(setting) ? parseIdentifierList(value).map(quoteSqlLiteral).join(', ') || "''" : quoteSqlLiteral(value)}`;
 
-export const settingStatement = (role: string, setting: string, value: string): string =>
+export const roleSettingStatement = (role: string, setting: string, value: string): string =>
   `alter role ${quoted(role)} set ${assignment(setting, value)}`;
 
 export const resetRoleSettingStatement = (role: string, setting: string): string =>
   `alter role ${quoted(role)} reset ${parameter(setting)}`;
 
 /** Splits an identifier list: `"$user", Public` yields `$user` and `public`. */
-const namesIn = (list: string): readonly string[] =>
+const parseIdentifierList = (list: string): readonly string[] =>
   [...list.matchAll(/"((?:[^"]|"")*)"|([^\s,"][^,"]*)/gu)].map(([, exact, plain = '']) =>
     exact === undefined ? plain.trim().toLowerCase() : exact.replaceAll('""', '"'),
   );
 
-function parted(setting: string): readonly [string, string] {
+function splitSetting(setting: string): readonly [string, string] {
   const end = setting.indexOf('=');
   return [setting.slice(0, end).toLowerCase(), setting.slice(end + 1)];
 }
 
 const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`;
-export const quotedName = quoted;
+export const quoteSqlIdentifier = quoted;
 /** Quotes each part separately, because extension parameters have two-part names. */
 const parameter = (name: string): string => name.split('.').map(quoted).join('.');
-export const literal = (value: string): string =>
+export const quoteSqlLiteral = (value: string): string =>
   `${value.includes('\\') ? ' E' : ''}'${value.replaceAll('\\', '\\\\').replaceAll("'", "''")}'`;

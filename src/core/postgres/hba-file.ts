@@ -5,7 +5,7 @@
  */
 import { ENDPOINT_ROLE, REPLICATION_ROLE, SUPERUSER_ROLE } from '../names';
 import { type InstanceSettings } from '../protocol';
-import { GENERATED, lines } from './settings';
+import { GENERATED_FILE_HEADER, joinConfigLines } from './settings';
 
 /** `superusersFrom` lists the operators' networks once a superuser login has been requested. */
 export function renderHba(
@@ -13,8 +13,8 @@ export function renderHba(
   superusersFrom: readonly string[] = [],
 ): string {
   const replicas = [settings.subnet, '127.0.0.1/32', '::1/128'];
-  return lines([
-    GENERATED,
+  return joinConfigLines([
+    GENERATED_FILE_HEADER,
     hbaLine('local', 'replication,all', 'postgres', '', 'peer'),
     hbaLine('local', 'all', 'all', '', 'scram-sha-256'),
     ...replicas.map((net) =>
@@ -48,8 +48,8 @@ const endpointHba = ({ subnet, database }: InstanceSettings): readonly string[] 
  * networks.
  */
 export function renderIsolatedHba(networks: readonly string[]): string {
-  return lines([
-    GENERATED,
+  return joinConfigLines([
+    GENERATED_FILE_HEADER,
     hbaLine('local', 'all', 'postgres', '', 'peer'),
     ...networks.map((network) => hbaLine('host', 'all', 'all', network, 'scram-sha-256')),
   ]);

@@ -2,7 +2,7 @@
  * Validates user-supplied `pg_hba.conf` lines (manual: "The pg_hba.conf File"). Detects syntax
  * errors, which make PostgreSQL reject the whole file, and insecure authentication methods.
  */
-import { errorAt, quoted, warningAt, type Finding } from '../spec/findings';
+import { errorAt, quoteForMessage, warningAt, type Finding } from '../spec/findings';
 import { REPLICATION_ROLE } from '../names';
 
 const TYPES = ['local', 'host', 'hostssl', 'hostnossl', 'hostgssenc', 'hostnogssenc'];
@@ -23,12 +23,12 @@ const EXPOSED: Readonly<Record<string, string>> = {
   pam: 'sends the password in clear text, which can be intercepted without TLS',
 };
 
-const SHAPE =
+const FORMAT_HINT =
   'use the format TYPE DATABASE USER ADDRESS METHOD, such as: host app app 10.1.0.0/16 scram-sha-256';
 const SCRAM = 'use scram-sha-256';
 
 export function checkHba(path: string, lines: readonly (string | undefined)[]): Finding[] {
-  const catchAll = lines.findIndex((line) => line !== undefined && isForAll(line));
+  const catchAll = lines.findIndex((line) => line !== undefined && isCatchAll(line));
   return lines.flatMap((line, index) => {
     if (line === undefined) return [];
     const at = `${path}[${index}]`;
@@ -38,8 +38,8 @@ export function checkHba(path: string, lines: readonly (string | undefined)[]): 
 }
 
 /** Whether the line is a catch-all for network connections. */
-function isForAll(line: string): boolean {
-  const [type, database, user, address] = wordsOf(line) ?? [];
+function isCatchAll(line: string): boolean {
+  const [type, database, user, address] = tokenize(line) ?? [];
   return type === 'host' && database === 'all' && user === 'all' && address === 'all';
 }
 
@@ -49,7 +49,7 @@ function checkOrder(
   line: string,
   { index, catchAll }: { readonly index: number; readonly catchAll: number },
 ): Finding[] {
-  const [type, , , , method] = wordsOf(line) ?? [];
+  const [type, , , , method] = tokenize(line) ?? [];
   if (catchAll === -1 || type === 'local') return [];
   if (index > catchAll) {
     const message = `this line never matches: line ${catchAll + 1} matches every connection, and the first match wins`;
@@ -68,7 +68,7 @@ function checkLine(at: string, line: string): Finding[] {
       'a rule must not contain a line break or other control character, or end with a backslash';
     return [errorAt(at, message, 'write each rule as a separate list item')];
   }
-  const words = wordsOf(line);
+  const words = tokenize(line);
   if (words === null) return [errorAt(at, 'unterminated quoted string', 'add the missing "')];
   return checkWords(at, words);
 }
@@ -77,7 +77,7 @@ function checkLine(at: string, line: string): Finding[] {
  * Splits a line into tokens, keeping quotation marks and dropping any comment. Returns null for an
  * unterminated quote.
  */
-function wordsOf(line: string): string[] | null {
+function tokenize(line: string): string[] | null {
   const words: string[] = [];
   let word = '';
   let isQuoted = false;
@@ -97,7 +97,7 @@ function wordsOf(line: string): string[] | null {
 
 function checkWords(at: string, words: readonly string[]): Finding[] {
   const [type, database, user, ...rest] = words;
-  if (type === undefined) return [errorAt(at, 'this line contains no rule', SHAPE)];
+  if (type === undefined) return [errorAt(at, 'this line contains no rule', FORMAT_HINT)];
   if (type.startsWith('include')) {
     const message =
       'include directives are not allowed, because the included file could differ between servers';
@@ -105,11 +105,15 @@ function checkWords(at: string, words: readonly string[]): Finding[] {
   }
   if (!TYPES.includes(type)) {
     return [
-      errorAt(at, `invalid connection type ${quoted(type)}`, `use one of ${TYPES.join(', ')}`),
+      errorAt(
+        at,
+        `invalid connection type ${quoteForMessage(type)}`,
+        `use one of ${TYPES.join(', ')}`,
+      ),
     ];
   }
   if (database === undefined || user === undefined) {
-    return [errorAt(at, 'the line has too few fields', SHAPE)];
+    return [errorAt(at, 'the line has too few fields', FORMAT_HINT)];
   }
   if (/(^|,)[@+]?@/.test(database) || /(^|,)@/.test(user)) {
     const message =
@@ -117,14 +121,14 @@ function checkWords(at: string, words: readonly string[]): Finding[] {
     return [errorAt(at, message, 'list the names directly, separated by commas')];
   }
   if (type === 'local') return checkMethod(at, type, rest);
-  return [...checkReach(at, database, user), ...checkAddress(at, type, rest)];
+  return [...checkShadowedRule(at, database, user), ...checkAddress(at, type, rest)];
 }
 
 /** Roles whose network access is controlled only by pgswarm. */
-const OURS: readonly string[] = ['postgres', REPLICATION_ROLE];
+const INTERNAL_ROLES: readonly string[] = ['postgres', REPLICATION_ROLE];
 
 /** Warns about lines shadowed by pgswarm's own rules, which come first (`renderHba`). */
-function checkReach(at: string, database: string, user: string): Finding[] {
+function checkShadowedRule(at: string, database: string, user: string): Finding[] {
   if (database.toLowerCase() === 'replication') {
     const message =
       "this line never matches: physical replication is restricted to this cluster's standbys, because other clients could impersonate a synchronous standby";
@@ -132,7 +136,7 @@ function checkReach(at: string, database: string, user: string): Finding[] {
       'remove this line; use `spec.backup` for backups, or specify a database name for logical replication';
     return [warningAt(at, message, hint)];
   }
-  const isOurs = (name: string): boolean => OURS.includes(name.replaceAll('"', ''));
+  const isOurs = (name: string): boolean => INTERNAL_ROLES.includes(name.replaceAll('"', ''));
   if (!user.split(',').every(isOurs)) return [];
   const message = `this line never matches: clients cannot log in as ${user} over the network`;
   return [warningAt(at, message, 'create a separate role for these clients')];
@@ -141,14 +145,14 @@ function checkReach(at: string, database: string, user: string): Finding[] {
 function checkAddress(at: string, type: string, rest: readonly string[]): Finding[] {
   const [address, ...afterAddress] = rest;
   if (address === undefined)
-    return [errorAt(at, 'the address and authentication method are missing', SHAPE)];
+    return [errorAt(at, 'the address and authentication method are missing', FORMAT_HINT)];
   const isBare = isIpv4(address) || isIpv6(address);
   const [mask, ...afterMask] = afterAddress;
   if (isBare && mask !== undefined && (isIpv4(mask) || isIpv6(mask))) {
     return checkMethod(at, type, afterMask);
   }
   if (isBare) {
-    const message = `the address ${quoted(address)} has no prefix length`;
+    const message = `the address ${quoteForMessage(address)} has no prefix length`;
     return [
       errorAt(
         at,
@@ -158,7 +162,7 @@ function checkAddress(at: string, type: string, rest: readonly string[]): Findin
     ];
   }
   if (!isRange(address) && !isHost(address)) {
-    const message = `invalid address ${quoted(address)}`;
+    const message = `invalid address ${quoteForMessage(address)}`;
     return [errorAt(at, message, 'use all, samenet, a host name, or a range such as 10.1.0.0/16')];
   }
   return checkMethod(at, type, afterAddress);
@@ -166,11 +170,12 @@ function checkAddress(at: string, type: string, rest: readonly string[]): Findin
 
 function checkMethod(at: string, type: string, rest: readonly string[]): Finding[] {
   const [method, ...options] = rest;
-  if (method === undefined) return [errorAt(at, 'the authentication method is missing', SHAPE)];
+  if (method === undefined)
+    return [errorAt(at, 'the authentication method is missing', FORMAT_HINT)];
   const weakness = Object.hasOwn(WEAK, method) ? WEAK[method] : undefined;
   if (weakness !== undefined) return [errorAt(at, `${method} authentication ${weakness}`, SCRAM)];
   if (!STRONG.includes(method)) {
-    return [errorAt(at, `invalid authentication method ${quoted(method)}`, SCRAM)];
+    return [errorAt(at, `invalid authentication method ${quoteForMessage(method)}`, SCRAM)];
   }
   if (method === 'peer' && type !== 'local') {
     return [errorAt(at, 'peer authentication is only supported for local connections', SCRAM)];
@@ -178,13 +183,17 @@ function checkMethod(at: string, type: string, rest: readonly string[]): Finding
   const stray = options.find((option) => !/^[^=]+=./.test(option.replaceAll('"', '')));
   if (stray !== undefined) {
     return [
-      errorAt(at, `invalid authentication option ${quoted(stray)}`, 'use the format name=value'),
+      errorAt(
+        at,
+        `invalid authentication option ${quoteForMessage(stray)}`,
+        'use the format name=value',
+      ),
     ];
   }
-  return checkSecrecy(at, type, method);
+  return checkTlsRequirement(at, type, method);
 }
 
-function checkSecrecy(at: string, type: string, method: string): Finding[] {
+function checkTlsRequirement(at: string, type: string, method: string): Finding[] {
   const exposed = Object.hasOwn(EXPOSED, method) ? EXPOSED[method] : undefined;
   if (exposed !== undefined && type !== 'local' && type !== 'hostssl') {
     return [warningAt(at, `${method} authentication ${exposed}`, 'use hostssl, or scram-sha-256')];

@@ -13,15 +13,18 @@ const LIMITS: Readonly<Record<string, number>> = {
   max_worker_processes: 8,
 };
 
-export const LIMIT_NAMES: readonly string[] = Object.keys(LIMITS);
+export const HOT_STANDBY_LIMIT_NAMES: readonly string[] = Object.keys(LIMITS);
 
-export type Limits = Readonly<Record<string, number>>;
+export type HotStandbyLimits = Readonly<Record<string, number>>;
 
 /**
  * The effective value, or null if it is not an integer. Such values are left for PostgreSQL to
  * handle.
  */
-export function limitOf(parameters: Readonly<Record<string, string>>, name: string): number | null {
+export function effectiveLimit(
+  parameters: Readonly<Record<string, string>>,
+  name: string,
+): number | null {
   const text = parameters[name];
   const value = text === undefined ? LIMITS[name] : Number(text);
   return value !== undefined && Number.isInteger(value) ? value : null;
@@ -31,13 +34,13 @@ export function limitOf(parameters: Readonly<Record<string, string>>, name: stri
  * The primary's limits that exceed the desired values. A standby keeps these until the primary
  * lowers them.
  */
-export function limitsHeldBack(
+export function findHigherPrimaryLimits(
   parameters: Readonly<Record<string, string>>,
-  primary: Limits,
-): Limits {
+  primary: HotStandbyLimits,
+): HotStandbyLimits {
   return Object.fromEntries(
     Object.entries(primary).filter(([name, value]) => {
-      const wanted = limitOf(parameters, name);
+      const wanted = effectiveLimit(parameters, name);
       return wanted !== null && wanted < value;
     }),
   );

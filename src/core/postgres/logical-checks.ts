@@ -1,8 +1,8 @@
 /** Validation of `spec.publications` and `spec.subscriptions` that the schema cannot express. */
 import { type SpecDraft } from '../spec/draft';
-import { errorAt, quoted, warningAt, type Finding } from '../spec/findings';
+import { errorAt, quoteForMessage, warningAt, type Finding } from '../spec/findings';
 import { DEFAULTS } from '../spec/generated';
-import { tableIn } from './publications';
+import { parseTableName } from './publications';
 
 /** PostgreSQL's default `max_logical_replication_workers`. Each subscription needs one worker. */
 const WORKERS = 4;
@@ -13,7 +13,7 @@ const WORKERS = 4;
 const SUBSCRIBES_SINCE = 16;
 const NAME_BYTES_MAX = 63;
 
-export function checkLogical(spec: SpecDraft): Finding[] {
+export function checkLogicalReplication(spec: SpecDraft): Finding[] {
   const { publications = [], subscriptions = [] } = spec;
   const first = spec.postgres?.database ?? DEFAULTS.postgres.database;
   return [
@@ -43,16 +43,20 @@ function checkNames(path: string, items: readonly (Named | undefined)[], first: 
     if (name === undefined) return [];
     const at = `${path}[${index}].name`;
     const key = JSON.stringify([database, name]);
-    const isTwin = seen.has(key);
+    const isDuplicate = seen.has(key);
     seen.add(key);
-    if (isTwin) {
-      const message = `${quoted(name)} is declared more than once in the same database`;
+    if (isDuplicate) {
+      const message = `${quoteForMessage(name)} is declared more than once in the same database`;
       return [errorAt(at, message, 'remove the duplicate')];
     }
     // PostgreSQL would truncate the name, and pgswarm would then fail to find the object.
     if (new TextEncoder().encode(name).length > NAME_BYTES_MAX) {
       return [
-        errorAt(at, `the name ${quoted(name)} is longer than 63 bytes`, 'use a shorter name'),
+        errorAt(
+          at,
+          `the name ${quoteForMessage(name)} is longer than 63 bytes`,
+          'use a shorter name',
+        ),
       ];
     }
     // eslint-disable-next-line no-control-regex -- matches control characters deliberately
@@ -64,8 +68,8 @@ function checkNames(path: string, items: readonly (Named | undefined)[], first: 
 }
 
 function checkTable(at: string, table: string): Finding[] {
-  if (tableIn(table) !== null) return [];
-  const message = `invalid table name ${quoted(table)}`;
+  if (parseTableName(table) !== null) return [];
+  const message = `invalid table name ${quoteForMessage(table)}`;
   const hint =
     'use the format SCHEMA.TABLE, such as public.orders; quote names that contain a dot, as in "v1.0"."orders"';
   return [errorAt(at, message, hint)];

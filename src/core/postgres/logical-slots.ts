@@ -6,7 +6,7 @@
 import { type Lsn } from './lsn';
 
 /** The first major version of PostgreSQL with failover slots. */
-export const FAILOVER_SLOTS_SINCE = 17;
+export const FAILOVER_SLOTS_MIN_VERSION = 17;
 
 /** A row of `pg_replication_slots`. */
 export interface LogicalSlotReport {
@@ -29,15 +29,15 @@ export interface LogicalSlotReport {
 type Parameters = Readonly<Record<string, string>>;
 
 /** Whether the spec's `wal_level` is `logical`. The value is case-insensitive. */
-export const isLogical = ({ wal_level: level }: Parameters): boolean =>
+export const isWalLevelLogical = ({ wal_level: level }: Parameters): boolean =>
   level?.toLowerCase() === 'logical';
 
 /**
  * Whether failover slots are synchronized. This requires `hot_standby_feedback`, which the user can
  * disable.
  */
-export const areSlotsCopied = (user: Parameters, majorVersion: number): boolean =>
-  isLogical(user) &&
-  majorVersion >= FAILOVER_SLOTS_SINCE &&
+export const isSlotSyncEnabled = (user: Parameters, majorVersion: number): boolean =>
+  isWalLevelLogical(user) &&
+  majorVersion >= FAILOVER_SLOTS_MIN_VERSION &&
   !/^(0|f|n|of)/i.test(user['hot_standby_feedback'] ?? 'on') &&
   !/^(0|f|n|of)/i.test(user['sync_replication_slots'] ?? 'on');

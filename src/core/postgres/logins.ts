@@ -3,27 +3,32 @@
  * alternate between two logins, `web` and `web_2`. Both work until the rotation is finished.
  * Sessions of `web_2` act as `web` (`ALTER ROLE … SET role`), so object ownership is unaffected.
  */
-import { quotedName, resetRoleSettingStatement, settingStatement, type RoleSeen } from './declared';
+import {
+  quoteSqlIdentifier,
+  resetRoleSettingStatement,
+  roleSettingStatement,
+  type ObservedRole,
+} from './declared';
 
-export interface Login {
+export interface LoginRotation {
   /** The number of password rotations so far. */
   readonly number: number;
   /** The previous login is still valid. */
   readonly isOverlapping: boolean;
 }
 
-export type Logins = Readonly<Record<string, Login>>;
+export type LoginRotations = Readonly<Record<string, LoginRotation>>;
 
 const SECOND = '_2';
 /** Custom settings that record a login's base role and the rotation that set its password. */
-export const LOGIN_OF = 'pgswarm.login_of';
-export const LOGIN_NUMBER = 'pgswarm.login_number';
+export const BASE_ROLE_SETTING = 'pgswarm.login_of';
+export const ROTATION_NUMBER_SETTING = 'pgswarm.login_number';
 
 const nameOf = (role: string, number: number): string =>
   number % 2 === 0 ? role : `${role}${SECOND}`;
 
 /** The user name that clients should currently use. */
-export const loginName = (role: string, login: Login | undefined): string =>
+export const loginName = (role: string, login: LoginRotation | undefined): string =>
   nameOf(role, login?.number ?? 0);
 
 export interface LoginChange {
@@ -38,12 +43,12 @@ const NOTHING: LoginChange = { statements: [], problem: null };
  * Run the statements in one transaction. `verifier` supplies the new password's verifier when
  * needed.
  */
-export function loginChange(
+export function planLoginChange(
   role: string,
-  login: Login,
-  { seen, verifier }: { readonly seen: readonly RoleSeen[]; readonly verifier: () => string },
+  login: LoginRotation,
+  { seen, verifier }: { readonly seen: readonly ObservedRole[]; readonly verifier: () => string },
 ): LoginChange {
-  const find = (name: string): RoleSeen | undefined => seen.find((each) => each.name === name);
+  const find = (name: string): ObservedRole | undefined => seen.find((each) => each.name === name);
   const base = find(role);
   if (base === undefined) return NOTHING;
   const [present, former] = [nameOf(role, login.number), nameOf(role, login.number - 1)];
@@ -54,61 +59,66 @@ export function loginChange(
   }
   return {
     statements: [
-      ...opened(
+      ...enableLoginStatements(
         { role, name: present, number: login.number },
         { base, seen: find(present), verifier },
       ),
       ...(login.isOverlapping
         ? overlapStatements(base, find(former))
-        : closed(role, former, find(former))),
+        : disableLoginStatements(role, former, find(former))),
     ],
     problem: null,
   };
 }
 
-const isForeign = (seen: RoleSeen | undefined, role: string): boolean =>
-  seen !== undefined && valueOf(seen, LOGIN_OF) !== role;
+const isForeign = (seen: ObservedRole | undefined, role: string): boolean =>
+  seen !== undefined && valueOf(seen, BASE_ROLE_SETTING) !== role;
 
-const valueOf = ({ settings }: RoleSeen, name: string): string | undefined =>
+const valueOf = ({ settings }: ObservedRole, name: string): string | undefined =>
   settings.find((each) => each.startsWith(`${name}=`))?.slice(name.length + 1);
 
-interface Opening {
+interface LoginIdentity {
   readonly role: string;
   readonly name: string;
   readonly number: number;
 }
 
-function opened(
-  { role, name, number }: Opening,
+function enableLoginStatements(
+  { role, name, number }: LoginIdentity,
   {
     base,
     seen,
     verifier,
   }: {
-    readonly base: RoleSeen;
-    readonly seen: RoleSeen | undefined;
+    readonly base: ObservedRole;
+    readonly seen: ObservedRole | undefined;
     readonly verifier: () => string;
   },
 ): readonly string[] {
   const isSecond = name !== role;
-  const isNew = seen === undefined || valueOf(seen, LOGIN_NUMBER) !== String(number);
+  const isNew = seen === undefined || valueOf(seen, ROTATION_NUMBER_SETTING) !== String(number);
   return [
-    ...(seen === undefined ? [`create role ${quotedName(name)} in role ${quotedName(role)}`] : []),
+    ...(seen === undefined
+      ? [`create role ${quoteSqlIdentifier(name)} in role ${quoteSqlIdentifier(role)}`]
+      : []),
     ...(isSecond ? syncSettingStatements(base, name, seen) : []),
     ...(isNew
       ? [
-          `alter role ${quotedName(name)} login password '${verifier()}'`,
-          settingStatement(name, LOGIN_NUMBER, String(number)),
+          `alter role ${quoteSqlIdentifier(name)} login password '${verifier()}'`,
+          roleSettingStatement(name, ROTATION_NUMBER_SETTING, String(number)),
         ]
       : []),
     ...(isSecond ? changedAttributes(base, seen) : []).map(
-      (attribute) => `alter role ${quotedName(name)} ${attribute}`,
+      (attribute) => `alter role ${quoteSqlIdentifier(name)} ${attribute}`,
     ),
   ];
 }
 
 /** Clients can still use the previous login, so its settings must keep following the base role. */
-const overlapStatements = (base: RoleSeen, previous: RoleSeen | undefined): readonly string[] =>
+const overlapStatements = (
+  base: ObservedRole,
+  previous: ObservedRole | undefined,
+): readonly string[] =>
   previous === undefined || previous.name === base.name
     ? []
     : syncSettingStatements(base, previous.name, previous);
@@ -118,16 +128,16 @@ const overlapStatements = (base: RoleSeen, previous: RoleSeen | undefined): read
  * of the role that logged in. Settings that the base role lacks are reset.
  */
 function syncSettingStatements(
-  base: RoleSeen,
+  base: ObservedRole,
   name: string,
-  login: RoleSeen | undefined,
+  login: ObservedRole | undefined,
 ): readonly string[] {
   const isInternal = (setting: string): boolean => setting.startsWith('pgswarm.');
-  const current = new Map((login?.settings ?? []).map(parted));
+  const current = new Map((login?.settings ?? []).map(splitSetting));
   const desired = new Map<string, string>([
-    ...base.settings.map(parted).filter(([setting]) => !isInternal(setting)),
+    ...base.settings.map(splitSetting).filter(([setting]) => !isInternal(setting)),
     ['role', base.name],
-    [LOGIN_OF, base.name],
+    [BASE_ROLE_SETTING, base.name],
   ]);
   return [
     ...[...current.keys()]
@@ -135,12 +145,12 @@ function syncSettingStatements(
       .map((setting) => resetRoleSettingStatement(name, setting)),
     ...[...desired]
       .filter(([setting, value]) => current.get(setting) !== value)
-      .map(([setting, value]) => settingStatement(name, setting, value)),
+      .map(([setting, value]) => roleSettingStatement(name, setting, value)),
   ];
 }
 
 /** PostgreSQL checks these attributes at login, before the session switches to the base role. */
-function changedAttributes(base: RoleSeen, login: RoleSeen | undefined): readonly string[] {
+function changedAttributes(base: ObservedRole, login: ObservedRole | undefined): readonly string[] {
   const { connectionLimit, canReplicate = false } = base;
   const replication = canReplicate ? 'replication' : 'noreplication';
   return [
@@ -150,20 +160,27 @@ function changedAttributes(base: RoleSeen, login: RoleSeen | undefined): readonl
 }
 
 /** Disables password login. Existing sessions are unaffected. */
-function closed(role: string, name: string, seen: RoleSeen | undefined): readonly string[] {
-  if (seen === undefined || valueOf(seen, LOGIN_NUMBER) === CLOSED) return [];
+function disableLoginStatements(
+  role: string,
+  name: string,
+  seen: ObservedRole | undefined,
+): readonly string[] {
+  if (seen === undefined || valueOf(seen, ROTATION_NUMBER_SETTING) === LOGIN_DISABLED_MARKER)
+    return [];
   return [
-    `alter role ${quotedName(name)} password null`,
-    settingStatement(name, LOGIN_NUMBER, CLOSED),
+    `alter role ${quoteSqlIdentifier(name)} password null`,
+    roleSettingStatement(name, ROTATION_NUMBER_SETTING, LOGIN_DISABLED_MARKER),
     // Record the removal in the database, so that it is not mistaken for a manual change, even in a
     // copy of this data.
-    ...(name === role ? [settingStatement(name, 'pgswarm.verifier', CLOSED)] : []),
+    ...(name === role
+      ? [roleSettingStatement(name, 'pgswarm.verifier', LOGIN_DISABLED_MARKER)]
+      : []),
   ];
 }
 
-export const CLOSED = 'closed';
+export const LOGIN_DISABLED_MARKER = 'closed';
 
-function parted(setting: string): readonly [string, string] {
+function splitSetting(setting: string): readonly [string, string] {
   const end = setting.indexOf('=');
   return [setting.slice(0, end), setting.slice(end + 1)];
 }

@@ -38,7 +38,7 @@ export function lagBytes(ahead: Lsn, behind: Lsn): number {
 }
 
 /** The highest known LSN, or null if none is known. */
-export function furthestLsn(lsns: readonly (Lsn | null | undefined)[]): Lsn | null {
+export function maxLsn(lsns: readonly (Lsn | null | undefined)[]): Lsn | null {
   return lsns.reduce<Lsn | null>(
     (far, lsn) => (lsn != null && (far === null || compareLsn(lsn, far) > 0) ? lsn : far),
     null,

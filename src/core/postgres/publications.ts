@@ -3,14 +3,14 @@
  * user. It is updated to match the spec, but is not dropped when the declaration is removed.
  */
 import { type PublicationSpec } from '../spec/spec';
-import { literal, quotedName } from './declared';
+import { quoteSqlLiteral, quoteSqlIdentifier } from './declared';
 
 export interface TableName {
   readonly schema: string;
   readonly table: string;
 }
 
-export interface PublicationSeen {
+export interface ObservedPublication {
   readonly name: string;
   readonly hasAllTables: boolean;
   /** `isInherited` marks a table that was added implicitly as the child of a published table. */
@@ -20,7 +20,7 @@ export interface PublicationSeen {
 }
 
 /** A per-database setting that lists the publications created by pgswarm, as JSON. */
-export const PUBLICATIONS_GIVEN = 'pgswarm.publications';
+export const MANAGED_PUBLICATIONS_SETTING = 'pgswarm.publications';
 
 export interface PublicationChange {
   /** Must run in one transaction. Empty if the publication matches the spec. */
@@ -30,44 +30,44 @@ export interface PublicationChange {
 }
 
 /** Reconciles one publication. `wanted` is undefined if it was removed from the spec. */
-export function publicationChange(
+export function planPublicationChange(
   { name, database }: Pick<PublicationSpec, 'name' | 'database'>,
   wanted: PublicationSpec | undefined,
   {
     seen,
     given,
-  }: { readonly seen: PublicationSeen | undefined; readonly given: readonly string[] },
+  }: { readonly seen: ObservedPublication | undefined; readonly given: readonly string[] },
 ): PublicationChange {
   const others = given.filter((each) => each !== name);
   const noted = (names: readonly string[]): string =>
-    `alter database ${quotedName(database)} set ${PUBLICATIONS_GIVEN} = ${literal(JSON.stringify(names))}`;
+    `alter database ${quoteSqlIdentifier(database)} set ${MANAGED_PUBLICATIONS_SETTING} = ${quoteSqlLiteral(JSON.stringify(names))}`;
   if (wanted === undefined) {
-    const drop = seen === undefined ? [] : [`drop publication ${quotedName(name)}`];
+    const drop = seen === undefined ? [] : [`drop publication ${quoteSqlIdentifier(name)}`];
     return { statements: [...drop, noted(others)], given: others };
   }
   if (seen === undefined) {
     const now = [...others, name].toSorted();
     const note = given.includes(name) ? [] : [noted(now)];
-    return { statements: [...created(wanted), ...note], given: now };
+    return { statements: [...createStatements(wanted), ...note], given: now };
   }
-  return { statements: corrected(wanted, seen), given };
+  return { statements: alterStatements(wanted, seen), given };
 }
 
-const created = (wanted: PublicationSpec): readonly string[] => [
-  `create publication ${quotedName(wanted.name)} for ${contentsOf(wanted) ?? 'all tables'} with (${publishOf(wanted)})`,
+const createStatements = (wanted: PublicationSpec): readonly string[] => [
+  `create publication ${quoteSqlIdentifier(wanted.name)} for ${contentsOf(wanted) ?? 'all tables'} with (${publishOf(wanted)})`,
 ];
 
-function corrected(wanted: PublicationSpec, seen: PublicationSeen): readonly string[] {
-  const name = quotedName(wanted.name);
+function alterStatements(wanted: PublicationSpec, seen: ObservedPublication): readonly string[] {
+  const name = quoteSqlIdentifier(wanted.name);
   const contents = contentsOf(wanted);
   // PostgreSQL cannot alter a publication to or from FOR ALL TABLES.
   if (seen.hasAllTables !== (contents === null)) {
-    return [`drop publication ${name}`, ...created(wanted)];
+    return [`drop publication ${name}`, ...createStatements(wanted)];
   }
   const isSame = contents === null || hasContents(wanted, seen);
   return [
     ...(isSame ? [] : [`alter publication ${name} set ${contents}`]),
-    ...(isSameList(wanted.publish, seen.publish)
+    ...(hasSameElements(wanted.publish, seen.publish)
       ? []
       : [`alter publication ${name} set (${publishOf(wanted)})`]),
   ];
@@ -77,31 +77,33 @@ const publishOf = ({ publish }: PublicationSpec): string => `publish = '${publis
 
 /** Returns null for a publication of all tables. */
 function contentsOf({ tables, schemas }: PublicationSpec): string | null {
-  const names = tables.map((table) => tableText(parseTable(table)));
+  const names = tables.map((table) => formatTableName(parseTable(table)));
   const parts = [
     ...(names.length === 0 ? [] : [`table ${names.join(', ')}`]),
-    ...(schemas.length === 0 ? [] : [`tables in schema ${schemas.map(quotedName).join(', ')}`]),
+    ...(schemas.length === 0
+      ? []
+      : [`tables in schema ${schemas.map(quoteSqlIdentifier).join(', ')}`]),
   ];
   return parts.length === 0 ? null : parts.join(', ');
 }
 
-function hasContents({ tables, schemas }: PublicationSpec, seen: PublicationSeen): boolean {
-  const wanted = tables.map((table) => tableText(parseTable(table)));
-  const present = seen.tables.map(tableText);
-  const own = seen.tables.filter(({ isInherited }) => !isInherited).map(tableText);
+function hasContents({ tables, schemas }: PublicationSpec, seen: ObservedPublication): boolean {
+  const wanted = tables.map((table) => formatTableName(parseTable(table)));
+  const present = seen.tables.map(formatTableName);
+  const own = seen.tables.filter(({ isInherited }) => !isInherited).map(formatTableName);
   return (
     wanted.every((table) => present.includes(table)) &&
     own.every((table) => wanted.includes(table)) &&
-    isSameList(schemas, seen.schemas)
+    hasSameElements(schemas, seen.schemas)
   );
 }
 
-export const isSameList = (one: readonly string[], other: readonly string[]): boolean =>
+export const hasSameElements = (one: readonly string[], other: readonly string[]): boolean =>
   JSON.stringify([...new Set(one)].toSorted()) === JSON.stringify([...new Set(other)].toSorted());
 
 /** The quoted, schema-qualified name. */
-export const tableText = ({ schema, table }: TableName): string =>
-  `${quotedName(schema)}.${quotedName(table)}`;
+export const formatTableName = ({ schema, table }: TableName): string =>
+  `${quoteSqlIdentifier(schema)}.${quoteSqlIdentifier(table)}`;
 
 const PART = String.raw`(?:"((?:[^"]|"")+)"|([^".]+))`;
 const TABLE = new RegExp(`^${PART}\\.${PART}$`, 'u');
@@ -109,7 +111,7 @@ const TABLE = new RegExp(`^${PART}\\.${PART}$`, 'u');
 /**
  * Parses `public.Order Lines` or the quoted form `"v1.0"."a""b"`. Returns null for anything else.
  */
-export function tableIn(text: string): TableName | null {
+export function parseTableName(text: string): TableName | null {
   const match = TABLE.exec(text);
   if (match === null) return null;
   const [, schema, plainSchema = '', table, plainTable = ''] = match;
@@ -120,13 +122,13 @@ export function tableIn(text: string): TableName | null {
 
 /** Spec validation has already rejected invalid names. */
 function parseTable(text: string): TableName {
-  const name = tableIn(text);
+  const name = parseTableName(text);
   if (name === null) throw new Error(`invalid table name ${text}`);
   return name;
 }
 
 /** Parses the setting defensively, because a user may have changed it. */
-export function givenIn(note: string): readonly string[] {
+export function parseManagedPublications(note: string): readonly string[] {
   try {
     const names: unknown = JSON.parse(note);
     return Array.isArray(names) ? names.filter((each) => typeof each === 'string') : [];

@@ -18,7 +18,7 @@ interface SessionSetting {
 }
 
 /** Overrides settings that could prevent a session from starting or terminate it. */
-const LASTING: readonly SessionSetting[] = [
+const CONNECTION_SETTINGS: readonly SessionSetting[] = [
   { name: 'role', value: 'none' },
   { name: 'local_preload_libraries', value: '' },
   { name: 'post_auth_delay', value: '0' },
@@ -32,14 +32,14 @@ const LASTING: readonly SessionSetting[] = [
   { name: 'default_transaction_isolation', value: 'read committed' },
 ];
 
-/** Like `LASTING`, but only a superuser may set these. */
+/** Like `CONNECTION_SETTINGS`, but only a superuser may set these. */
 const SUPERUSER_ONLY: readonly SessionSetting[] = [
   { name: 'session_preload_libraries', value: '' },
   { name: 'event_triggers', value: 'off', since: 17 },
 ];
 
 /** Settings that affect statement semantics, output formats and planning time. */
-const READING: readonly SessionSetting[] = [
+const QUERY_SETTINGS: readonly SessionSetting[] = [
   { name: 'search_path', value: 'pg_catalog' },
   { name: 'default_transaction_read_only', value: 'off' },
   { name: 'lock_timeout', value: '10s' },
@@ -68,10 +68,10 @@ const AS_SUPERUSER: readonly SessionSetting[] = [
 ];
 
 const SETTINGS: Readonly<Record<SessionKind, readonly SessionSetting[]>> = {
-  superuser: [...LASTING, ...SUPERUSER_ONLY, ...READING, ...AS_SUPERUSER],
-  replication: [...LASTING, ...READING],
-  program: [...LASTING, ...SUPERUSER_ONLY],
-  user: LASTING,
+  superuser: [...CONNECTION_SETTINGS, ...SUPERUSER_ONLY, ...QUERY_SETTINGS, ...AS_SUPERUSER],
+  replication: [...CONNECTION_SETTINGS, ...QUERY_SETTINGS],
+  program: [...CONNECTION_SETTINGS, ...SUPERUSER_ONLY],
+  user: CONNECTION_SETTINGS,
 };
 
 /** The value for libpq's `options` parameter, or for the same field of the startup message. */
@@ -85,8 +85,8 @@ export function sessionOptions(
     ...settings.map(({ name, value }) => [name, value] as const),
     ...Object.entries(more),
   ]);
-  return [...values].map(([name, value]) => `-c ${name}=${escaped(value)}`).join(' ');
+  return [...values].map(([name, value]) => `-c ${name}=${escapeOption(value)}`).join(' ');
 }
 
 /** Escapes spaces and backslashes, as libpq's `options` parameter requires. */
-const escaped = (value: string): string => value.replaceAll(/[\\ ]/g, '\\$&');
+const escapeOption = (value: string): string => value.replaceAll(/[\\ ]/g, '\\$&');

@@ -4,16 +4,21 @@
  * does not alter them. The last assignment wins (manual: "Setting Parameters via the Configuration
  * File"), so the order is defaults, user settings, then the settings that pgswarm requires.
  */
-import { isLogical } from './logical-slots';
-import { LIMIT_NAMES, limitsHeldBack, type Limits } from './limits';
+import { isWalLevelLogical } from './logical-slots';
+import { HOT_STANDBY_LIMIT_NAMES, findHigherPrimaryLimits, type HotStandbyLimits } from './limits';
 import { REPLICATION_ROLE } from '../names';
 import { sessionOptions } from './session';
-import { type ArchiveSpec, type LateSpec } from '../spec/spec';
+import { type ArchiveSpec, type DelayedStandbySpec } from '../spec/spec';
 import { renderSyncNames } from '../replication/sync';
-import { type InstanceSettings, type Place, type SyncSet, type Upstream } from '../protocol';
+import {
+  type InstanceSettings,
+  type ServerLocation,
+  type SyncSet,
+  type Upstream,
+} from '../protocol';
 
 /** Local properties of a server and its host. */
-export interface Machine {
+export interface ServerEnvironment {
   readonly server: string;
   readonly majorVersion: number;
   readonly port: number;
@@ -31,13 +36,13 @@ export interface Machine {
 }
 
 /** Names of the generated files, inside the data directory. */
-export const ENTRY_FILE = 'postgresql.conf';
+export const MAIN_CONFIG_FILE = 'postgresql.conf';
 export const SETTINGS_FILE = 'pgswarm.conf';
 export const UPSTREAM_FILE = 'pgswarm-upstream.conf';
 export const SYNC_FILE = 'pgswarm-sync.conf';
 export const SUBSCRIBERS_FILE = 'pgswarm-subscribers.conf';
-export const SUMMARIES_FILE = 'pgswarm-summaries.conf';
-export const LOAD_FILE = 'pgswarm-load.conf';
+export const WAL_SUMMARY_CONFIG_FILE = 'pgswarm-summaries.conf';
+export const READ_ONLY_CONFIG_FILE = 'pgswarm-load.conf';
 /** Settings that apply only until the server is a primary. */
 export const RECOVERY_FILE = 'pgswarm-recovery.conf';
 /** The recovery target of an in-place restore. Included last so that it takes precedence. */
@@ -49,14 +54,14 @@ const MEGABYTE = 1024 * 1024;
  * Slots may retain this fraction of the volume as WAL for an absent standby, subject to the two
  * bounds below.
  */
-export const SLOT_WAL_SHARE = 0.25;
+export const SLOT_WAL_VOLUME_FRACTION = 0.25;
 const SLOT_WAL_MEGABYTES_MIN = 1024;
 const SLOT_WAL_SHARE_MAX = 0.5;
 
 type Parameters = Readonly<Record<string, string>>;
 
 /** Defaults suitable for a small machine. The user can override them. */
-export function defaultParameters(machine: Machine): Parameters {
+export function defaultParameters(machine: ServerEnvironment): Parameters {
   return {
     jit: 'off',
     // pgswarm parses the log, so messages must not be translated.
@@ -76,21 +81,21 @@ export function slotWalMegabytes(volumeBytes: number): number {
   const share = (part: number): number => Math.floor((volumeBytes * part) / MEGABYTE);
   // If the size is unknown, assume there is enough disk space.
   const most = volumeBytes === 0 ? Infinity : share(SLOT_WAL_SHARE_MAX);
-  return Math.min(Math.max(share(SLOT_WAL_SHARE), SLOT_WAL_MEGABYTES_MIN), most);
+  return Math.min(Math.max(share(SLOT_WAL_VOLUME_FRACTION), SLOT_WAL_MEGABYTES_MIN), most);
 }
 
 /** The log line prefix that `log-line.ts` parses. */
 export const LOG_LINE_PREFIX = '[%n|%p|%e|%b] %q<%u@%d> ';
 
 /** The marker file that exists while PostgreSQL is being stopped. */
-export const leaveMark = (socket: string): string => `${socket}.leave`;
+export const shutdownMarkerPath = (socket: string): string => `${socket}.leave`;
 /**
  * The marker file that exists while PostgreSQL is being promoted or a former primary is being
  * replaced.
  */
-export const promoteMark = (socket: string): string => `${socket}.promote`;
+export const promotionMarkerPath = (socket: string): string => `${socket}.promote`;
 /** The directory with all known timeline history files, in PostgreSQL's format. */
-export const historiesFolder = (socket: string): string => `${socket}.histories`;
+export const timelineHistoryDirectory = (socket: string): string => `${socket}.histories`;
 
 /**
  * Builds `restore_command`. Use `recover` if recovery stops at the end of WAL, where a missing
@@ -99,30 +104,30 @@ export const historiesFolder = (socket: string): string => `${socket}.histories`
  * instance manager would add write downtime.
  */
 export function restoreCommand(
-  { wal: { command, socket } }: Machine,
+  { wal: { command, socket } }: ServerEnvironment,
   verb: 'restore' | 'recover' = 'restore',
 ): string {
-  const history = `${historiesFolder(socket)}/%f`;
+  const history = `${timelineHistoryDirectory(socket)}/%f`;
   return [
     `case %f in *.history) [ -e ${history} ] || exit 1; exec cp ${history} "%p" ;; esac`,
-    `[ ! -e ${promoteMark(socket)} ] || exit 1`,
+    `[ ! -e ${promotionMarkerPath(socket)} ] || exit 1`,
     `exec ${command} ${socket} ${verb} "%f" "%p"`,
   ].join('; ');
 }
 
 /** The settings that pgswarm depends on. A spec that sets one of them is rejected. */
-export function ownedParameters(
-  machine: Machine,
+export function managedParameters(
+  machine: ServerEnvironment,
   user: Parameters,
   { timeoutMs }: Pick<ArchiveSpec, 'timeoutMs'>,
-  late: LateSpec | undefined,
+  late: DelayedStandbySpec | undefined,
 ): Parameters {
   const { command, socket } = machine.wal;
   return {
     // An exit status above 128 is treated as a signal, so the archiver exits immediately and
     // retries after the next start. The shell checks the marker itself, because every switchover
     // waits for this.
-    archive_command: `[ ! -e ${leaveMark(socket)} ] || exit 130; exec ${command} ${socket} archive "%f" "%p"`,
+    archive_command: `[ ! -e ${shutdownMarkerPath(socket)} ] || exit 130; exec ${command} ${socket} archive "%f" "%p"`,
     // Standbys also archive, so that any single archive can restore the cluster.
     archive_mode: 'always',
     archive_timeout: `${Math.round(timeoutMs / 1000)}s`,
@@ -141,7 +146,7 @@ export function ownedParameters(
     tcp_keepalives_idle: '5',
     tcp_keepalives_interval: '2',
     unix_socket_directories: machine.socketDirectory,
-    wal_level: isLogical(user) ? 'logical' : 'replica',
+    wal_level: isWalLevelLogical(user) ? 'logical' : 'replica',
     // Required by pg_rewind if data checksums are off, as in an adopted cluster.
     wal_log_hints: 'on',
     // A frozen standby must not delay shutdown for the default of 60 s.
@@ -178,15 +183,15 @@ function reservedConnections(user: Parameters): Parameters {
  * Archives copy the open segment continuously, so forced segment switches are needed only for
  * standbys that use WAL shipping.
  */
-const closing = ({
+const segmentSwitchTimeout = ({
   archive,
   leavesSegmentsOpen,
 }: InstanceSettings): Pick<ArchiveSpec, 'timeoutMs'> =>
   leavesSegmentsOpen === true ? { timeoutMs: 0 } : archive;
 
-/** The names of the settings in `ownedParameters` that a spec must not set. */
-export const OWNED_PARAMETER_NAMES: readonly string[] = Object.keys(
-  ownedParameters(
+/** The names of the settings in `managedParameters` that a spec must not set. */
+export const MANAGED_PARAMETER_NAMES: readonly string[] = Object.keys(
+  managedParameters(
     {
       server: '',
       majorVersion: 17,
@@ -203,22 +208,23 @@ export const OWNED_PARAMETER_NAMES: readonly string[] = Object.keys(
 ).filter((name) => name !== 'wal_level');
 
 /** How often a standby that uses WAL shipping polls for the next segment. */
-const SHIPPED_EVERY = '1s';
+const ARCHIVE_POLL_INTERVAL = '1s';
 
-export const GENERATED = '# Written by pgswarm from the spec. Changes made here are lost.';
+export const GENERATED_FILE_HEADER =
+  '# Written by pgswarm from the spec. Changes made here are lost.';
 
 /** Renders `postgresql.conf`, which only includes the other generated files. */
-export function renderEntry(): string {
-  return lines([
-    GENERATED,
+export function renderMainConfig(): string {
+  return joinConfigLines([
+    GENERATED_FILE_HEADER,
     // Included first so that the user's settings take precedence.
     `include_if_exists '${SUBSCRIBERS_FILE}'`,
     `include '${SETTINGS_FILE}'`,
     `include_if_exists '${RECOVERY_FILE}'`,
     `include_if_exists '${UPSTREAM_FILE}'`,
     `include_if_exists '${SYNC_FILE}'`,
-    `include_if_exists '${SUMMARIES_FILE}'`,
-    `include_if_exists '${LOAD_FILE}'`,
+    `include_if_exists '${WAL_SUMMARY_CONFIG_FILE}'`,
+    `include_if_exists '${READ_ONLY_CONFIG_FILE}'`,
     `include_if_exists '${RESTORE_FILE}'`,
   ]);
 }
@@ -229,39 +235,45 @@ export function renderEntry(): string {
  */
 export function renderSettings(
   settings: InstanceSettings,
-  machine: Machine,
-  primary: Limits = {},
+  machine: ServerEnvironment,
+  primary: HotStandbyLimits = {},
 ): string {
   const user = userParameters(settings);
-  const held = heldBackBy(settings, machine, primary);
-  return lines([
-    GENERATED,
+  const held = limitsRequiredByPrimary(settings, machine, primary);
+  return joinConfigLines([
+    GENERATED_FILE_HEADER,
     '',
     "# pgswarm's defaults",
-    ...assignments(defaultParameters(machine)),
+    ...renderParameterLines(defaultParameters(machine)),
     '',
     '# spec.postgres.parameters',
-    ...assignments(user),
+    ...renderParameterLines(user),
     '',
     '# what pgswarm relies on',
-    ...assignments(ownedParameters(machine, user, closing(settings), settings.late)),
+    ...renderParameterLines(
+      managedParameters(machine, user, segmentSwitchTimeout(settings), settings.late),
+    ),
     ...(Object.keys(held).length === 0 ? [] : ['', '# until the primary has lower ones']),
-    ...assignments(mapValues(held, String)),
+    ...renderParameterLines(mapValues(held, String)),
   ]);
 }
 
 /** The limits that a standby must keep at the primary's higher values for now. */
-export const heldBackBy = (settings: InstanceSettings, machine: Machine, primary: Limits): Limits =>
-  limitsHeldBack({ ...defaultParameters(machine), ...userParameters(settings) }, primary);
+export const limitsRequiredByPrimary = (
+  settings: InstanceSettings,
+  machine: ServerEnvironment,
+  primary: HotStandbyLimits,
+): HotStandbyLimits =>
+  findHigherPrimaryLimits({ ...defaultParameters(machine), ...userParameters(settings) }, primary);
 
 /**
  * Raises the limits in an existing `pgswarm.conf` to the primary's, because PostgreSQL does not
  * start as a standby with lower ones.
  */
-export function withLimitsOf(primary: Limits, text: string): string {
-  const raised = limitsHeldBack(limitsIn(text), primary);
+export function raiseToPrimaryLimits(primary: HotStandbyLimits, text: string): string {
+  const raised = findHigherPrimaryLimits(limitsIn(text), primary);
   if (Object.keys(raised).length === 0) return text;
-  return `${text}${lines(['', '# what the primary has', ...assignments(mapValues(raised, String))])}`;
+  return `${text}${joinConfigLines(['', '# what the primary has', ...renderParameterLines(mapValues(raised, String))])}`;
 }
 
 /** Reads the limits from a configuration file. The last assignment of each name wins. */
@@ -269,7 +281,7 @@ const limitsIn = (text: string): Parameters =>
   Object.fromEntries(
     text.split('\n').flatMap((line) => {
       const [, name = '', value = ''] = /^(\w+) = '(.*)'$/.exec(line) ?? [];
-      return LIMIT_NAMES.includes(name) ? [[name, value]] : [];
+      return HOT_STANDBY_LIMIT_NAMES.includes(name) ? [[name, value]] : [];
     }),
   );
 
@@ -279,24 +291,24 @@ export const userParameters = ({ parameters }: Pick<InstanceSettings, 'parameter
     Object.entries(parameters).map(([name, value]) => [name.toLowerCase(), value]),
   );
 
-const mapValues = (values: Limits, text: (value: number) => string): Parameters =>
+const mapValues = (values: HotStandbyLimits, text: (value: number) => string): Parameters =>
   Object.fromEntries(Object.entries(values).map(([name, value]) => [name, text(value)]));
 
 /** A separate password file for streaming. Removing it makes new streaming connections fail. */
-export const streamPassfile = ({ passfile }: Pick<Machine, 'passfile'>): string =>
+export const streamPassfile = ({ passfile }: Pick<ServerEnvironment, 'passfile'>): string =>
   `${passfile}.stream`;
 
 /** The server that a standby streams from. */
-export const sourceOf = (upstream: Upstream): Place => upstream.through ?? upstream;
+export const streamingSource = (upstream: Upstream): ServerLocation => upstream.through ?? upstream;
 
 /**
  * Renders `pgswarm-upstream.conf`, a standby's streaming settings. A primary keeps its last
  * version, which is harmless because the settings apply only in standby mode (manual: "Standby
  * Servers").
  */
-export function renderUpstream(
+export function renderUpstreamConfig(
   upstream: Upstream | null,
-  machine: Machine,
+  machine: ServerEnvironment,
   { copiesSlots = false }: { readonly copiesSlots?: boolean } = {},
 ): string {
   // Disable slot synchronization without a connection, or PostgreSQL would log errors repeatedly.
@@ -307,22 +319,23 @@ export function renderUpstream(
   // Slot synchronization needs a database name (manual: "Replication Slot Synchronization").
   // Streaming ignores it.
   const database = copiesSlots ? ' dbname=postgres' : '';
-  if (upstream === null) return lines([GENERATED, ...assignments(isolated)]);
+  if (upstream === null)
+    return joinConfigLines([GENERATED_FILE_HEADER, ...renderParameterLines(isolated)]);
   // PostgreSQL synchronizes slots only from a primary, not from an upstream standby.
   const isCascaded = upstream.through !== undefined;
   const streaming = { ...machine, passfile: streamPassfile(machine) };
-  return lines([
-    GENERATED,
-    ...assignments(
+  return joinConfigLines([
+    GENERATED_FILE_HEADER,
+    ...renderParameterLines(
       upstream.slot === null
         ? {
             ...isolated,
             primary_slot_name: '',
-            wal_retrieve_retry_interval: SHIPPED_EVERY,
+            wal_retrieve_retry_interval: ARCHIVE_POLL_INTERVAL,
           }
         : {
             ...(isCascaded ? isolated : {}),
-            primary_conninfo: `${renderConnection(sourceOf(upstream), streaming, machine.server)}${isCascaded ? '' : database}`,
+            primary_conninfo: `${renderConnection(streamingSource(upstream), streaming, machine.server)}${isCascaded ? '' : database}`,
             primary_slot_name: upstream.slot,
           },
     ),
@@ -330,7 +343,7 @@ export function renderUpstream(
 }
 
 /**
- * The inverse of `renderUpstream`, with the host in place of the server name. Returns null if
+ * The inverse of `renderUpstreamConfig`, with the host in place of the server name. Returns null if
  * streaming is not configured.
  */
 export function parseUpstream(text: string, systemIdentifier: string): Upstream | null {
@@ -350,8 +363,11 @@ export function parseUpstream(text: string, systemIdentifier: string): Upstream 
 /**
  * Renders `pgswarm-sync.conf`, which names the synchronous standbys. It has no effect on a standby.
  */
-export function renderSync(sync: SyncSet | null): string {
-  return lines([GENERATED, ...assignments({ synchronous_standby_names: renderSyncNames(sync) })]);
+export function renderSyncConfig(sync: SyncSet | null): string {
+  return joinConfigLines([
+    GENERATED_FILE_HEADER,
+    ...renderParameterLines({ synchronous_standby_names: renderSyncNames(sync) }),
+  ]);
 }
 
 /**
@@ -360,10 +376,10 @@ export function renderSync(sync: SyncSet | null): string {
  * slots. Standby feedback prevents VACUUM from removing rows needed by the synchronized slots, and
  * also rows needed by standby queries.
  */
-export const renderSubscribers = (slots: readonly string[]): string =>
-  lines([
-    GENERATED,
-    ...assignments({
+export const renderSlotSyncConfig = (slots: readonly string[]): string =>
+  joinConfigLines([
+    GENERATED_FILE_HEADER,
+    ...renderParameterLines({
       hot_standby_feedback: 'on',
       sync_replication_slots: 'on',
       synchronized_standby_slots: slots.join(', '),
@@ -371,22 +387,28 @@ export const renderSubscribers = (slots: readonly string[]): string =>
   ]);
 
 /** Reads the standby slots that subscribers wait for from `pgswarm-subscribers.conf`. */
-export const parseSubscribers = (text: string): readonly string[] =>
+export const parseSynchronizedStandbySlots = (text: string): readonly string[] =>
   /^synchronized_standby_slots = '(.*)'$/m.exec(text)?.[1]?.split(', ').filter(Boolean) ?? [];
 
 /**
  * Renders `pgswarm-summaries.conf`, which can temporarily disable WAL summarization (see
  * `summaries.ts`).
  */
-export const renderSummaries = (isLeftOut: boolean): string =>
-  lines([GENERATED, ...assignments(isLeftOut ? { summarize_wal: 'off' } : {})]);
+export const renderWalSummaryConfig = (isLeftOut: boolean): string =>
+  joinConfigLines([
+    GENERATED_FILE_HEADER,
+    ...renderParameterLines(isLeftOut ? { summarize_wal: 'off' } : {}),
+  ]);
 
 /**
  * Renders `pgswarm-load.conf`, which makes new transactions read-only when disk space for WAL runs
  * out. Sessions can override this, because freeing space requires writes.
  */
-export const renderLoad = (isRefused: boolean): string =>
-  lines([GENERATED, ...assignments(isRefused ? { default_transaction_read_only: 'on' } : {})]);
+export const renderReadOnlyConfig = (isRefused: boolean): string =>
+  joinConfigLines([
+    GENERATED_FILE_HEADER,
+    ...renderParameterLines(isRefused ? { default_transaction_read_only: 'on' } : {}),
+  ]);
 
 /**
  * Renders `pgswarm-recovery.conf`, which disables WAL recycling during recovery. Otherwise a
@@ -394,16 +416,19 @@ export const renderLoad = (isRefused: boolean): string =>
  * mistaken for the upstream's (`wal-page.ts`). Recycling is safe on a primary, which writes whole
  * pages.
  */
-export const renderRecovery = ({ isPrimary, isAboutToChange = false }: Role): string =>
-  lines([
-    GENERATED,
-    ...assignments({
-      ...(isPrimary ? {} : { wal_recycle: 'off', ...FOLLOWING }),
+export const renderRecoveryConfig = ({
+  isPrimary,
+  isAboutToChange = false,
+}: RecoveryConfigOptions): string =>
+  joinConfigLines([
+    GENERATED_FILE_HEADER,
+    ...renderParameterLines({
+      ...(isPrimary ? {} : { wal_recycle: 'off', ...STANDBY_PARAMETERS }),
       ...(isAboutToChange ? { wal_init_zero: 'off' } : {}),
     }),
   ]);
 
-export interface Role {
+export interface RecoveryConfigOptions {
   readonly isPrimary: boolean;
   /**
    * A change of primary is imminent. Both the shutdown and the promotion start a new segment, which
@@ -416,7 +441,7 @@ export interface Role {
 /**
  * Applied only to standbys, because on a primary these settings affect the user's subscriptions.
  */
-const FOLLOWING: Parameters = {
+const STANDBY_PARAMETERS: Parameters = {
   wal_receiver_timeout: '5s',
   wal_receiver_status_interval: '1s',
   // The default of 5 s can delay a promotion and a rejoin by as much.
@@ -431,8 +456,8 @@ const REQUIRE_AUTH_SINCE = 16;
  * can delay promotion by seconds (manual: "libpq: hostaddr").
  */
 export function renderConnection(
-  upstream: Place,
-  machine: Machine,
+  upstream: ServerLocation,
+  machine: ServerEnvironment,
   applicationName: string,
 ): string {
   const parts: Readonly<Record<string, string | number>> = {
@@ -453,10 +478,10 @@ export function renderConnection(
     keepalives_interval: 1,
     keepalives_count: 3,
   };
-  return renderConnectionWords(parts);
+  return formatConninfo(parts);
 }
 
-export const renderConnectionWords = (parts: Readonly<Record<string, string | number>>): string =>
+export const formatConninfo = (parts: Readonly<Record<string, string | number>>): string =>
   Object.entries(parts)
     .map(([name, value]) => `${name}=${quoteConnectionValue(String(value))}`)
     .join(' ');
@@ -465,9 +490,9 @@ export const renderConnectionWords = (parts: Readonly<Record<string, string | nu
  * Like `renderConnection`, plus session options for programs that do more than stream.
  * `primary_conninfo` omits them because it is limited to 1023 bytes.
  */
-export function renderProgramConnection(
+export function renderClientToolConninfo(
   upstream: Upstream,
-  machine: Machine,
+  machine: ServerEnvironment,
   { applicationName, database }: { readonly applicationName: string; readonly database?: string },
 ): string {
   const more = {
@@ -481,7 +506,7 @@ export function renderProgramConnection(
 }
 
 /** Renders configuration lines, sorted by name. */
-export function assignments(parameters: Parameters): readonly string[] {
+export function renderParameterLines(parameters: Parameters): readonly string[] {
   return Object.entries(parameters)
     .toSorted(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, value]) => `${name} = ${quoteSetting(value)}`);
@@ -499,4 +524,4 @@ function quoteConnectionValue(value: string): string {
   return `'${value.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`;
 }
 
-export const lines = (each: readonly string[]): string => `${each.join('\n')}\n`;
+export const joinConfigLines = (each: readonly string[]): string => `${each.join('\n')}\n`;

@@ -2,14 +2,14 @@
  * Reconciles subscriptions with the spec, using local and publisher state, and detects stalled
  * replication. pgswarm recognizes its own subscriptions by their slot names.
  */
-import { type LogicalReport } from '../protocol';
+import { type LogicalReplicationReport } from '../protocol';
 import { type PublisherSpec } from '../spec/spec';
-import { literal, quotedName } from './declared';
-import { isSameList, tableText, type TableName } from './publications';
-import { renderConnectionWords } from './settings';
-import { listNames, NAMES_MAX } from './contents';
+import { quoteSqlLiteral, quoteSqlIdentifier } from './declared';
+import { hasSameElements, formatTableName, type TableName } from './publications';
+import { formatConninfo } from './settings';
+import { formatNameList, LISTED_NAMES_MAX } from './contents';
 
-export interface SubscriptionWanted {
+export interface DesiredSubscription {
   readonly name: string;
   readonly database: string;
   readonly publications: readonly string[];
@@ -24,7 +24,7 @@ export interface SubscriptionWanted {
   readonly isSynchronous: boolean;
 }
 
-export interface SubscriptionSeen {
+export interface ObservedSubscription {
   readonly oid: number;
   readonly name: string;
   readonly database: string;
@@ -41,7 +41,7 @@ export interface SubscriptionSeen {
 }
 
 /** The state observed on the publisher. */
-export interface PublisherSeen {
+export interface ObservedPublisher {
   /** The publisher's `server_version_num`. */
   readonly version: number;
   /** The server's start time. With microsecond precision, it identifies the server. */
@@ -60,7 +60,7 @@ export interface PublisherSeen {
 }
 
 /** The local state of the published tables. */
-export interface TablesSeen {
+export interface SubscriberTableState {
   /** Published tables that do not exist locally. */
   readonly missing: readonly TableName[];
   /**
@@ -75,7 +75,7 @@ export interface TablesSeen {
   readonly startedAt: string;
 }
 
-export type SubscriptionReport = LogicalReport['subscriptions'][number];
+export type SubscriptionReport = LogicalReplicationReport['subscriptions'][number];
 
 export interface SubscriptionChange {
   readonly statements: readonly string[];
@@ -85,67 +85,70 @@ export interface SubscriptionChange {
 
 const FAILOVER_SINCE = 17;
 
-export function subscriptionChange(
-  wanted: SubscriptionWanted,
-  seen: SubscriptionSeen | undefined,
+export function planSubscriptionChange(
+  wanted: DesiredSubscription,
+  seen: ObservedSubscription | undefined,
   {
     publisher,
     tables,
     majorVersion,
   }: {
-    readonly publisher: PublisherSeen;
-    readonly tables: TablesSeen;
+    readonly publisher: ObservedPublisher;
+    readonly tables: SubscriberTableState;
     readonly majorVersion: number;
   },
 ): SubscriptionChange {
   if (publisher.startedAt === tables.startedAt) {
     // CREATE SUBSCRIPTION would hang waiting for its own transaction (manual: "CREATE
     // SUBSCRIPTION", "Notes").
-    return waiting(
+    return blockedChange(
       'a cluster cannot subscribe to itself: the publisher must be a different cluster',
     );
   }
   const unknown = wanted.publications.filter((each) => !publisher.publications.includes(each));
   if (unknown.length > 0) {
     // PostgreSQL would only warn, then fail on every change that predates the publication.
-    return waiting(`the publisher has no publication ${unknown.join(', ')}`);
+    return blockedChange(`the publisher has no publication ${unknown.join(', ')}`);
   }
   const problem = tablesProblem(wanted, tables) ?? rowSecurityProblem(publisher, tables);
   if (seen !== undefined) {
     const isDue = seen.isEnabled && problem === null;
-    return { statements: corrected(wanted, seen, isDue ? { publisher, tables } : null), problem };
+    return {
+      statements: alterStatements(wanted, seen, isDue ? { publisher, tables } : null),
+      problem,
+    };
   }
   if (problem !== null) return { statements: [], problem };
   if (publisher.slot?.isLost === true) {
-    const statement = `SELECT pg_drop_replication_slot(${literal(wanted.slot)})`;
-    return waiting(
+    const statement = `SELECT pg_drop_replication_slot(${quoteSqlLiteral(wanted.slot)})`;
+    return blockedChange(
       `could not create the replication slot: an invalidated slot with the same name exists. Run on the publisher: ${statement}`,
     );
   }
   if (publisher.slot?.isActive === true) {
-    return waiting(
+    return blockedChange(
       `replication slot ${wanted.slot} on the publisher is in use by another consumer`,
     );
   }
   const hasFailover =
     majorVersion >= FAILOVER_SINCE && Math.floor(publisher.version / 10_000) >= FAILOVER_SINCE;
   const options = [
-    `slot_name = ${literal(wanted.slot).trim()}`,
+    `slot_name = ${quoteSqlLiteral(wanted.slot).trim()}`,
     // Reuse a slot left by an interrupted attempt. No table depends on it yet.
     ...(publisher.slot === null ? [] : ['create_slot = false']),
     ...(hasFailover ? ['failover = true'] : []),
     `synchronous_commit = ${commitOf(wanted)}`,
   ];
-  const create = `create subscription ${quotedName(wanted.name)} connection ${literal(wanted.connection).trim()} publication ${listed(wanted)} with (${options.join(', ')})`;
+  const create = `create subscription ${quoteSqlIdentifier(wanted.name)} connection ${quoteSqlLiteral(wanted.connection).trim()} publication ${formatPublications(wanted)} with (${options.join(', ')})`;
   return { statements: [create], problem: null };
 }
 
 /** Returns why the initial copy cannot start, or null if it can. */
 function tablesProblem(
-  { database }: SubscriptionWanted,
-  { missing, filled }: TablesSeen,
+  { database }: DesiredSubscription,
+  { missing, filled }: SubscriberTableState,
 ): string | null {
-  const named = (tables: readonly TableName[]): string => tables.map(tableText).join(', ');
+  const named = (tables: readonly TableName[]): string => tables.map(formatTableName).join(', ');
   if (missing.length > 0) {
     return `database ${database} has no table ${named(missing)}. Create each missing table with the same definition as on the publisher`;
   }
@@ -155,42 +158,45 @@ function tablesProblem(
 
 /** Policies filter only the initial copy, so tables that are already copied are not affected. */
 function rowSecurityProblem(
-  { restricted = [] }: PublisherSeen,
-  { followed }: TablesSeen,
+  { restricted = [] }: ObservedPublisher,
+  { followed }: SubscriberTableState,
 ): string | null {
-  const copied = new Set(followed.filter(({ isCopied }) => isCopied).map(tableText));
-  const names = restricted.map(tableText).filter((name) => !copied.has(name));
+  const copied = new Set(followed.filter(({ isCopied }) => isCopied).map(formatTableName));
+  const names = restricted.map(formatTableName).filter((name) => !copied.has(name));
   if (names.length === 0) return null;
-  const tables = listNames({ count: names.length, names: names.slice(0, NAMES_MAX) });
+  const tables = formatNameList({ count: names.length, names: names.slice(0, LISTED_NAMES_MAX) });
   return `could not copy ${tables}: row-level security on the publisher may hide rows. Give the subscription's role the BYPASSRLS attribute there`;
 }
 
-const waiting = (problem: string): SubscriptionChange => ({ statements: [], problem });
-const commitOf = ({ isSynchronous }: SubscriptionWanted): 'on' | 'off' =>
+const blockedChange = (problem: string): SubscriptionChange => ({ statements: [], problem });
+const commitOf = ({ isSynchronous }: DesiredSubscription): 'on' | 'off' =>
   isSynchronous ? 'on' : 'off';
-const listed = ({ publications }: SubscriptionWanted): string =>
-  publications.map(quotedName).join(', ');
+const formatPublications = ({ publications }: DesiredSubscription): string =>
+  publications.map(quoteSqlIdentifier).join(', ');
 
 /**
  * `refreshing` holds the table lists to compare, or null if the subscription cannot be refreshed
  * now.
  */
-function corrected(
-  wanted: SubscriptionWanted,
-  seen: SubscriptionSeen,
-  refreshing: { readonly publisher: PublisherSeen; readonly tables: TablesSeen } | null,
+function alterStatements(
+  wanted: DesiredSubscription,
+  seen: ObservedSubscription,
+  refreshing: {
+    readonly publisher: ObservedPublisher;
+    readonly tables: SubscriberTableState;
+  } | null,
 ): readonly string[] {
-  const alter = `alter subscription ${quotedName(wanted.name)}`;
+  const alter = `alter subscription ${quoteSqlIdentifier(wanted.name)}`;
   return [
     ...(seen.connection === wanted.connection
       ? []
-      : [`${alter} connection ${literal(wanted.connection).trim()}`]),
+      : [`${alter} connection ${quoteSqlLiteral(wanted.connection).trim()}`]),
     ...(seen.synchronousCommit === commitOf(wanted)
       ? []
       : [`${alter} set (synchronous_commit = ${commitOf(wanted)})`]),
-    ...(isSameList(seen.publications, wanted.publications)
+    ...(hasSameElements(seen.publications, wanted.publications)
       ? []
-      : [`${alter} set publication ${listed(wanted)} with (refresh = false)`]),
+      : [`${alter} set publication ${formatPublications(wanted)} with (refresh = false)`]),
     ...(refreshing === null || hasSameTables(refreshing) ? [] : [`${alter} refresh publication`]),
   ];
 }
@@ -199,45 +205,46 @@ const hasSameTables = ({
   publisher,
   tables,
 }: {
-  readonly publisher: PublisherSeen;
-  readonly tables: TablesSeen;
-}): boolean => isSameList(publisher.tables.map(tableText), tables.followed.map(tableText));
+  readonly publisher: ObservedPublisher;
+  readonly tables: SubscriberTableState;
+}): boolean =>
+  hasSameElements(publisher.tables.map(formatTableName), tables.followed.map(formatTableName));
 
 /**
  * Reports an existing subscription with this name that pgswarm does not own. Otherwise returns
  * null.
  */
-export function foreignProblem(
-  { slot }: Pick<SubscriptionWanted, 'slot'>,
-  seen: SubscriptionSeen | undefined,
+export function describeUnmanagedSubscription(
+  { slot }: Pick<DesiredSubscription, 'slot'>,
+  seen: ObservedSubscription | undefined,
 ): string | null {
   if (seen === undefined || seen.slot === slot) return null;
   return 'the existing subscription was created manually or restored from another cluster. Drop it, and pgswarm will recreate it';
 }
 
 /** Returns why replication is stalled, or null if changes are arriving. */
-export function standstillOf(
-  seen: SubscriptionSeen,
+export function detectSubscriptionStall(
+  seen: ObservedSubscription,
   {
     publisher,
     words,
   }: {
-    readonly publisher: Pick<PublisherSeen, 'slot'>;
+    readonly publisher: Pick<ObservedPublisher, 'slot'>;
     /** The workers' recent error message, or null if there is none. */
     readonly words: string | null;
   },
-): Standstill | null {
+): SubscriptionStall | null {
   const { slot } = publisher;
   if (!seen.isEnabled) {
-    const statement = `ALTER SUBSCRIPTION ${quotedName(seen.name)} ENABLE`;
-    return lasting(`the subscription is disabled. To enable it, run: ${statement}`);
+    const statement = `ALTER SUBSCRIPTION ${quoteSqlIdentifier(seen.name)} ENABLE`;
+    return permanentStall(`the subscription is disabled. To enable it, run: ${statement}`);
   }
   if (slot === null || slot.isLost) {
     const what = `replication slot ${seen.slot ?? ''} ${slot === null ? 'no longer exists' : 'was invalidated'} on the publisher`;
     const way =
-      slot === null ? withoutSlot(seen.name) : `DROP SUBSCRIPTION ${quotedName(seen.name)}`;
-    return lasting(
-      `${what}, so the subscriber has missed changes. To copy the tables again, ${emptiedFirst(way)}`,
+      slot === null ? withoutSlot(seen.name) : `DROP SUBSCRIPTION ${quoteSqlIdentifier(seen.name)}`;
+    return permanentStall(
+      `${what}, so the subscriber has missed changes. To copy the tables again, ${formatResyncHint(way)}`,
     );
   }
   if (slot.isActive && seen.hasWorker && words === null) return null;
@@ -249,34 +256,34 @@ export function standstillOf(
  * TRUNCATE must come first. pgswarm recreates a dropped subscription immediately, so truncating
  * afterward could delete newly copied rows.
  */
-export const emptiedFirst = (statements: string): string =>
+export const formatResyncHint = (statements: string): string =>
   `TRUNCATE them first, then run: ${statements}. pgswarm will recreate the subscription`;
 
 const NO_WORKER =
   'no apply worker is running. You might need to increase `max_logical_replication_workers` or `max_worker_processes`';
 
-export interface Standstill {
+export interface SubscriptionStall {
   readonly problem: string;
   /** The problem may be transient and matters only if it persists. */
   readonly mayPass: boolean;
 }
 
-const lasting = (problem: string): Standstill => ({ problem, mayPass: false });
+const permanentStall = (problem: string): SubscriptionStall => ({ problem, mayPass: false });
 
 /** Drops a subscription that was removed from the spec. */
 export function dropStatements(
-  { name, slot }: SubscriptionSeen,
-  publisher: Pick<PublisherSeen, 'slot'>,
+  { name, slot }: ObservedSubscription,
+  publisher: Pick<ObservedPublisher, 'slot'>,
 ): readonly string[] {
-  const drop = `drop subscription ${quotedName(name)}`;
+  const drop = `drop subscription ${quoteSqlIdentifier(name)}`;
   if (slot === null || publisher.slot !== null) return [drop];
   // DROP SUBSCRIPTION fails if the slot is missing, so detach the slot first.
-  const alter = `alter subscription ${quotedName(name)}`;
+  const alter = `alter subscription ${quoteSqlIdentifier(name)}`;
   return [`${alter} disable`, `${alter} set (slot_name = none)`, drop];
 }
 
 /** Describes a failed drop and how to complete it manually if the publisher is permanently gone. */
-export function undropped(
+export function describeDropFailure(
   {
     name,
     database,
@@ -292,8 +299,8 @@ export function undropped(
  * publisher.
  */
 function withoutSlot(name: string): string {
-  const alter = `ALTER SUBSCRIPTION ${quotedName(name)}`;
-  return `${alter} DISABLE; ${alter} SET (slot_name = NONE); DROP SUBSCRIPTION ${quotedName(name)}`;
+  const alter = `ALTER SUBSCRIPTION ${quoteSqlIdentifier(name)}`;
+  return `${alter} DISABLE; ${alter} SET (slot_name = NONE); DROP SUBSCRIPTION ${quoteSqlIdentifier(name)}`;
 }
 
 const REQUIRE_AUTH_SINCE = 16;
@@ -303,7 +310,7 @@ const DEFAULT_PORT = '5432';
  * The libpq connection string for a publisher, which selects whichever host is primary. The
  * password is in a separate file because this string appears in the catalog, statistics and dumps.
  */
-export function renderPublisher(
+export function renderPublisherConninfo(
   { hosts, database, user, tls }: PublisherSpec,
   {
     passfile,
@@ -311,8 +318,8 @@ export function renderPublisher(
     majorVersion,
   }: { readonly passfile: string; readonly slot: string; readonly majorVersion: number },
 ): string {
-  const places = hosts.map(placeOf);
-  return renderConnectionWords({
+  const places = hosts.map(parseHostPort);
+  return formatConninfo({
     host: places.map(({ host }) => host).join(','),
     port: places.map(({ port }) => port).join(','),
     user,
@@ -337,7 +344,7 @@ export function renderPublisher(
 }
 
 /** Parses addresses such as `db:5433` and `[2001:db8::1]`. */
-function placeOf(text: string): { readonly host: string; readonly port: string } {
+function parseHostPort(text: string): { readonly host: string; readonly port: string } {
   const [, bracketed, plain = '', port = DEFAULT_PORT] =
     /^(?:\[(.+)\]|([^:]+))(?::(\d+))?$/.exec(text) ?? [];
   return { host: bracketed ?? plain, port };

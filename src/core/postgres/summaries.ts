@@ -8,7 +8,7 @@
 import { lagBytes, type Lsn } from './lsn';
 
 /** A sample of the summarizer's state. `pid` and `readLsn` are null if it is not running. */
-export interface Summarizer {
+export interface WalSummarizerState {
   readonly isOn: boolean;
   readonly pid: number | null;
   readonly readLsn: Lsn | null;
@@ -22,17 +22,21 @@ export interface Summarizer {
  * Tolerance for a partial page. Once woken, the summarizer reads everything else within
  * milliseconds.
  */
-const NEARLY_BYTES = 64 * 1024;
+const LAG_TOLERANCE_BYTES = 64 * 1024;
 
 /** Whether the summarizer is close enough not to delay a promotion. */
-export function keepsUp({ pid, readLsn, walLsn }: Summarizer): boolean {
-  return pid !== null && readLsn !== null && lagBytes(walLsn, readLsn) <= NEARLY_BYTES;
+export function isSummarizerCaughtUp({ pid, readLsn, walLsn }: WalSummarizerState): boolean {
+  return pid !== null && readLsn !== null && lagBytes(walLsn, readLsn) <= LAG_TOLERANCE_BYTES;
 }
 
 /** Whether a lagging summarizer made no progress between two wakeups. */
-export function isStuck(before: Summarizer, now: Summarizer): boolean {
+export function isSummarizerStuck(before: WalSummarizerState, now: WalSummarizerState): boolean {
   return (
-    before.isOn && now.isOn && !keepsUp(before) && !keepsUp(now) && before.readLsn === now.readLsn
+    before.isOn &&
+    now.isOn &&
+    !isSummarizerCaughtUp(before) &&
+    !isSummarizerCaughtUp(now) &&
+    before.readLsn === now.readLsn
   );
 }
 
@@ -40,4 +44,4 @@ export function isStuck(before: Summarizer, now: Summarizer): boolean {
  * A new summarizer starts on the oldest timeline in pg_wal and gets stuck if the segment it needs
  * has been removed. Start it only when a single timeline remains.
  */
-export const mayBegin = ({ timelines }: Summarizer): boolean => timelines === 1;
+export const canStartSummarizer = ({ timelines }: WalSummarizerState): boolean => timelines === 1;

@@ -23,7 +23,7 @@ const SEGMENT_BYTES_MIN = 1024n ** 2n;
  * backup can end there. pg_waldump (17.12) then reads leftovers of the previous page as a record
  * and reports valid WAL as corrupt.
  */
-export function endBeforeHeader(lsn: Lsn): Lsn {
+export function trimTrailingPageHeader(lsn: Lsn): Lsn {
   const position = lsnBytes(lsn);
   if (position % SEGMENT_BYTES_MIN === HEADER_BYTES.long) {
     return formatLsn(position - HEADER_BYTES.long);
@@ -45,7 +45,7 @@ export interface PageHeader {
 export type PageOrigin = 'own' | 'left over' | 'empty';
 
 /** Classifies the page at `address` in a segment of `timeline`, which started at `sinceLsn`. */
-export function originOf(
+export function classifyWalPage(
   page: PageHeader,
   address: bigint,
   { timeline, sinceLsn }: { readonly timeline: number; readonly sinceLsn: Lsn },
@@ -63,7 +63,7 @@ export interface WalBytes {
 }
 
 /** The upstream's WAL for the same range. */
-export interface TheirWal {
+export interface UpstreamWalBytes {
   readonly bytes: Uint8Array;
   /** The WAL is final up to this LSN. */
   readonly endLsn: Lsn;
@@ -76,7 +76,7 @@ export interface TheirWal {
  * past the upstream's end of WAL counts as a difference, because no other server writes on that
  * timeline. WAL past the upstream's timeline switch is handled in `timelines.ts`.
  */
-export function partingOf(own: WalBytes, theirs: TheirWal): Lsn | null {
+export function findWalDivergence(own: WalBytes, theirs: UpstreamWalBytes): Lsn | null {
   const start = lsnBytes(own.startLsn);
   const lengthTo = (lsn: Lsn): number => Math.max(0, Number(lsnBytes(lsn) - start));
   const left = theirs.leftAtLsn === null ? Infinity : lengthTo(theirs.leftAtLsn);

@@ -4,7 +4,7 @@ import { errorAt, warningAt, type Finding } from '../spec/findings';
 
 const AT = 'spec.archive.remote';
 
-export function checkRemote({ archive }: SpecDraft): Finding[] {
+export function checkOffSiteSpec({ archive }: SpecDraft): Finding[] {
   const remote = archive?.remote;
   if (remote === undefined) return [];
   // Test for keys instead of values, because an invalid field keeps its key and is reported

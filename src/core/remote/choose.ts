@@ -1,24 +1,28 @@
 /** Chooses the database, the backups and the WAL that a restore downloads from a store. */
-import { chainOf, inOrder } from '../archive/backups';
-import { type WalEnd } from '../archive/behind';
-import { chooseBackup, timelineOf, type RestoreRequest } from '../archive/choose-backup';
-import { contains, fromNumber, intersect } from '../archive/inventory';
-import { renderWalFile, segmentAt } from '../archive/wal-files';
-import { segmentsOnWay } from '../archive/way';
-import { lineageOf, wayOf, type Histories } from '../replication/timelines';
-import { whyNotLatest, type Chosen, type EvidencedArchive } from '../restore/later-wal';
+import { resolveBackupChain, sortByStopLsn } from '../archive/backups';
+import { type WalEnd } from '../archive/archive-lag';
+import { chooseBackup, resolveTargetTimeline, type RestoreRequest } from '../archive/choose-backup';
+import { containsSegment, segmentsStartingAt, intersectInventories } from '../archive/inventory';
+import { renderWalFile, segmentNumberAt } from '../archive/wal-files';
+import { segmentsInLineage } from '../archive/lineage-segments';
+import { findLineage, timelineRanges, type TimelineHistories } from '../replication/timelines';
 import {
-  archiveOf,
+  incompleteRestoreReason,
+  type ChosenBackup,
+  type ArchiveWithWalEvidence,
+} from '../restore/later-wal';
+import {
+  toRestorableArchive,
   availableBackups,
   backupIds,
-  isAvailable,
-  openItems,
+  isItemAvailable,
+  openSegmentItems,
   walItems,
   type StoredDatabase,
   type WalItem,
 } from './stored-database';
 
-export interface Refusal {
+export interface DownloadRejection {
   readonly code: string;
   readonly because: string;
 }
@@ -29,7 +33,7 @@ export interface DownloadPlan {
   /** Items of complete segments, in replay order. */
   readonly segments: readonly string[];
   readonly end: WalEnd;
-  readonly histories: Histories;
+  readonly histories: TimelineHistories;
 }
 
 /** Messages are stored in the cluster's record, so lists in them are kept short. */
@@ -39,7 +43,7 @@ const LISTED_MAX = 3;
 export function chooseDatabase<Database extends StoredDatabase>(
   backup: string | null,
   databases: readonly Database[],
-): Database | Refusal {
+): Database | DownloadRejection {
   const [chosen, ...others] = databases.filter((each) =>
     availableBackups(each).some(({ id }) => id === (backup ?? id)),
   );
@@ -82,16 +86,16 @@ export function chooseOpenSegments(
   request: RestoreRequest,
   database: StoredDatabase,
 ): readonly string[] {
-  const archive = archiveOf({ ...database, openBytes: new Map() });
+  const archive = toRestorableArchive({ ...database, openBytes: new Map() });
   const { inventory, segmentBytes } = archive;
-  const lineage = lineageOf(timelineOf(request, archive), archive.histories);
-  const [oldest] = inOrder(archive.backups);
+  const lineage = findLineage(resolveTargetTimeline(request, archive), archive.histories);
+  const [oldest] = sortByStopLsn(archive.backups);
   if (lineage === null || oldest === undefined) return [];
-  const complete = intersect(segmentsOnWay(lineage, segmentBytes), inventory);
-  const timelines = new Set(wayOf(lineage).map(({ timeline }) => timeline));
-  const first = segmentAt(oldest.startLsn, segmentBytes);
-  return [...openItems(database.items)]
-    .filter((open) => timelines.has(open.timeline) && !contains(inventory, open))
+  const complete = intersectInventories(segmentsInLineage(lineage, segmentBytes), inventory);
+  const timelines = new Set(timelineRanges(lineage).map(({ timeline }) => timeline));
+  const first = segmentNumberAt(oldest.startLsn, segmentBytes);
+  return [...openSegmentItems(database.items)]
+    .filter((open) => timelines.has(open.timeline) && !containsSegment(inventory, open))
     .filter(({ number }) => number >= first)
     .filter(({ number }) => !complete.some(({ from, to }) => from <= number && number <= to))
     .map(({ item }) => item);
@@ -102,8 +106,8 @@ export function planDownload(
   request: RestoreRequest,
   database: StoredDatabase,
   started: readonly string[] = [],
-): DownloadPlan | Refusal {
-  const archive = archiveOf(database);
+): DownloadPlan | DownloadRejection {
+  const archive = toRestorableArchive(database);
   const { kind } = request.target.point;
   const best = chooseBackup(request, archive);
   if (best.kind === 'refused') {
@@ -111,24 +115,26 @@ export function planDownload(
   }
   const choice = preferStarted(request, best, archive, started);
   const candidates = [choice.backup, ...choice.older];
-  const first = Math.min(...candidates.map((b) => segmentAt(b.startLsn, archive.segmentBytes)));
-  const needed = kind === 'immediate' ? [] : fromNumber(choice.segments, first);
+  const first = Math.min(
+    ...candidates.map((b) => segmentNumberAt(b.startLsn, archive.segmentBytes)),
+  );
+  const needed = kind === 'immediate' ? [] : segmentsStartingAt(choice.segments, first);
   const isRelevant = ({ item, segment }: WalItem): boolean =>
-    isAvailable(database, item) && (segment === null || contains(needed, segment));
+    isItemAvailable(database, item) && (segment === null || containsSegment(needed, segment));
   const available = [...walItems(database.items, isRelevant)];
   const segments = available.filter(({ segment }) => segment !== null);
   // An explicitly chosen backup makes conflicting history files of earlier timelines irrelevant.
   const since = request.backup === null ? 0 : choice.backup.timeline;
-  const ancestors = lineageOf(choice.timeline, archive.histories)?.history ?? [];
+  const ancestors = findLineage(choice.timeline, archive.histories)?.history ?? [];
   const timelines = [...ancestors, choice].map((each) => each.timeline).filter((t) => t >= since);
   const histories = available.filter(
     ({ file }) => file.kind === 'history' && timelines.includes(file.timeline),
   );
   const conflict = findConflict([...histories, ...segments]);
   if (conflict !== null) return conflict;
-  const because = kind === 'latest' ? whyNotLatest(request, choice, archive) : null;
+  const because = kind === 'latest' ? incompleteRestoreReason(request, choice, archive) : null;
   if (because !== null) return { code: 'WalMissing', because };
-  const chains = candidates.flatMap((backup) => chainOf(backup, archive.backups).chain);
+  const chains = candidates.flatMap((backup) => resolveBackupChain(backup, archive.backups).chain);
   // Deduplicate segments that were uploaded with several compression methods.
   const unique = new Map(segments.map(({ file, item }) => [renderWalFile(file), item]));
   return {
@@ -142,10 +148,10 @@ export function planDownload(
 /** A running cluster may upload a newer backup during a long download, which must not restart it. */
 function preferStarted(
   request: RestoreRequest,
-  best: Chosen,
-  archive: EvidencedArchive,
+  best: ChosenBackup,
+  archive: ArchiveWithWalEvidence,
   started: readonly string[],
-): Chosen {
+): ChosenBackup {
   if (request.target.point.kind !== 'latest') return best;
   const backups = archive.backups.filter(({ id }) => started.includes(id));
   const other = chooseBackup(request, { ...archive, backups });
@@ -157,7 +163,7 @@ function preferStarted(
  * Finds a WAL file that is stored with two different hashes. This can happen because version 0.2.0
  * let two restored clusters with the same name upload to one folder.
  */
-function findConflict(files: readonly WalItem[]): Refusal | null {
+function findConflict(files: readonly WalItem[]): DownloadRejection | null {
   const byName = new Map<string, WalItem>();
   for (const each of files) {
     const name = renderWalFile(each.file);

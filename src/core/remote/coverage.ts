@@ -1,16 +1,26 @@
 /** Determines how far a restore from the store alone can recover on the cluster's timeline. */
-import { isUsable, reachOf, type BaseBackup } from '../archive/backups';
-import { describeRange, type SegmentRange } from '../archive/inventory';
-import { nameOfSegment, parseSegment, segmentAt, segmentStart } from '../archive/wal-files';
-import { belongs } from '../archive/way';
-import { compareLsn, formatLsn, furthestLsn, lsnBytes, type Lsn } from '../postgres/lsn';
-import { historyFile, lineageOf, type Histories, type Lineage } from '../replication/timelines';
+import { isUsableBackup, computeReplayRanges, type BaseBackup } from '../archive/backups';
+import { describeSegmentRange, type SegmentRange } from '../archive/inventory';
+import {
+  formatSegmentName,
+  parseSegment,
+  segmentNumberAt,
+  segmentStart,
+} from '../archive/wal-files';
+import { isSegmentInLineage } from '../archive/lineage-segments';
+import { compareLsn, formatLsn, maxLsn, lsnBytes, type Lsn } from '../postgres/lsn';
+import {
+  historyFile,
+  findLineage,
+  type TimelineHistories,
+  type TimelineLineage,
+} from '../replication/timelines';
 import { describeDamage } from './damage';
-import { BACKUPS, OPEN } from './items';
-import { renderPart } from './parts';
-import { isReplaced } from './replacements';
-import { type RestoreObstacle } from './report';
-import { partOf, type Run, type StoreIndex } from './store-index';
+import { BACKUPS_PREFIX, OPEN_SEGMENT_PREFIX } from './items';
+import { formatPartName } from './parts';
+import { isUploadReplaced } from './replacements';
+import { type RestoreBlocker } from './report';
+import { getUploadPart, type ItemUpload, type StoreIndex } from './store-index';
 
 export interface StoreContents {
   readonly index: StoreIndex;
@@ -20,18 +30,22 @@ export interface StoreContents {
   /** Every backup with a description in the store, even if its data is incomplete. */
   readonly described: readonly BaseBackup[];
   /** Returns the number of WAL bytes that an upload of an open segment is known to contain. */
-  readonly openBytes: (run: Run) => number;
+  readonly openBytes: (run: ItemUpload) => number;
 }
 
-export type Coverage =
-  | { readonly obstacle: RestoreObstacle }
-  | { readonly obstacle: null; readonly lineage: Lineage; readonly lsn: Lsn };
+export type OffSiteCoverage =
+  | { readonly obstacle: RestoreBlocker }
+  | { readonly obstacle: null; readonly lineage: TimelineLineage; readonly lsn: Lsn };
 
-const blocked = (reason: RestoreObstacle['reason'], message: string): Coverage => ({
+const blocked = (reason: RestoreBlocker['reason'], message: string): OffSiteCoverage => ({
   obstacle: { reason, message },
 });
 
-export function coverageOf(store: StoreContents, timeline: number, histories: Histories): Coverage {
+export function computeOffSiteCoverage(
+  store: StoreContents,
+  timeline: number,
+  histories: TimelineHistories,
+): OffSiteCoverage {
   const coverage = intactCoverage(store, timeline, histories);
   const { obstacle } = coverage;
   if (obstacle === null || ['NotVerified', 'HistoryConflict'].includes(obstacle.reason)) {
@@ -48,24 +62,37 @@ export function damagedObjects(store: StoreContents): readonly string[] {
   return [
     ...[...index.unreadable].flatMap((entry) => index.runs(entry)),
     ...[...index.open].flatMap((entry) => damagedOpenRuns(store, entry)),
-  ].flatMap((run) => (run.damagedPart === null ? [] : renderPart(partOf(run, run.damagedPart))));
+  ].flatMap((run) =>
+    run.damagedPart === null ? [] : formatPartName(getUploadPart(run, run.damagedPart)),
+  );
 }
 
-function damagedOpenRuns({ index, openBytes }: StoreContents, entry: string): readonly Run[] {
+function damagedOpenRuns(
+  { index, openBytes }: StoreContents,
+  entry: string,
+): readonly ItemUpload[] {
   const runs = index.open.has(entry) ? index.runs(entry) : [];
   const bytes = Math.max(0, ...runs.map(openBytes));
-  return runs.filter((run) => run.damagedPart !== null && !isReplaced(run, bytes, index.metadata));
+  return runs.filter(
+    (run) => run.damagedPart !== null && !isUploadReplaced(run, bytes, index.metadata),
+  );
 }
 
-function intactCoverage(store: StoreContents, timeline: number, histories: Histories): Coverage {
+function intactCoverage(
+  store: StoreContents,
+  timeline: number,
+  histories: TimelineHistories,
+): OffSiteCoverage {
   const { index, segmentBytes, backups } = store;
   if (backups.length === 0) {
-    const unreadable = index.idsIn(BACKUPS).findLast((id) => index.unreadable.has(BACKUPS + id));
+    const unreadable = index
+      .listIds(BACKUPS_PREFIX)
+      .findLast((id) => index.unreadable.has(BACKUPS_PREFIX + id));
     return unreadable === undefined
       ? blocked('NoBackup', 'the store contains no complete base backup')
       : blocked('RemoteKeyMissing', `no key in the secret decrypts backup ${unreadable}`);
   }
-  const lineage = lineageOf(timeline, histories);
+  const lineage = findLineage(timeline, histories);
   const history = historyFile(timeline);
   if (lineage === null || (timeline > 1 && index.readable(history) === undefined)) {
     return blocked('HistoryMissing', `timeline history file ${history} is missing or unreadable`);
@@ -78,7 +105,7 @@ function intactCoverage(store: StoreContents, timeline: number, histories: Histo
     return blocked('HistoryConflict', message);
   }
   const contents = { segmentBytes, backups, inventory: index.inventory };
-  const newest = reachOf(contents, lineage).findLast(isUsable);
+  const newest = computeReplayRanges(contents, lineage).findLast(isUsableBackup);
   if (newest === undefined) {
     return blocked('NoBackup', `no backup in the store can be recovered to timeline ${timeline}`);
   }
@@ -87,27 +114,31 @@ function intactCoverage(store: StoreContents, timeline: number, histories: Histo
     : missing(newest.hole, segmentBytes);
 }
 
-const missing = (hole: SegmentRange, segmentBytes: number): Coverage =>
-  blocked('WalMissing', `the store lacks ${describeRange(hole, segmentBytes)}`);
+const missing = (hole: SegmentRange, segmentBytes: number): OffSiteCoverage =>
+  blocked('WalMissing', `the store lacks ${describeSegmentRange(hole, segmentBytes)}`);
 
 /** An open segment counts only if it directly follows the complete ones. */
-function withOpenSegment(store: StoreContents, lineage: Lineage, endLsn: Lsn): Coverage {
+function withOpenSegment(
+  store: StoreContents,
+  lineage: TimelineLineage,
+  endLsn: Lsn,
+): OffSiteCoverage {
   const { index, segmentBytes, openBytes } = store;
-  const next = segmentAt(endLsn, segmentBytes);
+  const next = segmentNumberAt(endLsn, segmentBytes);
   let bytes = 0;
   for (const entry of index.open) {
-    const segment = parseSegment(entry.slice(OPEN.length), segmentBytes);
-    if (segment === null || !belongs(segment, lineage, segmentBytes)) continue;
+    const segment = parseSegment(entry.slice(OPEN_SEGMENT_PREFIX.length), segmentBytes);
+    if (segment === null || !isSegmentInLineage(segment, lineage, segmentBytes)) continue;
     if (segment.number > next) {
-      const name = nameOfSegment(segment, segmentBytes);
+      const name = formatSegmentName(segment, segmentBytes);
       return blocked('WalMissing', `the store lacks WAL between ${endLsn} and segment ${name}`);
     }
     if (segment.number === next) bytes = Math.max(...index.runs(entry).map(openBytes));
   }
   const openLsn = formatLsn(lsnBytes(segmentStart(next, segmentBytes)) + BigInt(bytes));
-  const lsn = furthestLsn([endLsn, openLsn]) ?? endLsn;
-  const name = nameOfSegment({ timeline: lineage.timeline, number: next }, segmentBytes);
-  if (isDamaged(index, name) || damagedOpenRuns(store, OPEN + name).length > 0) {
+  const lsn = maxLsn([endLsn, openLsn]) ?? endLsn;
+  const name = formatSegmentName({ timeline: lineage.timeline, number: next }, segmentBytes);
+  if (isDamaged(index, name) || damagedOpenRuns(store, OPEN_SEGMENT_PREFIX + name).length > 0) {
     return blocked('WalMissing', `segment ${name} is incomplete or unreadable`);
   }
   return hasLaterWal(store, lineage, lsn)
@@ -123,14 +154,16 @@ function isDamaged(index: StoreIndex, name: string): boolean {
   if (index.readable(name) === undefined && index.runs(name).some(({ last }) => last !== null)) {
     return true;
   }
-  const open = index.open.has(OPEN + name) ? index.runs(OPEN + name) : [];
-  const isBroken = ({ key, scattered }: Run): boolean =>
+  const open = index.open.has(OPEN_SEGMENT_PREFIX + name)
+    ? index.runs(OPEN_SEGMENT_PREFIX + name)
+    : [];
+  const isBroken = ({ key, scattered }: ItemUpload): boolean =>
     key === 'unreadable' || (scattered?.size ?? 0) > 0;
   return index.hashes(name).size > 1 || (open.length > 0 && open.every(isBroken));
 }
 
 /** A restore to the latest state is refused if a history file or a backup proves that WAL is missing. */
-function hasLaterWal({ described }: StoreContents, lineage: Lineage, lsn: Lsn): boolean {
+function hasLaterWal({ described }: StoreContents, lineage: TimelineLineage, lsn: Lsn): boolean {
   return (
     compareLsn(lsn, lineage.history.at(-1)?.endLsn ?? '0/0') <= 0 ||
     described.some(

@@ -1,6 +1,6 @@
 /** Recognizes and describes objects that are listed in the store but cannot be read. */
-import { isMarker, OPEN } from './items';
-import { PART_BYTES, type ListedPart, type Part } from './parts';
+import { isMarker, OPEN_SEGMENT_PREFIX } from './items';
+import { PART_BYTES, type ListedPart, type UploadPart } from './parts';
 
 /** Damaged objects that a download found in items without an intact copy. */
 export interface DamageReport {
@@ -14,10 +14,10 @@ const REPORTED_MAX = 50;
 const NAMED_MAX = 3;
 
 /** Returns a compact ID for a part. A collision only causes an additional download. */
-export const partId = ({ run, index }: Part): string => `${run}/${index}`;
+export const partId = ({ run, index }: UploadPart): string => `${run}/${index}`;
 
 /** `objects` is keyed by object name. */
-export const damageReport = (objects: ReadonlyMap<string, Part>): DamageReport => ({
+export const damageReport = (objects: ReadonlyMap<string, UploadPart>): DamageReport => ({
   parts: [...objects.values()].slice(0, REPORTED_MAX).map(partId),
   count: objects.size,
   message: describeDamage([...objects.keys()]),
@@ -40,6 +40,6 @@ export function hasWrongSize(
 ): boolean {
   if (bytes === undefined || isMarker(item)) return false;
   if (bytes <= 0) return true;
-  if (item.startsWith(OPEN)) return false;
+  if (item.startsWith(OPEN_SEGMENT_PREFIX)) return false;
   return isLast ? bytes > PART_BYTES || bytes !== (finalBytes ?? bytes) : bytes !== PART_BYTES;
 }

@@ -1,5 +1,5 @@
 /** Tracks problems found by the last off-site restore drill until they are resolved. */
-import { type TrialResult } from '../restore/trial';
+import { type ScratchRestoreResult } from '../restore/scratch-restore';
 import { type DamageReport } from './damage';
 import { type StoreReport } from './report';
 
@@ -38,12 +38,12 @@ const EXPLAINED_BY_DAMAGE = new Set([
   'WalMissing',
 ]);
 
-const isInconclusive = (problem: TrialResult['problem']): boolean =>
+const isInconclusive = (problem: ScratchRestoreResult['problem']): boolean =>
   problem !== null && INCONCLUSIVE.has(problem.reason);
 
-export function findingAfter(
+export function updateDrillFinding(
   previous: DrillFinding | undefined,
-  { id, at, isRemote, problem, damage }: TrialResult,
+  { id, at, isRemote, problem, damage }: ScratchRestoreResult,
 ): DrillFinding | undefined {
   if (isRemote !== true) return previous;
   if (damage === undefined) {
@@ -60,7 +60,7 @@ export function findingAfter(
 }
 
 /** Once the uploader has checked the damaged objects, its own report accounts for them. */
-export function standingFinding(
+export function unresolvedDrillFinding(
   finding: DrillFinding | undefined,
   store: StoreReport | undefined,
   cluster: string,

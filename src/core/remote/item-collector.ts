@@ -2,7 +2,7 @@
  * Groups a paginated store listing by item. A store can hold a million segments, so part indexes
  * are kept only for incomplete uploads to limit memory use.
  */
-import { type Items, type ItemSeen, type Part } from './parts';
+import { type StoredItems, type StoredItem, type UploadPart } from './parts';
 
 interface PendingRun {
   readonly item: string;
@@ -11,13 +11,13 @@ interface PendingRun {
   parts: number | null;
 }
 
-const NO_RUNS: ItemSeen['runs'] = new Map();
+const NO_RUNS: StoredItem['runs'] = new Map();
 
 export class ItemCollector {
-  readonly #items = new Map<string, ItemSeen>();
+  readonly #items = new Map<string, StoredItem>();
   readonly #pending = new Map<string, PendingRun>();
 
-  add({ item, run, index, isLast }: Part): void {
+  add({ item, run, index, isLast }: UploadPart): void {
     const key = `${item}/${run}`;
     const pending = this.#pending.get(key) ?? { item, run, indexes: new Set(), parts: null };
     pending.indexes.add(index);
@@ -33,7 +33,7 @@ export class ItemCollector {
     else this.#items.set(item, { ...seen, alternatives: [...(seen.alternatives ?? []), whole] });
   }
 
-  finish(): Items {
+  finish(): StoredItems {
     for (const { item, run, indexes } of this.#pending.values()) {
       const seen = this.#items.get(item) ?? { runs: NO_RUNS, whole: null };
       this.#items.set(item, { ...seen, runs: new Map(seen.runs).set(run, indexes) });

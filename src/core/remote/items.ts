@@ -1,34 +1,34 @@
 /** Names of the items in an off-site location. See parts.ts for the layout. */
 import {
-  folderOf,
+  walSubdirectory,
   parseStoredFile,
   renderStoredFile,
   type StoredFile,
 } from '../archive/stored-files';
 
-export const WAL = 'wal/';
-export const OPEN = 'open/';
-export const BACKUPS = 'backups/';
-export const ABOUT = 'about/';
-export const OWNER = 'owner/';
-export const REPLACED = 'replaced/';
+export const WAL_PREFIX = 'wal/';
+export const OPEN_SEGMENT_PREFIX = 'open/';
+export const BACKUPS_PREFIX = 'backups/';
+export const BACKUP_METADATA_PREFIX = 'about/';
+export const OWNER_MARKER_PREFIX = 'owner/';
+export const REPLACEMENT_MARKER_PREFIX = 'replaced/';
 
 /**
  * Marker objects carry all their information in their names, so they need no decryption key and
  * cannot be damaged.
  */
 export const isMarker = (item: string): boolean =>
-  item.startsWith(OWNER) || item.startsWith(REPLACED);
+  item.startsWith(OWNER_MARKER_PREFIX) || item.startsWith(REPLACEMENT_MARKER_PREFIX);
 
-export const walItem = (stored: StoredFile): string =>
-  `${WAL}${folderOf(stored.file)}/${renderStoredFile(stored)}`;
+export const walItemName = (stored: StoredFile): string =>
+  `${WAL_PREFIX}${walSubdirectory(stored.file)}/${renderStoredFile(stored)}`;
 
-export const storedFileOf = (item: string): StoredFile | null =>
-  item.startsWith(WAL) ? parseStoredFile(item.slice(item.lastIndexOf('/') + 1)) : null;
+export const parseWalItemName = (item: string): StoredFile | null =>
+  item.startsWith(WAL_PREFIX) ? parseStoredFile(item.slice(item.lastIndexOf('/') + 1)) : null;
 
 /**
  * Returns an item's index key: the PostgreSQL file name (without hash or compression suffix) for
  * WAL, and the item name for anything else.
  */
-export const entryOf = (item: string): string =>
-  item.startsWith(WAL) ? item.slice(item.lastIndexOf('/') + 1, item.lastIndexOf('-')) : item;
+export const indexKeyForItem = (item: string): string =>
+  item.startsWith(WAL_PREFIX) ? item.slice(item.lastIndexOf('/') + 1, item.lastIndexOf('-')) : item;

@@ -1,12 +1,12 @@
 /** The result of `pgswarm backups --key-file`: what a store holds, and how far it can be restored. */
-import { type WalEnd } from '../archive/behind';
+import { type WalEnd } from '../archive/archive-lag';
 import { chooseBackup, type RestoreRequest } from '../archive/choose-backup';
 import { type Backup } from '../backup/backup';
-import { findLaterWal, reachablePoint } from '../restore/later-wal';
-import { TEST_TARGET } from '../restore/trial';
+import { findLaterWal, furthestRecoverablePoint } from '../restore/later-wal';
+import { DRILL_RECOVERY_TARGET } from '../restore/scratch-restore';
 import { chooseDatabase, planDownload } from './choose';
 import {
-  archiveOf,
+  toRestorableArchive,
   backupIds,
   skippedItems,
   type SkippedItem,
@@ -41,7 +41,10 @@ export interface ListedBackup extends Partial<Details> {
   readonly state: 'complete' | 'incomplete' | 'unreadable';
 }
 
-export const LATEST: RestoreRequest = { target: TEST_TARGET, backup: null };
+export const LATEST_RESTORE_REQUEST: RestoreRequest = {
+  target: DRILL_RECOVERY_TARGET,
+  backup: null,
+};
 
 export function storeListing(
   cluster: string,
@@ -56,19 +59,23 @@ export function storeListing(
 }
 
 function databaseListing(database: StoredDatabase): DatabaseListing {
-  const archive = archiveOf(database);
-  const choice = chooseBackup(LATEST, archive);
+  const archive = toRestorableArchive(database);
+  const choice = chooseBackup(LATEST_RESTORE_REQUEST, archive);
   const contents = {
     systemIdentifier: database.systemIdentifier,
     backups: backupIds(database.items).map((id) => listedBackup(id, database)),
     unreadable: skippedItems(database),
   };
   if (choice.kind === 'refused') return { ...contents, reaches: null, problem: choice.because };
-  const plan = planDownload(LATEST, database);
+  const plan = planDownload(LATEST_RESTORE_REQUEST, database);
   return {
     ...contents,
-    reaches: { ...reachablePoint(LATEST, choice, archive), backup: choice.backup.id },
-    problem: 'because' in plan ? plan.because : findLaterWal(LATEST, choice, archive),
+    reaches: {
+      ...furthestRecoverablePoint(LATEST_RESTORE_REQUEST, choice, archive),
+      backup: choice.backup.id,
+    },
+    problem:
+      'because' in plan ? plan.because : findLaterWal(LATEST_RESTORE_REQUEST, choice, archive),
   };
 }
 

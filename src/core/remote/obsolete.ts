@@ -1,30 +1,30 @@
 /** Decides which uploads can be deleted because other objects in the store supersede them. */
 import { parseSegment } from '../archive/wal-files';
-import { belongs } from '../archive/way';
+import { isSegmentInLineage } from '../archive/lineage-segments';
 import { compareLsn } from '../postgres/lsn';
-import { type Coverage, type StoreContents } from './coverage';
-import { ABOUT, BACKUPS, OPEN } from './items';
+import { type OffSiteCoverage, type StoreContents } from './coverage';
+import { BACKUP_METADATA_PREFIX, BACKUPS_PREFIX, OPEN_SEGMENT_PREFIX } from './items';
 import { parseReplacement } from './replacements';
-import { hashOf, isComplete, type Run, type StoreIndex } from './store-index';
+import { uploadContentHash, isComplete, type ItemUpload, type StoreIndex } from './store-index';
 
-export interface Obsolete {
-  readonly runs: readonly Run[];
+export interface ObsoleteUploads {
+  readonly runs: readonly ItemUpload[];
   /** The superseding upload, which must still exist when the obsolete uploads are deleted. */
-  readonly replacement?: Run;
+  readonly replacement?: ItemUpload;
 }
 
-const NONE: Obsolete = { runs: [] };
+const NONE: ObsoleteUploads = { runs: [] };
 
 /**
  * Finds uploads that are incomplete, damaged or encrypted with an old key, provided that the same
  * content is stored under the current key.
  */
-export function replacedRuns(index: StoreIndex, entry: string): Obsolete {
+export function findSupersededUploads(index: StoreIndex, entry: string): ObsoleteUploads {
   const replacement = index.readable(entry);
   if (replacement?.key !== 'current') return NONE;
   const runs = index
     .runs(entry)
-    .filter((run) => hashOf(run) === hashOf(replacement))
+    .filter((run) => uploadContentHash(run) === uploadContentHash(replacement))
     .filter((run) => !isComplete(run) || run.key === 'old' || run.damagedPart !== null);
   return { runs, replacement };
 }
@@ -33,17 +33,20 @@ export function replacedRuns(index: StoreIndex, entry: string): Obsolete {
  * Finds superseded uploads of an open segment. `own` is the upload to which this server appends. A
  * previous uploader's copy is kept while it may contain more WAL.
  */
-export function replacedOpenRuns(
+export function findSupersededOpenSegments(
   { index, segmentBytes, openBytes }: StoreContents,
   entry: string,
-  { own, coverage }: { readonly own: Run | undefined; readonly coverage: Coverage | null },
-): Obsolete {
-  const name = entry.slice(OPEN.length);
+  {
+    own,
+    coverage,
+  }: { readonly own: ItemUpload | undefined; readonly coverage: OffSiteCoverage | null },
+): ObsoleteUploads {
+  const name = entry.slice(OPEN_SEGMENT_PREFIX.length);
   const runs = index.runs(entry);
   const complete = index.readable(name);
   if (complete !== undefined) return { runs, replacement: complete };
   if (own?.item === entry) {
-    const isContained = (run: Run): boolean =>
+    const isContained = (run: ItemUpload): boolean =>
       run.parts === 0 || (openBytes(run) > 0 && openBytes(run) <= openBytes(own));
     return { runs: runs.filter((run) => run !== own && isContained(run)), replacement: own };
   }
@@ -53,7 +56,7 @@ export function replacedOpenRuns(
   const { lineage, lsn } = coverage;
   const switchLsn = lineage.history.at(-1)?.endLsn ?? lsn;
   const isAbandoned =
-    segment.timeline < lineage.timeline && !belongs(segment, lineage, segmentBytes);
+    segment.timeline < lineage.timeline && !isSegmentInLineage(segment, lineage, segmentBytes);
   return isAbandoned && compareLsn(lsn, switchLsn) > 0 ? { runs } : NONE;
 }
 
@@ -61,16 +64,21 @@ export function replacedOpenRuns(
 export function abandonedBackups(
   { index, backups }: StoreContents,
   localIds: readonly string[],
-): Obsolete {
-  const runs = [...new Set([...index.idsIn(BACKUPS), ...index.idsIn(ABOUT)])]
-    .filter((id) => !localIds.includes(id) && !index.runs(BACKUPS + id).some(isComplete))
+): ObsoleteUploads {
+  const runs = [
+    ...new Set([...index.listIds(BACKUPS_PREFIX), ...index.listIds(BACKUP_METADATA_PREFIX)]),
+  ]
+    .filter((id) => !localIds.includes(id) && !index.runs(BACKUPS_PREFIX + id).some(isComplete))
     .filter((id) => backups.some((backup) => backup.parent === null && backup.id > id))
-    .flatMap((id) => [...index.runs(BACKUPS + id), ...index.runs(ABOUT + id)]);
+    .flatMap((id) => [
+      ...index.runs(BACKUPS_PREFIX + id),
+      ...index.runs(BACKUP_METADATA_PREFIX + id),
+    ]);
   return { runs };
 }
 
 /** Finds replacement markers that refer to a damaged upload that has since been deleted. */
-export function unusedMarkers(index: StoreIndex): Obsolete {
+export function unusedMarkers(index: StoreIndex): ObsoleteUploads {
   const unused = [...index.metadata].filter((entry) => {
     const run = parseReplacement(entry);
     return run !== null && index.find(run.item, run.id) === undefined;

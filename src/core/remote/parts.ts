@@ -14,20 +14,20 @@
 
 export const PART_BYTES = 4 * 1024 * 1024;
 
-export interface Part {
+export interface UploadPart {
   readonly item: string;
   readonly run: string;
   readonly index: number;
   readonly isLast: boolean;
 }
 
-export interface ListedPart extends Part {
+export interface ListedPart extends UploadPart {
   /** The object's size minus the encryption overhead; undefined if the store does not report it. */
   readonly bytes?: number | undefined;
 }
 
 /** The uploads of one item, as found in a store listing. */
-export interface ItemSeen {
+export interface StoredItem {
   /** The indexes of the stored parts, keyed by upload ID. */
   readonly runs: ReadonlyMap<string, ReadonlySet<number>>;
   /** The ID and part count of a complete upload, or null if no upload is complete. */
@@ -36,16 +36,16 @@ export interface ItemSeen {
   readonly alternatives?: readonly { readonly run: string; readonly parts: number }[];
 }
 
-export type Items = ReadonlyMap<string, ItemSeen>;
+export type StoredItems = ReadonlyMap<string, StoredItem>;
 
 const DIGITS = 6;
 const FORM = /^(.+)\/([0-9a-f]{16})\/(\d{6})(\.end)?$/;
 
-export const renderPart = ({ item, run, index, isLast }: Part): string =>
+export const formatPartName = ({ item, run, index, isLast }: UploadPart): string =>
   `${item}/${run}/${String(index).padStart(DIGITS, '0')}${isLast ? '.end' : ''}`;
 
 /** Parses an object name. Returns null if the name does not follow pgswarm's layout. */
-export function parsePart(name: string): Part | null {
+export function parsePartName(name: string): UploadPart | null {
   const [, item, run, index, end] = FORM.exec(name) ?? [];
   if (item === undefined || run === undefined) return null;
   return { item, run, index: Number(index), isLast: end !== undefined };
@@ -55,10 +55,13 @@ export function parsePart(name: string): Part | null {
  * Groups object names by item. If an item has several complete uploads, the lowest rank is
  * preferred.
  */
-export function itemsOf(names: Iterable<string>, rank: (run: string) => number = () => 0): Items {
+export function groupObjectsByItem(
+  names: Iterable<string>,
+  rank: (run: string) => number = () => 0,
+): StoredItems {
   const found = new Map<string, Map<string, { seen: Set<number>; last: number | null }>>();
   for (const name of names) {
-    const part = parsePart(name);
+    const part = parsePartName(name);
     if (part === null) continue;
     const runs =
       found.get(part.item) ?? new Map<string, { seen: Set<number>; last: number | null }>();

@@ -1,6 +1,6 @@
 /** Converts a WAL position in the store into a time, using samples of the primary's position. */
 import { compareLsn, type Lsn } from '../postgres/lsn';
-import { isOnWay, type Lineage } from '../replication/timelines';
+import { isInLineage, type TimelineLineage } from '../replication/timelines';
 import { type TimedPosition } from './report';
 
 /** Allows for the age of a reported position: polling interval, query timeout and delivery. */
@@ -8,7 +8,7 @@ export const POSITION_AGE_MS = 5000;
 const SAMPLES_MAX = 256;
 
 /** Older samples are thinned out, except `keep`, on which the current status depends. */
-export function withSample(
+export function addPositionSample(
   samples: readonly TimedPosition[],
   sample: TimedPosition,
   keep: TimedPosition | null,
@@ -21,8 +21,8 @@ export function withSample(
 }
 
 /** The newest sample that recovery along `lineage` has passed when it reaches `lsn`. */
-export const newestCovered = (
+export const newestRecoverablePosition = (
   samples: readonly TimedPosition[],
-  { lineage, lsn }: { readonly lineage: Lineage; readonly lsn: Lsn },
+  { lineage, lsn }: { readonly lineage: TimelineLineage; readonly lsn: Lsn },
 ): TimedPosition | null =>
-  samples.findLast((each) => compareLsn(each.lsn, lsn) <= 0 && isOnWay(each, lineage)) ?? null;
+  samples.findLast((each) => compareLsn(each.lsn, lsn) <= 0 && isInLineage(each, lineage)) ?? null;

@@ -3,7 +3,7 @@
  * prevents a restore to "latest". Because the store may not allow deletion, the uploader records an
  * upper bound for its length in the name of a marker: `replaced/<segment>-<run>-<bytes>`.
  */
-import { OPEN, REPLACED } from './items';
+import { OPEN_SEGMENT_PREFIX, REPLACEMENT_MARKER_PREFIX } from './items';
 
 interface OpenRun {
   readonly item: string;
@@ -11,17 +11,21 @@ interface OpenRun {
 }
 
 export const replacementMarker = ({ item, id }: OpenRun, bytes: number): string =>
-  `${REPLACED}${item.slice(OPEN.length)}-${id}-${bytes}`;
+  `${REPLACEMENT_MARKER_PREFIX}${item.slice(OPEN_SEGMENT_PREFIX.length)}-${id}-${bytes}`;
 
 export function parseReplacement(marker: string): (OpenRun & { readonly bytes: number }) | null {
-  if (!marker.startsWith(REPLACED)) return null;
+  if (!marker.startsWith(REPLACEMENT_MARKER_PREFIX)) return null;
   const [, segment, id, bytes] = /\/(\w+)-(\w+)-(\d+)$/.exec(marker) ?? [];
   if (segment === undefined || id === undefined) return null;
-  return { item: OPEN + segment, id, bytes: Number(bytes) };
+  return { item: OPEN_SEGMENT_PREFIX + segment, id, bytes: Number(bytes) };
 }
 
 /** Whether a marker proves that the segment's first `intactBytes` cover the damaged upload. */
-export function isReplaced(run: OpenRun, intactBytes: number, items: Iterable<string>): boolean {
+export function isUploadReplaced(
+  run: OpenRun,
+  intactBytes: number,
+  items: Iterable<string>,
+): boolean {
   for (const item of items) {
     const marker = parseReplacement(item);
     if (marker?.item === run.item && marker.id === run.id && marker.bytes <= intactBytes) {

@@ -9,7 +9,7 @@ export interface TimedPosition {
 }
 
 /** The IDs of the parts that the last off-site drill found damaged. */
-export interface DrillSuspects {
+export interface DrillDamagedParts {
   readonly id: string;
   readonly parts: readonly string[];
 }
@@ -20,11 +20,11 @@ export interface UploadContext {
   readonly clusterUid: string;
   /** Null if the operator has no recent report from a primary. */
   readonly primary: TimedPosition | null;
-  readonly drill?: DrillSuspects | undefined;
+  readonly drill?: DrillDamagedParts | undefined;
 }
 
 /** Why the store alone cannot restore the latest state of the cluster. */
-export interface RestoreObstacle {
+export interface RestoreBlocker {
   readonly reason:
     | 'NoBackup'
     | 'HistoryMissing'
@@ -43,7 +43,7 @@ export interface StoreReport {
   /** The listing is stale beyond this age, which depends on the size of the store. */
   readonly listingMaxAgeMs: number;
   readonly restorableUntil: string | null;
-  readonly obstacle: RestoreObstacle | null;
+  readonly obstacle: RestoreBlocker | null;
   /** Files and backups that only an old key decrypts; null if the secret has a single key. */
   readonly oldKeyItems: number | null;
   readonly warnings: readonly string[];

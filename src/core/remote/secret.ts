@@ -4,7 +4,7 @@
  */
 import { OperatingError } from '../errors';
 
-export interface RemoteKeys {
+export interface OffSiteCredentials {
   /** New uploads are encrypted with the first key. Any of the keys can be used for decryption. */
   readonly encryption: readonly Buffer[];
   readonly accessKeyId: string | null;
@@ -20,7 +20,7 @@ const KEY_BYTES = 32;
 const LINE = /^\s*([A-Za-z][\w -]*?)\s*[=:]\s*(.*?)\s*$/;
 
 /** Throws if the secret is invalid. Error messages never include secret values. */
-export function parseRemoteSecret(text: string): RemoteKeys {
+export function parseOffSiteSecret(text: string): OffSiteCredentials {
   const values = text
     .replace(/^\uFEFF/, '')
     .split(/\r\n|\r|\n/)
@@ -32,9 +32,9 @@ export function parseRemoteSecret(text: string): RemoteKeys {
     });
   const valuesOf = (name: string): readonly string[] =>
     values.filter((each) => each.name === name && each.value !== '').map(({ value }) => value);
-  const encryption = valuesOf('encryption-key').map(keyOf);
+  const encryption = valuesOf('encryption-key').map(parseKey);
   if (encryption.length === 0) {
-    throw unusable(
+    throw invalidSecretError(
       'the line `encryption-key = …` is missing (generate a key with `openssl rand -base64 32`)',
     );
   }
@@ -43,12 +43,12 @@ export function parseRemoteSecret(text: string): RemoteKeys {
     accessKeyId: valuesOf('access-key-id')[0] ?? null,
     secretAccessKey: valuesOf('secret-access-key')[0] ?? null,
     sessionToken: valuesOf('session-token')[0] ?? null,
-    ...certificatesIn(text),
-    ...proxyOf(valuesOf('proxy')[0]),
+    ...parseCertificates(text),
+    ...parseProxy(valuesOf('proxy')[0]),
   };
 }
 
-function certificatesIn(text: string): Pick<RemoteKeys, 'caCertificates'> {
+function parseCertificates(text: string): Pick<OffSiteCredentials, 'caCertificates'> {
   const lines = text
     .split(/[\r\n]+/)
     .map((line) => line.trim())
@@ -57,27 +57,27 @@ function certificatesIn(text: string): Pick<RemoteKeys, 'caCertificates'> {
   const blocks =
     lines.match(/-----BEGIN CERTIFICATE-----\n[\w+/=\n]+-----END CERTIFICATE-----/g) ?? [];
   if (blocks.length !== lines.split('-----BEGIN CERTIFICATE').length - 1) {
-    throw unusable('malformed PEM certificate');
+    throw invalidSecretError('malformed PEM certificate');
   }
   return blocks.length === 0 ? {} : { caCertificates: blocks.join('\n') };
 }
 
-function proxyOf(proxy: string | undefined): Pick<RemoteKeys, 'proxy'> {
+function parseProxy(proxy: string | undefined): Pick<OffSiteCredentials, 'proxy'> {
   if (proxy === undefined) return {};
   if (/^https?:\/\/[^/?#]+\/?$/.test(proxy) && URL.canParse(proxy)) return { proxy };
-  throw unusable('`proxy` must be a URL such as http://proxy.example.com:3128');
+  throw invalidSecretError('`proxy` must be a URL such as http://proxy.example.com:3128');
 }
 
-function keyOf(text: string): Buffer {
+function parseKey(text: string): Buffer {
   const isHexadecimal = new RegExp(`^[0-9a-f]{${KEY_BYTES * 2}}$`, 'i').test(text);
   const key = Buffer.from(text, isHexadecimal ? 'hex' : 'base64');
   if (key.length === KEY_BYTES) return key;
-  throw unusable(
+  throw invalidSecretError(
     `encryption-key must be ${KEY_BYTES} bytes long, not ${key.length} (generate a key with \`openssl rand -base64 32\`)`,
   );
 }
 
-const unusable = (because: string): OperatingError =>
+const invalidSecretError = (because: string): OperatingError =>
   new OperatingError(
     'refused',
     'RemoteSecretUnusable',

@@ -2,14 +2,14 @@
 
 /** The off-site destination. Exactly one of `s3` and `volume` is set. */
 export interface RemoteSpec {
-  readonly s3?: S3Place;
+  readonly s3?: S3Location;
   /** A Docker volume that is backed by off-site storage and exists on every server's node. */
   readonly volume?: string;
   /** The Docker secret that contains the encryption keys and credentials. */
   readonly secret: string;
 }
 
-export interface S3Place {
+export interface S3Location {
   readonly bucket: string;
   /** Defaults to the Amazon S3 endpoint for the region. */
   readonly endpoint?: string;
@@ -20,5 +20,5 @@ export interface S3Place {
   readonly addressing?: 'path' | 'virtual-host';
 }
 
-export const s3Endpoint = ({ endpoint, region }: S3Place): string =>
+export const s3Endpoint = ({ endpoint, region }: S3Location): string =>
   endpoint?.replace(/\/+$/, '') ?? `https://s3.${region}.amazonaws.com`;

@@ -1,10 +1,10 @@
 /** The status of the off-site copy and the verdict for the OffSiteCopy condition. */
-import { PROTOCOL_OF_OFF_SITE, type RemoteReport } from '../protocol';
+import { MIN_PROTOCOL_OFF_SITE, type OffSiteReport } from '../protocol';
 import { formatDuration } from '../spec/quantities';
-import { type ServerView, type View } from '../situation';
-import { isDrifted } from '../swarm/drift';
-import { remoteCopier } from './copier';
-import { standingFinding } from './drill-finding';
+import { type ServerView, type ClusterView } from '../situation';
+import { hasServiceDrifted } from '../swarm/drift';
+import { chooseOffSiteUploader } from './uploader';
+import { unresolvedDrillFinding } from './drill-finding';
 import { type StoreReport } from './report';
 
 /** The optional fields are absent if the operator is older than 0.3.0. */
@@ -31,7 +31,7 @@ export interface OffSiteStatus {
   readonly warnings?: readonly string[];
 }
 
-export interface OffSiteTrouble {
+export interface OffSiteProblem {
   readonly reason: string;
   readonly because: string;
   /**
@@ -55,11 +55,11 @@ const UNKNOWN = {
 } as const;
 
 /** The field is absent if no off-site copy is configured. */
-export function offSiteStatus(view: View): { readonly offSite?: OffSiteStatus } {
+export function offSiteStatus(view: ClusterView): { readonly offSite?: OffSiteStatus } {
   if (view.spec.archive.remote === undefined) return {};
-  const uploader = uploaderOf(view);
+  const uploader = findUploader(view);
   const remote = uploader?.report?.remote;
-  const trouble = offSiteTrouble(view)?.because ?? null;
+  const trouble = findOffSiteProblem(view)?.because ?? null;
   if (uploader === undefined || remote === undefined) {
     return { offSite: { server: null, ...UNKNOWN, problem: trouble } };
   }
@@ -69,40 +69,40 @@ export function offSiteStatus(view: View): { readonly offSite?: OffSiteStatus } 
 }
 
 function contentsOf(
-  view: View,
+  view: ClusterView,
   { lastSeenMs }: ServerView,
-  { waiting, behindMs, backups, store }: RemoteReport,
+  { waiting, behindMs, backups, store }: OffSiteReport,
 ): Partial<OffSiteStatus> {
   if (store === undefined) return waiting === null ? {} : { waiting, behindMs, backups };
   const ageMs = store.listingAgeMs + view.nowMs - (lastSeenMs ?? view.nowMs);
   const listedAt = new Date(Date.parse(view.situation.now) - ageMs).toISOString();
   if (isStale(store)) return { waiting, behindMs, listedAt };
   const { oldKeyItems, warnings } = store;
-  const restorableUntil = drillTrouble(view) === null ? store.restorableUntil : null;
+  const restorableUntil = findDrillProblem(view) === null ? store.restorableUntil : null;
   // A server that still runs with the previous secret may take over and use the old key again.
-  const isUpdating = (): boolean => view.servers.some((server) => isDrifted(server, view));
+  const isUpdating = (): boolean => view.servers.some((server) => hasServiceDrifted(server, view));
   const oldKeysNeeded = oldKeyItems === null ? null : oldKeyItems > 0 || isUpdating();
   return { waiting, behindMs, backups, restorableUntil, listedAt, oldKeysNeeded, warnings };
 }
 
 /** Null if the copy is known to be restorable and current, or if there is nothing to copy. */
-export function offSiteTrouble(view: View): OffSiteTrouble | null {
+export function findOffSiteProblem(view: ClusterView): OffSiteProblem | null {
   if (view.spec.archive.remote === undefined || view.state.systemIdentifier === null) return null;
-  return drillTrouble(view) ?? uploaderTrouble(view);
+  return findDrillProblem(view) ?? findUploaderProblem(view);
 }
 
-function drillTrouble(view: View): OffSiteTrouble | null {
-  const store = uploaderOf(view)?.report?.remote?.store;
-  return standingFinding(view.state.offSiteFinding, store, view.spec.cluster);
+function findDrillProblem(view: ClusterView): OffSiteProblem | null {
+  const store = findUploader(view)?.report?.remote?.store;
+  return unresolvedDrillFinding(view.state.offSiteFinding, store, view.spec.cluster);
 }
 
-function uploaderTrouble(view: View): OffSiteTrouble | null {
-  const uploader = uploaderOf(view);
+function findUploaderProblem(view: ClusterView): OffSiteProblem | null {
+  const uploader = findUploader(view);
   if (uploader?.report == null) {
     return unknown('UploaderSilent', 'the server that uploads the off-site copy is not reporting');
   }
   const { name, report } = uploader;
-  if ((report.protocol ?? 1) < PROTOCOL_OF_OFF_SITE) {
+  if ((report.protocol ?? 1) < MIN_PROTOCOL_OFF_SITE) {
     const because = `${name} runs an earlier version that does not support off-site copies`;
     return { reason: 'ServersTooOld', because };
   }
@@ -112,7 +112,7 @@ function uploaderTrouble(view: View): OffSiteTrouble | null {
   }
   const failure = failureOf(name, remote);
   if (failure !== null) return failure;
-  if (remote.store !== undefined) return storeTrouble(view, remote.store);
+  if (remote.store !== undefined) return findStoreProblem(view, remote.store);
   return workers === undefined
     ? unknown(
         'ServersTooOld',
@@ -121,13 +121,16 @@ function uploaderTrouble(view: View): OffSiteTrouble | null {
     : unknown('NotVerified', `${name} has not verified the contents of the off-site store yet`);
 }
 
-function failureOf(server: string, { problem }: RemoteReport): OffSiteTrouble | null {
+function failureOf(server: string, { problem }: OffSiteReport): OffSiteProblem | null {
   if (problem === null || problem.forMs < FAILING_AFTER_MS) return null;
   const because = `off-site copying on ${server} has been failing for ${duration(problem.forMs)}: ${problem.message}`;
   return { reason: problem.reason, because };
 }
 
-function storeTrouble({ spec, situation }: View, store: StoreReport): OffSiteTrouble | null {
+function findStoreProblem(
+  { spec, situation }: ClusterView,
+  store: StoreReport,
+): OffSiteProblem | null {
   const { obstacle, restorableUntil } = store;
   if (isStale(store)) {
     const because = `the off-site store was last listed ${duration(store.listingAgeMs)} ago`;
@@ -150,14 +153,14 @@ function storeTrouble({ spec, situation }: View, store: StoreReport): OffSiteTro
 }
 
 /** During a handover, the previous uploader's report counts until the next one has started. */
-function uploaderOf(view: View): ServerView | undefined {
-  const assigned = view.servers.find(({ name }) => name === remoteCopier(view));
+function findUploader(view: ClusterView): ServerView | undefined {
+  const assigned = view.servers.find(({ name }) => name === chooseOffSiteUploader(view));
   return [assigned, ...view.servers].find((each) => each?.report?.remote !== undefined) ?? assigned;
 }
 
 const isStale = (store: StoreReport): boolean => store.listingAgeMs > store.listingMaxAgeMs;
 
-const unknown = (reason: string, because: string): OffSiteTrouble => ({
+const unknown = (reason: string, because: string): OffSiteProblem => ({
   reason,
   because,
   isUnknown: true,

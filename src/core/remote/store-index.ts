@@ -2,16 +2,28 @@
  * The contents of an off-site location. A location can hold a million segments, so the index is
  * updated in place and maintains its summaries incrementally.
  */
-import { contains, merge, subtract, type Inventory } from '../archive/inventory';
+import {
+  containsSegment,
+  mergeInventories,
+  subtractInventory,
+  type SegmentInventory,
+} from '../archive/inventory';
 import { parseSegment } from '../archive/wal-files';
-import { ABOUT, BACKUPS, entryOf, isMarker, OPEN, storedFileOf } from './items';
-import { type ListedPart, type Part } from './parts';
+import {
+  BACKUP_METADATA_PREFIX,
+  BACKUPS_PREFIX,
+  indexKeyForItem,
+  isMarker,
+  OPEN_SEGMENT_PREFIX,
+  parseWalItemName,
+} from './items';
+import { type ListedPart, type UploadPart } from './parts';
 
 /** Whether an upload can be decrypted with the current key, with an old key, or not at all. */
 export type KeyState = 'current' | 'old' | 'unreadable';
 
 /** One upload of an item. */
-export interface Run {
+export interface ItemUpload {
   readonly item: string;
   readonly id: string;
   /** Null until the upload's encryption key has been identified. */
@@ -28,41 +40,42 @@ export interface Run {
   damagedPart: number | null;
 }
 
-export function markDamaged(run: Run | undefined, index: number): void {
+export function markDamaged(run: ItemUpload | undefined, index: number): void {
   if (run === undefined) return;
   run.key = 'unreadable';
   run.damagedPart = index;
 }
 
-export const isComplete = ({ parts, last }: Run): boolean => last !== null && parts > last;
+export const isComplete = ({ parts, last }: ItemUpload): boolean => last !== null && parts > last;
 
-export const isReadable = (run: Run): boolean =>
+export const isReadable = (run: ItemUpload): boolean =>
   isComplete(run) && (run.key === 'current' || run.key === 'old');
 
-export const hasPart = ({ parts, scattered }: Run, index: number): boolean =>
+export const hasPart = ({ parts, scattered }: ItemUpload, index: number): boolean =>
   index < parts || scattered?.has(index) === true;
 
-export const partOf = ({ item, id, last }: Run, index: number): Part => ({
+export const getUploadPart = ({ item, id, last }: ItemUpload, index: number): UploadPart => ({
   item,
   run: id,
   index,
   isLast: index === last,
 });
 
-export const partsOf = (run: Run): readonly Part[] =>
-  [...Array(run.parts).keys(), ...(run.scattered ?? [])].map((index) => partOf(run, index));
+export const listUploadParts = (run: ItemUpload): readonly UploadPart[] =>
+  [...Array(run.parts).keys(), ...(run.scattered ?? [])].map((index) => getUploadPart(run, index));
 
 /** Returns the content hash of an uploaded WAL file, or null for any other item. */
-export const hashOf = ({ item }: Run): string | null => storedFileOf(item)?.hash ?? null;
+export const uploadContentHash = ({ item }: ItemUpload): string | null =>
+  parseWalItemName(item)?.hash ?? null;
 
 /** Indexes uploads by entry, which is the WAL file name or, for other items, the item name. */
 export class StoreIndex {
   readonly #segmentBytes: number;
-  readonly #entries = new Map<string, readonly Run[]>();
+  readonly #entries = new Map<string, readonly ItemUpload[]>();
   /** A counter that increases whenever the contents change. */
   revision = 0;
   /** Segments that are complete, readable and stored in one version only. */
-  inventory: Inventory = [];
+  inventory: SegmentInventory = [];
   /** Entries for backups, descriptions, markers and history files. */
   readonly metadata = new Set<string>();
   /** Entries for open segments whose complete segment is not stored. */
@@ -82,26 +95,26 @@ export class StoreIndex {
     return this.#entries.keys();
   }
 
-  runs(entry: string): readonly Run[] {
+  runs(entry: string): readonly ItemUpload[] {
     return this.#entries.get(entry) ?? [];
   }
 
-  find(item: string, id: string): Run | undefined {
-    return this.runs(entryOf(item)).find((run) => run.id === id && run.item === item);
+  find(item: string, id: string): ItemUpload | undefined {
+    return this.runs(indexKeyForItem(item)).find((run) => run.id === id && run.item === item);
   }
 
-  readable(entry: string): Run | undefined {
+  readable(entry: string): ItemUpload | undefined {
     const runs = this.runs(entry).filter(isReadable);
     return runs.find(({ key }) => key === 'current') ?? runs[0];
   }
 
   /** The distinct hashes under which a WAL file is stored. */
   hashes(entry: string): ReadonlySet<string | null> {
-    return new Set(this.runs(entry).filter(isComplete).map(hashOf));
+    return new Set(this.runs(entry).filter(isComplete).map(uploadContentHash));
   }
 
-  /** The names below `BACKUPS`, `ABOUT` or `OWNER`, sorted. */
-  idsIn(folder: string): readonly string[] {
+  /** The names below `BACKUPS_PREFIX`, `BACKUP_METADATA_PREFIX` or `OWNER`, sorted. */
+  listIds(folder: string): readonly string[] {
     return [...this.metadata]
       .filter((entry) => entry.startsWith(folder))
       .map((entry) => entry.slice(folder.length))
@@ -122,7 +135,7 @@ export class StoreIndex {
         finalBytes: null,
         damagedPart: null,
       };
-      const entry = entryOf(item);
+      const entry = indexKeyForItem(item);
       this.#entries.set(entry, this.runs(entry).concat(run));
     }
     if (isLast) [run.last, run.finalBytes] = [index, bytes ?? null];
@@ -133,13 +146,13 @@ export class StoreIndex {
   }
 
   /** The caller must call `summarize` afterwards. */
-  remove({ item, run: id, index }: Part): void {
+  remove({ item, run: id, index }: UploadPart): void {
     const run = this.find(item, id);
     if (run === undefined) return;
     while (run.parts > index) (run.scattered ??= new Set()).add(--run.parts);
     run.scattered?.delete(index);
     if (run.parts > 0 || (run.scattered?.size ?? 0) > 0) return;
-    const entry = entryOf(item);
+    const entry = indexKeyForItem(item);
     const others = this.runs(entry).filter((each) => each !== run);
     if (others.length > 0) this.#entries.set(entry, others);
     else this.#entries.delete(entry);
@@ -153,8 +166,8 @@ export class StoreIndex {
       if (isMember && runs.length > 0) set.add(entry);
       else set.delete(entry);
     };
-    if (entry.startsWith(OPEN)) {
-      const isSuperseded = this.readable(entry.slice(OPEN.length)) !== undefined;
+    if (entry.startsWith(OPEN_SEGMENT_PREFIX)) {
+      const isSuperseded = this.readable(entry.slice(OPEN_SEGMENT_PREFIX.length)) !== undefined;
       mark(this.open, !isSuperseded);
       mark(this.redundant, true);
       return;
@@ -172,14 +185,16 @@ export class StoreIndex {
   #summarizeSegment(name: string, isUsable: boolean): void {
     const segment = parseSegment(name, this.#segmentBytes);
     if (segment === null) return;
-    if (this.#entries.has(OPEN + name)) this.summarize(OPEN + name);
-    if (contains(this.inventory, segment) === isUsable) return;
+    if (this.#entries.has(OPEN_SEGMENT_PREFIX + name)) this.summarize(OPEN_SEGMENT_PREFIX + name);
+    if (containsSegment(this.inventory, segment) === isUsable) return;
     const range = [{ timeline: segment.timeline, from: segment.number, to: segment.number }];
-    this.inventory = isUsable ? merge(this.inventory, range) : subtract(this.inventory, range);
+    this.inventory = isUsable
+      ? mergeInventories(this.inventory, range)
+      : subtractInventory(this.inventory, range);
   }
 }
 
 const isMetadata = (entry: string): boolean =>
   entry.endsWith('.history') ||
   isMarker(entry) ||
-  [BACKUPS, ABOUT].some((each) => entry.startsWith(each));
+  [BACKUPS_PREFIX, BACKUP_METADATA_PREFIX].some((each) => entry.startsWith(each));

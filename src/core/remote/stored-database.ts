@@ -1,7 +1,7 @@
 /** Describes the backups and WAL of one database that a restore finds in the off-site store. */
-import { baseBackupsOf } from '../archive/backups';
-import { inventoryOf } from '../archive/inventory';
-import { folderOf, parseStoredFile, type StoredFile } from '../archive/stored-files';
+import { selectBaseBackups } from '../archive/backups';
+import { buildInventory } from '../archive/inventory';
+import { walSubdirectory, parseStoredFile, type StoredFile } from '../archive/stored-files';
 import {
   parseSegment,
   parseWalFile,
@@ -12,23 +12,23 @@ import {
 } from '../archive/wal-files';
 import { type Backup } from '../backup/backup';
 import { isBackupId } from '../backup/names';
-import { type Histories } from '../replication/timelines';
+import { type TimelineHistories } from '../replication/timelines';
 import {
-  advance,
-  evidenceOfBackups,
-  evidenceOfFile,
+  advanceLsn,
+  walEvidenceFromBackups,
+  walEvidenceFromFile,
   withBackupTimelines,
-  type EvidencedArchive,
+  type ArchiveWithWalEvidence,
   type WalEvidence,
 } from '../restore/later-wal';
-import { type Items } from './parts';
+import { type StoredItems } from './parts';
 
 export interface StoredDatabase {
   readonly systemIdentifier: string;
-  readonly items: Items;
+  readonly items: StoredItems;
   /** Every backup with a readable description, even if its data is incomplete. */
   readonly backups: readonly Backup[];
-  readonly histories: Histories;
+  readonly histories: TimelineHistories;
   /** The readable length of each open segment that was downloaded, by item. */
   readonly openBytes: ReadonlyMap<string, number>;
   /** The error for each item that was found to be unreadable. */
@@ -42,13 +42,13 @@ export interface WalItem extends StoredFile {
 }
 
 export function* walItems(
-  items: Items,
+  items: StoredItems,
   isWanted: (wal: WalItem) => boolean = () => true,
 ): Generator<WalItem> {
   for (const item of items.keys()) {
     const name = item.slice(item.lastIndexOf('/') + 1);
     const stored = parseStoredFile(name);
-    if (stored === null || item !== `wal/${folderOf(stored.file)}/${name}`) continue;
+    if (stored === null || item !== `wal/${walSubdirectory(stored.file)}/${name}`) continue;
     const segment = parseSegment(renderWalFile(stored.file), SEGMENT_BYTES_DEFAULT);
     const { file, hash, compression } = stored;
     const wal = { file, hash, compression, item, segment };
@@ -56,7 +56,9 @@ export function* walItems(
   }
 }
 
-export function* openItems(items: Items): Generator<Pick<WalItem, 'item' | 'file'> & Segment> {
+export function* openSegmentItems(
+  items: StoredItems,
+): Generator<Pick<WalItem, 'item' | 'file'> & Segment> {
   for (const item of items.keys()) {
     if (!item.startsWith('open/')) continue;
     const name = item.slice('open/'.length);
@@ -66,50 +68,50 @@ export function* openItems(items: Items): Generator<Pick<WalItem, 'item' | 'file
 }
 
 /** Lists the backup IDs oldest first, which works because each ID starts with a timestamp. */
-export function backupIds(items: Items): readonly string[] {
+export function backupIds(items: StoredItems): readonly string[] {
   const ids = [...items.keys()].flatMap((item) => /^(?:about|backups)\/(.+)/.exec(item)?.[1] ?? []);
   return [...new Set(ids)].filter(isBackupId).toSorted();
 }
 
-export const isAvailable = ({ items, unreadable }: StoredDatabase, item: string): boolean =>
+export const isItemAvailable = ({ items, unreadable }: StoredDatabase, item: string): boolean =>
   items.get(item)?.whole != null && !unreadable.has(item);
 
-export const availableBackups = (database: StoredDatabase): EvidencedArchive['backups'] =>
-  baseBackupsOf(
+export const availableBackups = (database: StoredDatabase): ArchiveWithWalEvidence['backups'] =>
+  selectBaseBackups(
     database.backups
-      .filter(({ id }) => isAvailable(database, `backups/${id}`))
+      .filter(({ id }) => isItemAvailable(database, `backups/${id}`))
       .map((backup) => ({ ...backup, verification: null })),
   );
 
-export function archiveOf(database: StoredDatabase): EvidencedArchive {
+export function toRestorableArchive(database: StoredDatabase): ArchiveWithWalEvidence {
   const { items, openBytes, unreadable } = database;
   const segmentBytes = SEGMENT_BYTES_DEFAULT;
   const segments: Segment[] = [];
   const evidence: WalEvidence[] = [];
   for (const { item, file, segment } of walItems(items)) {
     const error = unreadable.get(item);
-    if (error !== undefined) evidence.push(evidenceOfFile(file, error, segmentBytes));
-    else if (segment !== null && isAvailable(database, item)) segments.push(segment);
+    if (error !== undefined) evidence.push(walEvidenceFromFile(file, error, segmentBytes));
+    else if (segment !== null && isItemAvailable(database, item)) segments.push(segment);
     // An interrupted upload is normal after a disaster, as long as all earlier WAL is present.
-    else evidence.push(evidenceOfFile(file, `the store lists ${renderWalFile(file)}`, 0));
+    else evidence.push(walEvidenceFromFile(file, `the store lists ${renderWalFile(file)}`, 0));
   }
-  const begun = [...openItems(items)].flatMap(({ item, file, timeline, number }) => {
+  const begun = [...openSegmentItems(items)].flatMap(({ item, file, timeline, number }) => {
     const [bytes = 0, error] = [openBytes.get(item), unreadable.get(item)];
     const writtenBytes = error === undefined ? bytes : bytes + 1;
-    evidence.push(evidenceOfFile(file, error ?? `the store lists ${item}`, writtenBytes));
+    evidence.push(walEvidenceFromFile(file, error ?? `the store lists ${item}`, writtenBytes));
     if (bytes === 0) return [];
     segments.push({ timeline, number });
-    return { timeline, lsn: advance(segmentStart(number, segmentBytes), bytes) };
+    return { timeline, lsn: advanceLsn(segmentStart(number, segmentBytes), bytes) };
   });
   const backups = availableBackups(database);
   return {
     segmentBytes,
-    inventory: inventoryOf(segments),
+    inventory: buildInventory(segments),
     begun,
     backups,
     histories: withBackupTimelines(database.histories, backups),
     milestones: [],
-    evidence: [...evidence, ...evidenceOfBackups(database.backups)],
+    evidence: [...evidence, ...walEvidenceFromBackups(database.backups)],
   };
 }
 

@@ -1,24 +1,30 @@
 /** Which physical replication slots are dropped when disk space is low. */
-import { isShort } from '../disk-space';
-import { type ServerView, type View } from '../situation';
+import { isLowOnSpace } from '../disk-space';
+import { type ServerView, type ClusterView } from '../situation';
 
 /** When disk space is low, no WAL is retained for a server that has not reported for this long. */
-const AWAY_AFTER_MS = 60_000;
+const ABSENT_AFTER_MS = 60_000;
 
 /**
  * The absent servers whose slots this server should drop. Slots are dropped only if disk space is
  * low and archiving works, so those servers can later catch up from the archives or be recloned.
  */
-export function slotsGivenUp(view: View, { name, report }: ServerView): readonly string[] {
+export function serversWithAbandonedSlots(
+  view: ClusterView,
+  { name, report }: ServerView,
+): readonly string[] {
   const isArchived = report?.archive?.failure === null && report.archive.pausedLeftMs === null;
-  if (!isShort(report?.dataVolume) || !isArchived) return [];
-  return view.servers.filter((each) => each.name !== name && isAway(each, view)).map(nameOf);
+  if (!isLowOnSpace(report?.dataVolume) || !isArchived) return [];
+  return view.servers.filter((each) => each.name !== name && isAbsent(each, view)).map(nameOf);
 }
 
-function isAway({ name, lastSeenMs }: ServerView, { primary, situation, nowMs }: View): boolean {
+function isAbsent(
+  { name, lastSeenMs }: ServerView,
+  { primary, situation, nowMs }: ClusterView,
+): boolean {
   const heardMs = lastSeenMs ?? situation.observation.leadingSinceMs;
   const isConnected = primary?.asPrimary?.standbys.some(({ server }) => server === name) === true;
-  return !isConnected && nowMs - heardMs > AWAY_AFTER_MS;
+  return !isConnected && nowMs - heardMs > ABSENT_AFTER_MS;
 }
 
 const nameOf = ({ name }: ServerView): string => name;

@@ -11,16 +11,26 @@
  */
 import { backoffMs } from '../backoff';
 import { lagBytes, type Lsn } from '../postgres/lsn';
-import { BROKEN_MS, type Feed } from '../memory/feeds';
-import { PROTOCOL_OF_CASCADING } from '../protocol';
-import { isShared, whyNotReady } from '../shared-storage/shared-storage';
-import { isIntroduced, isStreaming, type ServerView, type View } from '../situation';
+import { RECONNECT_TIMEOUT_MS, type UpstreamConnection } from '../memory/upstream-connections';
+import { MIN_PROTOCOL_CASCADING } from '../protocol';
+import { usesSharedStorage, sharedTakeoverObstacle } from '../shared-storage/shared-storage';
+import {
+  hasReportGraceElapsed,
+  isStreaming,
+  type ServerView,
+  type ClusterView,
+} from '../situation';
 import { isDelayed } from './delayed';
 import { namesInSyncSets } from './sync';
-import { lineAbove, whomToFollow, type Followed, type Tree } from './tree';
+import {
+  ancestorStandbys,
+  nearestUsableUpstream,
+  type UpstreamChoice,
+  type ReplicationTree,
+} from './tree';
 
 /** How long a standby must stream without interruption before it is used as an upstream. */
-export const SETTLED_MS = 20_000;
+export const UPSTREAM_STABILIZATION_MS = 20_000;
 /** The initial retry delay for an upstream that sent no WAL. It doubles with each failure. */
 const RETRY_MS = 60_000;
 const RETRY_MAX_MS = 3_600_000;
@@ -29,8 +39,8 @@ const FAR_BYTES = 1024 ** 3;
 const CLOSE_BYTES = 16 * 1024 ** 2;
 
 /** The upstream that a standby should use now. */
-export function followedBy(view: View, server: ServerView): Followed {
-  const wanted = followedNext(view, server);
+export function chooseUpstream(view: ClusterView, server: ServerView): UpstreamChoice {
+  const wanted = preferredUpstream(view, server);
   const primary = view.state.primary ?? '';
   if (wanted.server === primary || !namesInSyncSets(view.state).includes(server.name)) {
     return wanted;
@@ -39,64 +49,72 @@ export function followedBy(view: View, server: ServerView): Followed {
 }
 
 /** The upstream that a standby should use once it is in no synchronous set. */
-export function followedNext(view: View, server: ServerView): Followed {
-  const tree = treeOf(view);
-  if (lineAbove(server.name, tree).length === 0) return { server: tree.primary, because: null };
-  const direct = whyDirect(view, server);
+export function preferredUpstream(view: ClusterView, server: ServerView): UpstreamChoice {
+  const tree = replicationTree(view);
+  if (ancestorStandbys(server.name, tree).length === 0)
+    return { server: tree.primary, because: null };
+  const direct = directStreamingReason(view, server);
   if (direct !== null) return { server: tree.primary, because: direct };
-  const next = whomToFollow(server.name, tree, (upstream) => flawOf(view, upstream, server));
-  const because = next.server === tree.primary ? null : whyTooFew(view, server);
+  const next = nearestUsableUpstream(server.name, tree, (upstream) =>
+    upstreamRejectionReason(view, upstream, server),
+  );
+  const because = next.server === tree.primary ? null : checkDirectStandbyCount(view, server);
   return because === null ? next : { server: tree.primary, because };
 }
 
 /** The upstream standby that this server last reported; null for the primary or no upstream. */
-export function relayOf({ name, lastReport }: ServerView, view: View): string | null {
+export function reportedUpstreamStandby(
+  { name, lastReport }: ServerView,
+  view: ClusterView,
+): string | null {
   const follows = lastReport?.follows;
-  return follows !== undefined && lineAbove(name, treeOf(view)).includes(follows) ? follows : null;
+  return follows !== undefined && ancestorStandbys(name, replicationTree(view)).includes(follows)
+    ? follows
+    : null;
 }
 
 /**
  * Whether the server streams the primary's WAL, directly or through a cascade, or can read the
  * primary's data on shared storage.
  */
-export function isFed(server: ServerView, view: View): boolean {
-  if (isShared(view)) return whyNotReady(server, view) === null;
+export function isReceivingPrimaryData(server: ServerView, view: ClusterView): boolean {
+  if (usesSharedStorage(view)) return sharedTakeoverObstacle(server, view) === null;
   if (isStreaming(server, view)) return true;
-  const relay = relayOf(server, view);
+  const relay = reportedUpstreamStandby(server, view);
   const upstream = view.servers.find(({ name }) => name === relay);
   const stream = upstream?.asStandby?.standbys?.find((row) => row.server === server.name);
   return (
     server.asStandby !== null &&
     upstream !== undefined &&
     stream?.state === 'streaming' &&
-    isFed(upstream, view)
+    isReceivingPrimaryData(upstream, view)
   );
 }
 
 /** Standbys that follow another one, and so do not use their slot on the primary. */
-export const cascaded = (view: View): readonly ServerView[] =>
+export const cascadingStandbys = (view: ClusterView): readonly ServerView[] =>
   view.servers.filter(
     (server) =>
       server.name !== view.state.primary &&
-      relayOf(server, view) !== null &&
-      followedBy(view, server).server !== view.state.primary,
+      reportedUpstreamStandby(server, view) !== null &&
+      chooseUpstream(view, server).server !== view.state.primary,
   );
 
 /** The actual upstream of a standby with a declared upstream, for display. */
-export interface Following {
+export interface UpstreamStatus {
   readonly server: string;
   /** A clause that explains why this is not the declared upstream; absent if it is. */
   readonly because?: string;
 }
 
 /** Based on the standby's own report. Null unless it is running and has a declared upstream. */
-export function followingOf(view: View, server: ServerView): Following | null {
+export function buildUpstreamStatus(view: ClusterView, server: ServerView): UpstreamStatus | null {
   const { spec, report, asStandby } = server;
   const { primary } = view.state;
   if (spec.upstream === undefined || asStandby === null || primary === null) return null;
   const followed = report?.follows ?? primary;
   if (followed === spec.upstream) return { server: followed };
-  const wanted = followedBy(view, server);
+  const wanted = chooseUpstream(view, server);
   const because =
     wanted.server === followed
       ? wanted.because
@@ -109,7 +127,7 @@ export function followingOf(view: View, server: ServerView): Following | null {
   };
 }
 
-const treeOf = ({ spec, state }: View): Tree => ({
+const replicationTree = ({ spec, state }: ClusterView): ReplicationTree => ({
   primary: state.primary ?? '',
   servers: spec.servers,
 });
@@ -117,11 +135,11 @@ const treeOf = ({ spec, state }: View): Tree => ({
 // ── standbys that must stream from the primary ───────────────────────────────────────────────
 
 /** Why this server must stream directly from the primary; null if it may cascade. */
-function whyDirect(view: View, server: ServerView): string | null {
+function directStreamingReason(view: ClusterView, server: ServerView): string | null {
   const { name, spec, lastReport, asStandby } = server;
   // Until the standby is consistent, it may need WAL that only the primary is certain to have.
   if (asStandby === null) return 'the server is not running as a standby yet';
-  if ((lastReport?.protocol ?? 1) < PROTOCOL_OF_CASCADING) {
+  if ((lastReport?.protocol ?? 1) < MIN_PROTOCOL_CASCADING) {
     return 'the server runs an earlier pgswarm version that does not support cascading replication';
   }
   if (spec.late?.replication === 'archive') return 'the standby receives WAL only from the archive';
@@ -134,17 +152,17 @@ function whyDirect(view: View, server: ServerView): string | null {
  * Enough standbys must stream directly from the primary, because only those can acknowledge commits
  * or be a switchover target.
  */
-function whyTooFew(view: View, server: ServerView): string | null {
-  const isKept = relayOf(server, view) !== null;
+function checkDirectStandbyCount(view: ClusterView, server: ServerView): string | null {
+  const isCurrentUpstream = reportedUpstreamStandby(server, view) !== null;
   const needed = Math.max(1, view.spec.replication.synchronous?.number ?? 0);
-  const tree = treeOf(view);
+  const tree = replicationTree(view);
   const direct = view.servers.filter(
     ({ name, spec }) =>
       name !== tree.primary &&
-      lineAbove(name, tree).length === 0 &&
+      ancestorStandbys(name, tree).length === 0 &&
       !isDelayed(spec) &&
       view.spec.failover.priorities[name] !== 0 &&
-      flawOfUpstream(view, name, isKept) === null,
+      checkUpstreamHealth(view, name, isCurrentUpstream) === null,
   );
   if (direct.length >= needed) return null;
   const wanted = needed === 1 ? 'one promotable standby' : `${needed} promotable standbys`;
@@ -154,38 +172,52 @@ function whyTooFew(view: View, server: ServerView): string | null {
 
 // ── upstream eligibility ─────────────────────────────────────────────────────────────────────
 
-function flawOf(view: View, upstream: string, server: ServerView): string | null {
-  const isKept = relayOf(server, view) === upstream;
-  return flawOfUpstream(view, upstream, isKept) ?? flawOfFeed(view, upstream, server);
+function upstreamRejectionReason(
+  view: ClusterView,
+  upstream: string,
+  server: ServerView,
+): string | null {
+  const isCurrentUpstream = reportedUpstreamStandby(server, view) === upstream;
+  return (
+    checkUpstreamHealth(view, upstream, isCurrentUpstream) ??
+    checkUpstreamConnection(view, upstream, server)
+  );
 }
 
 /**
- * Why the server cannot be an upstream, or null. `isKept` means that it is already in use, in which
+ * Why the server cannot be an upstream, or null. `isCurrentUpstream` means that it is already in use, in which
  * case brief interruptions are tolerated.
  */
-function flawOfUpstream(view: View, name: string, isKept: boolean): string | null {
+function checkUpstreamHealth(
+  view: ClusterView,
+  name: string,
+  isCurrentUpstream: boolean,
+): string | null {
   const server = view.servers.find((each) => each.name === name);
   if (server === undefined) return `${name} is not in the spec`;
   if (isDelayed(server.spec)) return `${name} is a delayed standby`;
   if (view.state.fenced.includes(name)) return `${name} is fenced by \`pgswarm fence\``;
   // A new leading operator may not have received every server's report yet.
   if (server.report === null) {
-    return isKept && !isIntroduced(view) ? null : `${name} is not responding`;
+    return isCurrentUpstream && !hasReportGraceElapsed(view) ? null : `${name} is not responding`;
   }
   if (server.asStandby === null) return `${name} is not running as a standby`;
-  if ((server.report.protocol ?? 1) < PROTOCOL_OF_CASCADING) {
+  if ((server.report.protocol ?? 1) < MIN_PROTOCOL_CASCADING) {
     return `${name} runs an earlier pgswarm version`;
   }
   if (server.report.strayLsn !== undefined) {
     return `${name} has replayed WAL that its upstream never wrote`;
   }
-  return flawOfPosition(view, server, isKept) ?? flawOfStream(view, server, isKept);
+  return (
+    checkUpstreamPosition(view, server, isCurrentUpstream) ??
+    checkUpstreamStreaming(view, server, isCurrentUpstream)
+  );
 }
 
-function flawOfPosition(
-  { primary, state }: View,
+function checkUpstreamPosition(
+  { primary, state }: ClusterView,
   { name, asStandby }: ServerView,
-  isKept: boolean,
+  isCurrentUpstream: boolean,
 ): string | null {
   const present = primary?.asPrimary ?? null;
   if (asStandby === null) return null;
@@ -194,30 +226,38 @@ function flawOfPosition(
   }
   if (present === null) return null;
   const lag = lagBytes(present.lsn, asStandby.receivedLsn ?? asStandby.replayedLsn);
-  return lag > (isKept ? FAR_BYTES : CLOSE_BYTES) ? `${name} is far behind the primary` : null;
+  return lag > (isCurrentUpstream ? FAR_BYTES : CLOSE_BYTES)
+    ? `${name} is far behind the primary`
+    : null;
 }
 
-function flawOfStream(view: View, { name }: ServerView, isKept: boolean): string | null {
+function checkUpstreamStreaming(
+  view: ClusterView,
+  { name }: ServerView,
+  isCurrentUpstream: boolean,
+): string | null {
   const feed = view.situation.observation.feeds?.[name];
   const forMs = view.nowMs - (feed?.sinceMs ?? view.nowMs);
-  if (isKept) return flawOfKept(view, name, feed?.isStreaming === false ? forMs : 0);
-  return feed?.isStreaming === true && forMs >= SETTLED_MS
+  if (isCurrentUpstream)
+    return checkCurrentUpstream(view, name, feed?.isStreaming === false ? forMs : 0);
+  return feed?.isStreaming === true && forMs >= UPSTREAM_STABILIZATION_MS
     ? null
-    : `${name} must first stream for ${SETTLED_MS / 1000} s without interruption`;
+    : `${name} must first stream for ${UPSTREAM_STABILIZATION_MS / 1000} s without interruption`;
 }
 
-function flawOfKept(view: View, name: string, brokenForMs: number): string | null {
-  if (isMissed(name, view)) return `commits are waiting for ${name}, which is not streaming`;
+function checkCurrentUpstream(view: ClusterView, name: string, brokenForMs: number): string | null {
+  if (isBlockingCommits(name, view))
+    return `commits are waiting for ${name}, which is not streaming`;
   // Count only the time with a primary. Without one, switching upstream would gain nothing.
   const { obeyingSinceMs } = view.situation.observation;
   const thereForMs = obeyingSinceMs === null ? 0 : view.nowMs - obeyingSinceMs;
-  return Math.min(brokenForMs, thereForMs) >= BROKEN_MS
+  return Math.min(brokenForMs, thereForMs) >= RECONNECT_TIMEOUT_MS
     ? `${name} is not streaming from its own upstream`
     : null;
 }
 
 /** Whether commits lack a synchronous quorum and this standby is one of the missing members. */
-function isMissed(name: string, { state, primary }: View): boolean {
+function isBlockingCommits(name: string, { state, primary }: ClusterView): boolean {
   const { wanted } = state.sync;
   const rows = primary?.asPrimary?.standbys ?? null;
   if (wanted === null || rows === null || !wanted.names.includes(name)) return false;
@@ -231,26 +271,30 @@ function isMissed(name: string, { state, primary }: View): boolean {
  * Checks whether this server receives WAL from the upstream, which can fail even if the upstream is
  * healthy.
  */
-function flawOfFeed(view: View, upstream: string, server: ServerView): string | null {
+function checkUpstreamConnection(
+  view: ClusterView,
+  upstream: string,
+  server: ServerView,
+): string | null {
   const feed = view.situation.observation.feeds?.[server.name];
   if (feed === undefined) return null;
   const flaw = `no WAL was received from ${upstream}; the connection will be retried later`;
   if (feed.from === upstream) {
-    return !feed.isStreaming && view.nowMs - feed.sinceMs >= BROKEN_MS ? flaw : null;
+    return !feed.isStreaming && view.nowMs - feed.sinceMs >= RECONNECT_TIMEOUT_MS ? flaw : null;
   }
-  return isLeftAlone(feed, upstream, view.nowMs) ? flaw : null;
+  return isInBackoff(feed, upstream, view.nowMs) ? flaw : null;
 }
 
-const isLeftAlone = ({ failure }: Feed, upstream: string, nowMs: number): boolean =>
+const isInBackoff = ({ failure }: UpstreamConnection, upstream: string, nowMs: number): boolean =>
   failure?.upstream === upstream &&
   nowMs - failure.atMs < backoffMs(failure.times, RETRY_MS, RETRY_MAX_MS);
 
 // ── positions ────────────────────────────────────────────────────────────────────────────────
 
 /** The LSNs that cascading standbys report themselves, since the primary cannot see them. */
-export const cascadedPositions = (view: View): Readonly<Record<string, Lsn>> =>
+export const cascadingStandbyLsns = (view: ClusterView): Readonly<Record<string, Lsn>> =>
   Object.fromEntries(
-    cascaded(view).flatMap(({ name, report, asStandby }) =>
+    cascadingStandbys(view).flatMap(({ name, report, asStandby }) =>
       asStandby?.receivedLsn == null || report?.strayLsn !== undefined
         ? []
         : [[name, asStandby.receivedLsn] as const],

@@ -4,7 +4,7 @@
  * standbys, or asked for promises.
  */
 import { formatDuration } from '../spec/quantities';
-import { type ServerView, type View } from '../situation';
+import { type ServerView, type ClusterView } from '../situation';
 import { type ServerSpec } from '../spec/spec';
 import { type ClusterState } from '../state';
 import { namesInSyncSets } from './sync';
@@ -12,7 +12,7 @@ import { namesInSyncSets } from './sync';
 export const isDelayed = ({ late }: ServerSpec): boolean => late !== undefined;
 
 /** A clause that explains why the standby is delayed; null if it is not. */
-export function whyDelayed({ late }: ServerSpec): string | null {
+export function delayedStandbyReason({ late }: ServerSpec): string | null {
   if (late === undefined) return null;
   const { replication, applyDelayMs } = late;
   return [
@@ -26,7 +26,7 @@ export function whyDelayed({ late }: ServerSpec): string | null {
 }
 
 /** A hint on how to make a delayed standby eligible for promotion. */
-export function wayToTakeOver({ name, late }: ServerSpec): string {
+export function delayedPromotionHint({ name, late }: ServerSpec): string {
   const fields = [
     ...(late?.replication === 'archive' ? ['`replication: archive`'] : []),
     ...(late?.hotStandby === false ? ['`hotStandby: false`'] : []),
@@ -39,7 +39,7 @@ export function wayToTakeOver({ name, late }: ServerSpec): string {
  * Whether the server replays archived WAL instead of streaming. It keeps streaming until it has
  * left the synchronous sets.
  */
-export const isShipped = ({ name, late }: ServerSpec, state: ClusterState): boolean =>
+export const usesLogShipping = ({ name, late }: ServerSpec, state: ClusterState): boolean =>
   late?.replication === 'archive' && !namesInSyncSets(state).includes(name);
 
 /** The time allowed for replaying archived WAL, in addition to the configured delay. */
@@ -50,14 +50,14 @@ const SHIPPING_MAX_MS = 60_000;
  * measured by the age of its replay goal (`memory/archive-goals.ts`) on the leading operator's
  * clock.
  */
-export function isKeepingUp({ name, spec, asStandby }: ServerView, view: View): boolean {
+export function isKeepingUp({ name, spec, asStandby }: ServerView, view: ClusterView): boolean {
   if (spec.late === undefined || asStandby === null) return false;
   const sinceMs = view.situation.observation.lateSinceMs[name] ?? view.nowMs;
   return view.nowMs - sinceMs <= spec.late.applyDelayMs + SHIPPING_MAX_MS;
 }
 
 /** Returns the `state` of a server. Scripts compare this JSON value, so its wording must not change. */
-export function describeFeed({ late }: ServerSpec, isStreaming: boolean): string {
+export function describeReplicationMode({ late }: ServerSpec, isStreaming: boolean): string {
   const feed = isStreaming ? 'streaming' : 'from the archive';
   const delayMs = late?.applyDelayMs ?? 0;
   return delayMs === 0 ? feed : `${feed}, delayed by ${formatDuration(delayMs)} on purpose`;

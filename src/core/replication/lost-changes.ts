@@ -3,18 +3,18 @@
  * that the subscriber has confirmed (see "Logical Replication" in the manual). They can be
  * recovered only by copying the tables again, which gives the subscription a new OID.
  */
-import { type LogicalReport } from '../protocol';
-import { type Loss } from '../state';
-import { type ServerView, type View } from '../situation';
+import { type LogicalReplicationReport } from '../protocol';
+import { type DataLoss } from '../state';
+import { type ServerView, type ClusterView } from '../situation';
 
-export type Subscription = LogicalReport['subscriptions'][number];
+export type Subscription = LogicalReplicationReport['subscriptions'][number];
 
 /**
  * The OIDs of the subscriptions that may have confirmed changes lost from this term. `servers` are
  * those that may have sent the confirmations.
  */
-export function confirmedTooMuch(
-  { spec, state }: View,
+export function findSubscriptionsAtRisk(
+  { spec, state }: ClusterView,
   term: number,
   servers: readonly (ServerView | null)[],
 ): readonly number[] {
@@ -32,7 +32,10 @@ export function confirmedTooMuch(
 }
 
 /** The most recent data loss that may have affected this subscription; null if there is none. */
-export const lossOf = (losses: readonly Loss[], { oid }: Subscription): Loss | null =>
+export const findSubscriptionLoss = (
+  losses: readonly DataLoss[],
+  { oid }: Subscription,
+): DataLoss | null =>
   (oid === undefined
     ? undefined
     : losses.findLast(({ subscriptions }) => subscriptions?.includes(oid))) ?? null;

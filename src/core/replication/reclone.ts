@@ -1,9 +1,9 @@
 /** Handles user requests to replace a standby's data with a new copy from the primary. */
-import { PROTOCOL_OF_RECLONE } from '../protocol';
-import { isFollowing } from '../servers/following';
-import { type ServerView, type View } from '../situation';
+import { MIN_PROTOCOL_RECLONE } from '../protocol';
+import { isReplicatingAsDeclared } from '../servers/following';
+import { type ServerView, type ClusterView } from '../situation';
 
-export interface RecloneAsked {
+export interface PendingReclone {
   readonly name: string;
   readonly id: string;
   /** Null if the server is no longer in the spec. */
@@ -11,7 +11,7 @@ export interface RecloneAsked {
 }
 
 /** The oldest request. Reclones run one at a time, so that the other standbys stay available. */
-export function recloneAsked({ state, servers }: View): RecloneAsked | null {
+export function nextPendingReclone({ state, servers }: ClusterView): PendingReclone | null {
   const [first] = Object.entries(state.reclones ?? {});
   if (first === undefined) return null;
   const [name, { id }] = first;
@@ -19,13 +19,16 @@ export function recloneAsked({ state, servers }: View): RecloneAsked | null {
 }
 
 /** The id of the reclone request that this standby should carry out now, or null. */
-export function recloneOrder(view: View, { name }: ServerView): string | null {
-  const asked = recloneAsked(view);
-  return asked?.name === name && whyNotYet(asked, view) === null ? asked.id : null;
+export function activeRecloneId(view: ClusterView, { name }: ServerView): string | null {
+  const asked = nextPendingReclone(view);
+  return asked?.name === name && recloneDelayReason(asked, view) === null ? asked.id : null;
 }
 
 /** Why a requested reclone must wait; null if it can proceed. */
-export function whyNotYet({ name, server }: RecloneAsked, { state }: View): string | null {
+export function recloneDelayReason(
+  { name, server }: PendingReclone,
+  { state }: ClusterView,
+): string | null {
   if (state.paused !== null) return 'the cluster is paused';
   if (state.fenced.includes(name)) return 'the server is fenced';
   if (state.change !== null) return `a ${state.change.kind} is in progress`;
@@ -34,13 +37,19 @@ export function whyNotYet({ name, server }: RecloneAsked, { state }: View): stri
 }
 
 /** Why this server's instance manager cannot reclone; null if it can or is not reporting. */
-export function whyUnable({ name, report }: ServerView, { spec }: View): string | null {
-  if (report === null || (report.protocol ?? 1) >= PROTOCOL_OF_RECLONE) return null;
+export function recloneUnsupportedReason(
+  { name, report }: ServerView,
+  { spec }: ClusterView,
+): string | null {
+  if (report === null || (report.protocol ?? 1) >= MIN_PROTOCOL_RECLONE) return null;
   return `${name} runs an earlier version of pgswarm that does not support recloning; first run: pgswarm upgrade ${spec.cluster}`;
 }
 
 /** The outcome of a completed or obsolete request; null while it is pending. */
-export function whyRecloneOver({ name, id, server }: RecloneAsked, view: View): string | null {
+export function describeRecloneOutcome(
+  { name, id, server }: PendingReclone,
+  view: ClusterView,
+): string | null {
   if (server === null) return `${name} is no longer in the spec`;
   if (name === view.state.primary)
     return `${name} has become the primary, so the reclone was cancelled`;
@@ -48,8 +57,8 @@ export function whyRecloneOver({ name, id, server }: RecloneAsked, view: View): 
   if (report === null) return null;
   if (volume?.kind === 'empty')
     return `the data volume of ${name} is empty and will be cloned from the primary`;
-  const because = whyUnable(server, view);
+  const because = recloneUnsupportedReason(server, view);
   if (because !== null) return `${because}; the server's data was not changed`;
-  if (report.reclonedFor !== id || !isFollowing(server, view)) return null;
+  if (report.reclonedFor !== id || !isReplicatingAsDeclared(server, view)) return null;
   return `${name} was recloned and is replicating from the primary`;
 }

@@ -14,58 +14,63 @@
  * - A switchover target has all WAL, so no subscriber can be ahead of it.
  */
 import { slotName } from '../names';
-import { leftBehind, listNames, NAMES_MAX } from '../postgres/contents';
 import {
-  areSlotsCopied,
-  FAILOVER_SLOTS_SINCE,
+  describeUnreplicatedObjects,
+  formatNameList,
+  LISTED_NAMES_MAX,
+} from '../postgres/contents';
+import {
+  isSlotSyncEnabled,
+  FAILOVER_SLOTS_MIN_VERSION,
   type LogicalSlotReport,
 } from '../postgres/logical-slots';
 import { compareLsn } from '../postgres/lsn';
 import { userParameters } from '../postgres/settings';
-import { PROTOCOL_OF_SLOTS, type Task } from '../protocol';
-import { isReconnecting, syncOfNewPrimary } from './sync-candidates';
-import { type ServerView, type View } from '../situation';
-import { cascaded } from './cascade';
+import { MIN_PROTOCOL_LOGICAL_SLOTS, type Task } from '../protocol';
+import { isReconnecting, syncStateForNewPrimary } from './sync-candidates';
+import { type ServerView, type ClusterView } from '../situation';
+import { cascadingStandbys } from './cascade';
 import { isDelayed } from './delayed';
-import { isShared } from '../shared-storage/shared-storage';
+import { usesSharedStorage } from '../shared-storage/shared-storage';
 
 const slotsOf = (server: ServerView | null): readonly LogicalSlotReport[] =>
   server?.lastReport?.logicalSlots ?? [];
 
-const isKept = ({ failover, usable }: LogicalSlotReport): boolean => failover && usable;
+const isUsableFailoverSlot = ({ failover, usable }: LogicalSlotReport): boolean =>
+  failover && usable;
 
-const areCopied = ({ spec: { postgres } }: View): boolean =>
-  areSlotsCopied(userParameters(postgres), postgres.version);
+const hasSlotSync = ({ spec: { postgres } }: ClusterView): boolean =>
+  isSlotSyncEnabled(userParameters(postgres), postgres.version);
 
-const isToldOfSlots = ({ report }: ServerView): boolean =>
-  (report?.protocol ?? 1) >= PROTOCOL_OF_SLOTS;
+const supportsLogicalSlots = ({ report }: ServerView): boolean =>
+  (report?.protocol ?? 1) >= MIN_PROTOCOL_LOGICAL_SLOTS;
 
 /**
  * The standby slots that subscribers must wait for while `server` is primary, or once it is
  * promoted. `slots` lists the physical slots on `server`.
  */
-export function subscribersAwait(
-  view: View,
+export function synchronizedStandbySlots(
+  view: ClusterView,
   server: ServerView,
   slots: readonly string[],
 ): Pick<Extract<Task, { kind: 'primary' }>, 'subscribersAwait'> {
-  const isSubscribed = [...slotsOf(server), ...slotsOf(view.primary)].some(isKept);
-  if (!isSubscribed || isDelayed(server.spec) || !isToldOfSlots(server)) return {};
-  if (!areCopied(view)) return { subscribersAwait: null };
+  const isSubscribed = [...slotsOf(server), ...slotsOf(view.primary)].some(isUsableFailoverSlot);
+  if (!isSubscribed || isDelayed(server.spec) || !supportsLogicalSlots(server)) return {};
+  if (!hasSlotSync(view)) return { subscribersAwait: null };
   const awaited = standbysAwaited(view, server).map(({ name }) => slotName(name));
   return { subscribersAwait: awaited.filter((name) => slots.includes(name)) };
 }
 
-function standbysAwaited(view: View, primary: ServerView): readonly ServerView[] {
+function standbysAwaited(view: ClusterView, primary: ServerView): readonly ServerView[] {
   const { state } = view;
   const isPrimary = primary.name === state.primary;
-  const wanted = isPrimary ? state.sync.wanted : syncOfNewPrimary(view, primary.name).wanted;
+  const wanted = isPrimary ? state.sync.wanted : syncStateForNewPrimary(view, primary.name).wanted;
   const rows = isPrimary ? primary.asPrimary?.standbys : undefined;
   // Standbys need time to connect to a new primary.
   const isSettling = rows === undefined || isReconnecting(view);
   // Do not wait for cascading standbys. They are promoted only if they have all WAL or the user
   // accepts the loss.
-  const distant = cascaded(view);
+  const distant = cascadingStandbys(view);
   const others = view.servers.filter(
     (each) =>
       each.name !== primary.name &&
@@ -86,7 +91,7 @@ function standbysAwaited(view: View, primary: ServerView): readonly ServerView[]
 }
 
 /** Whether subscribers may have changes that `server` lacks, based on the primary's last report. */
-export function mayBeBehindSubscribers(view: View, server: string): boolean {
+export function mayBeBehindSubscribers(view: ClusterView, server: string): boolean {
   const awaited = view.primary?.lastReport?.subscribersAwait;
   // A user who sets this parameter controls which standbys the subscribers wait for.
   const isUsers = userParameters(view.spec.postgres)['synchronized_standby_slots'] !== undefined;
@@ -98,12 +103,12 @@ export function mayBeBehindSubscribers(view: View, server: string): boolean {
  * synchronized copy. If the current primary's slot is not a copy, a user recreated it. The old slot
  * is then kept, because it may hold changes that its subscriber never received.
  */
-const isFormer = (own: LogicalSlotReport, present: LogicalSlotReport): boolean =>
+const isFormerPrimarySlot = (own: LogicalSlotReport, present: LogicalSlotReport): boolean =>
   own.name === present.name && !own.synced && present.synced;
 
 /** A former primary's slot is equivalent to a copy until the current primary's slot advances. */
 const isOutdated = (own: LogicalSlotReport, present: LogicalSlotReport): boolean =>
-  isFormer(own, present) &&
+  isFormerPrimarySlot(own, present) &&
   own.confirmedLsn !== null &&
   present.confirmedLsn !== null &&
   compareLsn(own.confirmedLsn, present.confirmedLsn) < 0;
@@ -113,23 +118,23 @@ const isOutdated = (own: LogicalSlotReport, present: LogicalSlotReport): boolean
  * slots while such a slot exists, so even an up-to-date one is dropped if another slot is missing.
  */
 export function outdatedSlots(
-  view: View,
+  view: ClusterView,
   server: ServerView,
 ): Pick<Extract<Task, { kind: 'standby' }>, 'outdatedSlots'> {
-  if (view.primary?.asPrimary == null || !isToldOfSlots(server)) return {};
-  const present = slotsOf(view.primary).filter(isKept);
+  if (view.primary?.asPrimary == null || !supportsLogicalSlots(server)) return {};
+  const present = slotsOf(view.primary).filter(isUsableFailoverSlot);
   const there = slotsOf(server);
   const isAnyMissing = present.some((slot) => !there.some(({ name }) => name === slot.name));
-  const isToGo = isAnyMissing ? isFormer : isOutdated;
+  const shouldDrop = isAnyMissing ? isFormerPrimarySlot : isOutdated;
   const names = there
-    .filter((own) => present.some((slot) => isToGo(own, slot)))
+    .filter((own) => present.some((slot) => shouldDrop(own, slot)))
     .map(({ name }) => name);
   return names.length === 0 ? {} : { outdatedSlots: names };
 }
 
 /** Whether this failover slot was created on the current primary rather than synchronized to it. */
-export const isMadeAnew = ({ primary }: View, slot: string): boolean =>
-  slotsOf(primary).some((each) => each.name === slot && isKept(each) && !each.synced);
+export const isSlotCreatedOnPrimary = ({ primary }: ClusterView, slot: string): boolean =>
+  slotsOf(primary).some((each) => each.name === slot && isUsableFailoverSlot(each) && !each.synced);
 
 /** Whether the slot's subscriber could resume from `server`. */
 const hasCopy = (server: ServerView, slot: LogicalSlotReport): boolean =>
@@ -142,31 +147,32 @@ const hasCopy = (server: ServerView, slot: LogicalSlotReport): boolean =>
  * PostgreSQL synchronizes slots at least every 30 s, so a copy that is still missing after this
  * timeout may never appear.
  */
-export const SLOTS_TIMEOUT_MS = 45_000;
+export const SLOT_SYNC_TIMEOUT_MS = 45_000;
 
 /**
  * The active failover slots that are not yet synchronized to the switchover target. The primary
  * keeps accepting writes while it waits for them, and runs its CHECKPOINT afterwards. It does not
  * wait if its container is being stopped.
  */
-export function copiesAwaited(view: View): readonly string[] {
+export function slotsAwaitingSync(view: ClusterView): readonly string[] {
   const { change } = view.state;
   const target = view.servers.find(({ name }) => name === change?.to);
-  if (change?.phase !== 'checkpointing' || target === undefined || !areCopied(view)) return [];
+  if (change?.phase !== 'checkpointing' || target === undefined || !hasSlotSync(view)) return [];
   const ageMs = view.nowMs - (view.situation.observation.phaseSinceMs ?? view.nowMs);
-  const isInVain = isDelayed(target.spec) || !isToldOfSlots(target);
-  if (isInVain || ageMs > SLOTS_TIMEOUT_MS || view.primary?.report?.isLeaving === true) return [];
+  const cannotSync = isDelayed(target.spec) || !supportsLogicalSlots(target);
+  if (cannotSync || ageMs > SLOT_SYNC_TIMEOUT_MS || view.primary?.report?.isLeaving === true)
+    return [];
   return slotsOf(view.primary)
-    .filter((slot) => isKept(slot) && slot.active && !hasCopy(target, slot))
+    .filter((slot) => isUsableFailoverSlot(slot) && slot.active && !hasCopy(target, slot))
     .map(({ name }) => name);
 }
 
-const lostWith = (view: View, target: ServerView): readonly LogicalSlotReport[] =>
+const slotsMissingOn = (view: ClusterView, target: ServerView): readonly LogicalSlotReport[] =>
   slotsOf(view.primary).filter((slot) => slot.usable && !hasCopy(target, slot));
 
 /** The number of failover slots that would be lost by promoting `server`. */
-export const subscribersLostWith = (view: View, server: ServerView): number =>
-  lostWith(view, server).filter(({ failover }) => failover).length;
+export const countMissingFailoverSlots = (view: ClusterView, server: ServerView): number =>
+  slotsMissingOn(view, server).filter(({ failover }) => failover).length;
 
 export interface UnsafeSlot {
   readonly name: string;
@@ -175,11 +181,13 @@ export interface UnsafeSlot {
 }
 
 /** The failover slots that a change of primary could lose. */
-export function unsafeSlotsOf(view: View): { readonly unsafeSlots?: readonly UnsafeSlot[] } {
-  if (isShared(view)) return {};
+export function findUnsafeSlots(view: ClusterView): {
+  readonly unsafeSlots?: readonly UnsafeSlot[];
+} {
+  if (usesSharedStorage(view)) return {};
   const standbys = view.servers.filter((each) => each !== view.primary && !isDelayed(each.spec));
   const unsafeSlots = slotsOf(view.primary)
-    .filter(isKept)
+    .filter(isUsableFailoverSlot)
     .map((slot) => ({
       name: slot.name,
       missingOn: standbys.filter((each) => !hasCopy(each, slot)).map(({ name }) => name),
@@ -189,34 +197,36 @@ export function unsafeSlotsOf(view: View): { readonly unsafeSlots?: readonly Uns
 }
 
 /** A message suffix that lists the logical slots missing on the new primary; empty if none. */
-export function withoutSlots(view: View, successor: string | null): string {
+export function missingSlotsSuffix(view: ClusterView, successor: string | null): string {
   const target = view.servers.find(({ name }) => name === successor);
-  const names = target === undefined ? [] : lostWith(view, target).map(({ name }) => name);
+  const names = target === undefined ? [] : slotsMissingOn(view, target).map(({ name }) => name);
   return names.length === 0
     ? ''
     : `; logical replication slots missing on the new primary: ${names.join(', ')}`;
 }
 
 /** Messages that describe what `successor` will lack as primary; empty if it lacks nothing. */
-export function leftBehindBy(view: View, successor: string): readonly string[] {
+export function describeSwitchoverLosses(view: ClusterView, successor: string): readonly string[] {
   const { protocol = 1, contents } = view.primary?.lastReport ?? {};
   const target = view.servers.find(({ name }) => name === successor);
-  if (protocol < PROTOCOL_OF_SLOTS || target === undefined) return leftBehind(contents);
-  const tables = contents === undefined ? [] : leftBehind({ ...contents, slots: [] });
-  return [...tables, ...slotsLeftBehind(view, target)];
+  if (protocol < MIN_PROTOCOL_LOGICAL_SLOTS || target === undefined)
+    return describeUnreplicatedObjects(contents);
+  const tables =
+    contents === undefined ? [] : describeUnreplicatedObjects({ ...contents, slots: [] });
+  return [...tables, ...describeMissingSlots(view, target)];
 }
 
-function slotsLeftBehind(view: View, target: ServerView): readonly string[] {
+function describeMissingSlots(view: ClusterView, target: ServerView): readonly string[] {
   const { version } = view.spec.postgres;
-  const lost = lostWith(view, target);
+  const lost = slotsMissingOn(view, target);
   const sentence = (slots: readonly LogicalSlotReport[], why: string): readonly string[] => {
-    const names = slots.slice(0, NAMES_MAX).map(({ name }) => name);
+    const names = slots.slice(0, LISTED_NAMES_MAX).map(({ name }) => name);
     if (slots.length === 0) return [];
     return [
-      `The new primary will be missing logical replication slots (${listNames({ count: slots.length, names })}). ${why} Their consumers will fail until the slots are recreated.`,
+      `The new primary will be missing logical replication slots (${formatNameList({ count: slots.length, names })}). ${why} Their consumers will fail until the slots are recreated.`,
     ];
   };
-  if (version < FAILOVER_SLOTS_SINCE) {
+  if (version < FAILOVER_SLOTS_MIN_VERSION) {
     return sentence(
       lost,
       `PostgreSQL ${version} cannot synchronize slots to standbys; this requires version 17 or later.`,
@@ -229,7 +239,7 @@ function slotsLeftBehind(view: View, target: ServerView): readonly string[] {
     ),
     ...sentence(
       lost.filter(({ failover }) => failover),
-      areCopied(view)
+      hasSlotSync(view)
         ? `The slots have not been synchronized to ${target.name} yet.`
         : 'Slot synchronization is disabled because hot_standby_feedback or sync_replication_slots is off, or wal_level is not logical.',
     ),

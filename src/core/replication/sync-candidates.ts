@@ -1,29 +1,29 @@
 /** Which standbys are eligible for the synchronous set. */
-import { priorityOf } from '../failover/priority';
+import { failoverPriority } from '../failover/priority';
 import { isDelayed } from './delayed';
 import { lagBytes } from '../postgres/lsn';
 import { type PrimaryReport } from '../protocol';
-import { type ServerView, type View } from '../situation';
+import { type ServerView, type ClusterView } from '../situation';
 import { type SyncState } from '../state';
-import { firstSet, syncOfTerm, type SyncCandidate } from './sync';
+import { initialSyncSet, initialSyncState, type SyncCandidate } from './sync';
 
 /** A standby joins the set when its lag is below this, so it catches up in well under a second. */
 export const JOIN_LAG_BYTES_MAX = 16 * 1024 * 1024;
 /** After a change of primary the standbys are given this long to connect to the new one. */
-export const RECONNECT_MS = 3_000;
+export const RECONNECT_GRACE_MS = 3_000;
 
 /**
  * The initial synchronous state for a new primary's term. The old primary of a switchover counts as
  * running, because it rejoins immediately.
  */
-export function syncOfNewPrimary(view: View, primary: string): SyncState {
+export function syncStateForNewPrimary(view: ClusterView, primary: string): SyncState {
   const { change } = view.state;
   const returning = change?.kind === 'switchover' ? change.from : null;
-  const standbys = countable(view, primary).map((server) => ({
-    ...candidateOf(server, view, null),
+  const standbys = eligibleSyncStandbys(view, primary).map((server) => ({
+    ...toSyncCandidate(server, view, null),
     isRunning: server.asStandby !== null || server.name === returning,
   }));
-  return syncOfTerm(firstSet(view.spec.replication.synchronous, standbys));
+  return initialSyncState(initialSyncSet(view.spec.replication.synchronous, standbys));
 }
 
 /**
@@ -31,16 +31,19 @@ export function syncOfNewPrimary(view: View, primary: string): SyncState {
  * would acknowledge commits that it lacks and is about to be recloned. It is listed anyway if
  * durability is required and no other standby exists, because PostgreSQL rejects an empty set.
  */
-export function countable({ servers, spec }: View, primary: string | null): readonly ServerView[] {
+export function eligibleSyncStandbys(
+  { servers, spec }: ClusterView,
+  primary: string | null,
+): readonly ServerView[] {
   const standbys = servers.filter((each) => each.name !== primary && !isDelayed(each.spec));
   const sound = standbys.filter(({ report }) => report?.strayLsn === undefined);
   const mustWait = spec.replication.synchronous?.durability === 'required';
   return sound.length === 0 && mustWait ? standbys : sound;
 }
 
-export function candidateOf(
+export function toSyncCandidate(
   server: ServerView,
-  view: View,
+  view: ClusterView,
   primary: PrimaryReport | null,
 ): SyncCandidate {
   const { name } = server;
@@ -48,7 +51,7 @@ export function candidateOf(
   const isStreaming = row?.state === 'streaming';
   return {
     name,
-    priority: priorityOf(name, view),
+    priority: failoverPriority(name, view),
     isStreaming: isStreaming || (isInWanted(name, view) && isReconnecting(view)),
     isClose:
       primary !== null &&
@@ -58,15 +61,15 @@ export function candidateOf(
   };
 }
 
-const isInWanted = (name: string, { state }: View): boolean =>
+const isInWanted = (name: string, { state }: ClusterView): boolean =>
   state.sync.wanted?.names.includes(name) ?? false;
 
 /**
  * Uses the wall clock, which may jump. That is acceptable because this only limits how long commits
  * wait, and no safety guarantee depends on it.
  */
-export function isReconnecting({ state, situation }: View): boolean {
+export function isReconnecting({ state, situation }: ClusterView): boolean {
   if (state.lastChange === null) return false;
   const sinceMs = Date.parse(situation.now) - Date.parse(state.lastChange.at);
-  return sinceMs >= 0 && sinceMs < RECONNECT_MS;
+  return sinceMs >= 0 && sinceMs < RECONNECT_GRACE_MS;
 }

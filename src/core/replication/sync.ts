@@ -29,7 +29,7 @@ import { type PrimaryReport, type Report, type SyncSet } from '../protocol';
 import { type SynchronousSpec } from '../spec/spec';
 import { type ClusterState, type SyncState } from '../state';
 
-export const ASYNCHRONOUS: SyncState = { wanted: null, guaranteed: null, barrier: null };
+export const ASYNCHRONOUS_STATE: SyncState = { wanted: null, guaranteed: null, barrier: null };
 
 /**
  * Renders `synchronous_standby_names`. Names are quoted because a server may be called `any` or
@@ -40,11 +40,11 @@ export function renderSyncNames(set: SyncSet | null): string {
   return `ANY ${set.number} (${set.names.map((name) => `"${name}"`).join(', ')})`;
 }
 
-export const isSameSet = (a: SyncSet | null, b: SyncSet | null): boolean =>
+export const isSameSyncSet = (a: SyncSet | null, b: SyncSet | null): boolean =>
   renderSyncNames(a) === renderSyncNames(b);
 
 /** Describes a set for messages: `pg2 and pg3` if all are required, otherwise `1 of pg2, pg3`. */
-export function describeSet(set: SyncSet | null): string {
+export function describeSyncSet(set: SyncSet | null): string {
   if (set === null) return 'no standby';
   const { number, names } = set;
   return number >= names.length ? names.join(' and ') : `${number} of ${names.join(', ')}`;
@@ -84,11 +84,11 @@ export function failoverQuorum(
   const needed = Math.max(names.length - number + 1, 1);
   if (names.length - silent.length >= needed) return { isEnough: true, missing: '' };
   const who =
-    needed === names.length ? names.join(' and ') : describeSet({ number: needed, names });
+    needed === names.length ? names.join(' and ') : describeSyncSet({ number: needed, names });
   const where =
     number >= names.length
       ? `every commit is on ${names.join(' and ')}`
-      : `a commit may exist on only ${describeSet(guaranteed)}`;
+      : `a commit may exist on only ${describeSyncSet(guaranteed)}`;
   return {
     isEnough: false,
     missing: `${where}, so failover requires a response from ${who}; missing: ${silent.join(', ')}`,
@@ -99,7 +99,7 @@ export function failoverQuorum(
  * Whether enough synchronous standbys stream from this term's primary for it to acknowledge
  * commits, according to either their reports or the primary's.
  */
-export function areCommitsAnswered(
+export function canAcknowledgeCommits(
   { sync: { wanted }, term, primary }: ClusterState,
   reports: Observation['reports'],
 ): boolean {
@@ -138,7 +138,7 @@ export interface SyncCandidate {
  * when it could no longer answer a roll call. Keeping it until then is harmless and avoids changing
  * the set for a brief disconnection.
  */
-export function targetSet(
+export function targetSyncSet(
   spec: SynchronousSpec | null,
   candidates: readonly SyncCandidate[],
   current: SyncSet | null,
@@ -157,19 +157,19 @@ export function targetSet(
     return usable.length === 0 ? null : choose({ ...spec, number: usable.length }, usable);
   }
   const isCurrentGood =
-    current !== null && isOfShape(current, spec) && current.names.every(isDeclared(candidates));
+    current !== null && matchesSpec(current, spec) && current.names.every(isDeclared(candidates));
   return isCurrentGood ? current : choose(spec, candidates);
 }
 
 /**
  * The set for a new primary's first commit. It assumes that running standbys will stream shortly.
  */
-export function firstSet(
+export function initialSyncSet(
   spec: SynchronousSpec | null,
   candidates: readonly SyncCandidate[],
 ): SyncSet | null {
   const soon = candidates.map((each) => ({ ...each, isStreaming: each.isRunning, isClose: true }));
-  return targetSet(spec, soon, null);
+  return targetSyncSet(spec, soon, null);
 }
 
 const isDeclared =
@@ -177,7 +177,7 @@ const isDeclared =
   (name: string): boolean =>
     candidates.some((each) => each.name === name);
 
-const isOfShape = ({ number, names }: SyncSet, spec: SynchronousSpec): boolean =>
+const matchesSpec = ({ number, names }: SyncSet, spec: SynchronousSpec): boolean =>
   number === spec.number &&
   (spec.mode === 'any' ? names.length >= number : names.length === number);
 
@@ -207,17 +207,25 @@ export type SyncStep =
   | { readonly kind: 'steady' };
 
 /** The relevant fields of the primary's report. They must come from a single observation. */
-export type SyncSeen = Pick<PrimaryReport, 'syncNames' | 'isSyncInForce' | 'lsn' | 'standbys'>;
+export type SyncObservation = Pick<
+  PrimaryReport,
+  'syncNames' | 'isSyncInForce' | 'lsn' | 'standbys'
+>;
 
 /**
  * The next step towards `target`. It needs no in-memory state, because the leading operator may
  * change between steps.
  */
-export function nextSyncStep(sync: SyncState, target: SyncSet | null, seen: SyncSeen): SyncStep {
+export function nextSyncStep(
+  sync: SyncState,
+  target: SyncSet | null,
+  seen: SyncObservation,
+): SyncStep {
   const { wanted, guaranteed, barrier } = sync;
   if (seen.syncNames !== renderSyncNames(wanted)) return { kind: 'await-reload' };
-  if (!isSameSet(target, wanted)) return { kind: 'change', next: changedTo(target, guaranteed) };
-  if (wanted === null || isSameSet(wanted, guaranteed)) return { kind: 'steady' };
+  if (!isSameSyncSet(target, wanted))
+    return { kind: 'change', next: transitionalSyncState(target, guaranteed) };
+  if (wanted === null || isSameSyncSet(wanted, guaranteed)) return { kind: 'steady' };
   if (barrier === null) {
     return seen.isSyncInForce
       ? { kind: 'barrier', next: { ...sync, barrier: seen.lsn } }
@@ -242,10 +250,13 @@ export function nextSyncStep(sync: SyncState, target: SyncSet | null, seen: Sync
  * A new term starts without a durability guarantee, because earlier commits may exist only on the
  * new primary.
  */
-export const syncOfTerm = (wanted: SyncSet | null): SyncState => ({ ...ASYNCHRONOUS, wanted });
+export const initialSyncState = (wanted: SyncSet | null): SyncState => ({
+  ...ASYNCHRONOUS_STATE,
+  wanted,
+});
 
-function changedTo(target: SyncSet | null, guaranteed: SyncSet | null): SyncState {
-  if (target === null || guaranteed === null) return syncOfTerm(target);
+function transitionalSyncState(target: SyncSet | null, guaranteed: SyncSet | null): SyncState {
+  if (target === null || guaranteed === null) return initialSyncState(target);
   const names = [...new Set([...guaranteed.names, ...target.names])].sort();
   const number = Math.min(guaranteed.number, target.number);
   return { wanted: target, guaranteed: { number, names }, barrier: null };

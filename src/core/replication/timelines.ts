@@ -6,29 +6,29 @@
 import { compareLsn, type Lsn } from '../postgres/lsn';
 
 /** An ancestor timeline and the LSN at which the next one branched off. */
-export interface TimelineLeft {
+export interface TimelineHistoryEntry {
   readonly timeline: number;
   readonly endLsn: Lsn;
 }
 
 /** A server's current timeline and its ancestors, oldest first. */
-export interface Lineage {
+export interface TimelineLineage {
   readonly timeline: number;
-  readonly history: readonly TimelineLeft[];
+  readonly history: readonly TimelineHistoryEntry[];
 }
 
 /** A range of WAL on one timeline. If `endLsn` is null, it extends to the end of WAL. */
-export interface Stretch {
+export interface TimelineRange {
   readonly timeline: number;
   readonly fromLsn: Lsn;
   readonly endLsn: Lsn | null;
 }
 
 /** The contents of the known history files, keyed by timeline. Timeline 1 has no history file. */
-export type Histories = Readonly<Record<number, readonly TimelineLeft[]>>;
+export type TimelineHistories = Readonly<Record<number, readonly TimelineHistoryEntry[]>>;
 
 /** The last position that two servers have in common. */
-export type Fork = TimelineLeft;
+export type ForkPoint = TimelineHistoryEntry;
 
 const BEGINNING: Lsn = '0/0';
 
@@ -37,21 +37,26 @@ const BEGINNING: Lsn = '0/0';
  * before its target timeline begins, PostgreSQL lists that timeline although the server never
  * reached it (timeline.c, `writeTimeLineHistory`). Such entries are removed.
  */
-export function parseTimelineHistory(text: string): readonly TimelineLeft[] {
+export function parseTimelineHistory(text: string): readonly TimelineHistoryEntry[] {
   const named = text.split('\n').flatMap((line) => {
     const match = /^\s*(\d+)\s+([0-9A-Fa-f]+\/[0-9A-Fa-f]+)/.exec(line);
     return match?.[2] === undefined ? [] : [{ timeline: Number(match[1]), endLsn: match[2] }];
   });
-  return named.reduce<readonly TimelineLeft[]>((way, left) => {
-    const beganLsn = way.at(-1)?.endLsn ?? BEGINNING;
-    return compareLsn(left.endLsn, beganLsn) < 0 ? wayUntil(way, left.endLsn) : [...way, left];
+  return named.reduce<readonly TimelineHistoryEntry[]>((entries, left) => {
+    const beganLsn = entries.at(-1)?.endLsn ?? BEGINNING;
+    return compareLsn(left.endLsn, beganLsn) < 0
+      ? truncateHistory(entries, left.endLsn)
+      : [...entries, left];
   }, []);
 }
 
 /** Truncates a history at `endLsn`. */
-const wayUntil = (way: readonly TimelineLeft[], endLsn: Lsn): readonly TimelineLeft[] =>
-  way
-    .filter((_, index) => compareLsn(way[index - 1]?.endLsn ?? BEGINNING, endLsn) < 0)
+const truncateHistory = (
+  entries: readonly TimelineHistoryEntry[],
+  endLsn: Lsn,
+): readonly TimelineHistoryEntry[] =>
+  entries
+    .filter((_, index) => compareLsn(entries[index - 1]?.endLsn ?? BEGINNING, endLsn) < 0)
     .map((each) => ({ ...each, endLsn: earlier(each.endLsn, endLsn) ?? endLsn }));
 
 /** The name of a timeline's history file. Timeline 1 has none. */
@@ -59,7 +64,7 @@ export const historyFile = (timeline: number): string =>
   `${timeline.toString(16).toUpperCase().padStart(8, '0')}.history`;
 
 /** The WAL ranges of a lineage, oldest first. The last range is open-ended. */
-export function wayOf({ timeline, history }: Lineage): readonly Stretch[] {
+export function timelineRanges({ timeline, history }: TimelineLineage): readonly TimelineRange[] {
   return [...history, { timeline, endLsn: null }].map((each, index) => ({
     timeline: each.timeline,
     fromLsn: history[index - 1]?.endLsn ?? BEGINNING,
@@ -68,11 +73,11 @@ export function wayOf({ timeline, history }: Lineage): readonly Stretch[] {
 }
 
 /** Whether an LSN on a given timeline is part of the lineage. */
-export const isOnWay = (
+export const isInLineage = (
   { timeline, lsn }: { readonly timeline: number; readonly lsn: Lsn },
-  lineage: Lineage,
+  lineage: TimelineLineage,
 ): boolean =>
-  wayOf(lineage).some(
+  timelineRanges(lineage).some(
     (stretch) =>
       stretch.timeline === timeline &&
       compareLsn(stretch.fromLsn, lsn) <= 0 &&
@@ -84,7 +89,10 @@ export const isOnWay = (
  * Returns null if neither exists. PostgreSQL would treat a missing file as "no parents"
  * (timeline.c, `readTimeLineHistory`) and look for all WAL on that one timeline.
  */
-export function lineageOf(timeline: number, histories: Histories): Lineage | null {
+export function findLineage(
+  timeline: number,
+  histories: TimelineHistories,
+): TimelineLineage | null {
   if (timeline === 1) return { timeline, history: [] };
   const own = histories[timeline];
   if (own !== undefined) return { timeline, history: own };
@@ -105,22 +113,22 @@ export function lineageOf(timeline: number, histories: Histories): Lineage | nul
  * a FATAL error if timeline 3 branched off from 1. pgswarm therefore specifies the target timeline
  * by number.
  */
-export function newestLineage(histories: Histories): Lineage {
-  const known = newestOf.get(histories);
+export function newestLineage(histories: TimelineHistories): TimelineLineage {
+  const known = newestLineageCache.get(histories);
   if (known !== undefined) return known;
   const lineage = findNewest(histories);
-  newestOf.set(histories, lineage);
+  newestLineageCache.set(histories, lineage);
   return lineage;
 }
 
 /** Cached because it is needed for every archived file, and each switchover adds a history. */
-const newestOf = new WeakMap<Histories, Lineage>();
+const newestLineageCache = new WeakMap<TimelineHistories, TimelineLineage>();
 
-function findNewest(histories: Histories): Lineage {
+function findNewest(histories: TimelineHistories): TimelineLineage {
   const newest = Object.keys(histories)
     .map(Number)
     .toSorted((a, b) => b - a)
-    .find((timeline) => connects(timeline, histories));
+    .find((timeline) => isConsistentHistory(timeline, histories));
   return { timeline: newest ?? 1, history: histories[newest ?? 1] ?? [] };
 }
 
@@ -128,8 +136,11 @@ function findNewest(histories: Histories): Lineage {
  * The last point up to which two lineages share WAL. Returns `endless` if both are still on the
  * same timeline, and `unrelated` if they share nothing.
  */
-export function forkOf(one: Lineage, other: Lineage): Fork | 'endless' | 'unrelated' {
-  const [a, b] = [wayOf(one), wayOf(other)];
+export function findForkPoint(
+  one: TimelineLineage,
+  other: TimelineLineage,
+): ForkPoint | 'endless' | 'unrelated' {
+  const [a, b] = [timelineRanges(one), timelineRanges(other)];
   const shared = a.filter((stretch, index) => isSameStart(stretch, b[index])).length;
   const last = a[shared - 1];
   if (last === undefined) return 'unrelated';
@@ -138,8 +149,8 @@ export function forkOf(one: Lineage, other: Lineage): Fork | 'endless' | 'unrela
 }
 
 /** A server's WAL ranges after the fork, one per timeline. */
-export function beyondFork(own: Lineage, fork: Fork): readonly Stretch[] {
-  const all = wayOf(own);
+export function rangesAfterFork(own: TimelineLineage, fork: ForkPoint): readonly TimelineRange[] {
+  const all = timelineRanges(own);
   const at = all.findIndex(({ timeline }) => timeline === fork.timeline);
   return all
     .slice(at)
@@ -148,7 +159,7 @@ export function beyondFork(own: Lineage, fork: Fork): readonly Stretch[] {
 }
 
 /** Diverged servers can use the same id for different timelines, so compare the start LSN too. */
-function isSameStart(a: Stretch, b: Stretch | undefined): boolean {
+function isSameStart(a: TimelineRange, b: TimelineRange | undefined): boolean {
   return b?.timeline === a.timeline && compareLsn(a.fromLsn, b.fromLsn) === 0;
 }
 
@@ -157,7 +168,7 @@ function earlier(a: Lsn | null, b: Lsn | null): Lsn | null {
   return compareLsn(a, b) <= 0 ? a : b;
 }
 
-function connects(timeline: number, histories: Histories): boolean {
+function isConsistentHistory(timeline: number, histories: TimelineHistories): boolean {
   const history = histories[timeline] ?? [];
   return history.every((left, index) => {
     const next = history[index + 1];
@@ -170,7 +181,10 @@ function connects(timeline: number, histories: Histories): boolean {
   });
 }
 
-const isSameHistory = (one: readonly TimelineLeft[], other: readonly TimelineLeft[]): boolean =>
+const isSameHistory = (
+  one: readonly TimelineHistoryEntry[],
+  other: readonly TimelineHistoryEntry[],
+): boolean =>
   one.length === other.length &&
   one.every(({ timeline, endLsn }, index) => {
     const same = other[index];

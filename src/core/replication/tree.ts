@@ -1,18 +1,18 @@
 /**
  * The replication tree declared by `upstream` in the spec, which is independent of the current
  * primary. A standby streams from its nearest ancestor that can relay WAL, or ultimately from the
- * primary. The declared tree has no cycles (`tree-checks.ts`) and standbys follow only their
+ * primary. The declared tree has no cycles (`upstream-checks.ts`) and standbys follow only their
  * ancestors, so skipping servers cannot create a cycle.
  */
 import { type ServerSpec } from '../spec/spec';
 
-export interface Tree {
+export interface ReplicationTree {
   readonly primary: string;
   readonly servers: readonly Pick<ServerSpec, 'name' | 'upstream'>[];
 }
 
 /** The upstream chosen for a standby. */
-export interface Followed {
+export interface UpstreamChoice {
   readonly server: string;
   /** A clause that explains why this is not the declared upstream; null if it is. */
   readonly because: string | null;
@@ -22,7 +22,10 @@ export interface Followed {
  * A server's ancestor standbys, nearest first. The list stops before the primary, wherever that is
  * in the tree, because a server's `upstream` is ignored while it is primary.
  */
-export function lineAbove(server: string, { primary, servers }: Tree): readonly string[] {
+export function ancestorStandbys(
+  server: string,
+  { primary, servers }: ReplicationTree,
+): readonly string[] {
   const upstreamOf = (name: string): string | undefined =>
     servers.find((each) => each.name === name)?.upstream;
   const line: string[] = [];
@@ -34,16 +37,16 @@ export function lineAbove(server: string, { primary, servers }: Tree): readonly 
 }
 
 /**
- * Chooses the upstream. `flawOf` returns why a standby cannot relay WAL to this server, or null.
+ * Chooses the upstream. `rejectionReason` returns why a standby cannot relay WAL to this server, or null.
  */
-export function whomToFollow(
+export function nearestUsableUpstream(
   server: string,
-  tree: Tree,
-  flawOf: (upstream: string) => string | null,
-): Followed {
+  tree: ReplicationTree,
+  rejectionReason: (upstream: string) => string | null,
+): UpstreamChoice {
   const flaws: string[] = [];
-  for (const upstream of lineAbove(server, tree)) {
-    const flaw = flawOf(upstream);
+  for (const upstream of ancestorStandbys(server, tree)) {
+    const flaw = rejectionReason(upstream);
     if (flaw === null) return { server: upstream, because: flaws.join('; ') || null };
     flaws.push(flaw);
   }

@@ -2,9 +2,9 @@
 import { type ServerView } from '../situation';
 
 /** The limits that a standby can lower, with a restart, only after its primary has lowered them. */
-export const heldBackOn = ({ report }: ServerView): readonly string[] =>
+export const deferredParameters = ({ report }: ServerView): readonly string[] =>
   report?.settings?.heldBack ?? [];
 
 /** The settings that take effect at the server's next restart. */
-export const pendingOf = ({ asPrimary, asStandby }: ServerView): readonly string[] =>
+export const pendingRestartParameters = ({ asPrimary, asStandby }: ServerView): readonly string[] =>
   asPrimary?.pendingRestart ?? asStandby?.pendingRestart ?? [];

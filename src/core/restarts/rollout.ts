@@ -2,45 +2,47 @@
  * Decides when a server may restart. User-requested restarts proceed as requested. Restarts
  * initiated by the operator must not remove redundancy that the cluster relies on.
  */
-import { priorityOf } from '../failover/priority';
+import { failoverPriority } from '../failover/priority';
 import { isDelayed } from '../replication/delayed';
-import { LIMIT_NAMES } from '../postgres/limits';
-import { isBeingReplaced, isDrifted } from '../swarm/drift';
-import { isFollowing } from '../servers/following';
-import { heldBackOn, pendingOf } from './pending';
-import { type ServerView, type View } from '../situation';
-import { isToBeRelieved, turnOf } from './turn';
+import { HOT_STANDBY_LIMIT_NAMES } from '../postgres/limits';
+import { isBeingReplaced, hasServiceDrifted } from '../swarm/drift';
+import { isReplicatingAsDeclared } from '../servers/following';
+import { deferredParameters, pendingRestartParameters } from './pending';
+import { type ServerView, type ClusterView } from '../situation';
+import { needsSwitchoverBeforeRestart, nextServerToRestart } from './order';
 
 /** The ID of the restart request that this server should execute now, or null. */
-export function restartOrder(view: View, server: ServerView): string | null {
+export function activeRestartId(view: ClusterView, server: ServerView): string | null {
   const { restart, change, restore } = view.state;
   if (restart === null || change !== null || restore !== null) return null;
-  if (turnOf(view.state) !== server.name) return null;
+  if (nextServerToRestart(view.state) !== server.name) return null;
   // The container will be replaced anyway.
-  if (isDrifted(server, view)) return null;
+  if (hasServiceDrifted(server, view)) return null;
   if (restart.rollout === undefined) return restart.id;
   // Pausing a cluster suspends automatic restarts.
   if (view.state.paused !== null) return null;
-  if (isToBeRelieved(view.state) && server === view.primary) return null;
-  return isRunning(server) && whyNotNow(view, server.name) !== null ? null : restart.id;
+  if (needsSwitchoverBeforeRestart(view.state) && server === view.primary) return null;
+  return isRunning(server) && restartDelayReason(view, server.name) !== null ? null : restart.id;
 }
 
 /** The unfenced standbys that can become primary, ignoring temporary obstacles. */
-export const successorsOf = (view: View): readonly ServerView[] =>
+export const promotableStandbys = (view: ClusterView): readonly ServerView[] =>
   candidatesOf(view).filter(({ name }) => !view.state.fenced.includes(name));
 
 /**
  * A standby that could take over if a user had not fenced it. Null if there is an unfenced
  * candidate, or no candidate at all.
  */
-export const fencedSuccessorOf = (view: View): ServerView | null =>
-  successorsOf(view).length > 0 ? null : (candidatesOf(view)[0] ?? null);
+export const findFencedSuccessor = (view: ClusterView): ServerView | null =>
+  promotableStandbys(view).length > 0 ? null : (candidatesOf(view)[0] ?? null);
 
-const candidatesOf = (view: View): readonly ServerView[] =>
-  view.servers.filter(({ name }) => name !== view.state.primary && priorityOf(name, view) > 0);
+const candidatesOf = (view: ClusterView): readonly ServerView[] =>
+  view.servers.filter(
+    ({ name }) => name !== view.state.primary && failoverPriority(name, view) > 0,
+  );
 
 /** Returns why the server must not restart now, or null if it may. */
-export function whyNotNow(view: View, server: string): string | null {
+export function restartDelayReason(view: ClusterView, server: string): string | null {
   const { state, primary, spec } = view;
   const others = view.servers.filter(
     ({ name }) => name !== server && name !== state.primary && !state.fenced.includes(name),
@@ -51,8 +53,8 @@ export function whyNotNow(view: View, server: string): string | null {
   if (isBehindLimits(view, server)) {
     return `${server} has not yet replayed the WAL record that lowers the primary's limits`;
   }
-  if (isTooLow(view, server)) return null;
-  const away = others.find((each) => !isFollowing(each, view));
+  if (hasLowerLimitsThanPrimary(view, server)) return null;
+  const away = others.find((each) => !isReplicatingAsDeclared(each, view));
   if (away !== undefined) return `${away.name} is not replicating from the primary`;
   const going = others.find((each) => isBeingReplaced(each, view));
   if (going !== undefined) return `the container of ${going.name} is being replaced`;
@@ -69,19 +71,26 @@ export function whyNotNow(view: View, server: string): string | null {
  * restart. It has then stopped replaying and cannot be promoted until it restarts (manual: "Hot
  * Standby").
  */
-function isTooLow({ state, servers, primary }: View, name: string): boolean {
+function hasLowerLimitsThanPrimary(
+  { state, servers, primary }: ClusterView,
+  name: string,
+): boolean {
   const standby = servers.find((each) => each.name === name);
   if (standby === undefined || primary === null || name === state.primary) return false;
-  const awaited = pendingOf(primary);
-  return pendingOf(standby).some((each) => LIMIT_NAMES.includes(each) && !awaited.includes(each));
+  const awaited = pendingRestartParameters(primary);
+  return pendingRestartParameters(standby).some(
+    (each) => HOT_STANDBY_LIMIT_NAMES.includes(each) && !awaited.includes(each),
+  );
 }
 
 /** Whether a restart would still apply the primary's previous limits. */
-function isBehindLimits({ state, servers, primary }: View, name: string): boolean {
+function isBehindLimits({ state, servers, primary }: ClusterView, name: string): boolean {
   const standby = servers.find((each) => each.name === name);
   if (standby === undefined || primary === null || name === state.primary) return false;
-  const awaited = pendingOf(primary);
-  return !isDelayed(standby.spec) && heldBackOn(standby).some((each) => !awaited.includes(each));
+  const awaited = pendingRestartParameters(primary);
+  return (
+    !isDelayed(standby.spec) && deferredParameters(standby).some((each) => !awaited.includes(each))
+  );
 }
 
 const isRunning = ({ asPrimary, asStandby }: ServerView): boolean =>

@@ -3,13 +3,13 @@
  * recovery target. The source archive is never modified.
  */
 import { type SpecDraft } from '../spec/draft';
-import { errorAt, quoted, type Finding } from '../spec/findings';
+import { errorAt, quoteForMessage, type Finding } from '../spec/findings';
 import { type RestoreSource } from '../spec/generated';
 import { archiveVolumeName } from '../names';
 import { describeTarget, parseTarget, type RestoreTarget, type TargetDocument } from './target';
 
 /** The restore instructions for the first server. */
-export interface RestoreOrder {
+export interface BootstrapRestore {
   /** The archive volume on the first server's node. Empty if `remoteOf` is set. */
   readonly volume: string;
   /** The cluster whose off-site copy is read instead of a volume. */
@@ -20,8 +20,8 @@ export interface RestoreOrder {
 }
 
 /** Requires a document that passed validation. */
-export function restoreOrder(source: RestoreSource): RestoreOrder {
-  const parsed = parseTarget(promoted(source.target));
+export function buildBootstrapRestore(source: RestoreSource): BootstrapRestore {
+  const parsed = parseTarget(withPromoteAction(source.target));
   const { from, remote, backup = null } = source;
   const volume = remote === true ? '' : volumeOf(source);
   if (parsed.kind === 'findings' || volume === undefined)
@@ -31,11 +31,11 @@ export function restoreOrder(source: RestoreSource): RestoreOrder {
 }
 
 /** Names the source archive in messages. */
-export const describeSource = ({ volume, remoteOf }: RestoreOrder): string =>
+export const describeSource = ({ volume, remoteOf }: BootstrapRestore): string =>
   remoteOf === undefined ? volume : `the off-site copy of ${remoteOf}`;
 
 /** Completes the phrase `restored from …`. */
-export const describeOrder = (order: RestoreOrder): string => {
+export const describeBootstrapRestore = (order: BootstrapRestore): string => {
   const { target, backup } = order;
   const from = describeSource(order);
   return `${from}${backup === null ? '' : `, backup ${backup}`}, to ${describeTarget(target)}`;
@@ -57,7 +57,7 @@ export function checkBootstrap(
       : [archiveVolumeName(cluster, server.name)],
   );
   const names = source.remote === true ? checkRemoteSource(source, archive) : checkNames(source);
-  return [...names, ...checkItself(source, { cluster, own }), ...checkTarget(source)];
+  return [...names, ...checkSelfReference(source, { cluster, own }), ...checkTarget(source)];
 }
 
 /**
@@ -89,17 +89,20 @@ function checkRemoteSource(source: SourceDraft, archive: SpecDraft['archive']): 
   return [errorAt(AT, message, 'set `from` to the source cluster, and omit `server` and `volume`')];
 }
 
-interface Own {
+interface NewCluster {
   readonly cluster: string | undefined;
   /** The new cluster's archive volumes. */
   readonly own: readonly string[];
 }
 
-function checkItself({ from, volume }: SourceDraft, { cluster, own }: Own): Finding[] {
+function checkSelfReference(
+  { from, volume }: SourceDraft,
+  { cluster, own }: NewCluster,
+): Finding[] {
   const isOwnName = from !== undefined && from === cluster;
   const isOwnVolume = volume !== undefined && own.includes(volume);
   if (!isOwnName && !isOwnVolume) return [];
-  const message = `a cluster cannot be bootstrapped from its own archive (${quoted((isOwnName ? from : volume) ?? '')})`;
+  const message = `a cluster cannot be bootstrapped from its own archive (${quoteForMessage((isOwnName ? from : volume) ?? '')})`;
   const hint =
     'keep the old volumes, and give the new cluster a different name so that it writes to a separate archive';
   return [errorAt(`${AT}.${isOwnName ? 'from' : 'volume'}`, message, hint)];
@@ -108,12 +111,15 @@ function checkItself({ from, volume }: SourceDraft, { cluster, own }: Own): Find
 function checkTarget({ target }: SourceDraft): Finding[] {
   // An invalid value may be the intended target, so avoid a follow-up error.
   if (target === undefined || Object.values(target).includes(undefined)) return [];
-  const parsed = parseTarget(promoted(target), `${AT}.target`);
+  const parsed = parseTarget(withPromoteAction(target), `${AT}.target`);
   return parsed.kind === 'findings' ? [...parsed.findings] : [];
 }
 
 /** Bootstrap always promotes, because it has no step in which a user could confirm the target. */
-const promoted = (target: TargetDocument): TargetDocument => ({ ...target, action: 'promote' });
+const withPromoteAction = (target: TargetDocument): TargetDocument => ({
+  ...target,
+  action: 'promote',
+});
 
 function volumeOf({ from, server, volume }: Partial<SourceDraft>): string | undefined {
   if (volume !== undefined) return volume;

@@ -1,16 +1,16 @@
 /** Compares where a drill ended with the primary's position when the drill started. */
-import { type WalEnd } from '../archive/behind';
+import { type WalEnd } from '../archive/archive-lag';
 import { compareLsn } from '../postgres/lsn';
-import { isOnWay, lineageOf, type Histories } from '../replication/timelines';
+import { isInLineage, findLineage, type TimelineHistories } from '../replication/timelines';
 import { type RecoveryProblem } from './recovery';
 
 export function findDrillShortfall(
   reached: WalEnd,
   primary: WalEnd,
-  histories: Histories,
+  histories: TimelineHistories,
 ): RecoveryProblem | null {
-  const lineage = lineageOf(reached.timeline, histories);
-  const isSameHistory = lineage !== null && isOnWay(primary, lineage);
+  const lineage = findLineage(reached.timeline, histories);
+  const isSameHistory = lineage !== null && isInLineage(primary, lineage);
   if (isSameHistory && compareLsn(reached.lsn, primary.lsn) >= 0) return null;
   return {
     reason: 'RestoreIncomplete',

@@ -1,22 +1,31 @@
 /** The settings of a copy restored in place, which apply until the user accepts it. */
-import { limitOf, type Limits } from '../postgres/limits';
-import { assignments, GENERATED, restoreCommand, type Machine } from '../postgres/settings';
+import { effectiveLimit, type HotStandbyLimits } from '../postgres/limits';
+import {
+  renderParameterLines,
+  GENERATED_FILE_HEADER,
+  restoreCommand,
+  type ServerEnvironment,
+} from '../postgres/settings';
 import { targetParameters, type RestoreTarget } from './target';
 
 /**
  * The copy may contain prepared transactions and replication origins, which need sufficiently high
  * limits.
  */
-const PLACES = ['max_prepared_transactions', 'max_locks_per_transaction', 'max_connections'];
+const LIMIT_PARAMETERS = [
+  'max_prepared_transactions',
+  'max_locks_per_transaction',
+  'max_connections',
+];
 const ORIGINS_MIN = 100;
 
 export interface RestoreSettings {
   readonly target: RestoreTarget;
-  readonly machine: Machine;
+  readonly machine: ServerEnvironment;
   /** The parameters from the spec. */
   readonly parameters: Readonly<Record<string, string>>;
   /** The known limits of the server that wrote the WAL. */
-  readonly limits: Limits;
+  readonly limits: HotStandbyLimits;
 }
 
 /**
@@ -25,11 +34,11 @@ export interface RestoreSettings {
  * disabled, because subscriptions would advance the publisher's slots and extension jobs would run
  * twice.
  */
-export function renderRestore(settings: RestoreSettings): string {
+export function renderRestoreConfig(settings: RestoreSettings): string {
   const { target, machine } = settings;
   const parameters = {
     ...targetParameters(target),
-    ...raised(settings),
+    ...raisedLimits(settings),
     archive_cleanup_command: '',
     archive_mode: 'off',
     default_transaction_read_only: 'on',
@@ -46,24 +55,24 @@ export function renderRestore(settings: RestoreSettings): string {
     // Retain the WAL written while archiving is off, so that it can be archived after acceptance.
     wal_keep_size: '1TB',
   };
-  return `${[GENERATED, ...assignments(parameters)].join('\n')}\n`;
+  return `${[GENERATED_FILE_HEADER, ...renderParameterLines(parameters)].join('\n')}\n`;
 }
 
 /**
  * Reduces the restore settings to the raised limits. If an accepted copy contains prepared
  * transactions, PostgreSQL does not start without them.
  */
-export const keepPlaces = (text: string): string =>
+export const extractLimitSettings = (text: string): string =>
   text
     .split('\n')
-    .filter((line) => PLACES.some((name) => line.startsWith(`${name} =`)))
+    .filter((line) => LIMIT_PARAMETERS.some((name) => line.startsWith(`${name} =`)))
     .map((line) => `${line}\n`)
     .join('');
 
-function raised({ parameters, limits }: RestoreSettings): Readonly<Record<string, string>> {
+function raisedLimits({ parameters, limits }: RestoreSettings): Readonly<Record<string, string>> {
   const slots = Number(parameters['max_replication_slots'] ?? 0);
-  const places = PLACES.flatMap((name) => {
-    const [wanted, needed] = [limitOf(parameters, name), limits[name]];
+  const places = LIMIT_PARAMETERS.flatMap((name) => {
+    const [wanted, needed] = [effectiveLimit(parameters, name), limits[name]];
     const isLow = wanted !== null && needed !== undefined && wanted < needed;
     return isLow ? [[name, String(needed)] as const] : [];
   });

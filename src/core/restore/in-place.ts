@@ -16,7 +16,7 @@
 import { type Lsn } from '../postgres/lsn';
 import { type RestoreTarget } from './target';
 
-export const RESTORE_NAMES = {
+export const RESTORE_FILE_NAMES = {
   data: 'pgdata',
   rubbish: 'pgdata.new',
   restored: 'pgdata.restored',
@@ -28,7 +28,7 @@ export const RESTORE_NAMES = {
 export type RestorePhase = 'swapping' | 'restored' | 'going back' | 'accepting';
 
 /** The contents of `restore.json`. */
-export interface RestoreNote {
+export interface RestoreJournal {
   readonly id: string;
   /** The backup ID. */
   readonly backup: string;
@@ -62,12 +62,12 @@ const NEXT: Readonly<Record<RestorePhase | 'none', (has: Has) => RestoreStep | n
     if (!has('restored')) return { kind: 'note restored' };
     if (!has('data')) return rename('restored', 'data');
     // Discard the result of an earlier attempt. Only the original data directory is kept.
-    return has('before') ? giveUpData(has) : rename('data', 'before');
+    return has('before') ? discardData(has) : rename('data', 'before');
   },
   restored: (has) => removeFirst(['restored', 'rubbish'], has),
   'going back': (has) => {
     if (!has('before')) return removeFirst(['restored', 'rubbish'], has) ?? { kind: 'forget note' };
-    return has('data') ? giveUpData(has) : rename('before', 'data');
+    return has('data') ? discardData(has) : rename('before', 'data');
   },
   accepting: (has) =>
     removeFirst(['before', 'restored', 'rubbish'], has) ?? { kind: 'forget note' },
@@ -77,16 +77,17 @@ const NEXT: Readonly<Record<RestorePhase | 'none', (has: Has) => RestoreStep | n
 export const nextRestoreStep = (
   present: readonly string[],
   phase: RestorePhase | null,
-): RestoreStep | null => NEXT[phase ?? 'none']((name) => present.includes(RESTORE_NAMES[name]));
+): RestoreStep | null =>
+  NEXT[phase ?? 'none']((name) => present.includes(RESTORE_FILE_NAMES[name]));
 
 /** In these phases, the data directory may be briefly absent between two renames. */
-export const isSwapping = (phase: RestorePhase): boolean =>
+export const isDirectorySwapPhase = (phase: RestorePhase): boolean =>
   phase === 'swapping' || phase === 'going back';
 
 const rename = (from: Name, to: Name): RestoreStep => ({ kind: 'rename', from, to });
 const remove = (name: Name): RestoreStep => ({ kind: 'remove', name });
 
-const giveUpData = (has: Has): RestoreStep =>
+const discardData = (has: Has): RestoreStep =>
   has('rubbish') ? remove('rubbish') : rename('data', 'rubbish');
 
 function removeFirst(names: readonly Name[], has: Has): RestoreStep | null {

@@ -3,45 +3,50 @@
  * as the end of the WAL and reports success, so the archive is checked for signs of later WAL.
  */
 import { type BaseBackup } from '../archive/backups';
-import { type WalEnd } from '../archive/behind';
+import { type WalEnd } from '../archive/archive-lag';
 import {
   chooseBackup,
-  type Choice,
+  type BackupChoice,
   type RestorableArchive,
   type RestoreRequest,
 } from '../archive/choose-backup';
-import { contains, describeRange, merge } from '../archive/inventory';
+import { containsSegment, describeSegmentRange, mergeInventories } from '../archive/inventory';
 import {
   parseSegment,
   SEGMENT_BYTES_DEFAULT,
-  segmentBefore,
+  segmentNumberBefore,
   segmentEnd,
   segmentStart,
   type WalFile,
 } from '../archive/wal-files';
-import { isOfDataDirectory, type Backup } from '../backup/backup';
+import { isPhysicalBackup, type Backup } from '../backup/backup';
 import { compareLsn, formatLsn, lsnBytes, type Lsn } from '../postgres/lsn';
-import { historyFile, lineageOf, type Histories } from '../replication/timelines';
-import { toTheEnd } from './target';
+import { historyFile, findLineage, type TimelineHistories } from '../replication/timelines';
+import { withLatestTarget } from './target';
 
 /** Proof that a timeline existed, and that its WAL extended at least to `lsn`. */
 export interface WalEvidence extends WalEnd {
   readonly description: string;
 }
 
-export interface EvidencedArchive extends RestorableArchive {
+export interface ArchiveWithWalEvidence extends RestorableArchive {
   /** Evidence from files that are not in the inventory, such as unreadable files. */
   readonly evidence?: readonly WalEvidence[];
 }
 
-export type Chosen = Extract<Choice, { kind: 'chosen' }>;
+export type ChosenBackup = Extract<BackupChoice, { kind: 'chosen' }>;
 
 const UNKNOWN_POSITION: Lsn = '0/0';
 
-export const advance = (lsn: Lsn, bytes: number): Lsn => formatLsn(lsnBytes(lsn) + BigInt(bytes));
+export const advanceLsn = (lsn: Lsn, bytes: number): Lsn =>
+  formatLsn(lsnBytes(lsn) + BigInt(bytes));
 
 /** `bytes` is how much of a segment is known to have been written. */
-export function evidenceOfFile(file: WalFile, description: string, bytes: number): WalEvidence {
+export function walEvidenceFromFile(
+  file: WalFile,
+  description: string,
+  bytes: number,
+): WalEvidence {
   // A restore in place can archive a recycled segment as `.partial`, so its position proves nothing.
   const hasPosition = file.kind === 'segment' || file.kind === 'label';
   const segment = hasPosition ? parseSegment(file.segment, SEGMENT_BYTES_DEFAULT) : null;
@@ -49,14 +54,14 @@ export function evidenceOfFile(file: WalFile, description: string, bytes: number
   const lsn =
     segment === null
       ? UNKNOWN_POSITION
-      : advance(segmentStart(segment.number, SEGMENT_BYTES_DEFAULT), offset);
+      : advanceLsn(segmentStart(segment.number, SEGMENT_BYTES_DEFAULT), offset);
   return { timeline: file.timeline, lsn, description };
 }
 
 /** Damaged and incomplete backups also prove that their WAL was written. */
-export const evidenceOfBackups = (backups: readonly Backup[]): readonly WalEvidence[] =>
+export const walEvidenceFromBackups = (backups: readonly Backup[]): readonly WalEvidence[] =>
   backups.flatMap(({ id, method, wal }) => {
-    if (wal === null || !isOfDataDirectory(method)) return [];
+    if (wal === null || !isPhysicalBackup(method)) return [];
     const { timeline, stopLsn: lsn } = wal;
     return { timeline, lsn, description: `backup ${id} ends at ${lsn} on timeline ${timeline}` };
   });
@@ -65,19 +70,22 @@ export const evidenceOfBackups = (backups: readonly Backup[]): readonly WalEvide
  * A backup contains the history file of its own timeline, so it can be replayed along that timeline
  * even if the archive has lost the file. Such a timeline is treated as having no ancestors.
  */
-export function withBackupTimelines(known: Histories, backups: readonly BaseBackup[]): Histories {
-  const missing = backups.filter(({ timeline }) => lineageOf(timeline, known) === null);
+export function withBackupTimelines(
+  known: TimelineHistories,
+  backups: readonly BaseBackup[],
+): TimelineHistories {
+  const missing = backups.filter(({ timeline }) => findLineage(timeline, known) === null);
   return { ...known, ...Object.fromEntries(missing.map(({ timeline }) => [timeline, []])) };
 }
 
 /** Describes a sign of WAL that the chosen restore would not replay; null if there is none. */
 export function findLaterWal(
   { target }: RestoreRequest,
-  { timeline, reach: { untilLsn, hole } }: Chosen,
-  archive: EvidencedArchive,
+  { timeline, reach: { untilLsn, hole } }: ChosenBackup,
+  archive: ArchiveWithWalEvidence,
 ): string | null {
   // Lower timelines are either ancestors, which the fork position covers, or abandoned.
-  const later = evidenceIn(archive).find((each) =>
+  const later = collectEvidence(archive).find((each) =>
     each.timeline === timeline
       ? compareLsn(each.lsn, untilLsn) > 0
       : each.timeline > timeline && target.timeline === 'latest',
@@ -87,24 +95,26 @@ export function findLaterWal(
     signs.push(`${historyFile(later.timeline)} is missing or unusable`);
   }
   if (hole !== null) {
-    signs.push(`later WAL exists after a gap (${describeRange(hole, archive.segmentBytes)})`);
+    signs.push(
+      `later WAL exists after a gap (${describeSegmentRange(hole, archive.segmentBytes)})`,
+    );
   }
   return signs.length === 0 ? null : signs.join(', and ');
 }
 
-function evidenceIn(archive: EvidencedArchive): readonly WalEvidence[] {
+function collectEvidence(archive: ArchiveWithWalEvidence): readonly WalEvidence[] {
   const { evidence = [], inventory, histories, segmentBytes } = archive;
   return [
     ...evidence,
     ...inventory.map((range) => ({
       timeline: range.timeline,
       lsn: UNKNOWN_POSITION,
-      description: `timeline ${range.timeline} has ${describeRange(range, segmentBytes)}`,
+      description: `timeline ${range.timeline} has ${describeSegmentRange(range, segmentBytes)}`,
     })),
     ...Object.entries(histories).map(([timeline, history]) => {
       const forkLsn = history.at(-1)?.endLsn ?? UNKNOWN_POSITION;
       const description = `timeline ${timeline} starts at ${forkLsn}`;
-      return { timeline: Number(timeline), lsn: advance(forkLsn, 1), description };
+      return { timeline: Number(timeline), lsn: advanceLsn(forkLsn, 1), description };
     }),
   ];
 }
@@ -113,17 +123,17 @@ function evidenceIn(archive: EvidencedArchive): readonly WalEvidence[] {
  * Returns the furthest point that can be restored. If WAL is missing near a timeline switch,
  * recovery may get further on the parent timeline than on the target timeline.
  */
-export function reachablePoint(
+export function furthestRecoverablePoint(
   request: RestoreRequest,
-  choice: Chosen,
+  choice: ChosenBackup,
   archive: RestorableArchive,
 ): WalEnd {
   const { untilLsn } = choice.reach;
-  const ancestors = lineageOf(choice.timeline, archive.histories)?.history ?? [];
+  const ancestors = findLineage(choice.timeline, archive.histories)?.history ?? [];
   let best = { timeline: choice.timeline, lsn: untilLsn };
   for (const { timeline, endLsn } of ancestors) {
     if (compareLsn(endLsn, untilLsn) < 0) continue;
-    const target = { ...toTheEnd(request.target), timeline };
+    const target = { ...withLatestTarget(request.target), timeline };
     const other = chooseBackup({ target, backup: choice.backup.id }, archive);
     if (other.kind === 'refused') continue;
     const lsn = compareLsn(other.reach.untilLsn, endLsn) < 0 ? other.reach.untilLsn : endLsn;
@@ -134,35 +144,40 @@ export function reachablePoint(
 }
 
 /** The reason to refuse a restore to the end of the WAL, with a hint; null if it may proceed. */
-export function whyNotLatest(
+export function incompleteRestoreReason(
   request: RestoreRequest,
-  choice: Chosen,
-  archive: EvidencedArchive,
+  choice: ChosenBackup,
+  archive: ArchiveWithWalEvidence,
 ): string | null {
   const sign = findLaterWal(request, choice, archive);
   if (sign === null || mayBridgeGap(request, choice, archive)) return null;
-  const point = reachablePoint(request, choice, archive);
-  return `replay would end at ${point.lsn} on timeline ${point.timeline}, but ${sign}. ${lossHint(point)}`;
+  const point = furthestRecoverablePoint(request, choice, archive);
+  return `replay would end at ${point.lsn} on timeline ${point.timeline}, but ${sign}. ${formatAcceptLossHint(point)}`;
 }
 
 /**
  * If only the backup's last segment is missing, the backup's own copy of it may be complete. Only
  * recovery can tell, and it fails if it does not reach the complete segment that follows.
  */
-function mayBridgeGap(request: RestoreRequest, choice: Chosen, archive: EvidencedArchive): boolean {
+function mayBridgeGap(
+  request: RestoreRequest,
+  choice: ChosenBackup,
+  archive: ArchiveWithWalEvidence,
+): boolean {
   const { segmentBytes } = archive;
   const { hole } = choice.reach;
-  const last = segmentBefore(choice.backup.stopLsn, segmentBytes);
-  if (hole?.to !== last || contains(archive.inventory, { ...hole, number: last })) return false;
+  const last = segmentNumberBefore(choice.backup.stopLsn, segmentBytes);
+  if (hole?.to !== last || containsSegment(archive.inventory, { ...hole, number: last }))
+    return false;
   const nextEnd = segmentEnd(last + 1, segmentBytes);
   if (compareLsn(choice.walEndsAtLsn ?? UNKNOWN_POSITION, nextEnd) < 0) return false;
-  const bridged = { ...archive, inventory: merge(archive.inventory, [hole]) };
+  const bridged = { ...archive, inventory: mergeInventories(archive.inventory, [hole]) };
   const other = chooseBackup(request, bridged);
   return other.kind === 'chosen' && findLaterWal(request, other, bridged) === null;
 }
 
 /** Builds a hint that shows how to accept the data loss and restore to a reachable point. */
-export function lossHint(
+export function formatAcceptLossHint(
   { lsn, timeline }: { readonly lsn: Lsn; readonly timeline: number | string },
   isExclusive = true,
 ): string {

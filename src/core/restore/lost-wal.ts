@@ -1,21 +1,26 @@
 /** Describes an archive's lost and damaged segments, to explain why a restore was rejected. */
-import { describeRange, type Inventory } from '../archive/inventory';
+import { describeSegmentRange, type SegmentInventory } from '../archive/inventory';
 import { segmentEnd } from '../archive/wal-files';
 import { type WalEvidence } from './later-wal';
 
 const RANGES_NAMED_MAX = 3;
 
 /** A sentence to append to a refusal; empty if no segment is damaged. */
-export function damageNote(damaged: Inventory, segmentBytes: number): string {
+export function describeDamagedWal(damaged: SegmentInventory, segmentBytes: number): string {
   if (damaged.length === 0) return '';
-  const names = damaged.slice(0, RANGES_NAMED_MAX).map((each) => describeRange(each, segmentBytes));
+  const names = damaged
+    .slice(0, RANGES_NAMED_MAX)
+    .map((each) => describeSegmentRange(each, segmentBytes));
   const more = damaged.length > RANGES_NAMED_MAX ? ', and more' : '';
   return `. This archive has damaged WAL (${names.join(', ')}${more}); another copy of the archive may be intact`;
 }
 
-export const evidenceOfLosses = (lost: Inventory, segmentBytes: number): readonly WalEvidence[] =>
+export const walEvidenceFromLostSegments = (
+  lost: SegmentInventory,
+  segmentBytes: number,
+): readonly WalEvidence[] =>
   lost.map((range) => ({
     timeline: range.timeline,
     lsn: segmentEnd(range.to, segmentBytes),
-    description: `the archive has lost ${describeRange(range, segmentBytes)}`,
+    description: `the archive has lost ${describeSegmentRange(range, segmentBytes)}`,
   }));

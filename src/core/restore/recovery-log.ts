@@ -43,7 +43,7 @@ export interface RecoveryLogEntry {
   readonly fields: Readonly<Record<string, string>>;
 }
 
-export const NOTHING_LOGGED: RecoveryLog = {
+export const EMPTY_RECOVERY_LOG: RecoveryLog = {
   redoFromLsn: null,
   consistentAtLsn: null,
   progressLsn: null,
@@ -58,7 +58,7 @@ export const NOTHING_LOGGED: RecoveryLog = {
   commandWords: null,
 };
 
-interface Reading {
+interface LogMatcher {
   readonly pattern: RegExp;
   /** `group` is the pattern's first capture group. */
   readonly read: (group: string, entry: RecoveryLogEntry, log: RecoveryLog) => Partial<RecoveryLog>;
@@ -70,7 +70,7 @@ interface Reading {
 const DAMAGE =
   /^(incorrect resource manager data checksum|invalid magic number|invalid info bits|invalid resource manager ID|record with (incorrect|invalid)|unexpected pageaddr|out-of-sequence timeline|invalid contrecord|there is no contrecord|WAL file is from different|record length \d+ at|invalid block_id|archive file "[^"]*" has wrong size|invalid record (length|offset) at (?!.*got 0$))/;
 
-const READINGS: readonly Reading[] = [
+const LOG_MATCHERS: readonly LogMatcher[] = [
   { pattern: /^redo starts at (\S+)/, read: (redoFromLsn) => ({ redoFromLsn, damage: null }) },
   {
     pattern: /^consistent recovery state reached at (\S+)/,
@@ -80,7 +80,7 @@ const READINGS: readonly Reading[] = [
   { pattern: /^redo done at (\S+)/, read: (redoDoneLsn) => ({ redoDoneLsn }) },
   {
     pattern: /^last completed transaction was at log time (.+)$/,
-    read: (time) => ({ lastTransactionAt: isoTime(time) }),
+    read: (time) => ({ lastTransactionAt: postgresTimestampToIso(time) }),
   },
   { pattern: /^(recovery stopping .+)$/, read: (stop) => ({ stop }) },
   { pattern: /^(shutdown at recovery target)$/, read: () => ({ isShutDownAtTarget: true }) },
@@ -104,8 +104,8 @@ export function readRecoveryLog(log: RecoveryLog, entry: RecoveryLogEntry): Reco
   // Ignore other backends. A connection rejected during startup is not a server failure.
   if (!['startup', 'postmaster', undefined].includes(fields['backend'])) return log;
   const isFailure = level === 'FATAL' || level === 'PANIC';
-  const failure = isFailure ? (log.failure ?? wordsOf(entry)) : log.failure;
-  return READINGS.reduce<RecoveryLog>(
+  const failure = isFailure ? (log.failure ?? formatEntry(entry)) : log.failure;
+  return LOG_MATCHERS.reduce<RecoveryLog>(
     (before, { pattern, read }) => {
       const match = pattern.exec(message);
       return match === null ? before : { ...before, ...read(match[1] ?? '', entry, before) };
@@ -115,7 +115,7 @@ export function readRecoveryLog(log: RecoveryLog, entry: RecoveryLogEntry): Reco
 }
 
 /** Converts a PostgreSQL UTC timestamp such as `2026-11-21 17:14:59.1+00` to ISO 8601. */
-export function isoTime(text: string): string | null {
+export function postgresTimestampToIso(text: string): string | null {
   const [, date, time] = /^(\S+) (\S+?)(?:\+00| UTC)$/.exec(text.trim()) ?? [];
   return date === undefined || time === undefined ? null : `${date}T${time}Z`;
 }
@@ -128,5 +128,5 @@ function readTooLow({ fields }: RecoveryLogEntry, log: RecoveryLog): Partial<Rec
   return { tooLow: { ...log.tooLow, [name]: Number(value) } };
 }
 
-const wordsOf = ({ message, fields }: RecoveryLogEntry): string =>
+const formatEntry = ({ message, fields }: RecoveryLogEntry): string =>
   fields['detail'] === undefined ? message : `${message} (${fields['detail']})`;

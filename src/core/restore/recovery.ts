@@ -1,17 +1,17 @@
 /** Classifies the outcome of a recovery and explains it to the user. */
-import { contains, fromNumber, type Inventory } from '../archive/inventory';
+import { containsSegment, segmentsStartingAt, type SegmentInventory } from '../archive/inventory';
 import {
-  nameOfSegment,
+  formatSegmentName,
   parseSegment,
-  segmentBefore,
+  segmentNumberBefore,
   segmentStart,
   type Segment,
 } from '../archive/wal-files';
-import { segmentsOnWay } from '../archive/way';
-import { compareLsn, furthestLsn, type Lsn } from '../postgres/lsn';
-import { lineageOf, type Histories } from '../replication/timelines';
-import { advance, lossHint } from './later-wal';
-import { isoTime, type RecoveryLog } from './recovery-log';
+import { segmentsInLineage } from '../archive/lineage-segments';
+import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
+import { findLineage, type TimelineHistories } from '../replication/timelines';
+import { advanceLsn, formatAcceptLossHint } from './later-wal';
+import { postgresTimestampToIso, type RecoveryLog } from './recovery-log';
 import { describeTarget, type RestorePoint, type RestoreTarget } from './target';
 
 /** The server's state after recovery. With `failed`, it has exited and cannot be queried. */
@@ -25,7 +25,7 @@ export interface RecoveryProblem {
 }
 
 /** The point that recovery reached. */
-export interface RestoredTo {
+export interface RecoveredPosition {
   /** The end of the last replayed record. After a failure, this may be its start instead. */
   readonly lsn: Lsn | null;
   /** The completion time of the last replayed transaction (ISO 8601), or null if there was none. */
@@ -33,9 +33,9 @@ export interface RestoredTo {
   readonly timeline: number | null;
 }
 
-export interface Recovery {
+export interface RecoveryResult {
   readonly end: RecoveryEnd;
-  readonly restoredTo: RestoredTo;
+  readonly restoredTo: RecoveredPosition;
   /** A summary for the user, on success or failure. */
   readonly message: string;
   /**
@@ -46,12 +46,12 @@ export interface Recovery {
 }
 
 /** Observations of a finished recovery. */
-export interface RecoverySeen {
+export interface RecoveryObservation {
   readonly end: 'paused' | 'promoted' | 'exited';
   readonly log: RecoveryLog;
   readonly target: RestoreTarget;
   /** As reported by the server. Fields are null if it was never queried. */
-  readonly replayed: RestoredTo;
+  readonly replayed: RecoveredPosition;
   /** The end of the archived WAL, which may have gaps. Null if unknown. */
   readonly walEndsAtLsn: Lsn | null;
   /**
@@ -60,21 +60,21 @@ export interface RecoverySeen {
    */
   readonly openEndLsn?: Lsn | null;
   readonly segmentBytes: number;
-  readonly histories?: Histories;
+  readonly histories?: TimelineHistories;
   /** Segments that the archive withheld because they failed verification. */
-  readonly damaged?: Inventory;
+  readonly damaged?: SegmentInventory;
 }
 
-export function concludeRecovery(seen: RecoverySeen): Recovery {
+export function evaluateRecovery(seen: RecoveryObservation): RecoveryResult {
   const { log, replayed, target } = seen;
   const restoredTo = {
-    lsn: furthestLsn([replayed.lsn, log.redoDoneLsn, log.progressLsn]),
+    lsn: maxLsn([replayed.lsn, log.redoDoneLsn, log.progressLsn]),
     at: log.lastTransactionAt ?? replayed.at,
     timeline: replayed.timeline,
   };
   const end = endOf(seen);
   const problem = problemOf(seen, restoredTo);
-  const done = `restored to ${describeTarget(target)}${whereabouts(restoredTo)}`;
+  const done = `restored to ${describeTarget(target)}${describePosition(restoredTo)}`;
   return { end, restoredTo, message: problem?.message ?? done, problem };
 }
 
@@ -83,8 +83,11 @@ export function concludeRecovery(seen: RecoverySeen): Recovery {
  * replayed commit after the target, so it would report success although the backup contains later
  * commits.
  */
-export function refuseBeforeBackup(target: RestoreTarget, label: string): Recovery | null {
-  const startedAt = isoTime(/^START TIME: (.+)$/m.exec(label)?.[1] ?? '');
+export function rejectTargetBeforeBackup(
+  target: RestoreTarget,
+  label: string,
+): RecoveryResult | null {
+  const startedAt = postgresTimestampToIso(/^START TIME: (.+)$/m.exec(label)?.[1] ?? '');
   if (target.point.kind !== 'time' || startedAt === null) return null;
   if (Date.parse(target.point.time) >= Date.parse(startedAt)) return null;
   const problem = tooEarly(target);
@@ -92,31 +95,35 @@ export function refuseBeforeBackup(target: RestoreTarget, label: string): Recove
   return { end: 'failed', restoredTo, message: problem.message, problem };
 }
 
-function endOf({ end, log }: RecoverySeen): RecoveryEnd {
+function endOf({ end, log }: RecoveryObservation): RecoveryEnd {
   if (end !== 'exited') return end;
   return log.isShutDownAtTarget ? 'shut down' : 'failed';
 }
 
-function problemOf(seen: RecoverySeen, restoredTo: RestoredTo): RecoveryProblem | null {
+function problemOf(
+  seen: RecoveryObservation,
+  restoredTo: RecoveredPosition,
+): RecoveryProblem | null {
   const { end, log, target } = seen;
   if (end === 'exited') return log.isShutDownAtTarget ? null : failureOf(seen, restoredTo);
   // PostgreSQL also pauses if its settings are too low for hot standby.
   if (end === 'paused' && log.stop === null) return tooLow(log);
   if (target.point.kind !== 'latest') return null;
-  return cutShort(seen, restoredTo);
+  return detectPrematureEnd(seen, restoredTo);
 }
 
 // ── failures ─────────────────────────────────────────────────────────────────────────────────
 
 interface KnownFailure {
   readonly pattern: RegExp;
-  readonly problem: (seen: RecoverySeen, restoredTo: RestoredTo) => RecoveryProblem;
+  readonly problem: (seen: RecoveryObservation, restoredTo: RecoveredPosition) => RecoveryProblem;
 }
 
 const FAILURES: readonly KnownFailure[] = [
   {
     pattern: /recovery ended before configured recovery target was reached/,
-    problem: (seen, restoredTo) => cutShort(seen, restoredTo) ?? notReached(seen, restoredTo),
+    problem: (seen, restoredTo) =>
+      detectPrematureEnd(seen, restoredTo) ?? notReached(seen, restoredTo),
   },
   {
     pattern: /requested recovery stop point is before consistent recovery point/,
@@ -126,14 +133,15 @@ const FAILURES: readonly KnownFailure[] = [
     pattern: /WAL ends before (end of online backup|consistent recovery point)/,
     problem: (seen, restoredTo) => {
       const what = 'WAL written during the backup';
-      return damaged(seen, restoredTo) ?? missing(seen, restoredTo, what);
+      return damagedWalProblem(seen, restoredTo) ?? missingWalProblem(seen, restoredTo, what);
     },
   },
   {
     pattern:
       /could not locate (a valid|required|the) ?checkpoint record|could not find redo location/,
     problem: (seen, restoredTo) =>
-      damaged(seen, restoredTo) ?? missing(seen, restoredTo, 'WAL at the start of the backup'),
+      damagedWalProblem(seen, restoredTo) ??
+      missingWalProblem(seen, restoredTo, 'WAL at the start of the backup'),
   },
   {
     pattern: /could not restore file "([^"]+)" from archive/,
@@ -146,7 +154,7 @@ const FAILURES: readonly KnownFailure[] = [
   },
   {
     pattern: /archive file "[^"]*" has wrong size/,
-    problem: (seen, restoredTo) => damaged(seen, restoredTo) ?? otherwise(seen),
+    problem: (seen, restoredTo) => damagedWalProblem(seen, restoredTo) ?? genericFailure(seen),
   },
   {
     pattern:
@@ -161,13 +169,13 @@ const FAILURES: readonly KnownFailure[] = [
   { pattern: /insufficient parameter settings/, problem: ({ log }) => tooLow(log) },
 ];
 
-function failureOf(seen: RecoverySeen, restoredTo: RestoredTo): RecoveryProblem {
+function failureOf(seen: RecoveryObservation, restoredTo: RecoveredPosition): RecoveryProblem {
   const words = seen.log.failure ?? '';
   const known = FAILURES.find(({ pattern }) => pattern.test(words));
-  return known?.problem(seen, restoredTo) ?? otherwise(seen);
+  return known?.problem(seen, restoredTo) ?? genericFailure(seen);
 }
 
-const otherwise = ({ log }: RecoverySeen): RecoveryProblem => ({
+const genericFailure = ({ log }: RecoveryObservation): RecoveryProblem => ({
   reason: 'RecoveryFailed',
   message: `recovery failed: ${log.failure ?? 'PostgreSQL exited without an error message'}`,
 });
@@ -176,13 +184,16 @@ const otherwise = ({ log }: RecoverySeen): RecoveryProblem => ({
  * Detects a premature end of replay. PostgreSQL treats the first unreadable record as the end of
  * WAL without raising an error.
  */
-function cutShort(seen: RecoverySeen, restoredTo: RestoredTo): RecoveryProblem | null {
+function detectPrematureEnd(
+  seen: RecoveryObservation,
+  restoredTo: RecoveredPosition,
+): RecoveryProblem | null {
   const problem =
-    (endsInPadding(seen) ? null : damaged(seen, restoredTo)) ??
-    (isEarly(seen, restoredTo) ? missing(seen, restoredTo) : null);
+    (endsInPadding(seen) ? null : damagedWalProblem(seen, restoredTo)) ??
+    (isEarly(seen, restoredTo) ? missingWalProblem(seen, restoredTo) : null);
   const { redoDoneLsn: lsn } = seen.log;
   if (problem === null || lsn === null) return problem;
-  const hint = lossHint({ lsn, timeline: seen.target.timeline }, false);
+  const hint = formatAcceptLossHint({ lsn, timeline: seen.target.timeline }, false);
   return { ...problem, message: `${problem.message}. ${hint}` };
 }
 
@@ -190,22 +201,25 @@ function cutShort(seen: RecoverySeen, restoredTo: RestoredTo): RecoveryProblem |
  * WAL is flushed and streamed in pages, so the copy of an open segment can end within a record.
  * PostgreSQL then reports the first page of the zero padding as invalid.
  */
-function endsInPadding({ log, openEndLsn = null, segmentBytes }: RecoverySeen): boolean {
+function endsInPadding({ log, openEndLsn = null, segmentBytes }: RecoveryObservation): boolean {
   const zeroPage = /^invalid magic number 0000 in \w+ segment (\w+),.* offset (\d+)$/;
   const [, name = '', offset] = zeroPage.exec(log.damage ?? '') ?? [];
   const segment = parseSegment(name, segmentBytes);
   if (segment === null || openEndLsn === null) return false;
-  const pageLsn = advance(segmentStart(segment.number, segmentBytes), Number(offset));
+  const pageLsn = advanceLsn(segmentStart(segment.number, segmentBytes), Number(offset));
   return compareLsn(pageLsn, openEndLsn) >= 0;
 }
 
-function damaged({ log }: RecoverySeen, restoredTo: RestoredTo): RecoveryProblem | null {
+function damagedWalProblem(
+  { log }: RecoveryObservation,
+  restoredTo: RecoveredPosition,
+): RecoveryProblem | null {
   if (log.damage === null) return null;
   const file = log.lastRestored === null ? '' : ` in ${log.lastRestored}`;
   return {
     reason: 'WalDamaged',
     message:
-      `could not read WAL${file}: ${log.damage}. Recovery ${reached(restoredTo)}. ` +
+      `could not read WAL${file}: ${log.damage}. Recovery ${describeProgress(restoredTo)}. ` +
       'Choose a target before the damage, or replace the file with an intact copy',
   };
 }
@@ -214,41 +228,44 @@ function damaged({ log }: RecoverySeen, restoredTo: RestoredTo): RecoveryProblem
  * Compares segment numbers, because a segment may be only partly used, whereas missing WAL is a
  * whole segment.
  */
-const isEarly = ({ walEndsAtLsn, segmentBytes }: RecoverySeen, { lsn }: RestoredTo): boolean =>
+const isEarly = (
+  { walEndsAtLsn, segmentBytes }: RecoveryObservation,
+  { lsn }: RecoveredPosition,
+): boolean =>
   walEndsAtLsn !== null &&
   lsn !== null &&
-  segmentBefore(lsn, segmentBytes) < segmentBefore(walEndsAtLsn, segmentBytes);
+  segmentNumberBefore(lsn, segmentBytes) < segmentNumberBefore(walEndsAtLsn, segmentBytes);
 
 /** The segment after the last one that was read, which may be on a later timeline. */
-function nextNeeded(seen: RecoverySeen, { lsn }: RestoredTo): Segment | null {
+function nextNeeded(seen: RecoveryObservation, { lsn }: RecoveredPosition): Segment | null {
   const { log, target, segmentBytes, histories = {} } = seen;
   const last = parseSegment(log.lastRestored ?? '', segmentBytes);
   const lineage =
-    typeof target.timeline === 'number' ? lineageOf(target.timeline, histories) : null;
+    typeof target.timeline === 'number' ? findLineage(target.timeline, histories) : null;
   if (lineage === null) return last === null ? null : { ...last, number: last.number + 1 };
-  const way = segmentsOnWay(lineage, segmentBytes);
+  const way = segmentsInLineage(lineage, segmentBytes);
   if (last !== null) return firstFrom(way, last.number + 1);
   // Only the backup's own WAL was read, so the archive did not supply the backup's last segment.
-  return lsn === null ? null : firstFrom(way, segmentBefore(lsn, segmentBytes));
+  return lsn === null ? null : firstFrom(way, segmentNumberBefore(lsn, segmentBytes));
 }
 
-function firstFrom(way: Inventory, number: number): Segment | null {
-  const [range] = fromNumber(way, number);
+function firstFrom(way: SegmentInventory, number: number): Segment | null {
+  const [range] = segmentsStartingAt(way, number);
   return range === undefined ? null : { timeline: range.timeline, number: range.from };
 }
 
-function missing(
-  seen: RecoverySeen,
-  restoredTo: RestoredTo,
+function missingWalProblem(
+  seen: RecoveryObservation,
+  restoredTo: RecoveredPosition,
   what = 'WAL before the target',
 ): RecoveryProblem {
   const next = nextNeeded(seen, restoredTo);
-  const name = next === null ? '' : nameOfSegment(next, seen.segmentBytes);
-  if (next !== null && contains(seen.damaged ?? [], next)) {
+  const name = next === null ? '' : formatSegmentName(next, seen.segmentBytes);
+  if (next !== null && containsSegment(seen.damaged ?? [], next)) {
     return {
       reason: 'WalDamaged',
       message:
-        `could not replay ${what}: archived file ${name} is damaged. Recovery ${reached(restoredTo)}. ` +
+        `could not replay ${what}: archived file ${name} is damaged. Recovery ${describeProgress(restoredTo)}. ` +
         'Restore from another copy of the archive, or choose an earlier target',
     };
   }
@@ -256,21 +273,24 @@ function missing(
   return {
     reason: 'WalMissing',
     message:
-      `${what} is missing from the archive${file}. Recovery ${reached(restoredTo)}. ` +
+      `${what} is missing from the archive${file}. Recovery ${describeProgress(restoredTo)}. ` +
       'Supply the missing file, choose an earlier target, or use a different backup',
   };
 }
 
-function notReached({ target }: RecoverySeen, restoredTo: RestoredTo): RecoveryProblem {
+function notReached(
+  { target }: RecoveryObservation,
+  restoredTo: RecoveredPosition,
+): RecoveryProblem {
   return {
     reason: 'TargetNotReached',
     message:
       `the WAL ended before the recovery target (${describeTarget(target)}) was reached. ` +
-      `Recovery ${reached(restoredTo)}. ${adviceFor(target.point, restoredTo)}`,
+      `Recovery ${describeProgress(restoredTo)}. ${adviceFor(target.point, restoredTo)}`,
   };
 }
 
-function adviceFor(point: RestorePoint, { at }: RestoredTo): string {
+function adviceFor(point: RestorePoint, { at }: RecoveredPosition): string {
   switch (point.kind) {
     case 'time':
       return `Choose ${at === null ? '' : `a time up to ${at}, or `}the target "latest"`;
@@ -302,12 +322,12 @@ function tooLow({ tooLow: settings }: RecoveryLog): RecoveryProblem {
 
 // ── messages ─────────────────────────────────────────────────────────────────────────────────
 
-const reached = ({ lsn, at }: RestoredTo): string =>
+const describeProgress = ({ lsn, at }: RecoveredPosition): string =>
   lsn === null
     ? 'replayed no WAL'
     : `reached LSN ${lsn}${at === null ? '' : ` (last transaction at ${at})`}`;
 
-const whereabouts = ({ lsn, at }: RestoredTo): string => {
+const describePosition = ({ lsn, at }: RecoveredPosition): string => {
   const parts = [
     ...(lsn === null ? [] : [`LSN ${lsn}`]),
     ...(at === null ? [] : [`last transaction at ${at}`]),

@@ -3,7 +3,7 @@
  * "Recovery Target"). Exactly one point is required. Replaying all WAL, which is PostgreSQL's
  * default, must be requested explicitly as `latest`.
  */
-import { errorAt, fieldPath, quoted, type Finding } from '../spec/findings';
+import { errorAt, fieldPath, quoteForMessage, type Finding } from '../spec/findings';
 import { formatLsn, lsnBytes, type Lsn } from '../postgres/lsn';
 
 /** The target as written in a `Restore` document or in command-line options. */
@@ -98,7 +98,7 @@ export function targetParameters(target: RestoreTarget): Readonly<Record<string,
 }
 
 /** Changes a target to the end of WAL on the same timeline. */
-export const toTheEnd = <Target extends RestoreTarget>(target: Target): Target => ({
+export const withLatestTarget = <Target extends RestoreTarget>(target: Target): Target => ({
   ...target,
   point: { kind: 'latest' },
   isExclusive: false,
@@ -116,7 +116,7 @@ export function describeTarget({ point, isExclusive, timeline }: RestoreTarget):
     case 'xid':
       return `${side}transaction ${point.xid}${way}`;
     case 'name':
-      return `restore point ${quoted(point.name)}${way}`;
+      return `restore point ${quoteForMessage(point.name)}${way}`;
     case 'immediate':
       return `the end of the backup${way}`;
     case 'latest':
@@ -184,18 +184,19 @@ function parseTime(text: string, at: string): RestorePoint | Finding {
   const [, date, time, seconds = '00', fraction = '', zone] = TIME.exec(text.trim()) ?? [];
   const write = `use an ISO 8601 timestamp with a time zone, such as ${EXAMPLE_TIME}`;
   if (date === undefined || time === undefined) {
-    return errorAt(at, `invalid timestamp ${quoted(text)}`, write);
+    return errorAt(at, `invalid timestamp ${quoteForMessage(text)}`, write);
   }
   if (zone === undefined) {
-    const message = `timestamp ${quoted(text)} is ambiguous because it has no time zone`;
+    const message = `timestamp ${quoteForMessage(text)} is ambiguous because it has no time zone`;
     return errorAt(at, message, `add Z for UTC, or a UTC offset, as in ${date}T${time}+02:00`);
   }
   if (fraction.length > FRACTION_DIGITS_MAX) {
-    const message = `timestamp ${quoted(text)} exceeds PostgreSQL's microsecond precision`;
+    const message = `timestamp ${quoteForMessage(text)} exceeds PostgreSQL's microsecond precision`;
     return errorAt(at, message, 'use at most six fractional digits');
   }
-  const moment = momentOf(`${date}T${time}:${seconds}`, zone);
-  if (moment === null) return errorAt(at, `timestamp ${quoted(text)} is out of range`, write);
+  const moment = toUtc(`${date}T${time}:${seconds}`, zone);
+  if (moment === null)
+    return errorAt(at, `timestamp ${quoteForMessage(text)} is out of range`, write);
   // Zone offsets are whole minutes, so the fraction is unchanged.
   return { kind: 'time', time: `${moment}${fraction === '' ? '' : `.${fraction}`}Z` };
 }
@@ -203,7 +204,7 @@ function parseTime(text: string, at: string): RestorePoint | Finding {
 /**
  * Converts to UTC, without a fraction or zone suffix. Returns null for an invalid date or offset.
  */
-function momentOf(local: string, zone: string): string | null {
+function toUtc(local: string, zone: string): string | null {
   const asIfUtc = new Date(`${local}Z`);
   if (Number.isNaN(asIfUtc.getTime()) || asIfUtc.toISOString().slice(0, 19) !== local) return null;
   const [, sign, hours, minutes = '0'] = /^([+-])(\d\d):?(\d\d)?$/.exec(zone) ?? [];
@@ -218,7 +219,7 @@ function parsePosition(text: string, at: string): RestorePoint | Finding {
     return { kind: 'lsn', lsn: formatLsn(lsnBytes(text.trim())) };
   } catch {
     const hint = 'use the format of pg_current_wal_lsn(), such as 0/3000060';
-    return errorAt(at, `invalid LSN ${quoted(text)}`, hint);
+    return errorAt(at, `invalid LSN ${quoteForMessage(text)}`, hint);
   }
 }
 
@@ -241,7 +242,7 @@ function parseXid(given: string | number, at: string): RestorePoint | Finding {
   // because PostgreSQL would read the number as octal.
   const isNumber = /^\d{1,20}$/.test(text) && BigInt(text) <= XID_MAX;
   const xid = isNumber ? BigInt(text) % EPOCH : 0n;
-  if (xid < XID_MIN) return errorAt(at, `invalid transaction ID ${quoted(text)}`, hint);
+  if (xid < XID_MIN) return errorAt(at, `invalid transaction ID ${quoteForMessage(text)}`, hint);
   return { kind: 'xid', xid: String(xid) };
 }
 
@@ -291,7 +292,7 @@ function parseTimeline(given: string | number = 'latest', at: string): TargetTim
   const number = /^\d{1,10}$/.test(String(given)) ? Number(given) : 0;
   if (number >= 1 && number <= TIMELINE_MAX) return number;
   const hint = 'use latest, current, or a timeline number such as 2';
-  return errorAt(at, `invalid timeline ${quoted(String(given))}`, hint);
+  return errorAt(at, `invalid timeline ${quoteForMessage(String(given))}`, hint);
 }
 
 function parseAction(
@@ -306,7 +307,7 @@ function parseAction(
   if (known === undefined) {
     return errorAt(
       at,
-      `invalid recovery target action ${quoted(wanted)}`,
+      `invalid recovery target action ${quoteForMessage(wanted)}`,
       `use one of ${ACTIONS.join(', ')}`,
     );
   }

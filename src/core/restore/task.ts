@@ -9,7 +9,7 @@ import type { Lsn } from '../postgres/lsn';
 import type { RestoreTarget } from './target';
 
 /** A request to restore to a recovery target. */
-export interface RestoreWish {
+export interface InPlaceRestoreRequest {
   /** Has the form `r<number>` and is never reused. */
   readonly id: string;
   readonly target: RestoreTarget;
@@ -28,11 +28,11 @@ export interface RestoreTask {
   /** The primary when the restore started. The copy is created on its data volume. */
   readonly server: string;
   /** The request that is being checked. */
-  readonly wanted: RestoreWish | null;
+  readonly wanted: InPlaceRestoreRequest | null;
   /**
    * The request whose copy is replacing or has replaced the data. Null if nothing has changed yet.
    */
-  readonly current: RestoreWish | null;
+  readonly current: InPlaceRestoreRequest | null;
   readonly decision: RestoreDecision | null;
   /**
    * The start of write downtime, in ISO 8601. Absent if nothing has changed yet, or if an older
@@ -52,7 +52,7 @@ export interface RestoreResult {
 }
 
 /** An instance manager's check of a recovery target, made before any data changes. */
-export interface RestoreProspect {
+export interface RestoreFeasibility {
   readonly id: string;
   readonly isPossible: boolean;
   /** Names the chosen backup, or explains why the target is unreachable. */

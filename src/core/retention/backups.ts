@@ -9,8 +9,14 @@
  */
 import { formatDuration } from '../spec/quantities';
 import { newestLineage } from '../replication/timelines';
-import { chainOf, isUsable, reachOf, type BackupReach, type BaseBackup } from '../archive/backups';
-import { walMayGo, type RetainedArchive, type WalVerdict } from './wal';
+import {
+  resolveBackupChain,
+  isUsableBackup,
+  computeReplayRanges,
+  type BackupReplayRange,
+  type BaseBackup,
+} from '../archive/backups';
+import { decideWalRetention, type WalRetentionInput, type WalRetentionDecision } from './wal';
 
 export interface RetentionRules {
   /** How many of the newest usable backups to keep, or null for no count rule. */
@@ -21,19 +27,19 @@ export interface RetentionRules {
   readonly walWithoutBackup: 'keep' | 'expire';
 }
 
-export interface RetainedBackups extends RetainedArchive {
+export interface BackupRetentionInput extends WalRetentionInput {
   /** The IDs of backups that are being restored. */
   readonly inUse: readonly string[];
 }
 
-export interface Retention {
+export interface RetentionPlan {
   /** Ordered by stop LSN. */
-  readonly backups: readonly BackupVerdict[];
+  readonly backups: readonly BackupRetentionDecision[];
   /** One entry for each timeline that has WAL. */
-  readonly wal: readonly WalVerdict[];
+  readonly wal: readonly WalRetentionDecision[];
 }
 
-export interface BackupVerdict {
+export interface BackupRetentionDecision {
   readonly id: string;
   readonly verdict: 'keep' | 'delete';
   readonly because: string;
@@ -43,94 +49,98 @@ export interface BackupVerdict {
  * Decides what to keep and delete, with reasons. Callers must delete a backup before its WAL, so
  * that the archive is consistent at every step.
  */
-export function retain(archive: RetainedBackups, rules: RetentionRules, nowMs: number): Retention {
-  const reach = reachOf(archive, newestLineage(archive.histories));
+export function planRetention(
+  archive: BackupRetentionInput,
+  rules: RetentionRules,
+  nowMs: number,
+): RetentionPlan {
+  const reach = computeReplayRanges(archive, newestLineage(archive.histories));
   const verdicts = reach.map((each) => {
     const isInUse = archive.inUse.includes(each.backup.id);
-    if (isInUse) return kept(each.backup, 'in use');
-    return isUsable(each)
+    if (isInUse) return keepDecision(each.backup, 'in use');
+    return isUsableBackup(each)
       ? judgeUsable(each.backup, reach, { rules, nowMs })
       : judgeUnusable(each, reach, { rules, nowMs });
   });
   const backups = withChains(verdicts, archive.backups);
   const { maxAgeMs, walWithoutBackup } = rules;
-  const wal = walMayGo(archive, {
-    kept: staying(archive.backups, backups),
-    isAnyUsable: reach.some(isUsable),
+  const wal = decideWalRetention(archive, {
+    kept: retainedBackups(archive.backups, backups),
+    isAnyUsable: reach.some(isUsableBackup),
     maxAgeMs: walWithoutBackup === 'expire' ? maxAgeMs : null,
   });
   return { backups, wal };
 }
 
-interface Occasion {
+interface RetentionContext {
   readonly rules: RetentionRules;
   readonly nowMs: number;
 }
 
 function judgeUsable(
   backup: BaseBackup,
-  reach: readonly BackupReach[],
-  { rules, nowMs }: Occasion,
-): BackupVerdict {
+  reach: readonly BackupReplayRange[],
+  { rules, nowMs }: RetentionContext,
+): BackupRetentionDecision {
   const { keep, maxAgeMs } = rules;
-  const usable = reach.filter(isUsable).map((each) => each.backup);
+  const usable = reach.filter(isUsableBackup).map((each) => each.backup);
   const [next, ...later] = usable.slice(usable.indexOf(backup) + 1);
-  if (next === undefined) return kept(backup, 'newest usable backup');
-  if (keep === null && maxAgeMs === null) return kept(backup, NO_RULE);
+  if (next === undefined) return keepDecision(backup, 'newest usable backup');
+  if (keep === null && maxAgeMs === null) return keepDecision(backup, NO_RULE);
   if (keep !== null && later.length + 1 < keep) {
-    return kept(backup, `one of the ${keep} newest usable backups`);
+    return keepDecision(backup, `one of the ${keep} newest usable backups`);
   }
   if (maxAgeMs !== null) {
     const age = formatDuration(maxAgeMs);
     const isYoung = ({ stoppedAtMs }: BaseBackup): boolean => stoppedAtMs > nowMs - maxAgeMs;
-    if (isYoung(backup)) return kept(backup, `less than ${age} old`);
+    if (isYoung(backup)) return keepDecision(backup, `less than ${age} old`);
     if (isYoung(next))
-      return kept(backup, `required to cover the start of the ${age} recovery window`);
+      return keepDecision(backup, `required to cover the start of the ${age} recovery window`);
   }
-  return deleted(backup, whyUnwanted(rules));
+  return deleteDecision(backup, expiryReason(rules));
 }
 
 function judgeUnusable(
-  { backup, because }: Extract<BackupReach, { kind: 'unusable' }>,
-  reach: readonly BackupReach[],
-  occasion: Occasion,
-): BackupVerdict {
+  { backup, because }: Extract<BackupReplayRange, { kind: 'unusable' }>,
+  reach: readonly BackupReplayRange[],
+  occasion: RetentionContext,
+): BackupRetentionDecision {
   const { keep, maxAgeMs } = occasion.rules;
-  if (keep === null && maxAgeMs === null) return kept(backup, NO_RULE);
+  if (keep === null && maxAgeMs === null) return keepDecision(backup, NO_RULE);
   const oldest = reach
-    .filter(isUsable)
+    .filter(isUsableBackup)
     .find((each) => judgeUsable(each.backup, reach, occasion).verdict === 'keep');
-  if (oldest === undefined) return kept(backup, `no backup is usable: ${because}`);
+  if (oldest === undefined) return keepDecision(backup, `no backup is usable: ${because}`);
   return backup.stoppedAtMs > oldest.backup.stoppedAtMs
-    ? kept(backup, `unusable now, but may become usable: ${because}`)
-    : deleted(backup, `unusable and older than all retained usable backups: ${because}`);
+    ? keepDecision(backup, `unusable now, but may become usable: ${because}`)
+    : deleteDecision(backup, `unusable and older than all retained usable backups: ${because}`);
 }
 
 /** Keeps all ancestors of retained incremental backups. */
 function withChains(
-  verdicts: readonly BackupVerdict[],
+  verdicts: readonly BackupRetentionDecision[],
   backups: readonly BaseBackup[],
-): readonly BackupVerdict[] {
-  const needing = staying(backups, verdicts);
+): readonly BackupRetentionDecision[] {
+  const needing = retainedBackups(backups, verdicts);
   return verdicts.map((verdict) => {
     if (verdict.verdict === 'keep') return verdict;
     const child = needing.find((backup) =>
-      chainOf(backup, backups).chain.some(({ id }) => id === verdict.id),
+      resolveBackupChain(backup, backups).chain.some(({ id }) => id === verdict.id),
     );
     if (child === undefined) return verdict;
-    return kept(verdict, `required by incremental backup ${child.id}`);
+    return keepDecision(verdict, `required by incremental backup ${child.id}`);
   });
 }
 
-const staying = (
+const retainedBackups = (
   backups: readonly BaseBackup[],
-  verdicts: readonly BackupVerdict[],
+  verdicts: readonly BackupRetentionDecision[],
 ): readonly BaseBackup[] =>
   backups.filter(({ id }) => verdicts.some((each) => each.id === id && each.verdict === 'keep'));
 
 const NO_RULE = 'no retention policy is configured';
 
-function whyUnwanted({ keep, maxAgeMs }: RetentionRules): string {
+function expiryReason({ keep, maxAgeMs }: RetentionRules): string {
   const count = keep === null ? [] : [`exceeds the retention count of ${keep}`];
   const age =
     maxAgeMs === null
@@ -139,13 +149,16 @@ function whyUnwanted({ keep, maxAgeMs }: RetentionRules): string {
   return `the backup ${[...count, ...age].join(' and ')}`;
 }
 
-const kept = ({ id }: { readonly id: string }, because: string): BackupVerdict => ({
+const keepDecision = (
+  { id }: { readonly id: string },
+  because: string,
+): BackupRetentionDecision => ({
   id,
   verdict: 'keep',
   because,
 });
 
-const deleted = ({ id }: BaseBackup, because: string): BackupVerdict => ({
+const deleteDecision = ({ id }: BaseBackup, because: string): BackupRetentionDecision => ({
   id,
   verdict: 'delete',
   because,

@@ -3,40 +3,49 @@
  * requires, then the WAL that no remaining backup needs. Damaged and unverified backups do not
  * count toward the rules, so they never displace a good backup.
  */
-import { baseBackupsOf, isUsable, reachOf, type ArchiveContents } from '../archive/backups';
-import { retain, type BackupVerdict } from './backups';
-import { segmentAt } from '../archive/wal-files';
-import { walMayGo, type WalVerdict } from './wal';
+import {
+  selectBaseBackups,
+  isUsableBackup,
+  computeReplayRanges,
+  type ArchiveContents,
+} from '../archive/backups';
+import { planRetention, type BackupRetentionDecision } from './backups';
+import { segmentNumberAt } from '../archive/wal-files';
+import { decideWalRetention, type WalRetentionDecision } from './wal';
 import { type Lsn } from '../postgres/lsn';
 import { formatDuration } from '../spec/quantities';
 import { type RetentionSpec } from '../spec/spec';
-import { newestLineage, type Histories } from '../replication/timelines';
-import { isOfDataDirectory } from '../backup/backup';
-import { asRepaired, isCorrupt } from '../backup/damage';
+import { newestLineage, type TimelineHistories } from '../replication/timelines';
+import { isPhysicalBackup } from '../backup/backup';
+import { assumeBackupsRepaired, isCorrupt } from '../backup/damage';
 import { type BackupSummary } from '../backup/task';
 
-export interface KeptArchive extends Omit<ArchiveContents, 'backups'> {
-  readonly histories: Histories;
+export interface PrunableArchive extends Omit<ArchiveContents, 'backups'> {
+  readonly histories: TimelineHistories;
   readonly backups: readonly BackupSummary[];
 }
 
-export const hasRules = ({ keep, maxAgeMs }: RetentionSpec): boolean =>
+export const hasRetentionRules = ({ keep, maxAgeMs }: RetentionSpec): boolean =>
   keep !== null || maxAgeMs !== null;
 
 /**
  * Decides whether to keep each backup, and why. `inUse` lists the IDs of backups that are being
  * read.
  */
-export function backupVerdicts(
-  archive: KeptArchive,
+export function decideBackupRetention(
+  archive: PrunableArchive,
   inUse: readonly string[],
   occasion: { readonly rules: RetentionSpec; readonly nowMs: number },
-): readonly BackupVerdict[] {
+): readonly BackupRetentionDecision[] {
   const verdicts = judgeAll(archive, inUse, occasion);
   if (!archive.backups.some(isCorrupt)) return verdicts;
   // A corrupt copy does not count toward the retention rules, but is kept if they would retain it
   // after repair.
-  const repaired = judgeAll({ ...archive, backups: asRepaired(archive.backups) }, inUse, occasion);
+  const repaired = judgeAll(
+    { ...archive, backups: assumeBackupsRepaired(archive.backups) },
+    inUse,
+    occasion,
+  );
   return verdicts.map((each, index) =>
     each.verdict === 'delete' && repaired[index]?.verdict === 'keep'
       ? { id: each.id, verdict: 'keep', because: 'a damaged copy is awaiting repair' }
@@ -45,19 +54,19 @@ export function backupVerdicts(
 }
 
 function judgeAll(
-  archive: KeptArchive,
+  archive: PrunableArchive,
   inUse: readonly string[],
   { rules, nowMs }: { readonly rules: RetentionSpec; readonly nowMs: number },
-): readonly BackupVerdict[] {
-  const counted = archive.backups.filter(isSound);
-  const base = retain(
-    { ...retained({ ...archive, backups: counted }), inUse },
+): readonly BackupRetentionDecision[] {
+  const counted = archive.backups.filter(countsTowardRetention);
+  const base = planRetention(
+    { ...toRetentionInput({ ...archive, backups: counted }), inUse },
     { ...rules, walWithoutBackup: 'keep' },
     nowMs,
   ).backups;
   const dumps = dumpVerdicts(counted, rules, nowMs);
   const judged = [...base, ...dumps];
-  return archive.backups.map((backup): BackupVerdict => {
+  return archive.backups.map((backup): BackupRetentionDecision => {
     const { id } = backup;
     const verdict =
       judged.find((each) => each.id === id) ?? judgeUncounted(backup, archive, { judged, rules });
@@ -71,26 +80,29 @@ function judgeAll(
  * to be deleted. All WAL is kept if there is no backup, as is WAL that this server has not yet
  * replayed.
  */
-export function walFloors(archive: KeptArchive, replayedLsn: Lsn | null): readonly WalVerdict[] {
-  const contents = retained(archive);
-  const reach = reachOf(contents, newestLineage(archive.histories));
-  const isAnyUsable = reach.some(isUsable);
-  const kept = baseBackupsOf(asRepaired(archive.backups));
-  const verdicts = walMayGo(contents, { kept, isAnyUsable, maxAgeMs: null });
+export function computeWalCutoffs(
+  archive: PrunableArchive,
+  replayedLsn: Lsn | null,
+): readonly WalRetentionDecision[] {
+  const contents = toRetentionInput(archive);
+  const reach = computeReplayRanges(contents, newestLineage(archive.histories));
+  const isAnyUsable = reach.some(isUsableBackup);
+  const kept = selectBaseBackups(assumeBackupsRepaired(archive.backups));
+  const verdicts = decideWalRetention(contents, { kept, isAnyUsable, maxAgeMs: null });
   if (replayedLsn === null) return verdicts;
-  const needed = segmentAt(replayedLsn, archive.segmentBytes);
+  const needed = segmentNumberAt(replayedLsn, archive.segmentBytes);
   const because = `this server has only replayed WAL up to ${replayedLsn}`;
   return verdicts.map((each) => (each.below > needed ? { ...each, below: needed, because } : each));
 }
 
-const retained = (archive: KeptArchive): Parameters<typeof walMayGo>[0] => ({
+const toRetentionInput = (archive: PrunableArchive): Parameters<typeof decideWalRetention>[0] => ({
   ...archive,
-  backups: baseBackupsOf(archive.backups),
+  backups: selectBaseBackups(archive.backups),
   young: [],
 });
 
 const isDamaged = ({ verification }: BackupSummary): boolean => verification?.problem != null;
-const isSound = (backup: BackupSummary): boolean =>
+const countsTowardRetention = (backup: BackupSummary): boolean =>
   !isDamaged(backup) && backup.isUnverified !== true;
 const NO_RULE = 'no retention policy is configured';
 const endMs = ({ stoppedAt }: BackupSummary): number => Date.parse(stoppedAt);
@@ -104,10 +116,10 @@ function dumpVerdicts(
   backups: readonly BackupSummary[],
   rules: RetentionSpec,
   nowMs: number,
-): readonly BackupVerdict[] {
+): readonly BackupRetentionDecision[] {
   const dumps = backups.filter(({ method }) => method === 'dump');
   const isAhead = (dump: BackupSummary): boolean => endMs(dump) > nowMs;
-  const ahead = dumps.filter(isAhead).map(({ id }): BackupVerdict => ({
+  const ahead = dumps.filter(isAhead).map(({ id }): BackupRetentionDecision => ({
     id,
     verdict: 'keep',
     because: "the dump's timestamp is in the future, which indicates a clock error",
@@ -115,8 +127,8 @@ function dumpVerdicts(
   const counted = dumps
     .filter((dump) => !isAhead(dump))
     .toSorted((a, b) => endMs(b) - endMs(a))
-    .map((dump, index): BackupVerdict => {
-      const because = whyKept(dump, index, { ...rules, nowMs });
+    .map((dump, index): BackupRetentionDecision => {
+      const because = dumpRetentionReason(dump, index, { ...rules, nowMs });
       return because === null
         ? { id: dump.id, verdict: 'delete', because: 'newer dumps satisfy the retention policy' }
         : { id: dump.id, verdict: 'keep', because };
@@ -124,7 +136,7 @@ function dumpVerdicts(
   return [...ahead, ...counted];
 }
 
-function whyKept(
+function dumpRetentionReason(
   dump: BackupSummary,
   index: number,
   { keep, maxAgeMs, nowMs }: RetentionSpec & { readonly nowMs: number },
@@ -144,14 +156,17 @@ function whyKept(
  */
 function judgeUncounted(
   backup: BackupSummary,
-  { backups }: KeptArchive,
-  { judged, rules }: { readonly judged: readonly BackupVerdict[]; readonly rules: RetentionSpec },
-): BackupVerdict {
+  { backups }: PrunableArchive,
+  {
+    judged,
+    rules,
+  }: { readonly judged: readonly BackupRetentionDecision[]; readonly rules: RetentionSpec },
+): BackupRetentionDecision {
   const { id } = backup;
-  if (!hasRules(rules)) return { id, verdict: 'keep', because: NO_RULE };
+  if (!hasRetentionRules(rules)) return { id, verdict: 'keep', because: NO_RULE };
   const isYounger = (each: BackupSummary): boolean => endMs(each) > endMs(backup);
   const alike = backups.filter(
-    ({ method }) => isOfDataDirectory(method) === isOfDataDirectory(backup.method),
+    ({ method }) => isPhysicalBackup(method) === isPhysicalBackup(backup.method),
   );
   const staying = alike.filter((each) =>
     judged.some((verdict) => verdict.id === each.id && verdict.verdict === 'keep'),
@@ -159,11 +174,11 @@ function judgeUncounted(
   // An incremental backup with a different parent may have a broken chain.
   const isAsGood = (each: BackupSummary): boolean =>
     !isDamaged(each) && (each.parent === null || each.parent === backup.parent);
-  const mayGo = isDamaged(backup)
+  const canDelete = isDamaged(backup)
     ? staying.length > 0 && staying.every(isYounger)
     : alike.some((each) => isYounger(each) && isAsGood(each));
   const hasIncrements = backups.some(({ parent }) => parent === id);
-  if (hasIncrements || !mayGo)
+  if (hasIncrements || !canDelete)
     return { id, verdict: 'keep', because: 'not counted toward the retention policy' };
   const because = isDamaged(backup)
     ? 'damaged and older than all retained backups'

@@ -4,14 +4,19 @@
  * files are always kept, because they are tiny and recovery depends on them.
  */
 import { formatDuration } from '../spec/quantities';
-import { lineageOf, newestLineage, type Histories } from '../replication/timelines';
-import { whyElsewhere, type ArchiveContents, type BaseBackup } from '../archive/backups';
-import { fromNumber, type SegmentRange } from '../archive/inventory';
-import { lastSegment, nameOfSegment, segmentAt, type Segment } from '../archive/wal-files';
-import { segmentsOnWay } from '../archive/way';
+import { findLineage, newestLineage, type TimelineHistories } from '../replication/timelines';
+import { lineageMismatchReason, type ArchiveContents, type BaseBackup } from '../archive/backups';
+import { segmentsStartingAt, type SegmentRange } from '../archive/inventory';
+import {
+  maxSegmentNumber,
+  formatSegmentName,
+  segmentNumberAt,
+  type Segment,
+} from '../archive/wal-files';
+import { segmentsInLineage } from '../archive/lineage-segments';
 
-export interface RetainedArchive extends ArchiveContents {
-  readonly histories: Histories;
+export interface WalRetentionInput extends ArchiveContents {
+  readonly histories: TimelineHistories;
   /**
    * The lowest segment of each timeline archived within the maximum age. Used only if there are no
    * backups.
@@ -19,62 +24,67 @@ export interface RetainedArchive extends ArchiveContents {
   readonly young: readonly Segment[];
 }
 
-export interface StayingBackups {
+export interface RetainedBackupSet {
   readonly kept: readonly BaseBackup[];
   readonly isAnyUsable: boolean;
   /** The age at which WAL expires if there are no backups, or null to keep it. */
   readonly maxAgeMs: number | null;
 }
 
-export interface WalVerdict {
+export interface WalRetentionDecision {
   readonly timeline: number;
   /** Segments below this number may be deleted. */
   readonly below: number;
   readonly because: string;
 }
 
-interface Need {
+interface WalRequirement {
   readonly id: string;
   readonly range: SegmentRange;
 }
 
 /** Computes the deletion limit for each timeline that has WAL. */
-export function walMayGo(archive: RetainedArchive, staying: StayingBackups): readonly WalVerdict[] {
+export function decideWalRetention(
+  archive: WalRetentionInput,
+  staying: RetainedBackupSet,
+): readonly WalRetentionDecision[] {
   const timelines = [...new Set(archive.inventory.map(({ timeline }) => timeline))];
   if (archive.backups.length === 0) {
     return timelines.map((timeline) => withoutBackup(timeline, archive, staying.maxAgeMs));
   }
   if (!staying.isAnyUsable) {
-    return timelines.map((timeline) => allOf(timeline, 'no backup is usable'));
+    return timelines.map((timeline) => retainAllWal(timeline, 'no backup is usable'));
   }
   const needs = staying.kept.flatMap((backup) => neededBy(backup, archive));
   return timelines.map((timeline) => {
     const first = lowest(needs.filter(({ range }) => range.timeline === timeline));
-    if (first === null) return unneeded(timeline, archive);
+    if (first === null) return decideUnreachableTimeline(timeline, archive);
     const below = first.range.from;
-    const name = nameOfSegment({ timeline, number: below }, archive.segmentBytes);
+    const name = formatSegmentName({ timeline, number: below }, archive.segmentBytes);
     return { timeline, below, because: `backup ${first.id} requires WAL starting at ${name}` };
   });
 }
 
 /** The WAL that a backup needs on every lineage that contains it, including abandoned ones. */
-function neededBy(backup: BaseBackup, archive: RetainedArchive): readonly Need[] {
+function neededBy(backup: BaseBackup, archive: WalRetentionInput): readonly WalRequirement[] {
   const { segmentBytes, histories, inventory } = archive;
-  const first = segmentAt(backup.startLsn, segmentBytes);
+  const first = segmentNumberAt(backup.startLsn, segmentBytes);
   const ways = timelinesOf(backup, histories)
-    .flatMap((timeline) => lineageOf(timeline, histories) ?? [])
-    .filter((lineage) => whyElsewhere(backup, lineage) === null);
-  const ranges = ways.flatMap((way) => fromNumber(segmentsOnWay(way, segmentBytes), first));
+    .flatMap((timeline) => findLineage(timeline, histories) ?? [])
+    .filter((lineage) => lineageMismatchReason(backup, lineage) === null);
+  const ranges = ways.flatMap((way) =>
+    segmentsStartingAt(segmentsInLineage(way, segmentBytes), first),
+  );
   // If no lineage is known, assume that the backup could need any timeline.
   const anywhere = inventory.map(({ timeline }) => ({
     timeline,
     from: first,
-    to: lastSegment(segmentBytes),
+    to: maxSegmentNumber(segmentBytes),
   }));
   return (ways.length === 0 ? anywhere : ranges).map((range) => ({ id: backup.id, range }));
 }
 
-const timelinesOf = (backup: BaseBackup, histories: Histories): readonly number[] => [
+const timelinesOf = (backup: BaseBackup, histories: TimelineHistories): readonly number[] => [
   ...new Set([
     backup.timeline,
     ...Object.keys(histories).map(Number),
@@ -86,10 +96,13 @@ const timelinesOf = (backup: BaseBackup, histories: Histories): readonly number[
  * Handles a timeline that no retained backup can reach. Its WAL is deleted only if its history is
  * known.
  */
-function unneeded(timeline: number, { histories, inventory }: RetainedArchive): WalVerdict {
+function decideUnreachableTimeline(
+  timeline: number,
+  { histories, inventory }: WalRetentionInput,
+): WalRetentionDecision {
   const isNew = timeline > newestLineage(histories).timeline;
-  if (isNew || lineageOf(timeline, histories) === null) {
-    return allOf(timeline, `the history of timeline ${timeline} is unknown`);
+  if (isNew || findLineage(timeline, histories) === null) {
+    return retainAllWal(timeline, `the history of timeline ${timeline} is unknown`);
   }
   const last = inventory.findLast((range) => range.timeline === timeline)?.to ?? -1;
   return {
@@ -101,23 +114,23 @@ function unneeded(timeline: number, { histories, inventory }: RetainedArchive): 
 
 function withoutBackup(
   timeline: number,
-  { young }: RetainedArchive,
+  { young }: WalRetentionInput,
   maxAgeMs: number | null,
-): WalVerdict {
+): WalRetentionDecision {
   const first = young.find((segment) => segment.timeline === timeline);
-  if (maxAgeMs === null || first === undefined) return allOf(timeline, 'there is no backup');
+  if (maxAgeMs === null || first === undefined) return retainAllWal(timeline, 'there is no backup');
   const because = `there is no backup, and the WAL is older than ${formatDuration(maxAgeMs)}`;
   return { timeline, below: first.number, because };
 }
 
-const allOf = (timeline: number, because: string): WalVerdict => ({
+const retainAllWal = (timeline: number, because: string): WalRetentionDecision => ({
   timeline,
   below: 0,
   because: `all WAL is retained because ${because}`,
 });
 
-const lowest = (needs: readonly Need[]): Need | null =>
-  needs.reduce<Need | null>(
+const lowest = (needs: readonly WalRequirement[]): WalRequirement | null =>
+  needs.reduce<WalRequirement | null>(
     (low, need) => (low === null || need.range.from < low.range.from ? need : low),
     null,
   );

@@ -1,48 +1,48 @@
 /** Rules that monitor WAL archiving, the recovery window and the off-site copy. */
-import { archivePauseLeftMs } from '../archive/pause';
-import { bestWindow } from '../archive/window-report';
+import { archivePauseRemainingMs } from '../archive/pause';
+import { selectBestRecoveryWindow } from '../archive/window-report';
 import { type ArchiveFailure, type ArchiveReport } from '../protocol';
-import { offSiteTrouble, type OffSiteTrouble } from '../remote/status';
+import { findOffSiteProblem, type OffSiteProblem } from '../remote/status';
 import { formatDuration } from '../spec/quantities';
-import { type View } from '../situation';
-import { archiveResumed } from '../transitions/maintenance';
-import { recorded, rule, type ConditionRaised, type Rule } from './rule';
+import { type ClusterView } from '../situation';
+import { clearArchivePause } from '../transitions/maintenance';
+import { stateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
 
 /** PostgreSQL retries archiving automatically, so shorter failures are not reported. */
 const FAILING_AFTER_MS = 15_000;
 
-const notArchived = (reason: string): ConditionRaised => ({ type: 'WalArchived', reason });
+const notArchived = (reason: string): RaisedCondition => ({ type: 'WalArchived', reason });
 
-interface Failing {
+interface FailingArchive {
   readonly server: string;
   readonly failure: ArchiveFailure;
   readonly waiting: number;
 }
 
-interface Paused {
+interface PausedArchive {
   readonly server: string;
   readonly leftMs: number;
 }
 
-const pausesOver = ({ state, situation }: View): readonly string[] =>
+const expiredPauses = ({ state, situation }: ClusterView): readonly string[] =>
   Object.keys(state.archivePauses).filter(
-    (server) => archivePauseLeftMs(state.archivePauses, server, situation.now) === null,
+    (server) => archivePauseRemainingMs(state.archivePauses, server, situation.now) === null,
   );
 
 export const archiveRules: readonly Rule[] = [
-  rule<readonly Failing[]>({
+  rule<readonly FailingArchive[]>({
     id: 'archive-failing',
     section: 'archive',
     about: 'WAL archiving is failing on a server. PostgreSQL retains the WAL and retries.',
     when: (view) =>
-      someOf(view, ({ failure, waiting }, server) =>
+      collectFromArchives(view, ({ failure, waiting }, server) =>
         failure === null || failure.forMs < FAILING_AFTER_MS ? null : { server, failure, waiting },
       ),
     because: (failing) =>
       failing
         .map(
           ({ server, failure, waiting }) =>
-            `WAL archiving on ${server} has been failing for ${duration(failure.forMs)} (${files(waiting)}): ${failure.message}`,
+            `WAL archiving on ${server} has been failing for ${duration(failure.forMs)} (${describeWaitingFiles(waiting)}): ${failure.message}`,
         )
         .join('; '),
     condition: ([first]) => notArchived(first?.failure.reason ?? 'ArchiveFailing'),
@@ -52,23 +52,23 @@ export const archiveRules: readonly Rule[] = [
     section: 'archive',
     about: 'Resumes WAL archiving when a pause expires.',
     when: (view) => {
-      const over = pausesOver(view);
+      const over = expiredPauses(view);
       return over.length === 0 ? null : over;
     },
     because: (servers) => `the archiving pause on ${servers.join(', ')} has expired`,
     steps: (servers, view) =>
-      recorded(archiveResumed(view.state, servers), {
+      stateUpdateSteps(clearArchivePause(view.state, servers), {
         summary: `resume archiving on ${servers.join(', ')}`,
         message: `archiving resumed on ${servers.join(', ')} because the pause expired`,
       }),
   }),
-  rule<readonly Paused[]>({
+  rule<readonly PausedArchive[]>({
     id: 'archive-paused',
     section: 'archive',
     about:
       'A user has paused WAL archiving. Archiving resumes automatically when the pause expires.',
     when: (view) =>
-      someOf(view, ({ pausedLeftMs }, server) =>
+      collectFromArchives(view, ({ pausedLeftMs }, server) =>
         pausedLeftMs === null ? null : { server, leftMs: pausedLeftMs },
       ),
     because: (paused, { spec, state }) =>
@@ -87,26 +87,28 @@ export const archiveRules: readonly Rule[] = [
     about:
       'A backup exists, but no archive has continuous WAL from that backup to the latest archived segment.',
     when: ({ servers }) => {
-      const best = bestWindow(servers.flatMap(({ report }) => report?.archive?.window ?? []));
+      const best = selectBestRecoveryWindow(
+        servers.flatMap(({ report }) => report?.archive?.window ?? []),
+      );
       return best?.isDisturbed === true ? best.because : null;
     },
     because: (missing, { spec }) =>
       `the recovery window is incomplete: ${missing}; to start a new window, take a backup: pgswarm backup ${spec.cluster}`,
     condition: { type: 'RecoveryWindow', reason: 'WalMissing' },
   }),
-  rule<OffSiteTrouble>({
+  rule<OffSiteProblem>({
     id: 'off-site-behind',
     section: 'archive',
     about: 'Off-site uploads are failing or lagging.',
-    when: offSiteTrouble,
+    when: findOffSiteProblem,
     because: ({ because }) => because,
     condition: ({ reason }) => ({ type: 'OffSiteCopy', reason }),
   }),
 ];
 
 /** Collects the results of `find` over all archive reports; null if there are none. */
-function someOf<Found>(
-  { servers }: View,
+function collectFromArchives<Found>(
+  { servers }: ClusterView,
   find: (archive: ArchiveReport, server: string) => Found | null,
 ): readonly Found[] | null {
   const found = servers.flatMap(({ name, report }) =>
@@ -117,5 +119,5 @@ function someOf<Found>(
 
 const duration = (ms: number): string => formatDuration(Math.round(ms / 1000) * 1000);
 
-const files = (count: number): string =>
+const describeWaitingFiles = (count: number): string =>
   count === 1 ? '1 file is waiting' : `${count} files are waiting`;

@@ -1,17 +1,17 @@
 /** Rules that assign a requested backup to a server and record its result. */
-import { type BackupOrder } from '../backup/backup';
+import { type BackupInstruction } from '../backup/backup';
 import { nextBackupId } from '../backup/names';
-import { backupTrouble, type BackupTrouble } from '../backup/recent';
+import { findBackupProblem, type BackupProblem } from '../backup/health';
 import { type BackupRequest, type BackupResult, type BackupTask } from '../backup/task';
 import { isDelayed } from '../replication/delayed';
-import { type ServerView, type View } from '../situation';
-import { backupBegun, backupEnded } from '../transitions/backups';
-import { recorded, rule, type Rule } from './rule';
-import { isFollowing } from '../servers/following';
+import { type ServerView, type ClusterView } from '../situation';
+import { recordBackupStart, recordBackupResult } from '../transitions/backups';
+import { stateUpdateSteps, rule, type Rule } from './rule';
+import { isReplicatingAsDeclared } from '../servers/following';
 
 interface Choice {
   readonly server: ServerView;
-  readonly order: BackupOrder;
+  readonly order: BackupInstruction;
 }
 
 export const backupRules: readonly Rule[] = [
@@ -32,11 +32,11 @@ export const backupRules: readonly Rule[] = [
       if (work?.id !== id || work.state === 'running') return null;
       return { ...result, problem: work.state === 'done' ? null : work.words };
     },
-    because: (result) => wordsOf(result),
+    because: (result) => describeResult(result),
     steps: (result, view) =>
-      recorded(backupEnded(view.state, result), {
+      stateUpdateSteps(recordBackupResult(view.state, result), {
         summary: `record the result of backup ${result.id}`,
-        message: wordsOf(result),
+        message: describeResult(result),
       }),
   }),
   rule<Choice>({
@@ -47,12 +47,12 @@ export const backupRules: readonly Rule[] = [
       const { backup, change, restart } = view.state;
       if (backup === null || backup.begun !== null) return null;
       if (change !== null || restart !== null) return null;
-      const server = serverFor(view, backup.request);
+      const server = chooseBackupServer(view, backup.request);
       return server === null ? null : { server, order: orderFor(view, backup, server) };
     },
     because: ({ server, order }) => `${server.name} can take backup ${order.id}`,
     steps: ({ server: { name }, order }, view) =>
-      recorded(backupBegun(view.state, { server: name, order }), {
+      stateUpdateSteps(recordBackupStart(view.state, { server: name, order }), {
         summary: `take backup ${order.id} on ${name}`,
         message: `${name} started ${describe(order)}: ${order.because}`,
       }),
@@ -63,19 +63,19 @@ export const backupRules: readonly Rule[] = [
     about: 'A backup is running or is waiting for an available server.',
     when: ({ state }) => state.backup,
     because: ({ begun, request }, view) => {
-      if (begun === null) return `a backup is waiting for ${awaitedIn(view, request)}`;
+      if (begun === null) return `a backup is waiting for ${describeBackupBlocker(view, request)}`;
       const work = view.servers.find(({ name }) => name === begun.server)?.report?.backup ?? null;
       const words = work?.id === begun.order.id ? work.words : 'not started yet';
       return `${begun.server} is taking backup ${begun.order.id}: ${words}`;
     },
   }),
-  rule<BackupTrouble>({
+  rule<BackupProblem>({
     id: 'backup-not-recent',
     section: 'backup',
     about: 'The last backup failed, or a scheduled backup is overdue.',
     when: ({ state, situation }) => {
       const dueAt = Object.values(state.schedules).flatMap(({ nextDueAt }) => nextDueAt ?? []);
-      return backupTrouble(state.lastBackup, dueAt, situation.now);
+      return findBackupProblem(state.lastBackup, dueAt, situation.now);
     },
     because: ({ message }, { spec }) =>
       `${message}; to take a backup, run: pgswarm backup ${spec.cluster}`,
@@ -84,28 +84,30 @@ export const backupRules: readonly Rule[] = [
 ];
 
 /**
- * Chooses a server, unless the request names one. Servers that satisfy `hasWhatItTakes` are
+ * Chooses a server, unless the request names one. Servers that satisfy `isPreferred` are
  * preferred. Among them, the first streaming standby that is not delayed is used, to keep the load
  * off the primary.
  */
-export function serverFor(
-  view: View,
+export function chooseBackupServer(
+  view: ClusterView,
   wanted: Pick<BackupRequest, 'server'>,
-  hasWhatItTakes: (server: ServerView) => boolean = () => true,
+  isPreferred: (server: ServerView) => boolean = () => true,
 ): ServerView | null {
   if (wanted.server !== null) {
     const named = view.servers.find(({ name }) => name === wanted.server);
-    return named !== undefined && isAble(named, view) ? named : null;
+    return named !== undefined && canTakeBackup(named, view) ? named : null;
   }
-  const all = view.servers.filter((server) => isAble(server, view) && !isDelayed(server.spec));
-  const equipped = all.filter(hasWhatItTakes);
+  const all = view.servers.filter(
+    (server) => canTakeBackup(server, view) && !isDelayed(server.spec),
+  );
+  const equipped = all.filter(isPreferred);
   const able = equipped.length > 0 ? equipped : all;
   return able.find(({ asStandby }) => asStandby !== null) ?? able[0] ?? null;
 }
 
 /** Describes what a pending backup is waiting for. */
-export const awaitedIn = (
-  { state: { restart } }: View,
+export const describeBackupBlocker = (
+  { state: { restart } }: ClusterView,
   { server }: Pick<BackupRequest, 'server'>,
 ): string =>
   restart === null
@@ -113,11 +115,17 @@ export const awaitedIn = (
     : `the restart of ${restart.servers.join(', ')} to finish`;
 
 /** PostgreSQL must accept connections. On shared storage, it runs only on the primary. */
-const isAble = (server: ServerView, view: View): boolean =>
+const canTakeBackup = (server: ServerView, view: ClusterView): boolean =>
   server.asPrimary !== null ||
-  (server.asStandby !== null && isFollowing(server, view) && server.asStandby.isWarm !== true);
+  (server.asStandby !== null &&
+    isReplicatingAsDeclared(server, view) &&
+    server.asStandby.isWarm !== true);
 
-function orderFor(view: View, { request }: BackupTask, server: ServerView): BackupOrder {
+function orderFor(
+  view: ClusterView,
+  { request }: BackupTask,
+  server: ServerView,
+): BackupInstruction {
   const { method, format, bytesPerSecondMax, by } = request;
   const everywhere = view.servers.flatMap(({ report }) => report?.backups ?? []);
   return {
@@ -129,7 +137,7 @@ function orderFor(view: View, { request }: BackupTask, server: ServerView): Back
     format: method === 'snapshot' ? 'plain' : format,
     bytesPerSecondMax,
     compression: view.spec.archive.compression,
-    parent: request.incremental ? newestOn(server) : null,
+    parent: request.incremental ? newestVerifiedBaseBackup(server) : null,
     because: `requested by ${by}`,
     spec: view.situation.record.document,
   };
@@ -139,7 +147,7 @@ function orderFor(view: View, { request }: BackupTask, server: ServerView): Back
  * The parent for an incremental backup. Null if the server has no verified base backup, in which
  * case a full backup is taken.
  */
-function newestOn({ report }: ServerView): string | null {
+function newestVerifiedBaseBackup({ report }: ServerView): string | null {
   const base = (report?.backups ?? []).filter(
     ({ method, verification, isUnverified }) =>
       method === 'base' && verification?.problem == null && isUnverified !== true,
@@ -147,12 +155,12 @@ function newestOn({ report }: ServerView): string | null {
   return base.toSorted((a, b) => (a.startedAt < b.startedAt ? -1 : 1)).at(-1)?.id ?? null;
 }
 
-const describe = ({ id, method, parent }: BackupOrder): string =>
+const describe = ({ id, method, parent }: BackupInstruction): string =>
   parent === null
     ? `${method} backup ${id}`
     : `${method} backup ${id} (incremental, based on ${parent})`;
 
-const wordsOf = ({ id, server, problem }: BackupResult): string =>
+const describeResult = ({ id, server, problem }: BackupResult): string =>
   problem === null
     ? `backup ${id} completed on ${server} and was verified`
     : `backup ${id} on ${server} failed: ${problem}`;

@@ -2,21 +2,26 @@
  * Rules that establish the first primary. `initdb` runs on one server, and only after every volume
  * has been reported empty, because an uninspected volume may hold the only copy of the data.
  */
-import { receivedBy } from '../failover/candidates';
-import { contractOfNewPrimary } from '../failover/contract';
+import { highestReceivedLsn } from '../failover/candidates';
+import { initialLeaseContract } from '../failover/contract';
 import { compareLsn, type Lsn } from '../postgres/lsn';
-import { PROTOCOL_OF_GOING_BACK, type Report, type VolumeTag } from '../protocol';
-import { describeOrder, type RestoreOrder } from '../restore/bootstrap';
-import { initialisingOf, type ServerView, type View, tagOf } from '../situation';
-import { isShared } from '../shared-storage/shared-storage';
+import { MIN_PROTOCOL_RESTORE_ROLLBACK, type Report, type VolumeTag } from '../protocol';
+import { describeBootstrapRestore, type BootstrapRestore } from '../restore/bootstrap';
+import {
+  serverBeingInitialized,
+  type ServerView,
+  type ClusterView,
+  serverVolumeTag,
+} from '../situation';
+import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ClusterState } from '../state';
-import { beginInitialising, firstPrimary } from '../transitions/roles';
-import { recorded, rule, type ConditionRaised, type Rule } from './rule';
-import { silenceOf } from '../servers/silence';
+import { beginInitialization, recordFirstPrimary } from '../transitions/roles';
+import { stateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
+import { describeUnresponsiveServer } from '../servers/unresponsive';
 
-const notReady = (reason: string): ConditionRaised => ({ type: 'Ready', reason });
+const notReady = (reason: string): RaisedCondition => ({ type: 'Ready', reason });
 
-const isNew = ({ state }: View): boolean => state.systemIdentifier === null;
+const isNew = ({ state }: ClusterView): boolean => state.systemIdentifier === null;
 
 /** The end of a server's WAL before a primary is chosen. Compared by timeline, then by LSN. */
 interface Position {
@@ -53,21 +58,21 @@ function isAhead(a: Position, b: Position): boolean {
 }
 
 /** The existing volumes of this cluster, once all servers have reported and some hold data. */
-interface Kept {
+interface ExistingVolumes {
   readonly tags: readonly VolumeTag[];
   /** Why the declared primary cannot be started on its existing data; null if it can. */
   readonly obstacle: string | null;
 }
 
 /** Why the end of a server's WAL is not known yet; null if it is known. */
-function whyUnknown(server: ServerView, view: View): string | null {
+function whyUnknown(server: ServerView, view: ClusterView): string | null {
   const { name, report, asStandby } = server;
-  if (report === null) return silenceOf(server, view);
-  if (goesBack(report)) {
+  if (report === null) return describeUnresponsiveServer(server, view);
+  if (isRevertingRestore(report)) {
     return `${name} is reverting to its original data because a restore was never accepted`;
   }
   // Until the standby has read all its local WAL, its reported LSN may be too low.
-  const isReading = asStandby !== null && receivedBy(server) === null;
+  const isReading = asStandby !== null && highestReceivedLsn(server) === null;
   return isReading ? `${name} is still replaying local WAL` : null;
 }
 
@@ -75,24 +80,24 @@ function whyUnknown(server: ServerView, view: View): string | null {
  * Whether the server is reverting an unaccepted restore, so that its report does not describe its
  * original data. Earlier versions keep the restored copy until there is a primary.
  */
-const goesBack = ({ restored, protocol = 1 }: Report): boolean =>
-  restored !== null && protocol >= PROTOCOL_OF_GOING_BACK;
+const isRevertingRestore = ({ restored, protocol = 1 }: Report): boolean =>
+  restored !== null && protocol >= MIN_PROTOCOL_RESTORE_ROLLBACK;
 
-function kept(view: View): Kept | null {
-  if (!isNew(view) || initialisingOf(view) !== null) return null;
+function findExistingVolumes(view: ClusterView): ExistingVolumes | null {
+  if (!isNew(view) || serverBeingInitialized(view) !== null) return null;
   if (view.servers.some((server) => whyUnknown(server, view) !== null)) return null;
-  const tags = view.servers.map(tagOf).filter((tag) => tag !== null);
-  return tags.length === 0 ? null : { tags, obstacle: keptObstacle(view, tags) };
+  const tags = view.servers.map(serverVolumeTag).filter((tag) => tag !== null);
+  return tags.length === 0 ? null : { tags, obstacle: adoptionObstacle(view, tags) };
 }
 
-function keptObstacle(view: View, tags: readonly VolumeTag[]): string | null {
-  return strayVolume(view) ?? differentClusters(tags) ?? laterData(view, tags);
+function adoptionObstacle(view: ClusterView, tags: readonly VolumeTag[]): string | null {
+  return strayVolume(view) ?? differentClusters(tags) ?? checkNewestData(view, tags);
 }
 
 /** Rejects a volume that is tagged for a different server or cluster. */
-function strayVolume(view: View): string | null {
+function strayVolume(view: ClusterView): string | null {
   for (const server of view.servers) {
-    const tag = tagOf(server);
+    const tag = serverVolumeTag(server);
     if (tag === null || (tag.cluster === view.spec.cluster && tag.server === server.name)) continue;
     return `the data volume of ${server.name} belongs to server ${tag.server} of cluster ${tag.cluster}; attach the correct volume`;
   }
@@ -109,16 +114,17 @@ function differentClusters(tags: readonly VolumeTag[]): string | null {
 }
 
 /** The declared primary must be the server with the most recent data. */
-function laterData(view: View, tags: readonly VolumeTag[]): string | null {
+function checkNewestData(view: ClusterView, tags: readonly VolumeTag[]): string | null {
   const { primary } = view.spec;
   const declared = view.servers.find(({ name }) => name === primary);
-  const own = declared === undefined || tagOf(declared) === null ? null : positionOf(declared);
+  const own =
+    declared === undefined || serverVolumeTag(declared) === null ? null : positionOf(declared);
   if (own === null) {
     const other = tags.find(({ server }) => server !== primary)?.server ?? '';
     return `the declared primary ${primary} has no data, but ${other} does; declare ${other} as primary`;
   }
   for (const server of view.servers) {
-    if (server === declared || tagOf(server) === null) continue;
+    if (server === declared || serverVolumeTag(server) === null) continue;
     const position = positionOf(server);
     if (position === null) return `the WAL position of ${server.name} is not yet known`;
     if (isAhead(position, own)) {
@@ -132,40 +138,43 @@ const describe = ({ timeline, lsn, isOpen }: Position): string =>
   `timeline ${timeline}, ${lsn}${isOpen ? ' or later' : ''}`;
 
 /** The state record with `server` as the first primary. */
-function firstOf(
-  view: View,
+function stateWithFirstPrimary(
+  view: ClusterView,
   server: ServerView,
   begun: { readonly kind: 'initialised' | 'adopted'; readonly tags: readonly VolumeTag[] },
 ): ClusterState {
   // On shared storage, only one folder holds current data. The others are outdated.
-  const tags = begun.tags.filter((tag) => !isShared(view) || tag.server === server.name);
-  return firstPrimary(view.state, server.name, {
+  const tags = begun.tags.filter((tag) => !usesSharedStorage(view) || tag.server === server.name);
+  return recordFirstPrimary(view.state, server.name, {
     ...begun,
     tags,
     timeline: begun.kind === 'initialised' ? (positionOf(server)?.timeline ?? null) : null,
-    contract: contractOfNewPrimary(view, server.name),
+    contract: initialLeaseContract(view, server.name),
     at: view.situation.now,
   });
 }
 
-const unusable = (view: View): ServerView | null =>
+const findUnusableVolume = (view: ClusterView): ServerView | null =>
   view.servers.find(({ volume }) => volume?.kind === 'foreign' || volume?.kind === 'unusable') ??
   null;
 
-const fillingFrom = (
+const restoreMessages = (
   server: string,
-  order: RestoreOrder,
+  order: BootstrapRestore,
 ): { readonly summary: string; readonly message: string } => ({
-  summary: `restore ${server} from ${describeOrder(order)}`,
-  message: `restoring ${server} from ${describeOrder(order)}`,
+  summary: `restore ${server} from ${describeBootstrapRestore(order)}`,
+  message: `restoring ${server} from ${describeBootstrapRestore(order)}`,
 });
 
 /**
  * A restored cluster starts a new timeline without a backup, so the message suggests taking one.
  */
-function firstPrimaryText({ name }: ServerView, { spec: { bootstrap, cluster } }: View): string {
+function firstPrimaryText(
+  { name }: ServerView,
+  { spec: { bootstrap, cluster } }: ClusterView,
+): string {
   if (bootstrap === undefined) return `${name} was initialized and is the first primary`;
-  const from = describeOrder(bootstrap.restore);
+  const from = describeBootstrapRestore(bootstrap.restore);
   return `${name} was restored from ${from}, and is the first primary; the new cluster has no backup yet, so run: pgswarm backup ${cluster}`;
 }
 
@@ -176,12 +185,14 @@ export const bootstrapRules: readonly Rule[] = [
     about: 'Starts the first primary, in term 1, once its data directory is complete.',
     when: (view) => {
       const server = view.servers.find(({ name }) => name === view.state.initialising);
-      return server !== undefined && isNew(view) && tagOf(server) !== null ? server : null;
+      return server !== undefined && isNew(view) && serverVolumeTag(server) !== null
+        ? server
+        : null;
     },
     because: ({ name }) => `${name} has been initialized`,
     steps: (server, view) => {
-      const tags = [tagOf(server)].filter((tag) => tag !== null);
-      return recorded(firstOf(view, server, { kind: 'initialised', tags }), {
+      const tags = [serverVolumeTag(server)].filter((tag) => tag !== null);
+      return stateUpdateSteps(stateWithFirstPrimary(view, server, { kind: 'initialised', tags }), {
         summary: `start ${server.name} as primary`,
         message: firstPrimaryText(server, view),
       });
@@ -192,7 +203,7 @@ export const bootstrapRules: readonly Rule[] = [
     section: 'bootstrap',
     about:
       'A data volume contains unexpected files or cannot be used. Such a volume is never overwritten.',
-    when: (view) => (isNew(view) ? unusable(view) : null),
+    when: (view) => (isNew(view) ? findUnusableVolume(view) : null),
     because: ({ name, nodeName, volume }) => {
       const detail = volume?.kind === 'foreign' || volume?.kind === 'unusable' ? volume.detail : '';
       return `could not use the data volume of ${name} on ${nodeName ?? 'its node'}: ${detail}`;
@@ -200,14 +211,14 @@ export const bootstrapRules: readonly Rule[] = [
     condition: ({ volume }) =>
       notReady(volume?.kind === 'foreign' ? 'VolumeForeign' : 'VolumeUnusable'),
   }),
-  rule<Kept>({
+  rule<ExistingVolumes>({
     id: 'adopt-kept-volumes',
     section: 'bootstrap',
     about:
       'Starts the declared primary of a recreated cluster on its existing data, provided that no other server has newer data.',
     when: (view) => {
-      const found = kept(view);
-      return found?.obstacle === null && unusable(view) === null ? found : null;
+      const found = findExistingVolumes(view);
+      return found?.obstacle === null && findUnusableVolume(view) === null ? found : null;
     },
     because: ({ tags }) =>
       `found existing data for this cluster on ${tags.map(({ server }) => server).join(' and ')}`,
@@ -215,19 +226,19 @@ export const bootstrapRules: readonly Rule[] = [
       const { primary } = view.spec;
       const server = view.servers.find(({ name }) => name === primary);
       if (server === undefined) throw new Error(`server ${primary} is not in the spec`);
-      return recorded(firstOf(view, server, { kind: 'adopted', tags }), {
+      return stateUpdateSteps(stateWithFirstPrimary(view, server, { kind: 'adopted', tags }), {
         summary: `start ${primary} as primary with its existing data`,
         message: `starting ${primary} as primary with its existing data`,
       });
     },
   }),
-  rule<Kept>({
+  rule<ExistingVolumes>({
     id: 'kept-volumes-refused',
     section: 'bootstrap',
     about:
       'The volumes contain existing data, but the declared primary does not have the newest data.',
     when: (view) => {
-      const found = kept(view);
+      const found = findExistingVolumes(view);
       return found?.obstacle == null ? null : found;
     },
     because: ({ obstacle }) => obstacle ?? '',
@@ -239,7 +250,7 @@ export const bootstrapRules: readonly Rule[] = [
     about: 'Initializes the declared primary once every server has reported an empty data volume.',
     when: (view) => {
       const isEmpty = view.servers.every(({ volume }) => volume?.kind === 'empty');
-      return isNew(view) && initialisingOf(view) === null && isEmpty ? view.servers : null;
+      return isNew(view) && serverBeingInitialized(view) === null && isEmpty ? view.servers : null;
     },
     because: () => 'all data volumes are empty and the cluster was never initialized',
     steps: (_, view) => {
@@ -247,8 +258,8 @@ export const bootstrapRules: readonly Rule[] = [
       const filling =
         bootstrap === undefined
           ? { summary: `initialize ${primary} with initdb`, message: `initializing ${primary}` }
-          : fillingFrom(primary, bootstrap.restore);
-      return recorded(beginInitialising(view.state, primary), {
+          : restoreMessages(primary, bootstrap.restore);
+      return stateUpdateSteps(beginInitialization(view.state, primary), {
         summary: filling.summary,
         message: `${filling.message}: all data volumes are empty`,
       });

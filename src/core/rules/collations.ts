@@ -3,31 +3,35 @@
  * If an image has a different library version, index scans can miss rows and unique indexes can
  * admit duplicates. PostgreSQL only logs a warning.
  */
-import { listNames, repairOf, type CollationsSeen } from '../postgres/contents';
-import { type ServerView, type View } from '../situation';
+import {
+  formatNameList,
+  buildCollationRepairSql,
+  type CollationMismatch,
+} from '../postgres/contents';
+import { type ServerView, type ClusterView } from '../situation';
 import { rule, type Rule } from './rule';
 
-interface Found {
+interface ServerCollations {
   readonly server: ServerView;
-  readonly seen: CollationsSeen;
+  readonly seen: CollationMismatch;
 }
 
-const foundOn = (server: ServerView): readonly Found[] =>
+const mismatchesOn = (server: ServerView): readonly ServerCollations[] =>
   (server.report?.contents?.collations ?? []).map((seen) => ({ server, seen }));
 
-function differing({ servers, primary }: View): readonly Found[] {
-  const onPrimary = primary === null ? [] : foundOn(primary);
-  const isSame = (a: CollationsSeen, b: CollationsSeen): boolean =>
+function findMismatches({ servers, primary }: ClusterView): readonly ServerCollations[] {
+  const onPrimary = primary === null ? [] : mismatchesOn(primary);
+  const isSame = (a: CollationMismatch, b: CollationMismatch): boolean =>
     a.database === b.database && JSON.stringify(a.changed) === JSON.stringify(b.changed);
   // A repair on the primary also fixes standbys with the same library, so omit their duplicates.
   const elsewhere = servers
     .filter((server) => server !== primary)
-    .flatMap(foundOn)
+    .flatMap(mismatchesOn)
     .filter(({ seen }) => !onPrimary.some((each) => isSame(each.seen, seen)));
   return [...onPrimary, ...elsewhere];
 }
 
-function sentence({ server, seen }: Found, { primary }: View): string {
+function describeMismatch({ server, seen }: ServerCollations, { primary }: ClusterView): string {
   const versions = seen.changed
     .map(
       ({ collation, recorded, actual }) =>
@@ -37,25 +41,25 @@ function sentence({ server, seen }: Found, { primary }: View): string {
   const indexes =
     seen.indexes.count === 0
       ? 'no indexes are affected'
-      : `index scans may miss rows (${listNames(seen.indexes)})`;
-  const cure =
+      : `index scans may miss rows (${formatNameList(seen.indexes)})`;
+  const hint =
     server === primary
-      ? `To fix this, run in that database: ${repairOf(seen)}`
+      ? `To fix this, run in that database: ${buildCollationRepairSql(seen)}`
       : `Run ${server.name} with the same image as ${primary?.name ?? 'the primary'}`;
-  return `${server.name}, database ${seen.database}: ${versions}; ${indexes}. ${cure}`;
+  return `${server.name}, database ${seen.database}: ${versions}; ${indexes}. ${hint}`;
 }
 
 export const collationRules: readonly Rule[] = [
-  rule<readonly Found[]>({
+  rule<readonly ServerCollations[]>({
     id: 'collations-differ',
     section: 'servers',
     about:
       'Indexes were built with a different collation library version than the image provides, so index scans may miss rows.',
     when: (view) => {
-      const found = differing(view);
+      const found = findMismatches(view);
       return found.length === 0 ? null : found;
     },
-    because: (found, view) => found.map((each) => sentence(each, view)).join(' '),
+    because: (found, view) => found.map((each) => describeMismatch(each, view)).join(' '),
     condition: { type: 'Collations', reason: 'CollationVersionsDiffer' },
   }),
 ];

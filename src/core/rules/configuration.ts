@@ -4,16 +4,16 @@
  * and the rollout stops if a server fails to start with them.
  */
 import { type Problem } from '../protocol';
-import { fencedSuccessorOf, successorsOf, whyNotNow } from '../restarts/rollout';
-import { type ServerView, type View } from '../situation';
-import { type ClusterState, type Restart, type Rollout } from '../state';
-import { restartEnded, restartInPlace, rolloutBegun } from '../transitions/maintenance';
-import { isToBeRelieved, turnOf } from '../restarts/turn';
-import { driftOfPrimary } from '../swarm/drift';
-import { recorded, rule, type ConditionRaised, type Rule } from './rule';
-import { heldBackOn, pendingOf } from '../restarts/pending';
+import { findFencedSuccessor, promotableStandbys, restartDelayReason } from '../restarts/rollout';
+import { type ServerView, type ClusterView } from '../situation';
+import { type ClusterState, type RollingRestart, type Rollout } from '../state';
+import { clearRestart, restartInPlace, beginRollout } from '../transitions/maintenance';
+import { needsSwitchoverBeforeRestart, nextServerToRestart } from '../restarts/order';
+import { findPrimaryDrift } from '../swarm/drift';
+import { stateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
+import { deferredParameters, pendingRestartParameters } from '../restarts/pending';
 
-const notApplied = (reason: string): ConditionRaised => ({ type: 'UpToDate', reason });
+const notApplied = (reason: string): RaisedCondition => ({ type: 'UpToDate', reason });
 
 /** After this many rollouts for one generation, further attempts use exponential backoff. */
 export const ROLLOUTS_MAX = 4;
@@ -22,10 +22,10 @@ const ROLLOUTS_WITHIN_MS = 3_600_000;
 /**
  * The earliest start of the next rollout, measured from the first. It doubles with each attempt.
  */
-const heldBackMs = (count: number): number =>
+const rolloutBackoffMs = (count: number): number =>
   count < ROLLOUTS_MAX ? 0 : ROLLOUTS_WITHIN_MS * 2 ** (count - ROLLOUTS_MAX);
 
-const REFUSED_WHEN_TRIED: readonly string[] = ['ParameterRefused', 'HbaRefused'];
+const REJECTION_REASONS: readonly string[] = ['ParameterRefused', 'HbaRefused'];
 
 interface Refusal {
   readonly server: string;
@@ -33,19 +33,19 @@ interface Refusal {
 }
 
 /** The servers that rejected the new settings and kept the previous ones, with the reasons. */
-const refusalsIn = ({ servers }: View): readonly Refusal[] =>
+const findRejections = ({ servers }: ClusterView): readonly Refusal[] =>
   servers.flatMap(({ name, report }) => {
     const tried = report?.problem ?? null;
-    const isTried = tried !== null && REFUSED_WHEN_TRIED.includes(tried.reason);
+    const isTried = tried !== null && REJECTION_REASONS.includes(tried.reason);
     const problem = report?.settings?.refused ?? (isTried ? tried : null);
     return problem === null ? [] : [{ server: name, problem }];
   });
 
-const isFenced = ({ state }: View, name: string): boolean => state.fenced.includes(name);
+const isFenced = ({ state }: ClusterView, name: string): boolean => state.fenced.includes(name);
 
 // ── required restarts ────────────────────────────────────────────────────────────────────────
 
-interface Need {
+interface RestartPlan {
   readonly servers: readonly string[];
   readonly primary: Rollout['primary'];
   readonly parameters: readonly string[];
@@ -53,8 +53,8 @@ interface Need {
 
 /** The parameters that a standby cannot apply until the primary has restarted with them. */
 function waitingFor(primary: ServerView, standby: ServerView): readonly string[] {
-  const awaited = pendingOf(primary);
-  return heldBackOn(standby).filter((name) => awaited.includes(name));
+  const awaited = pendingRestartParameters(primary);
+  return deferredParameters(standby).filter((name) => awaited.includes(name));
 }
 
 /**
@@ -62,87 +62,91 @@ function waitingFor(primary: ServerView, standby: ServerView): readonly string[]
  * lowered, standbys first restart for their other changes. A separate round then restarts the
  * primary, followed by the standbys that were waiting for it.
  */
-export function needOf(view: View): Need | null {
+export function planRollingRestart(view: ClusterView): RestartPlan | null {
   const { primary, spec } = view;
   if (primary === null) return null;
   const pending = (server: ServerView): readonly string[] =>
-    pendingOf(server).filter((name) => !waitingFor(primary, server).includes(name));
+    pendingRestartParameters(server).filter((name) => !waitingFor(primary, server).includes(name));
   const standbys = view.servers.filter((each) => each !== primary && !isFenced(view, each.name));
   const own = standbys.filter((each) => pending(each).length > 0);
   const waiting = standbys.filter((each) => waitingFor(primary, each).length > 0);
   const isLowered = waiting.length > 0;
-  const isPrimaryAllowed = spec.update.primary === 'automatic' && pendingOf(primary).length > 0;
+  const isPrimaryAllowed =
+    spec.update.primary === 'automatic' && pendingRestartParameters(primary).length > 0;
   const primaries = isPrimaryAllowed ? [primary] : [];
   const isPrimaryFirst = isLowered && own.length === 0;
-  const isPrimaryLater = isLowered || (own.length > 0 && fencedSuccessorOf(view) !== null);
+  const isPrimaryLater = isLowered || (own.length > 0 && findFencedSuccessor(view) !== null);
   const round = isPrimaryFirst
     ? primaries.flatMap((each) => [each, ...waiting])
     : [...own, ...(isPrimaryLater ? [] : primaries)];
   if (round.length === 0) return null;
   return {
     servers: round.map(({ name }) => name),
-    primary: isPrimaryFirst ? 'first' : relief(view),
-    parameters: [...new Set(round.flatMap((each) => pendingOf(each)))].toSorted(),
+    primary: isPrimaryFirst ? 'first' : primaryRestartStrategy(view),
+    parameters: [...new Set(round.flatMap((each) => pendingRestartParameters(each)))].toSorted(),
   };
 }
 
-const relief = (view: View): Rollout['primary'] =>
-  successorsOf(view).length > 0 ? 'relieved' : 'last';
+const primaryRestartStrategy = (view: ClusterView): Rollout['primary'] =>
+  promotableStandbys(view).length > 0 ? 'relieved' : 'last';
 
 /** The first server to restart, and the restart strategy for the primary. */
-interface Beginning {
+interface RolloutStart {
   readonly server: string;
   readonly primary: Rollout['primary'];
 }
 
 /** Why a required rollout must wait; null if it may begin. */
-function whyNotYet(view: View, beginning: Beginning): string | null {
+function rolloutDelayReason(view: ClusterView, rolloutStart: RolloutStart): string | null {
   const { state, situation, generation } = view;
   const { rollouts } = state;
-  if (refusalsIn(view).length > 0) return 'a server rejected the new settings';
-  const untold = view.servers.find((each) => !isTold(view, each));
+  if (findRejections(view).length > 0) return 'a server rejected the new settings';
+  const untold = view.servers.find((each) => !hasCurrentSettings(view, each));
   if (untold !== undefined) return `${untold.name} has not received the new settings yet`;
   if (state.backup?.begun != null) return 'a backup is being taken';
   if (state.load?.begun != null) return 'a dump is being loaded';
   const isEnough =
     rollouts?.generation === generation &&
-    Date.parse(situation.now) - Date.parse(rollouts.since) < heldBackMs(rollouts.count);
+    Date.parse(situation.now) - Date.parse(rollouts.since) < rolloutBackoffMs(rollouts.count);
   if (isEnough) {
     return `the change has not taken effect after ${rollouts.count} rolling restarts`;
   }
-  return whyNotInPlace(view, beginning) ?? whyNotNow(view, beginning.server);
+  return whyNotInPlace(view, rolloutStart) ?? restartDelayReason(view, rolloutStart.server);
 }
 
 /**
  * Postpones an in-place restart of the primary if unfencing a standby would allow a switchover
  * instead.
  */
-function whyNotInPlace(view: View, { server, primary }: Beginning): string | null {
+function whyNotInPlace(view: ClusterView, { server, primary }: RolloutStart): string | null {
   if (server !== view.state.primary || primary !== 'last') return null;
-  const kept = fencedSuccessorOf(view)?.name;
+  const kept = findFencedSuccessor(view)?.name;
   if (kept === undefined) return null;
   const { cluster } = view.spec;
   return `a switchover is not possible while ${kept} is fenced; run pgswarm unfence ${cluster} ${kept}, or restart ${server} in place with pgswarm restart ${cluster} ${server}`;
 }
 
 /** A server's pending restarts are known only after it has received the current settings. */
-function isTold({ generation }: View, { report, asPrimary, asStandby }: ServerView): boolean {
+function hasCurrentSettings(
+  { generation }: ClusterView,
+  { report, asPrimary, asStandby }: ServerView,
+): boolean {
   const told = report?.settings?.generation;
   return told === undefined || told === generation || (asPrimary ?? asStandby) === null;
 }
 
-const isAtRest = ({ state, primary }: View): boolean =>
+const isClusterIdle = ({ state, primary }: ClusterView): boolean =>
   state.restart === null &&
   state.change === null &&
   state.restore === null &&
   state.request === null &&
   primary?.asPrimary != null;
 
-function beginning(view: View): (Need & { readonly because: string }) | null {
-  const need = isAtRest(view) ? needOf(view) : null;
+function rolloutStart(view: ClusterView): (RestartPlan & { readonly because: string }) | null {
+  const need = isClusterIdle(view) ? planRollingRestart(view) : null;
   const [first] = need?.servers ?? [];
-  if (need === null || first === undefined || driftOfPrimary(view) !== null) return null;
-  if (whyNotYet(view, { server: first, primary: need.primary }) !== null) return null;
+  if (need === null || first === undefined || findPrimaryDrift(view) !== null) return null;
+  if (rolloutDelayReason(view, { server: first, primary: need.primary }) !== null) return null;
   return { ...need, because: `${need.parameters.join(', ')} changed` };
 }
 
@@ -153,25 +157,25 @@ interface Update {
   readonly paths: readonly string[];
 }
 
-function updateOfPrimary(view: View): Update | null {
-  const drift = isAtRest(view) ? driftOfPrimary(view) : null;
+function updateOfPrimary(view: ClusterView): Update | null {
+  const drift = isClusterIdle(view) ? findPrimaryDrift(view) : null;
   return drift === null ? null : { name: drift.server.name, paths: drift.paths };
 }
 
-const whyNoUpdateYet = (view: View, { name }: Update): string | null =>
-  whyNotYet(view, { server: name, primary: relief(view) });
+const whyNoUpdateYet = (view: ClusterView, { name }: Update): string | null =>
+  rolloutDelayReason(view, { server: name, primary: primaryRestartStrategy(view) });
 
-const mayUpdate = (view: View, update: Update): boolean =>
+const mayUpdate = (view: ClusterView, update: Update): boolean =>
   view.spec.update.primary === 'automatic' && whyNoUpdateYet(view, update) === null;
 
 // ── messages ─────────────────────────────────────────────────────────────────────────────────
 
-const and = (names: readonly string[]): string => names.join(' and ');
+const joinWithAnd = (names: readonly string[]): string => names.join(' and ');
 
-function whatPersonsDo(view: View): string {
+function manualRestartHint(view: ClusterView): string {
   const { cluster } = view.spec;
   const { primary } = view.state;
-  const [successor] = successorsOf(view);
+  const [successor] = promotableStandbys(view);
   const moving =
     successor === undefined
       ? ''
@@ -180,30 +184,31 @@ function whatPersonsDo(view: View): string {
 }
 
 /** Whether the only remaining restarts need the user's action (`update.primary: supervised`). */
-const isForPersons = (view: View): boolean =>
-  view.spec.update.primary === 'supervised' && needOf(view) === null;
+const needsManualRestart = (view: ClusterView): boolean =>
+  view.spec.update.primary === 'supervised' && planRollingRestart(view) === null;
 
-function pendingWords(view: View, pending: readonly ServerView[]): string {
+function describePendingRestarts(view: ClusterView, pending: readonly ServerView[]): string {
   const each = pending.map(
-    (server) => `${server.name} needs a restart to apply ${pendingOf(server).join(', ')}`,
+    (server) =>
+      `${server.name} needs a restart to apply ${pendingRestartParameters(server).join(', ')}`,
   );
-  const need = needOf(view);
+  const need = planRollingRestart(view);
   const [server] = need?.servers ?? [];
   const why =
     need === null || server === undefined
       ? null
-      : whyNotYet(view, { server, primary: need.primary });
+      : rolloutDelayReason(view, { server, primary: need.primary });
   return [
     ...each,
-    ...(isForPersons(view) ? [whatPersonsDo(view)] : []),
+    ...(needsManualRestart(view) ? [manualRestartHint(view)] : []),
     ...(why === null ? [] : [`the restart is postponed: ${why}`]),
   ].join('; ');
 }
 
-const begun = (
-  { state, generation, situation: { now } }: View,
-  restart: Required<Omit<Restart, 'id'>>,
-): ClusterState => rolloutBegun(state, restart, { generation, at: now });
+const withRollout = (
+  { state, generation, situation: { now } }: ClusterView,
+  restart: Required<Omit<RollingRestart, 'id'>>,
+): ClusterState => beginRollout(state, restart, { generation, at: now });
 
 export const configurationRules: readonly Rule[] = [
   rule<ServerView>({
@@ -218,7 +223,7 @@ export const configurationRules: readonly Rule[] = [
       ) ?? null,
     because: ({ name, report }) => `${name}: ${report?.settings?.refused?.message ?? ''}`,
     steps: ({ name, report }, view) =>
-      recorded(restartEnded(view.state), {
+      stateUpdateSteps(clearRestart(view.state), {
         summary: 'abort the rolling restart',
         message: `rolling restart aborted because ${name} reverted to its previous settings: ${report?.settings?.refused?.message ?? ''}`,
       }),
@@ -229,7 +234,7 @@ export const configurationRules: readonly Rule[] = [
     about:
       'PostgreSQL rejected the settings in the spec. The servers keep their previous settings.',
     when: (view) => {
-      const refusals = refusalsIn(view);
+      const refusals = findRejections(view);
       return refusals.length === 0 ? null : refusals;
     },
     because: (refusals) =>
@@ -248,8 +253,8 @@ export const configurationRules: readonly Rule[] = [
     because: ({ name, paths }) => `the service of ${name} needs an update: ${paths.join(', ')}`,
     steps: ({ name, paths }, view) => {
       const because = `a service update is required (${paths.join(', ')})`;
-      const rollout = { because, primary: relief(view) };
-      return recorded(begun(view, { servers: [name], rollout }), {
+      const rollout = { because, primary: primaryRestartStrategy(view) };
+      return stateUpdateSteps(withRollout(view, { servers: [name], rollout }), {
         summary: `prepare to update the primary ${name}`,
         message: `updating the primary ${name} last: ${because}`,
       });
@@ -262,19 +267,20 @@ export const configurationRules: readonly Rule[] = [
     when: updateOfPrimary,
     because: (update, view) => {
       const isSupervised = view.spec.update.primary === 'supervised';
-      const why = isSupervised ? whatPersonsDo(view) : whyNoUpdateYet(view, update);
+      const why = isSupervised ? manualRestartHint(view) : whyNoUpdateYet(view, update);
       return `the service of ${update.name} needs an update: ${update.paths.join(', ')}; ${why ?? ''}`;
     },
     condition: notApplied('UpdatePending'),
   }),
-  rule<Need & { because: string }>({
+  rule<RestartPlan & { because: string }>({
     id: 'restart-begin',
     section: 'configuration',
     about: 'Starts a rolling restart when changed settings require a restart.',
-    when: beginning,
-    because: ({ because, servers }) => `${and(servers)} must be restarted because ${because}`,
+    when: rolloutStart,
+    because: ({ because, servers }) =>
+      `${joinWithAnd(servers)} must be restarted because ${because}`,
     steps: ({ servers, primary, because }, view) =>
-      recorded(begun(view, { servers, rollout: { because, primary } }), {
+      stateUpdateSteps(withRollout(view, { servers, rollout: { because, primary } }), {
         summary: `restart PostgreSQL on ${servers.join(', then ')}, because ${because}`,
         message: `restarting PostgreSQL on ${servers.join(', then ')}, because ${because}`,
       }),
@@ -284,10 +290,12 @@ export const configurationRules: readonly Rule[] = [
     section: 'configuration',
     about: 'Restarts the primary in place when no standby is available for a switchover.',
     when: (view) =>
-      isToBeRelieved(view.state) && successorsOf(view).length === 0 ? view.primary : null,
+      needsSwitchoverBeforeRestart(view.state) && promotableStandbys(view).length === 0
+        ? view.primary
+        : null,
     because: ({ name }) => `${name} must be restarted in place because no standby can take over`,
     steps: ({ name }, view) =>
-      recorded(restartInPlace(view.state), {
+      stateUpdateSteps(restartInPlace(view.state), {
         summary: `restart PostgreSQL on ${name} in place`,
         message: `restarting PostgreSQL on ${name} in place because no standby can take over`,
       }),
@@ -297,10 +305,10 @@ export const configurationRules: readonly Rule[] = [
     section: 'configuration',
     about: 'A changed setting takes effect only when PostgreSQL is restarted.',
     when: (view) => {
-      const pending = view.servers.filter((server) => pendingOf(server).length > 0);
-      return pending.length === 0 || turnOf(view.state) !== null ? null : pending;
+      const pending = view.servers.filter((server) => pendingRestartParameters(server).length > 0);
+      return pending.length === 0 || nextServerToRestart(view.state) !== null ? null : pending;
     },
-    because: (pending, view) => pendingWords(view, pending),
+    because: (pending, view) => describePendingRestarts(view, pending),
     condition: notApplied('RestartPending'),
   }),
 ];

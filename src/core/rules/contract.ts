@@ -3,98 +3,103 @@
  * primary adopts it, so that the state record never claims more than the primary guarantees.
  */
 import {
-  assignedContract,
-  isContractUnderstood,
+  assignedLeaseContract,
+  isContractAcknowledged,
   isSameContract,
-  narrowedContract,
-  skippedBy,
-  wantedContract,
+  narrowLeaseContract,
+  skippablePeerCount,
+  desiredLeaseContract,
 } from '../failover/contract';
-import { type Contract } from '../protocol';
-import { type View } from '../situation';
+import { type LeaseContract } from '../protocol';
+import { type ClusterView } from '../situation';
 import { type PromotionRequest } from '../state';
-import { contractRecorded, termsEnded } from '../transitions/roles';
-import { recorded, rule, type Rule } from './rule';
+import { recordLeaseContract, clearPromotionForceFlags } from '../transitions/roles';
+import { stateUpdateSteps, rule, type Rule } from './rule';
 
-function inWords(contract: Contract | null): string {
+function describeContract(contract: LeaseContract | null): string {
   if (contract === null) return 'no lease';
-  const skipped = skippedBy(contract);
+  const skipped = skippablePeerCount(contract);
   const without = skipped === 0 ? '' : `, of which ${skipped} may be unreachable`;
   return `${contract.ttlMs / 1000} s lease; failover candidates: ${contract.peers.join(', ') || 'none'}${without}`;
 }
 
-const isSettled = ({ state }: View): boolean => state.primary !== null && state.change === null;
+const isSettled = ({ state }: ClusterView): boolean =>
+  state.primary !== null && state.change === null;
 
 /**
  * How long an accepted data loss stays valid while the primary appears alive. Its last report may
  * still be fresh when the user makes the request.
  */
-const ACCEPTED_MS = 60_000;
+const LOSS_ACCEPTANCE_TTL_MS = 60_000;
 
 /**
  * A promotion request with `primaryIsDead` or `acceptsLoss` although the primary is alive. The CLI
  * normally withdraws such a request but may have been disconnected. Left in place, the flags could
  * make a later failover skip its safety checks or lose commits.
  */
-function outlivedTerms({ state, primary, situation }: View): PromotionRequest | null {
+function findStaleForcedPromotion({
+  state,
+  primary,
+  situation,
+}: ClusterView): PromotionRequest | null {
   const { request } = state;
   const isAlive = primary?.asPrimary != null && primary.report?.obeys?.term === state.term;
   if (request === null || !isAlive) return null;
   const ageMs = Date.parse(situation.now) - Date.parse(request.at);
-  const isOver = request.primaryIsDead || (request.acceptsLoss && ageMs > ACCEPTED_MS);
+  const isOver = request.primaryIsDead || (request.acceptsLoss && ageMs > LOSS_ACCEPTANCE_TTL_MS);
   return isOver ? request : null;
 }
 
-export const contractRules: readonly Rule[] = [
+export const leaseContractRules: readonly Rule[] = [
   rule<PromotionRequest>({
     id: 'promotion-terms-over',
     section: 'contract',
     about:
       'Clears `--primary-is-dead` and `--accept-data-loss` from a promotion request if the primary is still accepting writes.',
-    when: (view) => (isSettled(view) ? outlivedTerms(view) : null),
+    when: (view) => (isSettled(view) ? findStaleForcedPromotion(view) : null),
     because: ({ to }, { state }) =>
       `${state.primary ?? ''} is accepting writes, so ${to} can be promoted only without data loss`,
     steps: ({ by, to }, view) =>
-      recorded(termsEnded(view.state), {
+      stateUpdateSteps(clearPromotionForceFlags(view.state), {
         summary: `require a lossless switchover to promote ${to}`,
         message: `${view.state.primary ?? ''} is accepting writes, so --primary-is-dead and --accept-data-loss no longer apply to the request by ${by} to promote ${to}`,
       }),
   }),
-  rule<{ next: Contract | null }>({
+  rule<{ next: LeaseContract | null }>({
     id: 'contract-narrow',
     section: 'contract',
     about:
       'Records failover settings that must be stored before the primary applies them: fewer failover candidates, a longer or disabled lease, or tolerance of one unreachable standby.',
     when: (view) => {
-      const next = narrowedContract(view);
+      const next = narrowLeaseContract(view);
       return isSettled(view) && !isSameContract(next, view.state.contract) ? { next } : null;
     },
-    because: ({ next }) => `the failover settings have changed (${inWords(next)})`,
+    because: ({ next }) => `the failover settings have changed (${describeContract(next)})`,
     steps: ({ next }, view) =>
-      recorded(contractRecorded(view.state, next), {
-        summary: `update the failover settings (${inWords(next)})`,
-        message: `failover settings updated (${inWords(next)})`,
+      stateUpdateSteps(recordLeaseContract(view.state, next), {
+        summary: `update the failover settings (${describeContract(next)})`,
+        message: `failover settings updated (${describeContract(next)})`,
       }),
   }),
-  rule<{ next: Contract }>({
+  rule<{ next: LeaseContract }>({
     id: 'contract-widen',
     section: 'contract',
     about:
       'Records the lease duration and the failover candidates after the primary has confirmed them.',
     when: (view) => {
-      const next = wantedContract(view);
-      const assigned = assignedContract(view);
+      const next = desiredLeaseContract(view);
+      const assigned = assignedLeaseContract(view);
       if (!isSettled(view) || next === null || isSameContract(next, view.state.contract)) {
         return null;
       }
-      return isContractUnderstood(view, assigned) ? { next } : null;
+      return isContractAcknowledged(view, assigned) ? { next } : null;
     },
     because: ({ next }, { state }) =>
-      `${state.primary ?? ''} has confirmed the failover settings (${inWords(next)})`,
+      `${state.primary ?? ''} has confirmed the failover settings (${describeContract(next)})`,
     steps: ({ next }, view) =>
-      recorded(contractRecorded(view.state, next), {
-        summary: `enable automatic failover (${inWords(next)})`,
-        message: `${view.state.primary ?? ''} confirmed the failover settings (${inWords(next)})`,
+      stateUpdateSteps(recordLeaseContract(view.state, next), {
+        summary: `enable automatic failover (${describeContract(next)})`,
+        message: `${view.state.primary ?? ''} confirmed the failover settings (${describeContract(next)})`,
       }),
   }),
 ];

@@ -1,24 +1,24 @@
 /** Rules that report on the declared roles, databases, publications and subscriptions. */
-import { PROTOCOL_OF_DATABASES, PROTOCOL_OF_LOGICAL, type Report } from '../protocol';
-import { quotedName } from '../postgres/declared';
-import { emptiedFirst } from '../postgres/subscriptions';
-import { lossOf, type Subscription } from '../replication/lost-changes';
-import { type View } from '../situation';
-import { type ClusterState, type Loss } from '../state';
+import { MIN_PROTOCOL_DATABASES, MIN_PROTOCOL_LOGICAL_REPLICATION, type Report } from '../protocol';
+import { quoteSqlIdentifier } from '../postgres/declared';
+import { formatResyncHint } from '../postgres/subscriptions';
+import { findSubscriptionLoss, type Subscription } from '../replication/lost-changes';
+import { type ClusterView } from '../situation';
+import { type ClusterState, type DataLoss } from '../state';
 import { rule, type Rule } from './rule';
-import { listNames } from '../postgres/contents';
+import { formatNameList } from '../postgres/contents';
 
 interface Difference {
   readonly reason: 'BeingMade' | 'ServersTooOld' | 'StatementRefused';
   readonly sentence: string;
 }
 
-function differenceIn({ spec, primary }: View): Difference | null {
+function findDifference({ spec, primary }: ClusterView): Difference | null {
   const report = primary?.report ?? null;
   if (report === null || report.postgres.state !== 'primary') return null;
   if (spec.roles === undefined && spec.databases === undefined) return null;
   const name = primary?.name ?? '';
-  if ((report.protocol ?? 1) < PROTOCOL_OF_DATABASES) {
+  if ((report.protocol ?? 1) < MIN_PROTOCOL_DATABASES) {
     const sentence = `${name} runs an earlier version that does not support \`spec.roles\` and \`spec.databases\`; run: pgswarm upgrade ${spec.cluster}`;
     return { reason: 'ServersTooOld', sentence };
   }
@@ -41,12 +41,12 @@ interface LogicalDifference {
   readonly sentence: string;
 }
 
-function logicalDifferenceIn({ spec, state, primary }: View): LogicalDifference | null {
+function findLogicalDifference({ spec, state, primary }: ClusterView): LogicalDifference | null {
   const report = primary?.report ?? null;
   if (report === null || report.postgres.state !== 'primary') return null;
   const { publications = [], subscriptions = [], roles = [] } = spec;
   const isWanted = publications.length + subscriptions.length > 0;
-  const isKnown = (report.protocol ?? 1) >= PROTOCOL_OF_LOGICAL;
+  const isKnown = (report.protocol ?? 1) >= MIN_PROTOCOL_LOGICAL_REPLICATION;
   const name = primary?.name ?? '';
   if (!isKnown && (isWanted || roles.some(({ replication }) => replication === true))) {
     const sentence = `${name} runs an earlier version that does not support \`spec.publications\` and \`spec.subscriptions\`; run: pgswarm upgrade ${spec.cluster}`;
@@ -56,29 +56,29 @@ function logicalDifferenceIn({ spec, state, primary }: View): LogicalDifference 
     const sentence = `${name} is reconciling publications and subscriptions`;
     return { reason: 'BeingMade', sentence };
   }
-  return report.logical === undefined ? null : troubleIn(name, report.logical, state);
+  return report.logical === undefined ? null : findReplicationProblem(name, report.logical, state);
 }
 
-function troubleIn(
+function findReplicationProblem(
   server: string,
   { problem, subscriptions, withoutIdentity }: NonNullable<Report['logical']>,
   { losses }: ClusterState,
 ): LogicalDifference | null {
-  const standing = subscriptions.flatMap((each) =>
+  const stalled = subscriptions.flatMap((each) =>
     each.problem === null ? [] : [`subscription ${each.name} is stalled: ${each.problem}`],
   );
-  if (standing.length > 0) {
-    return { reason: 'SubscriptionStandsStill', sentence: standing.join('; ') };
+  if (stalled.length > 0) {
+    return { reason: 'SubscriptionStandsStill', sentence: stalled.join('; ') };
   }
   const lacking = subscriptions.flatMap((each) => {
-    const loss = lossOf(losses, each);
-    return loss === null ? [] : [lackingText(each, loss)];
+    const loss = findSubscriptionLoss(losses, each);
+    return loss === null ? [] : [describeMissingChanges(each, loss)];
   });
   if (lacking.length > 0) {
     return { reason: 'SubscriptionLacksChanges', sentence: lacking.join('; ') };
   }
   if (problem === null && withoutIdentity !== undefined && withoutIdentity.count > 0) {
-    const sentence = `UPDATE or DELETE fails on published tables without a replica identity: ${listNames(withoutIdentity)}. Add a primary key, or run ALTER TABLE … REPLICA IDENTITY FULL`;
+    const sentence = `UPDATE or DELETE fails on published tables without a replica identity: ${formatNameList(withoutIdentity)}. Add a primary key, or run ALTER TABLE … REPLICA IDENTITY FULL`;
     return { reason: 'ReplicaIdentityMissing', sentence };
   }
   return problem === null
@@ -86,9 +86,12 @@ function troubleIn(
     : { reason: 'StatementRefused', sentence: `reconciliation failed on ${server}: ${problem}` };
 }
 
-function lackingText({ name, database }: Subscription, { at, server, measured }: Loss): string {
-  const subscription = `SUBSCRIPTION ${quotedName(name)}`;
-  const way = emptiedFirst(`DROP ${subscription}`);
+function describeMissingChanges(
+  { name, database }: Subscription,
+  { at, server, measured }: DataLoss,
+): string {
+  const subscription = `SUBSCRIPTION ${quoteSqlIdentifier(name)}`;
+  const way = formatResyncHint(`DROP ${subscription}`);
   const cause =
     measured === null
       ? `${server} may have confirmed changes to the publisher that were lost at ${at}; the loss is unknown until ${server} rejoins`
@@ -101,7 +104,7 @@ export const databaseRules: readonly Rule[] = [
     id: 'databases-differ',
     section: 'servers',
     about: 'A role, database or extension does not match the spec.',
-    when: differenceIn,
+    when: findDifference,
     because: ({ sentence }) => sentence,
     condition: ({ reason }) => ({ type: 'DatabasesReady', reason }),
   }),
@@ -110,7 +113,7 @@ export const databaseRules: readonly Rule[] = [
     section: 'servers',
     about:
       'A publication or subscription does not match the spec, or changes are not being replicated.',
-    when: logicalDifferenceIn,
+    when: findLogicalDifference,
     because: ({ sentence }) => sentence,
     condition: ({ reason }) => ({ type: 'DatabasesReady', reason }),
   }),

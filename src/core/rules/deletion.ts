@@ -4,29 +4,35 @@
  * requested their removal.
  */
 import { applicationNetworkName, networkName } from '../names';
-import { volumesOf } from '../spec/volumes';
-import { type NetworkSeen, type SecretSeen, type ServiceSeen, type TaskSeen } from '../observation';
-import { type ServerView, type View } from '../situation';
-import { rule, type ConditionRaised, type Rule } from './rule';
+import { serverVolumeNames } from '../spec/volumes';
+import {
+  type ObservedNetwork,
+  type ObservedSecret,
+  type ObservedService,
+  type ObservedTask,
+} from '../observation';
+import { type ServerView, type ClusterView } from '../situation';
+import { rule, type RaisedCondition, type Rule } from './rule';
 
-const deleting: ConditionRaised = { type: 'Ready', reason: 'Deleting' };
+const deleting: RaisedCondition = { type: 'Ready', reason: 'Deleting' };
 
-const isDeleted = (view: View): boolean => view.situation.record.deletion !== null;
+const isDeleted = (view: ClusterView): boolean => view.situation.record.deletion !== null;
 
-function nextService(view: View): ServiceSeen | null {
+function nextService(view: ClusterView): ObservedService | null {
   const { swarm, primary } = view;
   if (!isDeleted(view) || swarm === null) return null;
   return primary?.service ?? swarm.services[0] ?? null;
 }
 
-const isUp = ({ state }: TaskSeen): boolean => ['running', 'starting', 'preparing'].includes(state);
+const isUp = ({ state }: ObservedTask): boolean =>
+  ['running', 'starting', 'preparing'].includes(state);
 
-const isRunning = (view: View): boolean => view.swarm?.tasks.some(isUp) ?? true;
+const isRunning = (view: ClusterView): boolean => view.swarm?.tasks.some(isUp) ?? true;
 
 /**
  * Swarm lists a container as running until its node reports otherwise or is removed from the Swarm.
  */
-function whatIsLeft({ swarm }: View): string {
+function describeRemainingTasks({ swarm }: ClusterView): string {
   if (swarm === null) return 'the state of the Swarm is not yet known';
   const left = swarm.tasks.filter(isUp).map(({ service, nodeId }) => {
     const node = swarm.nodes.find(({ id }) => id === nodeId);
@@ -39,7 +45,7 @@ function whatIsLeft({ swarm }: View): string {
   return left.join('; ');
 }
 
-function volumesLeft(view: View): ServerView | null {
+function volumesLeft(view: ClusterView): ServerView | null {
   if (view.situation.record.deletion?.removeVolumes !== true) return null;
   return (
     view.servers.find(
@@ -50,13 +56,13 @@ function volumesLeft(view: View): ServerView | null {
 }
 
 /** The candidate images for the removal job. The spec's image may never have reached the node. */
-const imagesThere = ({ spec, state, situation }: View): readonly string[] => [
+const candidateImages = ({ spec, state, situation }: ClusterView): readonly string[] => [
   ...new Set([spec.image, state.image, situation.image].filter((image) => image != null)),
 ];
 
 /** The only rules that are evaluated while a cluster is being deleted. */
 export const deletionRules: readonly Rule[] = [
-  rule<ServiceSeen>({
+  rule<ObservedService>({
     id: 'delete-service',
     section: 'deletion',
     about: 'Removes the services of a deleted cluster, starting with the primary.',
@@ -70,7 +76,7 @@ export const deletionRules: readonly Rule[] = [
     section: 'deletion',
     about: 'Waits for PostgreSQL to shut down cleanly before removing the remaining objects.',
     when: (view) => (isDeleted(view) && isRunning(view) ? true : null),
-    because: (_, view) => whatIsLeft(view),
+    because: (_, view) => describeRemainingTasks(view),
     condition: deleting,
   }),
   rule<ServerView>({
@@ -84,13 +90,13 @@ export const deletionRules: readonly Rule[] = [
         kind: 'remove-volumes',
         server: name,
         nodeId: nodeId ?? '',
-        images: imagesThere(view),
-        volumes: volumesOf(view.spec, name),
+        images: candidateImages(view),
+        volumes: serverVolumeNames(view.spec, name),
       },
     ],
     condition: deleting,
   }),
-  rule<NetworkSeen>({
+  rule<ObservedNetwork>({
     id: 'delete-network',
     section: 'deletion',
     about: "Removes the cluster's network once it is no longer in use.",
@@ -114,7 +120,7 @@ export const deletionRules: readonly Rule[] = [
     ],
     condition: deleting,
   }),
-  rule<readonly SecretSeen[]>({
+  rule<readonly ObservedSecret[]>({
     id: 'delete-secrets',
     section: 'deletion',
     about: "Removes the cluster's secrets once they are no longer in use.",

@@ -2,15 +2,15 @@
 import { describeSpace, type VolumeSpace } from '../disk-space';
 import { type LogicalSlot } from '../postgres/contents';
 import { archiveVolumeName } from '../names';
-import { isMadeAnew } from '../replication/subscribers';
-import { isShared } from '../shared-storage/shared-storage';
+import { isSlotCreatedOnPrimary } from '../replication/subscribers';
+import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { formatSize } from '../spec/quantities';
-import { dataPlaceOf } from '../spec/volumes';
-import { type ServerView, type View } from '../situation';
+import { serverDataLocation } from '../spec/volumes';
+import { type ServerView, type ClusterView } from '../situation';
 import { rule, type ConditionType, type Rule } from './rule';
-import { slotsGivenUp } from '../replication/abandoned-slots';
+import { serversWithAbandonedSlots } from '../replication/abandoned-slots';
 
-interface Filling {
+interface LowSpaceVolume {
   readonly server: ServerView;
   readonly room: VolumeSpace;
 }
@@ -23,11 +23,11 @@ export const diskSpaceRules: readonly Rule[] = [
     type: 'DataVolume',
     // All servers see the same shared storage, so report it only for the primary.
     roomOf: ({ name, report }, view) =>
-      isShared(view) && name !== view.state.primary ? null : (report?.dataVolume ?? null),
+      usesSharedStorage(view) && name !== view.state.primary ? null : (report?.dataVolume ?? null),
     words: ({ server, room }, view) =>
       [
-        `data volume ${dataPlaceOf(view.spec, server.name)} on ${server.nodeName ?? 'its node'}: ${describeSpace(room)}`,
-        ...slotsGivenUp(view, server).map(
+        `data volume ${serverDataLocation(view.spec, server.name)} on ${server.nodeName ?? 'its node'}: ${describeSpace(room)}`,
+        ...serversWithAbandonedSlots(view, server).map(
           (away) => `WAL is no longer retained for the unreachable server ${away}`,
         ),
         ...(room.stage === 'full' ? ['new transactions are read-only'] : []),
@@ -41,13 +41,13 @@ export const diskSpaceRules: readonly Rule[] = [
     words: ({ server, room }, { spec }) =>
       `archive volume ${archiveVolumeName(spec.cluster, server.name)} on ${server.nodeName ?? 'its node'}: ${describeSpace(room)}`,
   }),
-  rule<readonly SlotLeft[]>({
+  rule<readonly LeftoverSlot[]>({
     id: 'slot-left',
     section: 'servers',
     about:
       'An inactive logical replication slot on a standby retains a large amount of WAL or blocks slot synchronization. Such a slot usually dates from when the server was the primary.',
     when: (view) => {
-      const found = slotsLeft(view);
+      const found = findLeftoverSlots(view);
       return found.length === 0 ? null : found;
     },
     because: (found) =>
@@ -61,7 +61,7 @@ export const diskSpaceRules: readonly Rule[] = [
   }),
 ];
 
-interface SlotLeft {
+interface LeftoverSlot {
   readonly server: string;
   readonly slot: LogicalSlot;
   /** The primary has a different slot with the same name, so this one blocks synchronization. */
@@ -69,21 +69,25 @@ interface SlotLeft {
 }
 
 /** Retained WAL below this fraction of the data volume is not reported. */
-const KEPT_SHARE = 0.1;
+const RETAINED_WAL_FRACTION = 0.1;
 
 /**
  * Inactive logical slots on standbys. A subscriber may still need their changes, so only the user
  * may drop them.
  */
-const slotsLeft = (view: View): readonly SlotLeft[] =>
+const findLeftoverSlots = (view: ClusterView): readonly LeftoverSlot[] =>
   view.servers.flatMap(({ name, asStandby, report }) =>
     asStandby === null
       ? []
       : (report?.contents?.slots ?? [])
-          .map((slot) => ({ server: name, slot, isInTheWay: isMadeAnew(view, slot.name) }))
+          .map((slot) => ({
+            server: name,
+            slot,
+            isInTheWay: isSlotCreatedOnPrimary(view, slot.name),
+          }))
           .filter(({ slot: { active, keptBytes }, isInTheWay }) => {
             const sizeBytes = report?.dataVolume?.sizeBytes ?? Infinity;
-            return !active && (isInTheWay || keptBytes >= KEPT_SHARE * sizeBytes);
+            return !active && (isInTheWay || keptBytes >= RETAINED_WAL_FRACTION * sizeBytes);
           }),
   );
 
@@ -91,11 +95,11 @@ function filling(volume: {
   readonly id: string;
   readonly about: string;
   readonly type: ConditionType;
-  readonly roomOf: (server: ServerView, view: View) => VolumeSpace | null;
-  readonly words: (filling: Filling, view: View) => string;
+  readonly roomOf: (server: ServerView, view: ClusterView) => VolumeSpace | null;
+  readonly words: (filling: LowSpaceVolume, view: ClusterView) => string;
 }): Rule {
   const { id, about, type, roomOf, words } = volume;
-  return rule<readonly Filling[]>({
+  return rule<readonly LowSpaceVolume[]>({
     id,
     about,
     section: 'archive',
@@ -119,5 +123,5 @@ const REASONS: Readonly<Record<VolumeSpace['stage'], string>> = {
 };
 const ORDER = ['full', 'short', 'tight', 'ample'] as const;
 
-const worst = (found: readonly Filling[]): VolumeSpace['stage'] =>
+const worst = (found: readonly LowSpaceVolume[]): VolumeSpace['stage'] =>
   ORDER.find((stage) => found.some(({ room }) => room.stage === stage)) ?? 'ample';

@@ -1,55 +1,60 @@
 /** Rules that manage endpoints, which give clients a stable address for the current primary. */
-import { type ServiceSeen, type TaskSeen } from '../observation';
-import { PROTOCOL_OF_ENDPOINTS } from '../protocol';
-import { type ServerView, type View } from '../situation';
-import { type ServiceDesired } from '../steps';
-import { differences } from '../swarm/diff';
+import { type ObservedService, type ObservedTask } from '../observation';
+import { MIN_PROTOCOL_ENDPOINTS } from '../protocol';
+import { type ServerView, type ClusterView } from '../situation';
+import { type DesiredService } from '../steps';
+import { diffServiceSpec } from '../swarm/diff';
 import { resolveNode } from '../swarm/nodes';
-import { withServersOf } from '../swarm/endpoints';
-import { rule, type ConditionRaised, type Rule } from './rule';
+import { preserveServerList } from '../swarm/endpoints';
+import { rule, type RaisedCondition, type Rule } from './rule';
 
-const notReady = (reason: string): ConditionRaised => ({ type: 'EndpointReady', reason });
+const notReady = (reason: string): RaisedCondition => ({ type: 'EndpointReady', reason });
 
 /** Endpoints are not created until the cluster has been initialised. */
-const endpointsOf = ({ desired, state }: View): NonNullable<View['desired']>['endpoints'] =>
+const endpointsOf = ({
+  desired,
+  state,
+}: ClusterView): NonNullable<ClusterView['desired']>['endpoints'] =>
   state.systemIdentifier === null ? null : (desired?.endpoints ?? null);
 
-function missingNetwork(view: View): true | null {
+function missingNetwork(view: ClusterView): true | null {
   const endpoints = endpointsOf(view);
   if (endpoints === null || view.swarm === null) return null;
   return view.swarm.networks.some(({ name }) => name === endpoints.network.name) ? null : true;
 }
 
-function missingSecret(view: View): true | null {
+function missingSecret(view: ClusterView): true | null {
   const endpoints = endpointsOf(view);
   if (endpoints === null || view.swarm === null) return null;
   return view.swarm.secrets.some(({ name }) => name === endpoints.secret.name) ? null : true;
 }
 
-const serviceIn = ({ swarm }: View, { name }: ServiceDesired): ServiceSeen | undefined =>
-  swarm?.services.find((each) => each.name === name);
+const findService = (
+  { swarm }: ClusterView,
+  { name }: DesiredService,
+): ObservedService | undefined => swarm?.services.find((each) => each.name === name);
 
-function missingServices(view: View): readonly ServiceDesired[] | null {
+function missingServices(view: ClusterView): readonly DesiredService[] | null {
   const services = endpointsOf(view)?.services ?? [];
-  const missing = view.swarm === null ? [] : services.filter((each) => !serviceIn(view, each));
+  const missing = view.swarm === null ? [] : services.filter((each) => !findService(view, each));
   return missing.length === 0 ? null : missing;
 }
 
 interface Drift {
-  readonly desired: ServiceDesired;
-  readonly seen: ServiceSeen;
+  readonly desired: DesiredService;
+  readonly seen: ObservedService;
   readonly paths: readonly string[];
 }
 
-const drift = (view: View): Drift | null => drifts(view)[0] ?? null;
+const drift = (view: ClusterView): Drift | null => drifts(view)[0] ?? null;
 
-export const isEndpointDrifted = (view: View): boolean => drift(view) !== null;
+export const isEndpointDrifted = (view: ClusterView): boolean => drift(view) !== null;
 
 /**
  * Whether a running endpoint still has an old key. It must be updated before the servers, which
  * reject it once they have only the new keys. Stopped endpoints send no requests and are ignored.
  */
-export const hasFormerKey = (view: View): boolean =>
+export const hasEndpointWithOldKey = (view: ClusterView): boolean =>
   drifts(view).some(
     ({ desired, paths }) =>
       isRunning(taskOf(view, desired)) && paths.some((path) => path.startsWith('secret ')),
@@ -59,55 +64,55 @@ export const hasFormerKey = (view: View): boolean =>
  * Updates one endpoint at a time, so that the others keep serving clients. An endpoint on a node
  * that is down does not block the rest.
  */
-const nextUpdate = (view: View): Drift | null =>
+const nextUpdate = (view: ClusterView): Drift | null =>
   (endpointsOf(view)?.services ?? []).some((each) => isStarting(view, taskOf(view, each)))
     ? null
     : drift(view);
 
-const isStarting = ({ swarm }: View, task: TaskSeen | undefined): boolean =>
+const isStarting = ({ swarm }: ClusterView, task: ObservedTask | undefined): boolean =>
   !isRunning(task) && swarm?.nodes.find(({ id }) => id === task?.nodeId)?.state !== 'down';
 
-function drifts(view: View): readonly Drift[] {
+function drifts(view: ClusterView): readonly Drift[] {
   const services = endpointsOf(view)?.services ?? [];
   const ids = Object.fromEntries(view.swarm?.networks.map(({ name, id }) => [name, id]) ?? []);
   return services.flatMap((service) => {
-    const seen = serviceIn(view, service);
+    const seen = findService(view, service);
     if (seen === undefined) return [];
-    const desired = withServersOf(service, seen.spec);
-    const paths = differences(desired.spec, seen.spec, ids);
+    const desired = preserveServerList(service, seen.spec);
+    const paths = diffServiceSpec(desired.spec, seen.spec, ids);
     return paths.length === 0 ? [] : [{ desired, seen, paths }];
   });
 }
 
-const taskOf = ({ swarm }: View, { name }: ServiceDesired): TaskSeen | undefined =>
+const taskOf = ({ swarm }: ClusterView, { name }: DesiredService): ObservedTask | undefined =>
   swarm?.tasks
     .filter(({ service }) => service === name)
     .toSorted((a, b) => a.createdAt.localeCompare(b.createdAt))
     .at(-1);
 
-const isRunning = (task: TaskSeen | undefined): boolean => task?.state === 'running';
+const isRunning = (task: ObservedTask | undefined): boolean => task?.state === 'running';
 
-interface Absent {
-  readonly service: ServiceDesired;
-  readonly task: TaskSeen | undefined;
+interface StoppedEndpoint {
+  readonly service: DesiredService;
+  readonly task: ObservedTask | undefined;
 }
 
-function absent(view: View): readonly Absent[] | null {
+function findStoppedEndpoints(view: ClusterView): readonly StoppedEndpoint[] | null {
   const found = (endpointsOf(view)?.services ?? [])
     .map((service) => ({ service, task: taskOf(view, service) }))
     .filter(({ task }) => !isRunning(task));
   return view.swarm === null || found.length === 0 ? null : found;
 }
 
-const tooOld = (view: View): ServerView | null =>
+const findOutdatedServer = (view: ClusterView): ServerView | null =>
   endpointsOf(view) === null
     ? null
     : (view.servers.find(
-        ({ report }) => report !== null && (report.protocol ?? 1) < PROTOCOL_OF_ENDPOINTS,
+        ({ report }) => report !== null && (report.protocol ?? 1) < MIN_PROTOCOL_ENDPOINTS,
       ) ?? null);
 
 /** Why a selector in `endpoint.nodes` cannot be resolved; null if all can. */
-export function lostNode({ spec, swarm }: View): string | null {
+export function findEndpointNodeProblem({ spec, swarm }: ClusterView): string | null {
   for (const selector of spec.endpoint?.nodes ?? []) {
     const found = swarm === null ? null : resolveNode(selector, swarm.nodes);
     if (found !== null && 'problem' in found) return found.problem;
@@ -120,7 +125,7 @@ export const endpointRules: readonly Rule[] = [
     id: 'endpoint-node-unresolved',
     section: 'endpoints',
     about: "An endpoint's node selector matches no node, or more than one.",
-    when: lostNode,
+    when: findEndpointNodeProblem,
     because: (problem) => problem,
     condition: notReady('NodeUnresolved'),
   }),
@@ -128,7 +133,7 @@ export const endpointRules: readonly Rule[] = [
     id: 'endpoint-too-old',
     section: 'endpoints',
     about: 'A server runs an earlier version of pgswarm that does not support endpoints.',
-    when: tooOld,
+    when: findOutdatedServer,
     because: ({ name }, { spec }) =>
       `${name} runs an earlier version that does not support endpoints; run: pgswarm upgrade ${spec.cluster}`,
     condition: notReady('ServersTooOld'),
@@ -155,7 +160,7 @@ export const endpointRules: readonly Rule[] = [
       return secret === undefined ? [] : [{ kind: 'create-secret', secret }];
     },
   }),
-  rule<readonly ServiceDesired[]>({
+  rule<readonly DesiredService[]>({
     id: 'endpoint-create',
     section: 'endpoints',
     about:
@@ -181,11 +186,11 @@ export const endpointRules: readonly Rule[] = [
       },
     ],
   }),
-  rule<readonly Absent[]>({
+  rule<readonly StoppedEndpoint[]>({
     id: 'endpoint-waits',
     section: 'endpoints',
     about: 'An endpoint is not running. Clients can use the other endpoints.',
-    when: absent,
+    when: findStoppedEndpoints,
     because: (found) =>
       found
         .map(

@@ -3,24 +3,24 @@
  * image is recorded, and changes only on request or during the spec's update window. The service
  * rules then roll it out to one server at a time.
  */
-import { isInWindow, isSameImage, runningImage } from '../swarm/image';
-import { type View } from '../situation';
-import { recorded, rule, type Rule } from './rule';
+import { isInUpdateWindow, isSameImage, runningImage } from '../swarm/image';
+import { type ClusterView } from '../situation';
+import { stateUpdateSteps, rule, type Rule } from './rule';
 import { withImage } from '../transitions/maintenance';
 
 /** The running image, if the state record comes from an earlier version and lacks one. */
-function unrecordedImage({ state, swarm }: View): string | null {
+function unrecordedImage({ state, swarm }: ClusterView): string | null {
   return state.image === undefined && swarm !== null ? runningImage(state, swarm.services) : null;
 }
 
 /** The operator's image, if the servers should be upgraded to it now. */
-function dueImage({ state, spec, situation, primary }: View): string | null {
+function dueImage({ state, spec, situation, primary }: ClusterView): string | null {
   const { window } = spec.update;
   const { image, now } = situation;
   const isConcerned = spec.image === null && state.image !== undefined;
   if (window === undefined || !isConcerned || isSameImage(state.image, image)) return null;
   const isAtRest = state.change === null && state.restart === null && state.restore === null;
-  return isAtRest && primary?.asPrimary != null && isInWindow(window, now) ? image : null;
+  return isAtRest && primary?.asPrimary != null && isInUpdateWindow(window, now) ? image : null;
 }
 
 export const imageRules: readonly Rule[] = [
@@ -31,7 +31,7 @@ export const imageRules: readonly Rule[] = [
     when: unrecordedImage,
     because: (image) => `the servers run ${image}, which is not in the state record yet`,
     steps: (image, view) =>
-      recorded(withImage(view.state, image), {
+      stateUpdateSteps(withImage(view.state, image), {
         summary: `pin the servers to their current image ${image}`,
         message: `the servers are pinned to ${image}; to upgrade them, run: pgswarm upgrade ${view.spec.cluster}`,
       }),
@@ -43,7 +43,7 @@ export const imageRules: readonly Rule[] = [
     when: dueImage,
     because: (image) => `the update window is open and image ${image} is available`,
     steps: (image, view) =>
-      recorded(withImage(view.state, image), {
+      stateUpdateSteps(withImage(view.state, image), {
         summary: `upgrade the servers to ${image}`,
         message: `upgrading the servers from ${view.state.image ?? ''} to ${image}, one at a time`,
       }),

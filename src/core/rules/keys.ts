@@ -3,27 +3,34 @@
  * the current ones. All servers then switch together, and the old keys are removed when the user
  * finishes the rotation.
  */
-import { type SecretSeen } from '../observation';
-import { type View } from '../situation';
-import { keyRotated, keyRotationFinished } from '../transitions/credentials';
+import { type ObservedSecret } from '../observation';
+import { type ClusterView } from '../situation';
+import { recordKeyRotation, completeKeyRotation } from '../transitions/credentials';
 import { isEndpointDrifted } from './endpoints';
-import { recorded, rule, type Rule } from './rule';
-import { isToBeUsed, missingAnywhere, keyObstacle } from '../servers/key-rotation';
+import { stateUpdateSteps, rule, type Rule } from './rule';
+import {
+  isKeySwitchPending,
+  describePendingServiceUpdate,
+  keyRotationObstacle,
+} from '../servers/key-rotation';
 
 /** Whether this operator has the key that the servers use. */
-export const knowsKey = ({ state, situation: { fingerprints } }: View): boolean =>
+export const operatorHasActiveKey = ({
+  state,
+  situation: { fingerprints },
+}: ClusterView): boolean =>
   state.key === undefined ||
   fingerprints === null ||
   [fingerprints.control, fingerprints.next].includes(state.key);
 
 /** Whether the next keys have become the operator's current and only keys. */
-const isOver = ({ state, situation: { fingerprints } }: View): boolean =>
+const isRotationComplete = ({ state, situation: { fingerprints } }: ClusterView): boolean =>
   state.key !== undefined &&
   fingerprints?.next === undefined &&
   fingerprints?.control === state.key;
 
 /** The roles whose password pgswarm generated. Passwords set by users or from secrets are kept. */
-function rolesToRotate({ spec, primary }: View): readonly string[] {
+function rolesToRotate({ spec, primary }: ClusterView): readonly string[] {
   const { isPasswordChanged = false, declared } = primary?.report ?? {};
   const changed = declared?.passwordsChanged ?? [];
   const { owner } = spec.postgres;
@@ -38,7 +45,7 @@ function rolesToRotate({ spec, primary }: View): readonly string[] {
 const KEY_SECRET = /^pgswarm\.[^.]+\.(control|replication|owner|endpoint|next)\.[^.]+$/;
 
 /** The secrets of old keys that no service references any more. */
-function leftSecrets(view: View): readonly SecretSeen[] | null {
+function findUnusedSecrets(view: ClusterView): readonly ObservedSecret[] | null {
   const { swarm, desired } = view;
   if (swarm === null || desired === null) return null;
   const wanted = new Set(
@@ -47,7 +54,8 @@ function leftSecrets(view: View): readonly SecretSeen[] | null {
     ),
   );
   const former = swarm.secrets.filter(({ name }) => KEY_SECRET.test(name) && !wanted.has(name));
-  if (former.length === 0 || missingAnywhere(view) !== null || isEndpointDrifted(view)) return null;
+  if (former.length === 0 || describePendingServiceUpdate(view) !== null || isEndpointDrifted(view))
+    return null;
   const used = JSON.stringify(swarm.services.map(({ spec }) => spec));
   const left = former.filter(({ name }) => !used.includes(`"${name}"`));
   return left.length === 0 ? null : left;
@@ -59,7 +67,7 @@ export const keyRules: readonly Rule[] = [
     section: 'keys',
     about:
       'The servers use a root key that this operator does not have, so the operator leaves their services and secrets unchanged.',
-    when: (view) => (knowsKey(view) ? null : true),
+    when: (view) => (operatorHasActiveKey(view) ? null : true),
     because: (_, { spec }) =>
       `the servers of ${spec.cluster} use a different root key than this operator; an operator with that key will take over once all operators are updated`,
     condition: { type: 'ObjectsReady', reason: 'KeysUnknown' },
@@ -68,7 +76,7 @@ export const keyRules: readonly Rule[] = [
     id: 'keys-wait',
     section: 'keys',
     about: 'A root key rotation is in progress, but the cluster cannot switch to the new key yet.',
-    when: keyObstacle,
+    when: keyRotationObstacle,
     because: (obstacle) => `the new root key is not in use yet: ${obstacle}`,
     condition: { type: 'UpToDate', reason: 'KeysWait' },
   }),
@@ -78,12 +86,12 @@ export const keyRules: readonly Rule[] = [
     about:
       'Switches to the new keys and rotates the generated passwords once every server has received the keys.',
     when: (view) =>
-      isToBeUsed(view) && keyObstacle(view) === null
+      isKeySwitchPending(view) && keyRotationObstacle(view) === null
         ? (view.situation.fingerprints?.next ?? null)
         : null,
     because: () => 'every server has the keys derived from the new root key',
     steps: (key, view) =>
-      recorded(keyRotated(view.state, key, rolesToRotate(view)), {
+      stateUpdateSteps(recordKeyRotation(view.state, key, rolesToRotate(view)), {
         summary: 'switch to the new root key',
         message:
           'switched to the new root key and rotated the generated passwords; the previous passwords remain valid',
@@ -95,19 +103,23 @@ export const keyRules: readonly Rule[] = [
     about:
       'Completes a root key rotation once the previous keys have been removed from all servers.',
     when: (view) =>
-      isOver(view) && missingAnywhere(view) === null && !isEndpointDrifted(view) ? true : null,
+      isRotationComplete(view) &&
+      describePendingServiceUpdate(view) === null &&
+      !isEndpointDrifted(view)
+        ? true
+        : null,
     because: () => 'the previous keys have been removed from all servers',
     steps: (_, { state }) =>
-      recorded(keyRotationFinished(state), {
+      stateUpdateSteps(completeKeyRotation(state), {
         summary: 'complete the root key rotation',
         message: 'root key rotation completed: the previous keys were removed from all servers',
       }),
   }),
-  rule<readonly SecretSeen[]>({
+  rule<readonly ObservedSecret[]>({
     id: 'secrets-remove',
     section: 'keys',
     about: 'Removes the secrets of previous keys once no service uses them.',
-    when: leftSecrets,
+    when: findUnusedSecrets,
     because: (left) =>
       `these secrets are no longer in use: ${left.map(({ name }) => name).join(', ')}`,
     steps: (left) => left.map(({ id, name }) => ({ kind: 'remove-secret', id, name })),

@@ -3,30 +3,34 @@
  * leading operator.
  */
 import { type Divergence, type Interruption } from '../protocol';
-import { sourceText } from '../history';
+import { describeSpecSource } from '../history';
 import { newInterruptions } from '../interruptions';
-import { confirmedTooMuch } from '../replication/lost-changes';
+import { findSubscriptionsAtRisk } from '../replication/lost-changes';
 import { formatSize } from '../spec/quantities';
-import { type ClusterState, type Loss } from '../state';
-import { timelineRecorded } from '../transitions/roles';
-import { type ServerView, type View } from '../situation';
-import { recorded, rule, type Rule } from './rule';
-import { interruptionsNoted } from '../transitions/interruptions';
-import { isUnacknowledged, lossDisproven, lossMeasured } from '../transitions/losses';
-import { disprovenLoss } from '../failover/loss-proof';
+import { type ClusterState, type DataLoss } from '../state';
+import { recordTimeline } from '../transitions/roles';
+import { type ServerView, type ClusterView } from '../situation';
+import { stateUpdateSteps, rule, type Rule } from './rule';
+import { recordInterruptions } from '../transitions/interruptions';
+import {
+  lostOnlyUnacknowledgedCommits,
+  removeDisprovenLoss,
+  recordMeasuredLoss,
+} from '../transitions/losses';
+import { findDisprovenLoss } from '../failover/loss-proof';
 
-interface Interrupted {
+interface ServerInterruptions {
   readonly server: string;
   readonly found: readonly Interruption[];
 }
 
-interface Found {
+interface ServerDivergence {
   readonly server: ServerView;
   readonly divergence: Divergence;
 }
 
 /** A divergence that a rejoined server has measured and that is not in `losses` yet. */
-function uncounted({ servers, state }: View): Found | null {
+function findUnrecordedDivergence({ servers, state }: ClusterView): ServerDivergence | null {
   for (const server of servers) {
     const divergence = server.report?.divergence ?? null;
     if (divergence === null) continue;
@@ -54,38 +58,38 @@ export const lossRules: readonly Rule[] = [
     },
     because: (timeline, { state }) => `${state.primary ?? ''} is on timeline ${timeline}`,
     steps: (timeline, view) =>
-      recorded(timelineRecorded(view.state, timeline), {
+      stateUpdateSteps(recordTimeline(view.state, timeline), {
         summary: `record timeline ${timeline}`,
         message: `term ${view.state.term} is on timeline ${timeline}`,
       }),
   }),
-  rule<Found>({
+  rule<ServerDivergence>({
     id: 'record-loss',
     section: 'contract',
     about:
       'Records the data lost in a failover or discarded by a restore, after a server has measured and saved the diverged WAL.',
-    when: uncounted,
+    when: findUnrecordedDivergence,
     because: ({ server, divergence }) =>
-      `${server.name} has measured its diverged WAL: ${inWords(divergence)}`,
+      `${server.name} has measured its diverged WAL: ${describeDivergence(divergence)}`,
     steps: ({ server, divergence }, view) =>
-      recorded(measured(view, server, divergence), {
+      stateUpdateSteps(measured(view, server, divergence), {
         summary: `record the transactions that existed only on ${server.name}`,
-        message: `${verbOf(view.state, divergence)} in term ${divergence.term}: ${inWords(divergence)}; the WAL is saved on ${server.name} in ${divergence.keptIn}`,
+        message: `${describeLossKind(view.state, divergence)} in term ${divergence.term}: ${describeDivergence(divergence)}; the WAL is saved on ${server.name} in ${divergence.keptIn}`,
       }),
   }),
-  rule<Loss>({
+  rule<DataLoss>({
     id: 'record-no-loss',
     section: 'contract',
     about: 'The old primary has rejoined and verified that the failover lost none of its commits.',
-    when: disprovenLoss,
+    when: findDisprovenLoss,
     because: ({ server }) => `the primary has every commit from ${server}`,
     steps: (loss, { state }) =>
-      recorded(lossDisproven(state, loss), {
+      stateUpdateSteps(removeDisprovenLoss(state, loss), {
         summary: `record that no commits from ${loss.server} were lost`,
         message: `no data lost in term ${loss.term}: the primary has every commit from ${loss.server}`,
       }),
   }),
-  rule<Interrupted>({
+  rule<ServerInterruptions>({
     id: 'note-interruption',
     section: 'contract',
     about: 'Records an event when PostgreSQL stops or terminates its sessions unexpectedly.',
@@ -103,9 +107,9 @@ export const lossRules: readonly Rule[] = [
         at: now,
         rule: 'note-interruption',
         generation: record.generation,
-        appliedBy: sourceText(record.source),
+        appliedBy: describeSpecSource(record.source),
       };
-      const next = interruptionsNoted(state, server, found, base);
+      const next = recordInterruptions(state, server, found, base);
       return [
         {
           kind: 'record',
@@ -117,16 +121,18 @@ export const lossRules: readonly Rule[] = [
   }),
 ];
 
-function measured(view: View, server: ServerView, divergence: Divergence): ClusterState {
+function measured(view: ClusterView, server: ServerView, divergence: Divergence): ClusterState {
   const { state, situation, primary } = view;
-  const subscriptions = confirmedTooMuch(view, divergence.term, [primary]);
-  return lossMeasured(state, server.name, divergence, situation.now, subscriptions);
+  const subscriptions = findSubscriptionsAtRisk(view, divergence.term, [primary]);
+  return recordMeasuredLoss(state, server.name, divergence, situation.now, subscriptions);
 }
 
-function verbOf(state: ClusterState, { term }: Divergence): string {
+function describeLossKind(state: ClusterState, { term }: Divergence): string {
   if (state.restoredTerms?.includes(term) === true) return 'data discarded by a restore';
-  return isUnacknowledged(state, term) ? 'unacknowledged commits discarded' : 'data lost';
+  return lostOnlyUnacknowledgedCommits(state, term)
+    ? 'unacknowledged commits discarded'
+    : 'data lost';
 }
 
-const inWords = ({ transactions, bytes, fromLsn, toLsn }: Divergence): string =>
+const describeDivergence = ({ transactions, bytes, fromLsn, toLsn }: Divergence): string =>
   `${transactions} ${transactions === 1 ? 'transaction' : 'transactions'}, ${formatSize(bytes)} of WAL (${fromLsn} to ${toLsn})`;

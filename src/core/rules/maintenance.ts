@@ -3,19 +3,24 @@
  * the previous one is healthy again, so a setting that prevents startup takes down one standby
  * rather than the cluster.
  */
-import { isFed } from '../replication/cascade';
+import { isReceivingPrimaryData } from '../replication/cascade';
 import { isDelayed } from '../replication/delayed';
-import { recloneAsked, whyNotYet, whyRecloneOver, type RecloneAsked } from '../replication/reclone';
-import { whyNotNow } from '../restarts/rollout';
-import { isIdle } from '../shared-storage/shared-storage';
-import { type ServerView, type View } from '../situation';
-import { recloneEnded, serverRestarted } from '../transitions/maintenance';
-import { isToBeRelieved, turnOf } from '../restarts/turn';
-import { isBeingReplaced, isDrifted } from '../swarm/drift';
-import { recorded, rule, type Rule } from './rule';
-import { isFollowing } from '../servers/following';
+import {
+  nextPendingReclone,
+  recloneDelayReason,
+  describeRecloneOutcome,
+  type PendingReclone,
+} from '../replication/reclone';
+import { restartDelayReason } from '../restarts/rollout';
+import { isIdleOnSharedStorage } from '../shared-storage/shared-storage';
+import { type ServerView, type ClusterView } from '../situation';
+import { clearRecloneRequest, markServerRestarted } from '../transitions/maintenance';
+import { needsSwitchoverBeforeRestart, nextServerToRestart } from '../restarts/order';
+import { isBeingReplaced, hasServiceDrifted } from '../swarm/drift';
+import { stateUpdateSteps, rule, type Rule } from './rule';
+import { isReplicatingAsDeclared } from '../servers/following';
 
-interface UnderRestart {
+interface CurrentRestart {
   readonly name: string;
   /** Null if the server is no longer in the spec. */
   readonly server: ServerView | null;
@@ -24,55 +29,61 @@ interface UnderRestart {
 }
 
 /** The server that is currently due to restart. */
-function underRestart({ state, servers }: View): UnderRestart | null {
-  const name = turnOf(state);
+function currentRestart({ state, servers }: ClusterView): CurrentRestart | null {
+  const name = nextServerToRestart(state);
   if (name === null) return null;
   const others = (state.restart?.servers ?? []).filter((each) => each !== name);
   return { name, others, server: servers.find((each) => each.name === name) ?? null };
 }
 
 /** Why the server's restart is complete or unnecessary; null while it is pending. */
-function whyDone({ name, server }: UnderRestart, view: View): string | null {
+function describeRestartOutcome(
+  { name, server }: CurrentRestart,
+  view: ClusterView,
+): string | null {
   if (server === null) return `${name} is no longer in the spec`;
   if (view.state.fenced.includes(name)) return `${name} is fenced`;
-  if (isIdle(server, view)) return `PostgreSQL is not running on ${name}`;
+  if (isIdleOnSharedStorage(server, view)) return `PostgreSQL is not running on ${name}`;
   if (server.report?.restartedFor !== view.state.restart?.id) return null;
   // PostgreSQL has restarted, but the container must also be up to date.
-  if (isDrifted(server, view) || isBeingReplaced(server, view)) return null;
+  if (hasServiceDrifted(server, view) || isBeingReplaced(server, view)) return null;
   if (server.asPrimary !== null) return `${name} has restarted and is accepting writes`;
   if (isDelayed(server.spec)) {
-    return isFollowing(server, view) ? `${name} has restarted and is replaying WAL` : null;
+    return isReplicatingAsDeclared(server, view)
+      ? `${name} has restarted and is replaying WAL`
+      : null;
   }
   return streamsAgain(server, view) ? `${name} has restarted and is streaming` : null;
 }
 
 /** Also checks the standby's own report, because the primary's may predate the restart. */
-const streamsAgain = (server: ServerView, view: View): boolean =>
-  server.asStandby?.receiver?.status === 'streaming' && isFed(server, view);
+const streamsAgain = (server: ServerView, view: ClusterView): boolean =>
+  server.asStandby?.receiver?.status === 'streaming' && isReceivingPrimaryData(server, view);
 
-function whatItDoes({ name, server }: UnderRestart, view: View): string {
+function describeRestartProgress({ name, server }: CurrentRestart, view: ClusterView): string {
   const { state } = view;
   const report = server?.report ?? null;
   if (report === null) return `${name} is not responding`;
   if (report.problem !== null) return `${name}: ${report.problem.message}`;
-  if (report.restartedFor !== state.restart?.id) return whatItWaitsFor(name, view);
+  if (report.restartedFor !== state.restart?.id) return describeRestartWait(name, view);
   return server?.asStandby == null
     ? `PostgreSQL on ${name} is ${report.postgres.state}`
     : `${name} has restarted but is not streaming yet`;
 }
 
-function whatItWaitsFor(name: string, view: View): string {
-  if (isToBeRelieved(view.state)) return `waiting for a switchover before restarting ${name}`;
+function describeRestartWait(name: string, view: ClusterView): string {
+  if (needsSwitchoverBeforeRestart(view.state))
+    return `waiting for a switchover before restarting ${name}`;
   const isRollout = view.state.restart?.rollout !== undefined;
-  const why = isRollout ? whyNotNow(view, name) : null;
+  const why = isRollout ? restartDelayReason(view, name) : null;
   return why === null
     ? `waiting for ${name} to restart PostgreSQL`
     : `the restart of ${name} is postponed: ${why}`;
 }
 
-function whatItsCopyWaitsFor(asked: RecloneAsked, view: View): string {
+function describeRecloneProgress(asked: PendingReclone, view: ClusterView): string {
   const { name, server } = asked;
-  const reason = whyNotYet(asked, view);
+  const reason = recloneDelayReason(asked, view);
   if (reason !== null) return `the reclone of ${name} is postponed: ${reason}`;
   const report = server?.report ?? null;
   if (report?.problem != null) return `${name}: ${report.problem.message}`;
@@ -82,7 +93,8 @@ function whatItsCopyWaitsFor(asked: RecloneAsked, view: View): string {
     : `waiting for ${name} to start recloning`;
 }
 
-const isFenced = (view: View, { name }: ServerView): boolean => view.state.fenced.includes(name);
+const isFenced = (view: ClusterView, { name }: ServerView): boolean =>
+  view.state.fenced.includes(name);
 
 export const maintenanceRules: readonly Rule[] = [
   rule<ServerView>({
@@ -112,31 +124,31 @@ export const maintenanceRules: readonly Rule[] = [
         .join('; '),
     condition: { type: 'ServersReady', reason: 'Fenced' },
   }),
-  rule<UnderRestart & { why: string }>({
+  rule<CurrentRestart & { why: string }>({
     id: 'restart-next',
     section: 'maintenance',
     about: 'Continues a rolling restart with the next server once the restarted server is healthy.',
     when: (view) => {
-      const found = underRestart(view);
-      const why = found === null ? null : whyDone(found, view);
+      const found = currentRestart(view);
+      const why = found === null ? null : describeRestartOutcome(found, view);
       return found === null || why === null ? null : { ...found, why };
     },
-    because: ({ why, others }) => `${why}; ${nextOf(others)}`,
+    because: ({ why, others }) => `${why}; ${describeNextServer(others)}`,
     steps: ({ name, why, others }, view) =>
-      recorded(serverRestarted(view.state, name), {
+      stateUpdateSteps(markServerRestarted(view.state, name), {
         summary: summaryOf(others, view),
-        message: `restart: ${why}; ${nextOf(others)}`,
+        message: `restart: ${why}; ${describeNextServer(others)}`,
       }),
   }),
-  rule<UnderRestart>({
+  rule<CurrentRestart>({
     id: 'restart-waits',
     section: 'maintenance',
     about: 'A server is restarting. The remaining servers wait until it is healthy.',
-    when: underRestart,
+    when: currentRestart,
     because: (found, view) => {
       const then =
         found.others.length === 0 ? '' : `; remaining servers: ${found.others.join(', ')}`;
-      return `${whatItDoes(found, view)}${then}`;
+      return `${describeRestartProgress(found, view)}${then}`;
     },
     condition: { type: 'ServersReady', reason: 'RestartUnderWay' },
   }),
@@ -145,33 +157,33 @@ export const maintenanceRules: readonly Rule[] = [
     section: 'maintenance',
     about: 'Clears a reclone request that has completed or no longer applies.',
     when: (view) => {
-      const asked = recloneAsked(view);
-      const why = asked === null ? null : whyRecloneOver(asked, view);
+      const asked = nextPendingReclone(view);
+      const why = asked === null ? null : describeRecloneOutcome(asked, view);
       return asked === null || why === null ? null : { name: asked.name, why };
     },
     because: ({ why }) => why,
     steps: ({ name, why }, view) =>
-      recorded(recloneEnded(view.state, name), {
+      stateUpdateSteps(clearRecloneRequest(view.state, name), {
         summary: `clear the reclone request for ${name}`,
         message: why,
       }),
   }),
-  rule<RecloneAsked>({
+  rule<PendingReclone>({
     id: 'reclone-waits',
     section: 'maintenance',
     about: "A standby is being recloned from the primary at a user's request.",
-    when: recloneAsked,
-    because: whatItsCopyWaitsFor,
+    when: nextPendingReclone,
+    because: describeRecloneProgress,
     condition: { type: 'ServersReady', reason: 'RecloneUnderWay' },
   }),
 ];
 
-function summaryOf([next]: readonly string[], { state }: View): string {
+function summaryOf([next]: readonly string[], { state }: ClusterView): string {
   if (next === undefined) return 'complete the restart';
   return next === state.primary && state.restart?.rollout?.primary === 'relieved'
     ? `prepare to restart the primary ${next}`
     : `restart PostgreSQL on ${next}`;
 }
 
-const nextOf = (others: readonly string[]): string =>
+const describeNextServer = (others: readonly string[]): string =>
   others[0] === undefined ? 'no more servers need a restart' : `${others[0]} is next`;

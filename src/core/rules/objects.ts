@@ -3,67 +3,70 @@
  * server. They create missing objects, revert manual edits and remove obsolete objects. They never
  * touch volumes, so a recreated service finds its data.
  */
-import { type ServiceDesired, type Step } from '../steps';
+import { type DesiredService, type Step } from '../steps';
 import { desiredNetwork, networkOptions } from '../swarm/desired';
-import { type NetworkSeen, type ServiceSeen } from '../observation';
-import { freeSubnet, NOTHING_AROUND, takenSubnets } from '../spec/free-subnet';
-import { imageOf } from '../swarm/image';
-import { isLocal } from '../swarm/image-name';
+import { type ObservedNetwork, type ObservedService } from '../observation';
+import { findFreeSubnet, EMPTY_VALIDATION_CONTEXT, listUsedSubnets } from '../spec/free-subnet';
+import { readServiceImage } from '../swarm/image';
+import { isLocalImage } from '../swarm/image-name';
 import { isEndpoint, networkName, serviceName } from '../names';
-import { isIntroduced, type ServerView, type View } from '../situation';
-import { doOverlap } from '../spec/subnet';
-import { hasFormerKey, lostNode } from './endpoints';
+import { hasReportGraceElapsed, type ServerView, type ClusterView } from '../situation';
+import { cidrsOverlap } from '../spec/subnet';
+import { hasEndpointWithOldKey, findEndpointNodeProblem } from './endpoints';
 import { namesInSyncSets } from '../replication/sync';
-import { isIdle } from '../shared-storage/shared-storage';
-import { turnOf } from '../restarts/turn';
-import { rule, type ConditionRaised, type Rule } from './rule';
-import { lacksImage } from '../servers/silence';
+import { isIdleOnSharedStorage } from '../shared-storage/shared-storage';
+import { nextServerToRestart } from '../restarts/order';
+import { rule, type RaisedCondition, type Rule } from './rule';
+import { isImageMissing } from '../servers/unresponsive';
 import {
-  type Drift,
-  drifts,
+  type ServiceDrift,
+  findServiceDrifts,
   isWorkingPrimary,
-  isJustUpdated,
+  wasRecentlyUpdated,
   isBeingReplaced,
 } from '../swarm/drift';
 
-const notReady = (reason: string): ConditionRaised => ({ type: 'ObjectsReady', reason });
+const notReady = (reason: string): RaisedCondition => ({ type: 'ObjectsReady', reason });
 
 /** Whether the rollout has reached the primary and restarts it without a switchover. */
-const isTurnInPlace = ({ state }: View): boolean =>
+const isPrimaryRestartingInPlace = ({ state }: ClusterView): boolean =>
   state.restart?.rollout !== undefined &&
   state.restart.rollout.primary !== 'relieved' &&
-  turnOf(state) === state.primary;
+  nextServerToRestart(state) === state.primary;
 
 /** Whether the user requested this server's restart, which ignores the state of the others. */
-const isAskedFor = ({ name }: ServerView, { state }: View): boolean =>
-  state.restart !== null && state.restart.rollout === undefined && turnOf(state) === name;
+const isRestartRequested = ({ name }: ServerView, { state }: ClusterView): boolean =>
+  state.restart !== null &&
+  state.restart.rollout === undefined &&
+  nextServerToRestart(state) === name;
 
 /** The next service that may be updated now. Servers are updated one at a time. */
-function nextUpdate(view: View): Drift | null {
-  const asked = drifts(view).find(({ server }) => isAskedFor(server, view));
+function nextUpdate(view: ClusterView): ServiceDrift | null {
+  const asked = findServiceDrifts(view).find(({ server }) => isRestartRequested(server, view));
   if (asked !== undefined) return asked;
-  const [drift] = drifts(view);
+  const [drift] = findServiceDrifts(view);
   if (drift === undefined) return null;
   // A new leading operator has no reports yet and would consider every server down.
-  if (view.state.systemIdentifier !== null && !isIntroduced(view)) return null;
-  if (hasFormerKey(view)) return null;
-  if (isWorkingPrimary(drift.server, view) && !isTurnInPlace(view)) return null;
+  if (view.state.systemIdentifier !== null && !hasReportGraceElapsed(view)) return null;
+  if (hasEndpointWithOldKey(view)) return null;
+  if (isWorkingPrimary(drift.server, view) && !isPrimaryRestartingInPlace(view)) return null;
   const others = view.servers.filter((server) => server !== drift.server);
-  const isInTheWay = drift.server.report === null ? isJustUpdated : isOnItsWay;
+  const isInTheWay = drift.server.report === null ? wasRecentlyUpdated : isStartingOrReplaced;
   return others.some((server) => isInTheWay(server, view)) ? null : drift;
 }
 
 /** Whether the service exists but PostgreSQL is not up yet or its container is being replaced. */
-function isOnItsWay(server: ServerView, view: View): boolean {
+function isStartingOrReplaced(server: ServerView, view: ClusterView): boolean {
   if (view.state.systemIdentifier === null || server.service === null) return false;
-  const isAtWork = server.asPrimary !== null || server.asStandby !== null || isIdle(server, view);
+  const isAtWork =
+    server.asPrimary !== null || server.asStandby !== null || isIdleOnSharedStorage(server, view);
   return !isAtWork || isBeingReplaced(server, view);
 }
 
-interface Unfetched {
+interface FailedImagePull {
   readonly server: ServerView;
-  readonly seen: ServiceSeen;
-  readonly desired: ServiceDesired;
+  readonly seen: ObservedService;
+  readonly desired: DesiredService;
 }
 
 /**
@@ -71,11 +74,11 @@ interface Unfetched {
  * the service, and a newly started operator may have different ones. Each leader tries once, since
  * a retry would send the same credentials.
  */
-function unfetched({ servers, desired, situation }: View): Unfetched | null {
+function findFailedImagePull({ servers, desired, situation }: ClusterView): FailedImagePull | null {
   const server = servers.find(
     (each) =>
-      lacksImage(each) &&
-      !isLocal(imageOf(each.service ?? undefined) ?? '') &&
+      isImageMissing(each) &&
+      !isLocalImage(readServiceImage(each.service ?? undefined) ?? '') &&
       situation.observation.updates?.[each.name] === undefined,
   );
   const wanted = desired?.services.find((each) => each.server === server?.name);
@@ -83,7 +86,7 @@ function unfetched({ servers, desired, situation }: View): Unfetched | null {
   return { server, seen: server.service, desired: wanted };
 }
 
-const ownNetwork = ({ swarm, spec }: View): NetworkSeen | undefined =>
+const ownNetwork = ({ swarm, spec }: ClusterView): ObservedNetwork | undefined =>
   swarm?.networks.find(({ name }) => name === networkName(spec.cluster));
 
 interface WrongNetwork {
@@ -92,7 +95,7 @@ interface WrongNetwork {
   readonly differences: readonly string[];
 }
 
-function wrongNetwork(view: View): WrongNetwork | null {
+function wrongNetwork(view: ClusterView): WrongNetwork | null {
   const seen = ownNetwork(view);
   // Swarm has not allocated the subnet yet.
   if (seen === undefined || seen.subnets.length === 0) return null;
@@ -118,36 +121,41 @@ function optionText(name: string, present: string | undefined, wanted: string): 
  * Another network that overlaps the cluster's subnet. Swarm would create the cluster's network but
  * never allocate its addresses, and would only log the error. No server could start.
  */
-function rivalNetwork(view: View): NetworkSeen | null {
+function findOverlappingNetwork(view: ClusterView): ObservedNetwork | null {
   const own = ownNetwork(view);
   if (view.swarm === null || (own?.subnets.length ?? 0) > 0) return null;
-  return view.swarm.networks.find((other) => other !== own && isRival(other, view)) ?? null;
+  return (
+    view.swarm.networks.find((other) => other !== own && overlapsClusterSubnet(other, view)) ?? null
+  );
 }
 
 /**
  * The manager's local networks do not affect Swarm's allocation. They are checked when the spec is
  * applied.
  */
-const isRival = ({ driver, subnets }: NetworkSeen, { spec }: View): boolean =>
-  driver === 'overlay' && subnets.some((subnet) => doOverlap(subnet, spec.network.subnet));
+const overlapsClusterSubnet = (
+  { driver, subnets }: ObservedNetwork,
+  { spec }: ClusterView,
+): boolean =>
+  driver === 'overlay' && subnets.some((subnet) => cidrsOverlap(subnet, spec.network.subnet));
 
 /** The remedy depends on whether the network exists, because its subnet cannot be changed. */
-function rivalRemedy(view: View): string {
+function overlapHint(view: ClusterView): string {
   if (ownNetwork(view) !== undefined) {
     return 'remove that network, or delete the cluster (the volumes are kept) and apply it again with a different subnet';
   }
   const { cluster } = view.spec;
-  const around = view.swarm ?? NOTHING_AROUND;
-  const free = freeSubnet(takenSubnets(cluster, [], around), around);
+  const around = view.swarm ?? EMPTY_VALIDATION_CONTEXT;
+  const free = findFreeSubnet(listUsedSubnets(cluster, [], around), around);
   return `remove that network, or apply the cluster with a different subnet, such as ${free}`;
 }
 
-const missingNetwork = (view: View): boolean =>
+const missingNetwork = (view: ClusterView): boolean =>
   view.swarm?.networks.every(({ name }) => name !== networkName(view.spec.cluster)) ?? false;
 
-type SharedPlace = readonly [ServerView, ServerView];
+type PortConflict = readonly [ServerView, ServerView];
 
-function sharedPlace({ servers }: View): SharedPlace | null {
+function findPortConflict({ servers }: ClusterView): PortConflict | null {
   for (const one of servers) {
     const other = servers.find(
       (each) =>
@@ -162,19 +170,19 @@ function sharedPlace({ servers }: View): SharedPlace | null {
 }
 
 /** A service must not be removed while its server is a peer or in a synchronous set. */
-function isReliedOn(service: string, { state, spec }: View): boolean {
+function isReliedOn(service: string, { state, spec }: ClusterView): boolean {
   const names = [...(state.contract?.peers ?? []), ...namesInSyncSets(state)];
   return names.some((name) => serviceName(spec.cluster, name) === service);
 }
 
-export const objectRules: readonly Rule[] = [
-  rule<NetworkSeen>({
+export const swarmObjectRules: readonly Rule[] = [
+  rule<ObservedNetwork>({
     id: 'network-overlaps',
     section: 'objects',
     about: "The cluster's subnet overlaps another network, so Swarm cannot allocate its addresses.",
-    when: rivalNetwork,
+    when: findOverlappingNetwork,
     because: (rival, view) =>
-      `${view.spec.network.subnet} overlaps ${rival.subnets.join(', ')}, the subnet of the network ${rival.name}: ${rivalRemedy(view)}`,
+      `${view.spec.network.subnet} overlaps ${rival.subnets.join(', ')}, the subnet of the network ${rival.name}: ${overlapHint(view)}`,
     condition: notReady('SubnetTaken'),
     // Later rules are blocked because no server can start without the network.
     blocks: true,
@@ -224,17 +232,17 @@ export const objectRules: readonly Rule[] = [
     because: (server) => `${server.name}: ${server.nodeProblem ?? ''}`,
     condition: notReady('NodeUnresolved'),
   }),
-  rule<SharedPlace>({
+  rule<PortConflict>({
     id: 'port-shared',
     section: 'objects',
     about:
       'Two servers use the same port on the same node because a node label was moved. Swarm can start only one of them.',
-    when: sharedPlace,
+    when: findPortConflict,
     because: ([one, other]) =>
       `${one.name} and ${other.name} both use port ${one.spec.port} on ${one.nodeName ?? 'the same node'}; assign a different port or node to one of them`,
     condition: notReady('PortShared'),
   }),
-  rule<readonly ServiceDesired[]>({
+  rule<readonly DesiredService[]>({
     id: 'services-create',
     section: 'objects',
     about:
@@ -250,7 +258,7 @@ export const objectRules: readonly Rule[] = [
       `${missing.map(({ server }) => server).join(' and ')} ${missing.length === 1 ? 'has' : 'have'} no service`,
     steps: (missing) => missing.map((service) => ({ kind: 'create-service', service })),
   }),
-  rule<Drift>({
+  rule<ServiceDrift>({
     id: 'service-update',
     section: 'objects',
     about:
@@ -268,12 +276,12 @@ export const objectRules: readonly Rule[] = [
       },
     ],
   }),
-  rule<Unfetched>({
+  rule<FailedImagePull>({
     id: 'image-again',
     section: 'objects',
     about:
       "Retries a failed image pull by resubmitting the service with this operator's registry credentials.",
-    when: unfetched,
+    when: findFailedImagePull,
     because: ({ server }) =>
       `${server.nodeName ?? 'the node'} could not pull the image for ${server.name}`,
     steps: ({ seen, desired }) => [
@@ -286,7 +294,7 @@ export const objectRules: readonly Rule[] = [
       },
     ],
   }),
-  rule<ServiceSeen>({
+  rule<ObservedService>({
     id: 'service-remove',
     section: 'objects',
     about: 'Removes a service that is no longer in the spec. Its volumes are kept.',
@@ -296,7 +304,8 @@ export const objectRules: readonly Rule[] = [
       const services = [...desired.services, ...(desired.endpoints?.services ?? [])];
       const names = new Set(services.map(({ name }) => name));
       // A mistyped node name must not remove an endpoint that clients are using.
-      const isToStay = (name: string): boolean => isEndpoint(name) && lostNode(view) !== null;
+      const isToStay = (name: string): boolean =>
+        isEndpoint(name) && findEndpointNodeProblem(view) !== null;
       return (
         view.swarm?.services.find(
           ({ name }) => !names.has(name) && !isReliedOn(name, view) && !isToStay(name),

@@ -1,18 +1,23 @@
 /** Rules for the last phase of every role change, in which the recorded new primary is promoted. */
-import { contractOfNewPrimary } from '../failover/contract';
+import { initialLeaseContract } from '../failover/contract';
 import { type PostgresReport } from '../protocol';
-import { type ServerView, type View } from '../situation';
-import { confirmedTooMuch } from '../replication/lost-changes';
-import { areCommitsAnswered, describeSet } from '../replication/sync';
-import { type ClusterState, type LastChange, type Override, type RoleChange } from '../state';
-import { commitsAnswered, finishChange, nameNewPrimary } from '../transitions/roles';
-import { isToBeRelieved } from '../restarts/turn';
+import { type ServerView, type ClusterView } from '../situation';
+import { findSubscriptionsAtRisk } from '../replication/lost-changes';
+import { canAcknowledgeCommits, describeSyncSet } from '../replication/sync';
+import {
+  type ClusterState,
+  type LastChange,
+  type PrimaryOverride,
+  type RoleChange,
+} from '../state';
+import { recordWritesResumed, finishRoleChange, recordNewPrimary } from '../transitions/roles';
+import { needsSwitchoverBeforeRestart } from '../restarts/order';
 import { activeOverride } from './request';
-import { recorded, rule, type Rule } from './rule';
-import { syncOfNewPrimary } from '../replication/sync-candidates';
-import { lossAssessed } from '../transitions/losses';
+import { stateUpdateSteps, rule, type Rule } from './rule';
+import { syncStateForNewPrimary } from '../replication/sync-candidates';
+import { recordLossAssessment } from '../transitions/losses';
 
-export interface InFlight {
+export interface ActiveRoleChange {
   readonly change: RoleChange;
   readonly from: ServerView | null;
   readonly to: ServerView | null;
@@ -21,7 +26,10 @@ export interface InFlight {
 }
 
 /** The role change in progress, if it is in the given phase. */
-export function inFlight(view: View, phase: RoleChange['phase']): InFlight | null {
+export function findRoleChangeInPhase(
+  view: ClusterView,
+  phase: RoleChange['phase'],
+): ActiveRoleChange | null {
   const { change } = view.state;
   if (change?.phase !== phase) return null;
   const since = view.situation.observation.phaseSinceMs ?? view.nowMs;
@@ -41,7 +49,10 @@ type StoppedReport = Extract<PostgresReport, { state: 'stopped' }>;
  * The old primary's report, once it has stopped on the orders of this change and will therefore
  * stay stopped.
  */
-export function stopAnswer(from: ServerView | null, change: RoleChange): StoppedReport | null {
+export function confirmedStopReport(
+  from: ServerView | null,
+  change: RoleChange,
+): StoppedReport | null {
   const report = from?.report;
   if (report?.obeys?.task !== 'stop' || report.obeys.rollCall !== change.id) return null;
   if (report.postgres.state !== 'stopped') return null;
@@ -50,17 +61,25 @@ export function stopAnswer(from: ServerView | null, change: RoleChange): Stopped
 }
 
 /** The state record that starts the term of `primary`. */
-export function newPrimary(view: View, change: RoleChange, primary: string): ClusterState {
-  return nameNewPrimary(view.state, change, {
+export function stateWithNewPrimary(
+  view: ClusterView,
+  change: RoleChange,
+  primary: string,
+): ClusterState {
+  return recordNewPrimary(view.state, change, {
     primary,
-    contract: contractOfNewPrimary(view, primary),
-    sync: syncOfNewPrimary(view, primary),
+    contract: initialLeaseContract(view, primary),
+    sync: syncStateForNewPrimary(view, primary),
     override: overrideFor(view, change, primary),
   });
 }
 
 /** Returns null if the new primary is the declared one, or takes over only for a rollout. */
-function overrideFor(view: View, change: RoleChange, primary: string): Override | null {
+function overrideFor(
+  view: ClusterView,
+  change: RoleChange,
+  primary: string,
+): PrimaryOverride | null {
   const declared = view.spec.primary;
   if (primary === declared || isForRollout(view, change)) return null;
   const before = view.state.override;
@@ -78,36 +97,39 @@ function overrideFor(view: View, change: RoleChange, primary: string): Override 
  * Whether the switchover only serves to restart the primary. The role then returns to the declared
  * primary, unless an override was already active.
  */
-const isForRollout = (view: View, { cause }: RoleChange): boolean =>
-  cause === 'turn' && activeOverride(view) === null && isToBeRelieved(view.state);
+const isForRollout = (view: ClusterView, { cause }: RoleChange): boolean =>
+  cause === 'turn' && activeOverride(view) === null && needsSwitchoverBeforeRestart(view.state);
 
 /**
  * The write downtime so far. A restore uses the wall clock, because PostgreSQL stopped long before
  * it was accepted, possibly under a different leading operator.
  */
-function gapOf({ kind }: RoleChange, { state, situation }: View): number | null {
+function writeDowntimeMs({ kind }: RoleChange, { state, situation }: ClusterView): number | null {
   if (kind !== 'restore') return situation.observation.writeGapMs;
   const stoppedAt = state.restore?.stoppedAt;
   return stoppedAt === undefined ? null : Date.parse(situation.now) - Date.parse(stoppedAt);
 }
 
 /** The total write downtime, including the wait for synchronous standbys after the promotion. */
-function wholeGapOf({ kind, writeGapMs, at }: LastChange, { situation }: View): number | null {
+function totalWriteDowntimeMs(
+  { kind, writeGapMs, at }: LastChange,
+  { situation }: ClusterView,
+): number | null {
   if (kind !== 'restore') return situation.observation.writeGapMs;
   return writeGapMs === null ? null : writeGapMs + Date.parse(situation.now) - Date.parse(at);
 }
 
-const gapText = (ms: number | null): string =>
+const downtimeSuffix = (ms: number | null): string =>
   ms === null ? '' : `, write downtime ${Math.round(ms)} ms`;
 
 export const promotionRules: readonly Rule[] = [
-  rule<InFlight & { timeline: number }>({
+  rule<ActiveRoleChange & { timeline: number }>({
     id: 'promotion-finish',
     section: 'switchover',
     about:
       'Completes the role change and records the write downtime once the new primary accepts writes.',
     when: (view) => {
-      const found = inFlight(view, 'promoting');
+      const found = findRoleChangeInPhase(view, 'promoting');
       const obeys = found?.to?.report?.obeys;
       const timeline = found?.to?.asPrimary?.timeline;
       return found === null || timeline === undefined || obeys?.term !== view.state.term
@@ -118,25 +140,25 @@ export const promotionRules: readonly Rule[] = [
     steps: (found, view) => {
       const { change, timeline } = found;
       const { state, situation } = view;
-      const isAnswered = areCommitsAnswered(state, situation.observation.reports);
+      const isAnswered = canAcknowledgeCommits(state, situation.observation.reports);
       const result = {
         timeline,
-        writeGapMs: gapOf(change, view),
+        writeGapMs: writeDowntimeMs(change, view),
         ...(isAnswered ? {} : { areCommitsWaiting: true as const }),
         at: situation.now,
       };
       const rest = isAnswered
-        ? gapText(result.writeGapMs)
-        : `; commits are waiting for ${describeSet(state.sync.wanted)}`;
+        ? downtimeSuffix(result.writeGapMs)
+        : `; commits are waiting for ${describeSyncSet(state.sync.wanted)}`;
       // An earlier version may have named the primary without assessing the loss.
-      const assessed = lossAssessed(state, {
+      const assessed = recordLossAssessment(state, {
         proof: null,
         at: situation.now,
-        subscriptions: confirmedTooMuch(view, state.term - 1, [found.from, found.to]),
+        subscriptions: findSubscriptionsAtRisk(view, state.term - 1, [found.from, found.to]),
       });
-      const next = finishChange(assessed, change, result);
+      const next = finishRoleChange(assessed, change, result);
       const loss = next.lastChange?.loss === 'unknown' ? '; data loss unknown' : '';
-      return recorded(next, {
+      return stateUpdateSteps(next, {
         summary: `record that ${change.to ?? ''} is the primary`,
         message: `${change.to ?? ''} is now the primary (previously ${change.from})${rest}${loss}`,
       });
@@ -150,26 +172,28 @@ export const promotionRules: readonly Rule[] = [
     when: ({ state, situation }) => {
       const { change, lastChange } = state;
       const isOpen = change === null && lastChange?.areCommitsWaiting === true;
-      return isOpen && areCommitsAnswered(state, situation.observation.reports) ? lastChange : null;
+      return isOpen && canAcknowledgeCommits(state, situation.observation.reports)
+        ? lastChange
+        : null;
     },
     because: ({ to }) => `${to} is acknowledging commits`,
     steps: (last, view) => {
-      const writeGapMs = wholeGapOf(last, view);
-      return recorded(commitsAnswered(view.state, writeGapMs), {
+      const writeGapMs = totalWriteDowntimeMs(last, view);
+      return stateUpdateSteps(recordWritesResumed(view.state, writeGapMs), {
         summary: `record that writes have resumed on ${last.to}`,
-        message: `${last.to} is acknowledging commits again${gapText(writeGapMs)}`,
+        message: `${last.to} is acknowledging commits again${downtimeSuffix(writeGapMs)}`,
       });
     },
   }),
 ];
 
 /** Evaluated after the failover rules, so that a new primary that fails can be replaced. */
-export const promotionWaits: readonly Rule[] = [
-  rule<InFlight>({
+export const promotionWaitRules: readonly Rule[] = [
+  rule<ActiveRoleChange>({
     id: 'promotion-await',
     section: 'switchover',
     about: 'The new primary is being promoted. All other changes to the cluster wait.',
-    when: (view) => inFlight(view, 'promoting'),
+    when: (view) => findRoleChangeInPhase(view, 'promoting'),
     because: ({ change, to }) => {
       const problem = to?.report?.problem;
       return `${change.to ?? ''} is being promoted${problem == null ? '' : `; ${problem.message}`}`;

@@ -3,15 +3,15 @@
  * switchover. It begins once the target is eligible; until then, the obstacle is reported.
  */
 import { backoffMs } from '../backoff';
-import { priorityOf } from '../failover/priority';
+import { failoverPriority } from '../failover/priority';
 import { describeCommit } from '../git/source';
-import { type ServerView, type View } from '../situation';
-import { type Override, type RoleChange } from '../state';
-import { beginSwitchover, overrideEnded } from '../transitions/roles';
-import { isToBeRelieved, reasonOfTurn } from '../restarts/turn';
-import { recorded, rule, type Rule } from './rule';
-import { hasRoom, isFull } from '../servers/volume';
-import { switchoverObstacle, type Obstacle } from '../failover/switchover-obstacle';
+import { type ServerView, type ClusterView } from '../situation';
+import { type PrimaryOverride, type RoleChange } from '../state';
+import { beginSwitchover, clearPrimaryOverride } from '../transitions/roles';
+import { needsSwitchoverBeforeRestart, restartSwitchoverReason } from '../restarts/order';
+import { stateUpdateSteps, rule, type Rule } from './rule';
+import { hasSpaceForSwitchover, isDataVolumeFull } from '../servers/volume';
+import { switchoverObstacle, type SwitchoverObstacle } from '../failover/switchover-obstacle';
 
 /** The initial retry delay after an aborted switchover. It doubles each time, up to an hour. */
 export const RETRY_AFTER_MS = 60_000;
@@ -25,32 +25,32 @@ export function retryAfterMs(attempts: number): number {
 /** A desired switchover, with its reason and any obstacle. */
 interface Request extends Pick<RoleChange, 'reason' | 'cause'> {
   readonly target: ServerView;
-  readonly obstacle: Obstacle | null;
+  readonly obstacle: SwitchoverObstacle | null;
 }
 
 /** The desired switchover, if there is one and no role change or restore is in progress. */
-function requested(view: View): Request | null {
+function findSwitchoverRequest(view: ClusterView): Request | null {
   const { state, servers } = view;
   if (state.primary === null || state.change !== null || state.restore !== null) return null;
-  const wish = byHand(view) ?? declared(view);
-  const target = servers.find(({ name }) => name === wish?.to && name !== state.primary);
-  if (wish === null || target === undefined) return relieved(view);
+  const desired = manualRequest(view) ?? declared(view);
+  const target = servers.find(({ name }) => name === desired?.to && name !== state.primary);
+  if (desired === null || target === undefined) return handoverRequest(view);
   const rollout = state.request === null ? state.restart?.rollout : undefined;
   if (rollout !== undefined) {
     // Do not switch back during a rollout, because the target may not have been restarted yet.
     const because = `the switchover will start after the rolling restart (${rollout.because})`;
     const obstacle = { reason: 'RestartUnderWay', because };
-    return relieved(view) ?? { target, reason: wish.reason, obstacle };
+    return handoverRequest(view) ?? { target, reason: desired.reason, obstacle };
   }
-  return { target, reason: wish.reason, obstacle: obstacleOf(view, target) };
+  return { target, reason: desired.reason, obstacle: obstacleOf(view, target) };
 }
 
-interface Wish {
+interface DesiredPrimary {
   readonly to: string;
   readonly reason: string;
 }
 
-function byHand({ state }: View): Wish | null {
+function manualRequest({ state }: ClusterView): DesiredPrimary | null {
   const { request } = state;
   return request === null ? null : { to: request.to, reason: `requested by ${request.by}` };
 }
@@ -58,7 +58,7 @@ function byHand({ state }: View): Wish | null {
 /**
  * A switchover to the declared primary, unless a failover or manual promotion has overridden it.
  */
-function declared(view: View): Wish | null {
+function declared(view: ClusterView): DesiredPrimary | null {
   const { spec, state, generation } = view;
   if (activeOverride(view) !== null) {
     return isFailbackDue(view)
@@ -71,24 +71,24 @@ function declared(view: View): Wish | null {
 }
 
 /** A message suffix that names the commit, for a spec from a Git repository. */
-function origin({ situation }: View): string {
+function origin({ situation }: ClusterView): string {
   const { source } = situation.record;
   return source.kind === 'git' ? ` (${describeCommit(source.commit)})` : '';
 }
 
 /** The override in effect. It ends permanently when the spec declares a different primary. */
-export function activeOverride({ spec, state }: View): Override | null {
+export function activeOverride({ spec, state }: ClusterView): PrimaryOverride | null {
   const { override, primary } = state;
   return override?.declared === spec.primary && primary !== spec.primary ? override : null;
 }
 
-function isFailbackDue({ spec, situation, nowMs }: View): boolean {
+function isFailbackDue({ spec, situation, nowMs }: ClusterView): boolean {
   const sinceMs = situation.observation.streamingSinceMs[spec.primary];
   const { failback, failbackAfterMs } = spec.failover;
   return failback === 'auto' && sinceMs !== undefined && nowMs - sinceMs >= failbackAfterMs;
 }
 
-interface Relief extends Pick<RoleChange, 'reason' | 'cause'> {
+interface HandoverReason extends Pick<RoleChange, 'reason' | 'cause'> {
   /**
    * The primary will become unavailable anyway, so an aborted switchover is retried immediately.
    */
@@ -98,37 +98,37 @@ interface Relief extends Pick<RoleChange, 'reason' | 'cause'> {
 }
 
 /** Why the primary should hand over to any eligible standby; null if it should stay primary. */
-function reliefOf({ primary, swarm, state }: View): Relief | null {
+function findHandoverReason({ primary, swarm, state }: ClusterView): HandoverReason | null {
   if (primary === null) return null;
   const { name, nodeId, report } = primary;
-  const isForRoom = isFull(primary);
-  const urgent = (reason: string): Relief => ({ reason, isUrgent: true, isForRoom });
+  const isForRoom = isDataVolumeFull(primary);
+  const urgent = (reason: string): HandoverReason => ({ reason, isUrgent: true, isForRoom });
   const node = swarm?.nodes.find(({ id }) => id === nodeId);
   if (node?.availability === 'drain') return urgent(`the node ${node.hostname} is drained`);
   if (isForRoom) return urgent(`the data volume of ${name} is full`);
   if (report?.isLeaving === true) return urgent(`the container of ${name} is shutting down`);
-  if (!isToBeRelieved(state)) return null;
-  return { reason: reasonOfTurn(state), cause: 'turn', isUrgent: false, isForRoom };
+  if (!needsSwitchoverBeforeRestart(state)) return null;
+  return { reason: restartSwitchoverReason(state), cause: 'turn', isUrgent: false, isForRoom };
 }
 
 /**
  * If the primary should hand over, a switchover to the eligible standby with the highest priority.
  */
-function relieved(view: View): Request | null {
+function handoverRequest(view: ClusterView): Request | null {
   const { primary } = view;
-  const relief = reliefOf(view);
-  if (relief === null) return null;
-  const { isUrgent, isForRoom, ...why } = relief;
+  const handover = findHandoverReason(view);
+  if (handover === null) return null;
+  const { isUrgent, isForRoom, ...why } = handover;
   const obstacleTo = isUrgent ? switchoverObstacle : obstacleOf;
   const target = view.servers
-    .filter((server) => server !== primary && priorityOf(server.name, view) > 0)
-    .filter((server) => !isForRoom || hasRoom(server))
+    .filter((server) => server !== primary && failoverPriority(server.name, view) > 0)
+    .filter((server) => !isForRoom || hasSpaceForSwitchover(server))
     .filter((server) => obstacleTo(view, server) === null)
-    .toSorted((a, b) => priorityOf(b.name, view) - priorityOf(a.name, view))[0];
+    .toSorted((a, b) => failoverPriority(b.name, view) - failoverPriority(a.name, view))[0];
   return target === undefined ? null : { target, ...why, obstacle: null };
 }
 
-function obstacleOf(view: View, target: ServerView): Obstacle | null {
+function obstacleOf(view: ClusterView, target: ServerView): SwitchoverObstacle | null {
   const { refusal } = view.state;
   if (refusal?.generation === view.generation && refusal.to === target.name) {
     const nextMs = Date.parse(refusal.at) + retryAfterMs(refusal.attempts);
@@ -142,7 +142,7 @@ function obstacleOf(view: View, target: ServerView): Obstacle | null {
 }
 
 /** A message suffix that explains how the declared and the actual primary will be reconciled. */
-function divergenceEnds({ declared, to }: Override, { spec, situation }: View): string {
+function failbackHint({ declared, to }: PrimaryOverride, { spec, situation }: ClusterView): string {
   const { failback, failbackAfterMs } = spec.failover;
   if (failback === 'auto') {
     return `; failback starts once ${declared} has been streaming for ${failbackAfterMs / 1000} s`;
@@ -154,8 +154,8 @@ function divergenceEnds({ declared, to }: Override, { spec, situation }: View): 
   return `; set \`primary: ${to}\` in the cluster file to keep the current primary, or run \`pgswarm promote ${spec.cluster} ${declared}\` to switch back${hint}`;
 }
 
-export const requestRules: readonly Rule[] = [
-  rule<Override>({
+export const switchoverRequestRules: readonly Rule[] = [
+  rule<PrimaryOverride>({
     id: 'override-over',
     section: 'failover',
     about:
@@ -167,7 +167,7 @@ export const requestRules: readonly Rule[] = [
         ? `${spec.primary} is primary, as declared`
         : `the declared primary changed from ${declared} to ${spec.primary}`,
     steps: (_, view) =>
-      recorded(overrideEnded(view.state), {
+      stateUpdateSteps(clearPrimaryOverride(view.state), {
         summary: 'resume enforcing the primary declared in the cluster file',
         message: `the declared primary (${view.spec.primary}) is enforced again`,
       }),
@@ -177,13 +177,13 @@ export const requestRules: readonly Rule[] = [
     section: 'request',
     about: 'Starts a switchover when a different primary is requested and the target is eligible.',
     when: (view) => {
-      const request = requested(view);
+      const request = findSwitchoverRequest(view);
       return request?.obstacle === null ? request : null;
     },
     because: ({ target, reason }, view) =>
       `${target.name} should replace ${view.state.primary ?? 'none'} as primary: ${reason}`,
     steps: ({ target, obstacle: _, ...why }, view) =>
-      recorded(
+      stateUpdateSteps(
         beginSwitchover(view.state, {
           to: target.name,
           generation: view.generation,
@@ -196,19 +196,19 @@ export const requestRules: readonly Rule[] = [
         },
       ),
   }),
-  rule<Request & { obstacle: Obstacle }>({
+  rule<Request & { obstacle: SwitchoverObstacle }>({
     id: 'switchover-refused',
     section: 'request',
     about: 'A different primary is requested, but a switchover is not currently safe.',
     when: (view) => {
-      const request = requested(view);
+      const request = findSwitchoverRequest(view);
       return request?.obstacle == null ? null : { ...request, obstacle: request.obstacle };
     },
     because: ({ target, obstacle, reason }, view) =>
       `cannot switch over from ${view.state.primary ?? ''} to ${target.name} (${reason}): ${obstacle.because}`,
     condition: ({ obstacle }) => ({ type: 'PrimaryAsDeclared', reason: obstacle.reason }),
   }),
-  rule<Override>({
+  rule<PrimaryOverride>({
     id: 'primary-diverged',
     section: 'failover',
     about:
@@ -217,7 +217,7 @@ export const requestRules: readonly Rule[] = [
     because: (override, view) => {
       const { declared, from, to, reason, at } = override;
       const what = `${to} is the primary instead of ${declared} (it replaced ${from} at ${at}: ${reason})`;
-      return `${what}${divergenceEnds(override, view)}`;
+      return `${what}${failbackHint(override, view)}`;
     },
     condition: { type: 'PrimaryAsDeclared', reason: 'PrimaryDiverged' },
   }),

@@ -3,13 +3,13 @@
  * to take. A rule without steps is waiting: its explanation is reported, and later rules may still
  * act unless it blocks them.
  */
-import { type View } from '../situation';
+import { type ClusterView } from '../situation';
 import { type ClusterState } from '../state';
 import { type RecordStep, type Step } from '../steps';
-import { evidenceOf, sourceText } from '../history';
+import { describeServerStates, describeSpecSource } from '../history';
 import { withEvent } from '../transitions/roles';
 
-export type Section =
+export type RuleSection =
   | 'deletion'
   | 'safety'
   | 'failover'
@@ -31,25 +31,25 @@ export type Section =
 export interface Rule {
   /** A stable, unique id that appears in logs, events, the status and the documentation. */
   readonly id: string;
-  readonly section: Section;
+  readonly section: RuleSection;
   /** A one-sentence description, from which the rule reference is generated. */
   readonly about: string;
   readonly raisesCondition: boolean;
   /** Returns null if the rule does not match. */
-  readonly evaluate: (view: View) => Outcome | null;
+  readonly evaluate: (view: ClusterView) => RuleOutcome | null;
 }
 
-export interface Outcome {
+export interface RuleOutcome {
   readonly because: string;
   /** Empty if the rule is waiting. */
   readonly steps: readonly Step[];
   /** Prevents later rules from acting while this one waits. */
   readonly blocks: boolean;
   /** The condition that is raised while the rule matches. */
-  readonly condition: ConditionRaised | null;
+  readonly condition: RaisedCondition | null;
 }
 
-export interface ConditionRaised {
+export interface RaisedCondition {
   readonly type: ConditionType;
   /** A stable CamelCase identifier. */
   readonly reason: string;
@@ -80,15 +80,15 @@ export type ConditionType =
 
 interface Definition<Found> {
   readonly id: string;
-  readonly section: Section;
+  readonly section: RuleSection;
   readonly about: string;
   /**
    * Returns the match that is passed to the other callbacks, or null if the rule does not apply.
    */
-  readonly when: (view: View) => Found | null;
-  readonly because: (found: Found, view: View) => string;
-  readonly steps?: (found: Found, view: View) => readonly (Step | NextRecord)[];
-  readonly condition?: ConditionRaised | ((found: Found) => ConditionRaised);
+  readonly when: (view: ClusterView) => Found | null;
+  readonly because: (found: Found, view: ClusterView) => string;
+  readonly steps?: (found: Found, view: ClusterView) => readonly (Step | StateUpdate)[];
+  readonly condition?: RaisedCondition | ((found: Found) => RaisedCondition);
   readonly blocks?: boolean;
 }
 
@@ -115,7 +115,7 @@ export function rule<Found>(definition: Definition<Found>): Rule {
 }
 
 /** A state record that a rule wants to write. An event with the rule's id is added to it. */
-export interface NextRecord {
+export interface StateUpdate {
   readonly kind: 'next-record';
   readonly next: ClusterState;
   /** A short description of the step. */
@@ -124,21 +124,25 @@ export interface NextRecord {
   readonly message: string;
 }
 
-export const recorded = (
+export const stateUpdateSteps = (
   next: ClusterState,
-  words: Pick<NextRecord, 'summary' | 'message'>,
-): readonly NextRecord[] => [{ kind: 'next-record', next, ...words }];
+  words: Pick<StateUpdate, 'summary' | 'message'>,
+): readonly StateUpdate[] => [{ kind: 'next-record', next, ...words }];
 
-function recordStep(id: string, { next, summary, message }: NextRecord, view: View): RecordStep {
+function recordStep(
+  id: string,
+  { next, summary, message }: StateUpdate,
+  view: ClusterView,
+): RecordStep {
   const { record, now } = view.situation;
   const event = {
     at: now,
     rule: id,
     message,
     generation: record.generation,
-    appliedBy: sourceText(record.source),
+    appliedBy: describeSpecSource(record.source),
     // Record size is limited, so evidence is kept only for the steps of a role change.
-    ...(next.change === view.state.change ? {} : { evidence: evidenceOf(view) }),
+    ...(next.change === view.state.change ? {} : { evidence: describeServerStates(view) }),
   };
   return { kind: 'record', summary, next: withEvent(next, event) };
 }

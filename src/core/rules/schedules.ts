@@ -2,13 +2,13 @@
  * Rules for scheduled backups. The state record holds each schedule's next due time, so a run is
  * not skipped if no operator was leading at that time. One backup replaces all missed runs.
  */
-import { dueBy, nextDue, type Due } from '../backup/schedule';
-import { type View } from '../situation';
+import { countDueOccurrences, nextOccurrence, type DueOccurrences } from '../backup/schedule';
+import { type ClusterView } from '../situation';
 import { type ScheduleSpec } from '../spec/spec';
 import { type ClusterState, type ScheduleState } from '../state';
-import { scheduledBackupRequested, schedulesFollowed } from '../transitions/backups';
-import { awaitedIn, serverFor } from './backup';
-import { recorded, rule, type Rule } from './rule';
+import { recordScheduledBackupRequest, setBackupSchedules } from '../transitions/backups';
+import { describeBackupBlocker, chooseBackupServer } from './backup';
+import { stateUpdateSteps, rule, type Rule } from './rule';
 
 type Schedules = ClusterState['schedules'];
 
@@ -33,11 +33,11 @@ export const scheduleRules: readonly Rule[] = [
       const isFollowed =
         declared.length === Object.keys(schedules).length &&
         declared.every((each) => isSame(each, schedules[each.name]));
-      return isFollowed ? null : toFollow(declared, view);
+      return isFollowed ? null : desiredSchedules(declared, view);
     },
     because: (schedules) => `the backup schedules have changed: ${describe(schedules)}`,
     steps: (schedules, view) =>
-      recorded(schedulesFollowed(view.state, schedules), {
+      stateUpdateSteps(setBackupSchedules(view.state, schedules), {
         summary: 'update the backup schedules',
         message: `backup schedules updated: ${describe(schedules)}`,
       }),
@@ -50,38 +50,43 @@ export const scheduleRules: readonly Rule[] = [
     when: (view) => {
       const { backup, change, restart } = view.state;
       if (backup !== null || change !== null || restart !== null) return null;
-      return dueIn(view).find(({ spec }) => serverFor(view, spec) !== null) ?? null;
+      return (
+        findDueSchedules(view).find(({ spec }) => chooseBackupServer(view, spec) !== null) ?? null
+      );
     },
     because: ({ spec, since }) => `schedule ${spec.name} has been due since ${since}`,
     steps: ({ spec, followed, since }, view) => {
       const { now } = view.situation;
-      const due = dueBy(spec, since, now) ?? { at: since, count: 1 };
+      const due = countDueOccurrences(spec, since, now) ?? { at: since, count: 1 };
       const next = {
         name: spec.name,
         followed: {
           ...followed,
-          nextDueAt: nextDue(spec, now),
+          nextDueAt: nextOccurrence(spec, now),
           last: { dueAt: due.at, at: now },
         },
       };
-      return recorded(scheduledBackupRequested(view.state, requestOf(spec, now), next), {
-        summary: `request a ${spec.method} backup for schedule ${spec.name}`,
-        message: `schedule ${spec.name} requested a ${spec.method} backup: ${wordsOf(due, since)}`,
-      });
+      return stateUpdateSteps(
+        recordScheduledBackupRequest(view.state, requestOf(spec, now), next),
+        {
+          summary: `request a ${spec.method} backup for schedule ${spec.name}`,
+          message: `schedule ${spec.name} requested a ${spec.method} backup: ${describeDueRuns(due, since)}`,
+        },
+      );
     },
   }),
   rule<DueSchedule>({
     id: 'schedule-waits',
     section: 'backup',
     about: 'A scheduled backup is due, but no server is available to take it.',
-    when: (view) => (view.state.backup === null ? (dueIn(view)[0] ?? null) : null),
+    when: (view) => (view.state.backup === null ? (findDueSchedules(view)[0] ?? null) : null),
     because: ({ spec, since }, view) =>
-      `schedule ${spec.name} has been due since ${since} and is waiting for ${awaitedIn(view, spec)}`,
+      `schedule ${spec.name} has been due since ${since} and is waiting for ${describeBackupBlocker(view, spec)}`,
   }),
 ];
 
 /** The schedules that are due, in spec order. */
-function dueIn({ spec, state, situation }: View): readonly DueSchedule[] {
+function findDueSchedules({ spec, state, situation }: ClusterView): readonly DueSchedule[] {
   const nowMs = Date.parse(situation.now);
   return spec.backup.schedules.flatMap((each) => {
     const followed = state.schedules[each.name];
@@ -91,13 +96,16 @@ function dueIn({ spec, state, situation }: View): readonly DueSchedule[] {
   });
 }
 
-function toFollow(declared: readonly ScheduleSpec[], { state, situation }: View): Schedules {
+function desiredSchedules(
+  declared: readonly ScheduleSpec[],
+  { state, situation }: ClusterView,
+): Schedules {
   return Object.fromEntries(
     declared.map((each) => {
       const before = state.schedules[each.name];
       if (before !== undefined && isSame(each, before)) return [each.name, before];
       const { schedule, timeZone } = each;
-      const nextDueAt = nextDue(each, situation.now);
+      const nextDueAt = nextOccurrence(each, situation.now);
       return [each.name, { schedule, timeZone, nextDueAt, last: before?.last ?? null }];
     }),
   );
@@ -109,7 +117,7 @@ const isSame = (declared: ScheduleSpec, followed: ScheduleState | undefined): bo
 const requestOf = (
   { name, method, incremental, server }: ScheduleSpec,
   at: string,
-): Parameters<typeof scheduledBackupRequested>[1] => ({
+): Parameters<typeof recordScheduledBackupRequest>[1] => ({
   method,
   incremental,
   format: 'tar',
@@ -124,7 +132,7 @@ const describe = (schedules: Schedules): string =>
     .map(([name, { nextDueAt }]) => `${name}, next run ${nextDueAt ?? 'not scheduled'}`)
     .join('; ') || 'no schedule is active';
 
-const wordsOf = ({ at, count }: Due, since: string): string =>
+const describeDueRuns = ({ at, count }: DueOccurrences, since: string): string =>
   count === 1
     ? `due at ${at}`
     : `due at ${at}, with ${count - 1} missed ${count === 2 ? 'run' : 'runs'} since ${since}`;

@@ -1,21 +1,21 @@
 /** Rules that check the volumes and PostgreSQL health of a running cluster's servers. */
-import { followedBy, followingOf } from '../replication/cascade';
+import { chooseUpstream, buildUpstreamStatus } from '../replication/cascade';
 import { isDelayed } from '../replication/delayed';
 import { type VolumeTag } from '../protocol';
 import { formatSize } from '../spec/quantities';
-import { dataPlaceOf } from '../spec/volumes';
+import { serverDataLocation } from '../spec/volumes';
 import { isRestoring } from '../restore/task';
-import { type ServerView, type View, tagOf } from '../situation';
-import { isShared, whyNotReady } from '../shared-storage/shared-storage';
-import { volumeRecorded } from '../transitions/roles';
-import { recorded, rule, type ConditionRaised, type Rule } from './rule';
-import { silenceOf } from '../servers/silence';
-import { volumeObstacle, freeBytes, isFull } from '../servers/volume';
-import { isFollowing } from '../servers/following';
+import { type ServerView, type ClusterView, serverVolumeTag } from '../situation';
+import { usesSharedStorage, sharedTakeoverObstacle } from '../shared-storage/shared-storage';
+import { recordVolume } from '../transitions/roles';
+import { stateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
+import { describeUnresponsiveServer } from '../servers/unresponsive';
+import { volumeObstacle, freeBytes, isDataVolumeFull } from '../servers/volume';
+import { isReplicatingAsDeclared } from '../servers/following';
 
-const notReady = (reason: string): ConditionRaised => ({ type: 'ServersReady', reason });
+const notReady = (reason: string): RaisedCondition => ({ type: 'ServersReady', reason });
 
-const isInitialised = ({ state }: View): boolean => state.systemIdentifier !== null;
+const isInitialised = ({ state }: ClusterView): boolean => state.systemIdentifier !== null;
 
 export const serverRules: readonly Rule[] = [
   rule<VolumeTag>({
@@ -24,18 +24,18 @@ export const serverRules: readonly Rule[] = [
     about:
       'Records the ID of a newly populated data volume, so that a missing or replaced volume can be detected.',
     when: (view) => {
-      if (!isInitialised(view) || isShared(view)) return null;
+      if (!isInitialised(view) || usesSharedStorage(view)) return null;
       const server = view.servers.find(
         (each) =>
-          tagOf(each) !== null &&
+          serverVolumeTag(each) !== null &&
           view.state.volumes[each.name] === undefined &&
           volumeObstacle(each, view) === null,
       );
-      return server === undefined ? null : tagOf(server);
+      return server === undefined ? null : serverVolumeTag(server);
     },
     because: ({ server, volumeId }) => `the data volume of ${server} is ready (${volumeId})`,
     steps: (tag, view) =>
-      recorded(volumeRecorded(view.state, tag), {
+      stateUpdateSteps(recordVolume(view.state, tag), {
         summary: `register the data volume of ${tag.server}`,
         message: `the data volume of ${tag.server} is ready`,
       }),
@@ -71,7 +71,7 @@ export const serverRules: readonly Rule[] = [
         : null,
     because: (server, view) =>
       server.report === null
-        ? silenceOf(server, view)
+        ? describeUnresponsiveServer(server, view)
         : (server.report.problem?.message ??
           `${server.name} is ${server.report.busy ?? server.report.postgres.state}`),
     condition: ({ report }) => ({
@@ -86,13 +86,13 @@ export const serverRules: readonly Rule[] = [
       'A standby is being cloned, is starting, is not reporting, or is not streaming from the primary.',
     when: (view) => {
       if (!isInitialised(view) || isRestoring(view.state)) return null;
-      const isDisturbed = (server: ServerView): boolean =>
+      const isUnhealthy = (server: ServerView): boolean =>
         server !== view.primary &&
         !view.state.fenced.includes(server.name) &&
-        !isFollowing(server, view);
-      return view.servers.find(isDisturbed) ?? null;
+        !isReplicatingAsDeclared(server, view);
+      return view.servers.find(isUnhealthy) ?? null;
     },
-    because: (server, view) => standbyTrouble(server, view),
+    because: (server, view) => describeStandbyProblem(server, view),
     condition: ({ report }) => notReady(report?.problem?.reason ?? 'StandbyNotStreaming'),
   }),
   rule<readonly string[]>({
@@ -102,7 +102,7 @@ export const serverRules: readonly Rule[] = [
     when: (view) => {
       if (view.state.change !== null || isRestoring(view.state)) return null;
       const found = view.servers.flatMap((server) => {
-        const { server: followed, because } = followingOf(view, server) ?? {};
+        const { server: followed, because } = buildUpstreamStatus(view, server) ?? {};
         return followed === undefined || because === undefined
           ? []
           : [
@@ -117,22 +117,23 @@ export const serverRules: readonly Rule[] = [
     id: 'volume-full',
     section: 'servers',
     about: 'A data volume is full. PostgreSQL keeps running but rejects writes.',
-    when: (view) => view.servers.find(isFull) ?? null,
+    when: (view) => view.servers.find(isDataVolumeFull) ?? null,
     because: (server, view) =>
-      `the data volume ${dataPlaceOf(view.spec, server.name)} on ${server.nodeName ?? 'its node'} is full (${formatSize(freeBytes(server) ?? 0)} left); free up disk space on the volume`,
+      `the data volume ${serverDataLocation(view.spec, server.name)} on ${server.nodeName ?? 'its node'} is full (${formatSize(freeBytes(server) ?? 0)} left); free up disk space on the volume`,
     condition: notReady('DataVolumeFull'),
   }),
 ];
 
-function standbyTrouble(server: ServerView, view: View): string {
+function describeStandbyProblem(server: ServerView, view: ClusterView): string {
   const { report } = server;
-  if (report === null) return silenceOf(server, view);
+  if (report === null) return describeUnresponsiveServer(server, view);
   if (report.problem !== null) return `${server.name}: ${report.problem.message}`;
   if (report.busy !== null) return `${server.name} is ${report.busy}`;
   const primary = view.state.primary ?? 'the primary';
-  if (isShared(view)) return whyNotReady(server, view) ?? `${server.name} is ready`;
+  if (usesSharedStorage(view))
+    return sharedTakeoverObstacle(server, view) ?? `${server.name} is ready`;
   if (server.asStandby === null) return `${server.name} is ${report.postgres.state}`;
   return isDelayed(server.spec)
     ? `${server.name} has fallen behind in replaying the WAL archived by ${primary} (replay LSN ${server.asStandby.replayedLsn})`
-    : `${server.name} is running but is not streaming from ${followedBy(view, server).server} yet`;
+    : `${server.name} is running but is not streaming from ${chooseUpstream(view, server).server} yet`;
 }

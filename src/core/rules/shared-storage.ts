@@ -1,7 +1,11 @@
 /** Records that the data on shared storage has been copied to the new primary's folder. */
-import { fillingId, hasTaken, holderOf } from '../shared-storage/shared-storage';
-import { recorded, rule, type Rule } from './rule';
-import { sharedDataMoved } from '../transitions/roles';
+import {
+  volumeIdForTerm,
+  hasCopiedSharedData,
+  sharedDataOwner,
+} from '../shared-storage/shared-storage';
+import { stateUpdateSteps, rule, type Rule } from './rule';
+import { setSharedDataOwner } from '../transitions/roles';
 
 export const sharedStorageRules: readonly Rule[] = [
   rule<string>({
@@ -9,11 +13,11 @@ export const sharedStorageRules: readonly Rule[] = [
     section: 'switchover',
     about:
       'Records that the new primary has copied the data into its own directory on shared storage, which allows it to accept writes.',
-    when: (view) => (hasTaken(view) ? view.state.primary : null),
+    when: (view) => (hasCopiedSharedData(view) ? view.state.primary : null),
     because: (primary, { state }) =>
-      `${primary} has copied the data directory of ${holderOf(state) ?? ''}`,
+      `${primary} has copied the data directory of ${sharedDataOwner(state) ?? ''}`,
     steps: (primary, { state }) =>
-      recorded(sharedDataMoved(state, primary, fillingId(state, primary)), {
+      stateUpdateSteps(setSharedDataOwner(state, primary, volumeIdForTerm(state, primary)), {
         summary: `start ${primary} with its copy of the data`,
         message: `${primary} now holds the current data on the shared storage`,
       }),

@@ -9,28 +9,34 @@
  * afterwards. The state record never permits two primaries.
  */
 import { isDelayed } from '../replication/delayed';
-import { copiesAwaited, withoutSlots } from '../replication/subscribers';
+import { slotsAwaitingSync, missingSlotsSuffix } from '../replication/subscribers';
 import { compareLsn, lagBytes, type Lsn } from '../postgres/lsn';
-import { isShared, whyNotReady } from '../shared-storage/shared-storage';
-import { isIntroduced, type ServerView, type View } from '../situation';
-import { giveUpSwitchover, stopOldPrimary } from '../transitions/roles';
-import { inFlight, newPrimary, stopAnswer, type InFlight } from './promotion';
+import { usesSharedStorage, sharedTakeoverObstacle } from '../shared-storage/shared-storage';
+import { hasReportGraceElapsed, type ServerView, type ClusterView } from '../situation';
+import { abortSwitchover, stopOldPrimary } from '../transitions/roles';
+import {
+  findRoleChangeInPhase,
+  stateWithNewPrimary,
+  confirmedStopReport,
+  type ActiveRoleChange,
+} from './promotion';
 import { switchoverObstacle } from '../failover/switchover-obstacle';
-import { recorded, rule, type Rule } from './rule';
+import { stateUpdateSteps, rule, type Rule } from './rule';
 
 /** With at most this lag, the target catches up within milliseconds of the primary's shutdown. */
-export const GATE_LAG_BYTES_MAX = 1024 * 1024;
+export const SWITCHOVER_STOP_MAX_LAG_BYTES = 1024 * 1024;
 /** A CHECKPOINT can be slow on a busy server, but writes continue while it runs. */
 export const CHECKPOINT_TIMEOUT_MS = 5 * 60_000;
 
 /** The old primary's end of WAL after a clean shutdown; otherwise null. */
-function endOfWal({ from, change }: InFlight): Lsn | null {
-  const control = stopAnswer(from, change)?.control;
+function endOfWal({ from, change }: ActiveRoleChange): Lsn | null {
+  const control = confirmedStopReport(from, change)?.control;
   return control?.clusterState === 'shut down' ? control.endLsn : null;
 }
 
-function hasAll(server: ServerView | null, lsn: Lsn, view: View): boolean {
-  if (isShared(view)) return server !== null && whyNotReady(server, view) === null;
+function hasReplayedTo(server: ServerView | null, lsn: Lsn, view: ClusterView): boolean {
+  if (usesSharedStorage(view))
+    return server !== null && sharedTakeoverObstacle(server, view) === null;
   const standby = server?.asStandby;
   // Receiving the WAL is not enough, because blocked replay would stall the promotion indefinitely.
   return standby !== null && standby !== undefined && compareLsn(standby.replayedLsn, lsn) >= 0;
@@ -40,17 +46,18 @@ function hasAll(server: ServerView | null, lsn: Lsn, view: View): boolean {
  * Whether a spec change during the switchover made the target a delayed standby, which must not be
  * promoted.
  */
-const isLateByNow = ({ to }: InFlight): boolean => to !== null && isDelayed(to.spec);
+const hasTargetBecomeDelayed = ({ to }: ActiveRoleChange): boolean =>
+  to !== null && isDelayed(to.spec);
 
 /** Why the switchover must be aborted and the old primary restarted; null if it can continue. */
-function stopFailure(found: InFlight, view: View): string | null {
+function stopFailure(found: ActiveRoleChange, view: ClusterView): string | null {
   const { from, to, phaseAgeMs } = found;
-  const stopped = stopAnswer(from, found.change);
+  const stopped = confirmedStopReport(from, found.change);
   const seconds = view.spec.switchover.timeoutMs / 1000;
   if (stopped !== null && endOfWal(found) === null) {
     return `${found.change.from} did not shut down cleanly (${stopped.control?.clusterState ?? 'no data directory'})`;
   }
-  if (isLateByNow(found)) return `${found.change.to} has become a delayed standby`;
+  if (hasTargetBecomeDelayed(found)) return `${found.change.to} has become a delayed standby`;
   if (phaseAgeMs <= view.spec.switchover.timeoutMs) return null;
   if (endOfWal(found) === null) return `${found.change.from} did not stop within ${seconds} s`;
   return to?.asStandby == null
@@ -59,47 +66,53 @@ function stopFailure(found: InFlight, view: View): string | null {
 }
 
 export const switchoverRules: readonly Rule[] = [
-  rule<InFlight & { lsn: Lsn }>({
+  rule<ActiveRoleChange & { lsn: Lsn }>({
     id: 'switchover-promote',
     section: 'switchover',
     about:
       'Promotes the target and starts a new term once the old primary has shut down cleanly and the target has replayed all of its WAL.',
     when: (view) => {
-      const found = inFlight(view, 'stopping');
+      const found = findRoleChangeInPhase(view, 'stopping');
       const lsn = found === null ? null : endOfWal(found);
-      if (found === null || lsn === null || isLateByNow(found)) return null;
-      return hasAll(found.to, lsn, view) ? { ...found, lsn } : null;
+      if (found === null || lsn === null || hasTargetBecomeDelayed(found)) return null;
+      return hasReplayedTo(found.to, lsn, view) ? { ...found, lsn } : null;
     },
     because: ({ change, lsn }) =>
       `${change.from} has stopped at ${lsn} and ${change.to} has replayed all of its WAL`,
     steps: ({ change, lsn }, view) =>
-      recorded(newPrimary(view, { ...change, shutdownLsn: lsn }, change.to ?? ''), {
-        summary: `promote ${change.to}`,
-        message: `${change.from} stopped at ${lsn}; promoting ${change.to}, which has replayed all WAL`,
-      }),
+      stateUpdateSteps(
+        stateWithNewPrimary(view, { ...change, shutdownLsn: lsn }, change.to ?? ''),
+        {
+          summary: `promote ${change.to}`,
+          message: `${change.from} stopped at ${lsn}; promoting ${change.to}, which has replayed all WAL`,
+        },
+      ),
   }),
-  rule<InFlight & { why: string }>({
+  rule<ActiveRoleChange & { why: string }>({
     id: 'switchover-undo',
     section: 'switchover',
     about:
       'Aborts the switchover and restarts the old primary if its shutdown was not clean, or if the target did not catch up in time or has become a delayed standby.',
     when: (view) => {
-      const found = inFlight(view, 'stopping');
+      const found = findRoleChangeInPhase(view, 'stopping');
       const why = found === null ? null : stopFailure(found, view);
       return found !== null && why !== null ? { ...found, why } : null;
     },
     because: ({ change, why }) => `${why}; ${change.from} remains the primary`,
     steps: ({ change, why }, view) =>
-      recorded(giveUpSwitchover(view.state, change, { because: why, at: view.situation.now }), {
-        summary: `start ${change.from} again as primary`,
-        message: `switchover to ${change.to} aborted: ${why}; ${change.from} remains the primary`,
-      }),
+      stateUpdateSteps(
+        abortSwitchover(view.state, change, { because: why, at: view.situation.now }),
+        {
+          summary: `start ${change.from} again as primary`,
+          message: `switchover to ${change.to} aborted: ${why}; ${change.from} remains the primary`,
+        },
+      ),
   }),
-  rule<InFlight>({
+  rule<ActiveRoleChange>({
     id: 'switchover-await-stop',
     section: 'switchover',
     about: 'The old primary is stopping, or the target is replaying the last of its WAL.',
-    when: (view) => inFlight(view, 'stopping'),
+    when: (view) => findRoleChangeInPhase(view, 'stopping'),
     because: (found) =>
       endOfWal(found) === null
         ? `${found.change.from} is stopping`
@@ -107,53 +120,56 @@ export const switchoverRules: readonly Rule[] = [
     condition: { type: 'Ready', reason: 'Stopping' },
     blocks: true,
   }),
-  rule<InFlight & { why: string }>({
+  rule<ActiveRoleChange & { why: string }>({
     id: 'switchover-give-up',
     section: 'switchover',
     about:
       'Aborts the switchover before the primary is stopped if the target becomes ineligible or keeps lagging, or if the CHECKPOINT times out.',
     when: (view) => {
-      const found = inFlight(view, 'checkpointing');
+      const found = findRoleChangeInPhase(view, 'checkpointing');
       if (found === null) return null;
       const why = obstacleBeforeStop(found, view);
       return why === null ? null : { ...found, why };
     },
     because: ({ why }) => `${why}; the primary was not stopped`,
     steps: ({ change, why }, view) =>
-      recorded(giveUpSwitchover(view.state, change, { because: why, at: view.situation.now }), {
-        summary: `abort the switchover and keep ${change.from} as primary`,
-        message: `switchover to ${change.to} aborted: ${why}; the primary was not stopped`,
-      }),
+      stateUpdateSteps(
+        abortSwitchover(view.state, change, { because: why, at: view.situation.now }),
+        {
+          summary: `abort the switchover and keep ${change.from} as primary`,
+          message: `switchover to ${change.to} aborted: ${why}; the primary was not stopped`,
+        },
+      ),
   }),
-  rule<InFlight>({
+  rule<ActiveRoleChange>({
     id: 'switchover-stop',
     section: 'switchover',
     about:
       'Stops the old primary once the CHECKPOINT has completed and the target has nearly caught up.',
     when: (view) => {
-      const found = inFlight(view, 'checkpointing');
+      const found = findRoleChangeInPhase(view, 'checkpointing');
       if (found?.from?.report?.checkpointedFor !== found?.change.id) return null;
-      return found !== null && (isShared(view) || isClose(found)) ? found : null;
+      return found !== null && (usesSharedStorage(view) || isClose(found)) ? found : null;
     },
     because: ({ change }) =>
       `${change.from} has completed its CHECKPOINT and ${change.to} has nearly caught up`,
     steps: ({ change }, view) =>
-      recorded(stopOldPrimary(view.state, change), {
+      stateUpdateSteps(stopOldPrimary(view.state, change), {
         summary: `stop PostgreSQL on ${change.from}; write downtime starts`,
-        message: `stopping ${change.from} so that ${change.to} can take over${withoutSlots(view, change.to)}`,
+        message: `stopping ${change.from} so that ${change.to} can take over${missingSlotsSuffix(view, change.to)}`,
       }),
   }),
-  rule<InFlight>({
+  rule<ActiveRoleChange>({
     id: 'switchover-await-checkpoint',
     section: 'switchover',
     about:
       'The old primary runs a CHECKPOINT while it still accepts writes, to shorten its shutdown.',
-    when: (view) => inFlight(view, 'checkpointing'),
+    when: (view) => findRoleChangeInPhase(view, 'checkpointing'),
     because: ({ change, from }, view) => {
       if (from?.report?.checkpointedFor === change.id) {
         return `waiting for ${change.to} to catch up with ${change.from}`;
       }
-      const slots = copiesAwaited(view);
+      const slots = slotsAwaitingSync(view);
       return slots.length === 0
         ? `${change.from} is running a CHECKPOINT`
         : `waiting for logical replication slots to be synchronized to ${change.to}: ${slots.join(', ')}`;
@@ -167,20 +183,20 @@ export const switchoverRules: readonly Rule[] = [
  * Aborts only after a timeout, because writes continue in this phase and many obstacles are
  * transient.
  */
-function obstacleBeforeStop(found: InFlight, view: View): string | null {
+function obstacleBeforeStop(found: ActiveRoleChange, view: ClusterView): string | null {
   const { change, from, to, phaseAgeMs } = found;
   if (phaseAgeMs > CHECKPOINT_TIMEOUT_MS) {
     return from?.report?.checkpointedFor === change.id
       ? `${change.to} did not catch up with ${change.from} within five minutes`
       : 'the CHECKPOINT took more than five minutes';
   }
-  if (phaseAgeMs <= view.spec.switchover.timeoutMs || !isIntroduced(view)) return null;
+  if (phaseAgeMs <= view.spec.switchover.timeoutMs || !hasReportGraceElapsed(view)) return null;
   if (to === null) return 'the target is no longer in the spec';
   return switchoverObstacle(view, to)?.because ?? null;
 }
 
-function isClose({ from, to }: InFlight): boolean {
+function isClose({ from, to }: ActiveRoleChange): boolean {
   if (from?.asPrimary == null || to?.asStandby == null) return false;
   if (to.asStandby.heldBy !== undefined) return false;
-  return lagBytes(from.asPrimary.lsn, to.asStandby.replayedLsn) <= GATE_LAG_BYTES_MAX;
+  return lagBytes(from.asPrimary.lsn, to.asStandby.replayedLsn) <= SWITCHOVER_STOP_MAX_LAG_BYTES;
 }

@@ -3,57 +3,57 @@
  * `replication/sync.ts` defines the safe order of steps; these rules trigger the steps and report
  * progress.
  */
-import { followedNext } from '../replication/cascade';
+import { preferredUpstream } from '../replication/cascade';
 import { type PrimaryReport } from '../protocol';
-import { type View } from '../situation';
+import { type ClusterView } from '../situation';
 import { type SyncState } from '../state';
 import {
-  describeSet,
-  isSameSet,
+  describeSyncSet,
+  isSameSyncSet,
   nextSyncStep,
-  targetSet,
+  targetSyncSet,
   type SyncStep,
 } from '../replication/sync';
-import { syncChanged } from '../transitions/roles';
-import { recorded, rule, type ConditionRaised, type Rule } from './rule';
-import { countable, candidateOf } from '../replication/sync-candidates';
+import { setSyncState } from '../transitions/roles';
+import { stateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
+import { eligibleSyncStandbys, toSyncCandidate } from '../replication/sync-candidates';
 
-const notSynchronous = (reason: string): ConditionRaised => ({ type: 'Synchronous', reason });
+const notSynchronous = (reason: string): RaisedCondition => ({ type: 'Synchronous', reason });
 
 /**
  * The primary's fresh report, if it is acting as this term's primary and no role change is in
  * progress.
  */
-function reportOf({ state, primary }: View): PrimaryReport | null {
+function reportOf({ state, primary }: ClusterView): PrimaryReport | null {
   const obeys = primary?.report?.obeys;
   const isObeying = obeys?.term === state.term && obeys.task === 'primary';
   return state.change === null && isObeying ? (primary?.asPrimary ?? null) : null;
 }
 
 /** Returns null if there is no usable report from the primary. */
-function stepOf(view: View): SyncStep | null {
+function stepOf(view: ClusterView): SyncStep | null {
   const report = reportOf(view);
   if (report === null) return null;
   const { sync, primary } = view.state;
   // Exclude standbys that are about to cascade, since they will stop acknowledging commits. They
   // stream from the primary until they have left both sets.
-  const candidates = countable(view, primary)
-    .filter((server) => followedNext(view, server).server === primary)
-    .map((server) => candidateOf(server, view, report));
+  const candidates = eligibleSyncStandbys(view, primary)
+    .filter((server) => preferredUpstream(view, server).server === primary)
+    .map((server) => toSyncCandidate(server, view, report));
   return nextSyncStep(
     sync,
-    targetSet(view.spec.replication.synchronous, candidates, sync.wanted),
+    targetSyncSet(view.spec.replication.synchronous, candidates, sync.wanted),
     report,
   );
 }
 
-function nextOf(view: View, kind: 'change' | 'barrier' | 'guarantee'): SyncState | null {
+function nextOf(view: ClusterView, kind: 'change' | 'barrier' | 'guarantee'): SyncState | null {
   const step = stepOf(view);
   return step?.kind === kind && 'next' in step ? step.next : null;
 }
 
 /** The members of the wanted set that the primary does not report as streaming. */
-function absentees(view: View, report: PrimaryReport): readonly string[] {
+function missingStandbys(view: ClusterView, report: PrimaryReport): readonly string[] {
   const streaming = report.standbys.filter(({ state }) => state === 'streaming');
   return (view.state.sync.wanted?.names ?? []).filter(
     (name) => !streaming.some(({ server }) => server === name),
@@ -68,14 +68,14 @@ export const synchronousRules: readonly Rule[] = [
       'Starts changing the synchronous standbys. The state record is updated first, with a durability guarantee that holds throughout the change.',
     when: (view) => nextOf(view, 'change'),
     because: ({ wanted }, { state }) =>
-      `the synchronous standbys need to change from ${describeSet(state.sync.wanted)} to ${describeSet(wanted)}`,
+      `the synchronous standbys need to change from ${describeSyncSet(state.sync.wanted)} to ${describeSyncSet(wanted)}`,
     steps: (next, view) =>
-      recorded(syncChanged(view.state, next), {
+      stateUpdateSteps(setSyncState(view.state, next), {
         summary:
           next.wanted === null
             ? 'disable synchronous replication'
-            : `replicate synchronously to ${describeSet(next.wanted)}`,
-        message: `changing the synchronous standbys from ${describeSet(view.state.sync.wanted)} to ${describeSet(next.wanted)}`,
+            : `replicate synchronously to ${describeSyncSet(next.wanted)}`,
+        message: `changing the synchronous standbys from ${describeSyncSet(view.state.sync.wanted)} to ${describeSyncSet(next.wanted)}`,
       }),
   }),
   rule<SyncState>({
@@ -85,13 +85,13 @@ export const synchronousRules: readonly Rule[] = [
       "Records the primary's WAL position once the new synchronous standbys are in effect. They must reach this position before failover can rely on them.",
     when: (view) => nextOf(view, 'barrier'),
     because: ({ wanted, barrier }) =>
-      `commits after LSN ${barrier ?? ''} are replicated synchronously to ${describeSet(wanted)}`,
+      `commits after LSN ${barrier ?? ''} are replicated synchronously to ${describeSyncSet(wanted)}`,
     // No event is recorded, because this step is brief and the next event reports the outcome.
     steps: (next, view) => [
       {
         kind: 'record',
-        next: syncChanged(view.state, next),
-        summary: `wait for ${describeSet(next.wanted)} to receive WAL up to ${next.barrier ?? ''}`,
+        next: setSyncState(view.state, next),
+        summary: `wait for ${describeSyncSet(next.wanted)} to receive WAL up to ${next.barrier ?? ''}`,
       },
     ],
   }),
@@ -101,11 +101,11 @@ export const synchronousRules: readonly Rule[] = [
     about:
       'Records that the new synchronous standbys have every acknowledged commit, so that failover can rely on them.',
     when: (view) => nextOf(view, 'guarantee'),
-    because: ({ wanted }) => `every acknowledged commit is on ${describeSet(wanted)}`,
+    because: ({ wanted }) => `every acknowledged commit is on ${describeSyncSet(wanted)}`,
     steps: (next, view) =>
-      recorded(syncChanged(view.state, next), {
-        summary: `record that every acknowledged commit is on ${describeSet(next.wanted)}`,
-        message: `every acknowledged commit is on ${describeSet(next.wanted)}`,
+      stateUpdateSteps(setSyncState(view.state, next), {
+        summary: `record that every acknowledged commit is on ${describeSyncSet(next.wanted)}`,
+        message: `every acknowledged commit is on ${describeSyncSet(next.wanted)}`,
       }),
   }),
   rule<readonly string[]>({
@@ -117,11 +117,11 @@ export const synchronousRules: readonly Rule[] = [
       const { wanted } = view.state.sync;
       const report = reportOf(view);
       if (report === null || wanted === null) return null;
-      const absent = absentees(view, report);
+      const absent = missingStandbys(view, report);
       return wanted.names.length - absent.length < wanted.number ? absent : null;
     },
     because: (absent, { state }) =>
-      `writes are blocked: each commit must reach ${describeSet(state.sync.wanted)}, but ${absent.join(' and ')} ${absent.length === 1 ? 'is' : 'are'} not streaming`,
+      `writes are blocked: each commit must reach ${describeSyncSet(state.sync.wanted)}, but ${absent.join(' and ')} ${absent.length === 1 ? 'is' : 'are'} not streaming`,
     condition: notSynchronous('SyncStandbyMissing'),
   }),
   rule<string>({
@@ -131,7 +131,7 @@ export const synchronousRules: readonly Rule[] = [
       'The synchronous standbys are being changed. PostgreSQL is reloading its configuration, or standbys are catching up.',
     when: (view) => {
       const { wanted, guaranteed } = view.state.sync;
-      if (isSameSet(wanted, guaranteed)) return null;
+      if (isSameSyncSet(wanted, guaranteed)) return null;
       const step = stepOf(view);
       const until =
         step?.kind === 'await-flush'
@@ -139,7 +139,7 @@ export const synchronousRules: readonly Rule[] = [
           : `once ${view.state.primary ?? 'the primary'} has applied the new synchronous_standby_names`;
       const meanwhile =
         guaranteed === null ? '; until then, failover requires manual intervention' : '';
-      return `every commit will be on ${describeSet(wanted)} ${until}${meanwhile}`;
+      return `every commit will be on ${describeSyncSet(wanted)} ${until}${meanwhile}`;
     },
     because: (sentence) => sentence,
     condition: notSynchronous('SyncChanging'),
@@ -154,7 +154,7 @@ export const synchronousRules: readonly Rule[] = [
       return state.primary !== null && (state.sync.wanted?.number ?? 0) < number ? number : null;
     },
     because: (number, { state }) =>
-      `commits wait for ${describeSet(state.sync.wanted)}, but the spec requires ${number} synchronous ${number === 1 ? 'standby' : 'standbys'}; a failover may lose acknowledged commits until enough standbys are streaming`,
+      `commits wait for ${describeSyncSet(state.sync.wanted)}, but the spec requires ${number} synchronous ${number === 1 ? 'standby' : 'standbys'}; a failover may lose acknowledged commits until enough standbys are streaming`,
     condition: notSynchronous('SyncReduced'),
   }),
 ];

@@ -1,32 +1,33 @@
 /** Whether the servers are ready to switch to the next root key. */
-import { PROTOCOL_OF_KEYS } from '../protocol';
-import { type View } from '../situation';
-import { isBeingReplaced, isDrifted } from '../swarm/drift';
+import { MIN_PROTOCOL_KEY_ROTATION } from '../protocol';
+import { type ClusterView } from '../situation';
+import { isBeingReplaced, hasServiceDrifted } from '../swarm/drift';
 
 /** Whether the next keys exist but are not in use yet. */
-export const isToBeUsed = ({ state, situation: { fingerprints } }: View): boolean =>
+export const isKeySwitchPending = ({ state, situation: { fingerprints } }: ClusterView): boolean =>
   fingerprints?.next !== undefined && state.key !== fingerprints.next;
 
 /** Why the servers' services are not all up to date; null if they are. */
-export function missingAnywhere(view: View): string | null {
+export function describePendingServiceUpdate(view: ClusterView): string | null {
   const { servers, swarm, state } = view;
   if (swarm === null) return 'the state of the Swarm is not yet known';
   if (state.systemIdentifier === null) return 'the cluster has no data yet';
-  const late = servers.find(
-    (server) => server.service === null || isDrifted(server, view) || isBeingReplaced(server, view),
+  const outdated = servers.find(
+    (server) =>
+      server.service === null || hasServiceDrifted(server, view) || isBeingReplaced(server, view),
   );
-  return late === undefined ? null : `${late.name} has not been updated yet`;
+  return outdated === undefined ? null : `${outdated.name} has not been updated yet`;
 }
 
 /** Why the next keys cannot be used yet; null if they can or no switch is pending. */
-export function keyObstacle(view: View): string | null {
-  if (!isToBeUsed(view)) return null;
+export function keyRotationObstacle(view: ClusterView): string | null {
+  if (!isKeySwitchPending(view)) return null;
   const { spec, state, primary, servers } = view;
   if (state.paused !== null) return `the cluster is paused; run: pgswarm resume ${spec.cluster}`;
-  const missing = missingAnywhere(view);
+  const missing = describePendingServiceUpdate(view);
   if (missing !== null) return missing;
   const old = servers.find(
-    ({ report }) => (report?.protocol ?? PROTOCOL_OF_KEYS) < PROTOCOL_OF_KEYS,
+    ({ report }) => (report?.protocol ?? MIN_PROTOCOL_KEY_ROTATION) < MIN_PROTOCOL_KEY_ROTATION,
   );
   if (old !== undefined) {
     return `${old.name} runs an earlier version; run: pgswarm upgrade ${spec.cluster}`;

@@ -1,21 +1,21 @@
 /** Whether a server's data volume is the expected one and has free space. */
-import { isShort } from '../disk-space';
+import { isLowOnSpace } from '../disk-space';
 import { type VolumeTag } from '../protocol';
-import { dataPlaceOf } from '../spec/volumes';
-import { type ServerView, type View } from '../situation';
-import { holderOf, isShared } from '../shared-storage/shared-storage';
+import { serverDataLocation } from '../spec/volumes';
+import { type ServerView, type ClusterView } from '../situation';
+import { sharedDataOwner, usesSharedStorage } from '../shared-storage/shared-storage';
 
 /**
  * Why this server's volume must not be used; null if it may be. A volume that once held data and is
  * now empty is refused like a foreign one, until the user has investigated.
  */
-export function volumeObstacle(server: ServerView, view: View): string | null {
+export function volumeObstacle(server: ServerView, view: ClusterView): string | null {
   const known = view.state.volumes[server.name];
   const { volume } = server;
   // On shared storage, any data outside the current holder's folder is outdated.
-  const isOutdated = isShared(view) && holderOf(view.state) !== server.name;
+  const isOutdated = usesSharedStorage(view) && sharedDataOwner(view.state) !== server.name;
   if (isOutdated && (volume?.kind === 'empty' || volume?.kind === 'tagged')) return null;
-  const where = `${dataPlaceOf(view.spec, server.name)} on ${server.nodeName ?? 'its node'}`;
+  const where = `${serverDataLocation(view.spec, server.name)} on ${server.nodeName ?? 'its node'}`;
   const recloning = `reclone the server if its data is lost: pgswarm reclone ${view.spec.cluster} ${server.name}`;
   if (volume === null) return null;
   switch (volume.kind) {
@@ -40,7 +40,7 @@ function tagObstacle(
   tag: VolumeTag,
   expected: { readonly where: string; readonly recloning: string; readonly known: string | null },
   server: ServerView,
-  { spec, state }: View,
+  { spec, state }: ClusterView,
 ): string | null {
   const { where, known } = expected;
   if (tag.cluster !== spec.cluster || tag.server !== server.name) {
@@ -61,7 +61,7 @@ const FULL_BYTES = 32 * 1024 * 1024;
 export const freeBytes = ({ asPrimary, asStandby }: ServerView): number | undefined =>
   asPrimary?.freeBytes ?? asStandby?.freeBytes;
 
-export function isFull(server: ServerView): boolean {
+export function isDataVolumeFull(server: ServerView): boolean {
   const free = freeBytes(server);
   const isRefusing = isRunning(server) && server.report?.dataVolume?.stage === 'full';
   return isRefusing || (free !== undefined && free < FULL_BYTES);
@@ -71,5 +71,5 @@ const isRunning = ({ asPrimary, asStandby }: ServerView): boolean =>
   (asPrimary ?? asStandby) !== null;
 
 /** Whether the server has enough disk space to make a switchover to it worthwhile. */
-export const hasRoom = (server: ServerView): boolean =>
-  (freeBytes(server) ?? 0) > 4 * FULL_BYTES && !isShort(server.report?.dataVolume);
+export const hasSpaceForSwitchover = (server: ServerView): boolean =>
+  (freeBytes(server) ?? 0) > 4 * FULL_BYTES && !isLowOnSpace(server.report?.dataVolume);

@@ -8,39 +8,44 @@
  * changes only when the new copy is complete, and no writes are accepted before then.
  */
 import { type Task } from '../protocol';
-import { type ServerView, type View } from '../situation';
+import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState } from '../state';
 
-export const isShared = ({ spec }: Pick<View, 'spec'>): boolean => spec.sharedStorage !== undefined;
+export const usesSharedStorage = ({ spec }: Pick<ClusterView, 'spec'>): boolean =>
+  spec.sharedStorage !== undefined;
 
 /** The server whose directory holds the data, or null before initialization. */
-export const holderOf = ({ volumes }: ClusterState): string | null =>
+export const sharedDataOwner = ({ volumes }: ClusterState): string | null =>
   Object.keys(volumes)[0] ?? null;
 
 /**
  * A unique ID for each initialization of a volume, which happens at most once per server and term.
  */
-export const fillingId = ({ uid, term }: ClusterState, server: string): string =>
+export const volumeIdForTerm = ({ uid, term }: ClusterState, server: string): string =>
   `${uid.slice(0, 8)}-${server}-${String(term)}`;
 
 /**
  * Whether the primary has copied the data into its own directory, but the state record is not yet
  * updated.
  */
-export function hasTaken({ state, primary, spec }: View): boolean {
-  if (primary === null || !isShared({ spec }) || holderOf(state) === primary.name) return false;
+export function hasCopiedSharedData({ state, primary, spec }: ClusterView): boolean {
+  if (primary === null || !usesSharedStorage({ spec }) || sharedDataOwner(state) === primary.name)
+    return false;
   const { volume } = primary;
-  return volume?.kind === 'tagged' && volume.tag.volumeId === fillingId(state, primary.name);
+  return volume?.kind === 'tagged' && volume.tag.volumeId === volumeIdForTerm(state, primary.name);
 }
 
 /** Returns why a server cannot take over the data now, as a clause, or null if it can. */
-export function whyNotReady({ name, report, volume }: ServerView, view: View): string | null {
+export function sharedTakeoverObstacle(
+  { name, report, volume }: ServerView,
+  view: ClusterView,
+): string | null {
   const { state } = view;
   if (report === null) return `${name} is not responding`;
   if (volume?.kind === 'unusable' || volume?.kind === 'foreign') {
     return `could not use the directory of ${name}: ${volume.detail}`;
   }
-  const holder = holderOf(state);
+  const holder = sharedDataOwner(state);
   if (holder === name || holder === null) return null;
   const { shared } = report;
   if (shared === undefined) return `${name} has not checked the shared storage yet`;
@@ -49,14 +54,14 @@ export function whyNotReady({ name, report, volume }: ServerView, view: View): s
 }
 
 /** Whether the server is reporting but has no PostgreSQL to run. */
-export const isIdle = ({ name, report }: ServerView, view: View): boolean =>
-  isShared(view) && name !== view.state.primary && report !== null;
+export const isIdleOnSharedStorage = ({ name, report }: ServerView, view: ClusterView): boolean =>
+  usesSharedStorage(view) && name !== view.state.primary && report !== null;
 
 /** Copying up to this size adds negligible write downtime. */
 const COPY_BYTES_MAX = 256 * 1024 ** 2;
 
 /** Returns why copying the data would make a switchover too slow, or null if it would not. */
-export function whyTooLong({ name, report }: ServerView): string | null {
+export function slowCopyReason({ name, report }: ServerView): string | null {
   const { canClone = true, bytes = 0 } = report?.shared ?? {};
   if (canClone || bytes <= COPY_BYTES_MAX) return null;
   const size = `${Math.round(bytes / 1024 ** 2)} MB`;
@@ -64,18 +69,18 @@ export function whyTooLong({ name, report }: ServerView): string | null {
 }
 
 /** The primary's task of copying the data, or null if its own directory already holds it. */
-export function takingOver(state: ClusterState, server: string): Task | null {
-  const from = holderOf(state);
+export function buildTakeoverTask(state: ClusterState, server: string): Task | null {
+  const from = sharedDataOwner(state);
   if (from === null || from === server) return null;
-  return { kind: 'take-over', from, volumeId: fillingId(state, server) };
+  return { kind: 'take-over', from, volumeId: volumeIdForTerm(state, server) };
 }
 
 /**
  * The task for all servers except the primary. An outdated copy is removed only after the primary
  * is running on its own copy.
  */
-export function idleTask({ state, primary }: View, server: string): Task {
-  const holder = holderOf(state) ?? '';
+export function idleTask({ state, primary }: ClusterView, server: string): Task {
+  const holder = sharedDataOwner(state) ?? '';
   const isOutdated = holder !== server && state.change === null && primary?.asPrimary != null;
   return { kind: 'idle', holder, ...(isOutdated ? { isOutdated } : {}) };
 }

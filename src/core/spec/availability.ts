@@ -2,19 +2,23 @@
  * Checks that a spec can deliver the availability and durability it requests, given its number of
  * standbys, failover candidates and synchronous replication settings.
  */
-import { parameterText } from './defaults';
-import { checkDelayed, isDelayedDraft, delayedNames } from './delayed-checks';
+import { formatParameterValue } from './defaults';
+import {
+  checkDelayedStandbys,
+  declaresDelayedStandby,
+  delayedStandbyNames,
+} from './delayed-checks';
 import type { SpecDraft } from './draft';
-import { errorAt, fieldPath, quoted, warningAt, type Finding } from './findings';
+import { errorAt, fieldPath, quoteForMessage, warningAt, type Finding } from './findings';
 import { DEFAULTS } from './generated';
-import { nearest } from './nearest';
-import { checkUpstreams } from './tree-checks';
-import { uncoveredBy } from './uncovered-commits';
+import { findClosestMatch } from './suggestions';
+import { checkUpstreams } from './upstream-checks';
+import { describeWeakCommitMode } from './unprotected-commits';
 
 /** Validates `replication` and `failover` against the declared servers. */
 export function checkAvailability(spec: SpecDraft): Finding[] {
   return [
-    ...checkDelayed(spec),
+    ...checkDelayedStandbys(spec),
     ...checkUpstreams(spec),
     ...checkNumber(spec),
     ...checkCommits(spec),
@@ -38,7 +42,7 @@ function checkNumber({ servers, replication }: SpecDraft): Finding[] {
   const at = 'spec.replication.synchronous.number';
   const { number, durability } = replication?.synchronous ?? {};
   if (number === undefined || servers === undefined || servers.length === 0) return [];
-  const standbys = servers.filter((server) => !isDelayedDraft(server)).length - 1;
+  const standbys = servers.filter((server) => !declaresDelayedStandby(server)).length - 1;
   if (standbys < 0) return [];
   if (number > standbys) return [tooMany(at, number, standbys)];
   if (number < standbys || durability !== 'required') return [];
@@ -69,8 +73,8 @@ function checkCommits({ replication, postgres }: SpecDraft): Finding[] {
   if (replication?.synchronous === undefined) return [];
   return Object.entries(postgres?.parameters ?? {}).flatMap(([name, value]) => {
     if (name.toLowerCase() !== 'synchronous_commit' || value === undefined) return [];
-    const text = parameterText(value).toLowerCase();
-    const consequence = uncoveredBy(text);
+    const text = formatParameterValue(value).toLowerCase();
+    const consequence = describeWeakCommitMode(text);
     if (consequence === null) return [];
     const message = `${consequence}, so a failover may lose commits despite synchronous replication`;
     const hint = `remove this parameter; sessions that can tolerate data loss can run: SET synchronous_commit = ${text}`;
@@ -86,13 +90,13 @@ function checkPriorities(spec: SpecDraft): Finding[] {
   return Object.keys(spec.failover?.priorities ?? {})
     .filter((name) => !names.includes(name))
     .map((name) => {
-      const meant = nearest(name, names);
+      const meant = findClosestMatch(name, names);
       const hint =
         meant === null
           ? `specify a declared server: ${[...names].sort().join(', ')}`
           : `did you mean \`${meant}\`?`;
       const at = fieldPath('spec.failover.priorities', name);
-      return errorAt(at, `unknown server ${quoted(name)}`, hint);
+      return errorAt(at, `unknown server ${quoteForMessage(name)}`, hint);
     });
 }
 
@@ -100,7 +104,7 @@ function checkCandidates(spec: SpecDraft): Finding[] {
   const { primary, failover } = spec;
   const standbys = namesOf(spec)?.filter((name) => name !== primary) ?? [];
   if (primary === undefined || standbys.length === 0 || modeOf(spec) !== 'automatic') return [];
-  const late = delayedNames(spec);
+  const late = delayedStandbyNames(spec);
   if (standbys.every((name) => late.includes(name))) {
     return [
       warningAt(

@@ -2,7 +2,7 @@
 import type { SpecDraft } from './draft';
 import { errorAt, type Finding } from './findings';
 import { checkLease } from '../failover/lease';
-import { formatDuration, parseDuration, parseSize, type Parsed } from './quantities';
+import { formatDuration, parseDuration, parseSize, type ParsedQuantity } from './quantities';
 
 const HOUR_MS = 3_600_000;
 
@@ -121,7 +121,7 @@ type Check = (at: string, value: number) => Finding[];
 function checkQuantity(
   at: string,
   text: string | undefined,
-  parse: (text: string) => Parsed,
+  parse: (text: string) => ParsedQuantity,
   check: Check = () => [],
 ): Finding[] {
   if (text === undefined) return [];

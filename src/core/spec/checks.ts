@@ -3,47 +3,67 @@
  * Each check skips missing fields, so that all findings for an invalid document are reported
  * together.
  */
-import { checkAllowed } from './allowed';
+import { checkAllowlists } from './allowlists';
 import { checkAvailability } from './availability';
 import { checkEndpoint } from '../endpoint/checks';
 import { checkSchedules } from '../backup/check-schedules';
 import { checkBounds } from './bounds';
 import { type Draft, type ServerDraft, type SpecDraft } from './draft';
 import { DEFAULTS, type NodeChoice, type PostgresCluster } from './generated';
-import { errorAt, fieldPath, quoted, sortFindings, warningAt, type Finding } from './findings';
-import { freeSubnet, nodeInside, NOTHING_AROUND, takenSubnets, type Around } from './free-subnet';
-import { checkDeclared } from '../postgres/declared-checks';
+import {
+  errorAt,
+  fieldPath,
+  quoteForMessage,
+  sortFindings,
+  warningAt,
+  type Finding,
+} from './findings';
+import {
+  findFreeSubnet,
+  findNodeInSubnet,
+  EMPTY_VALIDATION_CONTEXT,
+  listUsedSubnets,
+  type ValidationContext,
+} from './free-subnet';
+import { checkRolesAndDatabases } from '../postgres/declared-checks';
 import { checkHba } from '../postgres/hba';
-import { checkLogical } from '../postgres/logical-checks';
+import { checkLogicalReplication } from '../postgres/logical-checks';
 import { POSTGRES_PORT, serviceName } from '../names';
-import { namedNode, resolveNode } from '../swarm/nodes';
-import { type NodeSeen } from '../observation';
+import { parseNodeSelector, resolveNode } from '../swarm/nodes';
+import { type ObservedNode } from '../observation';
 import { checkParameters } from './parameters';
 import { checkResources } from './resource-checks';
-import { checkRemote } from '../remote/checks';
+import { checkOffSiteSpec } from '../remote/checks';
 import { checkBootstrap } from '../restore/bootstrap';
 import { checkSharedStorage } from './shared-checks';
 import { type NodeSelector } from './spec';
-import { type OtherCluster } from './others';
-import { contains, formatSubnet, overlaps, parseSubnet, sizeOf, type Subnet } from './subnet';
+import { type ExistingCluster } from './existing-clusters';
+import {
+  containsSubnet,
+  formatSubnet,
+  subnetsOverlap,
+  parseSubnet,
+  subnetSize,
+  type Subnet,
+} from './subnet';
 
 /** Validates a document whose fields already have the correct types. */
 export function checkSpec(
   document: Draft<PostgresCluster>,
-  others: readonly OtherCluster[] = [],
-  around: Around = NOTHING_AROUND,
+  others: readonly ExistingCluster[] = [],
+  context: ValidationContext = EMPTY_VALIDATION_CONTEXT,
 ): Finding[] {
   const cluster = document.metadata?.name;
   const spec = document.spec ?? {};
-  const rivals = others.filter((other) => other.cluster !== cluster);
+  const otherClusters = others.filter((other) => other.cluster !== cluster);
   const own = others.find((other) => other.cluster === cluster);
   return sortFindings([
     ...checkServers(spec, cluster),
-    ...checkPlaces(spec, rivals, around.nodes),
-    ...checkServiceNames(spec, cluster, rivals),
+    ...checkPortConflicts(spec, otherClusters, context.nodes),
+    ...checkServiceNames(spec, cluster, otherClusters),
     ...checkPrimary(spec),
-    ...checkSubnet(spec, cluster, others, around),
-    ...checkRemote(spec),
+    ...checkSubnet(spec, cluster, others, context),
+    ...checkOffSiteSpec(spec),
     ...checkBootstrap(spec, cluster),
     ...checkPostgres(spec),
     ...checkVersion(spec, own?.dataVersion),
@@ -53,27 +73,27 @@ export function checkSpec(
     ...checkAvailability(spec),
     ...checkSchedules(spec),
     ...checkEndpoint(spec, cluster),
-    ...checkDeclared(spec),
-    ...checkLogical(spec),
-    ...(around.allowed === undefined ? [] : checkAllowed(spec, around.allowed)),
+    ...checkRolesAndDatabases(spec),
+    ...checkLogicalReplication(spec),
+    ...(context.allowed === undefined ? [] : checkAllowlists(spec, context.allowed)),
   ]);
 }
 
 // ── servers ──────────────────────────────────────────────────────────────────────────────────
 
-interface Numbered {
+interface ServerEntry {
   readonly at: string;
   readonly server: ServerDraft;
 }
 
-const numbered = (spec: SpecDraft): Numbered[] =>
+const listServerEntries = (spec: SpecDraft): ServerEntry[] =>
   (spec.servers ?? []).flatMap((server, index) =>
     server === undefined ? [] : [{ at: `spec.servers[${index}]`, server }],
   );
 
 function checkServers(spec: SpecDraft, cluster: string | undefined): Finding[] {
   const first = new Map<string, string>();
-  return numbered(spec).flatMap(({ at, server: { name, node, port } }) => {
+  return listServerEntries(spec).flatMap(({ at, server: { name, node, port } }) => {
     const findings = [...checkLabels(at, node), ...checkPort(`${at}.port`, port)];
     if (name === undefined) return findings;
     const twin = first.get(name);
@@ -108,7 +128,7 @@ function checkNameLength(at: string, name: string, cluster: string | undefined):
   const excess =
     cluster === undefined ? 0 : serviceName(cluster, name).length - SERVICE_NAME_LENGTH_MAX;
   if (excess <= 0) return [];
-  const message = `the cluster name and the server name ${quoted(name)} are too long to form a service name`;
+  const message = `the cluster name and the server name ${quoteForMessage(name)} are too long to form a service name`;
   return [
     errorAt(`${at}.name`, message, `shorten the cluster or server name by ${excess} characters`),
   ];
@@ -121,7 +141,7 @@ function checkNameLength(at: string, name: string, cluster: string | undefined):
 function checkServiceNames(
   spec: SpecDraft,
   cluster: string | undefined,
-  others: readonly OtherCluster[],
+  others: readonly ExistingCluster[],
 ): Finding[] {
   if (cluster === undefined) return [];
   const taken = new Map(
@@ -132,7 +152,7 @@ function checkServiceNames(
       ]),
     ),
   );
-  return numbered(spec).flatMap(({ at, server: { name } }) => {
+  return listServerEntries(spec).flatMap(({ at, server: { name } }) => {
     const owner = name === undefined ? undefined : taken.get(serviceName(cluster, name));
     if (name === undefined || owner === undefined) return [];
     const message = `the service name ${serviceName(cluster, name)} is already used by ${owner}`;
@@ -141,37 +161,40 @@ function checkServiceNames(
 }
 
 /** Detects servers and endpoints that would publish the same port on the same node. */
-function checkPlaces(
+function checkPortConflicts(
   spec: SpecDraft,
-  others: readonly OtherCluster[],
-  nodes: readonly NodeSeen[],
+  others: readonly ExistingCluster[],
+  nodes: readonly ObservedNode[],
 ): Finding[] {
   const taken = new Map<string, string>();
-  const take = (place: Place | null, owner: string): void => {
+  const take = (place: PortBinding | null, owner: string): void => {
     if (place !== null) taken.set(place.key, owner);
   };
   for (const { cluster, servers = [], endpoint } of others) {
     for (const { name, node, port } of servers) {
-      take(placeOf(node, port, nodes), `server ${name} of cluster ${cluster}`);
+      take(resolvePortBinding(node, port, nodes), `server ${name} of cluster ${cluster}`);
     }
     for (const node of endpoint?.nodes ?? servers.map((server) => server.node)) {
       for (const each of [endpoint?.port, endpoint?.readOnlyPort]) {
-        if (each != null) take(placeOf(node, each, nodes), `the endpoint of cluster ${cluster}`);
+        if (each != null)
+          take(resolvePortBinding(node, each, nodes), `the endpoint of cluster ${cluster}`);
       }
     }
   }
   const endpoints = Object.entries(endpointPorts(spec)).flatMap(([field, port]) => {
-    const own = spec.endpoint?.nodes?.map((name) => (name === undefined ? {} : namedNode(name)));
-    const places = (own ?? numbered(spec).map(({ server: { node } }) => node)).map((node) =>
-      placeOf(node, port, nodes),
+    const own = spec.endpoint?.nodes?.map((name) =>
+      name === undefined ? {} : parseNodeSelector(name),
+    );
+    const places = (own ?? listServerEntries(spec).map(({ server: { node } }) => node)).map(
+      (node) => resolvePortBinding(node, port, nodes),
     );
     const place = places.find((each) => each !== null && taken.has(each.key)) ?? null;
     if (place === null) return [];
     const message = `port ${port} on ${place.node} is already used by ${taken.get(place.key) ?? ''}`;
     return [errorAt(`spec.endpoint.${field}`, message, 'use a different port')];
   });
-  const servers = numbered(spec).flatMap(({ at, server: { name, node, port } }) => {
-    const place = placeOf(node, port, nodes);
+  const servers = listServerEntries(spec).flatMap(({ at, server: { name, node, port } }) => {
+    const place = resolvePortBinding(node, port, nodes);
     if (place === null) return [];
     const owner = taken.get(place.key);
     if (owner === undefined) {
@@ -190,7 +213,7 @@ function endpointPorts({ endpoint }: SpecDraft): Readonly<Record<string, number>
   return { port, ...(readOnlyPort === undefined ? {} : { readOnlyPort }) };
 }
 
-interface Place {
+interface PortBinding {
   /** Identifies the combination of node and port. */
   readonly key: string;
   /** The node's description in messages. */
@@ -201,11 +224,11 @@ interface Place {
  * Resolves the selector against Docker's node list, because servers may select the same node by
  * host name, ID or labels. Without that list, only identical selectors count as the same node.
  */
-function placeOf(
+function resolvePortBinding(
   choice: Draft<NodeChoice> | undefined,
   port: number = DEFAULTS.servers.port,
-  nodes: readonly NodeSeen[] = [],
-): Place | null {
+  nodes: readonly ObservedNode[] = [],
+): PortBinding | null {
   const selector = selectorOf(choice ?? {});
   if (selector === null) return null;
   const resolved = resolveNode(selector, nodes);
@@ -233,7 +256,7 @@ function checkPrimary(spec: SpecDraft): Finding[] {
   if (primary === undefined || names.size === 0 || names.has(undefined)) return [];
   if (names.has(primary)) return [];
   const known = [...names].sort().join(', ');
-  const message = `unknown server ${quoted(primary)}`;
+  const message = `unknown server ${quoteForMessage(primary)}`;
   return [errorAt('spec.primary', message, `specify a declared server: ${known}`)];
 }
 
@@ -257,8 +280,8 @@ const UNUSABLE = ['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '224.0.0.0/3'].m
 function checkSubnet(
   spec: SpecDraft,
   cluster: string | undefined,
-  others: readonly OtherCluster[],
-  around: Around,
+  others: readonly ExistingCluster[],
+  context: ValidationContext,
 ): Finding[] {
   const at = 'spec.network.subnet';
   const text = spec.network?.subnet;
@@ -267,24 +290,29 @@ function checkSubnet(
   if (parsed.kind === 'problem') return [errorAt(at, parsed.message, parsed.hint)];
   const { subnet } = parsed;
   const isInForce = others.some((each) => each.cluster === cluster && each.subnet === text);
-  const taken = takenSubnets(cluster, others, around);
-  const another = `choose an unused private range, such as ${freeSubnet(taken, around)}`;
+  const taken = listUsedSubnets(cluster, others, context);
+  const another = `choose an unused private range, such as ${findFreeSubnet(taken, context)}`;
   return [
     ...checkRange(at, subnet, another),
     ...checkSize(at, subnet, spec.servers?.length ?? 1),
     // A subnet that the cluster already uses is not rechecked against Docker's networks, since its
     // servers run there.
-    ...takenSubnets(cluster, others, isInForce ? NOTHING_AROUND : around)
-      .filter((each) => overlaps(subnet, each.subnet))
+    ...listUsedSubnets(cluster, others, isInForce ? EMPTY_VALIDATION_CONTEXT : context)
+      .filter((each) => subnetsOverlap(subnet, each.subnet))
       .map((each) =>
         errorAt(at, `${text} overlaps ${formatSubnet(each.subnet)}, ${each.what}`, another),
       ),
-    ...(isInForce ? [] : checkMachines(at, subnet, around, another)),
+    ...(isInForce ? [] : checkMachines(at, subnet, context, another)),
   ];
 }
 
-function checkMachines(at: string, subnet: Subnet, around: Around, another: string): Finding[] {
-  const node = nodeInside(subnet, around);
+function checkMachines(
+  at: string,
+  subnet: Subnet,
+  context: ValidationContext,
+  another: string,
+): Finding[] {
+  const node = findNodeInSubnet(subnet, context);
   if (node === undefined) return [];
   const message = `${formatSubnet(subnet)} contains ${node.address}, the address of node ${node.hostname}, so the servers cannot communicate with that node`;
   return [warningAt(at, message, another)];
@@ -292,19 +320,19 @@ function checkMachines(at: string, subnet: Subnet, around: Around, another: stri
 
 function checkRange(at: string, subnet: Subnet, another: string): Finding[] {
   const text = formatSubnet(subnet);
-  if (UNUSABLE.some((unusable) => overlaps(subnet, unusable))) {
+  if (UNUSABLE.some((unusable) => subnetsOverlap(subnet, unusable))) {
     return [errorAt(at, `${text} contains reserved addresses`, another)];
   }
-  if (PRIVATE.some((outer) => contains(outer, subnet))) return [];
+  if (PRIVATE.some((outer) => containsSubnet(outer, subnet))) return [];
   const message = `${text} is not a private range, so the servers cannot reach the public hosts that use these addresses`;
   return [warningAt(at, message, another)];
 }
 
 function checkSize(at: string, subnet: Subnet, servers: number): Finding[] {
   const needed = ADDRESSES_OF_A_NETWORK + ADDRESSES_OF_A_SERVER * servers;
-  if (sizeOf(subnet) >= needed) return [];
+  if (subnetSize(subnet) >= needed) return [];
   const prefix = 32 - Math.ceil(Math.log2(needed));
-  const message = `${formatSubnet(subnet)} has ${sizeOf(subnet)} addresses, but ${servers} servers need ${needed}`;
+  const message = `${formatSubnet(subnet)} has ${subnetSize(subnet)} addresses, but ${servers} servers need ${needed}`;
   return [
     errorAt(
       at,
@@ -316,8 +344,16 @@ function checkSize(at: string, subnet: Subnet, servers: number): Finding[] {
 
 // ── PostgreSQL ───────────────────────────────────────────────────────────────────────────────
 
-const TAKEN_DATABASES = ['postgres', 'template0', 'template1', 'replication', 'all'];
-const TAKEN_OWNERS = ['postgres', 'public', 'none', 'all', 'user', 'current_user', 'session_user'];
+const RESERVED_DATABASES = ['postgres', 'template0', 'template1', 'replication', 'all'];
+const RESERVED_OWNERS = [
+  'postgres',
+  'public',
+  'none',
+  'all',
+  'user',
+  'current_user',
+  'session_user',
+];
 /** Keywords in `pg_hba.conf`. */
 const HBA_WORDS = ['sameuser', 'samerole', 'samegroup'];
 
@@ -328,8 +364,8 @@ function checkPostgres(spec: SpecDraft): Finding[] {
     value === undefined ? [] : [[name, value] as const],
   );
   return [
-    ...checkTaken(`${at}.database`, database, [...TAKEN_DATABASES, ...HBA_WORDS]),
-    ...checkTaken(`${at}.owner`, owner, [...TAKEN_OWNERS, ...HBA_WORDS]),
+    ...checkReservedName(`${at}.database`, database, [...RESERVED_DATABASES, ...HBA_WORDS]),
+    ...checkReservedName(`${at}.owner`, owner, [...RESERVED_OWNERS, ...HBA_WORDS]),
     ...checkParameters(
       fieldPath(at, 'parameters'),
       Object.fromEntries(given),
@@ -347,11 +383,15 @@ function checkVersion({ postgres }: SpecDraft, present: number | undefined): Fin
   return [errorAt('spec.postgres.version', message, hint)];
 }
 
-function checkTaken(at: string, name: string | undefined, taken: readonly string[]): Finding[] {
+function checkReservedName(
+  at: string,
+  name: string | undefined,
+  taken: readonly string[],
+): Finding[] {
   if (name === undefined) return [];
   const hint = 'use a different name, such as app';
   if (!/^[a-z_][a-z0-9_]{0,62}$/.test(name)) {
-    const message = `invalid PostgreSQL identifier ${quoted(name)}`;
+    const message = `invalid PostgreSQL identifier ${quoteForMessage(name)}`;
     return [errorAt(at, message, 'use at most 63 lowercase letters, digits and underscores')];
   }
   const prefix = ['pg_', 'pgswarm_'].find((start) => name.startsWith(start));
@@ -360,5 +400,5 @@ function checkTaken(at: string, name: string | undefined, taken: readonly string
     return [errorAt(at, `names that start with ${prefix} are reserved by ${owner}`, hint)];
   }
   if (!taken.includes(name)) return [];
-  return [errorAt(at, `the name ${quoted(name)} is reserved by PostgreSQL`, hint)];
+  return [errorAt(at, `the name ${quoteForMessage(name)} is reserved by PostgreSQL`, hint)];
 }

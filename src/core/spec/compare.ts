@@ -1,7 +1,7 @@
 /** Structural comparison of specs. It lists no field names, so it cannot overlook a new field. */
 import { type Spec } from './spec';
 
-export interface Difference {
+export interface SpecDifference {
   readonly path: string;
   /** The old value, or null if the field was absent. */
   readonly from: string | null;
@@ -14,10 +14,10 @@ export const isSameSpec = (before: Spec, after: Spec): boolean =>
   specDifferences(before, after).length === 0;
 
 /** Compares specs as they are stored in JSON. List order is significant; key order is not. */
-export const specDifferences = (before: Spec, after: Spec): readonly Difference[] =>
+export const specDifferences = (before: Spec, after: Spec): readonly SpecDifference[] =>
   differences('spec', before, after);
 
-function differences(path: string, before: unknown, after: unknown): readonly Difference[] {
+function differences(path: string, before: unknown, after: unknown): readonly SpecDifference[] {
   if (!isContainer(before) || !isContainer(after)) {
     const [from, to] = [jsonOf(before), jsonOf(after)];
     return from === to ? [] : [{ path, from, to }];

@@ -1,29 +1,35 @@
 /** Describes consequences of a spec change that are not evident from the planned steps. */
 import { specDifferences } from './compare';
 import { formatDuration } from './quantities';
-import { volumesOf } from './volumes';
+import { serverVolumeNames } from './volumes';
 import { type RetentionSpec, type ServerSpec, type Spec } from './spec';
 
-export interface Consequence {
+export interface SpecChangeConsequence {
   /** The change is irreversible: reapplying the old file does not undo it. */
   readonly isFinal: boolean;
   readonly text: string;
 }
 
 /** Lists irreversible consequences first. */
-export function consequencesOf(before: Spec, after: Spec): readonly Consequence[] {
+export function listChangeConsequences(
+  before: Spec,
+  after: Spec,
+): readonly SpecChangeConsequence[] {
   const all = [
     ...retentionTightened(before.backup.retention, after.backup.retention),
-    ...protectionGivenUp(before, after),
+    ...protectionReduced(before, after),
     ...storageChanged(before, after),
     ...before.servers.flatMap((server) => serverChanged(server, after)),
   ];
   return [...all.filter(({ isFinal }) => isFinal), ...all.filter(({ isFinal }) => !isFinal)];
 }
 
-const mind = (text: string): Consequence => ({ isFinal: false, text });
+const reversibleConsequence = (text: string): SpecChangeConsequence => ({ isFinal: false, text });
 
-function retentionTightened(before: RetentionSpec, after: RetentionSpec): readonly Consequence[] {
+function retentionTightened(
+  before: RetentionSpec,
+  after: RetentionSpec,
+): readonly SpecChangeConsequence[] {
   const kept = (rules: RetentionSpec): string =>
     [
       ...(rules.keep === null ? [] : [`the newest ${rules.keep}`]),
@@ -40,43 +46,51 @@ function retentionTightened(before: RetentionSpec, after: RetentionSpec): readon
   return [{ isFinal: true, text }];
 }
 
-function protectionGivenUp(before: Spec, after: Spec): readonly Consequence[] {
+function protectionReduced(before: Spec, after: Spec): readonly SpecChangeConsequence[] {
   const isSafe = ({ replication: { synchronous } }: Spec): boolean =>
     synchronous?.durability === 'required';
   const isWatched = ({ failover }: Spec): boolean => failover.mode === 'automatic';
   return [
     ...(isSafe(before) && !isSafe(after)
-      ? [mind('after this change, a failover may lose acknowledged commits')]
+      ? [reversibleConsequence('after this change, a failover may lose acknowledged commits')]
       : []),
     ...(isWatched(before) && !isWatched(after)
-      ? [mind(`after this change, no standby is promoted automatically if ${after.primary} fails`)]
+      ? [
+          reversibleConsequence(
+            `after this change, no standby is promoted automatically if ${after.primary} fails`,
+          ),
+        ]
       : []),
   ];
 }
 
-function storageChanged(before: Spec, after: Spec): readonly Consequence[] {
+function storageChanged(before: Spec, after: Spec): readonly SpecChangeConsequence[] {
   const isChanged = specDifferences(before, after).some(({ path }) =>
     path.startsWith('spec.sharedStorage.'),
   );
   if (!isChanged) return [];
   return [
-    mind(
+    reversibleConsequence(
       'pgswarm does not move data on shared storage: the new location must already contain it, and Docker does not change the options of an existing volume',
     ),
   ];
 }
 
-function serverChanged(server: ServerSpec, after: Spec): readonly Consequence[] {
+function serverChanged(server: ServerSpec, after: Spec): readonly SpecChangeConsequence[] {
   const { servers } = after;
   const { name } = server;
-  const volumes = volumesOf(after, name).join(' and ');
+  const volumes = serverVolumeNames(after, name).join(' and ');
   const now = servers.find((each) => each.name === name);
   if (now === undefined) {
-    return [mind(`the volumes of ${name} stay on its node until you remove them: ${volumes}`)];
+    return [
+      reversibleConsequence(
+        `the volumes of ${name} stay on its node until you remove them: ${volumes}`,
+      ),
+    ];
   }
   if (JSON.stringify(now.node) === JSON.stringify(server.node)) return [];
   return [
-    mind(
+    reversibleConsequence(
       `the data of ${name} will not be moved: its volumes remain on the old node, and the server will use volumes on the new node`,
     ),
   ];

@@ -2,14 +2,14 @@
  * Converts a validated document to a spec. Applies defaults, converts durations to milliseconds and
  * sizes to bytes, and normalizes ordering.
  */
-import { namedNode } from '../swarm/nodes';
+import { parseNodeSelector } from '../swarm/nodes';
 import { FIRST_SUBNET } from './free-subnet';
 import { DEFAULTS, type NodeChoice, type PostgresCluster, type RemoteArchive } from './generated';
-import { ROTATING_DRIVER, ROTATION } from '../swarm/kept';
-import { restoreOrder } from '../restore/bootstrap';
-import { parseDuration, parseSize, type Parsed } from './quantities';
+import { ROTATING_LOG_DRIVER, LOG_ROTATION_OPTIONS } from '../swarm/user-settings';
+import { buildBootstrapRestore } from '../restore/bootstrap';
+import { parseDuration, parseSize, type ParsedQuantity } from './quantities';
 import type {
-  Amounts,
+  ResourceAmounts,
   ArchiveSpec,
   BackupSpec,
   EndpointSpec,
@@ -52,13 +52,13 @@ export function withDefaults(document: PostgresCluster, subnet = FIRST_SUBNET): 
         name: server.name,
         node: nodeSelector(server.node),
         port: server.port ?? DEFAULTS.servers.port,
-        ...lateness(server),
+        ...delaySettings(server),
         ...(server.upstream === undefined ? {} : { upstream: server.upstream }),
       }))
       .sort((a, b) => compare(a.name, b.name)),
     ...(spec.bootstrap === undefined
       ? {}
-      : { bootstrap: { restore: restoreOrder(spec.bootstrap.restore) } }),
+      : { bootstrap: { restore: buildBootstrapRestore(spec.bootstrap.restore) } }),
     replication: {
       synchronous:
         synchronous === undefined ? null : { ...DEFAULTS.replication.synchronous, ...synchronous },
@@ -203,7 +203,7 @@ function endpointOf(endpoint: NonNullable<PostgresCluster['spec']['endpoint']>):
     readOnlyPort,
     pooling,
     clientsMax: maxClients,
-    ...(nodes === undefined ? {} : { nodes: nodes.map(namedNode) }),
+    ...(nodes === undefined ? {} : { nodes: nodes.map(parseNodeSelector) }),
   };
 }
 
@@ -230,16 +230,16 @@ function containerOf({
 const amountsOf = ({
   cpus = 0,
   memory,
-}: { readonly cpus?: number; readonly memory?: string } = {}): Amounts => ({
+}: { readonly cpus?: number; readonly memory?: string } = {}): ResourceAmounts => ({
   cpus,
   memoryBytes: memory === undefined ? 0 : valueOf(parseSize(memory)),
 });
 
 function loggingOf({
-  driver = ROTATING_DRIVER,
+  driver = ROTATING_LOG_DRIVER,
   options,
 }: NonNullable<PostgresCluster['spec']['logging']>): LoggingSpec {
-  const own = driver === ROTATING_DRIVER ? ROTATION : {};
+  const own = driver === ROTATING_LOG_DRIVER ? LOG_ROTATION_OPTIONS : {};
   return { driver, options: options === undefined ? own : parametersAsText(options) };
 }
 
@@ -275,7 +275,7 @@ function backupOf({ retention = {}, schedules = [], drill }: BackupDocument = {}
 }
 
 /** Formats a value for PostgreSQL. YAML booleans become `on` or `off`. */
-export function parameterText(value: ParameterValue): string {
+export function formatParameterValue(value: ParameterValue): string {
   if (typeof value === 'boolean') return value ? 'on' : 'off';
   return String(value);
 }
@@ -290,7 +290,7 @@ function parametersAsText(
 ): Record<string, string> {
   return Object.fromEntries(
     Object.entries(parameters)
-      .map(([name, value]) => [name, parameterText(value)] as const)
+      .map(([name, value]) => [name, formatParameterValue(value)] as const)
       .sort(([a], [b]) => compare(a, b)),
   );
 }
@@ -303,14 +303,16 @@ function nodeSelector({ hostname, id, labels }: NodeChoice): NodeSelector {
 }
 
 /** Omits `late` for a server that streams without an apply delay. */
-function lateness(server: PostgresCluster['spec']['servers'][number]): Pick<ServerSpec, 'late'> {
+function delaySettings(
+  server: PostgresCluster['spec']['servers'][number],
+): Pick<ServerSpec, 'late'> {
   const { replication, hotStandby, applyDelay } = { ...DEFAULTS.servers, ...server };
   const applyDelayMs = valueOf(parseDuration(applyDelay));
   if (replication === 'streaming' && applyDelayMs === 0) return {};
   return { late: { replication, hotStandby, applyDelayMs } };
 }
 
-function valueOf(parsed: Parsed): number {
+function valueOf(parsed: ParsedQuantity): number {
   if (parsed.kind === 'problem') throw new Error(parsed.message);
   return parsed.value;
 }

@@ -5,29 +5,29 @@ import { DEFAULTS } from './generated';
 import { parseDuration } from './quantities';
 
 /** Whether `withDefaults` would treat the server as a delayed standby. */
-export function isDelayedDraft(server: ServerDraft | undefined): boolean {
-  return server !== undefined && lateFields(server).length > 0;
+export function declaresDelayedStandby(server: ServerDraft | undefined): boolean {
+  return server !== undefined && delayFields(server).length > 0;
 }
 
 /** The names of the delayed standbys, skipping any without a name. */
-export const delayedNames = ({ servers }: SpecDraft): readonly string[] =>
-  (servers ?? []).flatMap((server) => (isDelayedDraft(server) ? (server?.name ?? []) : []));
+export const delayedStandbyNames = ({ servers }: SpecDraft): readonly string[] =>
+  (servers ?? []).flatMap((server) => (declaresDelayedStandby(server) ? (server?.name ?? []) : []));
 
-export function checkDelayed(spec: SpecDraft): Finding[] {
+export function checkDelayedStandbys(spec: SpecDraft): Finding[] {
   return (spec.servers ?? []).flatMap((server, index) => {
     if (server === undefined) return [];
     const at = `spec.servers[${index}]`;
     return [
-      ...checkWarm(at, server),
-      ...(isDelayedDraft(server)
-        ? [...checkDuty(server, spec), ...checkFeed(at, server, spec)]
+      ...checkHotStandby(at, server),
+      ...(declaresDelayedStandby(server)
+        ? [...checkPromotionSettings(server, spec), ...checkArchiveTimeout(at, server, spec)]
         : []),
     ];
   });
 }
 
 /** The fields that make a server a delayed standby, formatted for messages. */
-function lateFields({ replication, applyDelay }: ServerDraft): readonly string[] {
+function delayFields({ replication, applyDelay }: ServerDraft): readonly string[] {
   const delay = applyDelay === undefined ? null : parseDuration(applyDelay);
   return [
     ...(replication === 'archive' ? ['`replication: archive`'] : []),
@@ -36,17 +36,17 @@ function lateFields({ replication, applyDelay }: ServerDraft): readonly string[]
 }
 
 /** A streaming standby needs hot standby, because pgswarm monitors it with queries. */
-function checkWarm(at: string, { replication, hotStandby }: ServerDraft): Finding[] {
+function checkHotStandby(at: string, { replication, hotStandby }: ServerDraft): Finding[] {
   if (hotStandby !== false || replication === 'archive') return [];
   const message = 'a streaming standby requires hot standby, because it may have to be promoted';
   return [errorAt(`${at}.hotStandby`, message, 'remove this field, or set `replication: archive`')];
 }
 
 /** A delayed standby cannot be the declared primary or have a positive failover priority. */
-function checkDuty(server: ServerDraft, { primary, failover }: SpecDraft): Finding[] {
+function checkPromotionSettings(server: ServerDraft, { primary, failover }: SpecDraft): Finding[] {
   const { name } = server;
   if (name === undefined) return [];
-  const why = `${name} has ${lateFields(server).join(' and ')}`;
+  const why = `${name} has ${delayFields(server).join(' and ')}`;
   const findings: Finding[] = [];
   if (name === primary) {
     const message = `${why}, so it is a delayed standby and cannot be the primary`;
@@ -61,7 +61,7 @@ function checkDuty(server: ServerDraft, { primary, failover }: SpecDraft): Findi
   return findings;
 }
 
-function checkFeed(
+function checkArchiveTimeout(
   at: string,
   { name, replication }: ServerDraft,
   { archive }: SpecDraft,

@@ -3,33 +3,33 @@
  * lab measurements. docs/reference/expectations.md gives the formulas and compares them with the
  * results of `npm run bench:failover`.
  */
-import { PRIORITY_DEFAULT } from '../failover/priority';
+import { DEFAULT_FAILOVER_PRIORITY } from '../failover/priority';
 import { isDelayed } from '../replication/delayed';
 import { LEADERSHIP_TIMING } from '../failover/leadership';
 import { leaseTimes } from '../failover/lease';
 import { HEARTBEAT_MS } from '../protocol';
 import { formatDuration, formatSize, parseSize } from './quantities';
-import { STRAGGLERS_MS } from '../failover/timing';
-import { RECEPTION_MS } from '../failover/timing';
-import { SLOT_WAL_SHARE, slotWalMegabytes } from '../postgres/settings';
+import { STRAGGLER_TIMEOUT_MS } from '../failover/timing';
+import { LEADER_DISCOVERY_MS } from '../failover/timing';
+import { SLOT_WAL_VOLUME_FRACTION, slotWalMegabytes } from '../postgres/settings';
 import { type ServerSpec, type Spec } from './spec';
-import { uncoveredText } from './uncovered-commits';
+import { describeUnprotectedCommits } from './unprotected-commits';
 
-export interface Expectations {
+export interface ClusterEstimates {
   /** Write downtime per fault. Empty without automatic failover. */
-  readonly outages: readonly Outage[];
+  readonly outages: readonly DowntimeEstimate[];
   /** Why automatic failover does not cover some or all faults, or null if it covers them all. */
   readonly caveat: string | null;
-  readonly loss: LossExpected;
+  readonly loss: DataLossEstimate;
   /** Disk space per data volume. */
-  readonly wal: Room;
+  readonly wal: DiskSpaceEstimate;
   /** Disk space per archive volume. */
-  readonly archive: Room;
+  readonly archive: DiskSpaceEstimate;
 }
 
 export type Fault = 'container' | 'node' | 'operatorLeader' | 'swarmLeader';
 
-export interface Outage {
+export interface DowntimeEstimate {
   /** How the primary fails. */
   readonly fault: Fault;
   readonly bestMs: number;
@@ -37,29 +37,33 @@ export interface Outage {
   readonly worstMs: number;
 }
 
-export interface LossExpected {
+export interface DataLossEstimate {
   /** The maximum loss of acknowledged commits in a failover, or null if unbounded. */
   readonly bytesMax: number | null;
   readonly because: string;
 }
 
-export interface Room {
+export interface DiskSpaceEstimate {
   /** Null if the spec alone does not determine a limit. */
   readonly bytesMax: number | null;
   readonly because: string;
 }
 
-export type Range = Omit<Outage, 'fault'>;
+export type DurationRange = Omit<DowntimeEstimate, 'fault'>;
 
 /** The measured time from a container's exit until Swarm reports it to the operator. */
-const EXIT_HEARD = { bestMs: 400, typicalMs: 700 };
+const EXIT_DETECTION_DURATION = { bestMs: 400, typicalMs: 700 };
 /** The measured time for the roll call and promotion, up to the first commit. */
-export const TAKE_OVER: Range = { bestMs: 0, typicalMs: 300, worstMs: 500 };
+export const PROMOTION_DURATION: DurationRange = { bestMs: 0, typicalMs: 300, worstMs: 500 };
 /**
  * Swarm's Raft starts an election after 10 to 20 s without a leader (swarmkit: ten one-second
  * ticks, plus up to ten at random). The worst case is the time observed with split votes.
  */
-export const RAFT_ELECTION: Range = { bestMs: 10_000, typicalMs: 15_000, worstMs: 25_000 };
+export const RAFT_ELECTION_DURATION: DurationRange = {
+  bestMs: 10_000,
+  typicalMs: 15_000,
+  worstMs: 25_000,
+};
 
 /** The measured time to clone the data on shared storage and start PostgreSQL. */
 const START_OF_COPY_MS = 2000;
@@ -71,16 +75,19 @@ const DAY_MS = 86_400_000;
 const SEGMENT_BYTES = 16 * MEGABYTE;
 
 /** `dataVolumeBytes` is the size of the smallest data volume, or null if none exists yet. */
-export function expectationsOf(spec: Spec, dataVolumeBytes: number | null = null): Expectations {
+export function computeClusterEstimates(
+  spec: Spec,
+  dataVolumeBytes: number | null = null,
+): ClusterEstimates {
   const successors = successorsOf(spec);
   const isAutomatic = spec.failover.mode === 'automatic' && successors.length > 0;
   const isApart = successors.some(({ node }) => !isSameNode(node, primaryOf(spec)?.node));
   return {
     outages: isAutomatic ? outagesOf(spec, isApart) : [],
     caveat: caveatOf(spec, successors, isApart),
-    loss: lossOf(spec, isAutomatic),
-    wal: walRoom(spec, dataVolumeBytes),
-    archive: archiveRoom(spec),
+    loss: estimateLoss(spec, isAutomatic),
+    wal: estimateWalSpace(spec, dataVolumeBytes),
+    archive: estimateArchiveSpace(spec),
   };
 }
 
@@ -94,7 +101,7 @@ const successorsOf = ({ servers, primary, failover }: Spec): readonly ServerSpec
     (server) =>
       server.name !== primary &&
       !isDelayed(server) &&
-      (failover.priorities[server.name] ?? PRIORITY_DEFAULT) > 0,
+      (failover.priorities[server.name] ?? DEFAULT_FAILOVER_PRIORITY) > 0,
   );
 
 const isSameNode = (a: ServerSpec['node'], b: ServerSpec['node'] | undefined): boolean =>
@@ -104,12 +111,12 @@ const isSameNode = (a: ServerSpec['node'], b: ServerSpec['node'] | undefined): b
  * Omits `operatorLeader`. The leading operator avoids nodes with primaries, so losing both together
  * is rare.
  */
-function outagesOf(spec: Spec, isApart: boolean): readonly Outage[] {
+function outagesOf(spec: Spec, isApart: boolean): readonly DowntimeEstimate[] {
   const faults: readonly Fault[] = isApart ? ['container', 'node', 'swarmLeader'] : ['container'];
-  return faults.map((fault) => outageOf(spec, fault));
+  return faults.map((fault) => estimateDowntime(spec, fault));
 }
 
-const RANGES: Readonly<Record<Fault, (spec: Spec) => Range>> = {
+const RANGES: Readonly<Record<Fault, (spec: Spec) => DurationRange>> = {
   container: containerEnded,
   node: nodeLost,
   operatorLeader: operatorLeaderLost,
@@ -117,29 +124,32 @@ const RANGES: Readonly<Record<Fault, (spec: Spec) => Range>> = {
 };
 
 /** The write downtime of a failover after this fault. */
-export const outageOf = (spec: Spec, fault: Fault): Outage => ({ fault, ...RANGES[fault](spec) });
+export const estimateDowntime = (spec: Spec, fault: Fault): DowntimeEstimate => ({
+  fault,
+  ...RANGES[fault](spec),
+});
 
 /**
  * The primary's lease, renewed up to one heartbeat earlier, must expire. In the worst case, the
  * operator also times out waiting for a potentially better candidate.
  */
-function nodeLost({ failover, sharedStorage }: Spec): Range {
+function nodeLost({ failover, sharedStorage }: Spec): DurationRange {
   const startMs = sharedStorage === undefined ? 0 : START_OF_COPY_MS;
   const leaseMs = failover.ttlMs + failover.delayMs + startMs;
-  return plus(TAKE_OVER, {
+  return plus(PROMOTION_DURATION, {
     bestMs: leaseMs - HEARTBEAT_MS,
     typicalMs: leaseMs - HEARTBEAT_MS / 2,
-    worstMs: leaseMs + STRAGGLERS_MS,
+    worstMs: leaseMs + STRAGGLER_TIMEOUT_MS,
   });
 }
 
 /** In the worst case, Swarm does not report the exit and failover waits for the lease to expire. */
-function containerEnded(spec: Spec): Range {
+function containerEnded(spec: Spec): DurationRange {
   const { failover } = spec;
   const heardMs = (ms: number): number => Math.max(ms, failover.delayMs);
   return {
-    bestMs: heardMs(EXIT_HEARD.bestMs) + TAKE_OVER.bestMs,
-    typicalMs: heardMs(EXIT_HEARD.typicalMs) + TAKE_OVER.typicalMs,
+    bestMs: heardMs(EXIT_DETECTION_DURATION.bestMs) + PROMOTION_DURATION.bestMs,
+    typicalMs: heardMs(EXIT_DETECTION_DURATION.typicalMs) + PROMOTION_DURATION.typicalMs,
     worstMs: nodeLost(spec).worstMs,
   };
 }
@@ -148,13 +158,13 @@ function containerEnded(spec: Spec): Range {
  * Another operator takes over when the leadership lease expires, then waits for the primary to
  * report.
  */
-function operatorLeaderLost({ failover }: Spec): Range {
+function operatorLeaderLost({ failover }: Spec): DurationRange {
   const { leaseMs, driftMs, renewEveryMs, lookEveryMs } = LEADERSHIP_TIMING;
-  const laterMs = leaseMs + driftMs + RECEPTION_MS + failover.delayMs;
-  return plus(TAKE_OVER, {
+  const laterMs = leaseMs + driftMs + LEADER_DISCOVERY_MS + failover.delayMs;
+  return plus(PROMOTION_DURATION, {
     bestMs: laterMs - renewEveryMs,
     typicalMs: laterMs - renewEveryMs / 2 + lookEveryMs / 2,
-    worstMs: laterMs + lookEveryMs + STRAGGLERS_MS,
+    worstMs: laterMs + lookEveryMs + STRAGGLER_TIMEOUT_MS,
   });
 }
 
@@ -162,16 +172,16 @@ function operatorLeaderLost({ failover }: Spec): Range {
  * The store is unwritable until Raft elects a leader. All leases are assumed to have expired by
  * then.
  */
-function swarmLeaderLost({ failover }: Spec): Range {
-  const laterMs = RECEPTION_MS + failover.delayMs;
-  return plus(plus(RAFT_ELECTION, TAKE_OVER), {
+function swarmLeaderLost({ failover }: Spec): DurationRange {
+  const laterMs = LEADER_DISCOVERY_MS + failover.delayMs;
+  return plus(plus(RAFT_ELECTION_DURATION, PROMOTION_DURATION), {
     bestMs: laterMs,
     typicalMs: laterMs,
-    worstMs: laterMs + LEADERSHIP_TIMING.lookEveryMs + STRAGGLERS_MS,
+    worstMs: laterMs + LEADERSHIP_TIMING.lookEveryMs + STRAGGLER_TIMEOUT_MS,
   });
 }
 
-const plus = (a: Range, b: Range): Range => ({
+const plus = (a: DurationRange, b: DurationRange): DurationRange => ({
   bestMs: a.bestMs + b.bestMs,
   typicalMs: a.typicalMs + b.typicalMs,
   worstMs: a.worstMs + b.worstMs,
@@ -189,7 +199,7 @@ function caveatOf(spec: Spec, successors: readonly ServerSpec[], isApart: boolea
 
 // ── loss ─────────────────────────────────────────────────────────────────────────────────────
 
-function lossOf(spec: Spec, isAutomatic: boolean): LossExpected {
+function estimateLoss(spec: Spec, isAutomatic: boolean): DataLossEstimate {
   if (spec.sharedStorage !== undefined) {
     return { bytesMax: 0, because: 'all servers use the same data on shared storage' };
   }
@@ -198,7 +208,7 @@ function lossOf(spec: Spec, isAutomatic: boolean): LossExpected {
   if (synchronous === null) return alone;
   const { number, durability } = synchronous;
   const awaited = number === 1 ? 'a standby' : `${number} standbys`;
-  const uncovered = uncoveredText(spec);
+  const uncovered = describeUnprotectedCommits(spec);
   if (uncovered !== null) {
     const while_ = durability === 'required' ? '' : ' as long as a standby is streaming';
     return {
@@ -215,7 +225,7 @@ function lossOf(spec: Spec, isAutomatic: boolean): LossExpected {
       };
 }
 
-function lossOfAsynchronous({ failover }: Spec, isAutomatic: boolean): LossExpected {
+function lossOfAsynchronous({ failover }: Spec, isAutomatic: boolean): DataLossEstimate {
   if (!isAutomatic) {
     return { bytesMax: 0, because: 'no standby is promoted until a user accepts any data loss' };
   }
@@ -228,7 +238,10 @@ function lossOfAsynchronous({ failover }: Spec, isAutomatic: boolean): LossExpec
 // ── disk space ───────────────────────────────────────────────────────────────────────────────
 
 /** The larger of `max_wal_size` and the WAL that slots may retain for absent standbys. */
-function walRoom({ postgres: { parameters } }: Spec, volumeBytes: number | null): Room {
+function estimateWalSpace(
+  { postgres: { parameters } }: Spec,
+  volumeBytes: number | null,
+): DiskSpaceEstimate {
   const own = parameters['max_wal_size'] ?? '1GB';
   const slots = parameters['max_slot_wal_keep_size'];
   const usual = `${own} (max_wal_size); while a standby is disconnected,`;
@@ -242,13 +255,13 @@ function walRoom({ postgres: { parameters } }: Spec, volumeBytes: number | null)
   }
   if (volumeBytes === null) {
     const least = formatSize(slotWalMegabytes(0) * MEGABYTE);
-    const share = `${SLOT_WAL_SHARE * 100}% of the volume or ${least}`;
+    const share = `${SLOT_WAL_VOLUME_FRACTION * 100}% of the volume or ${least}`;
     return { bytesMax: null, because: `${usual} ${share}, whichever is larger` };
   }
   const bytes = slotWalMegabytes(volumeBytes) * MEGABYTE;
   return {
     bytesMax: Math.max(bytes, bytesOf(own) ?? 0),
-    because: `${usual} ${formatSize(bytes)} on a volume of ${roughly(volumeBytes)}`,
+    because: `${usual} ${formatSize(bytes)} on a volume of ${formatApproximateSize(volumeBytes)}`,
   };
 }
 
@@ -261,11 +274,11 @@ function bytesOf(text: string): number | null {
   return parsed.kind === 'value' ? parsed.value : null;
 }
 
-const roughly = (bytes: number): string =>
+const formatApproximateSize = (bytes: number): string =>
   bytes < GIGABYTE ? formatSize(bytes) : `${Math.round((10 * bytes) / GIGABYTE) / 10}GB`;
 
 /** Sizes are uncompressed, because the compression ratio is unpredictable. */
-function archiveRoom({ archive, backup, servers }: Spec): Room {
+function estimateArchiveSpace({ archive, backup, servers }: Spec): DiskSpaceEstimate {
   const { keep, maxAgeMs } = backup.retention;
   const wanted = [
     ...(keep === null ? [] : [`the newest ${keep === 1 ? 'backup' : `${keep} backups`}`]),
@@ -286,4 +299,4 @@ function archiveRoom({ archive, backup, servers }: Spec): Room {
 
 /** Assumes one segment per timeout interval. */
 const idlePerDay = (timeoutMs: number): string =>
-  roughly(Math.ceil(DAY_MS / timeoutMs) * SEGMENT_BYTES);
+  formatApproximateSize(Math.ceil(DAY_MS / timeoutMs) * SEGMENT_BYTES);

@@ -57,6 +57,6 @@ export function fieldPath(parent: string, name: string): string {
 }
 
 /** Quotes, escapes and truncates user input for use in a message. */
-export function quoted(text: string): string {
+export function quoteForMessage(text: string): string {
   return JSON.stringify(text.length > 60 ? `${text.slice(0, 60)}…` : text);
 }

@@ -2,25 +2,25 @@
  * Lists the subnets in use and finds a free one, either to suggest after a conflict or as the
  * default for a new cluster.
  */
-import { type Allowed } from './allowed';
-import { type OtherCluster } from './others';
+import { type SpecAllowlists } from './allowlists';
+import { type ExistingCluster } from './existing-clusters';
 import { networkName } from '../names';
-import type { SwarmSeen } from '../observation';
-import { contains, formatSubnet, overlaps, parseSubnet, type Subnet } from './subnet';
+import type { ObservedSwarm } from '../observation';
+import { containsSubnet, formatSubnet, subnetsOverlap, parseSubnet, type Subnet } from './subnet';
 
 /**
  * The validation context from Docker: the Swarm's nodes and networks, and the manager's local
  * networks.
  */
-export interface Around extends Pick<SwarmSeen, 'nodes' | 'networks'> {
+export interface ValidationContext extends Pick<ObservedSwarm, 'nodes' | 'networks'> {
   /** Absent if the file's source is unrestricted. */
-  readonly allowed?: Allowed;
+  readonly allowed?: SpecAllowlists;
 }
 
 /** The context for validation without a Docker connection. */
-export const NOTHING_AROUND: Around = { nodes: [], networks: [] };
+export const EMPTY_VALIDATION_CONTEXT: ValidationContext = { nodes: [], networks: [] };
 
-export interface Taken {
+export interface UsedSubnet {
   readonly subnet: Subnet;
   /** A description such as `the subnet of cluster ledger`. */
   readonly what: string;
@@ -30,11 +30,11 @@ export interface Taken {
  * Lists other clusters' subnets first, then other Docker networks. Excludes the cluster's own
  * network.
  */
-export function takenSubnets(
+export function listUsedSubnets(
   cluster: string | undefined,
-  others: readonly OtherCluster[],
-  { networks }: Around,
-): readonly Taken[] {
+  others: readonly ExistingCluster[],
+  { networks }: ValidationContext,
+): readonly UsedSubnet[] {
   const clusters = new Set([cluster, ...others.map((other) => other.cluster)]);
   const own = new Set(
     [...clusters].flatMap((name) => (name === undefined ? [] : networkName(name))),
@@ -42,20 +42,20 @@ export function takenSubnets(
   return [
     ...others
       .filter((other) => other.cluster !== cluster)
-      .flatMap((other) => taken(other.subnet, `the subnet of cluster ${other.cluster}`)),
+      .flatMap((other) => toUsedSubnets(other.subnet, `the subnet of cluster ${other.cluster}`)),
     ...networks
       .filter(({ name }) => !own.has(name))
       .flatMap(({ name, subnets }) =>
-        subnets.flatMap((subnet) => taken(subnet, `the subnet of Docker network ${name}`)),
+        subnets.flatMap((subnet) => toUsedSubnets(subnet, `the subnet of Docker network ${name}`)),
       ),
   ];
 }
 
-const taken = (text: string, what: string): readonly Taken[] =>
-  subnetsIn(text).map((subnet) => ({ subnet, what }));
+const toUsedSubnets = (text: string, what: string): readonly UsedSubnet[] =>
+  parseDockerSubnet(text).map((subnet) => ({ subnet, what }));
 
 /** Parses a subnet from Docker, which may have host bits set. Returns an empty list for IPv6. */
-export function subnetsIn(text: string): readonly Subnet[] {
+export function parseDockerSubnet(text: string): readonly Subnet[] {
   const [address = '', length = ''] = text.split('/');
   const host = parseSubnet(`${address}/32`);
   const prefix = Number(length);
@@ -75,40 +75,45 @@ const SIZE = 2 ** (32 - PREFIX);
 /** The default subnet when nothing is known about existing networks. */
 export const FIRST_SUBNET = formatSubnet({ first: FIRST, prefix: PREFIX });
 /** The prefix length assumed for the hosts' network, whose real size is unknown. */
-const OF_MACHINES = 16;
+const HOST_NETWORK_PREFIX = 16;
 
 /** The first unused /24 at or above 10.0.200.0. */
-export function freeSubnet(known: readonly Taken[], { nodes }: Pick<Around, 'nodes'>): string {
+export function findFreeSubnet(
+  known: readonly UsedSubnet[],
+  { nodes }: Pick<ValidationContext, 'nodes'>,
+): string {
   const machines = nodes.flatMap(({ address }) => {
     const [a, b] = address.split('.');
-    return taken(`${a ?? ''}.${b ?? ''}.0.0/${OF_MACHINES}`, '');
+    return toUsedSubnets(`${a ?? ''}.${b ?? ''}.0.0/${HOST_NETWORK_PREFIX}`, '');
   });
   const used = [...known, ...machines].map(({ subnet }) => subnet);
   let first = FIRST;
-  while (first < LAST && used.some((each) => overlaps(each, { first, prefix: PREFIX }))) {
+  while (first < LAST && used.some((each) => subnetsOverlap(each, { first, prefix: PREFIX }))) {
     first += SIZE;
   }
   return formatSubnet({ first, prefix: PREFIX });
 }
 
 /** The subnet for a file that specifies none. An existing cluster keeps its current subnet. */
-export function subnetFor(
+export function chooseClusterSubnet(
   cluster: string,
-  others: readonly OtherCluster[],
-  around: Around,
+  others: readonly ExistingCluster[],
+  context: ValidationContext,
 ): string {
   const present = others.find((other) => other.cluster === cluster)?.subnet;
-  const network = around.networks.find(({ name }) => name === networkName(cluster));
+  const network = context.networks.find(({ name }) => name === networkName(cluster));
   return (
-    present ?? network?.subnets[0] ?? freeSubnet(takenSubnets(cluster, others, around), around)
+    present ??
+    network?.subnets[0] ??
+    findFreeSubnet(listUsedSubnets(cluster, others, context), context)
   );
 }
 
 /** Finds a node whose address lies in the subnet. Replies from containers would never reach it. */
-export const nodeInside = (
+export const findNodeInSubnet = (
   subnet: Subnet,
-  { nodes }: Around,
-): Around['nodes'][number] | undefined =>
+  { nodes }: ValidationContext,
+): ValidationContext['nodes'][number] | undefined =>
   nodes.find(({ address }) =>
-    taken(`${address}/32`, '').some((machine) => contains(subnet, machine.subnet)),
+    toUsedSubnets(`${address}/32`, '').some((machine) => containsSubnet(subnet, machine.subnet)),
   );

@@ -2,9 +2,9 @@
  * Predicts for a plan whether a parameter change needs a reload or a restart. Actual restarts are
  * based on each server's `pg_settings.pending_restart`.
  */
-import { LIMIT_NAMES, limitOf } from '../postgres/limits';
-import { type SeenReport } from '../observation';
-import { type Situation } from '../situation';
+import { HOT_STANDBY_LIMIT_NAMES, effectiveLimit } from '../postgres/limits';
+import { type ReceivedReport } from '../observation';
+import { type ClusterSnapshot } from '../situation';
 import { type PostgresSpec } from './spec';
 
 /**
@@ -37,16 +37,16 @@ const RESTART_PARAMETERS: ReadonlySet<string> = new Set(
 const RESTART_UNTIL: Readonly<Record<string, number>> = { autovacuum_max_workers: 17 };
 
 /** `name` must be lowercase. `version` is the PostgreSQL major version. */
-export const takesRestart = (name: string, version: number): boolean =>
+export const parameterRequiresRestart = (name: string, version: number): boolean =>
   RESTART_PARAMETERS.has(name) && version <= (RESTART_UNTIL[name] ?? Infinity);
 
 type Settings = Pick<PostgresSpec, 'version' | 'parameters'>;
 
 /** Describes for a plan how a parameter change takes effect. */
-export function effectOf(name: string, before: Settings, after: Settings): string {
+export function describeParameterEffect(name: string, before: Settings, after: Settings): string {
   const plain = name.toLowerCase();
   if (plain.includes('.')) return 'reload, or restart if the extension requires it';
-  if (!takesRestart(plain, after.version)) return 'reload';
+  if (!parameterRequiresRestart(plain, after.version)) return 'reload';
   return isLowered(plain, before.parameters, after.parameters)
     ? 'restart, primary first'
     : 'restart, standbys first';
@@ -55,8 +55,8 @@ export function effectOf(name: string, before: Settings, after: Settings): strin
 type Parameters = Readonly<Record<string, string>>;
 
 function isLowered(name: string, before: Parameters, after: Parameters): boolean {
-  if (!LIMIT_NAMES.includes(name)) return false;
-  const [from, to] = [limitOf(lower(before), name), limitOf(lower(after), name)];
+  if (!HOT_STANDBY_LIMIT_NAMES.includes(name)) return false;
+  const [from, to] = [effectiveLimit(lower(before), name), effectiveLimit(lower(after), name)];
   return from !== null && to !== null && to < from;
 }
 
@@ -66,15 +66,18 @@ const lower = (parameters: Parameters): Parameters =>
   );
 
 /** Simulates the reports that servers will send after receiving the new parameters. */
-export function afterNewParameters(situation: Situation, before: Parameters): Situation {
+export function simulateParameterChange(
+  situation: ClusterSnapshot,
+  before: Parameters,
+): ClusterSnapshot {
   const { record, state, observation } = situation;
   const { parameters: after, version } = record.spec.postgres;
   const changed = [...new Set([...Object.keys(before), ...Object.keys(after)])]
     .filter((name) => before[name] !== after[name])
     .map((name) => name.toLowerCase())
-    .filter((name) => takesRestart(name, version));
+    .filter((name) => parameterRequiresRestart(name, version));
   const lowered = changed.filter((name) => isLowered(name, before, after));
-  const seenThen = ([server, seen]: [string, SeenReport]): [string, SeenReport] => {
+  const seenThen = ([server, seen]: [string, ReceivedReport]): [string, ReceivedReport] => {
     const { postgres } = seen.report;
     if (!('pendingRestart' in postgres)) return [server, seen];
     const pendingRestart = [...new Set([...postgres.pendingRestart, ...changed])].toSorted();

@@ -3,10 +3,10 @@
  * replication roles, connectivity, log output and data integrity. Each table entry gives the reason
  * and an alternative (manual: "Server Configuration").
  */
-import { parameterText, type ParameterValue } from './defaults';
-import { errorAt, fieldPath, quoted, warningAt, type Finding } from './findings';
+import { formatParameterValue, type ParameterValue } from './defaults';
+import { errorAt, fieldPath, quoteForMessage, warningAt, type Finding } from './findings';
 
-interface OwnedParameter {
+interface ManagedParameter {
   /** An exact name, or a prefix followed by `*`. */
   readonly name: string;
   readonly reason: string;
@@ -25,7 +25,7 @@ const crash =
 const liveness = 'this parameter determines how quickly a failed server is detected';
 const tls = 'TLS certificates are configured automatically';
 
-const OWNED: readonly OwnedParameter[] = [
+const MANAGED_PARAMETERS: readonly ManagedParameter[] = [
   { name: 'primary_conninfo', reason: role, instead: 'set `spec.primary`' },
   { name: 'primary_slot_name', reason: role, instead: 'set `spec.primary`' },
   {
@@ -161,17 +161,17 @@ export function checkParameters(
     const twin = written.get(plain);
     written.set(plain, name);
     return [
-      ...(twin === undefined ? checkName(at, name) : [sameTwice(at, name, twin)]),
-      ...checkText(at, parameterText(value)),
-      ...checkValue(at, plain, parameterText(value), servers),
+      ...(twin === undefined ? checkName(at, name) : [duplicateParameterError(at, name, twin)]),
+      ...checkText(at, formatParameterValue(value)),
+      ...checkValue(at, plain, formatParameterValue(value), servers),
     ];
   });
 }
 
-const sameTwice = (at: string, name: string, twin: string): Finding =>
+const duplicateParameterError = (at: string, name: string, twin: string): Finding =>
   errorAt(
     at,
-    `${quoted(name)} is the same parameter as ${quoted(twin)}, because parameter names are case-insensitive`,
+    `${quoteForMessage(name)} is the same parameter as ${quoteForMessage(twin)}, because parameter names are case-insensitive`,
     'remove the duplicate',
   );
 
@@ -180,12 +180,12 @@ function checkName(at: string, name: string): Finding[] {
   if (!NAME.test(name)) {
     const hint =
       'use the name from postgresql.conf, which consists of letters, digits and underscores';
-    return [errorAt(at, `invalid parameter name ${quoted(name)}`, hint)];
+    return [errorAt(at, `invalid parameter name ${quoteForMessage(name)}`, hint)];
   }
   if (PRESETS.has(plain)) {
     return [errorAt(at, `${plain} is a read-only PostgreSQL parameter`, REMOVE)];
   }
-  const owned = OWNED.find((row) => covers(row.name, plain));
+  const owned = MANAGED_PARAMETERS.find((row) => covers(row.name, plain));
   if (owned === undefined) return [];
   return [errorAt(at, `${plain} is managed by pgswarm: ${owned.reason}`, owned.instead)];
 }
@@ -204,11 +204,11 @@ function checkText(at: string, text: string): Finding[] {
 /** Checks parameters for which only some values are allowed or advisable. */
 function checkValue(at: string, name: string, text: string, servers: number): Finding[] {
   if (name === 'wal_level' && !['replica', 'logical'].includes(text.toLowerCase())) {
-    const message = `wal_level ${quoted(text)} is not sufficient: standbys require replica or logical`;
+    const message = `wal_level ${quoteForMessage(text)} is not sufficient: standbys require replica or logical`;
     return [errorAt(at, message, 'remove this parameter, or set it to logical')];
   }
   if (name === 'password_encryption' && text.toLowerCase() !== 'scram-sha-256') {
-    const message = `password_encryption ${quoted(text)} is insecure: only scram-sha-256 is allowed`;
+    const message = `password_encryption ${quoteForMessage(text)} is insecure: only scram-sha-256 is allowed`;
     return [errorAt(at, message, REMOVE)];
   }
   if (name === 'default_transaction_isolation' && text.toLowerCase() === 'serializable') {
@@ -239,7 +239,7 @@ function checkCount(at: string, name: string, text: string, least: number): Find
     return [
       errorAt(
         at,
-        `invalid value ${quoted(text)} for ${name}: expected a non-negative integer`,
+        `invalid value ${quoteForMessage(text)} for ${name}: expected a non-negative integer`,
         hint,
       ),
     ];

@@ -42,7 +42,7 @@ const SIZE: Quantity = {
   hint: 'use a number followed by B, kB, MB, GB or TB (multiples of 1024, as in PostgreSQL), such as 16MB',
 };
 
-export type Parsed =
+export type ParsedQuantity =
   | { readonly kind: 'value'; readonly value: number }
   | { readonly kind: 'problem'; readonly message: string; readonly hint: string };
 
@@ -53,10 +53,10 @@ export type Parsed =
 const FORM = /^(\d{1,15})(?:\.(\d{1,3}))? ?([A-Za-z]*)$/;
 
 /** Returns milliseconds. */
-export const parseDuration = (text: string): Parsed => parse(text, DURATION);
+export const parseDuration = (text: string): ParsedQuantity => parse(text, DURATION);
 
 /** Returns bytes. */
-export const parseSize = (text: string): Parsed => parse(text, SIZE);
+export const parseSize = (text: string): ParsedQuantity => parse(text, SIZE);
 
 /** The shortest exact spelling that `parseDuration` reads: `90s`, `2m`, `3.6s`, `500ms`. */
 export function formatDuration(ms: number): string {
@@ -67,8 +67,12 @@ export function formatDuration(ms: number): string {
 /** Uses the largest unit that divides the size exactly, as in `16MB` or `1025B`. */
 export const formatSize = (bytes: number): string => format(bytes, SIZE_UNITS);
 
-function parse(text: string, quantity: Quantity): Parsed {
-  const problem = (message: string): Parsed => ({ kind: 'problem', message, hint: quantity.hint });
+function parse(text: string, quantity: Quantity): ParsedQuantity {
+  const problem = (message: string): ParsedQuantity => ({
+    kind: 'problem',
+    message,
+    hint: quantity.hint,
+  });
   const shown = JSON.stringify(text.length > 40 ? `${text.slice(0, 40)}…` : text);
   const match = FORM.exec(text);
   if (match === null) return problem(`invalid ${quantity.noun} ${shown}`);

@@ -4,12 +4,12 @@
  */
 import type { SpecDraft } from './draft';
 import { errorAt, warningAt, type Finding } from './findings';
-import type { OtherCluster } from './others';
+import type { ExistingCluster } from './existing-clusters';
 
 const AT = 'spec.sharedStorage';
 const NO_COPY = 'with `sharedStorage`, only the primary runs PostgreSQL';
 
-export function checkSharedStorage(spec: SpecDraft, own: OtherCluster | undefined): Finding[] {
+export function checkSharedStorage(spec: SpecDraft, own: ExistingCluster | undefined): Finding[] {
   const { sharedStorage } = spec;
   const moved = checkMove(sharedStorage !== undefined, own);
   if (sharedStorage === undefined) return moved;
@@ -20,7 +20,7 @@ export function checkSharedStorage(spec: SpecDraft, own: OtherCluster | undefine
  * Rejects switching an initialized cluster to or from shared storage, because its data would not be
  * moved.
  */
-function checkMove(isShared: boolean, own: OtherCluster | undefined): Finding[] {
+function checkMove(isShared: boolean, own: ExistingCluster | undefined): Finding[] {
   if (own?.dataVersion === undefined || (own.sharedStorage !== undefined) === isShared) return [];
   const message = isShared
     ? 'an existing cluster cannot be moved from per-server volumes to shared storage'

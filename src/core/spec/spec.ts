@@ -1,6 +1,6 @@
-import { type Commit, type Followed } from '../git/source';
+import { type Commit, type AppliedGitRevision } from '../git/source';
 import { type RemoteSpec } from '../remote/spec';
-import { type RestoreOrder } from '../restore/bootstrap';
+import { type BootstrapRestore } from '../restore/bootstrap';
 
 /**
  * The desired cluster configuration, with defaults applied, durations in milliseconds and sizes in
@@ -18,7 +18,7 @@ export interface Spec {
   /** Sorted by name; at least one. */
   readonly servers: readonly ServerSpec[];
   /** The source of the initial data. If absent, the cluster starts empty. */
-  readonly bootstrap?: { readonly restore: RestoreOrder };
+  readonly bootstrap?: { readonly restore: BootstrapRestore };
   readonly switchover: {
     /** A switchover is refused if the target lags by more than this. */
     readonly lagBytesMax: number;
@@ -96,12 +96,12 @@ export interface NetworkSpec {
 }
 
 export interface ResourcesSpec {
-  readonly limits: Amounts;
-  readonly reservations: Amounts;
+  readonly limits: ResourceAmounts;
+  readonly reservations: ResourceAmounts;
 }
 
 /** 0 means no limit or reservation. */
-export interface Amounts {
+export interface ResourceAmounts {
   readonly cpus: number;
   readonly memoryBytes: number;
 }
@@ -119,7 +119,7 @@ export interface UpdateSpec {
    */
   readonly primary: 'automatic' | 'supervised';
   /** If absent, servers adopt an upgraded operator's image only on user request. */
-  readonly window?: ImageWindow;
+  readonly window?: ImageUpdateWindow;
 }
 
 export interface RoleSpec {
@@ -191,7 +191,7 @@ export interface EndpointSpec {
 }
 
 /** A window for image updates that opens on a cron schedule and lasts `forMs`. */
-export interface ImageWindow {
+export interface ImageUpdateWindow {
   /** A five-field cron expression. */
   readonly schedule: string;
   /** The IANA time zone of the schedule. */
@@ -285,7 +285,7 @@ export interface ServerSpec {
   /** Published on the node in host mode; PostgreSQL itself always listens on 5432 in its container. */
   readonly port: number;
   /** Absent for a regular streaming standby, which is a failover candidate. */
-  readonly late?: LateSpec;
+  readonly late?: DelayedStandbySpec;
   /**
    * The upstream for cascading replication while this server is a standby. Defaults to the primary.
    */
@@ -293,7 +293,7 @@ export interface ServerSpec {
 }
 
 /** A delayed standby, which is never promoted automatically and is never synchronous. */
-export interface LateSpec {
+export interface DelayedStandbySpec {
   /** With `archive`, the standby receives WAL only from the archives. */
   readonly replication: 'streaming' | 'archive';
   /** Whether the standby accepts queries. Always true for a streaming standby. */
@@ -324,7 +324,7 @@ export interface SpecRecord {
    */
   readonly appliedDigests: readonly string[];
   /** The last Git revision applied. Absent if none has been. */
-  readonly followed?: Followed;
+  readonly followed?: AppliedGitRevision;
   /** Set by `pgswarm delete`: the operator removes the cluster's objects, then the records. */
   readonly deletion: { readonly removeVolumes: boolean } | null;
 }

@@ -45,25 +45,25 @@ export function formatSubnet({ first, prefix }: Subnet): string {
 }
 
 /** Number of addresses, network and broadcast address included. */
-export const sizeOf = ({ prefix }: Subnet): number => 2 ** (32 - prefix);
+export const subnetSize = ({ prefix }: Subnet): number => 2 ** (32 - prefix);
 
 /** Two subnets overlap when one holds the first address of the other. */
-export function overlaps(a: Subnet, b: Subnet): boolean {
-  return a.first < b.first + sizeOf(b) && b.first < a.first + sizeOf(a);
+export function subnetsOverlap(a: Subnet, b: Subnet): boolean {
+  return a.first < b.first + subnetSize(b) && b.first < a.first + subnetSize(a);
 }
 
-/** Like `overlaps`, but takes CIDR strings. Returns false unless both are valid IPv4 subnets. */
-export function doOverlap(one: string, other: string): boolean {
+/** Like `subnetsOverlap`, but takes CIDR strings. Returns false unless both are valid IPv4 subnets. */
+export function cidrsOverlap(one: string, other: string): boolean {
   const [a, b] = [parseSubnet(one), parseSubnet(other)];
-  return a.kind === 'subnet' && b.kind === 'subnet' && overlaps(a.subnet, b.subnet);
+  return a.kind === 'subnet' && b.kind === 'subnet' && subnetsOverlap(a.subnet, b.subnet);
 }
 
 /** Whether a subnet contains an IPv4 address. Returns false if either is malformed. */
-export function isIn(subnet: string, address: string): boolean {
+export function subnetContainsAddress(subnet: string, address: string): boolean {
   const [outer, inner] = [parseSubnet(subnet), parseSubnet(`${address}/32`)];
   if (outer.kind !== 'subnet' || inner.kind !== 'subnet') return false;
-  return contains(outer.subnet, inner.subnet);
+  return containsSubnet(outer.subnet, inner.subnet);
 }
 
-export const contains = (outer: Subnet, inner: Subnet): boolean =>
-  outer.first <= inner.first && inner.first + sizeOf(inner) <= outer.first + sizeOf(outer);
+export const containsSubnet = (outer: Subnet, inner: Subnet): boolean =>
+  outer.first <= inner.first && inner.first + subnetSize(inner) <= outer.first + subnetSize(outer);

@@ -3,14 +3,17 @@ import { archiveVolumeName, dataVolumeName, sharedVolumeName } from '../names';
 import { type Spec } from './spec';
 
 /** A server's data volume, or its directory on shared storage. */
-export function dataPlaceOf({ cluster, sharedStorage }: Spec, server: string): string {
+export function serverDataLocation({ cluster, sharedStorage }: Spec, server: string): string {
   if (sharedStorage === undefined) return dataVolumeName(cluster, server);
   const storage = 'path' in sharedStorage ? sharedStorage.path : sharedVolumeName(cluster);
   return `${storage}/${cluster}/${server}`;
 }
 
 /** The Docker volumes on a server's node. Data on shared storage survives their removal. */
-export function volumesOf({ cluster, sharedStorage }: Spec, server: string): readonly string[] {
+export function serverVolumeNames(
+  { cluster, sharedStorage }: Spec,
+  server: string,
+): readonly string[] {
   const archive = archiveVolumeName(cluster, server);
   if (sharedStorage === undefined) return [dataVolumeName(cluster, server), archive];
   return 'path' in sharedStorage ? [archive] : [archive, sharedVolumeName(cluster)];

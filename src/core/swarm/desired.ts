@@ -23,10 +23,10 @@ import {
   type KeyPurpose,
   type SecretPurpose,
 } from '../names';
-import { type Amounts, type NetworkSpec, type ServerSpec, type Spec } from '../spec/spec';
-import { FROM_SPEC_LABEL } from './kept';
-import { type NodeSeen } from '../observation';
-import { type NetworkDesired, type SecretDesired, type ServiceDesired } from '../steps';
+import { type ResourceAmounts, type NetworkSpec, type ServerSpec, type Spec } from '../spec/spec';
+import { MANAGED_SETTINGS_LABEL } from './user-settings';
+import { type ObservedNode } from '../observation';
+import { type DesiredNetwork, type DesiredSecret, type DesiredService } from '../steps';
 
 export { resolveNode } from './nodes';
 
@@ -74,7 +74,7 @@ interface KeySecret {
 /** The key secrets mounted in each server, including the next keys during a rotation. */
 const keySecrets = (
   { cluster }: Spec,
-  { fingerprints }: Pick<DesiredFrom, 'fingerprints'>,
+  { fingerprints }: Pick<DesiredObjectInputs, 'fingerprints'>,
 ): readonly KeySecret[] => [
   ...PURPOSES.map((purpose) => ({
     purpose,
@@ -86,14 +86,14 @@ const keySecrets = (
 ];
 
 export interface DesiredObjects {
-  readonly network: NetworkDesired;
-  readonly secrets: readonly SecretDesired[];
+  readonly network: DesiredNetwork;
+  readonly secrets: readonly DesiredSecret[];
   /** In spec order. Omits servers whose node is unresolved. */
-  readonly services: readonly ServiceDesired[];
+  readonly services: readonly DesiredService[];
 }
 
 /** Inputs other than the spec, from the state record, the operator and the observed nodes. */
-export interface DesiredFrom {
+export interface DesiredObjectInputs {
   readonly uid: string;
   /** Used when the spec names no image. */
   readonly image: string;
@@ -105,25 +105,25 @@ export interface DesiredFrom {
    * The explicitly configured endpoint nodes, omitting unresolved ones. If absent, endpoints run on
    * the servers' nodes.
    */
-  readonly endpointNodes?: readonly NodeSeen[];
+  readonly endpointNodes?: readonly ObservedNode[];
   readonly fingerprints: Fingerprints;
   /** The server that is initialized first, or null once the cluster has data. */
   readonly first: string | null;
 }
 
-export function desiredObjects(spec: Spec, around: DesiredFrom): DesiredObjects {
+export function desiredObjects(spec: Spec, inputs: DesiredObjectInputs): DesiredObjects {
   const { cluster } = spec;
   return {
     network: desiredNetwork(spec),
-    secrets: keySecrets(spec, around).map((secret) => ({ ...secret, cluster })),
+    secrets: keySecrets(spec, inputs).map((secret) => ({ ...secret, cluster })),
     services: spec.servers.flatMap((server) => {
-      const nodeId = around.nodeIds[server.name];
-      return nodeId === undefined ? [] : [desiredService(spec, server, nodeId, around)];
+      const nodeId = inputs.nodeIds[server.name];
+      return nodeId === undefined ? [] : [desiredService(spec, server, nodeId, inputs)];
     }),
   };
 }
 
-export function desiredNetwork({ cluster, network }: Spec): NetworkDesired {
+export function desiredNetwork({ cluster, network }: Spec): DesiredNetwork {
   const options = networkOptions(network);
   return {
     name: networkName(cluster),
@@ -147,8 +147,8 @@ function desiredService(
   spec: Spec,
   server: ServerSpec,
   nodeId: string,
-  around: DesiredFrom,
-): ServiceDesired {
+  inputs: DesiredObjectInputs,
+): DesiredService {
   const { cluster } = spec;
   const name = serviceName(cluster, server.name);
   const identity = { [CLUSTER_LABEL]: cluster, [SERVER_LABEL]: server.name };
@@ -157,9 +157,9 @@ function desiredService(
     server: server.name,
     spec: {
       Name: name,
-      Labels: { ...identity, [UID_LABEL]: around.uid, ...fromSpec(spec) },
+      Labels: { ...identity, [UID_LABEL]: inputs.uid, ...specManagedLabel(spec) },
       TaskTemplate: {
-        ContainerSpec: containerOf(spec, server, around, identity),
+        ContainerSpec: containerOf(spec, server, inputs, identity),
         // Use the node ID, because host names may not be unique.
         Placement: { Constraints: [`node.id==${nodeId}`] },
         RestartPolicy: { Condition: 'any', Delay: RESTART_DELAY_MS * NANOSECONDS, MaxAttempts: 0 },
@@ -193,20 +193,24 @@ function desiredService(
  * Labels the service with the optional settings that the spec controls, which are otherwise left to
  * the user. Adds no label if there are none.
  */
-function fromSpec({ resources, ulimits = {}, logging }: Spec): Readonly<Record<string, string>> {
+function specManagedLabel({
+  resources,
+  ulimits = {},
+  logging,
+}: Spec): Readonly<Record<string, string>> {
   const set = [
     ...(resources === undefined ? [] : ['resources']),
     ...Object.keys(ulimits).map((name) => `ulimits.${name}`),
     ...(logging === undefined ? [] : ['logging']),
   ];
-  return set.length === 0 ? {} : { [FROM_SPEC_LABEL]: set.join(' ') };
+  return set.length === 0 ? {} : { [MANAGED_SETTINGS_LABEL]: set.join(' ') };
 }
 
 function resourcesOf({ resources }: Spec): {
   readonly Resources?: Readonly<Record<string, unknown>>;
 } {
   if (resources === undefined) return {};
-  const amounts = ({ cpus, memoryBytes }: Amounts): unknown => ({
+  const amounts = ({ cpus, memoryBytes }: ResourceAmounts): unknown => ({
     NanoCPUs: Math.round(cpus * NANO),
     MemoryBytes: memoryBytes,
   });
@@ -233,12 +237,12 @@ const ulimitsOf = ({ ulimits }: Spec): Readonly<Record<string, unknown>> =>
 function containerOf(
   spec: Spec,
   server: ServerSpec,
-  around: DesiredFrom,
+  inputs: DesiredObjectInputs,
   identity: Readonly<Record<string, string>>,
 ): Readonly<Record<string, unknown>> {
   const { cluster } = spec;
   return {
-    Image: spec.image ?? around.image,
+    Image: spec.image ?? inputs.image,
     Args: ['instance'],
     Hostname: server.name,
     Labels: identity,
@@ -247,7 +251,7 @@ function containerOf(
       `PGSWARM_OPERATOR=tasks.${OPERATOR_SERVICE}`,
       `PGSWARM_SERVER=${server.name}`,
       `PGSWARM_STOP_GRACE_MS=${STOP_GRACE_MS}`,
-      ...sharedPlace(spec, server),
+      ...sharedStorageEnv(spec, server),
       // Docker expands this template to the task ID, which Swarm uses when it reports the
       // container's exit.
       'PGSWARM_TASK={{.Task.ID}}',
@@ -260,9 +264,9 @@ function containerOf(
     CapabilityDrop: ['ALL'],
     ...ulimitsOf(spec),
     Mounts: [
-      dataOf(spec, server, identity),
+      dataMount(spec, server, identity),
       volume(archiveVolumeName(cluster, server.name), ARCHIVE_PATH, identity),
-      ...sourceOf(spec, server, around),
+      ...bootstrapSourceMounts(spec, server, inputs),
       ...remoteVolume(spec),
       {
         Type: 'tmpfs',
@@ -271,9 +275,9 @@ function containerOf(
       },
     ],
     Secrets: [
-      ...keySecrets(spec, around).map(({ purpose, name }) => secretAt(purpose, name)),
-      ...ownCertificate(spec),
-      ...ownPasswords(spec),
+      ...keySecrets(spec, inputs).map(({ purpose, name }) => secretMount(purpose, name)),
+      ...userCertificateMounts(spec),
+      ...rolePasswordMounts(spec),
       ...publisherPasswords(spec),
       ...remoteSecret(spec),
     ],
@@ -281,38 +285,38 @@ function containerOf(
 }
 
 /** Mounts a secret under `/run/secrets`, readable only by `postgres`. */
-export const secretAt = (file: string, name: string): unknown => ({
+export const secretMount = (file: string, name: string): unknown => ({
   SecretName: name,
   File: { Name: file, UID: POSTGRES_UID, GID: POSTGRES_UID, Mode: SECRET_MODE },
 });
 
-const ownPasswords = ({ roles = [] }: Spec): readonly unknown[] =>
+const rolePasswordMounts = ({ roles = [] }: Spec): readonly unknown[] =>
   roles.flatMap(({ name, passwordSecret }) =>
-    passwordSecret === undefined ? [] : [secretAt(passwordFile(name), passwordSecret)],
+    passwordSecret === undefined ? [] : [secretMount(passwordFile(name), passwordSecret)],
   );
 
 const publisherPasswords = ({ subscriptions = [] }: Spec): readonly unknown[] =>
   [...new Set(subscriptions.map(({ from }) => from.passwordSecret))].map((secret) =>
-    secretAt(subscriptionPasswordFile(secret), secret),
+    secretMount(subscriptionPasswordFile(secret), secret),
   );
 
 const remoteSecret = ({ archive: { remote } }: Spec): readonly unknown[] =>
-  remote === undefined ? [] : [secretAt(REMOTE_SECRET_FILE, remote.secret)];
+  remote === undefined ? [] : [secretMount(REMOTE_SECRET_FILE, remote.secret)];
 
 const remoteVolume = ({ archive: { remote } }: Spec): readonly unknown[] =>
   remote?.volume === undefined
     ? []
     : [{ Type: 'volume', Source: remote.volume, Target: REMOTE_PATH }];
 
-export const ownCertificate = ({ tls }: Spec): readonly unknown[] =>
-  tls?.secret === undefined ? [] : [secretAt(CERTIFICATE_FILE, tls.secret)];
+export const userCertificateMounts = ({ tls }: Spec): readonly unknown[] =>
+  tls?.secret === undefined ? [] : [secretMount(CERTIFICATE_FILE, tls.secret)];
 
 /** Mounts a named volume. Docker creates it with these labels if it does not exist on the node. */
 function volume(source: string, target: string, labels: Readonly<Record<string, string>>): unknown {
   return { Type: 'volume', Source: source, Target: target, VolumeOptions: { Labels: labels } };
 }
 
-function dataOf(
+function dataMount(
   { cluster, sharedStorage }: Spec,
   { name }: ServerSpec,
   labels: Readonly<Record<string, string>>,
@@ -331,7 +335,10 @@ function dataOf(
 }
 
 /** Paths include the cluster name, because several clusters may share the storage. */
-function sharedPlace({ cluster, sharedStorage }: Spec, { name }: ServerSpec): readonly string[] {
+function sharedStorageEnv(
+  { cluster, sharedStorage }: Spec,
+  { name }: ServerSpec,
+): readonly string[] {
   if (sharedStorage === undefined) return [];
   const folder = `${SHARED_PATH}/${cluster}`;
   return [`PGSWARM_SHARED_DIR=${folder}`, `PGSWARM_DATA_DIR=${folder}/${name}`];
@@ -341,7 +348,11 @@ function sharedPlace({ cluster, sharedStorage }: Spec, { name }: ServerSpec): re
  * Mounts the source archive only while the first server is initialized. The leftover mount does not
  * trigger a restart afterward; see `service-update`.
  */
-function sourceOf({ bootstrap }: Spec, { name }: ServerSpec, { first }: DesiredFrom): unknown[] {
+function bootstrapSourceMounts(
+  { bootstrap }: Spec,
+  { name }: ServerSpec,
+  { first }: DesiredObjectInputs,
+): unknown[] {
   if (bootstrap === undefined || name !== first) return [];
   const { volume: Source, remoteOf } = bootstrap.restore;
   if (remoteOf !== undefined) return [];

@@ -3,8 +3,8 @@
  * compared, except `DEFERRED`. Docker's defaults (`Isolation`, `Runtime`, `FailureAction`) and user
  * additions are ignored. Both specs are first flattened into `path → value` facts.
  */
-import { isOwn } from './kept';
-import { type ServiceSpecDesired } from '../steps';
+import { isManagedByPgswarm } from './user-settings';
+import { type DesiredServiceSpec } from '../steps';
 
 /** Known network IDs by name. Docker reports a service's networks by ID. */
 export type NetworkIds = Readonly<Record<string, string>>;
@@ -13,22 +13,22 @@ export type NetworkIds = Readonly<Record<string, string>>;
  * Returns sorted descriptions such as `image a → b` or `env PGSWARM_SERVER missing`. Empty if the
  * services match.
  */
-export function differences(
-  desired: ServiceSpecDesired,
+export function diffServiceSpec(
+  desired: DesiredServiceSpec,
   seen: unknown,
   networkIds: NetworkIds = {},
 ): readonly string[] {
-  const wanted = factsOf(desired, ROOT, networkIds);
-  const found = new Map(factsOf(seen, ROOT, networkIds).map((fact) => [fact.path, fact]));
+  const wanted = flattenToFacts(desired, ROOT, networkIds);
+  const found = new Map(flattenToFacts(seen, ROOT, networkIds).map((fact) => [fact.path, fact]));
   const wantedPaths = new Set(wanted.map(({ path }) => path));
   const changed = wanted
     // A missing mount is one difference, not one for each of its fields.
     .filter(({ within }) => within === null || found.has(within))
     .filter((fact) => !isSame(fact, found.get(fact.path)))
-    .map((fact) => sentence(fact, found.get(fact.path)));
+    .map((fact) => describeDifference(fact, found.get(fact.path)));
   const others = [...found.values()]
     .filter(({ path, isItem }) => isItem && !wantedPaths.has(path) && isUnwanted(path, wantedPaths))
-    .map(({ path }) => unwanted(path));
+    .map(({ path }) => describeUnexpected(path));
   return [...changed, ...others].toSorted();
 }
 
@@ -37,14 +37,15 @@ export function differences(
  * does.
  */
 const isUnwanted = (path: string, wantedPaths: ReadonlySet<string>): boolean =>
-  isOwn(path) || (path.startsWith(`${LOG_DRIVER} `) && wantedPaths.has(LOG_DRIVER));
+  isManagedByPgswarm(path) || (path.startsWith(`${LOG_DRIVER} `) && wantedPaths.has(LOG_DRIVER));
 
 const LOG_DRIVER = 'log driver';
 
-/** The description that `differences` returns for an unwanted mount. */
-export const unwantedMount = (target: string): string => unwanted(`mount ${target}`);
+/** The description that `diffServiceSpec` returns for an unwanted mount. */
+export const describeUnexpectedMount = (target: string): string =>
+  describeUnexpected(`mount ${target}`);
 
-const unwanted = (path: string): string => `${path} not in the spec`;
+const describeUnexpected = (path: string): string => `${path} not in the spec`;
 
 interface Fact {
   readonly path: string;
@@ -103,7 +104,7 @@ const COLLECTIONS: Readonly<Record<string, Collection>> = {
  * Display names, keyed by `Field` or `Parent.Field`. Unlisted fields keep their Docker names. An
  * empty name hides a level that only groups fields or whose entries have their own noun.
  */
-const WORDS: Readonly<Record<string, string>> = {
+const DISPLAY_NAMES: Readonly<Record<string, string>> = {
   TaskTemplate: '',
   ContainerSpec: '',
   Placement: '',
@@ -143,7 +144,7 @@ const UNORDERED: ReadonlySet<string> = new Set(['Aliases', 'CapabilityDrop']);
  */
 const DEFERRED: ReadonlySet<string> = new Set(['Sysctls']);
 
-function factsOf(value: unknown, place: Place, networkIds: NetworkIds): readonly Fact[] {
+function flattenToFacts(value: unknown, place: Place, networkIds: NetworkIds): readonly Fact[] {
   if (value === null || value === undefined || DEFERRED.has(place.field)) return [];
   const collection = COLLECTIONS[place.field];
   if (collection !== undefined) return itemFacts(collection, value, place, networkIds);
@@ -155,7 +156,11 @@ function factsOf(value: unknown, place: Place, networkIds: NetworkIds): readonly
   if (typeof value === 'string') return [factAt(place, value)];
   if (typeof value !== 'object') return [factAt(place, JSON.stringify(value))];
   return Object.entries(value).flatMap(([field, each]) =>
-    factsOf(each, { ...place, field, words: [...place.words, wordFor(place, field)] }, networkIds),
+    flattenToFacts(
+      each,
+      { ...place, field, words: [...place.words, wordFor(place, field)] },
+      networkIds,
+    ),
   );
 }
 
@@ -171,12 +176,12 @@ function itemFacts(
     const value = typeof each === 'string' ? each : '';
     const item = { path, value, isItem: true, within: place.within };
     if (typeof each !== 'object') return [item];
-    return [item, ...factsOf(each, { field: '', words, within: path }, networkIds)];
+    return [item, ...flattenToFacts(each, { field: '', words, within: path }, networkIds)];
   });
 }
 
 const wordFor = (parent: Place, field: string): string =>
-  WORDS[`${parent.field}.${field}`] ?? WORDS[field] ?? field;
+  DISPLAY_NAMES[`${parent.field}.${field}`] ?? DISPLAY_NAMES[field] ?? field;
 
 const pathOf = (words: readonly string[]): string => words.filter((word) => word !== '').join(' ');
 
@@ -218,10 +223,12 @@ function isSame(wanted: Fact, found: Fact | undefined): boolean {
   if (found === undefined) return !wanted.isItem && ZEROS.has(wanted.value);
   if (wanted.value === found.value) return true;
   // A tag that was pinned to a registry digest still matches the requested image.
-  return wanted.path === WORDS['Image'] && found.value.startsWith(`${wanted.value}@sha256:`);
+  return (
+    wanted.path === DISPLAY_NAMES['Image'] && found.value.startsWith(`${wanted.value}@sha256:`)
+  );
 }
 
-function sentence(wanted: Fact, found: Fact | undefined): string {
+function describeDifference(wanted: Fact, found: Fact | undefined): string {
   if (found !== undefined) return `${wanted.path} ${found.value} → ${wanted.value}`;
   return wanted.isItem ? `${wanted.path} missing` : `${wanted.path} missing → ${wanted.value}`;
 }

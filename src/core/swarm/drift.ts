@@ -1,22 +1,22 @@
 /** Which server services differ from the spec or are being updated. */
-import { type ServiceDesired } from '../steps';
+import { type DesiredService } from '../steps';
 import { SOURCE_PATH } from './desired';
-import { differences, unwantedMount, type NetworkIds } from './diff';
-import { type NetworkSeen, type ServiceSeen } from '../observation';
-import { type ServerView, type View } from '../situation';
+import { diffServiceSpec, describeUnexpectedMount, type NetworkIds } from './diff';
+import { type ObservedNetwork, type ObservedService } from '../observation';
+import { type ServerView, type ClusterView } from '../situation';
 
-export interface Drift {
+export interface ServiceDrift {
   readonly server: ServerView;
-  readonly seen: ServiceSeen;
-  readonly desired: ServiceDesired;
+  readonly seen: ObservedService;
+  readonly desired: DesiredService;
   readonly paths: readonly string[];
 }
 
 /** A leftover bootstrap mount does not justify a restart. The next update removes it. */
-const SOURCE_LEFT = unwantedMount(SOURCE_PATH);
+const SOURCE_LEFT = describeUnexpectedMount(SOURCE_PATH);
 
 /** The services that differ from their desired spec, with standbys before the primary. */
-export function drifts(view: View): readonly Drift[] {
+export function findServiceDrifts(view: ClusterView): readonly ServiceDrift[] {
   const known = DRIFTS.get(view);
   if (known !== undefined) return known;
   const found = view.servers
@@ -27,9 +27,9 @@ export function drifts(view: View): readonly Drift[] {
 }
 
 /** Cached because several rules need the result. */
-const DRIFTS = new WeakMap<View, readonly Drift[]>();
+const DRIFTS = new WeakMap<ClusterView, readonly ServiceDrift[]>();
 
-function driftOf(server: ServerView, view: View): Drift | null {
+function driftOf(server: ServerView, view: ClusterView): ServiceDrift | null {
   const desired = view.desired?.services.find((service) => service.server === server.name);
   if (desired === undefined || server.service === null) return null;
   const paths = differencesOf(desired, server.service, view.swarm?.networks ?? []);
@@ -42,28 +42,28 @@ function driftOf(server: ServerView, view: View): Drift | null {
  * change. The result is cached for the lifetime of the Swarm observation.
  */
 function differencesOf(
-  { spec }: ServiceDesired,
-  seen: ServiceSeen,
-  networks: readonly NetworkSeen[],
+  { spec }: DesiredService,
+  seen: ObservedService,
+  networks: readonly ObservedNetwork[],
 ): readonly string[] {
   const wanted = JSON.stringify(spec);
   const last = COMPARED.get(seen);
   if (last?.wanted === wanted && last.networks === networks) return last.paths;
-  const paths = differences(spec, seen.spec, idsOf(networks));
+  const paths = diffServiceSpec(spec, seen.spec, idsOf(networks));
   COMPARED.set(seen, { wanted, networks, paths });
   return paths;
 }
 
 interface Comparison {
   readonly wanted: string;
-  readonly networks: readonly NetworkSeen[];
+  readonly networks: readonly ObservedNetwork[];
   readonly paths: readonly string[];
 }
 
-const COMPARED = new WeakMap<ServiceSeen, Comparison>();
+const COMPARED = new WeakMap<ObservedService, Comparison>();
 
 /** Cached because the network list can be long and is shared by all clusters in an observation. */
-function idsOf(networks: readonly NetworkSeen[]): NetworkIds {
+function idsOf(networks: readonly ObservedNetwork[]): NetworkIds {
   const known = IDS.get(networks);
   if (known !== undefined) return known;
   const ids = Object.fromEntries(networks.map(({ name, id }) => [name, id]));
@@ -71,15 +71,15 @@ function idsOf(networks: readonly NetworkSeen[]): NetworkIds {
   return ids;
 }
 
-const IDS = new WeakMap<readonly NetworkSeen[], NetworkIds>();
+const IDS = new WeakMap<readonly ObservedNetwork[], NetworkIds>();
 
 /** Whether the server's service differs from the spec, so that its container will be replaced. */
-export const isDrifted = (server: ServerView, view: View): boolean =>
-  drifts(view).some((drift) => drift.server === server);
+export const hasServiceDrifted = (server: ServerView, view: ClusterView): boolean =>
+  findServiceDrifts(view).some((drift) => drift.server === server);
 
 /** The drift of a working primary, returned only once all other services are up to date. */
-export function driftOfPrimary(view: View): Drift | null {
-  const [drift] = drifts(view);
+export function findPrimaryDrift(view: ClusterView): ServiceDrift | null {
+  const [drift] = findServiceDrifts(view);
   return drift !== undefined && isWorkingPrimary(drift.server, view) ? drift : null;
 }
 
@@ -87,23 +87,26 @@ export function driftOfPrimary(view: View): Drift | null {
  * A healthy primary is updated last, whereas a failed primary may be fixed by an update. A primary
  * that is not reporting counts as healthy while its task is running.
  */
-export const isWorkingPrimary = (server: ServerView, { primary }: View): boolean =>
+export const isWorkingPrimary = (server: ServerView, { primary }: ClusterView): boolean =>
   server === primary &&
   (server.asPrimary !== null || (server.report === null && server.task?.state === 'running'));
 
 /** Not every update replaces the container. If one does, shutdown starts within this time. */
 const REPLACED_WITHIN_MS = 10_000;
 
-export function isJustUpdated({ name }: ServerView, { situation, state, nowMs }: View): boolean {
+export function wasRecentlyUpdated(
+  { name }: ServerView,
+  { situation, state, nowMs }: ClusterView,
+): boolean {
   const made = situation.observation.updates?.[name];
   const isRecent = made !== undefined && nowMs - made.atMs < REPLACED_WITHIN_MS;
   return isRecent && state.systemIdentifier !== null;
 }
 
 /** Whether the container is still running but about to be replaced. */
-export function isBeingReplaced(server: ServerView, view: View): boolean {
+export function isBeingReplaced(server: ServerView, view: ClusterView): boolean {
   const { name, report } = server;
   const made = view.situation.observation.updates?.[name];
   const isOld = made !== undefined && report?.bootId === made.bootId;
-  return report?.isLeaving === true || (isOld && isJustUpdated(server, view));
+  return report?.isLeaving === true || (isOld && wasRecentlyUpdated(server, view));
 }

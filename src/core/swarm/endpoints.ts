@@ -13,14 +13,20 @@ import {
 } from '../names';
 import { type EndpointKind } from '../endpoint/route';
 import { type EndpointSpec, type Spec } from '../spec/spec';
-import { type NetworkDesired, type SecretDesired, type ServiceDesired } from '../steps';
-import { namesOfNode } from './nodes';
-import { networkOptions, ownCertificate, secretAt, UID_LABEL, type DesiredFrom } from './desired';
+import { type DesiredNetwork, type DesiredSecret, type DesiredService } from '../steps';
+import { nodeHostNames } from './nodes';
+import {
+  networkOptions,
+  userCertificateMounts,
+  secretMount,
+  UID_LABEL,
+  type DesiredObjectInputs,
+} from './desired';
 
 export interface DesiredEndpoints {
-  readonly network: NetworkDesired;
-  readonly secret: SecretDesired;
-  readonly services: readonly ServiceDesired[];
+  readonly network: DesiredNetwork;
+  readonly secret: DesiredSecret;
+  readonly services: readonly DesiredService[];
 }
 
 /** Distinguishes endpoint services from server services. */
@@ -38,7 +44,7 @@ const STOP_GRACE_MS = 10_000;
 const SYSCTLS = { 'net.ipv4.tcp_retries2': '5' };
 
 /** Returns null if the spec has no endpoint. */
-export function desiredEndpoints(spec: Spec, around: DesiredFrom): DesiredEndpoints | null {
+export function desiredEndpoints(spec: Spec, around: DesiredObjectInputs): DesiredEndpoints | null {
   const { cluster, endpoint, network } = spec;
   if (endpoint === undefined) return null;
   const options = networkOptions(network);
@@ -53,13 +59,13 @@ export function desiredEndpoints(spec: Spec, around: DesiredFrom): DesiredEndpoi
       cluster,
       purpose: 'endpoint',
     },
-    services: placesOf(spec, around).flatMap((place) =>
+    services: endpointPlacements(spec, around).flatMap((place) =>
       kindsOf(endpoint).map((kind) => serviceOf(spec, place, { ...kind, around })),
     ),
   };
 }
 
-interface Place {
+interface EndpointPlacement {
   readonly nodeId: string;
   /** Part of the service name: the first server on the node, or a prefix of the node ID. */
   readonly server: string;
@@ -67,20 +73,20 @@ interface Place {
   readonly names: readonly string[];
 }
 
-const ID_SHOWN = 12;
+const NODE_ID_PREFIX_LENGTH = 12;
 
-function placesOf(
+function endpointPlacements(
   { servers }: Spec,
-  { nodeIds, nodeNames = {}, endpointNodes }: DesiredFrom,
-): readonly Place[] {
+  { nodeIds, nodeNames = {}, endpointNodes }: DesiredObjectInputs,
+): readonly EndpointPlacement[] {
   if (endpointNodes !== undefined) {
     return endpointNodes.map((node) => ({
       nodeId: node.id,
-      server: node.id.slice(0, ID_SHOWN),
-      names: namesOfNode(node),
+      server: node.id.slice(0, NODE_ID_PREFIX_LENGTH),
+      names: nodeHostNames(node),
     }));
   }
-  const places = new Map<string, Place>();
+  const places = new Map<string, EndpointPlacement>();
   for (const { name: server } of servers) {
     const nodeId = nodeIds[server];
     if (nodeId !== undefined && !places.has(nodeId)) {
@@ -103,9 +109,9 @@ const kindsOf = ({ port, readOnlyPort }: EndpointSpec): readonly Kind[] => [
 /** Docker API v1.41, `ServiceCreate`. */
 function serviceOf(
   spec: Spec,
-  { nodeId, server, names }: Place,
-  { kind, port, around }: Kind & { readonly around: DesiredFrom },
-): ServiceDesired {
+  { nodeId, server, names }: EndpointPlacement,
+  { kind, port, around }: Kind & { readonly around: DesiredObjectInputs },
+): DesiredService {
   const { cluster } = spec;
   const name = endpointServiceName(cluster, server, kind);
   const identity = { [CLUSTER_LABEL]: cluster, [ENDPOINT_LABEL]: kind };
@@ -132,8 +138,8 @@ function serviceOf(
           CapabilityDrop: ['ALL'],
           Sysctls: SYSCTLS,
           Secrets: [
-            secretAt('endpoint', secretName(cluster, 'endpoint', around.fingerprints.endpoint)),
-            ...ownCertificate(spec),
+            secretMount('endpoint', secretName(cluster, 'endpoint', around.fingerprints.endpoint)),
+            ...userCertificateMounts(spec),
           ],
         },
         Placement: { Constraints: [`node.id==${nodeId}`] },
@@ -167,7 +173,7 @@ const SERVERS = 'PGSWARM_SERVERS=';
  * Keeps an endpoint's existing server list if it still contains a current server. The list only
  * seeds discovery, so updating it does not justify disconnecting clients.
  */
-export function withServersOf(desired: ServiceDesired, seen: unknown): ServiceDesired {
+export function preserveServerList(desired: DesiredService, seen: unknown): DesiredService {
   const { TaskTemplate: template } = desired.spec;
   const wanted = environmentOf(template.ContainerSpec);
   const present = environmentOf((seen as typeof desired.spec).TaskTemplate.ContainerSpec).find(

@@ -3,16 +3,16 @@
  * the operator restarts no servers. They adopt the operator's image on user request or during the
  * spec's update window.
  */
-import { nextDue } from '../backup/schedule';
-import { type ServiceSeen } from '../observation';
+import { nextOccurrence } from '../backup/schedule';
+import { type ObservedService } from '../observation';
 import { serviceName } from '../names';
-import { type ImageWindow } from '../spec/spec';
+import { type ImageUpdateWindow } from '../spec/spec';
 import { type ClusterState } from '../state';
 
 /** The image to use unless the spec names one. */
 export function recordedImage(
   state: ClusterState,
-  services: readonly ServiceSeen[],
+  services: readonly ObservedService[],
   operatorImage: string,
 ): string {
   return state.image ?? runningImage(state, services) ?? operatorImage;
@@ -24,13 +24,13 @@ export function recordedImage(
  */
 export function runningImage(
   { cluster, primary }: ClusterState,
-  services: readonly ServiceSeen[],
+  services: readonly ObservedService[],
 ): string | null {
   const ofPrimary = services.find(({ name }) => name === serviceName(cluster, primary ?? ''));
-  return imageOf(ofPrimary ?? services[0]);
+  return readServiceImage(ofPrimary ?? services[0]);
 }
 
-export function imageOf(service: ServiceSeen | undefined): string | null {
+export function readServiceImage(service: ObservedService | undefined): string | null {
   const spec = service?.spec as
     | { readonly TaskTemplate?: { readonly ContainerSpec?: { readonly Image?: string } } }
     | undefined;
@@ -42,8 +42,11 @@ export const isSameImage = (a: string, b: string): boolean =>
   a === b || a.startsWith(`${b}@sha256:`) || b.startsWith(`${a}@sha256:`);
 
 /** Whether the update window is open at `now`. */
-export function isInWindow({ schedule, timeZone, forMs }: ImageWindow, now: string): boolean {
+export function isInUpdateWindow(
+  { schedule, timeZone, forMs }: ImageUpdateWindow,
+  now: string,
+): boolean {
   const from = new Date(Date.parse(now) - forMs).toISOString();
-  const begun = nextDue({ schedule, timeZone }, from);
+  const begun = nextOccurrence({ schedule, timeZone }, from);
   return begun !== null && Date.parse(begun) <= Date.parse(now);
 }

@@ -1,15 +1,18 @@
 /** Resolves a server's node selector to exactly one Swarm node, or explains why it cannot. */
-import { type NodeSeen } from '../observation';
+import { type ObservedNode } from '../observation';
 import { type NodeSelector } from '../spec/spec';
 
-export type NodeResolved = { readonly nodeId: string } | { readonly problem: string };
+export type NodeResolution = { readonly nodeId: string } | { readonly problem: string };
 
 /**
  * Ready nodes win among multiple matches, because a machine that rejoined the Swarm leaves an old
  * entry that is permanently `down`. A single match is accepted in any state, because a server
  * remains pinned to its node even while the node is down.
  */
-export function resolveNode(selector: NodeSelector, nodes: readonly NodeSeen[]): NodeResolved {
+export function resolveNode(
+  selector: NodeSelector,
+  nodes: readonly ObservedNode[],
+): NodeResolution {
   const matching = nodes.filter((node) => matches(selector, node));
   const ready = matching.filter(({ state }) => state === 'ready');
   const candidates = matching.length > 1 && ready.length > 0 ? ready : matching;
@@ -47,7 +50,7 @@ function kindOf(selector: NodeSelector): SelectorKind {
   return 'id' in selector ? 'id' : 'labels';
 }
 
-function matches(selector: NodeSelector, node: NodeSeen): boolean {
+function matches(selector: NodeSelector, node: ObservedNode): boolean {
   if ('hostname' in selector) return node.hostname === selector.hostname;
   // Accept a prefix, because users often abbreviate the IDs from `docker node ls`.
   if ('id' in selector) return selector.id !== '' && node.id.startsWith(selector.id);
@@ -62,7 +65,7 @@ function describeSelector(selector: NodeSelector): string {
   return labels.length === 1 ? `the label ${labels.join()}` : `the labels ${labels.join(', ')}`;
 }
 
-function describeNodes(nodes: readonly NodeSeen[]): string {
+function describeNodes(nodes: readonly ObservedNode[]): string {
   if (nodes.length === 0) return 'no nodes';
   const names = nodes.map(({ hostname, id, state }) =>
     state === 'ready' ? `${hostname} (${id})` : `${hostname} (${id}, ${state})`,
@@ -71,12 +74,12 @@ function describeNodes(nodes: readonly NodeSeen[]): string {
 }
 
 /** Treats a name in Docker's node ID format as an ID, since a host name is unlikely to match it. */
-export const namedNode = (name: string): NodeSelector =>
+export const parseNodeSelector = (name: string): NodeSelector =>
   /^[a-z0-9]{25}$/.test(name) ? { id: name } : { hostname: name };
 
 /**
  * The names that clients can use for a node's published ports. A node with no address of its own
  * reports 0.0.0.0.
  */
-export const namesOfNode = ({ hostname, address }: NodeSeen): readonly string[] =>
+export const nodeHostNames = ({ hostname, address }: ObservedNode): readonly string[] =>
   [hostname, address].filter((name) => /^[\w.:-]+$/.test(name) && name !== '0.0.0.0');

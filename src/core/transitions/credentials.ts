@@ -2,28 +2,32 @@
 import { type ClusterState } from '../state';
 
 /** Gives a role a new password. The previous one stays valid until the rotation is finished. */
-export function passwordRotated(state: ClusterState, role: string): ClusterState {
+export function recordPasswordRotation(state: ClusterState, role: string): ClusterState {
   const number = (state.logins?.[role]?.number ?? 0) + 1;
   return { ...state, logins: { ...state.logins, [role]: { number, isOverlapping: true } } };
 }
 
 /** Revokes the previous password of a role. Returns the same object if there is none. */
-export function previousPasswordRevoked(state: ClusterState, role: string): ClusterState {
+export function revokePreviousPassword(state: ClusterState, role: string): ClusterState {
   const login = state.logins?.[role];
   if (login?.isOverlapping !== true) return state;
   return { ...state, logins: { ...state.logins, [role]: { ...login, isOverlapping: false } } };
 }
 
-export const allPreviousPasswordsRevoked = (state: ClusterState): ClusterState =>
-  Object.keys(state.logins ?? {}).reduce(previousPasswordRevoked, state);
+export const revokeAllPreviousPasswords = (state: ClusterState): ClusterState =>
+  Object.keys(state.logins ?? {}).reduce(revokePreviousPassword, state);
 
 /** Switches to the key with this fingerprint and rotates the passwords derived from the root key. */
-export function keyRotated(
+export function recordKeyRotation(
   state: ClusterState,
   key: string,
   roles: readonly string[],
 ): ClusterState {
-  return [...new Set(roles)].reduce(passwordRotated, { ...state, key, logins: state.logins ?? {} });
+  return [...new Set(roles)].reduce(recordPasswordRotation, {
+    ...state,
+    key,
+    logins: state.logins ?? {},
+  });
 }
 
-export const keyRotationFinished = ({ key: _, ...state }: ClusterState): ClusterState => state;
+export const completeKeyRotation = ({ key: _, ...state }: ClusterState): ClusterState => state;

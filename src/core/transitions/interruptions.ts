@@ -3,10 +3,10 @@ import { type Interruption } from '../protocol';
 import { EVENTS_MAX, type ClusterEvent, type ClusterState } from '../state';
 
 /** Identical interruptions within this interval are merged into one event. */
-const TOGETHER_MS = 60 * 60_000;
+const MERGE_WINDOW_MS = 60 * 60_000;
 
 /** Adds the interruptions to the history. `base` supplies each event's time, rule and spec. */
-export function interruptionsNoted(
+export function recordInterruptions(
   state: ClusterState,
   server: string,
   found: readonly Interruption[],
@@ -15,14 +15,14 @@ export function interruptionsNoted(
   const id = found.at(-1)?.id;
   if (id === undefined) return state;
   const messages = found.map(({ message }) => `PostgreSQL on ${server} ${message}`);
-  const events = messages.reduce((all, message) => withOneMore(all, message), state.events);
+  const events = messages.reduce((all, message) => appendOrMerge(all, message), state.events);
   return {
     ...state,
     interruptions: { ...state.interruptions, [server]: id },
     events: events.slice(-EVENTS_MAX),
   };
 
-  function withOneMore(all: readonly ClusterEvent[], message: string): readonly ClusterEvent[] {
+  function appendOrMerge(all: readonly ClusterEvent[], message: string): readonly ClusterEvent[] {
     const last = all.at(-1);
     const event = { ...base, term: state.term, message };
     const repeated = last === undefined ? null : repetition(last, event);
@@ -30,12 +30,13 @@ export function interruptionsNoted(
   }
 }
 
-const COUNTED = / \((\d+) times since (\S+)\)$/;
+const REPEAT_SUFFIX = / \((\d+) times since (\S+)\)$/;
 
 /** Merges two events into one with a count; returns null if `next` does not repeat `last`. */
 function repetition(last: ClusterEvent, next: ClusterEvent): ClusterEvent | null {
-  const [, times = '1', sinceAt = last.at] = COUNTED.exec(last.message) ?? [];
-  const isSame = last.rule === next.rule && last.message.replace(COUNTED, '') === next.message;
-  if (!isSame || Date.parse(next.at) - Date.parse(last.at) > TOGETHER_MS) return null;
+  const [, times = '1', sinceAt = last.at] = REPEAT_SUFFIX.exec(last.message) ?? [];
+  const isSame =
+    last.rule === next.rule && last.message.replace(REPEAT_SUFFIX, '') === next.message;
+  if (!isSame || Date.parse(next.at) - Date.parse(last.at) > MERGE_WINDOW_MS) return null;
   return { ...next, message: `${next.message} (${Number(times) + 1} times since ${sinceAt})` };
 }

@@ -1,22 +1,23 @@
 /** The list of data losses, and its summary in `lastChange`. */
-import { lossInTerms } from '../failover/data-loss';
-import { type LossProof } from '../failover/loss-proof';
+import { summarizeLossForTerms } from '../failover/data-loss';
+import { type NoDataLossProof } from '../failover/loss-proof';
 import { lagBytes } from '../postgres/lsn';
 import { type Divergence } from '../protocol';
-import { LOSSES_MAX, type ClusterState, type Loss } from '../state';
+import { LOSSES_MAX, type ClusterState, type DataLoss } from '../state';
 
 /** Replaces the list and updates the verdict on the last failover. */
-export function withLosses(state: ClusterState, losses: readonly Loss[]): ClusterState {
+export function withLosses(state: ClusterState, losses: readonly DataLoss[]): ClusterState {
   const last = state.lastChange;
   return {
     ...state,
     losses: losses.slice(-LOSSES_MAX),
-    lastChange: last?.terms === undefined ? last : { ...last, ...lossInTerms(losses, last.terms) },
+    lastChange:
+      last?.terms === undefined ? last : { ...last, ...summarizeLossForTerms(losses, last.terms) },
   };
 }
 
 interface Assessment {
-  readonly proof: LossProof | null;
+  readonly proof: NoDataLossProof | null;
   readonly at: string;
   /** OIDs of the subscriptions that may have lost changes. */
   readonly subscriptions: readonly number[];
@@ -27,14 +28,14 @@ interface Assessment {
  * write that names the new primary, because the promotion is never recorded as finished if that
  * server fails too.
  */
-export function lossAssessed(
+export function recordLossAssessment(
   state: ClusterState,
   { proof, at, subscriptions }: Assessment,
 ): ClusterState {
   const { change, synchronousTerms = [] } = state;
   if (change?.kind !== 'failover') return state;
   const term = state.term - 1;
-  if (change.assessedTerm === term) return subscriptionsAdded(state, term, subscriptions);
+  if (change.assessedTerm === term) return addAffectedSubscriptions(state, term, subscriptions);
   const next = { ...state, change: { ...change, assessedTerm: term } };
   if (proof === 'synchronous') {
     return { ...next, synchronousTerms: [...synchronousTerms, term].slice(-LOSSES_MAX) };
@@ -43,10 +44,10 @@ export function lossAssessed(
   const { from: server, knownLsn, shutdownLsn } = change;
   const bytes = knownLsn === null || shutdownLsn === null ? 0 : lagBytes(knownLsn, shutdownLsn);
   const loss = { term, server, at, estimatedBytes: bytes > 0 ? bytes : null, measured: null };
-  return subscriptionsAdded(withLosses(next, [...state.losses, loss]), term, subscriptions);
+  return addAffectedSubscriptions(withLosses(next, [...state.losses, loss]), term, subscriptions);
 }
 
-function subscriptionsAdded(
+function addAffectedSubscriptions(
   state: ClusterState,
   term: number,
   oids: readonly number[],
@@ -61,7 +62,7 @@ function subscriptionsAdded(
 }
 
 /** The old primary has verified that no commit is missing. */
-export function lossDisproven(state: ClusterState, loss: Loss): ClusterState {
+export function removeDisprovenLoss(state: ClusterState, loss: DataLoss): ClusterState {
   return withLosses(
     state,
     state.losses.filter((each) => each !== loss),
@@ -72,7 +73,7 @@ export function lossDisproven(state: ClusterState, loss: Loss): ClusterState {
  * Records the WAL that a rejoining server has and the primary lacks. `subscriptions` are the OIDs of
  * the subscriptions that may have lost changes.
  */
-export function lossMeasured(
+export function recordMeasuredLoss(
   state: ClusterState,
   server: string,
   measured: Divergence,
@@ -80,9 +81,9 @@ export function lossMeasured(
   subscriptions: readonly number[] = [],
 ): ClusterState {
   const { term } = measured;
-  const isPending = (loss: Loss): boolean =>
+  const isPending = (loss: DataLoss): boolean =>
     loss.term === term && loss.server === server && loss.measured === null;
-  const known: Loss = state.losses.find(isPending) ?? {
+  const known: DataLoss = state.losses.find(isPending) ?? {
     term,
     server,
     at,
@@ -91,18 +92,18 @@ export function lossMeasured(
   };
   const { subscriptions: lacking = subscriptions, ...entry } = known;
   const isLost = measured.transactions > 0 && lacking.length > 0;
-  const loss: Loss = {
+  const loss: DataLoss = {
     ...entry,
     measured,
     ...(isLost ? { subscriptions: lacking } : {}),
     ...(state.restoredTerms?.includes(term) === true ? { isGivenUp: true } : {}),
-    ...(isUnacknowledged(state, term) ? { isUnacknowledged: true } : {}),
+    ...(lostOnlyUnacknowledgedCommits(state, term) ? { isUnacknowledged: true } : {}),
   };
   return withLosses(state, [...state.losses.filter((each) => !isPending(each)), loss]);
 }
 
 /** A later failover or restore can discard commits that survived the end of their own term. */
-export function isUnacknowledged(
+export function lostOnlyUnacknowledgedCommits(
   { synchronousTerms = [], restoredTerms = [], losses }: ClusterState,
   term: number,
 ): boolean {

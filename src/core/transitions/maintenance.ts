@@ -2,14 +2,14 @@
 import { type ArchivePause } from '../archive/pause';
 import {
   type ClusterState,
-  type Pause,
+  type ClusterPause,
   type PromotionRequest,
-  type Reclone,
-  type Restart,
+  type RecloneRequest,
+  type RollingRestart,
 } from '../state';
 
 /** Records a user's promotion request. Null withdraws it. */
-export function promotionRequested(
+export function setPromotionRequest(
   state: ClusterState,
   request: PromotionRequest | null,
 ): ClusterState {
@@ -18,28 +18,28 @@ export function promotionRequested(
 }
 
 /** Pauses the operator's decisions. Null resumes them. */
-export function pausedFor(state: ClusterState, paused: Pause | null): ClusterState {
+export function setClusterPause(state: ClusterState, paused: ClusterPause | null): ClusterState {
   return { ...state, paused };
 }
 
 /** Keeps PostgreSQL stopped on this server. Only a user can fence a server in this way. */
-export function serverFenced(state: ClusterState, server: string): ClusterState {
+export function markServerFenced(state: ClusterState, server: string): ClusterState {
   return { ...state, fenced: [...new Set([...state.fenced, server])].sort() };
 }
 
-export function serverUnfenced(state: ClusterState, server: string): ClusterState {
+export function markServerUnfenced(state: ClusterState, server: string): ClusterState {
   return { ...state, fenced: state.fenced.filter((name) => name !== server) };
 }
 
 /** A new request replaces the remainder of any earlier restart. */
-export function restartRequested(state: ClusterState, restart: Restart): ClusterState {
+export function recordRestartRequest(state: ClusterState, restart: RollingRestart): ClusterState {
   return { ...state, restart };
 }
 
 /** Starts an automatic rolling restart and counts it for this spec generation. */
-export function rolloutBegun(
+export function beginRollout(
   state: ClusterState,
-  restart: Required<Omit<Restart, 'id'>>,
+  restart: Required<Omit<RollingRestart, 'id'>>,
   { generation, at }: { readonly generation: number; readonly at: string },
 ): ClusterState {
   const before = state.rollouts?.generation === generation ? state.rollouts : null;
@@ -60,33 +60,33 @@ export function restartInPlace(state: ClusterState): ClusterState {
 }
 
 /** Ends the rolling restart and skips the remaining servers. */
-export const restartEnded = (state: ClusterState): ClusterState => ({ ...state, restart: null });
+export const clearRestart = (state: ClusterState): ClusterState => ({ ...state, restart: null });
 
 /** Removes a server whose restart is complete or no longer needed. */
-export function serverRestarted(state: ClusterState, server: string): ClusterState {
+export function markServerRestarted(state: ClusterState, server: string): ClusterState {
   if (state.restart === null) return state;
   const servers = state.restart.servers.filter((name) => name !== server);
   return { ...state, restart: servers.length === 0 ? null : { ...state.restart, servers } };
 }
 
 /** Requests a reclone, replacing any earlier request for the same server. */
-export function recloneRequested(
+export function recordRecloneRequest(
   state: ClusterState,
   server: string,
-  reclone: Reclone,
+  reclone: RecloneRequest,
 ): ClusterState {
   return { ...state, reclones: { ...state.reclones, [server]: reclone } };
 }
 
 /** Removes a completed or cancelled request. Returns the same object if there is none. */
-export function recloneEnded(state: ClusterState, server: string): ClusterState {
+export function clearRecloneRequest(state: ClusterState, server: string): ClusterState {
   if (state.reclones?.[server] === undefined) return state;
   const { [server]: _, ...reclones } = state.reclones;
   return { ...state, reclones };
 }
 
 /** A new pause replaces any earlier one on the same server. */
-export function archivePaused(
+export function setArchivePause(
   state: ClusterState,
   servers: readonly string[],
   pause: ArchivePause,
@@ -96,7 +96,7 @@ export function archivePaused(
 }
 
 /** Resumes archiving on these servers. Returns the same object if none was paused. */
-export function archiveResumed(state: ClusterState, servers: readonly string[]): ClusterState {
+export function clearArchivePause(state: ClusterState, servers: readonly string[]): ClusterState {
   const pauses = Object.entries(state.archivePauses);
   const left = pauses.filter(([server]) => !servers.includes(server));
   if (left.length === pauses.length) return state;

@@ -1,15 +1,15 @@
 /** State transitions for an in-place restore. */
-import { type RestoreWish, type RestoreResult } from '../restore/task';
-import { type Contract } from '../protocol';
+import { type InPlaceRestoreRequest, type RestoreResult } from '../restore/task';
+import { type LeaseContract } from '../protocol';
 import { LOSSES_MAX, type ClusterState, type SyncState } from '../state';
-import { changeOf, nameNewPrimary } from './roles';
+import { createRoleChange, recordNewPrimary } from './roles';
 
 /**
  * Requests a recovery target. Any current restored copy stays until the target has been checked.
  */
-export function restoreRequested(
+export function recordRestoreRequest(
   state: ClusterState,
-  order: Omit<RestoreWish, 'id'>,
+  order: Omit<InPlaceRestoreRequest, 'id'>,
 ): ClusterState {
   if (state.primary === null)
     throw new Error('could not request an in-place restore: the cluster has no primary');
@@ -20,7 +20,10 @@ export function restoreRequested(
 }
 
 /** Records the user's decision on the restored copy, or cancels a restore that has not begun. */
-export function restoreDecided(state: ClusterState, decision: 'accept' | 'undo'): ClusterState {
+export function recordRestoreDecision(
+  state: ClusterState,
+  decision: 'accept' | 'undo',
+): ClusterState {
   const { restore } = state;
   // Acceptance is final, because the copy has become the cluster's data.
   if (restore === null || restore.decision === 'accepted') return state;
@@ -30,7 +33,7 @@ export function restoreDecided(state: ClusterState, decision: 'accept' | 'undo')
 
 export function refuseRestore(
   state: ClusterState,
-  order: RestoreWish,
+  order: InPlaceRestoreRequest,
   words: string,
   at: string,
 ): ClusterState {
@@ -44,7 +47,11 @@ export function refuseRestore(
   };
 }
 
-export function beginRestore(state: ClusterState, order: RestoreWish, at: string): ClusterState {
+export function beginRestore(
+  state: ClusterState,
+  order: InPlaceRestoreRequest,
+  at: string,
+): ClusterState {
   const { restore } = state;
   if (restore === null) throw new Error('could not start the restore: no restore was requested');
   // When another target is tried, PostgreSQL is already stopped, so keep the original stop time.
@@ -56,9 +63,9 @@ export function beginRestore(state: ClusterState, order: RestoreWish, at: string
  * Starts a new term although the primary is the same server, because only that server has the
  * restored data and the others are on a different timeline.
  */
-export function promoteRestored(
+export function promoteRestoredServer(
   state: ClusterState,
-  next: { readonly contract: Contract | null; readonly sync: SyncState },
+  next: { readonly contract: LeaseContract | null; readonly sync: SyncState },
   at: string,
 ): ClusterState {
   const { restore } = state;
@@ -66,7 +73,7 @@ export function promoteRestored(
     throw new Error('could not accept the restore: the primary has no restored data');
   }
   const { server } = restore;
-  const change = changeOf(state, {
+  const change = createRoleChange(state, {
     kind: 'restore',
     from: server,
     to: server,
@@ -76,7 +83,7 @@ export function promoteRestored(
     reason: 'a restore was accepted',
   });
   return {
-    ...nameNewPrimary(state, change, {
+    ...recordNewPrimary(state, change, {
       primary: server,
       ...next,
       override: state.override,

@@ -3,18 +3,18 @@
  * and these functions compute the new record. This file covers terms, primary and standby roles,
  * events, volumes and the synchronous set.
  */
-import { type Contract, type VolumeTag } from '../protocol';
+import { type LeaseContract, type VolumeTag } from '../protocol';
 import {
   EVENTS_MAX,
   type ClusterEvent,
   type ClusterState,
-  type Override,
+  type PrimaryOverride,
   type PromotionRequest,
   type RoleChange,
   type SyncState,
 } from '../state';
 import { truncate } from '../truncate';
-import { lossInTerms } from '../failover/data-loss';
+import { summarizeLossForTerms } from '../failover/data-loss';
 
 /** Appends to the history, which is bounded. */
 export function withEvent(state: ClusterState, event: Omit<ClusterEvent, 'term'>): ClusterState {
@@ -28,24 +28,24 @@ export function withEvent(state: ClusterState, event: Omit<ClusterEvent, 'term'>
  * roll out their own image to all servers. If one has led since `image` was recorded, the field is
  * dropped so that the servers keep the image they run.
  */
-export function takenOver(state: ClusterState, leaderEpoch: number): ClusterState {
+export function recordLeaderTakeover(state: ClusterState, leaderEpoch: number): ClusterState {
   const { image, imageEpoch, ...rest } = state;
   const isKept = image !== undefined && imageEpoch === state.leaderEpoch;
   return { ...rest, leaderEpoch, ...(isKept ? { image, imageEpoch: leaderEpoch } : {}) };
 }
 
-export function beginInitialising(state: ClusterState, server: string): ClusterState {
+export function beginInitialization(state: ClusterState, server: string): ClusterState {
   return { ...state, initialising: server };
 }
 
 /** Records a cluster's first primary, either newly initialised or adopted from existing volumes. */
-export function firstPrimary(
+export function recordFirstPrimary(
   state: ClusterState,
   primary: string,
   begun: {
     readonly tags: readonly VolumeTag[];
     readonly timeline: number | null;
-    readonly contract: Contract | null;
+    readonly contract: LeaseContract | null;
     readonly kind: 'initialised' | 'adopted';
     readonly at: string;
   },
@@ -66,7 +66,7 @@ export function firstPrimary(
   };
 }
 
-export function volumeRecorded(state: ClusterState, tag: VolumeTag): ClusterState {
+export function recordVolume(state: ClusterState, tag: VolumeTag): ClusterState {
   return {
     ...state,
     volumes: { ...state.volumes, [tag.server]: { volumeId: tag.volumeId } },
@@ -74,7 +74,7 @@ export function volumeRecorded(state: ClusterState, tag: VolumeTag): ClusterStat
 }
 
 /** On shared storage, only the folder of this server holds current data from now on. */
-export function sharedDataMoved(
+export function setSharedDataOwner(
   state: ClusterState,
   server: string,
   volumeId: string,
@@ -83,13 +83,13 @@ export function sharedDataMoved(
 }
 
 /** The user has confirmed that this server's data is lost, so it may be cloned again. */
-export function volumeForgotten(state: ClusterState, server: string): ClusterState {
+export function unregisterVolume(state: ClusterState, server: string): ClusterState {
   const { [server]: _, ...volumes } = state.volumes;
   return { ...state, volumes };
 }
 
 /** Creates a role change with a new id. The caller must increment `changes` when recording it. */
-export const changeOf = (
+export const createRoleChange = (
   { term, changes }: ClusterState,
   begun: Omit<RoleChange, 'id' | 'shutdownLsn' | 'harmless' | 'knownLsn'> & Partial<RoleChange>,
 ): RoleChange => ({
@@ -111,7 +111,7 @@ export function beginSwitchover(
   if (state.primary === null)
     throw new Error('could not start a switchover: the cluster has no primary');
   const { at: startedAt, ...rest } = request;
-  const change = changeOf(state, {
+  const change = createRoleChange(state, {
     kind: 'switchover',
     from: state.primary,
     phase: 'checkpointing',
@@ -143,7 +143,7 @@ export function beginFailover(
     throw new Error('could not start a failover: the cluster has no recorded primary');
   const { at: startedAt, ...rest } = request;
   const isInterrupting = state.change?.phase === 'promoting';
-  const change = changeOf(state, {
+  const change = createRoleChange(state, {
     ...(isInterrupting ? { earlierTerms: endedTerms(state) } : {}),
     kind: 'failover',
     from: state.primary,
@@ -156,7 +156,7 @@ export function beginFailover(
 }
 
 /** Starts a new roll call once the old primary can no longer write, to obtain final LSNs. */
-export function countAgain(
+export function restartRollCall(
   state: ClusterState,
   change: RoleChange,
   harmless: string,
@@ -169,7 +169,7 @@ export function countAgain(
  * Aborts the failover because the old primary returned before it was replaced. A pending promotion
  * request is refused as well, since it would trigger another failover.
  */
-export function giveUpFailover(
+export function abortFailover(
   state: ClusterState,
   change: RoleChange,
   why: { readonly because: string; readonly at: string },
@@ -185,14 +185,14 @@ export function giveUpFailover(
  * The contract and synchronous set are in the same write, so a server that accepts the term knows
  * both from the start.
  */
-export function nameNewPrimary(
+export function recordNewPrimary(
   state: ClusterState,
   change: RoleChange,
   next: {
     readonly primary: string;
-    readonly contract: Contract | null;
+    readonly contract: LeaseContract | null;
     readonly sync: SyncState;
-    readonly override: Override | null;
+    readonly override: PrimaryOverride | null;
   },
 ): ClusterState {
   const isLossAccepted = state.request?.acceptsLoss === true;
@@ -202,7 +202,7 @@ export function nameNewPrimary(
     ...state,
     ...next,
     term: state.term + 1,
-    request: wishAfter(state.request, next.primary),
+    request: remainingRequest(state.request, next.primary),
     // Any pending restore applied to the previous primary's data.
     restore: null,
     change: {
@@ -219,13 +219,16 @@ export function nameNewPrimary(
  * immediately, because it would block other candidates if the new primary failed before accepting
  * writes.
  */
-const wishAfter = (request: PromotionRequest | null, primary: string): PromotionRequest | null =>
-  request === null || request.to === primary ? null : withoutTerms(request);
+const remainingRequest = (
+  request: PromotionRequest | null,
+  primary: string,
+): PromotionRequest | null =>
+  request === null || request.to === primary ? null : withoutForceFlags(request);
 
 /**
  * Clears the user's confirmations, which applied only to the primary at the time of the request.
  */
-const withoutTerms = (request: PromotionRequest): PromotionRequest => ({
+const withoutForceFlags = (request: PromotionRequest): PromotionRequest => ({
   ...request,
   acceptsLoss: false,
   primaryIsDead: false,
@@ -235,11 +238,11 @@ const withoutTerms = (request: PromotionRequest): PromotionRequest => ({
  * Clears `primaryIsDead` and `acceptsLoss` from the promotion request, because the primary is still
  * running.
  */
-export const termsEnded = (state: ClusterState): ClusterState =>
-  state.request === null ? state : { ...state, request: withoutTerms(state.request) };
+export const clearPromotionForceFlags = (state: ClusterState): ClusterState =>
+  state.request === null ? state : { ...state, request: withoutForceFlags(state.request) };
 
 /** Completes the role change once the new primary accepts writes. */
-export function finishChange(
+export function finishRoleChange(
   state: ClusterState,
   change: RoleChange,
   result: {
@@ -255,7 +258,9 @@ export function finishChange(
   const to = change.to ?? from;
   const terms = endedTerms(state);
   const loss =
-    kind === 'failover' ? { terms, ...lossInTerms(state.losses, terms) } : { lostBytes: 0 };
+    kind === 'failover'
+      ? { terms, ...summarizeLossForTerms(state.losses, terms) }
+      : { lostBytes: 0 };
   return {
     ...state,
     timeline,
@@ -275,27 +280,30 @@ export function finishChange(
 }
 
 /** Records the final write downtime once enough synchronous standbys follow the new primary. */
-export function commitsAnswered(state: ClusterState, writeGapMs: number | null): ClusterState {
+export function recordWritesResumed(state: ClusterState, writeGapMs: number | null): ClusterState {
   if (state.lastChange === null) return state;
   const { areCommitsWaiting: _, ...last } = state.lastChange;
   return { ...state, lastChange: { ...last, writeGapMs } };
 }
 
-export function contractRecorded(state: ClusterState, contract: Contract | null): ClusterState {
+export function recordLeaseContract(
+  state: ClusterState,
+  contract: LeaseContract | null,
+): ClusterState {
   return { ...state, contract };
 }
 
 /** Ends the override when the spec matches the primary again or declares a different one. */
-export function overrideEnded(state: ClusterState): ClusterState {
+export function clearPrimaryOverride(state: ClusterState): ClusterState {
   return { ...state, override: null };
 }
 
-export function timelineRecorded(state: ClusterState, timeline: number): ClusterState {
+export function recordTimeline(state: ClusterState, timeline: number): ClusterState {
   return { ...state, timeline };
 }
 
 /** Aborts a switchover before the new primary is recorded. The old primary keeps its role. */
-export function giveUpSwitchover(
+export function abortSwitchover(
   state: ClusterState,
   change: RoleChange,
   why: { readonly because: string; readonly at: string },
@@ -314,6 +322,6 @@ export function giveUpSwitchover(
 }
 
 /** Records one step of a synchronous set change. `replication/sync.ts` defines their order. */
-export function syncChanged(state: ClusterState, sync: SyncState): ClusterState {
+export function setSyncState(state: ClusterState, sync: SyncState): ClusterState {
   return { ...state, sync };
 }

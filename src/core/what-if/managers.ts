@@ -2,9 +2,9 @@
  * Computes the quorum of Swarm managers. Without it, the store is unwritable and no primary can be
  * appointed.
  */
-import { type NodeSeen } from '../observation';
+import { type ObservedNode } from '../observation';
 
-export interface Managers {
+export interface ManagerQuorum {
   readonly all: number;
   /** The number of managers that are ready and not lost. */
   readonly left: number;
@@ -12,7 +12,10 @@ export interface Managers {
   readonly haveQuorum: boolean;
 }
 
-export function managersWithout(nodes: readonly NodeSeen[], lost: readonly string[]): Managers {
+export function computeManagerQuorum(
+  nodes: readonly ObservedNode[],
+  lost: readonly string[],
+): ManagerQuorum {
   const managers = nodes.filter(({ isManager }) => isManager);
   const left = managers.filter(({ id, state }) => state === 'ready' && !lost.includes(id)).length;
   const needed = Math.floor(managers.length / 2) + 1;
@@ -20,5 +23,5 @@ export function managersWithout(nodes: readonly NodeSeen[], lost: readonly strin
 }
 
 /** Returns a clause such as `1 of 3 managers available (quorum is 2)`. */
-export const describeManagers = ({ all, left, needed }: Managers): string =>
+export const describeManagerQuorum = ({ all, left, needed }: ManagerQuorum): string =>
   `${left} of ${all} manager${all === 1 ? '' : 's'} available (quorum is ${needed})`;

@@ -2,27 +2,27 @@
  * Predicts the effect of losing nodes or servers by applying the operator's rules to the latest
  * observation. The surviving nodes and servers are assumed to remain in their current state.
  */
-import { judgeCandidates, type Judgement } from '../failover/candidates';
-import { outageOf, type Fault, type Outage } from '../spec/expectations';
-import { skippedBy } from '../failover/contract';
+import { evaluateCandidates, type CandidateEvaluation } from '../failover/candidates';
+import { estimateDowntime, type Fault, type DowntimeEstimate } from '../spec/expectations';
+import { skippablePeerCount } from '../failover/contract';
 import { leaseTimes } from '../failover/lease';
-import { uncoveredText } from '../spec/uncovered-commits';
+import { describeUnprotectedCommits } from '../spec/unprotected-commits';
 import { formatDuration, formatSize } from '../spec/quantities';
-import { viewOf, type Situation, type View } from '../situation';
+import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../situation';
 import { type ClusterState } from '../state';
-import { describeSet } from '../replication/sync';
-import { type Lost } from './lost';
-import { describeManagers, managersWithout, type Managers } from './managers';
-import { pauseWithout } from './pause';
-import { walk, type Episode, type Walk } from './walk';
+import { describeSyncSet } from '../replication/sync';
+import { type FailureTargets } from './failure-targets';
+import { describeManagerQuorum, computeManagerQuorum, type ManagerQuorum } from './managers';
+import { estimateLeaderLossDowntime } from './leader-loss';
+import { simulateFailure, type SimulatedDecision, type FailureSimulation } from './simulate';
 
-/** Information about the operators that the cluster's `Situation` does not contain. */
-export interface OperatorsKnown {
+/** Information about the operators that the cluster's `ClusterSnapshot` does not contain. */
+export interface OperatorPlacement {
   /** The host name of the leading operator's node. Null if there is no leader or it is unknown. */
   readonly leadingNode: string | null;
 }
 
-export type Outcome =
+export type FailureOutcome =
   /** The primary keeps running and commits succeed. */
   | 'goes-on'
   /** The primary keeps running, but commits wait for a synchronous standby. */
@@ -35,49 +35,49 @@ export type Outcome =
   /** The primary is lost and no standby is promoted. */
   | 'waits';
 
-export interface WhatIf {
-  readonly lost: Lost;
+export interface FailurePrediction {
+  readonly lost: FailureTargets;
   readonly primary: string | null;
-  readonly outcome: Outcome;
+  readonly outcome: FailureOutcome;
   /** The new primary. */
   readonly successor: string | null;
   readonly because: string;
   /** What the operator would decide, in order. */
-  readonly story: readonly Episode[];
+  readonly story: readonly SimulatedDecision[];
   /** The failover candidates, best first. */
-  readonly candidates: readonly CandidateJudged[];
+  readonly candidates: readonly CandidateEligibility[];
   /** Write downtime. Null if writes are not interrupted or do not resume automatically. */
-  readonly outage: Outage | null;
+  readonly outage: DowntimeEstimate | null;
   /** Null if the primary does not change. */
-  readonly loss: LossForetold | null;
-  readonly managers: Managers;
+  readonly loss: PredictedDataLoss | null;
+  readonly managers: ManagerQuorum;
   readonly isSwarmLeaderLost: boolean;
   readonly isLeadingOperatorLost: boolean;
 }
 
-export interface CandidateJudged {
+export interface CandidateEligibility {
   readonly server: string;
   readonly isFit: boolean;
   readonly because: string;
 }
 
-export interface LossForetold {
+export interface PredictedDataLoss {
   /** The loss according to the latest observation. */
   readonly knownBytes: number;
   readonly because: string;
 }
 
 /** Requires an existing state record. `lost` is simulated in addition to any current failures. */
-export function whatIf(
-  situation: Situation,
+export function predictFailureImpact(
+  situation: ClusterSnapshot,
   state: ClusterState,
-  lost: Lost,
-  surroundings: OperatorsKnown,
-): WhatIf {
+  lost: FailureTargets,
+  surroundings: OperatorPlacement,
+): FailurePrediction {
   const nodes = situation.observation.swarm?.nodes ?? [];
   const gone = nodes.filter(({ id }) => lost.nodes.includes(id));
-  const managers = managersWithout(nodes, lost.nodes);
-  const course = managers.haveQuorum ? walk(situation, lost) : null;
+  const managers = computeManagerQuorum(nodes, lost.nodes);
+  const simulation = managers.haveQuorum ? simulateFailure(situation, lost) : null;
   const place = {
     lost,
     primary: state.primary,
@@ -86,45 +86,46 @@ export function whatIf(
     isLeadingOperatorLost: gone.some(({ hostname }) => hostname === surroundings.leadingNode),
   };
   const isPrimaryLost = state.primary !== null && lost.servers.includes(state.primary);
-  const end = course === null ? null : viewOf(course.end, course.end.state ?? state);
+  const end =
+    simulation === null ? null : buildClusterView(simulation.end, simulation.end.state ?? state);
   return {
     ...place,
     ...(isPrimaryLost || state.primary === null
-      ? succession(course, end, { state, managers, fault: faultOf(place) })
-      : survival(end, { state, managers, lost, fault: faultOf(place) })),
-    story: course?.story ?? [],
-    candidates: isPrimaryLost ? judgedIn(situation, state, lost) : [],
+      ? predictFailover(simulation, end, { state, managers, fault: classifyFault(place) })
+      : predictSurvivingPrimary(end, { state, managers, lost, fault: classifyFault(place) })),
+    story: simulation?.story ?? [],
+    candidates: isPrimaryLost ? evaluateSurvivors(situation, state, lost) : [],
   };
 }
 
-function faultOf(
-  place: Pick<WhatIf, 'lost' | 'isSwarmLeaderLost' | 'isLeadingOperatorLost'>,
+function classifyFault(
+  place: Pick<FailurePrediction, 'lost' | 'isSwarmLeaderLost' | 'isLeadingOperatorLost'>,
 ): Fault {
   if (place.isSwarmLeaderLost) return 'swarmLeader';
   if (place.isLeadingOperatorLost) return 'operatorLeader';
   return place.lost.nodes.length > 0 ? 'node' : 'container';
 }
 
-type Verdict = Pick<WhatIf, 'outcome' | 'successor' | 'because' | 'outage' | 'loss'>;
+type Verdict = Pick<FailurePrediction, 'outcome' | 'successor' | 'because' | 'outage' | 'loss'>;
 const NO_CHANGE = { successor: null, outage: null, loss: null };
 
 // ── the primary is lost ──────────────────────────────────────────────────────────────────────
 
-function succession(
-  course: Walk | null,
-  end: View | null,
-  { state, managers, fault }: { state: ClusterState; managers: Managers; fault: Fault },
+function predictFailover(
+  simulation: FailureSimulation | null,
+  end: ClusterView | null,
+  { state, managers, fault }: { state: ClusterState; managers: ManagerQuorum; fault: Fault },
 ): Verdict {
-  if (course === null || end === null) {
-    const because = `${describeManagers(managers)}; failover is not possible until quorum is restored`;
+  if (simulation === null || end === null) {
+    const because = `${describeManagerQuorum(managers)}; failover is not possible until quorum is restored`;
     return { outcome: 'waits', because, ...NO_CHANGE };
   }
   const { primary, spec } = end;
   if (primary === null || primary.name === state.primary || primary.asPrimary === null) {
-    return { outcome: 'waits', because: course.decision.because, ...NO_CHANGE };
+    return { outcome: 'waits', because: simulation.decision.because, ...NO_CHANGE };
   }
-  const chosen = course.story.find(({ rule }) => rule === 'failover-promote');
-  const awaited = awaitedByCommits(end);
+  const chosen = simulation.story.find(({ rule }) => rule === 'failover-promote');
+  const awaited = describeBlockingSyncSet(end);
   const waiting =
     awaited === null
       ? ''
@@ -132,17 +133,17 @@ function succession(
   return {
     outcome: 'promoted',
     successor: primary.name,
-    because: `${chosen?.because ?? course.decision.because}${waiting}`,
-    outage: outageOf(spec, fault),
-    loss: lossOf(state, end),
+    because: `${chosen?.because ?? simulation.decision.because}${waiting}`,
+    outage: estimateDowntime(spec, fault),
+    loss: predictDataLoss(state, end),
   };
 }
 
-function lossOf({ sync }: ClusterState, { state, spec }: View): LossForetold {
+function predictDataLoss({ sync }: ClusterState, { state, spec }: ClusterView): PredictedDataLoss {
   const knownBytes = state.lastChange?.lostBytes ?? 0;
   if (sync.guaranteed !== null) {
-    const place = describeSet(sync.guaranteed);
-    const uncovered = uncoveredText(spec);
+    const place = describeSyncSet(sync.guaranteed);
+    const uncovered = describeUnprotectedCommits(spec);
     const because =
       uncovered === null
         ? `none (every acknowledged commit is on ${place})`
@@ -159,12 +160,14 @@ function lossOf({ sync }: ClusterState, { state, spec }: View): LossForetold {
 }
 
 /** Evaluates the surviving servers as a failover would if the primary failed now. */
-function judgedIn(
-  situation: Situation,
+function evaluateSurvivors(
+  situation: ClusterSnapshot,
   state: ClusterState,
-  lost: Lost,
-): readonly CandidateJudged[] {
-  const { fit, rejected }: Judgement = judgeCandidates(viewOf(situation, state));
+  lost: FailureTargets,
+): readonly CandidateEligibility[] {
+  const { fit, rejected }: CandidateEvaluation = evaluateCandidates(
+    buildClusterView(situation, state),
+  );
   return [
     ...fit.map(({ server, receivedLsn, priority }) => ({
       server: server.name,
@@ -185,28 +188,31 @@ function judgedIn(
  * Describes the synchronous set that commits would block on, or returns null if enough standbys
  * remain.
  */
-function awaitedByCommits({ state, servers }: View): string | null {
+function describeBlockingSyncSet({ state, servers }: ClusterView): string | null {
   const { wanted } = state.sync;
   const standbys = servers.filter(
     ({ name, asStandby }) => name !== state.primary && asStandby !== null,
   );
   const there = standbys.filter(({ name }) => wanted?.names.includes(name) === true);
-  return wanted === null || there.length >= wanted.number ? null : describeSet(wanted);
+  return wanted === null || there.length >= wanted.number ? null : describeSyncSet(wanted);
 }
 
 // ── the primary survives ─────────────────────────────────────────────────────────────────────
 
 interface Survivor {
   readonly state: ClusterState;
-  readonly managers: Managers;
-  readonly lost: Lost;
+  readonly managers: ManagerQuorum;
+  readonly lost: FailureTargets;
   readonly fault: Fault;
 }
 
-function survival(end: View | null, { state, managers, lost, fault }: Survivor): Verdict {
+function predictSurvivingPrimary(
+  end: ClusterView | null,
+  { state, managers, lost, fault }: Survivor,
+): Verdict {
   const primary = state.primary ?? '';
   if (end === null) return withoutOperator(state, managers, lost);
-  const awaited = awaitedByCommits(end);
+  const awaited = describeBlockingSyncSet(end);
   if (awaited !== null) {
     const because = `commits block until enough synchronous standbys are available (${awaited})`;
     return { outcome: 'commits-wait', because, ...NO_CHANGE };
@@ -214,7 +220,7 @@ function survival(end: View | null, { state, managers, lost, fault }: Survivor):
   const missing = missingPeers(state, lost);
   if (missing !== null && (fault === 'swarmLeader' || fault === 'operatorLeader')) {
     const because = `${primary} can neither renew its lease nor reach ${missing}, so it fences itself until a new leading operator is elected`;
-    const outage = pauseWithout(fault, end.spec);
+    const outage = estimateLeaderLossDowntime(fault, end.spec);
     return { ...NO_CHANGE, outcome: 'pauses', because, outage };
   }
   return { outcome: 'goes-on', because: `${primary} remains the primary`, ...NO_CHANGE };
@@ -223,9 +229,12 @@ function survival(end: View | null, { state, managers, lost, fault }: Survivor):
 /**
  * Names the lost peers. Returns null if enough peers remain to promise, or no promise is needed.
  */
-function missingPeers({ contract }: Pick<ClusterState, 'contract'>, lost: Lost): string | null {
+function missingPeers(
+  { contract }: Pick<ClusterState, 'contract'>,
+  lost: FailureTargets,
+): string | null {
   const missing = (contract?.peers ?? []).filter((peer) => lost.servers.includes(peer));
-  return missing.length <= skippedBy(contract) ? null : missing.join(' and ');
+  return missing.length <= skippablePeerCount(contract) ? null : missing.join(' and ');
 }
 
 /**
@@ -233,10 +242,10 @@ function missingPeers({ contract }: Pick<ClusterState, 'contract'>, lost: Lost):
  */
 function withoutOperator(
   { primary, contract }: ClusterState,
-  managers: Managers,
-  lost: Lost,
+  managers: ManagerQuorum,
+  lost: FailureTargets,
 ): Verdict {
-  const few = describeManagers(managers);
+  const few = describeManagerQuorum(managers);
   const name = primary ?? '';
   if (contract === null) {
     return {

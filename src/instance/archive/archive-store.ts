@@ -12,31 +12,31 @@
  */
 import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { ifMissing } from '../../adapters/files/missing';
+import { fallbackIfMissing } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import {
-  folderOf,
-  nameHash,
+  walSubdirectory,
+  truncateFileHash,
   renderStoredFile,
   type Compression,
   type StoredFile,
 } from '../../core/archive/stored-files';
 import { renderWalFile, type WalFile } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
-import { noteFormat, requireKnownFormat } from './about';
-import { Catalogue } from './catalogue';
-import { findDamage } from './checksum';
-import { copyDigestingInput, digestOf } from './copy';
-import { expand } from './expand';
-import { compressing } from './filters';
-import { Losses } from './losses';
+import { ensureArchiveFormatFile, assertSupportedArchiveFormat } from './format-file';
+import { WalCatalogue } from './catalogue';
+import { findWalFileDamage } from './checksum';
+import { copyAndHashInput, computeFileDigest } from './copy';
+import { extractWalFile } from './extract';
+import { getCompressCommand } from './filters';
+import { LostWalFiles } from './lost-files';
 import {
-  ARCHIVE_GONE,
-  archiveGone,
-  errnoOf,
-  explainVolumeTrouble,
-  isReading,
-} from './volume-troubles';
+  ARCHIVE_MISSING_CODE,
+  archiveMissingError,
+  getErrno,
+  explainVolumeError,
+  isReadError,
+} from './volume-errors';
 
 export interface ArchiveStoreOptions {
   /** Mount point of the archive volume. */
@@ -61,7 +61,7 @@ export interface ArchiveSpace {
   readonly freeBytes: number;
 }
 
-export interface LocatedFile {
+export interface LocatedWalFile {
   readonly stored: StoredFile;
   readonly path: string;
 }
@@ -73,10 +73,10 @@ const CORRUPT = 'corrupt';
 
 export class ArchiveStore {
   readonly directory: string;
-  readonly losses: Losses;
+  readonly losses: LostWalFiles;
   compression: Compression;
   readonly #options: ArchiveStoreOptions;
-  #catalogue = new Catalogue();
+  #catalogue = new WalCatalogue();
   /** The current or completed directory scan. Null forces a rescan before the next operation. */
   #opening: Promise<void> | null = null;
   #wasOpened = false;
@@ -87,18 +87,21 @@ export class ArchiveStore {
   /** Writes in progress in `incoming`. */
   readonly #writing = new Set<Promise<void>>();
   #puts = 0;
-  #readings = 0;
+  #scanCount = 0;
 
   constructor(options: ArchiveStoreOptions) {
     this.#options = options;
-    this.losses = new Losses(options.segmentBytes);
+    this.losses = new LostWalFiles(options.segmentBytes);
     this.directory = join(options.volume, options.systemIdentifier);
     this.compression = options.compression;
   }
 
   /** Scans the archive. `put`, `get` and `remove` do this implicitly. */
   async open(): Promise<void> {
-    await this.#explaining('could not scan the WAL files', async () => await this.#opened());
+    await this.#withVolumeErrors(
+      'could not scan the WAL files',
+      async () => await this.#ensureOpen(),
+    );
   }
 
   /**
@@ -107,11 +110,11 @@ export class ArchiveStore {
    */
   async put(file: WalFile, path: string): Promise<'stored' | 'present'> {
     const name = renderWalFile(file);
-    return await this.#alone(name, async () => {
+    return await this.#withFileLock(name, async () => {
       const source = await openSource(path);
       try {
-        return await this.#explaining(`could not store ${name}`, async () => {
-          await this.#opened();
+        return await this.#withVolumeErrors(`could not store ${name}`, async () => {
+          await this.#ensureOpen();
           return await this.#putOpened(file, source, path);
         });
       } finally {
@@ -125,10 +128,10 @@ export class ArchiveStore {
    * not archived. A corrupt file is quarantined and treated as missing.
    */
   async get(file: WalFile, destination: string): Promise<boolean> {
-    return await this.#explaining(`could not read ${renderWalFile(file)}`, async () => {
-      await this.#opened();
+    return await this.#withVolumeErrors(`could not read ${renderWalFile(file)}`, async () => {
+      await this.#ensureOpen();
       for (const stored of this.#catalogue.find(file)) {
-        if (await this.#expand(stored, destination)) return true;
+        if (await this.#extract(stored, destination)) return true;
       }
       return false;
     });
@@ -140,9 +143,9 @@ export class ArchiveStore {
    */
   async verify(stored: StoredFile): Promise<boolean> {
     const name = renderWalFile(stored.file);
-    return await this.#alone(name, async () => {
+    return await this.#withFileLock(name, async () => {
       await this.open();
-      return await this.#explaining(
+      return await this.#withVolumeErrors(
         `could not read ${name}`,
         async () => await this.#verify(stored),
       );
@@ -157,7 +160,7 @@ export class ArchiveStore {
   /**
    * Lists the files in a folder, including those that exist only in the catalogue or only on disk.
    */
-  async filesIn(folder: string): Promise<LocatedFile[]> {
+  async filesIn(folder: string): Promise<LocatedWalFile[]> {
     const files = await this.#catalogue.filesIn(join(this.directory, WAL), folder);
     return files.map((stored) => ({ stored, path: this.#pathOf(stored) }));
   }
@@ -167,12 +170,12 @@ export class ArchiveStore {
   }
 
   /** Locates a file in its stored form, e.g. to send it to a peer. Null if it is not archived. */
-  locate(file: WalFile): LocatedFile | null {
+  locate(file: WalFile): LocatedWalFile | null {
     const [stored] = this.#catalogue.find(file);
     return stored === undefined ? null : { stored, path: this.#pathOf(stored) };
   }
 
-  *paths(): Generator<LocatedFile> {
+  *paths(): Generator<LocatedWalFile> {
     for (const stored of this.files()) yield { stored, path: this.#pathOf(stored) };
   }
 
@@ -180,12 +183,12 @@ export class ArchiveStore {
   async storedAtMs(file: WalFile): Promise<number | null> {
     const path = this.locate(file)?.path;
     if (path === undefined) return null;
-    return await stat(path).then(({ mtimeMs }) => mtimeMs, ifMissing(null));
+    return await stat(path).then(({ mtimeMs }) => mtimeMs, fallbackIfMissing(null));
   }
 
   /** A token that changes whenever the set of archived files changes. */
   get revision(): string {
-    return `${this.#readings}.${this.#catalogue.changes}`;
+    return `${this.#scanCount}.${this.#catalogue.changes}`;
   }
 
   /** Yields the segments in name order, then the timeline history files. */
@@ -196,9 +199,9 @@ export class ArchiveStore {
   /** The deletion is not synced, because a file that reappears after a crash is harmless. */
   async remove(file: WalFile): Promise<void> {
     const name = renderWalFile(file);
-    await this.#alone(name, async () => {
-      await this.#explaining(`could not delete ${name}`, async () => {
-        await this.#opened();
+    await this.#withFileLock(name, async () => {
+      await this.#withVolumeErrors(`could not delete ${name}`, async () => {
+        await this.#ensureOpen();
         for (const stored of this.#catalogue.find(file)) {
           await rm(this.#pathOf(stored), { force: true });
           this.#catalogue.remove(stored);
@@ -208,13 +211,13 @@ export class ArchiveStore {
   }
 
   async space(): Promise<ArchiveSpace> {
-    return await this.#explaining('could not determine the free disk space', async () => {
+    return await this.#withVolumeErrors('could not determine the free disk space', async () => {
       const { blocks, bavail, bsize } = await statfs(this.directory);
       return { totalBytes: blocks * bsize, freeBytes: bavail * bsize };
     });
   }
 
-  async #opened(): Promise<void> {
+  async #ensureOpen(): Promise<void> {
     this.#opening ??= this.#read().catch((error: unknown) => {
       this.#opening = null;
       throw error;
@@ -224,13 +227,14 @@ export class ArchiveStore {
 
   async #read(): Promise<void> {
     // Do not recreate a directory that has disappeared: a different file system may be mounted now.
-    if (this.#wasOpened && !(await isThere(this.directory))) throw archiveGone(this.directory);
+    if (this.#wasOpened && !(await pathExists(this.directory)))
+      throw archiveMissingError(this.directory);
     await Promise.allSettled(this.#writing);
-    await requireKnownFormat(this.directory);
+    await assertSupportedArchiveFormat(this.directory);
     if (this.#options.isReadOnly !== true) await this.#prepare();
     this.#folders.clear();
-    this.#catalogue = await Catalogue.read(join(this.directory, WAL), this.#options.isReadOnly);
-    this.#readings += 1;
+    this.#catalogue = await WalCatalogue.read(join(this.directory, WAL), this.#options.isReadOnly);
+    this.#scanCount += 1;
     await this.losses.read(join(this.directory, CORRUPT), (file) => this.has(file));
     this.#wasOpened = true;
   }
@@ -239,7 +243,7 @@ export class ArchiveStore {
     for (const name of [WAL, INCOMING, CORRUPT]) {
       await mkdir(join(this.directory, name), { recursive: true, mode: 0o700 });
     }
-    await noteFormat(this.directory);
+    await ensureArchiveFormatFile(this.directory);
     await syncDirectory(this.directory);
     await syncDirectory(dirname(this.directory));
     await this.#clearIncoming();
@@ -257,11 +261,11 @@ export class ArchiveStore {
 
   async #putOpened(file: WalFile, source: FileHandle, path: string): Promise<'stored' | 'present'> {
     try {
-      if (await this.#isKnown(file, source, path)) return 'present';
+      if (await this.#isAlreadyArchived(file, source, path)) return 'present';
       await this.#store(file, source);
       return 'stored';
     } catch (error) {
-      throw isReading(error) ? unreadable(path, error) : error;
+      throw isReadError(error) ? unreadableSourceError(path, error) : error;
     }
   }
 
@@ -281,8 +285,8 @@ export class ArchiveStore {
     const { compression } = this;
     try {
       const sha256 = await writeSynced(temporary, from, compression);
-      const stored = { file, hash: nameHash(sha256), compression };
-      await this.#ensureFolder(folderOf(file));
+      const stored = { file, hash: truncateFileHash(sha256), compression };
+      await this.#ensureFolder(walSubdirectory(file));
       await rename(temporary, this.#pathOf(stored));
       await syncDirectory(dirname(this.#pathOf(stored)));
       this.#catalogue.add(stored);
@@ -294,17 +298,17 @@ export class ArchiveStore {
   }
 
   /** Identical content counts as success, because PostgreSQL retries if it missed the response. */
-  async #isKnown(file: WalFile, source: FileHandle, path: string): Promise<boolean> {
+  async #isAlreadyArchived(file: WalFile, source: FileHandle, path: string): Promise<boolean> {
     const known = this.#catalogue.find(file);
     if (known.length === 0) return false;
-    const hash = nameHash((await digestOf(source)).sha256);
+    const hash = truncateFileHash((await computeFileDigest(source)).sha256);
     const same = known.find((stored) => stored.hash === hash);
     if (same === undefined) {
-      const others = await this.#stillThere(known);
+      const others = await this.#filterExisting(known);
       if (others.length === 0 || this.#options.mayDiffer(file)) return false;
-      throw conflict(others, { path, hash, archive: this.directory });
+      throw archiveConflictError(others, { path, hash, archive: this.directory });
     }
-    if (!(await isThere(this.#pathOf(same)))) {
+    if (!(await pathExists(this.#pathOf(same)))) {
       this.#catalogue.remove(same);
       return false;
     }
@@ -318,19 +322,19 @@ export class ArchiveStore {
    * Drops catalogue entries whose files no longer exist. The user may have moved a file to resolve
    * an `ArchiveConflict`.
    */
-  async #stillThere(known: readonly StoredFile[]): Promise<readonly StoredFile[]> {
+  async #filterExisting(known: readonly StoredFile[]): Promise<readonly StoredFile[]> {
     const found: StoredFile[] = [];
     for (const stored of known) {
-      if (await isThere(this.#pathOf(stored))) found.push(stored);
+      if (await pathExists(this.#pathOf(stored))) found.push(stored);
       else this.#catalogue.remove(stored);
     }
     return found;
   }
 
-  async #expand(stored: StoredFile, destination: string): Promise<boolean> {
+  async #extract(stored: StoredFile, destination: string): Promise<boolean> {
     const { segmentBytes } = this.#options;
     const path = this.#pathOf(stored);
-    const because = await expand({ path, stored, destination, segmentBytes }).catch(
+    const because = await extractWalFile({ path, stored, destination, segmentBytes }).catch(
       async (error: unknown) => await this.#ifDisappeared(error, path),
     );
     if (because === null) return true;
@@ -340,7 +344,7 @@ export class ArchiveStore {
 
   async #verify(stored: StoredFile): Promise<boolean> {
     const path = this.#pathOf(stored);
-    const because = await findDamage(path, stored).catch(
+    const because = await findWalFileDamage(path, stored).catch(
       async (error: unknown) => await this.#ifDisappeared(error, path),
     );
     if (because !== null) {
@@ -354,8 +358,8 @@ export class ArchiveStore {
   }
 
   async #ifDisappeared(error: unknown, path: string): Promise<string> {
-    const isMissing = errnoOf(error) === 'ENOENT' && !(await isThere(path));
-    if (isMissing && (await isThere(this.directory))) return DISAPPEARED;
+    const isMissing = getErrno(error) === 'ENOENT' && !(await pathExists(path));
+    if (isMissing && (await pathExists(this.directory))) return DISAPPEARED;
     throw error;
   }
 
@@ -363,14 +367,14 @@ export class ArchiveStore {
     const { file } = stored;
     if (because === DISAPPEARED) {
       this.#catalogue.remove(stored);
-      this.#folders.delete(folderOf(file));
-    } else await this.#putAside(stored);
+      this.#folders.delete(walSubdirectory(file));
+    } else await this.#quarantine(stored);
     if (!this.has(file)) this.losses.add(file, because === DISAPPEARED ? 'deleted' : 'damaged');
     this.#options.onCorrupt(stored, because);
   }
 
   /** Quarantines a corrupt file. It is removed from the catalogue even if it cannot be moved. */
-  async #putAside(stored: StoredFile): Promise<void> {
+  async #quarantine(stored: StoredFile): Promise<void> {
     this.#catalogue.remove(stored);
     if (this.#options.isReadOnly === true) return;
     const aside = join(this.directory, CORRUPT, renderStoredFile(stored));
@@ -383,13 +387,13 @@ export class ArchiveStore {
     const wal = join(this.directory, WAL);
     // Not recursive: if `wal` has disappeared, this is no longer the archive that was opened.
     await mkdir(join(wal, folder), { mode: 0o700 }).catch((error: unknown) => {
-      if (errnoOf(error) !== 'EEXIST') throw error;
+      if (getErrno(error) !== 'EEXIST') throw error;
     });
     await syncDirectory(wal);
     this.#folders.add(folder);
   }
 
-  async #alone<T>(name: string, work: () => Promise<T>): Promise<T> {
+  async #withFileLock<T>(name: string, work: () => Promise<T>): Promise<T> {
     const before = this.#busy.get(name) ?? Promise.resolve();
     const mine = before.then(work, work);
     this.#busy.set(name, mine);
@@ -403,12 +407,12 @@ export class ArchiveStore {
   /**
    * Translates volume errors. If a directory has disappeared, forces a rescan before the next use.
    */
-  async #explaining<T>(attempted: string, work: () => Promise<T>): Promise<T> {
+  async #withVolumeErrors<T>(attempted: string, work: () => Promise<T>): Promise<T> {
     try {
       return await work();
     } catch (error) {
-      const explained = explainVolumeTrouble(error, { attempted, archive: this.directory });
-      if (explained instanceof OperatingError && explained.code === ARCHIVE_GONE) {
+      const explained = explainVolumeError(error, { attempted, archive: this.directory });
+      if (explained instanceof OperatingError && explained.code === ARCHIVE_MISSING_CODE) {
         this.#opening = null;
       }
       throw explained;
@@ -416,7 +420,7 @@ export class ArchiveStore {
   }
 
   #pathOf(stored: StoredFile): string {
-    return join(this.directory, WAL, folderOf(stored.file), renderStoredFile(stored));
+    return join(this.directory, WAL, walSubdirectory(stored.file), renderStoredFile(stored));
   }
 }
 
@@ -428,7 +432,11 @@ async function writeSynced(
 ): Promise<string> {
   const to = await open(path, 'wx', 0o600);
   try {
-    const { sha256 } = await copyDigestingInput({ from, to, filter: compressing(compression) });
+    const { sha256 } = await copyAndHashInput({
+      from,
+      to,
+      filter: getCompressCommand(compression),
+    });
     await to.sync();
     return sha256;
   } finally {
@@ -440,19 +448,19 @@ async function openSource(path: string): Promise<FileHandle> {
   try {
     return await open(path, 'r');
   } catch (error) {
-    throw unreadable(path, error);
+    throw unreadableSourceError(path, error);
   }
 }
 
-const unreadable = (path: string, error: unknown): OperatingError =>
+const unreadableSourceError = (path: string, error: unknown): OperatingError =>
   new OperatingError(
     'transient',
     'WalFileUnreadable',
-    `could not archive ${path}: the file is unreadable (${errnoOf(error) ?? 'unknown error'}). Check the data volume and the kernel log.`,
+    `could not archive ${path}: the file is unreadable (${getErrno(error) ?? 'unknown error'}). Check the data volume and the kernel log.`,
     error,
   );
 
-function conflict(
+function archiveConflictError(
   known: readonly StoredFile[],
   {
     path,
@@ -470,11 +478,11 @@ function conflict(
   );
 }
 
-async function isThere(path: string): Promise<boolean> {
+async function pathExists(path: string): Promise<boolean> {
   return await stat(path).then(
     () => true,
     (error: unknown) => {
-      if (errnoOf(error) === 'ENOENT') return false;
+      if (getErrno(error) === 'ENOENT') return false;
       throw error;
     },
   );

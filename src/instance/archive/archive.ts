@@ -9,54 +9,65 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type ArchivedFile } from '../../adapters/control/peer-server';
 import { type PeerClient } from '../../adapters/control/peer-client';
-import { ifMissing } from '../../adapters/files/missing';
+import { fallbackIfMissing } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
-import { timeLimit } from '../../adapters/time-limit';
+import { createTimeoutSignal } from '../../adapters/timeout';
 import { type BaseBackup } from '../../core/archive/backups';
-import { type WalEnd } from '../../core/archive/behind';
-import { findGap, isLasting, trackGap, type TrackedGap } from '../../core/archive/gap';
-import { merge, subtract, type Inventory } from '../../core/archive/inventory';
-import { type EvidencedArchive } from '../../core/restore/later-wal';
-import { evidenceOfLosses } from '../../core/restore/lost-wal';
+import { type WalEnd } from '../../core/archive/archive-lag';
+import { findGap, isPersistentGap, trackGap, type TrackedGap } from '../../core/archive/gap';
+import {
+  mergeInventories,
+  subtractInventory,
+  type SegmentInventory,
+} from '../../core/archive/inventory';
+import { type ArchiveWithWalEvidence } from '../../core/restore/later-wal';
+import { walEvidenceFromLostSegments } from '../../core/restore/lost-wal';
 import { renderStoredFile, type StoredFile } from '../../core/archive/stored-files';
 import {
-  endOfSegment,
+  segmentFileEndLsn,
   parseWalFile,
   renderWalFile,
   type WalFile,
 } from '../../core/archive/wal-files';
-import { withSegmentInUse, type WindowReport } from '../../core/archive/window-report';
-import { type WalVerdict } from '../../core/retention/wal';
-import { spaceOf, type VolumeSpace } from '../../core/disk-space';
-import { messageOf, OperatingError } from '../../core/errors';
+import {
+  extendWindowToOpenSegment,
+  type RecoveryWindowReport,
+} from '../../core/archive/window-report';
+import { type WalRetentionDecision } from '../../core/retention/wal';
+import { classifyVolumeSpace, type VolumeSpace } from '../../core/disk-space';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { DEFAULTS } from '../../core/spec/generated';
-import { type ArchiveHoldings, type ArchiveReport } from '../../core/protocol';
-import { historiesFolder, leaveMark, promoteMark } from '../../core/postgres/settings';
+import { type ArchivedWalInventory, type ArchiveReport } from '../../core/protocol';
+import {
+  timelineHistoryDirectory,
+  shutdownMarkerPath,
+  promotionMarkerPath,
+} from '../../core/postgres/settings';
 import { type Compression } from '../../core/spec/spec';
 import { ArchiveStore, type ArchiveSpace } from './archive-store';
-import { Archiver, type ChangeStage, type LastArchived } from './archiver';
-import { Following, type Reached } from './following';
-import { type WalBeside, type WalHere } from '../retention/retention';
+import { Archiver, type RoleChangeStage, type LastArchivedFile } from './archiver';
+import { OpenSegmentArchiver, type TimestampedWalPosition } from './open-segment-archiver';
+import { type WalRetentionPort, type LocalWalInventory } from '../retention/retention';
 import { discardWal } from '../retention/discard-wal';
-import { KnownHistories, type ReplayTarget } from './histories';
-import { setMark } from './marks';
-import { milestonesIn } from './milestones';
-import { GrowthRate } from '../volume/growth-rate';
-import { type ArchiveMeter } from '../instance-metrics';
-import { PeerArchives, type Database } from './peer-archives';
+import { TimelineHistoryCache, type ReplayTarget } from './histories';
+import { setMarkerFile } from './marker-files';
+import { readSegmentTimestamps } from './milestones';
+import { GrowthRateEstimator } from '../volume/growth-rate';
+import { type ArchiveMetricsRecorder } from '../instance-metrics';
+import { PeerArchives, type DatabaseSystem } from './peer-archives';
 import { readReadyFiles } from './ready-files';
 import {
   openRecoverySource,
   type RecoverySource,
   type RecoverySourceOptions,
 } from './recovery-source';
-import { inventoryIn, recoveryWindow } from './recovery-window';
-import { Repair } from './repair';
-import { Restorer, type RestorerOptions } from './restorer';
-import { Scrub, SCRUB_EVERY_MS } from './scrub';
-import { ShippedWal } from './shipped-wal';
-import { later, openWalSocket, type WalAnswer, type WalQuestion } from './wal-socket';
+import { buildSegmentInventory, computeArchiveRecoveryWindow } from './recovery-window';
+import { ArchiveRepairer } from './repair';
+import { WalRestorer, type WalRestorerOptions } from './restorer';
+import { ArchiveScrubber, SCRUB_INTERVAL_MS } from './scrub';
+import { ArchiveReplayTracker } from './replay-tracker';
+import { retryLaterResponse, openWalSocket, type WalResponse, type WalRequest } from './wal-socket';
 import { type SupervisedWorker, type Supervisor } from '../workers/supervisor';
 
 export interface ArchiveOptions {
@@ -66,40 +77,40 @@ export interface ArchiveOptions {
   readonly walDirectory: string;
   /** A scratch directory on the data volume. Its contents are always disposable. */
   readonly spoolDirectory: string;
-  readonly peers: Pick<PeerClient, 'holdingsOf' | 'openArchived'>;
+  readonly peers: Pick<PeerClient, 'listArchive' | 'openArchived'>;
   /** Returns the backups on this volume from which recovery can start. */
   readonly backups: () => readonly BaseBackup[];
   /** If absent, no metrics are recorded. */
-  readonly meter?: ArchiveMeter;
+  readonly meter?: ArchiveMetricsRecorder;
   readonly log: Log;
 }
 
-export type ArchiveContentsHere = Omit<EvidencedArchive, 'backups'>;
+export type AvailableWal = Omit<ArchiveWithWalEvidence, 'backups'>;
 
 /** Read access to the archived files, for components that copy them. */
-export interface StoredWal extends Database {
+export interface WalArchiveReader extends DatabaseSystem {
   /** A token that changes whenever the set of archived files changes. */
   readonly revision: string;
   readonly files: () => Iterable<{ readonly stored: StoredFile; readonly path: string }>;
   readonly locate: ArchiveStore['locate'];
   readonly verify: ArchiveStore['verify'];
-  readonly histories: () => KnownHistories['all'];
+  readonly histories: () => TimelineHistoryCache['all'];
 }
 
-interface Parts {
-  readonly database: Database;
+interface ArchiveComponents {
+  readonly database: DatabaseSystem;
   readonly store: ArchiveStore;
   readonly archiver: Archiver;
-  readonly restorer: Restorer;
-  readonly following: Following;
-  readonly scrub: Scrub;
+  readonly restorer: WalRestorer;
+  readonly following: OpenSegmentArchiver;
+  readonly scrub: ArchiveScrubber;
 }
 
 /** Interval between checks of the volume and of the peers' archives. */
-const UPKEEP_EVERY_MS = 10_000;
+const MAINTENANCE_INTERVAL_MS = 10_000;
 /** Interval between copies of the open segment. The server's LSN is polled once a second. */
-const FOLLOW_EVERY_MS = 500;
-const FOLLOW_STALL_MS = 30_000;
+const OPEN_SEGMENT_INTERVAL_MS = 500;
+const OPEN_SEGMENT_STALL_MS = 30_000;
 /** Minimum observation period, so that one new backup is not mistaken for sustained growth. */
 const GROWTH_KNOWN_AFTER_MS = 10 * 60_000;
 /** How long preparing the archive may delay the start of PostgreSQL. */
@@ -107,60 +118,61 @@ const PREPARE_MAX_MS = 1500;
 const ARCHIVED_POLL_MS = 50;
 /** Timeout for archiving at shutdown. Docker kills the container after its stop grace period. */
 const FINISH_MAX_MS = 2000;
-const BRING_MAX_MS = 60_000;
+const FETCH_TIMEOUT_MS = 60_000;
 /**
  * Maximum time for which archived WAL is withheld during a switchover. The limit is short because a
  * standby follows the new primary moments after the old primary stops.
  */
-const STREAM_ALONE_MAX_MS = 3000;
+const RESTORE_SUSPENSION_MAX_MS = 3000;
 
 /** Reasons for not serving archived WAL to PostgreSQL. */
-type Withholding = 'detached' | 'promoting' | 'switchover';
+type WithholdReason = 'detached' | 'promoting' | 'switchover';
 
-export class Archive implements WalBeside {
+export class Archive implements WalRetentionPort {
   readonly #options: ArchiveOptions;
   readonly #peers: PeerArchives;
-  readonly #histories: KnownHistories;
-  readonly #repair: Repair;
-  #parts: Parts | null = null;
+  readonly #histories: TimelineHistoryCache;
+  readonly #repair: ArchiveRepairer;
+  #parts: ArchiveComponents | null = null;
   #compression: Compression = DEFAULTS.archive.compression;
   #server: Server | null = null;
   #workers: readonly SupervisedWorker[] = [];
   #isStopping = false;
-  readonly #shipped = new ShippedWal();
-  #known: { readonly revision: string; readonly segments: Inventory } | null = null;
-  #room: VolumeSpace | null = null;
-  readonly #growth = new GrowthRate(GROWTH_KNOWN_AFTER_MS);
-  #window: WindowReport | null = null;
+  readonly #shipped = new ArchiveReplayTracker();
+  #inventoryCache: { readonly revision: string; readonly segments: SegmentInventory } | null = null;
+  #space: VolumeSpace | null = null;
+  readonly #growth = new GrowthRateEstimator(GROWTH_KNOWN_AFTER_MS);
+  #window: RecoveryWindowReport | null = null;
   #gap: TrackedGap | null = null;
   #walEnd: () => WalEnd | null = () => null;
-  readonly #withheld = new Set<Withholding>();
-  #streamsAlone: NodeJS.Timeout | null = null;
+  readonly #withheld = new Set<WithholdReason>();
+  #suspensionTimer: NodeJS.Timeout | null = null;
 
   constructor(options: ArchiveOptions) {
     this.#options = options;
     const { socket, spoolDirectory, log } = options;
     const peers = new PeerArchives(options.peers, log);
-    const histories = new KnownHistories({ socket, spoolDirectory, peers, log });
+    const histories = new TimelineHistoryCache({ socket, spoolDirectory, peers, log });
     this.#peers = peers;
     this.#histories = histories;
-    this.#repair = new Repair({ spoolDirectory, peers, histories, log });
+    this.#repair = new ArchiveRepairer({ spoolDirectory, peers, histories, log });
   }
 
   /** Starts accepting requests from PostgreSQL. Until `use` is called, it is told to retry. */
   async listen(): Promise<void> {
     const { socket } = this.#options;
-    for (const mark of [leaveMark(socket), promoteMark(socket)]) await rm(mark, { force: true });
-    await rm(historiesFolder(socket), { recursive: true, force: true });
-    await mkdir(historiesFolder(socket), { mode: 0o700 });
+    for (const mark of [shutdownMarkerPath(socket), promotionMarkerPath(socket)])
+      await rm(mark, { force: true });
+    await rm(timelineHistoryDirectory(socket), { recursive: true, force: true });
+    await mkdir(timelineHistoryDirectory(socket), { mode: 0o700 });
     this.#server = await openWalSocket(
       this.#options.socket,
-      async (question, gone) => await this.#answer(question, gone),
+      async (question, gone) => await this.#handleWalRequest(question, gone),
     );
   }
 
   close(): void {
-    this.#parts?.restorer.rest();
+    this.#parts?.restorer.stopPrefetching();
     this.#server?.close();
   }
 
@@ -168,7 +180,11 @@ export class Archive implements WalBeside {
   startWorkers(supervisor: Supervisor, walEnd: () => WalEnd | null): void {
     this.#walEnd = walEnd;
     const isEnabled = (): boolean => this.#parts !== null;
-    const upkeep = { intervalMs: UPKEEP_EVERY_MS, maxBackoffMs: UPKEEP_EVERY_MS, isEnabled };
+    const upkeep = {
+      intervalMs: MAINTENANCE_INTERVAL_MS,
+      maxBackoffMs: MAINTENANCE_INTERVAL_MS,
+      isEnabled,
+    };
     this.#workers = [
       supervisor.start({ name: 'archive-maintenance', ...upkeep, run: () => this.#inspect() }),
       supervisor.start({
@@ -178,9 +194,9 @@ export class Archive implements WalBeside {
       }),
       supervisor.start({
         name: 'open-segment',
-        intervalMs: FOLLOW_EVERY_MS,
-        maxBackoffMs: FOLLOW_EVERY_MS,
-        stallAfterMs: FOLLOW_STALL_MS,
+        intervalMs: OPEN_SEGMENT_INTERVAL_MS,
+        maxBackoffMs: OPEN_SEGMENT_INTERVAL_MS,
+        stallAfterMs: OPEN_SEGMENT_STALL_MS,
         isEnabled,
         run: async () => await this.#parts?.following.follow(walEnd()),
       }),
@@ -190,8 +206,8 @@ export class Archive implements WalBeside {
     const isDue = (): boolean => !this.isPaused && !this.isQuiet && !this.#isStopping;
     supervisor.start({
       name: 'archive-scrub',
-      intervalMs: SCRUB_EVERY_MS,
-      maxBackoffMs: SCRUB_EVERY_MS,
+      intervalMs: SCRUB_INTERVAL_MS,
+      maxBackoffMs: SCRUB_INTERVAL_MS,
       isEnabled,
       isDue,
       run: async ({ signal, progress }) => {
@@ -217,14 +233,14 @@ export class Archive implements WalBeside {
         await parts.store.put(file, join(walDirectory, renderWalFile(file)));
       }
     })().catch((error: unknown) => {
-      log.warn('Could not archive the remaining WAL at shutdown', { error: messageOf(error) });
+      log.warn('Could not archive the remaining WAL at shutdown', { error: errorMessage(error) });
     });
     await Promise.race([putAll, pause(FINISH_MAX_MS, undefined, { ref: false })]);
   }
 
   /** Sets the peers from which missing files are fetched. */
-  know(others: readonly string[]): void {
-    this.#peers.know(others);
+  setPeers(others: readonly string[]): void {
+    this.#peers.setPeers(others);
   }
 
   /**
@@ -239,26 +255,26 @@ export class Archive implements WalBeside {
   /**
    * Briefly defers archiving during a role change, leaving the CPU to PostgreSQL and its clients.
    */
-  makeRoom(stage: ChangeStage | null): void {
-    this.#parts?.archiver.makeRoom(stage);
+  deferBackgroundWork(stage: RoleChangeStage | null): void {
+    this.#parts?.archiver.deferBackgroundWork(stage);
   }
 
   /**
    * Briefly stops serving WAL to a streaming standby whose primary is about to stop. Further WAL
    * will come from the new primary, and archive lookups would take CPU time from the switchover.
    */
-  streamAlone(): void {
-    if (this.#streamsAlone !== null) return;
+  suspendWalRestore(): void {
+    if (this.#suspensionTimer !== null) return;
     this.withhold(true, 'switchover');
     const end = (): void => this.withhold(false, 'switchover');
-    this.#streamsAlone = setTimeout(end, STREAM_ALONE_MAX_MS).unref();
+    this.#suspensionTimer = setTimeout(end, RESTORE_SUSPENSION_MAX_MS).unref();
   }
 
   /** Resumes serving archived WAL after a switchover. */
-  streamAsEver(): void {
-    if (this.#streamsAlone === null) return;
-    clearTimeout(this.#streamsAlone);
-    this.#streamsAlone = null;
+  resumeWalRestore(): void {
+    if (this.#suspensionTimer === null) return;
+    clearTimeout(this.#suspensionTimer);
+    this.#suspensionTimer = null;
     this.withhold(false, 'switchover');
   }
 
@@ -268,12 +284,12 @@ export class Archive implements WalBeside {
   }
 
   /** The archived part of the open segment, or null if there is none. */
-  get segmentInUse(): Following['segment'] {
+  get segmentInUse(): OpenSegmentArchiver['segment'] {
     return this.#parts?.following.segment ?? null;
   }
 
   /** The files in the local archive. Null before `use`. */
-  async stored(): Promise<StoredWal | null> {
+  async stored(): Promise<WalArchiveReader | null> {
     const parts = this.#parts;
     if (parts === null) return null;
     await parts.store.open();
@@ -313,7 +329,7 @@ export class Archive implements WalBeside {
   }
 
   /** The database system whose WAL is archived. Null before `use`. */
-  get database(): Database | null {
+  get database(): DatabaseSystem | null {
     return this.#parts?.database ?? null;
   }
 
@@ -326,11 +342,11 @@ export class Archive implements WalBeside {
   /**
    * Selects the database system. Succeeds even on an unusable volume; archiving reports that error.
    */
-  use(database: Database): void {
+  use(database: DatabaseSystem): void {
     this.#parts = this.#assemble(database);
     this.#histories.forget();
     this.#repair.keepFrom(null);
-    this.#known = null;
+    this.#inventoryCache = null;
     this.#window = null;
     this.#gap = null;
   }
@@ -343,14 +359,14 @@ export class Archive implements WalBeside {
   async prepare(): Promise<void> {
     const parts = this.#parts;
     if (parts === null) return;
-    parts.following.beginAnew();
+    parts.following.reset();
     const prepared = (async (): Promise<void> => {
       await parts.restorer.open();
       await parts.store.open();
       await this.#histories.read(parts.store);
     })().catch((error: unknown) => {
       this.#options.log.warn('Could not open the WAL archive before starting PostgreSQL', {
-        error: messageOf(error),
+        error: errorMessage(error),
       });
     });
     await Promise.race([prepared, pause(PREPARE_MAX_MS, undefined, { ref: false })]);
@@ -365,7 +381,7 @@ export class Archive implements WalBeside {
     if (isStopping === this.#isStopping) return;
     this.#isStopping = isStopping;
     this.#parts?.archiver.stopping(isStopping);
-    setMark(leaveMark(this.#options.socket), isStopping, this.#options.log);
+    setMarkerFile(shutdownMarkerPath(this.#options.socket), isStopping, this.#options.log);
   }
 
   /** Disables archive lookups during a promotion, which requests files that exist on no server. */
@@ -382,12 +398,12 @@ export class Archive implements WalBeside {
   }
 
   /** While any reason is set, PostgreSQL is told that the requested WAL does not exist. */
-  withhold(isWithheld: boolean, why: Withholding = 'detached'): void {
+  withhold(isWithheld: boolean, why: WithholdReason = 'detached'): void {
     const { socket, log } = this.#options;
     if (isWithheld) this.#withheld.add(why);
     else this.#withheld.delete(why);
-    setMark(promoteMark(socket), this.#withheld.size > 0, log);
-    if (isWithheld) this.#parts?.restorer.breakOff();
+    setMarkerFile(promotionMarkerPath(socket), this.#withheld.size > 0, log);
+    if (isWithheld) this.#parts?.restorer.abortPeerRequests();
   }
 
   /** Sets the target timeline for replay. Null selects the latest timeline. */
@@ -418,24 +434,24 @@ export class Archive implements WalBeside {
     const { lastArchived: last, waiting, pausedForMs } = archiver.state;
     const failure = archiver.state.failure ?? following.trouble;
     return {
-      last: last === null ? null : archived(last, database, following.copied),
+      last: last === null ? null : buildLastArchivedReport(last, database, following.copied),
       failure: failure === null ? null : { ...failure, forMs: Date.now() - failure.sinceMs },
       // The released format requires a number. A failed count is reported as a worker failure.
       waiting: waiting ?? 0,
       pausedLeftMs: pausedForMs === null ? null : Math.round(pausedForMs),
-      room: this.#room,
-      window: withSegmentInUse(this.#window, following.copied, {
+      room: this.#space,
+      window: extendWindowToOpenSegment(this.#window, following.copied, {
         segmentBytes: database.segmentBytes,
         has: (file) => store.has(file),
       }),
-      ...(isLasting(this.#gap) ? { missingFile: this.#gap.file } : {}),
+      ...(isPersistentGap(this.#gap) ? { missingFile: this.#gap.file } : {}),
       behindMs: following.measureLagMs(this.#walEnd()),
     };
   }
 
   // ── for peers ────────────────────────────────────────────────────────────────────────────
 
-  holdings(): ArchiveHoldings | null {
+  holdings(): ArchivedWalInventory | null {
     if (this.#parts === null) return null;
     const { systemIdentifier } = this.#parts.database;
     return {
@@ -446,7 +462,7 @@ export class Archive implements WalBeside {
   }
 
   /** All WAL available for recovery, locally or from peers. Null before `use`. */
-  async contents(): Promise<ArchiveContentsHere | null> {
+  async contents(): Promise<AvailableWal | null> {
     const parts = this.#parts;
     if (parts === null) return null;
     const { store, database } = parts;
@@ -454,19 +470,19 @@ export class Archive implements WalBeside {
     await this.#histories.read(parts.store);
     await this.#peers.refresh(database);
     const own = this.#inventory(parts);
-    const inventory = merge(own, ...this.#peers.holdings.map(({ ranges }) => ranges));
-    const lost = subtract(store.losses.segments(), inventory);
+    const inventory = mergeInventories(own, ...this.#peers.holdings.map(({ ranges }) => ranges));
+    const lost = subtractInventory(store.losses.segments(), inventory);
     return {
       segmentBytes: database.segmentBytes,
       inventory,
-      evidence: evidenceOfLosses(lost, database.segmentBytes),
+      evidence: walEvidenceFromLostSegments(lost, database.segmentBytes),
       histories: this.#histories.all,
-      milestones: await milestonesIn(store, own, database.segmentBytes),
+      milestones: await readSegmentTimestamps(store, own, database.segmentBytes),
     };
   }
 
   /** Segments that failed verification and have not been replaced. */
-  damaged(): Inventory {
+  damaged(): SegmentInventory {
     return this.#parts?.store.losses.segments('damaged') ?? [];
   }
 
@@ -475,7 +491,11 @@ export class Archive implements WalBeside {
     const parts = this.#parts;
     if (parts === null) throw new Error('the WAL archive has not been opened yet');
     if (await parts.store.get(file, path)) return true;
-    const answer = await this.#fetching(parts.database)(file, path, timeLimit(BRING_MAX_MS));
+    const answer = await this.#createPeerFetcher(parts.database)(
+      file,
+      path,
+      createTimeoutSignal(FETCH_TIMEOUT_MS),
+    );
     if (answer !== 'unreachable') return answer === 'fetched';
     const message = `could not fetch ${renderWalFile(file)}: the file is not in the local archive, and another server that may have it is unreachable. Try again later`;
     throw new OperatingError('transient', 'PeerSilent', message);
@@ -487,7 +507,7 @@ export class Archive implements WalBeside {
   ): Promise<RecoverySource> {
     const parts = this.#parts;
     if (parts === null) throw new Error('the WAL archive has not been opened yet');
-    const fetchFromPeer = this.#fetching(parts.database);
+    const fetchFromPeer = this.#createPeerFetcher(parts.database);
     return await openRecoverySource({ ...options, store: parts.store, fetchFromPeer });
   }
 
@@ -503,7 +523,7 @@ export class Archive implements WalBeside {
 
   // ── for retention ────────────────────────────────────────────────────────────────────────
 
-  async retained(): Promise<WalHere | null> {
+  async retained(): Promise<LocalWalInventory | null> {
     const parts = this.#parts;
     if (parts === null) return null;
     await parts.store.open();
@@ -512,18 +532,18 @@ export class Archive implements WalBeside {
     return {
       ...parts.database,
       inventory,
-      everywhere: merge(inventory, ...this.#peers.holdings.map(({ ranges }) => ranges)),
+      everywhere: mergeInventories(inventory, ...this.#peers.holdings.map(({ ranges }) => ranges)),
       histories: this.#histories.all,
     };
   }
 
-  keepFrom(floors: readonly WalVerdict[]): void {
+  keepFrom(floors: readonly WalRetentionDecision[]): void {
     this.#repair.keepFrom(floors);
   }
 
   async discard(
-    { systemIdentifier, segmentBytes }: WalHere,
-    verdicts: readonly WalVerdict[],
+    { systemIdentifier, segmentBytes }: LocalWalInventory,
+    verdicts: readonly WalRetentionDecision[],
     signal: AbortSignal,
     progress?: () => void,
   ): Promise<number> {
@@ -533,7 +553,7 @@ export class Archive implements WalBeside {
 
   // ── for PostgreSQL ───────────────────────────────────────────────────────────────────────
 
-  #assemble(database: Database): Parts {
+  #assemble(database: DatabaseSystem): ArchiveComponents {
     const { volume, walDirectory, spoolDirectory, meter, log } = this.#options;
     const { segmentBytes } = database;
     const store = new ArchiveStore({
@@ -546,33 +566,39 @@ export class Archive implements WalBeside {
         log.error('Removed a corrupt or missing WAL file from the archive', { file, because });
       },
     });
-    const restorer = new Restorer({
+    const restorer = new WalRestorer({
       store,
       spoolDirectory,
       segmentBytes,
       belongs: (file) => this.#histories.belongs(file, segmentBytes),
       mayAskPeers: () => !this.#isStopping,
-      fetchFromPeer: this.#fetching(database),
+      fetchFromPeer: this.#createPeerFetcher(database),
     });
     // No notification is needed, because every heartbeat reads the report.
     const onChange = (): void => undefined;
     const archiver = new Archiver({ store, walDirectory, segmentBytes, meter, log, onChange });
     const histories = this.#histories;
-    const following = new Following({ store, archiver, histories, walDirectory, segmentBytes });
-    return { database, store, archiver, restorer, following, scrub: new Scrub(store) };
+    const following = new OpenSegmentArchiver({
+      store,
+      archiver,
+      histories,
+      walDirectory,
+      segmentBytes,
+    });
+    return { database, store, archiver, restorer, following, scrub: new ArchiveScrubber(store) };
   }
 
-  #fetching(database: Database): RestorerOptions['fetchFromPeer'] {
+  #createPeerFetcher(database: DatabaseSystem): WalRestorerOptions['fetchFromPeer'] {
     return async (file, destination, signal) =>
       await this.#peers.fetch(file, { database, destination }, signal);
   }
 
-  async #answer(question: WalQuestion, gone: AbortSignal): Promise<WalAnswer> {
+  async #handleWalRequest(question: WalRequest, gone: AbortSignal): Promise<WalResponse> {
     if (this.#parts === null)
-      return later('the instance manager has not opened the WAL archive yet');
+      return retryLaterResponse('the instance manager has not opened the WAL archive yet');
     const { archiver, restorer } = this.#parts;
     if (question.verb !== 'archive') {
-      this.#shipped.asked(question.file);
+      this.#shipped.recordRequest(question.file);
       return await restorer.restore(question, gone);
     }
     const answer = await archiver.archive(question.file, question.path);
@@ -591,17 +617,17 @@ export class Archive implements WalBeside {
     if (parts === null) return;
     try {
       // There is no data directory during a clone or a restore.
-      await parts.archiver.countWaiting().catch(ifMissing(0));
+      await parts.archiver.countWaiting().catch(fallbackIfMissing(0));
     } finally {
       await this.#inspectVolume(parts);
     }
   }
 
-  async #inspectVolume(parts: Parts): Promise<void> {
+  async #inspectVolume(parts: ArchiveComponents): Promise<void> {
     await parts.store.open();
-    this.#room = this.#measured(await parts.store.space());
+    this.#space = this.#measureSpace(await parts.store.space());
     await this.#histories.read(parts.store);
-    this.#window = await this.#lookBack(parts);
+    this.#window = await this.#computeRecoveryWindow(parts);
     this.#trackGap(parts);
   }
 
@@ -620,14 +646,14 @@ export class Archive implements WalBeside {
     }
   }
 
-  #trackGap(parts: Parts): void {
+  #trackGap(parts: ArchiveComponents): void {
     const { store, database } = parts;
     const inventory = this.#inventory(parts);
     const elsewhere = this.#peers.holdings.map(({ ranges }) => ranges);
     const gap = findGap({
       segmentBytes: database.segmentBytes,
       inventory,
-      known: merge(inventory, store.losses.segments(), ...elsewhere),
+      known: mergeInventories(inventory, store.losses.segments(), ...elsewhere),
       backups: this.#options.backups(),
       histories: this.#histories.all,
       hasHistory: (timeline) => store.has({ kind: 'history', timeline }),
@@ -635,47 +661,53 @@ export class Archive implements WalBeside {
     this.#gap = trackGap(this.#gap, gap, { nowMs: performance.now(), isPaused: this.isPaused });
   }
 
-  #measured({ totalBytes: sizeBytes, freeBytes }: ArchiveSpace): VolumeSpace {
+  #measureSpace({ totalBytes: sizeBytes, freeBytes }: ArchiveSpace): VolumeSpace {
     const nowMs = performance.now();
-    this.#growth.note(sizeBytes - freeBytes, nowMs);
+    this.#growth.addSample(sizeBytes - freeBytes, nowMs);
     const bytesPerSecond = this.#growth.bytesPerSecond(nowMs);
-    return spaceOf({ sizeBytes, freeBytes, bytesPerSecond }, this.#room?.stage ?? 'ample');
+    return classifyVolumeSpace(
+      { sizeBytes, freeBytes, bytesPerSecond },
+      this.#space?.stage ?? 'ample',
+    );
   }
 
   /**
    * Computes the recovery window. Runs during maintenance, which scans the archive anyway, rather
    * than for every report.
    */
-  async #lookBack(parts: Parts): Promise<WindowReport> {
+  async #computeRecoveryWindow(parts: ArchiveComponents): Promise<RecoveryWindowReport> {
     const { segmentBytes } = parts.database;
     const contents = {
       segmentBytes,
       inventory: this.#inventory(parts),
       backups: this.#options.backups(),
     };
-    return await recoveryWindow(parts.store, contents, this.#histories.all);
+    return await computeArchiveRecoveryWindow(parts.store, contents, this.#histories.all);
   }
 
   /**
    * Returns the segment inventory. It is cached until the set of files changes, because an archive
    * may contain 200,000 segments.
    */
-  #inventory(parts: Parts): Inventory {
+  #inventory(parts: ArchiveComponents): SegmentInventory {
     const { revision } = parts.store;
-    if (this.#known?.revision !== revision) {
-      this.#known = { revision, segments: inventoryIn(parts.store, parts.database.segmentBytes) };
+    if (this.#inventoryCache?.revision !== revision) {
+      this.#inventoryCache = {
+        revision,
+        segments: buildSegmentInventory(parts.store, parts.database.segmentBytes),
+      };
     }
-    return this.#known.segments;
+    return this.#inventoryCache.segments;
   }
 }
 
 /** The reported time includes the open segment, which is archived continuously. */
-function archived(
-  { file, atMs }: LastArchived,
-  { segmentBytes }: Database,
-  copied: Reached | null,
+function buildLastArchivedReport(
+  { file, atMs }: LastArchivedFile,
+  { segmentBytes }: DatabaseSystem,
+  copied: TimestampedWalPosition | null,
 ): ArchiveReport['last'] {
-  const endLsn = endOfSegment(file, segmentBytes);
+  const endLsn = segmentFileEndLsn(file, segmentBytes);
   const at = new Date(atMs).toISOString();
   const latest = copied !== null && copied.at > at ? copied.at : at;
   return { file, at: latest, ...(endLsn === null ? {} : { endLsn }) };

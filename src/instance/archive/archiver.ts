@@ -9,13 +9,18 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ARCHIVE_PAUSE_MAX_MS } from '../../core/archive/pause';
 import { renderWalFile, type WalFile } from '../../core/archive/wal-files';
-import { messageOf, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { type Log } from '../../adapters/log';
 import { type ArchiveStore } from './archive-store';
 import { readReadyFiles } from './ready-files';
-import { GrowthRate } from '../volume/growth-rate';
-import { type ArchiveMeter } from '../instance-metrics';
-import { DONE, later, LEAVE, type WalAnswer } from './wal-socket';
+import { GrowthRateEstimator } from '../volume/growth-rate';
+import { type ArchiveMetricsRecorder } from '../instance-metrics';
+import {
+  SUCCESS_RESPONSE,
+  retryLaterResponse,
+  SHUTDOWN_RESPONSE,
+  type WalResponse,
+} from './wal-socket';
 
 export interface ArchiverOptions {
   readonly store: Pick<ArchiveStore, 'put'>;
@@ -24,7 +29,7 @@ export interface ArchiverOptions {
   readonly segmentBytes: number;
   readonly log: Pick<Log, 'info' | 'warn' | 'error'>;
   /** If absent, no metrics are recorded. */
-  readonly meter?: ArchiveMeter | undefined;
+  readonly meter?: ArchiveMetricsRecorder | undefined;
   /** Called whenever `state` may have changed. */
   readonly onChange: () => void;
 }
@@ -42,16 +47,16 @@ export interface ArchivingFailure {
  * The stage of a role change. `preparing` may last as long as a CHECKPOINT. During `changing`, no
  * server accepts writes.
  */
-export type ChangeStage = 'preparing' | 'changing';
+export type RoleChangeStage = 'preparing' | 'changing';
 
-export interface LastArchived {
+export interface LastArchivedFile {
   readonly file: string;
   readonly atMs: number;
 }
 
 export interface ArchiverState {
   /** The last file that was acknowledged to PostgreSQL as archived. */
-  readonly lastArchived: LastArchived | null;
+  readonly lastArchived: LastArchivedFile | null;
   readonly failure: ArchivingFailure | null;
   /** Number of files waiting to be archived at the last count. Null before the first count. */
   readonly waiting: number | null;
@@ -65,34 +70,34 @@ export interface ArchiverState {
  * Two files are archived concurrently, so that one can be synced while the other is read, hashed
  * and compressed.
  */
-const AT_ONCE = 2;
+const CONCURRENCY = 2;
 /** Maximum number of files archived ahead of their requests. */
 const AHEAD_MAX = 16;
 /** Quiet period after a role change, while clients reconnect and servers start. */
 const SETTLING_MS = 1000;
 /** Maximum deferral per stage, so that WAL does not accumulate during a slow role change. */
-const ROOM_MAX_MS = 5000;
+const DEFERRAL_MAX_MS = 5000;
 /** Acknowledged files are remembered, because PostgreSQL marks them `.done` slightly later. */
-const ANSWERED_KEPT = 2 * AHEAD_MAX;
+const ACKNOWLEDGED_FILES_MAX = 2 * AHEAD_MAX;
 
 export class Archiver {
   readonly #options: ArchiverOptions;
-  readonly #rate = new GrowthRate();
+  readonly #rate = new GrowthRateEstimator();
   /** Files that are being archived, or that were archived ahead and not yet requested. */
   readonly #jobs = new Map<string, Promise<void>>();
   /** Files that were `.ready` at the last scan and have no job yet. */
   readonly #ahead = new Map<string, WalFile>();
   readonly #answered = new Set<string>();
   /** Callbacks that answer the pending requests with `leave`. */
-  readonly #askers = new Set<() => void>();
+  readonly #pendingRequests = new Set<() => void>();
   #running = 0;
-  #isLooking = false;
+  #isScanning = false;
   #isStopping = false;
   #pausedUntilMs = -Infinity;
   /**
    * The stage of the current role change and its start time, or null if there is no role change.
    */
-  #changing: { readonly stage: ChangeStage; readonly sinceMs: number } | null = null;
+  #changing: { readonly stage: RoleChangeStage; readonly sinceMs: number } | null = null;
   #quietUntilMs = -Infinity;
   #archivedBytes = 0;
   #lastArchived: ArchiverState['lastArchived'] = null;
@@ -115,24 +120,26 @@ export class Archiver {
   }
 
   /** Handles one archive_command request. */
-  async archive(file: WalFile, path: string): Promise<WalAnswer> {
-    if (this.#isStopping) return LEAVE;
+  async archive(file: WalFile, path: string): Promise<WalResponse> {
+    if (this.#isStopping) return SHUTDOWN_RESPONSE;
     const { pausedForMs } = this.state;
     if (pausedForMs !== null) {
-      return later(`archiving is paused for another ${Math.ceil(pausedForMs / 1000)} s`);
+      return retryLaterResponse(
+        `archiving is paused for another ${Math.ceil(pausedForMs / 1000)} s`,
+      );
     }
     const name = renderWalFile(file);
     try {
-      if (this.isQuiet && (await this.#untilSettled()) === 'leave') return LEAVE;
+      if (this.isQuiet && (await this.#untilSettled()) === 'leave') return SHUTDOWN_RESPONSE;
       const job = this.#jobFor(file, path);
       void this.goAhead();
-      if ((await this.#unlessLeaving(job)) === 'leave') return LEAVE;
+      if ((await this.#raceWithShutdown(job)) === 'leave') return SHUTDOWN_RESPONSE;
       this.#jobs.delete(name);
       this.#noteArchived(file);
-      return DONE;
+      return SUCCESS_RESPONSE;
     } catch (error) {
       this.#noteFailure(name, error);
-      return later(messageOf(error));
+      return retryLaterResponse(errorMessage(error));
     }
   }
 
@@ -140,12 +147,12 @@ export class Archiver {
    * Defers archiving during a role change, for a limited time per stage, leaving the CPU to
    * PostgreSQL and its clients. Must be called repeatedly. Null means that no role is changing.
    */
-  makeRoom(stage: ChangeStage | null): void {
+  deferBackgroundWork(stage: RoleChangeStage | null): void {
     if (stage === null) this.#changing = null;
     else {
       const nowMs = performance.now();
       if (this.#changing?.stage !== stage) this.#changing = { stage, sinceMs: nowMs };
-      this.#quietUntilMs = Math.min(nowMs + SETTLING_MS, this.#changing.sinceMs + ROOM_MAX_MS);
+      this.#quietUntilMs = Math.min(nowMs + SETTLING_MS, this.#changing.sinceMs + DEFERRAL_MAX_MS);
     }
   }
 
@@ -174,7 +181,7 @@ export class Archiver {
   stopping(isStopping: boolean): void {
     this.#isStopping = isStopping;
     if (!isStopping) return;
-    for (const leave of this.#askers) leave();
+    for (const leave of this.#pendingRequests) leave();
     this.#jobs.clear();
     this.#ahead.clear();
   }
@@ -196,7 +203,7 @@ export class Archiver {
   async #untilSettled(): Promise<'done' | 'leave'> {
     while (this.isQuiet) {
       const forMs = Math.ceil(this.#quietUntilMs - performance.now());
-      if ((await this.#unlessLeaving(sleep(forMs))) === 'leave') return 'leave';
+      if ((await this.#raceWithShutdown(sleep(forMs))) === 'leave') return 'leave';
     }
     return 'done';
   }
@@ -238,16 +245,16 @@ export class Archiver {
 
   /** Starts archiving the files that PostgreSQL will request next. */
   async goAhead(): Promise<void> {
-    if (this.#isLooking || !this.#mayGoAhead()) return;
-    if (this.#ahead.size === 0) await this.#look();
+    if (this.#isScanning || !this.#canArchiveAhead()) return;
+    if (this.#ahead.size === 0) await this.#scanReadyFiles();
     for (const [name, file] of this.#ahead) {
-      if (!this.#mayGoAhead()) return;
+      if (!this.#canArchiveAhead()) return;
       void this.#jobFor(file, join(this.#options.walDirectory, name));
     }
   }
 
-  async #look(): Promise<void> {
-    this.#isLooking = true;
+  async #scanReadyFiles(): Promise<void> {
+    this.#isScanning = true;
     try {
       const ready = await readReadyFiles(this.#options.walDirectory);
       this.#noteWaiting(ready.length);
@@ -259,13 +266,13 @@ export class Archiver {
     } catch {
       // PostgreSQL requests each file anyway, and any error is reported then.
     } finally {
-      this.#isLooking = false;
+      this.#isScanning = false;
     }
   }
 
-  #mayGoAhead(): boolean {
+  #canArchiveAhead(): boolean {
     return (
-      this.#running < AT_ONCE &&
+      this.#running < CONCURRENCY &&
       this.#jobs.size < AHEAD_MAX &&
       !this.#isStopping &&
       !this.isQuiet &&
@@ -273,11 +280,11 @@ export class Archiver {
     );
   }
 
-  async #unlessLeaving(job: Promise<void>): Promise<'done' | 'leave'> {
+  async #raceWithShutdown(job: Promise<void>): Promise<'done' | 'leave'> {
     return await new Promise((resolve, reject) => {
       const leave = (): void => resolve('leave');
-      this.#askers.add(leave);
-      job.then(() => resolve('done'), reject).finally(() => this.#askers.delete(leave));
+      this.#pendingRequests.add(leave);
+      job.then(() => resolve('done'), reject).finally(() => this.#pendingRequests.delete(leave));
     });
   }
 
@@ -286,7 +293,8 @@ export class Archiver {
     const name = renderWalFile(file);
     this.#answered.add(name);
     const [oldest] = this.#answered;
-    if (this.#answered.size > ANSWERED_KEPT && oldest !== undefined) this.#answered.delete(oldest);
+    if (this.#answered.size > ACKNOWLEDGED_FILES_MAX && oldest !== undefined)
+      this.#answered.delete(oldest);
     if (this.#failure !== null) log.info('WAL archiving recovered', { file: name });
     this.#failure = null;
     this.#lastArchived = { file: name, atMs: Date.now() };
@@ -298,7 +306,7 @@ export class Archiver {
   #noteWaiting(waiting: number): void {
     this.#waiting = waiting;
     const bytes = this.#archivedBytes + waiting * this.#options.segmentBytes;
-    this.#rate.note(bytes, performance.now());
+    this.#rate.addSample(bytes, performance.now());
   }
 
   /** Logs the first failure and each change of reason, but not repetitions. */
@@ -307,7 +315,7 @@ export class Archiver {
     const reason = error instanceof OperatingError ? error.code : 'ArchiveFailed';
     const before = this.#failure;
     const sinceMs = before?.sinceMs ?? Date.now();
-    this.#failure = { file, reason, message: messageOf(error), sinceMs };
+    this.#failure = { file, reason, message: errorMessage(error), sinceMs };
     if (before?.reason === reason) return;
     log.error('WAL archiving failed', { ...this.#failure });
     onChange();

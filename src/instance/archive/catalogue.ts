@@ -4,9 +4,9 @@
  */
 import { readdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ifMissing } from '../../adapters/files/missing';
+import { fallbackIfMissing } from '../../adapters/files/missing';
 import {
-  folderOf,
+  walSubdirectory,
   parseStoredFile,
   renderStoredFile,
   type StoredFile,
@@ -14,18 +14,18 @@ import {
 import { renderWalFile, type WalFile } from '../../core/archive/wal-files';
 
 /** Higher concurrency does not increase disk throughput. */
-const READS_AT_ONCE = 16;
+const READ_CONCURRENCY = 16;
 
-export class Catalogue {
+export class WalCatalogue {
   readonly #folders = new Map<string, string[]>();
   #changes = 0;
 
   /** Scans the directory. Removes empty folders unless the archive is read-only. */
-  static async read(directory: string, isReadOnly = false): Promise<Catalogue> {
-    const catalogue = new Catalogue();
+  static async read(directory: string, isReadOnly = false): Promise<WalCatalogue> {
+    const catalogue = new WalCatalogue();
     const folders = await readdir(directory);
-    for (let at = 0; at < folders.length; at += READS_AT_ONCE) {
-      const some = folders.slice(at, at + READS_AT_ONCE);
+    for (let at = 0; at < folders.length; at += READ_CONCURRENCY) {
+      const some = folders.slice(at, at + READ_CONCURRENCY);
       await Promise.all(
         some.map(async (each) => await catalogue.#readFolder(directory, each, isReadOnly)),
       );
@@ -54,34 +54,36 @@ export class Catalogue {
    */
   find(file: WalFile): readonly StoredFile[] {
     const beginning = `${renderWalFile(file)}-`;
-    return (this.#folders.get(folderOf(file)) ?? [])
+    return (this.#folders.get(walSubdirectory(file)) ?? [])
       .filter((name) => name.startsWith(beginning))
       .flatMap((name) => parseStoredFile(name) ?? []);
   }
 
   /** The folders that are in the index or on disk, in name order. */
   async folders(directory: string): Promise<string[]> {
-    const entries = await readdir(directory, { withFileTypes: true }).catch(ifMissing([]));
+    const entries = await readdir(directory, { withFileTypes: true }).catch(fallbackIfMissing([]));
     const found = entries.filter((each) => each.isDirectory()).map(({ name }) => name);
     return [...new Set([...this.#folders.keys(), ...found])].toSorted();
   }
 
   /** The files of a folder that are in the index or on disk, in name order. */
   async filesIn(directory: string, folder: string): Promise<StoredFile[]> {
-    const found = await readdir(join(directory, folder)).catch(ifMissing([]));
+    const found = await readdir(join(directory, folder)).catch(fallbackIfMissing([]));
     return [...new Set([...(this.#folders.get(folder) ?? []), ...found])]
       .toSorted()
       .flatMap((name) => parseStoredFile(name) ?? [])
-      .filter(({ file }) => folderOf(file) === folder);
+      .filter(({ file }) => walSubdirectory(file) === folder);
   }
 
   includes(stored: StoredFile): boolean {
-    return this.#folders.get(folderOf(stored.file))?.includes(renderStoredFile(stored)) === true;
+    return (
+      this.#folders.get(walSubdirectory(stored.file))?.includes(renderStoredFile(stored)) === true
+    );
   }
 
   add(stored: StoredFile): void {
     this.#changes += 1;
-    const folder = folderOf(stored.file);
+    const folder = walSubdirectory(stored.file);
     const names = this.#folders.get(folder);
     if (names === undefined) this.#folders.set(folder, [renderStoredFile(stored)]);
     else names.push(renderStoredFile(stored));
@@ -89,7 +91,7 @@ export class Catalogue {
 
   remove(stored: StoredFile): void {
     this.#changes += 1;
-    const names = this.#folders.get(folderOf(stored.file)) ?? [];
+    const names = this.#folders.get(walSubdirectory(stored.file)) ?? [];
     const at = names.indexOf(renderStoredFile(stored));
     if (at >= 0) names.splice(at, 1);
   }
@@ -102,7 +104,7 @@ export class Catalogue {
     }
     const known = names.filter((name) => {
       const stored = parseStoredFile(name);
-      return stored !== null && folderOf(stored.file) === folder;
+      return stored !== null && walSubdirectory(stored.file) === folder;
     });
     if (known.length > 0) this.#folders.set(folder, known);
   }

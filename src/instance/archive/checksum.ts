@@ -5,26 +5,26 @@ import { once } from 'node:events';
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
-import { nameHash, type StoredFile } from '../../core/archive/stored-files';
+import { truncateFileHash, type StoredFile } from '../../core/archive/stored-files';
 import { OperatingError } from '../../core/errors';
-import { demandCompression } from './expand';
-import { expanding, type Filter } from './filters';
+import { assertDecompressorInstalled } from './extract';
+import { getDecompressCommand, type FilterCommand } from './filters';
 
-const READING = { highWaterMark: 1024 ** 2 };
+const READ_OPTIONS = { highWaterMark: 1024 ** 2 };
 
 /** Describes the damage, or returns null if the file is intact. Throws if it cannot be read. */
-export async function findDamage(path: string, stored: StoredFile): Promise<string | null> {
+export async function findWalFileDamage(path: string, stored: StoredFile): Promise<string | null> {
   const { size } = await stat(path);
-  const filter = size === 0 ? null : expanding(stored.compression);
+  const filter = size === 0 ? null : getDecompressCommand(stored.compression);
   const hash = createHash('sha256');
   if (filter === null) {
-    for await (const chunk of createReadStream(path, READING)) hash.update(chunk as Buffer);
+    for await (const chunk of createReadStream(path, READ_OPTIONS)) hash.update(chunk as Buffer);
   } else {
-    await demandCompression({ path, stored });
+    await assertDecompressorInstalled({ path, stored });
     const isValid = await decompress(path, filter, (chunk) => void hash.update(chunk));
     if (!isValid) return `${stored.compression} could not decompress the file`;
   }
-  if (nameHash(hash.digest('hex')) === stored.hash) return null;
+  if (truncateFileHash(hash.digest('hex')) === stored.hash) return null;
   return size === 0
     ? 'the file is empty'
     : 'the contents do not match the checksum in the file name';
@@ -33,17 +33,19 @@ export async function findDamage(path: string, stored: StoredFile): Promise<stri
 /** Returns false only if the program rejected the content. */
 async function decompress(
   path: string,
-  [program, ...options]: Filter,
+  [program, ...options]: FilterCommand,
   onData: (chunk: Buffer) => void,
 ): Promise<boolean> {
   const child = spawn(program, options, { stdio: ['pipe', 'pipe', 'ignore'] });
   await once(child, 'spawn');
   child.stdout.on('data', onData);
-  const feeding = pipeline(createReadStream(path, READING), child.stdin).catch((error: unknown) => {
-    // A program that exits early breaks the pipe, and its exit status reports the cause.
-    const { syscall } = error as NodeJS.ErrnoException;
-    if (syscall === 'open' || syscall === 'read') throw error;
-  });
+  const feeding = pipeline(createReadStream(path, READ_OPTIONS), child.stdin).catch(
+    (error: unknown) => {
+      // A program that exits early breaks the pipe, and its exit status reports the cause.
+      const { syscall } = error as NodeJS.ErrnoException;
+      if (syscall === 'open' || syscall === 'read') throw error;
+    },
+  );
   await Promise.all([once(child, 'close'), feeding]);
   if (child.signalCode === null) return child.exitCode === 0;
   const message = `${program} was terminated by ${child.signalCode}`;

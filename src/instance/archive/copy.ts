@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { type FileHandle } from 'node:fs/promises';
-import { FilterProcess, isRefusal, type Filter } from './filters';
+import { FilterProcess, isFilterExitError, type FilterCommand } from './filters';
 
 /**
  * The chunk size is large enough to amortize call overhead, but small enough not to block the event
@@ -14,39 +14,39 @@ const CHUNK_BYTES = 1024 * 1024;
 /** Size of the buffer pool, enough for peak concurrency. Additional buffers are freed. */
 const SPARES_MAX = 4;
 
-export interface Digest {
+export interface FileDigest {
   /** SHA-256, in hexadecimal digits. */
   readonly sha256: string;
   readonly bytes: number;
 }
 
-export interface Copying {
+export interface FileCopyOptions {
   readonly from: FileHandle;
   readonly to: FileHandle;
   /** The command to pipe the content through, or null to copy it unchanged. */
-  readonly filter: Filter | null;
+  readonly filter: FilterCommand | null;
 }
 
-export async function digestOf(file: FileHandle): Promise<Digest> {
-  const digest = new Digesting();
-  for await (const chunk of chunksOf(file)) digest.update(chunk);
+export async function computeFileDigest(file: FileHandle): Promise<FileDigest> {
+  const digest = new DigestBuilder();
+  for await (const chunk of readChunks(file)) digest.update(chunk);
   return digest.result;
 }
 
-export async function copyDigestingInput(copying: Copying): Promise<Digest> {
-  const digest = new Digesting();
+export async function copyAndHashInput(copying: FileCopyOptions): Promise<FileDigest> {
+  const digest = new DigestBuilder();
   await copy(copying, (chunk) => digest.update(chunk));
   return digest.result;
 }
 
 /** Copies a file and returns the digest of the output. `to` must also be open for reading. */
-export async function copyDigestingOutput(copying: Copying): Promise<Digest> {
-  if (copying.filter === null) return await copyDigestingInput(copying);
+export async function copyAndHashOutput(copying: FileCopyOptions): Promise<FileDigest> {
+  if (copying.filter === null) return await copyAndHashInput(copying);
   await copy(copying, () => undefined);
-  return await digestOf(copying.to);
+  return await computeFileDigest(copying.to);
 }
 
-class Digesting {
+class DigestBuilder {
   readonly #hash = createHash('sha256');
   #bytes = 0;
 
@@ -55,16 +55,16 @@ class Digesting {
     this.#bytes += chunk.length;
   }
 
-  get result(): Digest {
+  get result(): FileDigest {
     return { sha256: this.#hash.digest('hex'), bytes: this.#bytes };
   }
 }
 
-type Look = (chunk: Buffer) => void;
+type ChunkHandler = (chunk: Buffer) => void;
 
-async function copy({ from, to, filter }: Copying, onRead: Look): Promise<void> {
+async function copy({ from, to, filter }: FileCopyOptions, onRead: ChunkHandler): Promise<void> {
   if (filter === null) {
-    for await (const chunk of chunksOf(from)) {
+    for await (const chunk of readChunks(from)) {
       const written = writeWhole(to, chunk);
       onRead(chunk);
       await written;
@@ -73,7 +73,7 @@ async function copy({ from, to, filter }: Copying, onRead: Look): Promise<void> 
   }
   const process = new FilterProcess(filter, to);
   try {
-    for await (const chunk of chunksOf(from)) {
+    for await (const chunk of readChunks(from)) {
       const written = process.write(chunk);
       onRead(chunk);
       await written;
@@ -82,13 +82,13 @@ async function copy({ from, to, filter }: Copying, onRead: Look): Promise<void> 
     await process.done();
   } catch (error) {
     process.kill();
-    if (isRefusal(error)) await demandWritable(to);
+    if (isFilterExitError(error)) await assertWritable(to);
     throw error;
   }
 }
 
 /** A filter's exit status does not identify a full volume, so attempt a write to get the errno. */
-async function demandWritable(to: FileHandle): Promise<void> {
+async function assertWritable(to: FileHandle): Promise<void> {
   const chunk = takeSpare();
   await writeWhole(to, chunk).finally(() => spares.push(chunk));
 }
@@ -106,7 +106,7 @@ const spares: Buffer[] = [];
  * Yields a file's chunks from offset 0, reading one chunk ahead. A chunk is valid only until the
  * next one is requested.
  */
-async function* chunksOf(file: FileHandle): AsyncGenerator<Buffer> {
+async function* readChunks(file: FileHandle): AsyncGenerator<Buffer> {
   let [ready, next] = [takeSpare(), takeSpare()];
   let position = 0;
   const read = (into: Buffer): Promise<number> => {

@@ -10,28 +10,30 @@ import { type Compression } from '../../core/archive/stored-files';
 import { OperatingError } from '../../core/errors';
 
 /** A command that reads standard input and writes standard output. */
-export type Filter = readonly [program: string, ...programArguments: string[]];
+export type FilterCommand = readonly [program: string, ...programArguments: string[]];
 
 /**
  * Use the fastest levels, because the next segment is waiting. Multithreaded zstd would use 25%
  * more CPU on files that compress quickly anyway.
  */
-const COMPRESSING: Readonly<Record<Compression, Filter | null>> = {
+const COMPRESS_COMMANDS: Readonly<Record<Compression, FilterCommand | null>> = {
   none: null,
   gzip: ['gzip', '-1', '-c'],
   lz4: ['lz4', '-q', '-1', '-c'],
   zstd: ['zstd', '-q', '-1', '--single-thread', '-c'],
 };
 
-const EXPANDING: Readonly<Record<Compression, Filter | null>> = {
+const DECOMPRESS_COMMANDS: Readonly<Record<Compression, FilterCommand | null>> = {
   none: null,
   gzip: ['gzip', '-d', '-c'],
   lz4: ['lz4', '-q', '-d', '-c'],
   zstd: ['zstd', '-q', '-d', '-c'],
 };
 
-export const compressing = (compression: Compression): Filter | null => COMPRESSING[compression];
-export const expanding = (compression: Compression): Filter | null => EXPANDING[compression];
+export const getCompressCommand = (compression: Compression): FilterCommand | null =>
+  COMPRESS_COMMANDS[compression];
+export const getDecompressCommand = (compression: Compression): FilterCommand | null =>
+  DECOMPRESS_COMMANDS[compression];
 
 let available: Promise<readonly Compression[]> | null = null;
 
@@ -41,29 +43,29 @@ export async function availableCompressions(): Promise<readonly Compression[]> {
   return await available;
 }
 
-type Running = ChildProcessByStdio<Writable, null, Readable>;
+type FilterChildProcess = ChildProcessByStdio<Writable, null, Readable>;
 
 /** Number of trailing stderr characters kept for the error message. */
-const WORDS_MAX = 500;
+const STDERR_MAX_LENGTH = 500;
 
 /** A running filter that writes directly to a file. */
 export class FilterProcess {
-  readonly #child: Running;
+  readonly #child: FilterChildProcess;
   readonly #ended: Promise<number | NodeJS.Signals | Error>;
   readonly #name: string;
-  #words = '';
+  #stderr = '';
 
-  constructor([program, ...programArguments]: Filter, to: FileHandle) {
+  constructor([program, ...programArguments]: FilterCommand, to: FileHandle) {
     this.#name = program;
     const stdio = ['pipe', to.fd, 'pipe'] as const;
-    const child = spawn(program, programArguments, { stdio: [...stdio] }) as Running;
+    const child = spawn(program, programArguments, { stdio: [...stdio] }) as FilterChildProcess;
     this.#child = child;
     this.#ended = new Promise((resolve) => {
       child.once('error', resolve);
       child.once('close', (code, signal) => resolve(code ?? signal ?? 'SIGKILL'));
     });
     child.stderr.setEncoding('utf8').on('data', (part: string) => {
-      this.#words = `${this.#words}${part}`.slice(-WORDS_MAX);
+      this.#stderr = `${this.#stderr}${part}`.slice(-STDERR_MAX_LENGTH);
     });
     // A filter that exits early breaks the pipe. Its exit status reports the cause.
     child.stdin.on('error', () => undefined);
@@ -90,7 +92,7 @@ export class FilterProcess {
     const end = await this.#ended;
     if (end === 0) return;
     const words =
-      this.#words.trim() || (end instanceof Error ? end.message : `exited with status ${end}`);
+      this.#stderr.trim() || (end instanceof Error ? end.message : `exited with status ${end}`);
     const code = typeof end === 'number' ? 'FilterRefused' : 'FilterFailed';
     throw new OperatingError('transient', code, `${this.#name}: ${words}`);
   }
@@ -101,16 +103,18 @@ export class FilterProcess {
 }
 
 /** Whether a filter rejected its input or could not write its output. */
-export const isRefusal = (error: unknown): boolean =>
+export const isFilterExitError = (error: unknown): boolean =>
   error instanceof OperatingError && error.code === 'FilterRefused';
 
 async function findAvailable(): Promise<readonly Compression[]> {
-  const all = Object.keys(COMPRESSING) as Compression[];
-  const works = await Promise.all(all.map(async (each) => await isAvailable(COMPRESSING[each])));
+  const all = Object.keys(COMPRESS_COMMANDS) as Compression[];
+  const works = await Promise.all(
+    all.map(async (each) => await isAvailable(COMPRESS_COMMANDS[each])),
+  );
   return all.filter((_, index) => works[index]);
 }
 
-async function isAvailable(filter: Filter | null): Promise<boolean> {
+async function isAvailable(filter: FilterCommand | null): Promise<boolean> {
   if (filter === null) return true;
   const child = spawn(filter[0], ['--version'], { stdio: 'ignore' });
   // `once` rejects on an `error` event, e.g. if the program is not installed.

@@ -1,22 +1,22 @@
 /** Maps LSNs to times, using the modification times of archived segments. */
-import { type Milestone } from '../../core/archive/choose-backup';
-import { type Inventory } from '../../core/archive/inventory';
-import { nameOfSegment, segmentEnd } from '../../core/archive/wal-files';
+import { type WalMilestone } from '../../core/archive/choose-backup';
+import { type SegmentInventory } from '../../core/archive/inventory';
+import { formatSegmentName, segmentEnd } from '../../core/archive/wal-files';
 import { type ArchiveStore } from './archive-store';
 
 /**
  * Uses only the first and last segment of each range. Times increase within a range, and a recovery
  * target time is compared only with range boundaries.
  */
-export async function milestonesIn(
+export async function readSegmentTimestamps(
   store: Pick<ArchiveStore, 'storedAtMs'>,
-  inventory: Inventory,
+  inventory: SegmentInventory,
   segmentBytes: number,
-): Promise<readonly Milestone[]> {
-  const milestones: Milestone[] = [];
+): Promise<readonly WalMilestone[]> {
+  const milestones: WalMilestone[] = [];
   for (const { timeline, from, to } of inventory) {
     for (const number of new Set([from, to])) {
-      const segment = nameOfSegment({ timeline, number }, segmentBytes);
+      const segment = formatSegmentName({ timeline, number }, segmentBytes);
       const atMs = await store.storedAtMs({ kind: 'segment', timeline, segment });
       if (atMs !== null) milestones.push({ timeline, lsn: segmentEnd(number, segmentBytes), atMs });
     }

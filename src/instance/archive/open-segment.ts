@@ -20,24 +20,24 @@ import {
 } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { ifMissing } from '../../adapters/files/missing';
+import { fallbackIfMissing } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
-import { isNeedless, type WalEnd } from '../../core/archive/behind';
+import { isOpenSegmentObsolete, type WalEnd } from '../../core/archive/archive-lag';
 import {
-  nameOfSegment,
+  formatSegmentName,
   parseWalFile,
   renderWalFile,
-  segmentBefore,
+  segmentNumberBefore,
   segmentStart,
   type WalFile,
 } from '../../core/archive/wal-files';
 import { lagBytes } from '../../core/postgres/lsn';
 import { type ArchiveStore } from './archive-store';
-import { messageOf, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { readReadyFiles } from './ready-files';
-import { explainVolumeTrouble } from './volume-troubles';
+import { explainVolumeError } from './volume-errors';
 
-export interface OpenSegmentOptions {
+export interface OpenSegmentCopierOptions {
   readonly store: Pick<ArchiveStore, 'directory' | 'has'>;
   /** `pg_wal` of the data directory. */
   readonly walDirectory: string;
@@ -61,15 +61,15 @@ const OPEN = 'open';
 const NEW = '.new';
 const CHUNK_BYTES = 1024 * 1024;
 
-export const openFolder = (archive: string): string => join(archive, OPEN);
+export const openSegmentDirectory = (archive: string): string => join(archive, OPEN);
 
-export class OpenSegment {
-  readonly #options: OpenSegmentOptions;
+export class OpenSegmentCopier {
+  readonly #options: OpenSegmentCopierOptions;
   #copy: Copy | null = null;
   #end: WalEnd | null = null;
   #verifiedAtMs = performance.now();
 
-  constructor(options: OpenSegmentOptions) {
+  constructor(options: OpenSegmentCopierOptions) {
     this.#options = options;
   }
 
@@ -82,11 +82,11 @@ export class OpenSegment {
   get copied(): { readonly name: string; readonly path: string; readonly bytes: number } | null {
     if (this.#copy === null) return null;
     const { name, bytes } = this.#copy;
-    return { name, bytes, path: join(openFolder(this.#options.store.directory), name) };
+    return { name, bytes, path: join(openSegmentDirectory(this.#options.store.directory), name) };
   }
 
   /** Forces a full copy, because PostgreSQL may overwrite parts of the segment after a restart. */
-  beginAnew(): void {
+  reset(): void {
     this.#copy = null;
   }
 
@@ -94,8 +94,8 @@ export class OpenSegment {
   async follow(end: WalEnd): Promise<void> {
     const { store, segmentBytes } = this.#options;
     const { timeline, lsn } = end;
-    const number = segmentBefore(lsn, segmentBytes);
-    const name = nameOfSegment({ timeline, number }, segmentBytes);
+    const number = segmentNumberBefore(lsn, segmentBytes);
+    const name = formatSegmentName({ timeline, number }, segmentBytes);
     const bytes = lagBytes(lsn, segmentStart(number, segmentBytes));
     const file = parseWalFile(name);
     if (file === null || store.has(file)) return;
@@ -104,7 +104,7 @@ export class OpenSegment {
     try {
       if (before === null || !(await this.#isIntact(before))) {
         const copy = { name, timeline, bytes, ...(await this.#begin(name, bytes)) };
-        await this.#tidy(copy);
+        await this.#removeSuperseded(copy);
         this.#copy = copy;
       } else if (before.bytes < bytes) {
         this.#copy = { name, timeline, bytes, ...(await this.#append(before, bytes)) };
@@ -112,15 +112,15 @@ export class OpenSegment {
     } catch (error) {
       this.#copy = null;
       const attempted = `could not store open WAL segment ${name}`;
-      throw explainVolumeTrouble(error, { attempted, archive: store.directory });
+      throw explainVolumeError(error, { attempted, archive: store.directory });
     }
     this.#end = end;
   }
 
   /** Appending to a damaged copy would report WAL as archived that recovery cannot reach. */
   async #isIntact({ name, bytes, checksum, mtimeMs }: Copy): Promise<boolean> {
-    const path = join(openFolder(this.#options.store.directory), name);
-    const found = await stat(path).catch(ifMissing(null));
+    const path = join(openSegmentDirectory(this.#options.store.directory), name);
+    const found = await stat(path).catch(fallbackIfMissing(null));
     if (found?.size !== bytes || found.mtimeMs !== mtimeMs) return false;
     if (performance.now() - this.#verifiedAtMs < VERIFY_EVERY_MS) return true;
     this.#verifiedAtMs = performance.now();
@@ -135,12 +135,14 @@ export class OpenSegment {
     const { store, walDirectory } = this.#options;
     const ready = await readReadyFiles(walDirectory);
     if (ready.some((file) => file.kind === 'segment' && !store.has(file))) return true;
-    const known = await stat(join(openFolder(store.directory), name)).catch(ifMissing(null));
+    const known = await stat(join(openSegmentDirectory(store.directory), name)).catch(
+      fallbackIfMissing(null),
+    );
     return known !== null && known.size > bytes;
   }
 
   async #begin(name: string, bytes: number): Promise<Fingerprint> {
-    const folder = openFolder(this.#options.store.directory);
+    const folder = openSegmentDirectory(this.#options.store.directory);
     // Not recursive: an archive directory that has disappeared must not be recreated.
     await mkdir(folder, { mode: 0o700 }).catch((error: unknown) => {
       if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
@@ -155,7 +157,7 @@ export class OpenSegment {
   }
 
   async #append({ name, bytes: from, checksum }: Copy, to: number): Promise<Fingerprint> {
-    const path = join(openFolder(this.#options.store.directory), name);
+    const path = join(openSegmentDirectory(this.#options.store.directory), name);
     return await this.#copyInto(path, 'r+', { name, from, to }, checksum);
   }
 
@@ -181,13 +183,14 @@ export class OpenSegment {
   }
 
   /** Deletes partial copies that are superseded by a complete segment or by a later timeline. */
-  async #tidy({ name: own, timeline }: Copy): Promise<void> {
+  async #removeSuperseded({ name: own, timeline }: Copy): Promise<void> {
     const { store } = this.#options;
-    const folder = openFolder(store.directory);
+    const folder = openSegmentDirectory(store.directory);
     for (const name of await readdir(folder)) {
       const file = parseWalFile(name);
       if (name === own) continue;
-      if (file !== null && !isNeedless(file, timeline, (each) => store.has(each))) continue;
+      if (file !== null && !isOpenSegmentObsolete(file, timeline, (each) => store.has(each)))
+        continue;
       await rm(join(folder, name), { force: true });
     }
   }
@@ -197,7 +200,7 @@ async function openWal(path: string): Promise<FileHandle> {
   try {
     return await open(path, 'r');
   } catch (error) {
-    const message = `could not archive open WAL segment ${path}: ${messageOf(error)}`;
+    const message = `could not archive open WAL segment ${path}: ${errorMessage(error)}`;
     throw new OperatingError('transient', 'WalFileUnreadable', message, error);
   }
 }
@@ -225,7 +228,7 @@ async function copyRange(
 }
 
 /** A partial copy of a segment that has not been archived in full. */
-export interface BegunSegment {
+export interface PartialSegment {
   readonly file: Extract<WalFile, { kind: 'segment' }>;
   readonly path: string;
   readonly bytes: number;
@@ -233,12 +236,12 @@ export interface BegunSegment {
 }
 
 /** Lists the partial copies in an archive, which may belong to another server. */
-export async function begunSegments(
+export async function listPartialSegments(
   store: Pick<ArchiveStore, 'directory' | 'has'>,
-): Promise<readonly BegunSegment[]> {
-  const folder = openFolder(store.directory);
-  const names = await readdir(folder).catch(ifMissing([]));
-  const found: BegunSegment[] = [];
+): Promise<readonly PartialSegment[]> {
+  const folder = openSegmentDirectory(store.directory);
+  const names = await readdir(folder).catch(fallbackIfMissing([]));
+  const found: PartialSegment[] = [];
   for (const name of names.toSorted()) {
     const file = parseWalFile(name);
     if (file?.kind !== 'segment' || renderWalFile(file) !== name || store.has(file)) continue;
@@ -255,8 +258,8 @@ export async function begunSegments(
 }
 
 /** Pads a partial copy with zeros, because PostgreSQL accepts only full-size segments. */
-export async function fillUp(
-  { path, bytes, file }: BegunSegment,
+export async function padPartialSegment(
+  { path, bytes, file }: PartialSegment,
   destination: string,
   segmentBytes: number,
 ): Promise<void> {

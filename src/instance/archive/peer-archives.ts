@@ -4,33 +4,33 @@ import { rm } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
 import { type PeerClient } from '../../adapters/control/peer-client';
 import { type Log } from '../../adapters/log';
-import { contains } from '../../core/archive/inventory';
+import { containsSegment } from '../../core/archive/inventory';
 import { parseStoredFile } from '../../core/archive/stored-files';
 import { parseSegment, renderWalFile, type WalFile } from '../../core/archive/wal-files';
-import { messageOf, OperatingError } from '../../core/errors';
-import { type ArchiveHoldings } from '../../core/protocol';
-import { expand } from './expand';
-import { type PeerAnswer } from './restorer';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { type ArchivedWalInventory } from '../../core/protocol';
+import { extractWalFile } from './extract';
+import { type PeerFetchResult } from './restorer';
 
 /** The database whose WAL is archived. */
-export interface Database {
+export interface DatabaseSystem {
   readonly systemIdentifier: string;
   readonly segmentBytes: number;
 }
 
 export class PeerArchives {
-  readonly #client: Pick<PeerClient, 'holdingsOf' | 'openArchived'>;
+  readonly #client: Pick<PeerClient, 'listArchive' | 'openArchived'>;
   readonly #log: Pick<Log, 'warn'>;
   #names: readonly string[] = [];
-  readonly #holdings = new Map<string, ArchiveHoldings>();
+  readonly #holdings = new Map<string, ArchivedWalInventory>();
 
-  constructor(client: Pick<PeerClient, 'holdingsOf' | 'openArchived'>, log: Pick<Log, 'warn'>) {
+  constructor(client: Pick<PeerClient, 'listArchive' | 'openArchived'>, log: Pick<Log, 'warn'>) {
     this.#client = client;
     this.#log = log;
   }
 
   /** Sets the peers and drops the listings of all other servers. */
-  know(names: readonly string[]): void {
+  setPeers(names: readonly string[]): void {
     this.#names = names;
     for (const name of this.#holdings.keys()) {
       if (!names.includes(name)) this.#holdings.delete(name);
@@ -41,22 +41,22 @@ export class PeerArchives {
    * Lists the archives of all peers, keeping the previous listing of a peer that does not answer.
    * Returns the errors of running peers. A peer without a container is reported by the operator.
    */
-  async refresh({ systemIdentifier }: Database): Promise<readonly string[]> {
+  async refresh({ systemIdentifier }: DatabaseSystem): Promise<readonly string[]> {
     const errors: string[] = [];
     const refreshOne = async (peer: string): Promise<void> => {
       try {
-        const holdings = await this.#client.holdingsOf(peer);
+        const holdings = await this.#client.listArchive(peer);
         if (holdings?.systemIdentifier === systemIdentifier) this.#holdings.set(peer, holdings);
       } catch (error) {
         const isDown = error instanceof OperatingError && error.code === 'PeerUnknown';
-        if (!isDown) errors.push(messageOf(error));
+        if (!isDown) errors.push(errorMessage(error));
       }
     };
     await Promise.all(this.#names.map(refreshOne));
     return errors;
   }
 
-  get holdings(): readonly ArchiveHoldings[] {
+  get holdings(): readonly ArchivedWalInventory[] {
     return [...this.#holdings.values()];
   }
 
@@ -66,14 +66,14 @@ export class PeerArchives {
    */
   async fetch(
     file: WalFile,
-    { database, destination }: { readonly database: Database; readonly destination: string },
+    { database, destination }: { readonly database: DatabaseSystem; readonly destination: string },
     signal: AbortSignal,
-  ): Promise<PeerAnswer> {
+  ): Promise<PeerFetchResult> {
     let isCertain = true;
     for (const peer of this.#names) {
       const holdings = this.#holdings.get(peer);
       if (holdings === undefined) isCertain = false;
-      if (holdings === undefined || !holds(holdings, file, database)) continue;
+      if (holdings === undefined || !peerHasFile(holdings, file, database)) continue;
       const answer = await this.#fetchFrom(peer, file, { database, destination, signal });
       if (answer === 'fetched') return answer;
       if (answer === 'unreachable') isCertain = false;
@@ -89,11 +89,11 @@ export class PeerArchives {
       destination,
       signal,
     }: {
-      readonly database: Database;
+      readonly database: DatabaseSystem;
       readonly destination: string;
       readonly signal: AbortSignal;
     },
-  ): Promise<PeerAnswer> {
+  ): Promise<PeerFetchResult> {
     const name = renderWalFile(file);
     const answer = await this.#client.openArchived(peer, { file: name, systemIdentifier }, signal);
     if (typeof answer === 'string') return answer;
@@ -108,12 +108,12 @@ export class PeerArchives {
         );
       }
       await pipeline(answer.stream, createWriteStream(path, { mode: 0o600 }), { signal });
-      const flaw = await expand({ path, stored, destination, segmentBytes });
+      const flaw = await extractWalFile({ path, stored, destination, segmentBytes });
       if (flaw !== null) throw new OperatingError('transient', 'FileCorrupt', flaw);
       return 'fetched';
     } catch (error) {
       answer.stream.destroy();
-      const fields = { peer, file: name, error: messageOf(error) };
+      const fields = { peer, file: name, error: errorMessage(error) };
       if (!signal.aborted)
         this.#log.warn("Could not fetch a WAL file from a peer's archive", fields);
       return 'unreachable';
@@ -123,12 +123,12 @@ export class PeerArchives {
   }
 }
 
-function holds(
-  { ranges, histories }: ArchiveHoldings,
+function peerHasFile(
+  { ranges, histories }: ArchivedWalInventory,
   file: WalFile,
-  { segmentBytes }: Database,
+  { segmentBytes }: DatabaseSystem,
 ): boolean {
   const segment = parseSegment(renderWalFile(file), segmentBytes);
-  if (segment !== null) return contains(ranges, segment);
+  if (segment !== null) return containsSegment(ranges, segment);
   return file.kind === 'history' && file.timeline in histories;
 }

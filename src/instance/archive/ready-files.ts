@@ -15,10 +15,10 @@ export async function readReadyFiles(walDirectory: string): Promise<readonly Wal
   return names
     .filter((name) => name.endsWith(READY))
     .flatMap((name) => parseWalFile(name.slice(0, -READY.length)) ?? [])
-    .toSorted(inOrder);
+    .toSorted(compareArchivingOrder);
 }
 
-function inOrder(a: WalFile, b: WalFile): number {
+function compareArchivingOrder(a: WalFile, b: WalFile): number {
   const isLater = (file: WalFile): number => (file.kind === 'history' ? 0 : 1);
   const [one, other] = [renderWalFile(a), renderWalFile(b)];
   return isLater(a) - isLater(b) || (one < other ? -1 : one > other ? 1 : 0);

@@ -2,27 +2,27 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
-import { timeLimit } from '../../adapters/time-limit';
-import { type Inventory } from '../../core/archive/inventory';
-import { lackingFiles } from '../../core/archive/lacking-files';
+import { createTimeoutSignal } from '../../adapters/timeout';
+import { type SegmentInventory } from '../../core/archive/inventory';
+import { findMissingWalFiles } from '../../core/archive/missing-files';
 import { renderWalFile, type WalFile } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
-import { type WalVerdict } from '../../core/retention/wal';
+import { type WalRetentionDecision } from '../../core/retention/wal';
 import { type ArchiveStore } from './archive-store';
-import { type KnownHistories } from './histories';
-import { type Database, type PeerArchives } from './peer-archives';
-import { type PeerAnswer } from './restorer';
+import { type TimelineHistoryCache } from './histories';
+import { type DatabaseSystem, type PeerArchives } from './peer-archives';
+import { type PeerFetchResult } from './restorer';
 
-export interface RepairOptions {
+export interface ArchiveRepairerOptions {
   readonly spoolDirectory: string;
   readonly peers: PeerArchives;
-  readonly histories: KnownHistories;
+  readonly histories: TimelineHistoryCache;
   readonly log: Log;
 }
 
-interface Place {
+interface RepairTarget {
   readonly store: ArchiveStore;
-  readonly database: Database;
+  readonly database: DatabaseSystem;
 }
 
 /** Timeout per file, long enough for a segment over a slow link. */
@@ -31,24 +31,24 @@ const REPAIR_MAX_MS = 8000;
 /** Disk space reserved for this server's own archiving. */
 const FREE_BYTES_MIN = 256 * 1024 ** 2;
 
-export class Repair {
-  readonly #options: RepairOptions;
+export class ArchiveRepairer {
+  readonly #options: ArchiveRepairerOptions;
   /**
    * The files that were missing in the previous pass. A segment is fetched only if it is missing in
    * two consecutive passes, because this server may be about to archive it.
    */
-  #lacked: ReadonlySet<string> = new Set();
+  #previouslyMissing: ReadonlySet<string> = new Set();
   /**
    * The oldest segment to retain on each timeline. Older segments are not fetched. Until retention
    * provides these limits, no segments are fetched.
    */
-  #floors: readonly WalVerdict[] | null = null;
+  #floors: readonly WalRetentionDecision[] | null = null;
 
-  constructor(options: RepairOptions) {
+  constructor(options: ArchiveRepairerOptions) {
     this.#options = options;
   }
 
-  keepFrom(floors: readonly WalVerdict[] | null): void {
+  keepFrom(floors: readonly WalRetentionDecision[] | null): void {
     this.#floors = floors;
   }
 
@@ -56,10 +56,10 @@ export class Repair {
    * Stops after a few seconds, so that the peers' listings stay fresh and archiving has priority.
    * Throws if a missing file could not be fetched, after trying the other files.
    */
-  async run(place: Place, own: Inventory, signal: AbortSignal): Promise<void> {
+  async run(place: RepairTarget, own: SegmentInventory, signal: AbortSignal): Promise<void> {
     const { store, database } = place;
     const { peers, histories } = this.#options;
-    const lacking = lackingFiles({
+    const lacking = findMissingWalFiles({
       segmentBytes: database.segmentBytes,
       own,
       histories: histories.all,
@@ -70,24 +70,24 @@ export class Repair {
     const unavailable: string[] = [];
     for (const file of lacking) {
       // Skip segments that this server may be about to archive itself.
-      if (file.kind !== 'history' && !this.#lacked.has(renderWalFile(file))) continue;
+      if (file.kind !== 'history' && !this.#previouslyMissing.has(renderWalFile(file))) continue;
       if (signal.aborted || performance.now() > untilMs) break;
       if ((await store.space()).freeBytes < FREE_BYTES_MIN) break;
-      const answer = await this.#bring(file, place, timeLimit(FETCH_MAX_MS, signal));
+      const answer = await this.#fetchFile(file, place, createTimeoutSignal(FETCH_MAX_MS, signal));
       if (answer === 'unreachable') unavailable.push(renderWalFile(file));
     }
-    this.#lacked = new Set(lacking.map(renderWalFile));
+    this.#previouslyMissing = new Set(lacking.map(renderWalFile));
     const [first] = unavailable;
     if (first === undefined) return;
     const message = `could not fetch the missing WAL file ${first} from the archive of another server`;
     throw new OperatingError('transient', 'PeerUnreachable', message);
   }
 
-  async #bring(
+  async #fetchFile(
     file: WalFile,
-    { store, database }: Place,
+    { store, database }: RepairTarget,
     signal: AbortSignal,
-  ): Promise<PeerAnswer> {
+  ): Promise<PeerFetchResult> {
     const { spoolDirectory, peers, histories, log } = this.#options;
     const name = renderWalFile(file);
     const destination = join(spoolDirectory, `${name}.repair`);
@@ -97,7 +97,7 @@ export class Repair {
       if ((await store.put(file, destination)) === 'stored') {
         log.info('Fetched a missing WAL file from a peer', { file: name });
       }
-      await histories.learn(file, destination);
+      await histories.load(file, destination);
       return answer;
     } finally {
       await rm(destination, { force: true });

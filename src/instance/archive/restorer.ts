@@ -8,21 +8,27 @@
 import { access } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import {
-  nameOfSegment,
+  formatSegmentName,
   parseSegment,
   parseWalFile,
   renderWalFile,
   type WalFile,
 } from '../../core/archive/wal-files';
-import { timeLimit } from '../../adapters/time-limit';
-import { messageOf } from '../../core/errors';
+import { createTimeoutSignal } from '../../adapters/timeout';
+import { errorMessage } from '../../core/errors';
 import { type ArchiveStore } from './archive-store';
-import { move, Spool } from './spool';
-import { ABSENT, DONE, later, type WalAnswer, type WalQuestion } from './wal-socket';
+import { moveFile, WalSpool } from './spool';
+import {
+  NOT_FOUND_RESPONSE,
+  SUCCESS_RESPONSE,
+  retryLaterResponse,
+  type WalResponse,
+  type WalRequest,
+} from './wal-socket';
 
-export type PeerAnswer = 'fetched' | 'absent' | 'unreachable';
+export type PeerFetchResult = 'fetched' | 'absent' | 'unreachable';
 
-export interface RestorerOptions {
+export interface WalRestorerOptions {
   readonly store: Pick<ArchiveStore, 'has' | 'get'>;
   /** A scratch directory on the data volume. Its contents are always disposable. */
   readonly spoolDirectory: string;
@@ -38,37 +44,37 @@ export interface RestorerOptions {
     file: WalFile,
     destination: string,
     signal: AbortSignal,
-  ) => Promise<PeerAnswer>;
+  ) => Promise<PeerFetchResult>;
   /** Post-processes a file at its destination before PostgreSQL receives the response. */
   readonly prepare?: (path: string, name: string) => Promise<void>;
 }
 
 /** Number of segments to prefetch, which hides the fetch latency from replay. */
-const AHEAD = 4;
-const AT_ONCE = 2;
+const PREFETCH_SEGMENTS = 4;
+const PREFETCH_CONCURRENCY = 2;
 const SEGMENT_MAX_MS = 30_000;
 /**
  * Short peer timeout for non-segment files, which are small and usually do not exist, and for
  * segments that are already in pg_wal.
  */
-const SOON_MS = 300;
+const SHORT_TIMEOUT_MS = 300;
 /** Idle time after which the spool is emptied. A standby stops requesting files once it streams. */
 const SPOOL_KEPT_MS = 30_000;
 /**
  * How long a repeated error is kept out of PostgreSQL's log. A standby retries several times a
  * second.
  */
-const SILENCE_MS = 60_000;
+const REPEAT_SUPPRESSION_MS = 60_000;
 
 /** Limits on a peer request. `gone` is aborted when the requester stops waiting. */
-interface Patience {
+interface RequestLimits {
   readonly limitMs: number;
   readonly gone: AbortSignal;
 }
 
-export class Restorer {
-  readonly #options: RestorerOptions;
-  readonly #spool: Spool;
+export class WalRestorer {
+  readonly #options: WalRestorerOptions;
+  readonly #spool: WalSpool;
   /** The segments to prefetch. */
   #ahead: readonly WalFile[] = [];
   readonly #running = new Set<Promise<void>>();
@@ -80,11 +86,11 @@ export class Restorer {
    * unusable.
    */
   #leftToPostgres = '';
-  #said: { readonly words: string; readonly atMs: number } | null = null;
+  #lastError: { readonly words: string; readonly atMs: number } | null = null;
 
-  constructor(options: RestorerOptions) {
+  constructor(options: WalRestorerOptions) {
     this.#options = options;
-    this.#spool = new Spool(options.spoolDirectory);
+    this.#spool = new WalSpool(options.spoolDirectory);
   }
 
   /** Empties the spool; to be called before PostgreSQL is started. */
@@ -93,71 +99,77 @@ export class Restorer {
   }
 
   /** Handles one restore_command request. `gone` is aborted when PostgreSQL stops waiting. */
-  async restore({ verb, file, path }: WalQuestion, gone: AbortSignal): Promise<WalAnswer> {
-    if (!this.#options.belongs(file)) return ABSENT;
+  async restore({ verb, file, path }: WalRequest, gone: AbortSignal): Promise<WalResponse> {
+    if (!this.#options.belongs(file)) return NOT_FOUND_RESPONSE;
     const isSegment = file.kind === 'segment';
     // `recover` treats a missing segment as the end of WAL, so it always gets the full timeout.
     const isLeft =
       isSegment && verb === 'restore' && (await this.#isLeftToPostgres(renderWalFile(file), path));
-    const limitMs = isSegment && !isLeft ? SEGMENT_MAX_MS : SOON_MS;
-    const answer = await this.#bring(file, path, { limitMs, gone });
+    const limitMs = isSegment && !isLeft ? SEGMENT_MAX_MS : SHORT_TIMEOUT_MS;
+    const answer = await this.#fetchFile(file, path, { limitMs, gone });
     if (answer.kind === 'done') {
-      this.#goAheadOf(file);
+      this.#prefetchAfter(file);
       await this.#options.prepare?.(path, renderWalFile(file));
     }
-    if (answer.kind !== 'later') this.#said = null;
-    return answer.kind === 'later' && verb === 'restore' ? this.#sayOnce(answer.because) : answer;
+    if (answer.kind !== 'later') this.#lastError = null;
+    return answer.kind === 'later' && verb === 'restore'
+      ? this.#deduplicateError(answer.because)
+      : answer;
   }
 
   /** Aborts pending peer requests before a promotion or a shutdown. */
-  breakOff(): void {
+  abortPeerRequests(): void {
     this.#asking.abort();
     this.#asking = new AbortController();
   }
 
   /** Stops prefetching and empties the spool. */
-  rest(): void {
+  stopPrefetching(): void {
     clearTimeout(this.#idle);
     this.#ahead = [];
-    this.breakOff();
+    this.abortPeerRequests();
     this.#keepOnly([]);
   }
 
   /** Stops prefetching and waits for pending writes to the spool. */
   async close(): Promise<void> {
-    this.rest();
+    this.stopPrefetching();
     await Promise.all(this.#running);
   }
 
-  async #bring(file: WalFile, path: string, patience: Patience): Promise<WalAnswer> {
-    if (await this.#spool.take(renderWalFile(file), path)) return DONE;
-    let trouble: string | null = null;
+  async #fetchFile(file: WalFile, path: string, patience: RequestLimits): Promise<WalResponse> {
+    if (await this.#spool.take(renderWalFile(file), path)) return SUCCESS_RESPONSE;
+    let localError: string | null = null;
     try {
-      if (await this.#options.store.get(file, path)) return DONE;
+      if (await this.#options.store.get(file, path)) return SUCCESS_RESPONSE;
     } catch (error) {
-      trouble = messageOf(error);
+      localError = errorMessage(error);
     }
-    const answer = await this.#askPeers(file, path, patience);
-    if (answer === 'fetched') return DONE;
-    if (trouble !== null) return later(trouble);
+    const answer = await this.#requestPromises(file, path, patience);
+    if (answer === 'fetched') return SUCCESS_RESPONSE;
+    if (localError !== null) return retryLaterResponse(localError);
     return answer === 'absent'
-      ? ABSENT
-      : later(
+      ? NOT_FOUND_RESPONSE
+      : retryLaterResponse(
           'the file is not in the local archive, and another server that may have it is unreachable',
         );
   }
 
-  async #askPeers(file: WalFile, path: string, { limitMs, gone }: Patience): Promise<PeerAnswer> {
+  async #requestPromises(
+    file: WalFile,
+    path: string,
+    { limitMs, gone }: RequestLimits,
+  ): Promise<PeerFetchResult> {
     if (!this.#options.mayAskPeers()) return 'absent';
     this.#peerFiles += 1;
     // Use a unique path, so that a download that finishes after its timeout never reaches
     // PostgreSQL.
     const received = this.#spool.pathOf(`${renderWalFile(file)}.peer${this.#peerFiles}`);
-    const signal = timeLimit(limitMs, gone, this.#asking.signal);
+    const signal = createTimeoutSignal(limitMs, gone, this.#asking.signal);
     const fetching = this.#options.fetchFromPeer(file, received, signal).catch(unreachable);
     const answer = await Promise.race([fetching, aborted(signal)]);
     if (answer !== 'fetched') return answer;
-    return (await move(received, path)) ? 'fetched' : 'unreachable';
+    return (await moveFile(received, path)) ? 'fetched' : 'unreachable';
   }
 
   /**
@@ -172,22 +184,22 @@ export class Restorer {
   }
 
   /** Prefetches the segments after `file` and discards all other spooled files. */
-  #goAheadOf(file: WalFile): void {
-    this.#ahead = followers(file, this.#options.segmentBytes);
+  #prefetchAfter(file: WalFile): void {
+    this.#ahead = nextSegments(file, this.#options.segmentBytes);
     clearTimeout(this.#idle);
-    this.#idle = setTimeout(() => this.rest(), SPOOL_KEPT_MS).unref();
+    this.#idle = setTimeout(() => this.stopPrefetching(), SPOOL_KEPT_MS).unref();
     this.#keepOnly(this.#ahead);
-    this.#goAhead();
+    this.#prefetch();
   }
 
-  #goAhead(): void {
-    while (this.#running.size < AT_ONCE) {
+  #prefetch(): void {
+    while (this.#running.size < PREFETCH_CONCURRENCY) {
       const inSpool = this.#spool.names;
       const next = this.#ahead.find((file) => !inSpool.includes(renderWalFile(file)));
       if (next === undefined) return;
-      const bringing = this.#bringAhead(next).finally(() => {
+      const bringing = this.#prefetchFile(next).finally(() => {
         this.#running.delete(bringing);
-        this.#goAhead();
+        this.#prefetch();
       });
       this.#running.add(bringing);
     }
@@ -198,7 +210,7 @@ export class Restorer {
     this.#spool.keepOnly(files.map(renderWalFile)).catch(() => undefined);
   }
 
-  async #bringAhead(file: WalFile): Promise<void> {
+  async #prefetchFile(file: WalFile): Promise<void> {
     const isThere = await this.#spool.fill(
       renderWalFile(file),
       async (path) => await this.#find(file, path),
@@ -213,24 +225,25 @@ export class Restorer {
     if (!belongs(file)) return false;
     if (store.has(file) && (await store.get(file, path))) return true;
     const patience = { limitMs: SEGMENT_MAX_MS, gone: this.#asking.signal };
-    return (await this.#askPeers(file, path, patience)) === 'fetched';
+    return (await this.#requestPromises(file, path, patience)) === 'fetched';
   }
 
-  #sayOnce(words: string): WalAnswer {
+  #deduplicateError(words: string): WalResponse {
     const nowMs = performance.now();
-    const isKnown = this.#said?.words === words && nowMs - this.#said.atMs < SILENCE_MS;
-    if (!isKnown) this.#said = { words, atMs: nowMs };
-    return later(isKnown ? '' : words);
+    const isKnown =
+      this.#lastError?.words === words && nowMs - this.#lastError.atMs < REPEAT_SUPPRESSION_MS;
+    if (!isKnown) this.#lastError = { words, atMs: nowMs };
+    return retryLaterResponse(isKnown ? '' : words);
   }
 }
 
-function followers(file: WalFile, segmentBytes: number): readonly WalFile[] {
+function nextSegments(file: WalFile, segmentBytes: number): readonly WalFile[] {
   const segment = parseSegment(renderWalFile(file), segmentBytes);
   if (segment === null) return [];
-  return Array.from({ length: AHEAD }, (_, index) => index + 1).flatMap(
+  return Array.from({ length: PREFETCH_SEGMENTS }, (_, index) => index + 1).flatMap(
     (distance) =>
       parseWalFile(
-        nameOfSegment({ ...segment, number: segment.number + distance }, segmentBytes),
+        formatSegmentName({ ...segment, number: segment.number + distance }, segmentBytes),
       ) ?? [],
   );
 }
@@ -241,9 +254,9 @@ const hasFile = async (path: string): Promise<boolean> =>
     () => false,
   );
 
-const unreachable = (): PeerAnswer => 'unreachable';
+const unreachable = (): PeerFetchResult => 'unreachable';
 
-async function aborted(signal: AbortSignal): Promise<PeerAnswer> {
+async function aborted(signal: AbortSignal): Promise<PeerFetchResult> {
   if (signal.aborted) return 'unreachable';
   return await new Promise((resolve) => {
     signal.addEventListener('abort', () => resolve('unreachable'), { once: true });

@@ -6,12 +6,12 @@
 import { randomInt } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
-import { ifMissing } from '../../adapters/files/missing';
-import { messageOf, OperatingError } from '../../core/errors';
-import { type ArchiveStore, type LocatedFile } from './archive-store';
+import { fallbackIfMissing } from '../../adapters/files/missing';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { type ArchiveStore, type LocatedWalFile } from './archive-store';
 
 /** The detection times stated in the manual depend on these intervals and limits. */
-export const SCRUB_EVERY_MS = 10_000;
+export const SCRUB_INTERVAL_MS = 10_000;
 const STAT_PASS_EVERY_MS = 30_000;
 const CHECKSUM_PASS_EVERY_MS = 24 * 3_600_000;
 /** Soft limit on stat calls per run. A run always finishes its current folder. */
@@ -35,18 +35,18 @@ interface Fingerprints {
 
 type Store = Pick<ArchiveStore, 'folders' | 'filesIn' | 'has' | 'verify'>;
 
-export class Scrub {
+export class ArchiveScrubber {
   readonly #store: Store;
   readonly #seen = new Map<string, Fingerprints>();
-  readonly #modified = new Map<string, LocatedFile>();
-  readonly #unreadable = new Map<string, { file: LocatedFile; error: unknown }>();
+  readonly #modified = new Map<string, LocatedWalFile>();
+  readonly #unreadable = new Map<string, { file: LocatedWalFile; error: unknown }>();
   /**
    * Newly discovered files. They are verified because they may have been modified before their
    * attributes were first recorded.
    */
-  readonly #new: LocatedFile[] = [];
+  readonly #new: LocatedWalFile[] = [];
   #statPass = { dueAtMs: 0, folders: [] as string[] };
-  readonly #checksumPass = { dueAtMs: 0, folders: [] as string[], files: [] as LocatedFile[] };
+  readonly #checksumPass = { dueAtMs: 0, folders: [] as string[], files: [] as LocatedWalFile[] };
 
   constructor(store: Store) {
     this.#store = store;
@@ -61,7 +61,7 @@ export class Scrub {
     await this.#continueChecksumPass(run);
     const [failure] = this.#unreadable.values();
     if (failure === undefined) return;
-    const message = `could not verify ${failure.file.path}: ${messageOf(failure.error)}`;
+    const message = `could not verify ${failure.file.path}: ${errorMessage(failure.error)}`;
     throw new OperatingError('transient', 'WalFileUnreadable', message, failure.error);
   }
 
@@ -82,7 +82,7 @@ export class Scrub {
   }
 
   /** Records the attributes of each file in a folder. Returns false if the run was interrupted. */
-  async #statFolder(folder: string, files: LocatedFile[], run: ScrubRun): Promise<boolean> {
+  async #statFolder(folder: string, files: LocatedWalFile[], run: ScrubRun): Promise<boolean> {
     const before = this.#seen.get(folder);
     const paths = Uint32Array.from(files, ({ path }) => crc32(path));
     const attributes = new Uint32Array(files.length);
@@ -100,8 +100,8 @@ export class Scrub {
   }
 
   /** Returns the fingerprint to remember; 0 makes the next pass treat the file as modified. */
-  async #statFile(file: LocatedFile, previous: number | undefined): Promise<number> {
-    const stats = await stat(file.path).catch(ifMissing(null));
+  async #statFile(file: LocatedWalFile, previous: number | undefined): Promise<number> {
+    const stats = await stat(file.path).catch(fallbackIfMissing(null));
     if (stats === null || stats.size === 0) {
       await this.#verify(file);
       return 0;
@@ -143,7 +143,7 @@ export class Scrub {
     if (file !== undefined) await this.#verify(file);
   }
 
-  async #verify(file: LocatedFile): Promise<void> {
+  async #verify(file: LocatedWalFile): Promise<void> {
     this.#modified.delete(file.path);
     this.#unreadable.delete(file.path);
     await this.#store.verify(file.stored).catch((error: unknown) => {
@@ -152,7 +152,7 @@ export class Scrub {
   }
 
   /** Only a few files are retried, so that the failure clears soon after a volume outage. */
-  #noteUnreadable(file: LocatedFile, error: unknown): void {
+  #noteUnreadable(file: LocatedWalFile, error: unknown): void {
     if (this.#unreadable.size < SUSPECTS_PER_RUN) this.#unreadable.set(file.path, { file, error });
   }
 }

@@ -1,9 +1,9 @@
 /** A directory of prefetched, verified segments. */
 import { copyFile, mkdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { errnoOf } from './volume-troubles';
+import { getErrno } from './volume-errors';
 
-export class Spool {
+export class WalSpool {
   readonly directory: string;
   /** Pending and completed fetches. Each resolves to whether it succeeded. */
   readonly #files = new Map<string, Promise<boolean>>();
@@ -41,7 +41,7 @@ export class Spool {
     const bringing = this.#files.get(name);
     if (bringing === undefined || !(await bringing)) return false;
     this.#files.delete(name);
-    return await move(this.pathOf(name), destination);
+    return await moveFile(this.pathOf(name), destination);
   }
 
   async keepOnly(names: readonly string[]): Promise<void> {
@@ -59,13 +59,13 @@ export class Spool {
  * Returns false if the file is missing. Falls back to copying, because `pg_wal` may be on a
  * different file system than the data directory.
  */
-export async function move(from: string, to: string): Promise<boolean> {
+export async function moveFile(from: string, to: string): Promise<boolean> {
   try {
     await rename(from, to);
     return true;
   } catch (error) {
-    if (errnoOf(error) === 'ENOENT') return false;
-    if (errnoOf(error) !== 'EXDEV') throw error;
+    if (getErrno(error) === 'ENOENT') return false;
+    if (getErrno(error) !== 'EXDEV') throw error;
     await copyFile(from, `${to}.new`);
     await rename(`${to}.new`, to);
     await rm(from, { force: true });

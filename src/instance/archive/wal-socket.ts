@@ -6,13 +6,13 @@
 import { chmod, rm } from 'node:fs/promises';
 import { createServer, type Server, type Socket } from 'node:net';
 import { parseWalFile, type WalFile } from '../../core/archive/wal-files';
-import { messageOf } from '../../core/errors';
+import { errorMessage } from '../../core/errors';
 
-export type WalVerb = 'archive' | 'restore' | 'recover';
+export type WalOperation = 'archive' | 'restore' | 'recover';
 
-export interface WalQuestion {
+export interface WalRequest {
   /** `recover` is like `restore`, for a recovery that treats a missing file as the end of WAL. */
-  readonly verb: WalVerb;
+  readonly verb: WalOperation;
   readonly file: WalFile;
   /** Absolute path of the source (archive) or destination (restore). */
   readonly path: string;
@@ -22,38 +22,38 @@ export interface WalQuestion {
  * `absent`: the file definitely does not exist. `later`: temporary failure. `leave`: do not retry,
  * because PostgreSQL is about to be stopped.
  */
-export type WalAnswer =
+export type WalResponse =
   | { readonly kind: 'done' | 'absent' | 'leave' }
   | { readonly kind: 'later'; readonly because: string };
 
 /** `signal` is aborted when the client disconnects. */
-export type AnswerWal = (question: WalQuestion, signal: AbortSignal) => Promise<WalAnswer>;
+export type WalRequestHandler = (request: WalRequest, signal: AbortSignal) => Promise<WalResponse>;
 
-export const DONE: WalAnswer = { kind: 'done' };
-export const ABSENT: WalAnswer = { kind: 'absent' };
-export const LEAVE: WalAnswer = { kind: 'leave' };
-export const later = (because: string): WalAnswer => ({ kind: 'later', because });
+export const SUCCESS_RESPONSE: WalResponse = { kind: 'done' };
+export const NOT_FOUND_RESPONSE: WalResponse = { kind: 'absent' };
+export const SHUTDOWN_RESPONSE: WalResponse = { kind: 'leave' };
+export const retryLaterResponse = (because: string): WalResponse => ({ kind: 'later', because });
 
 /**
  * PostgreSQL treats a status above 125 as termination by a signal: the archiver exits instead of
  * making three attempts a second apart, and recovery is aborted (pgarch.c, xlogarchive.c). A
  * standby must never receive this status, because it would shut down instead of retrying.
  */
-const BREAK_OFF = 130;
+const ABORT_EXIT_STATUS = 130;
 
-const STATUS: Readonly<Record<WalVerb, Readonly<Record<WalAnswer['kind'], number>>>> = {
-  archive: { done: 0, absent: 1, later: 1, leave: BREAK_OFF },
+const STATUS: Readonly<Record<WalOperation, Readonly<Record<WalResponse['kind'], number>>>> = {
+  archive: { done: 0, absent: 1, later: 1, leave: ABORT_EXIT_STATUS },
   restore: { done: 0, absent: 1, later: 1, leave: 1 },
-  recover: { done: 0, absent: 1, later: BREAK_OFF, leave: BREAK_OFF },
+  recover: { done: 0, absent: 1, later: ABORT_EXIT_STATUS, leave: ABORT_EXIT_STATUS },
 };
 
-const QUESTION = /^(\S+) (\S+) (\/.+)$/;
-const VERBS = Object.keys(STATUS) as WalVerb[];
+const REQUEST_PATTERN = /^(\S+) (\S+) (\/.+)$/;
+const VERBS = Object.keys(STATUS) as WalOperation[];
 /** Maximum request length, which exceeds the longest possible path. */
 const LINE_MAX = 8192;
 
 /** Listens on a socket that only the current OS user can access. */
-export async function openWalSocket(path: string, answer: AnswerWal): Promise<Server> {
+export async function openWalSocket(path: string, answer: WalRequestHandler): Promise<Server> {
   const server = createServer((socket) => serve(socket, answer));
   // Remove a stale socket left by an earlier instance manager.
   await rm(path, { force: true });
@@ -65,7 +65,7 @@ export async function openWalSocket(path: string, answer: AnswerWal): Promise<Se
   return server;
 }
 
-function serve(socket: Socket, answer: AnswerWal): void {
+function serve(socket: Socket, answer: WalRequestHandler): void {
   const gone = new AbortController();
   let text = '';
   socket.setEncoding('utf8');
@@ -83,26 +83,30 @@ function serve(socket: Socket, answer: AnswerWal): void {
   });
 }
 
-async function answerLine(line: string, answer: AnswerWal, gone: AbortSignal): Promise<string> {
-  const question = parseQuestion(line);
-  if (question === null) return `1 invalid request: ${JSON.stringify(line)}\n`;
+async function answerLine(
+  line: string,
+  answer: WalRequestHandler,
+  gone: AbortSignal,
+): Promise<string> {
+  const request = parseWalRequest(line);
+  if (request === null) return `1 invalid request: ${JSON.stringify(line)}\n`;
   try {
-    return renderAnswer(question.verb, await answer(question, gone));
+    return formatWalResponse(request.verb, await answer(request, gone));
   } catch (error) {
-    return renderAnswer(question.verb, later(messageOf(error)));
+    return formatWalResponse(request.verb, retryLaterResponse(errorMessage(error)));
   }
 }
 
 /** Returns null if the line is malformed or does not name a valid WAL file. */
-export function parseQuestion(line: string): WalQuestion | null {
-  const [, verb, name = '', path = ''] = QUESTION.exec(line) ?? [];
+export function parseWalRequest(line: string): WalRequest | null {
+  const [, verb, name = '', path = ''] = REQUEST_PATTERN.exec(line) ?? [];
   const known = VERBS.find((each) => each === verb);
   const file = parseWalFile(name);
   if (known === undefined || file === null) return null;
   return { verb: known, file, path };
 }
 
-export function renderAnswer(verb: WalVerb, answer: WalAnswer): string {
+export function formatWalResponse(verb: WalOperation, answer: WalResponse): string {
   const words = answer.kind === 'later' ? answer.because.replaceAll('\n', ' ') : '';
   return `${STATUS[verb][answer.kind]} ${words}\n`;
 }

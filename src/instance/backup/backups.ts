@@ -4,55 +4,63 @@
  */
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import { type Log } from '../../adapters/log';
-import { type BackupOrder } from '../../core/backup/backup';
+import { type BackupInstruction } from '../../core/backup/backup';
 import { withInheritedDamage } from '../../core/backup/damage';
-import { type LoadOrder } from '../../core/backup/load';
-import { summaryOf, type BackupSummary, type BackupWork } from '../../core/backup/task';
-import { type ListScope, type StoredList } from '../../core/backup/stored-list';
-import { messageOf, OperatingError } from '../../core/errors';
+import { type DumpLoadInstruction } from '../../core/backup/load';
+import {
+  summarizeBackup,
+  type BackupSummary,
+  type BackupTaskProgress,
+} from '../../core/backup/task';
+import { type FileListScope, type BackupFileList } from '../../core/backup/file-list';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { type Report } from '../../core/protocol';
-import { type Machine } from '../../core/postgres/settings';
+import { type ServerEnvironment } from '../../core/postgres/settings';
 import { truncate } from '../../core/truncate';
 import { type Supervisor } from '../workers/supervisor';
 import { type Worker, type WorkerRun } from '../workers/worker';
 import { AwaitableWorker } from './awaitable-worker';
-import { BackupCatalogue, type Listing } from './catalogue';
+import { BackupCatalogue, type BackupListing } from './catalogue';
 import { type OpenedFile } from './copies';
-import { BackupIntegrity } from './integrity';
-import { Loads } from './loads';
-import { PeerBackups, type BackupSources } from './peer-backups';
-import { Retention, type Guidance, type WalBeside } from '../retention/retention';
+import { BackupIntegrityChecker } from './integrity';
+import { DumpLoader } from './dump-loader';
+import { PeerBackups, type PeerBackupClient } from './peer-backups';
+import {
+  RetentionEnforcer,
+  type RetentionContext,
+  type WalRetentionPort,
+} from '../retention/retention';
 import { scrubBackups } from './scrub';
-import { takeOrFull } from './take-or-full';
+import { takeBackupWithFullFallback } from './full-fallback';
 import { verifyBackup } from './verify';
 
-export interface BackupsOptions {
+export interface BackupManagerOptions {
   readonly cluster: string;
-  readonly machine: Machine;
+  readonly machine: ServerEnvironment;
   /** Mount point of the archive volume. */
   readonly volume: string;
   readonly dataDirectory: string;
   readonly binDirectory: string;
-  readonly peers: BackupSources;
-  readonly wal: WalBeside;
+  readonly peers: PeerBackupClient;
+  readonly wal: WalRetentionPort;
   readonly supervisor: Supervisor;
   readonly log: Log;
 }
 
-interface Opened {
+interface OpenCatalogue {
   readonly catalogue: BackupCatalogue;
   readonly peerBackups: PeerBackups;
-  readonly integrity: BackupIntegrity;
+  readonly integrity: BackupIntegrityChecker;
 }
 
 type Workers = Readonly<
   Record<
-    'catalogue' | 'discovery' | 'retention' | 'copy' | 'verification' | 'repair' | 'scrub',
+    'catalogue' | 'discovery' | 'retention' | 'copy' | 'verification' | 'repair',
     AwaitableWorker
-  >
+  > & { scrub: Pick<AwaitableWorker, 'supervised'> }
 >;
 
-interface UnderWay {
+interface ActiveBackup {
   readonly id: string;
   readonly abort: AbortController;
 }
@@ -66,39 +74,39 @@ const INTERVAL_MS = 15_000;
  */
 const STALL_AFTER_MS = 5 * 60_000;
 
-export class Backups {
-  readonly #options: BackupsOptions;
+export class BackupManager {
+  readonly #options: BackupManagerOptions;
   #systemIdentifier: string | null = null;
   #opening: {
     readonly systemIdentifier: string;
-    readonly opened: Promise<Opened>;
+    readonly opened: Promise<OpenCatalogue>;
   } | null = null;
-  #underWay: UnderWay | null = null;
-  #work: BackupWork | null = null;
+  #active: ActiveBackup | null = null;
+  #work: BackupTaskProgress | null = null;
   /** The backups on this volume, oldest first. */
   #listed: readonly BackupSummary[] = [];
   #others: readonly string[] = [];
   /** Listings can overlap. These sequence numbers keep an older one from replacing a newer one. */
   readonly #listings = { started: 0, published: 0 };
   /** The explanation of the retention decision, by backup ID. */
-  #words: ReadonlyMap<string, string> = new Map();
+  #retentionNotes: ReadonlyMap<string, string> = new Map();
   #scrubDueAtMs = 0;
-  readonly #retention: Retention;
+  readonly #retention: RetentionEnforcer;
   readonly #workers: Workers;
   readonly #closed = new AbortController();
-  readonly #loads: Loads;
+  readonly #loads: DumpLoader;
 
-  constructor(options: BackupsOptions) {
+  constructor(options: BackupManagerOptions) {
     this.#options = options;
     const { wal, log } = options;
-    this.#retention = new Retention({
+    this.#retention = new RetentionEnforcer({
       wal,
       log,
       signal: this.#closed.signal,
       checkNextSuccessor: async (expired, run) =>
         await (await this.#open()).integrity.checkNextSuccessor(expired, run),
     });
-    this.#loads = new Loads({
+    this.#loads = new DumpLoader({
       ...options,
       catalogue: async () => await this.catalogue(),
       ensureIntact: (id, signal) => this.ensureIntact(id, signal),
@@ -111,15 +119,15 @@ export class Backups {
     this.#closed.abort();
     this.#loads.close();
     // The backup's child processes would keep the container running and the volume locked.
-    this.#underWay?.abort.abort();
+    this.#active?.abort.abort();
   }
 
-  know(others: readonly string[]): void {
+  setPeers(others: readonly string[]): void {
     this.#others = others;
   }
 
-  guide(guidance: Guidance): void {
-    this.#retention.guide(guidance);
+  setRetentionContext(guidance: RetentionContext): void {
+    this.#retention.setContext(guidance);
   }
 
   // ── for peers ────────────────────────────────────────────────────────────────────────────
@@ -129,12 +137,12 @@ export class Backups {
     return this.#listed
       .filter(
         ({ id, verification, isUnverified }) =>
-          verification?.problem == null && isUnverified !== true && id !== this.#underWay?.id,
+          verification?.problem == null && isUnverified !== true && id !== this.#active?.id,
       )
       .map(({ id }) => id);
   }
 
-  async files(id: string, scope: ListScope = 'all'): Promise<StoredList> {
+  async files(id: string, scope: FileListScope = 'all'): Promise<BackupFileList> {
     return await (await this.#open()).peerBackups.copies.files(id, scope);
   }
 
@@ -155,7 +163,7 @@ export class Backups {
       .catch((error: unknown) => {
         this.#options.log.warn('Could not schedule a backup check', {
           id,
-          error: messageOf(error),
+          error: errorMessage(error),
         });
       });
   }
@@ -192,8 +200,8 @@ export class Backups {
     };
   }
 
-  load(order: LoadOrder | null): void {
-    this.#loads.obey(order);
+  load(order: DumpLoadInstruction | null): void {
+    this.#loads.applyOrder(order);
   }
 
   /** All backups, including those too old to appear in a report. */
@@ -201,40 +209,40 @@ export class Backups {
     return this.#listed;
   }
 
-  obey(order: BackupOrder | null): void {
-    if (order?.id === this.#underWay?.id) return;
-    this.#underWay?.abort.abort();
-    if (this.#underWay !== null) this.#work = null;
-    this.#underWay = null;
+  applyOrder(order: BackupInstruction | null): void {
+    if (order?.id === this.#active?.id) return;
+    this.#active?.abort.abort();
+    if (this.#active !== null) this.#work = null;
+    this.#active = null;
     if (order === null || this.#work?.id === order.id) return;
-    this.#underWay = { id: order.id, abort: new AbortController() };
-    void this.#carryOut(order, this.#underWay);
+    this.#active = { id: order.id, abort: new AbortController() };
+    void this.#execute(order, this.#active);
   }
 
-  async #carryOut(order: BackupOrder, { id, abort }: UnderWay): Promise<void> {
+  async #execute(order: BackupInstruction, { id, abort }: ActiveBackup): Promise<void> {
     const { log } = this.#options;
-    const say = (state: BackupWork['state'], words: string): void => {
-      if (this.#underWay?.id === id) this.#work = { id, state, words: truncate(words) };
+    const setProgress = (state: BackupTaskProgress['state'], words: string): void => {
+      if (this.#active?.id === id) this.#work = { id, state, words: truncate(words) };
     };
     log.info('Backup started', { id, method: order.method, parent: order.parent });
-    say('running', 'starting');
+    setProgress('running', 'starting');
     try {
-      const words = await this.#take(order, abort.signal, (each) => say('running', each));
-      await this.#look();
-      say('done', words);
+      const words = await this.#take(order, abort.signal, (each) => setProgress('running', each));
+      await this.#refreshListing();
+      setProgress('done', words);
       log.info('Backup completed', { id });
     } catch (error) {
       // If the listing fails too, the catalogue worker reports that error.
-      await this.#look().catch(() => this.#workers.catalogue.supervised.wake());
-      say('failed', messageOf(error));
-      log.error('Backup failed', { id, error: messageOf(error) });
+      await this.#refreshListing().catch(() => this.#workers.catalogue.supervised.wake());
+      setProgress('failed', errorMessage(error));
+      log.error('Backup failed', { id, error: errorMessage(error) });
     }
   }
 
   async #take(
-    order: BackupOrder,
+    order: BackupInstruction,
     signal: AbortSignal,
-    say: (words: string) => void,
+    setProgress: (words: string) => void,
   ): Promise<string> {
     const { cluster, machine, dataDirectory, binDirectory } = this.#options;
     const catalogue = await this.catalogue();
@@ -250,12 +258,15 @@ export class Backups {
         spec: order.spec ?? null,
       };
       const onProgress = ({ percent }: { readonly percent: number }): void =>
-        say(`${percent}% written`);
-      await takeOrFull({ order, source, catalogue, signal, onProgress }, this.#options.log);
+        setProgress(`${percent}% written`);
+      await takeBackupWithFullFallback(
+        { order, source, catalogue, signal, onProgress },
+        this.#options.log,
+      );
     } finally {
       connection.close();
     }
-    say(
+    setProgress(
       order.method === 'dump'
         ? 'verifying the dump by restoring it into a temporary server'
         : 'verifying the backup against its manifest',
@@ -299,13 +310,15 @@ export class Backups {
         async (run) => await (await this.#open()).integrity.run(run),
         () => !this.#options.wal.isPaused,
       ),
-      scrub: new AwaitableWorker(this.#options.supervisor, {
-        name: 'backup-scrub',
-        intervalMs: INTERVAL_MS,
-        isEnabled: () => this.#systemIdentifier !== null && !this.#options.wal.isPaused,
-        isDue: () => performance.now() >= this.#scrubDueAtMs,
-        run: (run) => this.#scrub(run),
-      }),
+      scrub: {
+        supervised: this.#options.supervisor.start({
+          name: 'backup-scrub',
+          intervalMs: INTERVAL_MS,
+          isEnabled: () => this.#systemIdentifier !== null && !this.#options.wal.isPaused,
+          isDue: () => performance.now() >= this.#scrubDueAtMs,
+          run: (run) => this.#scrub(run),
+        }),
+      },
       repair: start(
         'backup-repair',
         async (run) => await (await this.#open()).peerBackups.repair(this.#others, run),
@@ -315,7 +328,7 @@ export class Backups {
   }
 
   async #checkCatalogue(): Promise<void> {
-    const [broken] = (await this.#look()).broken;
+    const [broken] = (await this.#refreshListing()).broken;
     if (broken === undefined) return;
     const message = `could not read backup ${broken.id}: ${broken.problem}. Retention is suspended until you repair or remove its folder on the archive volume`;
     throw new OperatingError('refused', 'BackupBroken', message);
@@ -334,8 +347,8 @@ export class Backups {
 
   async #applyRetention(run: WorkerRun): Promise<void> {
     const { catalogue, peerBackups } = await this.#open();
-    this.#words = (await this.#retention.apply(catalogue, peerBackups.offered, run)).words;
-    await this.#look();
+    this.#retentionNotes = (await this.#retention.apply(catalogue, peerBackups.offered, run)).words;
+    await this.#refreshListing();
   }
 
   async #copy(run: WorkerRun): Promise<void> {
@@ -352,10 +365,10 @@ export class Backups {
 
   /** Whether a backup is being taken or verified. */
   get #isTaking(): boolean {
-    return this.#underWay !== null && this.#work?.state === 'running';
+    return this.#active !== null && this.#work?.state === 'running';
   }
 
-  async #look(): Promise<Listing> {
+  async #refreshListing(): Promise<BackupListing> {
     const sequence = (this.#listings.started += 1);
     const catalogue = await this.catalogue();
     const listing = await catalogue.list();
@@ -364,7 +377,7 @@ export class Backups {
     this.#listings.published = sequence;
     this.#listed = listing.backups
       .toSorted((a, b) => (a.startedAt < b.startedAt ? -1 : 1))
-      .map((backup) => summaryOf(backup, this.#words.get(backup.id) ?? null));
+      .map((backup) => summarizeBackup(backup, this.#retentionNotes.get(backup.id) ?? null));
     return listing;
   }
 
@@ -373,7 +386,7 @@ export class Backups {
     return (await this.#open()).catalogue;
   }
 
-  async #open(): Promise<Opened> {
+  async #open(): Promise<OpenCatalogue> {
     const { volume, peers, log } = this.#options;
     const systemIdentifier = this.#systemIdentifier;
     if (systemIdentifier === null) {
@@ -387,13 +400,13 @@ export class Backups {
       // Open only once: opening deletes incomplete work, and would destroy operations in progress.
       const opened = BackupCatalogue.open({ volume, systemIdentifier }).then((catalogue) => ({
         catalogue,
-        integrity: new BackupIntegrity(catalogue, log, () => this.#look()),
+        integrity: new BackupIntegrityChecker(catalogue, log, () => this.#refreshListing()),
         peerBackups: new PeerBackups(catalogue, {
           peers,
           log,
           onDiscovered: () => this.#workers.copy.supervised.wake(),
           onSuspect: (id) => this.suspect(id),
-          onCopied: () => this.#look(),
+          onCopied: () => this.#refreshListing(),
         }),
       }));
       this.#opening = { systemIdentifier, opened };

@@ -8,31 +8,31 @@ import { readText, writeDurably } from '../../adapters/postgres/durable-files';
 import { runProgram } from '../../adapters/postgres/programs';
 import { CLONE_APPLICATION_NAME } from '../../adapters/postgres/sql';
 import { linkedTablespaces, mapTablespaces } from '../../adapters/postgres/tablespaces';
-import { type BackupOrder } from '../../core/backup/backup';
+import { type BackupInstruction } from '../../core/backup/backup';
 import {
   baseBackupArguments,
   parseBaseBackupProgress,
   storedCompression,
 } from '../../core/backup/base-backup';
 import { parseManifest, type Manifest } from '../../core/backup/manifest';
-import { type ListedFile } from '../../core/backup/stored-list';
+import { type BackupFileEntry } from '../../core/backup/file-list';
 import {
-  ENTRY_FILE,
+  MAIN_CONFIG_FILE,
   HBA_FILE,
-  renderProgramConnection,
+  renderClientToolConninfo,
   SETTINGS_FILE,
   SYNC_FILE,
   UPSTREAM_FILE,
 } from '../../core/postgres/settings';
-import { CONFIGURATION, DATA, MANIFEST } from './catalogue';
-import { findRoomTrouble } from './disk-space';
-import { type Content, type Taking } from './taking';
+import { BACKUP_CONFIG_DIRECTORY, BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE } from './catalogue';
+import { checkWalSpaceReserve } from './disk-space';
+import { type BackupOutput, type BackupContext } from './backup-context';
 
 const LOOPBACK = '127.0.0.1';
 const AUTO_FILE = 'postgresql.auto.conf';
 /** These files are also in the copied data directory, but that may be a tar archive. */
 const CONFIGURATION_FILES = [
-  ENTRY_FILE,
+  MAIN_CONFIG_FILE,
   SETTINGS_FILE,
   UPSTREAM_FILE,
   SYNC_FILE,
@@ -41,21 +41,26 @@ const CONFIGURATION_FILES = [
 ];
 
 /** pg_basebackup streams both the WAL and the timeline history that replay needs. */
-export async function writeBaseBackup(directory: string, taking: Taking): Promise<Content> {
+export async function writeBaseBackup(
+  directory: string,
+  taking: BackupContext,
+): Promise<BackupOutput> {
   const { order, source } = taking;
-  await runBaseBackup(join(directory, DATA), taking);
-  await keepConfiguration(source.dataDirectory, directory);
-  const manifest = parseManifest(await readFile(join(directory, DATA, MANIFEST), 'utf8'));
+  await runBaseBackup(join(directory, BACKUP_DATA_DIRECTORY), taking);
+  await saveConfigurationFiles(source.dataDirectory, directory);
+  const manifest = parseManifest(
+    await readFile(join(directory, BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE), 'utf8'),
+  );
   return {
     wal: manifest.wal,
     format: order.format,
     compression: storedCompression(order),
-    known: knownOf(order, manifest),
+    known: checksumsFromManifest(order, manifest),
   };
 }
 
 /** pg_basebackup syncs its own output. */
-async function runBaseBackup(directory: string, taking: Taking): Promise<void> {
+async function runBaseBackup(directory: string, taking: BackupContext): Promise<void> {
   const { order, source, catalogue, signal, onProgress, parent, attempted } = taking;
   const { machine, binDirectory } = source;
   const upstream = {
@@ -70,7 +75,7 @@ async function runBaseBackup(directory: string, taking: Taking): Promise<void> {
     const progress = parseBaseBackupProgress(line);
     if (progress === null) return;
     onProgress(progress);
-    void findRoomTrouble(catalogue.directory, attempted).then((trouble) => {
+    void checkWalSpaceReserve(catalogue.directory, attempted).then((trouble) => {
       if (trouble !== null) shortage.abort(trouble);
     });
   };
@@ -78,10 +83,11 @@ async function runBaseBackup(directory: string, taking: Taking): Promise<void> {
     order,
     directory,
     // Use the application name of clones, so that this connection is not tracked as a standby.
-    connection: renderProgramConnection(upstream, machine, {
+    connection: renderClientToolConninfo(upstream, machine, {
       applicationName: CLONE_APPLICATION_NAME,
     }),
-    parentManifest: parent === null ? null : join(parent.directory, DATA, MANIFEST),
+    parentManifest:
+      parent === null ? null : join(parent.directory, BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE),
   });
   // In tar format, each tablespace gets its own archive and needs no mapping.
   const tablespaces = order.format === 'tar' ? [] : await linkedTablespaces(source.dataDirectory);
@@ -100,8 +106,11 @@ async function runBaseBackup(directory: string, taking: Taking): Promise<void> {
 /**
  * Saves the configuration next to the data, so that it can be read without unpacking the backup.
  */
-export async function keepConfiguration(dataDirectory: string, directory: string): Promise<void> {
-  const folder = join(directory, CONFIGURATION);
+export async function saveConfigurationFiles(
+  dataDirectory: string,
+  directory: string,
+): Promise<void> {
+  const folder = join(directory, BACKUP_CONFIG_DIRECTORY);
   await mkdir(folder, { mode: 0o700 });
   for (const name of CONFIGURATION_FILES) {
     const text = await readText(join(dataDirectory, name));
@@ -110,12 +119,15 @@ export async function keepConfiguration(dataDirectory: string, directory: string
 }
 
 /** A plain backup contains the manifest's files unchanged, so their hashes can be reused. */
-const knownOf = ({ format }: BackupOrder, { files }: Manifest): ReadonlyMap<string, ListedFile> =>
+const checksumsFromManifest = (
+  { format }: BackupInstruction,
+  { files }: Manifest,
+): ReadonlyMap<string, BackupFileEntry> =>
   new Map(
     format === 'tar'
       ? []
       : files.map((file) => {
-          const path = join(DATA, file.path);
+          const path = join(BACKUP_DATA_DIRECTORY, file.path);
           return [path, { ...file, path }];
         }),
   );

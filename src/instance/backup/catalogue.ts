@@ -21,28 +21,32 @@ import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { readText, syncDirectory, writeDurably } from '../../adapters/postgres/durable-files';
-import { type Backup, type CataloguedBackup, type Verification } from '../../core/backup/backup';
+import {
+  type Backup,
+  type CataloguedBackup,
+  type BackupVerification,
+} from '../../core/backup/backup';
 import { parseBackup, parseVerification } from '../../core/backup/backup-json';
 import { isBackupId } from '../../core/backup/names';
-import { type ListedFile, type StoredList } from '../../core/backup/stored-list';
-import { messageOf, OperatingError } from '../../core/errors';
-import { withVersion } from '../../core/format-version';
+import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { withFormatVersion } from '../../core/format-version';
 import { parseFileList } from './parse-file-list';
 
-export const DATA = 'data';
-export const CONFIGURATION = 'configuration';
-export const DESCRIPTION = 'backup.json';
-export const FILES = 'files.json';
+export const BACKUP_DATA_DIRECTORY = 'data';
+export const BACKUP_CONFIG_DIRECTORY = 'configuration';
+export const BACKUP_METADATA_FILE = 'backup.json';
+export const FILE_LIST_NAME = 'files.json';
 /** PostgreSQL's list of the backed-up files, stored in `data`. */
-export const MANIFEST = 'backup_manifest';
-export const UNVERIFIED = 'unverified';
+export const BACKUP_MANIFEST_FILE = 'backup_manifest';
+export const UNVERIFIED_MARKER_FILE = 'unverified';
 const VERIFIED = 'verified.json';
 const DAMAGED = 'damaged.json';
 const BACKUPS = 'backups';
 const INCOMING = 'incoming';
 const REMOVED = 'removed';
 /** Matches the backup entries in `incoming`. The others belong to the WAL archive. */
-const OURS = /^(backup|copy|verify|restore|removed)-/;
+const WORK_DIRECTORY_PATTERN = /^(backup|copy|verify|restore|removed)-/;
 
 const FORGET_AFTER_MS = 30_000;
 const PATHS_PER_TURN = 10_000;
@@ -53,7 +57,7 @@ export interface BrokenBackup {
   readonly problem: string;
 }
 
-export interface Listing {
+export interface BackupListing {
   /** The valid backups, sorted by ID and therefore chronologically. */
   readonly backups: readonly CataloguedBackup[];
   readonly broken: readonly BrokenBackup[];
@@ -65,7 +69,7 @@ export interface StoredBackup {
 }
 
 /** Protects backups from removal until it is released. */
-export interface Lease {
+export interface BackupLease {
   /** The leased backups, oldest first, starting with the full backup. */
   readonly chain: readonly StoredBackup[];
   readonly release: () => void;
@@ -78,7 +82,7 @@ export interface CatalogueOptions {
 }
 
 /** Prefix of a working directory in `incoming`, which is named `<purpose>-<id>`. */
-export type Purpose = 'backup' | 'copy' | 'verify' | 'restore';
+export type WorkDirectoryPurpose = 'backup' | 'copy' | 'verify' | 'restore';
 
 export class BackupCatalogue {
   readonly systemIdentifier: string;
@@ -93,10 +97,10 @@ export class BackupCatalogue {
    */
   readonly #served = new Map<
     string,
-    { paths: ReadonlyMap<string, ListedFile>; expiry: NodeJS.Timeout }
+    { paths: ReadonlyMap<string, BackupFileEntry>; expiry: NodeJS.Timeout }
   >();
   /** Damage that could not be written to the volume, by backup ID. */
-  readonly #unsavedDamage = new Map<string, Verification>();
+  readonly #unsavedDamage = new Map<string, BackupVerification>();
   readonly #intactAtMs = new Map<string, number>();
 
   /** Creates the directories and deletes incomplete work. Call once, before any other operation. */
@@ -128,10 +132,10 @@ export class BackupCatalogue {
 
   /** The names of all backup folders, including unreadable ones, in order. */
   async ids(): Promise<readonly string[]> {
-    return (await readdir(join(this.#directory, BACKUPS)).catch(noneYet)).toSorted();
+    return (await readdir(join(this.#directory, BACKUPS)).catch(emptyIfMissing)).toSorted();
   }
 
-  async list(): Promise<Listing> {
+  async list(): Promise<BackupListing> {
     const all = await Promise.all((await this.ids()).map(async (id) => await this.#read(id)));
     // A backup that retention removed while it was being read is not broken.
     const remaining = new Set(await this.ids());
@@ -158,13 +162,13 @@ export class BackupCatalogue {
   }
 
   /** Keeps a backup from being removed while it is read. */
-  async lease(id: string): Promise<Lease> {
-    return await this.#holding(async (hold) => [await hold(id)]);
+  async lease(id: string): Promise<BackupLease> {
+    return await this.#acquire(async (hold) => [await hold(id)]);
   }
 
   /** Protects a backup and all its ancestors from removal. */
-  async leaseChain(id: string): Promise<Lease> {
-    return await this.#holding(async (hold) => {
+  async leaseChain(id: string): Promise<BackupLease> {
+    return await this.#acquire(async (hold) => {
       const chain: StoredBackup[] = [];
       for (let next: string | null = id; next !== null;) {
         const stored = await hold(next);
@@ -216,12 +220,12 @@ export class BackupCatalogue {
   }
 
   /** Runs `work` in an empty directory under `incoming`, which is deleted afterwards. */
-  async within<T>(
-    purpose: Purpose,
+  async withWorkDirectory<T>(
+    purpose: WorkDirectoryPurpose,
     id: string,
     work: (directory: string) => Promise<T>,
   ): Promise<T> {
-    demandId(id);
+    assertValidId(id);
     const name = `${purpose}-${id}`;
     if (this.#working.has(name)) {
       const message = `a ${purpose} operation is already in progress for backup ${id}. Wait for it to finish`;
@@ -241,48 +245,51 @@ export class BackupCatalogue {
   }
 
   /**
-   * Publishes a directory from `within` as a backup. Its contents must already be synced, except
+   * Publishes a directory from `withWorkDirectory` as a backup. Its contents must already be synced, except
    * for the top-level directory entries. `list` is null for a copy, which already contains its file
    * list.
    */
   async commit(
     directory: string,
     backup: Backup,
-    list: StoredList | null,
+    list: BackupFileList | null,
   ): Promise<CataloguedBackup> {
     if (list !== null) {
-      await writeDurably(join(directory, FILES), `${JSON.stringify(withVersion(list))}\n`);
+      await writeDurably(
+        join(directory, FILE_LIST_NAME),
+        `${JSON.stringify(withFormatVersion(list))}\n`,
+      );
     }
     await writeDurably(
-      join(directory, DESCRIPTION),
-      `${JSON.stringify(withVersion(backup), null, 2)}\n`,
+      join(directory, BACKUP_METADATA_FILE),
+      `${JSON.stringify(withFormatVersion(backup), null, 2)}\n`,
     );
     await rename(directory, this.folderOf(backup.id));
     await this.#syncNames();
     return { ...backup, verification: null };
   }
 
-  async noteVerification(id: string, verification: Verification): Promise<void> {
-    const text = `${JSON.stringify(withVersion(verification), null, 2)}\n`;
+  async recordVerification(id: string, verification: BackupVerification): Promise<void> {
+    const text = `${JSON.stringify(withFormatVersion(verification), null, 2)}\n`;
     await writeDurably(join(this.folderOf(id), VERIFIED), text);
-    await rm(join(this.folderOf(id), UNVERIFIED), { force: true });
+    await rm(join(this.folderOf(id), UNVERIFIED_MARKER_FILE), { force: true });
   }
 
   /** Marks the copy as damaged. If the write fails, the mark lasts until this process exits. */
-  async noteDamage(id: string, cause: string): Promise<void> {
+  async markDamaged(id: string, cause: string): Promise<void> {
     const at = new Date().toISOString();
     const damage = { at, problem: `damaged: ${cause}`, isCorrupt: true } as const;
     this.#unsavedDamage.set(id, damage);
     this.#intactAtMs.delete(id);
     await writeDurably(
       join(this.folderOf(id), DAMAGED),
-      `${JSON.stringify(withVersion(damage))}\n`,
+      `${JSON.stringify(withFormatVersion(damage))}\n`,
     );
     this.#unsavedDamage.delete(id);
   }
 
   /** Records that every file matches its checksum. A mark that reappears after a crash is harmless. */
-  async noteIntact(id: string): Promise<void> {
+  async markIntact(id: string): Promise<void> {
     this.#intactAtMs.set(id, performance.now());
     this.#unsavedDamage.delete(id);
     this.#served.delete(id);
@@ -295,20 +302,20 @@ export class BackupCatalogue {
   }
 
   /** Reads the list of files that the backup must contain. */
-  async listOf(id: string): Promise<StoredList> {
-    const text = await readText(join(this.folderOf(id), FILES));
+  async readFileList(id: string): Promise<BackupFileList> {
+    const text = await readText(join(this.folderOf(id), FILE_LIST_NAME));
     const list = text === null ? 'the file is missing' : await parseFileList(text);
     if (typeof list !== 'string') return list;
-    const message = `could not read ${FILES} of backup ${id}: ${list}`;
+    const message = `could not read ${FILE_LIST_NAME} of backup ${id}: ${list}`;
     throw new OperatingError('refused', 'BackupBroken', message);
   }
 
   /** Looks up a path in the backup's file list. Returns null if the path is not listed. */
-  async entryOf(id: string, path: string): Promise<ListedFile | null> {
+  async findFileEntry(id: string, path: string): Promise<BackupFileEntry | null> {
     let served = this.#served.get(id);
     if (served === undefined) {
-      const paths = new Map<string, ListedFile>();
-      for (const file of (await this.listOf(id)).files) {
+      const paths = new Map<string, BackupFileEntry>();
+      for (const file of (await this.readFileList(id)).files) {
         if (paths.set(file.path, file).size % PATHS_PER_TURN === 0) await nextTurn();
       }
       const expiry = setTimeout(() => this.#served.delete(id), FORGET_AFTER_MS).unref();
@@ -324,7 +331,7 @@ export class BackupCatalogue {
       await mkdir(join(this.#directory, name), { recursive: true, mode: 0o700 });
     }
     for (const name of await readdir(join(this.#directory, INCOMING))) {
-      if (!OURS.test(name)) continue;
+      if (!WORK_DIRECTORY_PATTERN.test(name)) continue;
       // Rename first, so that an orphaned child process cannot create more files in the directory.
       const removed = name.startsWith(`${REMOVED}-`) ? name : `${REMOVED}-${name}`;
       await rename(this.#incoming(name), this.#incoming(removed));
@@ -335,18 +342,21 @@ export class BackupCatalogue {
   }
 
   async #has(id: string): Promise<boolean> {
-    demandId(id);
+    assertValidId(id);
     return (await readdir(join(this.#directory, BACKUPS))).includes(id);
   }
 
   async #read(id: string): Promise<CataloguedBackup | BrokenBackup> {
     try {
-      const text = await readText(join(this.folderOf(id), DESCRIPTION));
-      if (text === null) return { id, problem: `${DESCRIPTION} is missing` };
+      const text = await readText(join(this.folderOf(id), BACKUP_METADATA_FILE));
+      if (text === null) return { id, problem: `${BACKUP_METADATA_FILE} is missing` };
       const backup = parseBackup(text);
-      if (typeof backup === 'string') return { id, problem: `${DESCRIPTION}: ${backup}` };
+      if (typeof backup === 'string') return { id, problem: `${BACKUP_METADATA_FILE}: ${backup}` };
       if (backup.id !== id)
-        return { id, problem: `${DESCRIPTION} describes a different backup (${backup.id})` };
+        return {
+          id,
+          problem: `${BACKUP_METADATA_FILE} describes a different backup (${backup.id})`,
+        };
       if (backup.systemIdentifier !== this.systemIdentifier) {
         return {
           id,
@@ -355,26 +365,27 @@ export class BackupCatalogue {
       }
       const damage = this.#unsavedDamage.get(id) ?? (await this.#damageOf(id));
       if (damage !== null) return { ...backup, verification: damage };
-      // Read the marker first, because `noteVerification` removes it last.
-      const isUnverified = (await readText(join(this.folderOf(id), UNVERIFIED))) !== null;
+      // Read the marker first, because `recordVerification` removes it last.
+      const isUnverified =
+        (await readText(join(this.folderOf(id), UNVERIFIED_MARKER_FILE))) !== null;
       const verified = await readText(join(this.folderOf(id), VERIFIED));
       if (verified !== null) return { ...backup, verification: parseVerification(verified) };
       return { ...backup, verification: null, ...(isUnverified ? { isUnverified } : {}) };
     } catch (error) {
-      return { id, problem: messageOf(error) };
+      return { id, problem: errorMessage(error) };
     }
   }
 
-  async #damageOf(id: string): Promise<Verification | null> {
+  async #damageOf(id: string): Promise<BackupVerification | null> {
     const text = await readText(join(this.folderOf(id), DAMAGED));
     return text === null ? null : parseVerification(text);
   }
 
-  async #holding(
+  async #acquire(
     find: (hold: (id: string) => Promise<StoredBackup>) => Promise<readonly StoredBackup[]>,
-  ): Promise<Lease> {
+  ): Promise<BackupLease> {
     const held: string[] = [];
-    const release = (): void => held.splice(0).forEach((id) => this.#letGo(id));
+    const release = (): void => held.splice(0).forEach((id) => this.#release(id));
     const hold = async (id: string): Promise<StoredBackup> => {
       if (this.#removing.has(id)) throw unknownBackup(id, this.#directory);
       // Acquire the lease before the lookup, so that the backup cannot be removed in between.
@@ -390,7 +401,7 @@ export class BackupCatalogue {
     }
   }
 
-  #letGo(id: string): void {
+  #release(id: string): void {
     const left = (this.#leases.get(id) ?? 0) - 1;
     if (left > 0) this.#leases.set(id, left);
     else this.#leases.delete(id);
@@ -402,7 +413,7 @@ export class BackupCatalogue {
   }
 
   folderOf(id: string): string {
-    demandId(id);
+    assertValidId(id);
     return join(this.#directory, BACKUPS, id);
   }
 
@@ -412,7 +423,7 @@ export class BackupCatalogue {
 }
 
 /** The `backups` folder may not exist in an archive that has never held a backup. */
-function noneYet(error: unknown): readonly string[] {
+function emptyIfMissing(error: unknown): readonly string[] {
   if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
   throw error;
 }
@@ -420,7 +431,7 @@ function noneYet(error: unknown): readonly string[] {
 const unknownBackup = (id: string, directory: string): OperatingError =>
   new OperatingError('refused', 'BackupUnknown', `backup ${id} does not exist in ${directory}`);
 
-function demandId(id: string): void {
+function assertValidId(id: string): void {
   if (isBackupId(id)) return;
   const message = `invalid backup ID ${JSON.stringify(id)}`;
   throw new OperatingError('refused', 'BackupUnknown', message);

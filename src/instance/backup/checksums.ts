@@ -4,33 +4,33 @@ import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline, Transform, type Readable } from 'node:stream';
-import { ifMissing } from '../../adapters/files/missing';
-import { type ListedFile, type StoredList } from '../../core/backup/stored-list';
-import { errnoOf } from '../archive/volume-troubles';
+import { fallbackIfMissing } from '../../adapters/files/missing';
+import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
+import { getErrno } from '../archive/volume-errors';
 import { type WorkerRun } from '../workers/worker';
 
 const READ_BYTES_MAX = 1024 * 1024;
 
 /** Describes the first difference, or returns null. Throws if the comparison is inconclusive. */
-export async function findMismatch(
+export async function findChecksumMismatch(
   directory: string,
-  { directories, files }: StoredList,
+  { directories, files }: BackupFileList,
   run: WorkerRun,
 ): Promise<string | null> {
   for (const path of directories) {
-    const found = await stat(join(directory, path)).catch(ifMissing(null));
+    const found = await stat(join(directory, path)).catch(fallbackIfMissing(null));
     if (found === null) return `${path} is missing`;
   }
   for (const file of files) {
-    const mismatch = await compareFile(directory, file, run);
+    const mismatch = await verifyFileChecksum(directory, file, run);
     if (mismatch !== null) return mismatch;
   }
   return null;
 }
 
-export async function compareFile(
+export async function verifyFileChecksum(
   directory: string,
-  { path, bytes, sha256 }: ListedFile,
+  { path, bytes, sha256 }: BackupFileEntry,
   { signal, progress }: WorkerRun,
 ): Promise<string | null> {
   signal.throwIfAborted();
@@ -44,9 +44,9 @@ export async function compareFile(
       progress();
     }
   } catch (error) {
-    if (errnoOf(error) === 'ENOENT') return `${path} is missing`;
+    if (getErrno(error) === 'ENOENT') return `${path} is missing`;
     // A bad sector, or a checksum failure in the file system.
-    if (errnoOf(error) === 'EIO') return `${path} is unreadable (I/O error)`;
+    if (getErrno(error) === 'EIO') return `${path} is unreadable (I/O error)`;
     throw error;
   }
   progress();
@@ -54,7 +54,11 @@ export async function compareFile(
 }
 
 /** Passes a file through unchanged. A reader that stops early does not cause `onMismatch`. */
-export function watchChecksum(source: Readable, sha256: string, onMismatch: () => void): Readable {
+export function verifyChecksumWhileStreaming(
+  source: Readable,
+  sha256: string,
+  onMismatch: () => void,
+): Readable {
   const hash = createHash('sha256');
   const watched = new Transform({
     transform: (chunk: Buffer, _, next) => {

@@ -8,24 +8,29 @@ import { createHash } from 'node:crypto';
 import { dirname, join, sep } from 'node:path';
 import { type Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { ifMissing } from '../../adapters/files/missing';
+import { fallbackIfMissing } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { type Backup, type CataloguedBackup } from '../../core/backup/backup';
 import { parseBackup } from '../../core/backup/backup-json';
-import { isInnerPath } from '../../core/backup/names';
+import { isSafeRelativePath } from '../../core/backup/names';
 import {
-  bytesOf,
-  parseStoredList,
-  type ListedFile,
-  type ListScope,
-  type StoredList,
-} from '../../core/backup/stored-list';
-import { messageOf, OperatingError } from '../../core/errors';
-import { DESCRIPTION, FILES, type BackupCatalogue, type Lease } from './catalogue';
-import { compareFile, watchChecksum } from './checksums';
+  totalFileBytes,
+  validateBackupFileList,
+  type BackupFileEntry,
+  type FileListScope,
+  type BackupFileList,
+} from '../../core/backup/file-list';
+import { errorMessage, OperatingError } from '../../core/errors';
+import {
+  BACKUP_METADATA_FILE,
+  FILE_LIST_NAME,
+  type BackupCatalogue,
+  type BackupLease,
+} from './catalogue';
+import { verifyFileChecksum, verifyChecksumWhileStreaming } from './checksums';
 import { hashFiles } from './list-files';
 import { parseFileList } from './parse-file-list';
-import { requireRoom } from './disk-space';
+import { requireDiskSpace } from './disk-space';
 
 /** Requests to a peer. Both methods throw if it does not respond. */
 export interface BackupPeers {
@@ -43,7 +48,7 @@ export interface OpenedFile {
   readonly stream: Readable;
 }
 
-export interface PullOptions {
+export interface BackupPullOptions {
   readonly peer: string;
   readonly id: string;
   readonly signal: AbortSignal;
@@ -58,7 +63,7 @@ export interface PullOptions {
 const ATTEMPTS_MAX = 3;
 const READ_BYTES_MAX = 1024 * 1024;
 
-export class BackupCopies {
+export class BackupCopier {
   readonly #catalogue: BackupCatalogue;
   readonly #peers: BackupPeers;
   readonly #onSuspect: (id: string) => void;
@@ -77,14 +82,14 @@ export class BackupCopies {
   }
 
   /** The files of a backup. The two metadata files suffice to fetch and verify all the others. */
-  async files(id: string, scope: ListScope = 'all'): Promise<StoredList> {
+  async files(id: string, scope: FileListScope = 'all'): Promise<BackupFileList> {
     const lease = await this.#catalogue.lease(id);
     try {
       const directory = lease.chain[0]?.directory ?? '';
       const { directories, files } =
-        scope === 'all' ? await this.#catalogue.listOf(id) : { directories: [], files: [] };
+        scope === 'all' ? await this.#catalogue.readFileList(id) : { directories: [], files: [] };
       const signal = new AbortController().signal;
-      const own = await hashFiles(directory, [FILES, DESCRIPTION], signal);
+      const own = await hashFiles(directory, [FILE_LIST_NAME, BACKUP_METADATA_FILE], signal);
       return { directories, files: [...files, ...own.values()] };
     } catch (error) {
       this.#onSuspect(id);
@@ -99,11 +104,11 @@ export class BackupCopies {
    * closes.
    */
   async open(id: string, path: string): Promise<OpenedFile | null> {
-    if (!isInnerPath(path)) return null;
+    if (!isSafeRelativePath(path)) return null;
     const lease = await this.#catalogue.lease(id);
     try {
       const directory = lease.chain[0]?.directory ?? '';
-      const opened = [FILES, DESCRIPTION].includes(path)
+      const opened = [FILE_LIST_NAME, BACKUP_METADATA_FILE].includes(path)
         ? await openInside(directory, path)
         : await this.#openListed(id, path);
       if (opened === null) lease.release();
@@ -116,13 +121,13 @@ export class BackupCopies {
   }
 
   async #openListed(id: string, path: string): Promise<OpenedFile | null> {
-    const file = await this.#catalogue.entryOf(id, path);
+    const file = await this.#catalogue.findFileEntry(id, path);
     if (file === null) return null;
     const opened = await openInside(this.#catalogue.folderOf(id), path);
     const suspect = (): void => this.#onSuspect(id);
     if (opened?.bytes !== file.bytes) suspect();
     if (opened === null) return null;
-    return { ...opened, stream: watchChecksum(opened.stream, file.sha256, suspect) };
+    return { ...opened, stream: verifyChecksumWhileStreaming(opened.stream, file.sha256, suspect) };
   }
 
   /**
@@ -130,16 +135,16 @@ export class BackupCopies {
    * synced before it is renamed over the damaged one, and the copy is marked intact last. After a
    * crash, the copy is therefore still marked as damaged and has lost nothing.
    */
-  async repair(options: PullOptions): Promise<void> {
+  async repair(options: BackupPullOptions): Promise<void> {
     const { peer, id, signal, onProgress: progress = () => undefined } = options;
     const folder = this.#catalogue.folderOf(id);
     const { chain, release } = await this.#catalogue.lease(id);
     try {
       if ((await this.describe(peer, id, signal)).startedAt !== chain[0]?.backup.startedAt) {
-        throw damaged('the peer has a different backup with the same ID');
+        throw damagedCopyError('the peer has a different backup with the same ID');
       }
       const signed = await this.#signedList(options);
-      await this.#catalogue.within('copy', id, async (staging) => {
+      await this.#catalogue.withWorkDirectory('copy', id, async (staging) => {
         const list = await this.#downloadList(staging, signed, options);
         for (const path of list.directories) {
           const created = await mkdir(join(folder, path), { recursive: true, mode: 0o700 });
@@ -150,15 +155,15 @@ export class BackupCopies {
           await syncDirectory(dirname(join(folder, path)));
         };
         for (const file of list.files) {
-          if ((await compareFile(folder, file, { signal, progress })) === null) continue;
+          if ((await verifyFileChecksum(folder, file, { signal, progress })) === null) continue;
           const single = { directories: [], files: [file] };
           await this.#requireSpace(single);
           await this.#copyAll(staging, single, options);
           await install(file.path);
         }
-        await install(FILES);
+        await install(FILE_LIST_NAME);
       });
-      await this.#catalogue.noteIntact(id);
+      await this.#catalogue.markIntact(id);
     } finally {
       release();
     }
@@ -166,14 +171,17 @@ export class BackupCopies {
 
   /** Fetches the description of a peer's backup. */
   async describe(peer: string, id: string, signal: AbortSignal): Promise<Backup> {
-    return this.#parsed(id, await text(await this.#peers.openFile(peer, id, DESCRIPTION, signal)));
+    return this.#parseMetadata(
+      id,
+      await text(await this.#peers.openFile(peer, id, BACKUP_METADATA_FILE, signal)),
+    );
   }
 
   /**
    * Durably copies a peer's backup into the local archive, leaving nothing behind on failure.
    * Copies run one at a time. If the backup already exists locally, the peer is not contacted.
    */
-  async pull(options: PullOptions): Promise<CataloguedBackup> {
+  async pull(options: BackupPullOptions): Promise<CataloguedBackup> {
     const before = this.#last;
     const own = (async (): Promise<CataloguedBackup> => {
       // The caller of the previous copy receives its error.
@@ -184,33 +192,33 @@ export class BackupCopies {
     return await own;
   }
 
-  async #pull(options: PullOptions): Promise<CataloguedBackup> {
+  async #pull(options: BackupPullOptions): Promise<CataloguedBackup> {
     const { id, signal } = options;
     const existing = await this.#catalogue.find(id);
     if (existing !== null) return existing;
     try {
       signal.throwIfAborted();
       const list = await this.#signedList(options);
-      return await this.#catalogue.within('copy', id, (directory) =>
+      return await this.#catalogue.withWorkDirectory('copy', id, (directory) =>
         this.#fill(directory, list, options),
       );
     } catch (error) {
       signal.throwIfAborted();
       if (error instanceof OperatingError) throw error;
-      throw new OperatingError('transient', 'CopyFailed', messageOf(error), error);
+      throw new OperatingError('transient', 'CopyFailed', errorMessage(error), error);
     }
   }
 
   /** The file list is transferred as a file, so the size limit of a response does not apply. */
   async #fill(
     directory: string,
-    signed: StoredList,
-    options: PullOptions,
+    signed: BackupFileList,
+    options: BackupPullOptions,
   ): Promise<CataloguedBackup> {
     await this.#requireSpace(signed);
-    const backup = this.#parsed(
+    const backup = this.#parseMetadata(
       options.id,
-      await this.#download(DESCRIPTION, directory, signed, options),
+      await this.#download(BACKUP_METADATA_FILE, directory, signed, options),
     );
     const parent = await this.#leaseParent(backup);
     try {
@@ -223,47 +231,51 @@ export class BackupCopies {
     }
   }
 
-  async #signedList({ peer, id, signal }: PullOptions): Promise<StoredList> {
-    const list = parseStoredList(await this.#peers.listFiles(peer, id, signal));
-    if (typeof list === 'string') throw damaged(`the backup's file list is invalid: ${list}`);
+  async #signedList({ peer, id, signal }: BackupPullOptions): Promise<BackupFileList> {
+    const list = validateBackupFileList(await this.#peers.listFiles(peer, id, signal));
+    if (typeof list === 'string')
+      throw damagedCopyError(`the backup's file list is invalid: ${list}`);
     return list;
   }
 
   async #download(
     name: string,
     directory: string,
-    signed: StoredList,
-    options: PullOptions,
+    signed: BackupFileList,
+    options: BackupPullOptions,
   ): Promise<string> {
     const file = signed.files.find(({ path }) => path === name);
-    if (file === undefined) throw damaged(`${name} is missing from the backup's file list`);
+    if (file === undefined)
+      throw damagedCopyError(`${name} is missing from the backup's file list`);
     await this.#copyFile(directory, file, options);
     return await readFile(join(directory, name), 'utf8');
   }
 
   async #downloadList(
     directory: string,
-    signed: StoredList,
-    options: PullOptions,
-  ): Promise<StoredList> {
-    const list = await parseFileList(await this.#download(FILES, directory, signed, options));
-    if (typeof list === 'string') throw damaged(`${FILES} is invalid: ${list}`);
+    signed: BackupFileList,
+    options: BackupPullOptions,
+  ): Promise<BackupFileList> {
+    const list = await parseFileList(
+      await this.#download(FILE_LIST_NAME, directory, signed, options),
+    );
+    if (typeof list === 'string') throw damagedCopyError(`${FILE_LIST_NAME} is invalid: ${list}`);
     return list;
   }
 
-  async #requireSpace({ files }: StoredList): Promise<void> {
-    await requireRoom(this.#catalogue.directory, {
+  async #requireSpace({ files }: BackupFileList): Promise<void> {
+    await requireDiskSpace(this.#catalogue.directory, {
       what: 'could not store the copy',
       where: 'the archive volume',
-      bytes: bytesOf(files),
+      bytes: totalFileBytes(files),
       advice: 'Enlarge the volume, or retain fewer backups',
     });
   }
 
   async #copyAll(
     directory: string,
-    { directories, files }: StoredList,
-    options: PullOptions,
+    { directories, files }: BackupFileList,
+    options: BackupPullOptions,
   ): Promise<void> {
     const folders = new Set<string>();
     const create = async (folder: string): Promise<void> => {
@@ -280,7 +292,11 @@ export class BackupCopies {
     for (const folder of [...folders, '.']) await syncDirectory(join(directory, folder));
   }
 
-  async #copyFile(directory: string, file: ListedFile, options: PullOptions): Promise<void> {
+  async #copyFile(
+    directory: string,
+    file: BackupFileEntry,
+    options: BackupPullOptions,
+  ): Promise<void> {
     const { peer, id, signal } = options;
     for (let attempt = 1; ; attempt += 1) {
       signal.throwIfAborted();
@@ -291,19 +307,20 @@ export class BackupCopies {
         );
         return;
       } catch (error) {
-        if (attempt === ATTEMPTS_MAX || isOwnTrouble(error)) throw error;
+        if (attempt === ATTEMPTS_MAX || isLocalDiskError(error)) throw error;
       }
     }
   }
 
   /** Parses a description and checks its backup ID and system identifier. */
-  #parsed(id: string, description: string): Backup {
+  #parseMetadata(id: string, description: string): Backup {
     const backup = parseBackup(description);
-    if (typeof backup === 'string') throw damaged(`${DESCRIPTION} is invalid: ${backup}`);
+    if (typeof backup === 'string')
+      throw damagedCopyError(`${BACKUP_METADATA_FILE} is invalid: ${backup}`);
     if (backup.id !== id)
-      throw damaged(`${DESCRIPTION} describes a different backup (${backup.id})`);
+      throw damagedCopyError(`${BACKUP_METADATA_FILE} describes a different backup (${backup.id})`);
     if (backup.systemIdentifier !== this.#catalogue.systemIdentifier) {
-      throw damaged(
+      throw damagedCopyError(
         `the backup belongs to a different database system (system identifier ${backup.systemIdentifier})`,
       );
     }
@@ -311,7 +328,7 @@ export class BackupCopies {
   }
 
   /** Retention runs concurrently, and must not remove the parent of a backup that is being copied. */
-  async #leaseParent({ parent }: Backup): Promise<Lease | null> {
+  async #leaseParent({ parent }: Backup): Promise<BackupLease | null> {
     if (parent === null) return null;
     if ((await this.#catalogue.find(parent)) !== null) return await this.#catalogue.lease(parent);
     const message = `parent backup ${parent} has not been copied to this server`;
@@ -321,7 +338,7 @@ export class BackupCopies {
 
 /** Opens a file below `directory`. Returns null if it is missing or its path contains a symlink. */
 async function openInside(directory: string, path: string): Promise<OpenedFile | null> {
-  const real = await realpath(join(directory, path)).catch(ifMissing(null));
+  const real = await realpath(join(directory, path)).catch(fallbackIfMissing(null));
   if (real !== join(await realpath(directory), path) || real.endsWith(sep)) return null;
   const file = await open(real, constants.O_RDONLY | constants.O_NOFOLLOW);
   const { size: bytes } = await file.stat();
@@ -334,14 +351,14 @@ async function openInside(directory: string, path: string): Promise<OpenedFile |
 async function receive(
   stream: Readable,
   path: string,
-  file: ListedFile,
-  { signal, onProgress }: PullOptions,
+  file: BackupFileEntry,
+  { signal, onProgress }: BackupPullOptions,
 ): Promise<void> {
   const hash = createHash('sha256');
   let bytes = 0;
   const target = await open(path, 'w', 0o600);
-  const breakOff = (): unknown => stream.destroy(signal.reason as Error);
-  signal.addEventListener('abort', breakOff, { once: true });
+  const onAbort = (): unknown => stream.destroy(signal.reason as Error);
+  signal.addEventListener('abort', onAbort, { once: true });
   try {
     signal.throwIfAborted();
     for await (const chunk of stream as AsyncIterable<Buffer>) {
@@ -354,19 +371,21 @@ async function receive(
     signal.throwIfAborted();
     await target.sync();
   } finally {
-    signal.removeEventListener('abort', breakOff);
+    signal.removeEventListener('abort', onAbort);
     await target.close();
   }
   if (bytes === file.bytes && hash.digest('hex') === file.sha256) return;
-  throw damaged(`the downloaded file ${file.path} does not match its recorded size or checksum`);
+  throw damagedCopyError(
+    `the downloaded file ${file.path} does not match its recorded size or checksum`,
+  );
 }
 
-const damaged = (because: string): OperatingError =>
+const damagedCopyError = (because: string): OperatingError =>
   new OperatingError('refused', 'CopyDamaged', because);
 
 /**
  * Whether the error comes from the local disk, in which case retrying the download is pointless.
  */
-const isOwnTrouble = (error: unknown): boolean =>
+const isLocalDiskError = (error: unknown): boolean =>
   ['ENOSPC', 'EDQUOT', 'EROFS', 'EIO'].includes((error as NodeJS.ErrnoException).code ?? '') ||
-  /no space left/i.test(messageOf(error));
+  /no space left/i.test(errorMessage(error));

@@ -8,11 +8,11 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type BackupProgress } from '../../core/backup/base-backup';
 import { isTablespaceFolder } from '../../adapters/postgres/tablespaces';
-import { isLeftOut } from '../../core/backup/snapshot';
+import { isExcludedFromSnapshot } from '../../core/backup/snapshot';
 import { OperatingError } from '../../core/errors';
 
 /** Creates a reflink. On failure, throws and leaves no file at `to`. */
-export type Clone = (from: string, to: string) => Promise<void>;
+export type ReflinkFunction = (from: string, to: string) => Promise<void>;
 
 export interface CopyOptions {
   readonly from: string;
@@ -22,7 +22,7 @@ export interface CopyOptions {
   readonly signal: AbortSignal;
   /** Called about once a second. An exception aborts the copy. */
   readonly onProgress: (progress: BackupProgress) => Promise<void>;
-  readonly clone?: Clone;
+  readonly clone?: ReflinkFunction;
 }
 
 /**
@@ -38,17 +38,17 @@ const PROGRESS_EVERY_MS = 1000;
 /** Errors that mean reflinks are unsupported for these files, so that a regular copy is needed. */
 const CANNOT_CLONE = ['ENOTSUP', 'EXDEV', 'EINVAL', 'ENOSYS', 'ENOTTY'];
 
-export const cloneFile: Clone = async (from, to) =>
+export const reflinkFile: ReflinkFunction = async (from, to) =>
   await copyFile(from, to, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE_FORCE);
 
 /** Tests for reflink support by cloning `file` into `directory`. */
-export async function canClone(file: string, directory: string): Promise<boolean> {
+export async function supportsReflinks(file: string, directory: string): Promise<boolean> {
   const probe = join(directory, 'probe');
   try {
-    await cloneFile(file, probe);
+    await reflinkFile(file, probe);
     return true;
   } catch (error) {
-    if (isUnable(error)) return false;
+    if (isReflinkUnsupported(error)) return false;
     throw error;
   } finally {
     await rm(probe, { force: true });
@@ -61,12 +61,12 @@ export interface CopyDataOptions extends CopyOptions {
 }
 
 /**
- * Copies a data directory into an empty directory, skipping paths that match `isLeftOut`.
+ * Copies a data directory into an empty directory, skipping paths that match `isExcludedFromSnapshot`.
  * Concurrent changes are safe, because WAL replay repairs them. The copy is not synced.
  */
 export async function copyDataDirectory(options: CopyDataOptions): Promise<void> {
   const { from, to, isControlWhole } = options;
-  const { directories, files } = await survey(from, '');
+  const { directories, files } = await scanTree(from, '');
   for (const path of directories) await mkdir(join(to, path), { mode: 0o700 });
   const copier = new FileCopier(
     options,
@@ -96,7 +96,7 @@ export class FileCopier {
   #clones = true;
   #done = 0;
   #read = 0;
-  #toldMs = -Infinity;
+  #reportedAtMs = -Infinity;
 
   constructor(options: Omit<CopyOptions, 'from' | 'to'>, totalBytes: number) {
     this.#options = options;
@@ -118,11 +118,11 @@ export class FileCopier {
   }
 
   async #clone(from: string, to: string): Promise<boolean> {
-    const { clone = cloneFile } = this.#options;
+    const { clone = reflinkFile } = this.#options;
     try {
       await clone(from, to);
     } catch (error) {
-      if (isUnable(error)) return false;
+      if (isReflinkUnsupported(error)) return false;
       throw error;
     }
     this.#done += (await stat(to)).size;
@@ -161,8 +161,8 @@ export class FileCopier {
     const { bytesPerSecondMax: rate, signal, onProgress } = this.#options;
     signal.throwIfAborted();
     const nowMs = performance.now();
-    if (nowMs - this.#toldMs >= PROGRESS_EVERY_MS) {
-      this.#toldMs = nowMs;
+    if (nowMs - this.#reportedAtMs >= PROGRESS_EVERY_MS) {
+      this.#reportedAtMs = nowMs;
       // Cap at 100, because files can grow during the copy.
       const percent = Math.min(Math.floor((this.#done / Math.max(this.#total, 1)) * 100), 100);
       await onProgress({ percent, bytes: this.#done });
@@ -173,22 +173,22 @@ export class FileCopier {
   }
 }
 
-interface Surveyed {
+interface DirectoryTree {
   readonly directories: readonly string[];
   readonly files: readonly { readonly path: string; readonly bytes: number }[];
 }
 
 /** Lists the tree, parents before children. Skips sockets. */
-async function survey(root: string, below: string): Promise<Surveyed> {
+async function scanTree(root: string, below: string): Promise<DirectoryTree> {
   const directories: string[] = [];
-  const files: Surveyed['files'][number][] = [];
+  const files: DirectoryTree['files'][number][] = [];
   const entries = await unlessGone(readdir(join(root, below), { withFileTypes: true }));
   for (const entry of entries ?? []) {
     const path = join(below, entry.name);
-    if (isLeftOut(path)) continue;
+    if (isExcludedFromSnapshot(path)) continue;
     if (dirname(below) === TABLESPACES && !isTablespaceFolder(entry.name)) continue;
     if (entry.isDirectory() || (entry.isSymbolicLink() && below === TABLESPACES)) {
-      const inner = await survey(root, path);
+      const inner = await scanTree(root, path);
       directories.push(path, ...inner.directories);
       // Spreading a large directory into arguments would overflow the stack.
       for (const file of inner.files) files.push(file);
@@ -196,7 +196,7 @@ async function survey(root: string, below: string): Promise<Surveyed> {
       const found = await unlessGone(stat(join(root, path)));
       if (found !== null) files.push({ path, bytes: found.size });
     } else if (entry.isSymbolicLink()) {
-      await demandNoData(root, path);
+      await assertNotDirectoryLink(root, path);
     }
   }
   return { directories, files };
@@ -206,7 +206,7 @@ async function survey(root: string, below: string): Promise<Surveyed> {
  * Symlinks are not copied. That is acceptable for a file, such as a key or configuration file, but
  * a linked directory holds data and is rejected.
  */
-async function demandNoData(root: string, path: string): Promise<void> {
+async function assertNotDirectoryLink(root: string, path: string): Promise<void> {
   const found = await unlessGone(stat(join(root, path)));
   if (found?.isDirectory() !== true) return;
   const message = `could not copy the data directory: ${path} is a symbolic link to a directory, whose contents would be omitted. Replace the link with the directory itself`;
@@ -215,7 +215,7 @@ async function demandNoData(root: string, path: string): Promise<void> {
 
 const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
 const isGone = (error: unknown): boolean => codeOf(error) === 'ENOENT';
-const isUnable = (error: unknown): boolean => CANNOT_CLONE.includes(codeOf(error));
+const isReflinkUnsupported = (error: unknown): boolean => CANNOT_CLONE.includes(codeOf(error));
 
 async function unlessGone<T>(effect: Promise<T>): Promise<T | null> {
   try {

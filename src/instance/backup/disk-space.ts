@@ -6,7 +6,7 @@ import { OperatingError } from '../../core/errors';
 const RESERVE_BYTES = 64 * 1024 ** 2;
 const MEGABYTE = 1024 ** 2;
 
-export interface RoomWanted {
+export interface DiskSpaceRequirement {
   /** Start of the error message, e.g. `could not take backup 20261121T180000Z of pg2`. */
   readonly what: string;
   /** The volume's name in the error message, e.g. `the archive volume of pg2`. */
@@ -16,7 +16,7 @@ export interface RoomWanted {
 }
 
 /** Throws `NoRoom`, with the sizes and a hint, if there is not enough free space. */
-export async function requireRoom(path: string, wanted: RoomWanted): Promise<void> {
+export async function requireDiskSpace(path: string, wanted: DiskSpaceRequirement): Promise<void> {
   const free = await freeBytes(path);
   const needed = wanted.bytes + RESERVE_BYTES;
   if (free >= needed) return;
@@ -27,7 +27,10 @@ export async function requireRoom(path: string, wanted: RoomWanted): Promise<voi
 }
 
 /** Returns the error with which to abort a backup that has reached the reserve, or null. */
-export async function findRoomTrouble(path: string, what: string): Promise<OperatingError | null> {
+export async function checkWalSpaceReserve(
+  path: string,
+  what: string,
+): Promise<OperatingError | null> {
   // If the volume is failing, the backup's own writes report the error.
   const free = await freeBytes(path).catch(() => Infinity);
   if (free >= RESERVE_BYTES) return null;

@@ -9,14 +9,14 @@
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory, writeDurably } from '../../adapters/postgres/durable-files';
-import { runClient } from '../../adapters/postgres/clients';
-import { DATABASES } from '../../adapters/postgres/sql';
-import { dumpArguments, dumpCompression, JOBS } from '../../core/backup/dump';
-import { type Machine } from '../../core/postgres/settings';
-import { DATA } from './catalogue';
-import { type Content, type Taking } from './taking';
+import { runPostgresClient } from '../../adapters/postgres/clients';
+import { DATABASES_TO_DUMP_SQL } from '../../adapters/postgres/sql';
+import { dumpArguments, dumpCompression, PARALLEL_JOBS } from '../../core/backup/dump';
+import { type ServerEnvironment } from '../../core/postgres/settings';
+import { BACKUP_DATA_DIRECTORY } from './catalogue';
+import { type BackupOutput, type BackupContext } from './backup-context';
 
-export const GLOBALS = 'globals.sql';
+export const GLOBALS_FILE = 'globals.sql';
 export const DATABASES_FILE = 'databases.json';
 const TIMEOUT_MS = 10_000;
 
@@ -25,36 +25,48 @@ export interface DumpedDatabase {
   readonly name: string;
 }
 
-interface DatabaseSeen extends DumpedDatabase {
+interface DatabaseRow extends DumpedDatabase {
   /** Why the database cannot be dumped, or null if it can. */
   readonly lacking: string | null;
 }
 
 /** Each database is dumped from its own snapshot, so they are not consistent with each other. */
-export async function writeDump(directory: string, taking: Taking): Promise<Content> {
+export async function writeDump(directory: string, taking: BackupContext): Promise<BackupOutput> {
   const { source, order, signal, onProgress } = taking;
   const { binDirectory, machine } = source;
-  const data = join(directory, DATA);
+  const data = join(directory, BACKUP_DATA_DIRECTORY);
   await mkdir(data, { mode: 0o700 });
-  const globals = ['--globals-only', `--file=${join(data, GLOBALS)}`, ...connectionTo(machine)];
-  await runClient('pg_dumpall', globals, { binDirectory, signal });
-  const look = async (): Promise<readonly DatabaseSeen[]> =>
-    await source.connection.query<DatabaseSeen>(DATABASES, { timeoutMs: TIMEOUT_MS });
-  const seen = await look();
+  const globals = [
+    '--globals-only',
+    `--file=${join(data, GLOBALS_FILE)}`,
+    ...superuserConnectionArguments(machine),
+  ];
+  await runPostgresClient('pg_dumpall', globals, { binDirectory, signal });
+  const listDatabases = async (): Promise<readonly DatabaseRow[]> =>
+    await source.connection.query<DatabaseRow>(DATABASES_TO_DUMP_SQL, { timeoutMs: TIMEOUT_MS });
+  const seen = await listDatabases();
   const { majorVersion } = machine;
   const compression = dumpCompression(order.compression, majorVersion);
   const dumped: DumpedDatabase[] = [];
   for (const [index, { folder, name, lacking }] of seen.entries()) {
     signal.throwIfAborted();
     if (lacking !== null) continue;
-    const plan = { directory: join(data, folder), database: name, jobs: JOBS, compression };
+    const plan = {
+      directory: join(data, folder),
+      database: name,
+      jobs: PARALLEL_JOBS,
+      compression,
+    };
     const dumping = dumpArguments({ ...plan, majorVersion });
     try {
-      await runClient('pg_dump', [...dumping, ...connectionTo(machine)], { binDirectory, signal });
+      await runPostgresClient('pg_dump', [...dumping, ...superuserConnectionArguments(machine)], {
+        binDirectory,
+        signal,
+      });
       dumped.push({ folder, name });
     } catch (error) {
       signal.throwIfAborted();
-      const isStillThere = (await look()).some((each) => isSame(each, { folder, name }));
+      const isStillThere = (await listDatabases()).some((each) => isSame(each, { folder, name }));
       if (isStillThere) throw error;
       // The database was dropped or renamed concurrently. Continue with the others.
       await rm(join(data, folder), { recursive: true, force: true });
@@ -70,11 +82,14 @@ export async function writeDump(directory: string, taking: Taking): Promise<Cont
   return { wal: null, format: 'plain', compression, known: new Map(), ...remark };
 }
 
-const isSame = (seen: DatabaseSeen, { folder, name }: DumpedDatabase): boolean =>
+const isSame = (seen: DatabaseRow, { folder, name }: DumpedDatabase): boolean =>
   seen.folder === folder && seen.name === name && seen.lacking === null;
 
 /** Arguments for connecting as the superuser over the Unix socket. */
-export const connectionTo = ({ socketDirectory, port }: Machine): readonly string[] => [
+export const superuserConnectionArguments = ({
+  socketDirectory,
+  port,
+}: ServerEnvironment): readonly string[] => [
   `--host=${socketDirectory}`,
   `--port=${port}`,
   '--username=postgres',

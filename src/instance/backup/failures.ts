@@ -1,9 +1,9 @@
 /** Translates backup failures into actionable messages. */
 import { explainFailure } from '../../adapters/postgres/failures';
-import { messageOf, OperatingError, type ErrorKind } from '../../core/errors';
+import { errorMessage, OperatingError, type ErrorKind } from '../../core/errors';
 import { truncate } from '../../core/truncate';
 
-export const COMPLAINTS_MAX = 1000;
+export const ERROR_SUMMARY_MAX_LENGTH = 1000;
 const LINE_MAX_LENGTH = 400;
 const HINT_MAX_LENGTH = 300;
 const STATEMENT = /(Query|Command) was: /;
@@ -16,7 +16,7 @@ interface KnownFailure {
 }
 
 /** The first match wins. Messages are in English, because programs run with `LC_ALL=C.UTF-8`. */
-const KNOWN: readonly KnownFailure[] = [
+const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     pattern: /out of shared memory/,
     kind: 'refused',
@@ -133,10 +133,10 @@ export function explainBackupFailure(error: unknown, attempted: string): unknown
   const isExplained = error instanceof OperatingError && error.code !== 'ProgramFailed';
   const isAbort = error instanceof Error && error.name === 'AbortError';
   if (isExplained || isAbort) return error;
-  const words = complaintsOf(messageOf(error));
+  const words = summarizeProgramErrors(errorMessage(error));
   // Classify the complete output, except statements: a table name could match any pattern.
-  const causes = errorLines(messageOf(error)).filter((line) => !STATEMENT.test(line));
-  const known = KNOWN.find(({ pattern }) => causes.some((line) => pattern.test(line)));
+  const causes = errorLines(errorMessage(error)).filter((line) => !STATEMENT.test(line));
+  const known = KNOWN_FAILURES.find(({ pattern }) => causes.some((line) => pattern.test(line)));
   if (known === undefined) {
     const failure = new OperatingError('transient', 'ProgramFailed', words, error);
     return explainFailure(failure, { attempted, otherwise: 'BackupFailed' });
@@ -146,11 +146,11 @@ export function explainBackupFailure(error: unknown, attempted: string): unknown
 }
 
 /** A program's errors in at most COMPLAINTS_MAX characters, ending with the server's last hint. */
-export function complaintsOf(output: string): string {
+export function summarizeProgramErrors(output: string): string {
   const errors = errorLines(output).map((line) => truncate(line, LINE_MAX_LENGTH));
   const hint = output.split('\n').findLast((line) => line.startsWith('HINT: '));
   const hints = hint === undefined ? [] : [truncate(hint, HINT_MAX_LENGTH)];
-  return truncate([...new Set([...errors, ...hints])].join('; '), COMPLAINTS_MAX);
+  return truncate([...new Set([...errors, ...hints])].join('; '), ERROR_SUMMARY_MAX_LENGTH);
 }
 
 /** Omits progress reports, warnings, hints and the program's name. */

@@ -1,15 +1,15 @@
 /** Confirms suspected damage to local backup copies by their checksums, and records it. */
 import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ifMissing } from '../../adapters/files/missing';
+import { fallbackIfMissing } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
 import { readText, writeDurably } from '../../adapters/postgres/durable-files';
-import { describeDamage, isCorrupt, successorsOf } from '../../core/backup/damage';
-import { summaryOf } from '../../core/backup/task';
-import { messageOf, OperatingError } from '../../core/errors';
+import { describeDamage, isCorrupt, backupsToVerifyBeforeDeletion } from '../../core/backup/damage';
+import { summarizeBackup } from '../../core/backup/task';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { type WorkerRun } from '../workers/worker';
-import { DESCRIPTION, type BackupCatalogue } from './catalogue';
-import { findMismatch } from './checksums';
+import { BACKUP_METADATA_FILE, type BackupCatalogue } from './catalogue';
+import { findChecksumMismatch } from './checksums';
 
 /** A marker in the backup's folder, so that a pending check survives a restart. */
 const SUSPECT = 'suspect';
@@ -18,7 +18,7 @@ const CHECKED = 'checked';
 /** A damaged copy is checked again, because the I/O error may be gone or the file restored. */
 const RECHECK_AFTER_MS = 24 * 3_600_000;
 
-export class BackupIntegrity {
+export class BackupIntegrityChecker {
   readonly #catalogue: BackupCatalogue;
   readonly #log: Log;
   readonly #onChange: () => Promise<unknown>;
@@ -48,8 +48,8 @@ export class BackupIntegrity {
   /** Returns the wall-clock time at which the copy was created or last matched its checksums. */
   async lastVerifiedAtMs(id: string): Promise<number> {
     const folder = this.#catalogue.folderOf(id);
-    const checked = await stat(join(folder, CHECKED)).catch(ifMissing(null));
-    const { mtimeMs } = checked ?? (await stat(join(folder, DESCRIPTION)));
+    const checked = await stat(join(folder, CHECKED)).catch(fallbackIfMissing(null));
+    const { mtimeMs } = checked ?? (await stat(join(folder, BACKUP_METADATA_FILE)));
     return this.#unsavedChecks.get(id) ?? mtimeMs;
   }
 
@@ -79,12 +79,12 @@ export class BackupIntegrity {
     const nowMs = performance.now();
     this.#expiredAtMs = new Map(expired.map((id) => [id, this.#expiredAtMs.get(id) ?? nowMs]));
     if (expired.length === 0) return false;
-    const backups = (await this.#catalogue.list()).backups.map((backup) => summaryOf(backup));
+    const backups = (await this.#catalogue.list()).backups.map((backup) => summarizeBackup(backup));
     const remaining = backups.filter(({ id }) => !this.#expiredAtMs.has(id));
     for (const backup of backups) {
       const atMs = this.#expiredAtMs.get(backup.id);
       if (atMs === undefined) continue;
-      const due = successorsOf(backup, remaining).find(
+      const due = backupsToVerifyBeforeDeletion(backup, remaining).find(
         (id) => !this.#catalogue.wasIntactAfter(id, atMs),
       );
       if (due === undefined) continue;
@@ -132,8 +132,8 @@ export class BackupIntegrity {
 
   async #findMismatch(id: string, run: WorkerRun): Promise<string | null> {
     try {
-      const list = await this.#catalogue.listOf(id);
-      return await findMismatch(this.#catalogue.folderOf(id), list, run);
+      const list = await this.#catalogue.readFileList(id);
+      return await findChecksumMismatch(this.#catalogue.folderOf(id), list, run);
     } catch (error) {
       if (error instanceof OperatingError && error.code === 'BackupBroken') return error.message;
       throw error;
@@ -143,11 +143,11 @@ export class BackupIntegrity {
   async #record(id: string, mismatch: string | null): Promise<void> {
     if (mismatch === null) {
       this.#unsavedChecks.set(id, Date.now());
-      await this.#catalogue.noteIntact(id);
+      await this.#catalogue.markIntact(id);
     } else {
       this.#log.error('The local copy of a backup is damaged', { id, cause: mismatch });
       this.#damagedAtMs.set(id, performance.now());
-      await this.#catalogue.noteDamage(id, mismatch);
+      await this.#catalogue.markDamaged(id, mismatch);
     }
     await rm(this.#marker(id), { force: true });
     if (mismatch !== null) return;
@@ -162,7 +162,7 @@ export class BackupIntegrity {
   #warn(id: string, error: unknown): void {
     this.#log.warn('Could not save the verification status of a backup', {
       id,
-      error: messageOf(error),
+      error: errorMessage(error),
     });
   }
 

@@ -3,10 +3,10 @@ import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runProgram } from '../../adapters/postgres/programs';
 import { OperatingError } from '../../core/errors';
-import { type ListedFile, type StoredList } from '../../core/backup/stored-list';
+import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
 
 /** Batch size that fits on a command line. */
-export const NAMES_AT_ONCE = 500;
+export const HASH_BATCH_SIZE = 500;
 
 /**
  * Lists all files in a folder. For paths in `known`, reuses the SHA-256 that was computed when the
@@ -14,9 +14,9 @@ export const NAMES_AT_ONCE = 500;
  */
 export async function listFiles(
   folder: string,
-  known: ReadonlyMap<string, ListedFile>,
+  known: ReadonlyMap<string, BackupFileEntry>,
   signal: AbortSignal,
-): Promise<StoredList> {
+): Promise<BackupFileList> {
   const { directories, files } = await walk(folder, '');
   const unknown = files.filter((path) => !known.has(path));
   const hashed = await hashFiles(folder, unknown, signal);
@@ -31,11 +31,11 @@ export async function hashFiles(
   folder: string,
   paths: readonly string[],
   signal: AbortSignal,
-): Promise<ReadonlyMap<string, ListedFile>> {
-  const hashed = new Map<string, ListedFile>();
-  for (let at = 0; at < paths.length; at += NAMES_AT_ONCE) {
+): Promise<ReadonlyMap<string, BackupFileEntry>> {
+  const hashed = new Map<string, BackupFileEntry>();
+  for (let at = 0; at < paths.length; at += HASH_BATCH_SIZE) {
     signal.throwIfAborted();
-    const some = paths.slice(at, at + NAMES_AT_ONCE);
+    const some = paths.slice(at, at + HASH_BATCH_SIZE);
     // With `--zero`, sha256sum does not escape file names.
     const names = ['--zero', '--', ...some.map((path) => join(folder, path))];
     const output = await runProgram('sha256sum', names, { binDirectory: '', signal });
@@ -48,13 +48,13 @@ export async function hashFiles(
   return hashed;
 }
 
-interface Walked {
+interface DirectoryTree {
   readonly directories: readonly string[];
   readonly files: readonly string[];
 }
 
 /** Lists the tree in sorted order. Rejects symlinks, because a backup must be self-contained. */
-async function walk(folder: string, below: string): Promise<Walked> {
+async function walk(folder: string, below: string): Promise<DirectoryTree> {
   const directories: string[] = [];
   const files: string[] = [];
   const entries = await readdir(join(folder, below), { withFileTypes: true });

@@ -7,28 +7,32 @@ import { join } from 'node:path';
 import { readText } from '../../adapters/postgres/durable-files';
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import {
-  DATABASE_OWNER,
-  END_SESSIONS,
-  IS_INVALID,
-  IS_READ_ONLY,
-  IS_TEMPLATE,
+  DATABASE_OWNER_SQL,
+  TERMINATE_SESSIONS_SQL,
+  IS_INVALID_DATABASE_SQL,
+  IS_READ_ONLY_SQL,
+  IS_TEMPLATE_SQL,
   quoteName,
 } from '../../adapters/postgres/sql';
-import { slotOf } from '../../adapters/postgres/subscriptions';
+import { subscriptionSlotName } from '../../adapters/postgres/subscriptions';
 import { type Backup } from '../../core/backup/backup';
-import { describeLoad, keptName, type LoadOrder } from '../../core/backup/load';
-import { messageOf, OperatingError } from '../../core/errors';
-import { type Machine } from '../../core/postgres/settings';
-import { DATA, type BackupCatalogue } from './catalogue';
+import {
+  describeDumpLoad,
+  replacedDatabaseName,
+  type DumpLoadInstruction,
+} from '../../core/backup/load';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { type ServerEnvironment } from '../../core/postgres/settings';
+import { BACKUP_DATA_DIRECTORY, type BackupCatalogue } from './catalogue';
 import { DATABASES_FILE, type DumpedDatabase } from './dump';
-import { complaintsOf, explainBackupFailure } from './failures';
-import { dropRestoredSubscriptions, refuseIfReplicated } from './load-replication';
+import { summarizeProgramErrors, explainBackupFailure } from './failures';
+import { dropRestoredSubscriptions, assertNoLogicalReplication } from './load-replication';
 import { restoreDatabase } from './restore-database';
 
-export interface LoadOptions {
+export interface DumpLoadOptions {
   readonly catalogue: BackupCatalogue;
   /** The primary, on this machine. */
-  readonly machine: Machine;
+  readonly machine: ServerEnvironment;
   readonly binDirectory: string;
   readonly signal: AbortSignal;
   readonly onProgress: (words: string) => void;
@@ -36,17 +40,21 @@ export interface LoadOptions {
 
 const TIMEOUT_MS = 60_000;
 /** These databases cannot be replaced, because pgswarm and pg_restore connect to them. */
-const OURS: readonly string[] = ['postgres', 'template1'];
+const RESERVED_DATABASES: readonly string[] = ['postgres', 'template1'];
 
-const attemptOf = (order: LoadOrder): string => `could not load ${describeLoad(order)}`;
+const errorPrefix = (order: DumpLoadInstruction): string =>
+  `could not load ${describeDumpLoad(order)}`;
 
-export async function loadDump(order: LoadOrder, options: LoadOptions): Promise<void> {
+export async function loadDump(
+  order: DumpLoadInstruction,
+  options: DumpLoadOptions,
+): Promise<void> {
   const { catalogue, signal } = options;
-  const attempted = attemptOf(order);
+  const attempted = errorPrefix(order);
   const refuse = (code: string, because: string): never => {
     throw new OperatingError('refused', code, `${attempted}: ${because}`);
   };
-  if (OURS.includes(order.database)) {
+  if (RESERVED_DATABASES.includes(order.database)) {
     refuse(
       'DatabaseInUse',
       'pgswarm itself uses this database. Restore the objects that you need with pg_restore',
@@ -56,23 +64,30 @@ export async function loadDump(order: LoadOrder, options: LoadOptions): Promise<
   const connection = new LocalConnection({ socketDirectory, port });
   const lease = await catalogue.lease(order.backup);
   try {
-    const folder = await folderOf(join(lease.chain[0]?.directory ?? '', DATA), order, refuse);
+    const folder = await findDatabaseFolder(
+      join(lease.chain[0]?.directory ?? '', BACKUP_DATA_DIRECTORY),
+      order,
+      refuse,
+    );
     const timeoutMs = TIMEOUT_MS;
-    if ((await connection.query(IS_READ_ONLY, { timeoutMs })).length > 0) {
+    if ((await connection.query(IS_READ_ONLY_SQL, { timeoutMs })).length > 0) {
       refuse(
         'NoRoom',
         'PostgreSQL is currently read-only. Check the free space on the data volume with pgswarm status',
       );
     }
     // An interrupted DROP DATABASE leaves an invalid database that cannot be used or renamed.
-    const halfDropped = await connection.query(IS_INVALID, { values: [order.database], timeoutMs });
+    const halfDropped = await connection.query(IS_INVALID_DATABASE_SQL, {
+      values: [order.database],
+      timeoutMs,
+    });
     if (order.replace && halfDropped.length > 0) await drop(connection, order.database);
     const isThere = await exists(connection, order.database);
     if (isThere && !order.replace) {
       refuse('DatabaseExists', 'the database already exists. Use --replace to overwrite it');
     }
     const restoring = { ...options, folder, backup: await catalogue.get(order.backup) };
-    await (isThere ? replace : make)(connection, order, restoring);
+    await (isThere ? replace : loadNewDatabase)(connection, order, restoring);
   } catch (error) {
     signal.throwIfAborted();
     throw explainBackupFailure(error, attempted);
@@ -82,9 +97,9 @@ export async function loadDump(order: LoadOrder, options: LoadOptions): Promise<
   }
 }
 
-async function folderOf(
+async function findDatabaseFolder(
   data: string,
-  { database }: LoadOrder,
+  { database }: DumpLoadInstruction,
   refuse: (code: string, because: string) => never,
 ): Promise<string> {
   const text = await readText(join(data, DATABASES_FILE));
@@ -100,7 +115,7 @@ async function folderOf(
   );
 }
 
-interface Restoring extends LoadOptions {
+interface DumpRestoreContext extends DumpLoadOptions {
   readonly folder: string;
   readonly backup: Backup;
 }
@@ -115,7 +130,7 @@ async function restore(
     binDirectory,
     signal,
     onProgress,
-  }: Restoring,
+  }: DumpRestoreContext,
 ): Promise<void> {
   onProgress('running pg_restore');
   await restoreDatabase(folder, {
@@ -130,21 +145,21 @@ async function restore(
   await dropRestoredSubscriptions(
     connection,
     { socketDirectory, port, database },
-    ({ name, slot }) => slot === slotOf(backup, { name, database }),
+    ({ name, slot }) => slot === subscriptionSlotName(backup, { name, database }),
   );
 }
 
 /** Does not drop the database after a failure, because this load may not have created it. */
-async function make(
+async function loadNewDatabase(
   connection: LocalConnection,
-  order: LoadOrder,
-  restoring: Restoring,
+  order: DumpLoadInstruction,
+  restoring: DumpRestoreContext,
 ): Promise<void> {
   try {
     await restore(connection, order.database, restoring);
   } catch (error) {
     restoring.signal.throwIfAborted();
-    const explained = explainBackupFailure(error, attemptOf(order));
+    const explained = explainBackupFailure(error, errorPrefix(order));
     const isLeft =
       explained instanceof OperatingError && (await exists(connection, order.database));
     if (!isLeft) throw explained;
@@ -156,23 +171,23 @@ async function make(
 /** Clients cannot connect to the old database during or after the rename. */
 async function replace(
   connection: LocalConnection,
-  { id, database }: LoadOrder,
-  restoring: Restoring,
+  { id, database }: DumpLoadInstruction,
+  restoring: DumpRestoreContext,
 ): Promise<void> {
-  const kept = keptName(id);
+  const kept = replacedDatabaseName(id);
   const run = async (text: string): Promise<void> => {
     await connection.query(text, { timeoutMs: TIMEOUT_MS });
   };
   const open = async (): Promise<void> => {
     await run(`alter database ${quoteName(database)} allow_connections true`);
   };
-  await refuseIfReplicated(connection, database);
+  await assertNoLogicalReplication(connection, database);
   restoring.onProgress('terminating sessions in the existing database');
   await run(`alter database ${quoteName(database)} allow_connections false`);
   try {
-    await connection.query(END_SESSIONS, { values: [database], timeoutMs: TIMEOUT_MS });
+    await connection.query(TERMINATE_SESSIONS_SQL, { values: [database], timeoutMs: TIMEOUT_MS });
     // A session may have created a subscription or slot since the first check.
-    await refuseIfReplicated(connection, database);
+    await assertNoLogicalReplication(connection, database);
     await run(`alter database ${quoteName(database)} rename to ${quoteName(kept)}`);
   } catch (error) {
     await open();
@@ -187,13 +202,13 @@ async function replace(
       await run(`alter database ${quoteName(kept)} rename to ${quoteName(database)}`);
       await open();
     } catch (rollbackError) {
-      const message = `could not load database ${database}: ${complaintsOf(messageOf(error))}. The rollback also failed: ${messageOf(rollbackError)}. The previous database was kept as ${kept}, with ALLOW_CONNECTIONS false`;
+      const message = `could not load database ${database}: ${summarizeProgramErrors(errorMessage(error))}. The rollback also failed: ${errorMessage(rollbackError)}. The previous database was kept as ${kept}, with ALLOW_CONNECTIONS false`;
       throw new OperatingError('refused', 'OldDatabaseKept', message, error);
     }
     throw error;
   }
   await drop(connection, kept).catch((error: unknown) => {
-    const message = `the dump was loaded, but the previous database could not be dropped: ${messageOf(error)}. To remove it manually, run: drop database ${kept}`;
+    const message = `the dump was loaded, but the previous database could not be dropped: ${errorMessage(error)}. To remove it manually, run: drop database ${kept}`;
     throw new OperatingError('refused', 'OldDatabaseKept', message);
   });
 }
@@ -202,7 +217,7 @@ async function replace(
 async function drop(connection: LocalConnection, database: string): Promise<void> {
   const timeoutMs = TIMEOUT_MS;
   const name = quoteName(database);
-  const templates = await connection.query(IS_TEMPLATE, { values: [database], timeoutMs });
+  const templates = await connection.query(IS_TEMPLATE_SQL, { values: [database], timeoutMs });
   if (templates.length > 0) {
     await connection.query(`alter database ${name} is_template false`, { timeoutMs });
   }
@@ -210,7 +225,7 @@ async function drop(connection: LocalConnection, database: string): Promise<void
 }
 
 async function exists(connection: LocalConnection, database: string): Promise<boolean> {
-  const found = await connection.query(DATABASE_OWNER, {
+  const found = await connection.query(DATABASE_OWNER_SQL, {
     values: [database],
     timeoutMs: TIMEOUT_MS,
   });

@@ -1,7 +1,7 @@
 /** Subscriptions and logical replication slots of a database that is loaded from a dump. */
 import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
 import { quoteName } from '../../adapters/postgres/sql';
-import { replicationObstacle } from '../../core/backup/load';
+import { describeReplicationConflict } from '../../core/backup/load';
 import { OperatingError } from '../../core/errors';
 
 interface Subscription {
@@ -16,7 +16,7 @@ select subname as name, subslotname as slot
 const SLOTS = 'select slot_name as name from pg_replication_slots where database = $1 order by 1';
 
 /** DROP DATABASE fails on subscriptions and active slots, and silently drops inactive slots. */
-export async function refuseIfReplicated(
+export async function assertNoLogicalReplication(
   connection: LocalConnection,
   database: string,
 ): Promise<void> {
@@ -24,7 +24,11 @@ export async function refuseIfReplicated(
     const rows = await connection.query<{ name: string }>(query, { values: [database], timeoutMs });
     return rows.map(({ name }) => name);
   };
-  const obstacle = replicationObstacle(database, await names(SUBSCRIPTIONS), await names(SLOTS));
+  const obstacle = describeReplicationConflict(
+    database,
+    await names(SUBSCRIPTIONS),
+    await names(SLOTS),
+  );
   if (obstacle !== null) throw new OperatingError('refused', 'DatabaseReplicated', obstacle);
 }
 

@@ -1,19 +1,22 @@
 /** Discovers the backups that only peers have, and copies them to this server. */
 import { type PeerClient } from '../../adapters/control/peer-client';
 import { type Log } from '../../adapters/log';
-import { within } from '../../adapters/time-limit';
+import { runWithTimeout } from '../../adapters/timeout';
 import { isCorrupt } from '../../core/backup/damage';
-import { summaryOf, type BackupSummary } from '../../core/backup/task';
-import { messageOf, OperatingError } from '../../core/errors';
+import { summarizeBackup, type BackupSummary } from '../../core/backup/task';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { WORKER_FAILED } from '../../core/workers';
 import { type WorkerRun } from '../workers/worker';
 import { type BackupCatalogue } from './catalogue';
-import { BackupCopies } from './copies';
+import { BackupCopier } from './copies';
 
-export type BackupSources = Pick<PeerClient, 'backupsOf' | 'filesOfBackup' | 'openBackupFile'>;
+export type PeerBackupClient = Pick<
+  PeerClient,
+  'listBackups' | 'listBackupFiles' | 'openBackupFile'
+>;
 
 export interface PeerBackupsOptions {
-  readonly peers: BackupSources;
+  readonly peers: PeerBackupClient;
   readonly onDiscovered: () => void;
   readonly onCopied: () => Promise<unknown>;
   readonly onSuspect: (id: string) => void;
@@ -33,7 +36,7 @@ interface Offer {
 const REQUEST_TIMEOUT_MS = 15_000;
 
 export class PeerBackups {
-  readonly copies: BackupCopies;
+  readonly copies: BackupCopier;
   readonly #catalogue: BackupCatalogue;
   readonly #options: PeerBackupsOptions;
   /** The backups available from each peer, oldest first. */
@@ -43,10 +46,10 @@ export class PeerBackups {
     this.#catalogue = catalogue;
     this.#options = options;
     const { peers } = options;
-    this.copies = new BackupCopies(
+    this.copies = new BackupCopier(
       catalogue,
       {
-        listFiles: (peer, id, signal) => peers.filesOfBackup(peer, id, signal),
+        listFiles: (peer, id, signal) => peers.listBackupFiles(peer, id, signal),
         openFile: (peer, id, path, signal) => peers.openBackupFile(peer, { id, path }, signal),
       },
       options.onSuspect,
@@ -112,8 +115,8 @@ export class PeerBackups {
     for (const peer of peers) {
       signal.throwIfAborted();
       try {
-        const ids = await within(REQUEST_TIMEOUT_MS, [signal], (limit) =>
-          this.#options.peers.backupsOf(peer, this.#catalogue.systemIdentifier, limit),
+        const ids = await runWithTimeout(REQUEST_TIMEOUT_MS, [signal], (limit) =>
+          this.#options.peers.listBackups(peer, this.#catalogue.systemIdentifier, limit),
         );
         if (!ids.includes(id)) continue;
         await this.copies.repair({ peer, id, signal, onProgress: progress });
@@ -134,7 +137,7 @@ export class PeerBackups {
   ): Promise<readonly OperatingError[]> {
     const failures: OperatingError[] = [];
     const request = <T>(action: string, send: (limit: AbortSignal) => Promise<T>) =>
-      within(REQUEST_TIMEOUT_MS, [signal], send).catch((error: unknown) => {
+      runWithTimeout(REQUEST_TIMEOUT_MS, [signal], send).catch((error: unknown) => {
         failures.push(...unlessDown(action, error));
         return null;
       });
@@ -142,10 +145,10 @@ export class PeerBackups {
       await request(`read the metadata of backup ${id} on ${peer}`, async (limit) => {
         const backup = await this.copies.describe(peer, id, limit);
         progress();
-        return { peer, backup: summaryOf({ ...backup, verification: null }), attempts: 0 };
+        return { peer, backup: summarizeBackup({ ...backup, verification: null }), attempts: 0 };
       });
     const ids = await request(`list the backups on ${peer}`, (limit) =>
-      this.#options.peers.backupsOf(peer, this.#catalogue.systemIdentifier, limit),
+      this.#options.peers.listBackups(peer, this.#catalogue.systemIdentifier, limit),
     );
     // A description never changes, so it is requested only once.
     const known = new Map(this.#offers.get(peer)?.map((offer) => [offer.backup.id, offer]));
@@ -164,7 +167,9 @@ export class PeerBackups {
 function unlessDown(action: string, error: unknown): readonly OperatingError[] {
   const code = error instanceof OperatingError ? error.code : WORKER_FAILED;
   if (code === 'PeerUnknown') return [];
-  return [new OperatingError('transient', code, `could not ${action}: ${messageOf(error)}`, error)];
+  return [
+    new OperatingError('transient', code, `could not ${action}: ${errorMessage(error)}`, error),
+  ];
 }
 
 function throwFirst([first, ...others]: readonly OperatingError[]): void {

@@ -6,24 +6,24 @@
 import { randomBytes } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runClient } from '../../adapters/postgres/clients';
+import { runPostgresClient } from '../../adapters/postgres/clients';
 import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
 import { scramVerifier } from '../../adapters/postgres/scram';
 import {
-  CONNECTION_LIMIT,
-  OWNERS_OF_TABLES,
+  CONNECTION_LIMIT_SQL,
+  TABLE_OWNERS_SQL,
   quoteName,
-  SUPERUSERS_DATA,
+  SUPERUSER_DATA_ENTRIES_SQL,
 } from '../../adapters/postgres/sql';
 import { type ProgramOptions } from '../../adapters/postgres/programs';
 import {
-  entryOf,
+  parseTocEntry,
   restoreArguments,
-  rowsOfSuperusers,
+  splitSuperuserEntries,
   type RestoreSection,
 } from '../../core/backup/dump';
-import { ROWS_ROLE } from '../../core/names';
-import { DATA_IN_CLOSED_SCHEMAS, GRANT_OWNER_PRIVILEGES } from './row-privileges';
+import { DUMP_LOADER_ROLE } from '../../core/names';
+import { INACCESSIBLE_RELATIONS_SQL, GRANT_OWNER_PRIVILEGES_SQL } from './row-privileges';
 
 export interface RestoreOptions extends ProgramOptions {
   readonly address: LocalAddress;
@@ -62,9 +62,9 @@ async function restore(
   { password, ...part }: Part,
   { address, binDirectory, signal, isNice }: RestoreOptions,
 ): Promise<void> {
-  const user = password === undefined ? 'postgres' : ROWS_ROLE;
+  const user = password === undefined ? 'postgres' : DUMP_LOADER_ROLE;
   const way = [`--host=${address.socketDirectory}`, `--port=${address.port}`];
-  await runClient(
+  await runPostgresClient(
     'pg_restore',
     [...restoreArguments(directory, part), ...way, `--username=${user}`, '--no-password'],
     {
@@ -82,13 +82,13 @@ async function restoreRows(directory: string, options: RestoreOptions): Promise<
   const folder = await mkdtemp(join(address.socketDirectory, 'rows-'));
   try {
     const [list, superusers] = await Promise.all([
-      runClient('pg_restore', ['--list', '--section=data', directory], {
+      runPostgresClient('pg_restore', ['--list', '--section=data', directory], {
         binDirectory,
         ...(signal === undefined ? {} : { signal }),
       }),
-      connection.query<{ entry: string }>(SUPERUSERS_DATA, { timeoutMs: TIMEOUT_MS }),
+      connection.query<{ entry: string }>(SUPERUSER_DATA_ENTRIES_SQL, { timeoutMs: TIMEOUT_MS }),
     ]);
-    const parts = rowsOfSuperusers(
+    const parts = splitSuperuserEntries(
       list,
       superusers.map(({ entry }) => entry),
     );
@@ -120,16 +120,19 @@ async function writeAsOwners(
   write: (lines: readonly string[]) => Promise<void>,
 ): Promise<void> {
   const limit = { timeoutMs: TIMEOUT_MS };
-  await connection.query(GRANT_OWNER_PRIVILEGES, limit);
+  await connection.query(GRANT_OWNER_PRIVILEGES_SQL, limit);
   const closed = await connection.query<{ schema: string; entry: string }>(
-    DATA_IN_CLOSED_SCHEMAS,
+    INACCESSIBLE_RELATIONS_SQL,
     limit,
   );
   const entries = new Set(closed.map(({ entry }) => entry));
-  const isClosed = (line: string): boolean => entries.has(entryOf(line) ?? '');
+  const isClosed = (line: string): boolean => entries.has(parseTocEntry(line) ?? '');
   await write(lines.filter((line) => !isClosed(line)));
   for (const name of new Set(closed.map(({ schema }) => schema))) {
-    await connection.query(`grant usage on schema ${quoteName(name)} to ${ROWS_ROLE}`, limit);
+    await connection.query(
+      `grant usage on schema ${quoteName(name)} to ${DUMP_LOADER_ROLE}`,
+      limit,
+    );
   }
   await write(lines.filter(isClosed));
 }
@@ -150,29 +153,31 @@ async function withRowsRole(
     await connection.query<Row>(text, { timeoutMs: TIMEOUT_MS });
   const password = randomBytes(PASSWORD_BYTES).toString('hex');
   const end = async (): Promise<void> => {
-    await run(`drop owned by ${ROWS_ROLE}`);
+    await run(`drop owned by ${DUMP_LOADER_ROLE}`);
     try {
-      await run(`drop role ${ROWS_ROLE}`);
+      await run(`drop role ${DUMP_LOADER_ROLE}`);
     } catch (error) {
       // An interrupted restore may have left the role with dependencies in another database.
-      await run(`alter role ${ROWS_ROLE} nologin password null`);
+      await run(`alter role ${DUMP_LOADER_ROLE} nologin password null`);
       if ((error as { code?: unknown }).code !== DEPENDENT_OBJECTS_STILL_EXIST) throw error;
     }
   };
   const isThere = async (): Promise<boolean> =>
-    (await ask(`select from pg_roles where rolname = '${ROWS_ROLE}'`)).length > 0;
+    (await ask(`select from pg_roles where rolname = '${DUMP_LOADER_ROLE}'`)).length > 0;
   if (await isThere()) await end();
-  const [limit] = await ask<{ limit: number }>(CONNECTION_LIMIT);
+  const [limit] = await ask<{ limit: number }>(CONNECTION_LIMIT_SQL);
   const verb = (await isThere()) ? 'alter' : 'create';
-  await run(`${verb} role ${ROWS_ROLE} login bypassrls password '${scramVerifier(password)}'`);
+  await run(
+    `${verb} role ${DUMP_LOADER_ROLE} login bypassrls password '${scramVerifier(password)}'`,
+  );
   try {
-    for (const { owner } of await ask<{ owner: string }>(OWNERS_OF_TABLES)) {
-      await run(`grant ${quoteName(owner)} to ${ROWS_ROLE}`);
+    for (const { owner } of await ask<{ owner: string }>(TABLE_OWNERS_SQL)) {
+      await run(`grant ${quoteName(owner)} to ${DUMP_LOADER_ROLE}`);
     }
     const mayEnter = `select from pg_database where datname = current_database()
-      and has_database_privilege('${ROWS_ROLE}', oid, 'connect')`;
+      and has_database_privilege('${DUMP_LOADER_ROLE}', oid, 'connect')`;
     if ((await ask(mayEnter)).length === 0) {
-      await run(`grant connect on database ${quoteName(database)} to ${ROWS_ROLE}`);
+      await run(`grant connect on database ${quoteName(database)} to ${DUMP_LOADER_ROLE}`);
     }
     const isLimited = limit !== undefined && limit.limit !== -1;
     if (isLimited) await run(`alter database ${quoteName(database)} connection limit -1`);

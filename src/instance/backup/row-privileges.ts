@@ -3,16 +3,16 @@
  * are granted directly to that role, so `DROP OWNED` leaves the privileges as they were dumped.
  * `pg_write_all_data` is not an option: it includes the tables of superusers.
  */
-import { ROWS_ROLE } from '../../core/names';
+import { DUMP_LOADER_ROLE } from '../../core/names';
 
 /**
  * Grants the loading role any privileges that owners have revoked from themselves. This is safe
  * because an owner can always regain them.
  */
-export const GRANT_OWNER_PRIVILEGES = `
+export const GRANT_OWNER_PRIVILEGES_SQL = `
 do $$
 declare
-  loader constant name := '${ROWS_ROLE}';
+  loader constant name := '${DUMP_LOADER_ROLE}';
   owners constant oid[] := array(
     select oid from pg_roles where not rolsuper and pg_has_role(loader, oid, 'usage'));
   privilege text;
@@ -36,7 +36,7 @@ begin
 end $$`;
 
 /** Tables and sequences in schemas that no owner may use, named as in `pg_restore --list`. */
-export const DATA_IN_CLOSED_SCHEMAS = `
+export const INACCESSIBLE_RELATIONS_SQL = `
 select nspname as schema, translate(
          concat_ws(' ', case relkind when 'S' then 'SEQUENCE SET' else 'TABLE DATA' end, nspname, relname, rolname),
          e'\\r\\n', '  ') as entry
@@ -44,4 +44,4 @@ select nspname as schema, translate(
   join pg_roles on pg_roles.oid = relowner
   join pg_namespace on pg_namespace.oid = relnamespace
  where relkind in ('r', 'S') and relpersistence <> 't' and not rolsuper
-   and not has_schema_privilege('${ROWS_ROLE}', relnamespace, 'usage')`;
+   and not has_schema_privilege('${DUMP_LOADER_ROLE}', relnamespace, 'usage')`;

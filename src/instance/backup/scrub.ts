@@ -4,11 +4,11 @@
  */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ifMissing } from '../../adapters/files/missing';
+import { fallbackIfMissing } from '../../adapters/files/missing';
 import { isCorrupt } from '../../core/backup/damage';
 import { type WorkerRun } from '../workers/worker';
 import { type BackupCatalogue } from './catalogue';
-import { type BackupIntegrity } from './integrity';
+import { type BackupIntegrityChecker } from './integrity';
 
 /** The detection times stated in the manual depend on these intervals. */
 const PAUSE_PER_FILE_MS = 10;
@@ -16,7 +16,7 @@ const VERIFY_EVERY_MS = 30 * 24 * 3_600_000;
 
 export interface ScrubOptions {
   readonly catalogue: BackupCatalogue;
-  readonly integrity: Pick<BackupIntegrity, 'lastVerifiedAtMs'>;
+  readonly integrity: Pick<BackupIntegrityChecker, 'lastVerifiedAtMs'>;
   readonly onSuspect: (id: string) => void;
 }
 
@@ -48,11 +48,11 @@ async function needsVerification(
 ): Promise<boolean> {
   const verifiedAtMs = await integrity.lastVerifiedAtMs(id);
   if (Date.now() - verifiedAtMs > VERIFY_EVERY_MS) return true;
-  const { directories, files } = await catalogue.listOf(id);
+  const { directories, files } = await catalogue.readFileList(id);
   const attributes = async (path: string) => {
     signal.throwIfAborted();
     progress();
-    return await stat(join(catalogue.folderOf(id), path)).catch(ifMissing(null));
+    return await stat(join(catalogue.folderOf(id), path)).catch(fallbackIfMissing(null));
   };
   for (const path of directories) if ((await attributes(path)) === null) return true;
   for (const { path, bytes } of files) {

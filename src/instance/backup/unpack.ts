@@ -4,11 +4,11 @@ import { dirname, join } from 'node:path';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { explainFailure } from '../../adapters/postgres/failures';
 import { runProgram } from '../../adapters/postgres/programs';
-import { adoptMap } from '../../adapters/postgres/tablespaces';
-import { isOfDataDirectory } from '../../core/backup/backup';
+import { convertTablespaceMap } from '../../adapters/postgres/tablespaces';
+import { isPhysicalBackup } from '../../core/backup/backup';
 import { OperatingError } from '../../core/errors';
-import { DATA, MANIFEST, type StoredBackup } from './catalogue';
-import { requireRoom } from './disk-space';
+import { BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE, type StoredBackup } from './catalogue';
+import { requireDiskSpace } from './disk-space';
 
 export interface UnpackOptions {
   /** If empty, PostgreSQL's programs are looked up in PATH. */
@@ -22,7 +22,7 @@ export interface UnpackOptions {
 }
 
 /** A full backup followed by its incremental backups, oldest first. */
-export type Chain = readonly StoredBackup[];
+export type BackupChain = readonly StoredBackup[];
 
 const UNFINISHED = '.part';
 const BASE = /^base\.tar(\.zst|\.lz4|\.gz)?$/;
@@ -37,8 +37,8 @@ const SIGNALS = ['standby.signal', 'recovery.signal'];
  * Creates the data directory `destination`, which must not exist. It is built as
  * `<destination>.part` and renamed once durable. The next attempt deletes a leftover `.part`.
  */
-export async function materialise(
-  chain: Chain,
+export async function createDataDirectoryFromBackup(
+  chain: BackupChain,
   destination: string,
   options: UnpackOptions,
 ): Promise<void> {
@@ -50,7 +50,7 @@ export async function materialise(
   try {
     await rm(unfinished, { recursive: true, force: true });
     await mkdir(unfinished, { mode: 0o700 });
-    await fillFromBackup(chain, unfinished, options);
+    await unpackBackupChain(chain, unfinished, options);
     await rename(unfinished, destination);
     await syncDirectory(dirname(destination));
   } catch (error) {
@@ -63,8 +63,8 @@ export async function materialise(
  * Unpacks a chain into an empty directory, ready for recovery, and syncs it unless `isThrowaway`.
  * Leaves no signal file, because the caller configures the recovery.
  */
-export async function fillFromBackup(
-  chain: Chain,
+export async function unpackBackupChain(
+  chain: BackupChain,
   directory: string,
   options: UnpackOptions,
 ): Promise<void> {
@@ -76,10 +76,10 @@ export async function fillFromBackup(
   try {
     requireChain(chain);
     options.signal.throwIfAborted();
-    await requireRoom(directory, {
+    await requireDiskSpace(directory, {
       what: attempted,
       where: 'the destination volume',
-      bytes: await bytesOfChain(chain),
+      bytes: await estimateBackupChainBytes(chain),
       advice: 'Nothing was written. Free up disk space on that volume',
     });
     if (increments.length === 0) await unpackFiles(full, directory, options);
@@ -105,7 +105,7 @@ export async function unpackFiles(
   }: Omit<UnpackOptions, 'binDirectory' | 'scratch'>,
 ): Promise<void> {
   onProgress?.(`unpacking ${backup.id}`);
-  const data = join(directory, DATA);
+  const data = join(directory, BACKUP_DATA_DIRECTORY);
   const run = async (program: string, ...rest: readonly string[]): Promise<void> => {
     await runProgram(program, rest, { binDirectory: '', signal, isNice });
   };
@@ -129,15 +129,15 @@ export async function unpackFiles(
     await mkdir(own, { recursive: true, mode: 0o700 });
     await run('tar', ...tarArguments(join(data, name), own));
   }
-  await adoptMap(into);
-  await run('cp', '--archive', join(data, MANIFEST), into);
+  await convertTablespaceMap(into);
+  await run('cp', '--archive', join(data, BACKUP_MANIFEST_FILE), into);
 }
 
 /** Estimates the unpacked size. The WAL is never compressed and is not listed in the manifest. */
-export async function unpackedBytes({ backup, directory }: StoredBackup): Promise<number> {
+export async function estimateUnpackedBytes({ backup, directory }: StoredBackup): Promise<number> {
   if (backup.format === 'plain') return backup.bytes;
   // PostgreSQL writes one line per file. Parsing the whole manifest would block the event loop.
-  const manifest = await open(join(directory, DATA, MANIFEST));
+  const manifest = await open(join(directory, BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE));
   let { bytes } = backup;
   for await (const line of manifest.readLines()) {
     for (const [, size] of line.matchAll(/"Size": *(\d+)/g)) bytes += Number(size);
@@ -146,8 +146,8 @@ export async function unpackedBytes({ backup, directory }: StoredBackup): Promis
 }
 
 /** Disk space needed while a chain is being combined. */
-export async function bytesOfChain(chain: Chain): Promise<number> {
-  const each = await Promise.all(chain.map(unpackedBytes));
+export async function estimateBackupChainBytes(chain: BackupChain): Promise<number> {
+  const each = await Promise.all(chain.map(estimateUnpackedBytes));
   return each.reduce((sum, bytes) => sum + bytes, 0);
 }
 
@@ -164,41 +164,44 @@ function tarArguments(archive: string, into: string): readonly string[] {
 }
 
 /** pg_combinebackup reads only plain directories, and syncs its output (see its manual page). */
-async function combine(chain: Chain, directory: string, options: UnpackOptions): Promise<void> {
+async function combine(
+  chain: BackupChain,
+  directory: string,
+  options: UnpackOptions,
+): Promise<void> {
   const inputs: string[] = [];
   for (const stored of chain) {
     inputs.push(await directoryOf(stored, join(options.scratch, stored.backup.id), options));
   }
   options.onProgress?.(`combining ${chain.length} backups`);
-  await runProgram('pg_combinebackup', combineArguments(inputs, directory), {
+  await runProgram('pg_combinebackup', buildCombineBackupArguments(inputs, directory), {
     ...options,
     isNice: options.isThrowaway === true,
   });
 }
 
 /** `inputs` must be ordered oldest first. */
-export const combineArguments = (inputs: readonly string[], output: string): readonly string[] => [
-  `--output=${output}`,
-  '--manifest-checksums=SHA256',
-  ...inputs,
-];
+export const buildCombineBackupArguments = (
+  inputs: readonly string[],
+  output: string,
+): readonly string[] => [`--output=${output}`, '--manifest-checksums=SHA256', ...inputs];
 
 async function directoryOf(
   stored: StoredBackup,
   scratch: string,
   options: UnpackOptions,
 ): Promise<string> {
-  if (stored.backup.format === 'plain') return join(stored.directory, DATA);
+  if (stored.backup.format === 'plain') return join(stored.directory, BACKUP_DATA_DIRECTORY);
   await mkdir(scratch, { mode: 0o700 });
   await unpackFiles(stored, scratch, options);
   return scratch;
 }
 
-function requireChain(chain: Chain): void {
+function requireChain(chain: BackupChain): void {
   for (const [index, { backup }] of chain.entries()) {
     const before = chain[index - 1]?.backup.id ?? null;
-    if (isOfDataDirectory(backup.method) && backup.parent === before) continue;
-    const message = isOfDataDirectory(backup.method)
+    if (isPhysicalBackup(backup.method) && backup.parent === before) continue;
+    const message = isPhysicalBackup(backup.method)
       ? `invalid backup chain: the parent of backup ${backup.id} is ${backup.parent ?? 'none'}, expected ${before ?? 'none'}`
       : `backup ${backup.id} is a ${backup.method}, not a physical backup`;
     throw new OperatingError('refused', 'ChainBroken', message);

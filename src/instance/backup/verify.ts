@@ -6,29 +6,38 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runProgram } from '../../adapters/postgres/programs';
-import { MAP_FILE, PLACES_FILE } from '../../adapters/postgres/tablespaces';
-import { isOfDataDirectory, type BackupWal, type Verification } from '../../core/backup/backup';
-import { walRangesOf } from '../../core/backup/manifest';
-import { messageOf, OperatingError } from '../../core/errors';
+import {
+  TABLESPACE_MAP_FILE,
+  TABLESPACE_LOCATIONS_FILE,
+} from '../../adapters/postgres/tablespaces';
+import {
+  isPhysicalBackup,
+  type BackupWalRange,
+  type BackupVerification,
+} from '../../core/backup/backup';
+import { parseManifestWalRanges } from '../../core/backup/manifest';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { compareLsn } from '../../core/postgres/lsn';
-import { type Machine } from '../../core/postgres/settings';
-import { endBeforeHeader } from '../../core/postgres/wal-page';
-import { DATA, type BackupCatalogue, type StoredBackup } from './catalogue';
-import { complaintsOf, explainBackupFailure } from './failures';
-import { hashFiles, NAMES_AT_ONCE } from './list-files';
-import { tryDump } from './try-dump';
-import { requireRoom } from './disk-space';
-import { unpackedBytes, unpackFiles } from './unpack';
+import { type ServerEnvironment } from '../../core/postgres/settings';
+import { trimTrailingPageHeader } from '../../core/postgres/wal-page';
+import { BACKUP_DATA_DIRECTORY, type BackupCatalogue, type StoredBackup } from './catalogue';
+import { summarizeProgramErrors, explainBackupFailure } from './failures';
+import { hashFiles, HASH_BATCH_SIZE } from './list-files';
+import { verifyDump } from './verify-dump';
+import { requireDiskSpace } from './disk-space';
+import { estimateUnpackedBytes, unpackFiles } from './unpack';
 
 /** Ignored because unpacking replaces the tablespace map with pgswarm's own list of locations. */
-const OURS = [MAP_FILE, PLACES_FILE].map((name) => `--ignore=${name}`);
+const IGNORE_ARGUMENTS = [TABLESPACE_MAP_FILE, TABLESPACE_LOCATIONS_FILE].map(
+  (name) => `--ignore=${name}`,
+);
 
 export interface VerifyOptions {
   readonly catalogue: BackupCatalogue;
   /** If empty, PostgreSQL's programs are looked up in PATH. */
   readonly binDirectory: string;
   /** The server that was backed up. */
-  readonly machine: Machine;
+  readonly machine: ServerEnvironment;
   readonly signal: AbortSignal;
 }
 
@@ -36,7 +45,10 @@ export interface VerifyOptions {
  * Verifies a backup and stores the result with it. Throws if verification could not be completed,
  * which does not imply that the backup is damaged.
  */
-export async function verifyBackup(id: string, options: VerifyOptions): Promise<Verification> {
+export async function verifyBackup(
+  id: string,
+  options: VerifyOptions,
+): Promise<BackupVerification> {
   const { catalogue, signal } = options;
   const lease = await catalogue.lease(id);
   try {
@@ -45,7 +57,7 @@ export async function verifyBackup(id: string, options: VerifyOptions): Promise<
     const damage = await findDamage(stored, options);
     const found = damage === null ? await findProblem(stored, options) : { problem: damage };
     const verification = { at: new Date().toISOString(), ...found };
-    await catalogue.noteVerification(id, verification);
+    await catalogue.recordVerification(id, verification);
     return verification;
   } catch (error) {
     signal.throwIfAborted();
@@ -62,10 +74,10 @@ async function findDamage(
   { backup, directory }: StoredBackup,
   { catalogue, signal }: VerifyOptions,
 ): Promise<string | null> {
-  if (isOfDataDirectory(backup.method) && backup.format === 'plain') return null;
-  const { files } = await catalogue.listOf(backup.id);
-  for (let at = 0; at < files.length; at += NAMES_AT_ONCE) {
-    const batch = files.slice(at, at + NAMES_AT_ONCE);
+  if (isPhysicalBackup(backup.method) && backup.format === 'plain') return null;
+  const { files } = await catalogue.readFileList(backup.id);
+  for (let at = 0; at < files.length; at += HASH_BATCH_SIZE) {
+    const batch = files.slice(at, at + HASH_BATCH_SIZE);
     try {
       const found = await hashFiles(
         directory,
@@ -77,7 +89,7 @@ async function findDamage(
     } catch (error) {
       // If sha256sum could not start or was killed, the backup may be intact.
       if (!(error instanceof OperatingError) || !error.message.includes(directory)) throw error;
-      return `could not read a file: ${complaintsOf(error.message)}`;
+      return `could not read a file: ${summarizeProgramErrors(error.message)}`;
     }
   }
   return null;
@@ -86,20 +98,20 @@ async function findDamage(
 async function findProblem(
   stored: StoredBackup,
   options: VerifyOptions,
-): Promise<Omit<Verification, 'at'>> {
+): Promise<Omit<BackupVerification, 'at'>> {
   const { backup, directory } = stored;
-  if (!isOfDataDirectory(backup.method)) return await tryDump(stored, options);
+  if (!isPhysicalBackup(backup.method)) return await verifyDump(stored, options);
   if (backup.format === 'plain') {
-    return { problem: await compareWithManifest(join(directory, DATA), options) };
+    return { problem: await compareWithManifest(join(directory, BACKUP_DATA_DIRECTORY), options) };
   }
   const { catalogue } = options;
-  await requireRoom(catalogue.directory, {
+  await requireDiskSpace(catalogue.directory, {
     what: `could not unpack backup ${backup.id} for verification`,
     where: 'the archive volume',
-    bytes: await unpackedBytes(stored),
+    bytes: await estimateUnpackedBytes(stored),
     advice: 'Enlarge the volume, or retain fewer backups',
   });
-  return await catalogue.within('verify', backup.id, async (into) => {
+  return await catalogue.withWorkDirectory('verify', backup.id, async (into) => {
     await unpackFiles(stored, into, options);
     return { problem: await compareWithManifest(into, options) };
   });
@@ -112,25 +124,25 @@ export async function compareWithManifest(
 ): Promise<string | null> {
   const options = { binDirectory, signal };
   try {
-    const files = ['--quiet', '--no-parse-wal', ...OURS, directory];
+    const files = ['--quiet', '--no-parse-wal', ...IGNORE_ARGUMENTS, directory];
     await runProgram('pg_verifybackup', files, options);
     const manifest = await readFile(join(directory, 'backup_manifest'), 'utf8');
-    for (const range of walRangesOf(manifest)) await readWal(directory, range, options);
+    for (const range of parseManifestWalRanges(manifest)) await readWal(directory, range, options);
     return null;
   } catch (error) {
     const isAnswer = error instanceof OperatingError && /^pg_\w+: /.test(error.message);
     if (!isAnswer || signal.aborted) throw error;
-    return complaintsOf(error.message);
+    return summarizeProgramErrors(error.message);
   }
 }
 
 /** Parses WAL as pg_verifybackup does, but adjusts an end LSN that pg_waldump would reject. */
 async function readWal(
   directory: string,
-  { timeline, startLsn, stopLsn }: BackupWal,
+  { timeline, startLsn, stopLsn }: BackupWalRange,
   options: Pick<VerifyOptions, 'binDirectory' | 'signal'>,
 ): Promise<void> {
-  const end = endBeforeHeader(stopLsn);
+  const end = trimTrailingPageHeader(stopLsn);
   if (compareLsn(startLsn, end) >= 0) return;
   const range = [`--timeline=${timeline}`, `--start=${startLsn}`, `--end=${end}`];
   const path = `--path=${join(directory, 'pg_wal')}`;
@@ -139,6 +151,11 @@ async function readWal(
   } catch (error) {
     options.signal.throwIfAborted();
     const where = `could not read WAL from ${startLsn} to ${end} on timeline ${timeline}`;
-    throw new OperatingError('transient', 'ProgramFailed', `${messageOf(error)}\n${where}`, error);
+    throw new OperatingError(
+      'transient',
+      'ProgramFailed',
+      `${errorMessage(error)}\n${where}`,
+      error,
+    );
   }
 }

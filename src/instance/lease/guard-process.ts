@@ -16,8 +16,8 @@
 import { writeSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { suspendedMs } from '../../adapters/clock';
-import { killProcessesIn, processesIn } from '../../adapters/postgres/processes';
+import { totalSuspendedMs } from '../../adapters/clock';
+import { killServerProcesses, findServerProcesses } from '../../adapters/postgres/processes';
 
 const NS_PER_MS = 1_000_000;
 /**
@@ -46,21 +46,21 @@ class GuardProcess {
     this.#managerPid = managerPid;
   }
 
-  obey(order: string): void {
+  handleCommand(order: string): void {
     this.#hasHeard = true;
     const [word, value, suspended] = order.split(' ');
     if (word === 'close') process.exit(0);
     if (word === 'release') this.#deadlineNs = null;
     if (word === 'hold' && value !== undefined) {
       this.#deadlineNs = BigInt(value);
-      this.#suspendedMs = suspended === undefined ? suspendedMs() : Number(suspended);
+      this.#suspendedMs = suspended === undefined ? totalSuspendedMs() : Number(suspended);
     }
     this.#setTimer();
   }
 
   /** The manager has exited, so the deadline can no longer be extended. */
   async orphaned(): Promise<void> {
-    await killProcessesIn(this.#directory);
+    await killServerProcesses(this.#directory);
     process.exit(0);
   }
 
@@ -70,16 +70,16 @@ class GuardProcess {
     const leftMs = Math.ceil(-Number(this.#lateNs(this.#deadlineNs)) / NS_PER_MS);
     // After a freeze, the timer fires late while a deadline extension may still be in the pipe.
     // setImmediate lets the event loop read pending input first.
-    const look = (): void => void setImmediate(() => void this.#look());
+    const look = (): void => void setImmediate(() => void this.#checkDeadline());
     this.#timer = setTimeout(look, Math.min(Math.max(leftMs, 0), TIMER_MAX_MS));
   }
 
   #lateNs(deadlineNs: bigint): bigint {
-    const lostMs = Math.round(suspendedMs() - this.#suspendedMs);
+    const lostMs = Math.round(totalSuspendedMs() - this.#suspendedMs);
     return process.hrtime.bigint() + BigInt(lostMs * NS_PER_MS) - deadlineNs;
   }
 
-  async #look(): Promise<void> {
+  async #checkDeadline(): Promise<void> {
     if (this.#deadlineNs === null) return;
     const lateNs = this.#lateNs(this.#deadlineNs);
     if (lateNs < 0n) {
@@ -88,8 +88,8 @@ class GuardProcess {
     }
     this.#deadlineNs = null;
     this.#hasHeard = false;
-    const gone = killProcessesIn(this.#directory);
-    say(`killed ${Math.round(Number(lateNs) / NS_PER_MS)}`);
+    const gone = killServerProcesses(this.#directory);
+    reply(`killed ${Math.round(Number(lateNs) / NS_PER_MS)}`);
     if (!(await this.#managerAnswers())) this.#killManager();
     await gone;
   }
@@ -110,18 +110,18 @@ class GuardProcess {
     // As long as the manager is still the parent, its PID cannot have been reused.
     if (process.ppid !== this.#managerPid) return;
     process.kill(this.#managerPid, 'SIGKILL');
-    complain(
+    logError(
       'Killed PostgreSQL and the instance manager because the instance manager was unresponsive',
     );
   }
 }
 
-function say(line: string): void {
+function reply(line: string): void {
   write(1, line);
 }
 
 /** Logs an error in the instance manager's log format. */
-function complain(message: string): void {
+function logError(message: string): void {
   const timestamp = new Date().toISOString();
   write(2, JSON.stringify({ component: 'guard', level: 'error', message, timestamp }));
 }
@@ -135,7 +135,7 @@ function write(descriptor: number, line: string): void {
 }
 
 /** Requests the highest scheduling priority, if permitted. */
-function hurry(): void {
+function raisePriority(): void {
   try {
     setPriority(constants.priority.PRIORITY_HIGHEST);
   } catch {
@@ -146,18 +146,18 @@ function hurry(): void {
 function main(): void {
   const [directory = '', managerPid] = process.argv.slice(2);
   const guard = new GuardProcess(directory, Number(managerPid));
-  hurry();
+  raisePriority();
   // Warm up: the first process scan is the slowest, and must not happen at the deadline.
-  processesIn(directory);
+  findServerProcesses(directory);
   let rest = '';
   const read = (part: string): void => {
     const lines = (rest + part).split('\n');
     rest = lines.pop() ?? '';
-    for (const line of lines) guard.obey(line);
+    for (const line of lines) guard.handleCommand(line);
   };
   const end = (): void => void guard.orphaned();
   process.stdin.setEncoding('utf8').on('data', read).on('end', end).on('error', end);
-  say('ready');
+  reply('ready');
 }
 
 main();

@@ -6,10 +6,10 @@ import { spawn, type ChildProcessByStdio } from 'node:child_process';
 import { extname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { type Readable, type Writable } from 'node:stream';
-import { elapsedMs, suspendedMs } from '../../adapters/clock';
+import { elapsedMs, totalSuspendedMs } from '../../adapters/clock';
 import { type Log } from '../../adapters/log';
 
-export interface Guard {
+export interface Watchdog {
   /**
    * Sets or moves the deadline at which all PostgreSQL processes are killed, on the calling
    * process's `elapsedMs` clock.
@@ -22,7 +22,7 @@ export interface Guard {
   close(): void;
 }
 
-export interface GuardOptions {
+export interface WatchdogOptions {
   /** PostgreSQL's data directory; it need not exist yet. */
   readonly directory: string;
   readonly log: Log;
@@ -38,8 +38,8 @@ export interface GuardOptions {
   readonly onKill?: () => void;
 }
 
-export function startGuard(options: GuardOptions): Guard {
-  return new RestartedGuard(options);
+export function startWatchdog(options: WatchdogOptions): Watchdog {
+  return new SupervisedWatchdog(options);
 }
 
 type Child = ChildProcessByStdio<Writable, Readable, null>;
@@ -61,8 +61,8 @@ const RETRY_MS = 50;
 const RETRY_MAX_MS = 5000;
 const NS_PER_MS = 1_000_000;
 
-class RestartedGuard implements Guard {
-  readonly #options: GuardOptions;
+class SupervisedWatchdog implements Watchdog {
+  readonly #options: WatchdogOptions;
   #child: Child | null = null;
   #isReady = false;
   #isClosed = false;
@@ -71,7 +71,7 @@ class RestartedGuard implements Guard {
   /** The latest deadline, or `Infinity` after a release. It is resent to a restarted guard. */
   #deadlineMs: number | null = null;
 
-  constructor(options: GuardOptions) {
+  constructor(options: WatchdogOptions) {
     this.#options = options;
     this.#start();
   }
@@ -83,7 +83,7 @@ class RestartedGuard implements Guard {
   hold(deadlineMs: number): void {
     if (deadlineMs === this.#deadlineMs) return;
     this.#deadlineMs = deadlineMs;
-    this.#tell();
+    this.#sendDeadline();
   }
 
   release(): void {
@@ -97,13 +97,13 @@ class RestartedGuard implements Guard {
     this.#child?.stdin.end('close\n');
   }
 
-  #tell(): void {
+  #sendDeadline(): void {
     const deadlineMs = this.#deadlineMs;
     if (deadlineMs === null) return;
     const order =
       deadlineMs === Infinity
         ? 'release'
-        : `hold ${monotonicNs(deadlineMs)} ${Math.round(suspendedMs())}`;
+        : `hold ${monotonicNs(deadlineMs)} ${Math.round(totalSuspendedMs())}`;
     this.#child?.stdin.write(`${order}\n`);
   }
 
@@ -119,15 +119,15 @@ class RestartedGuard implements Guard {
       env: { MALLOC_ARENA_MAX: '1' },
     });
     this.#child = child;
-    createInterface(child.stdout).on('line', (line) => this.#hear(line));
+    createInterface(child.stdout).on('line', (line) => this.#handleMessage(line));
     // A broken pipe means that the guard exited, which is handled below.
     child.stdin.on('error', () => undefined);
     child.once('error', (error) => this.#ended({ error: error.message }));
     child.once('exit', (code, signal) => this.#ended({ code, signal }));
-    this.#tell();
+    this.#sendDeadline();
   }
 
-  #hear(line: string): void {
+  #handleMessage(line: string): void {
     if (this.#isClosed) return;
     const [word, value] = line.split(' ');
     if (word === 'ready') {

@@ -4,16 +4,16 @@
  * watch) receives new assignments without delay.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ControlAnswer, type ControlPort } from '../../adapters/control/client';
+import { type ControlResponse, type ControlPort } from '../../adapters/control/client';
 import { elapsedMs } from '../../adapters/clock';
 import { type Log } from '../../adapters/log';
-import { afterReading } from '../../adapters/time-limit';
-import { messageOf } from '../../core/errors';
-import { HEARTBEAT_MS, type HeartbeatAnswer, type Report } from '../../core/protocol';
-import { type Identity } from '../local-state';
+import { runAfterPendingIo } from '../../adapters/timeout';
+import { errorMessage } from '../../core/errors';
+import { HEARTBEAT_MS, type HeartbeatResponse, type Report } from '../../core/protocol';
+import { type InstanceIdentity } from '../local-state';
 
-export interface HeartbeatsPorts {
-  readonly identity: Identity;
+export interface HeartbeatSenderPorts {
+  readonly identity: InstanceIdentity;
   readonly control: ControlPort;
   readonly log: Log;
   /** Returns the current report, with a new sequence number. */
@@ -21,15 +21,15 @@ export interface HeartbeatsPorts {
   /**
    * Handles the response to a request sent at `sentAtMs`. Returns the delay until the next report.
    */
-  accept(answer: ControlAnswer, sentAtMs: number): number;
+  accept(answer: ControlResponse, sentAtMs: number): number;
 }
 
 /** Initial delay before retrying a failed watch. It doubles with each failure. */
 const WATCH_RETRY_MS = 100;
 const WATCH_RETRY_MAX_MS = 1000;
 
-export class Heartbeats {
-  readonly #ports: HeartbeatsPorts;
+export class HeartbeatSender {
+  readonly #ports: HeartbeatSenderPorts;
   readonly #stop = new AbortController();
   #digest: string | null = null;
   #isPoked = false;
@@ -41,10 +41,10 @@ export class Heartbeats {
   #sent = 0;
   /** The number of the latest report that was answered. */
   #answered = 0;
-  #newest: ControlAnswer | null = null;
+  #newest: ControlResponse | null = null;
   #everyMs = HEARTBEAT_MS;
 
-  constructor(ports: HeartbeatsPorts) {
+  constructor(ports: HeartbeatSenderPorts) {
     this.#ports = ports;
   }
 
@@ -92,10 +92,10 @@ export class Heartbeats {
   }
 
   /** Applies a response, unless a newer one has already arrived. */
-  #accept(answer: ControlAnswer, sentAtMs: number): number {
+  #accept(answer: ControlResponse, sentAtMs: number): number {
     this.#noteContact(null);
     this.#answeredAtMs = elapsedMs();
-    if (this.#newest !== null && isOvertaken(answer, this.#newest)) return this.#everyMs;
+    if (this.#newest !== null && isStaleResponse(answer, this.#newest)) return this.#everyMs;
     this.#newest = answer;
     this.#digest = answer.digest;
     this.#everyMs = this.#ports.accept(answer, sentAtMs);
@@ -115,7 +115,7 @@ export class Heartbeats {
   async #unlessLate(beat: Promise<number>): Promise<number> {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<number>((resolve) => {
-      timer = setTimeout(() => afterReading(() => resolve(0)), HEARTBEAT_MS);
+      timer = setTimeout(() => runAfterPendingIo(() => resolve(0)), HEARTBEAT_MS);
     });
     return await Promise.race([beat, late]).finally(() => clearTimeout(timer));
   }
@@ -178,11 +178,12 @@ export class Heartbeats {
     if (hasContact === this.#hasContact) return;
     this.#hasContact = hasContact;
     if (hasContact) this.#ports.log.info('Connected to the leading operator');
-    else this.#ports.log.warn('Could not reach the leading operator', { error: messageOf(error) });
+    else
+      this.#ports.log.warn('Could not reach the leading operator', { error: errorMessage(error) });
   }
 }
 
 /** Whether a later response from the same leading operator supersedes `answer`. */
-const isOvertaken = (answer: HeartbeatAnswer, newest: HeartbeatAnswer): boolean =>
+const isStaleResponse = (answer: HeartbeatResponse, newest: HeartbeatResponse): boolean =>
   answer.assignment.leaderEpoch === newest.assignment.leaderEpoch &&
   (answer.atMs ?? Infinity) < (newest.atMs ?? -Infinity);

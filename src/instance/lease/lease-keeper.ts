@@ -4,21 +4,21 @@
  * sent. While PostgreSQL can accept writes, the deadline is enforced twice: here, by an escalating
  * shutdown, and by the guard, which does not depend on this process.
  */
-import { elapsedMs, suspendedMs } from '../../adapters/clock';
+import { elapsedMs, totalSuspendedMs } from '../../adapters/clock';
 import { type Log } from '../../adapters/log';
-import { afterReading } from '../../adapters/time-limit';
-import { skippedBy } from '../../core/failover/contract';
+import { runAfterPendingIo } from '../../adapters/timeout';
+import { skippablePeerCount } from '../../core/failover/contract';
 import { leaseTimes } from '../../core/failover/lease';
-import { endsPromises } from '../../core/failover/promise';
-import { type Contract, type HeartbeatAnswer } from '../../core/protocol';
-import { type Guard } from './guard';
-import { type Identity } from '../local-state';
+import { invalidatesPromises } from '../../core/failover/promise';
+import { type LeaseContract, type HeartbeatResponse } from '../../core/protocol';
+import { type Watchdog } from './guard';
+import { type InstanceIdentity } from '../local-state';
 import { type PeersPort, type PostgresPort } from '../ports';
 
 export interface LeaseKeeperPorts {
-  readonly identity: Identity;
+  readonly identity: InstanceIdentity;
   readonly postgres: Pick<PostgresPort, 'mayWrite' | 'fence'>;
-  readonly guard: Guard;
+  readonly guard: Watchdog;
   readonly peers: PeersPort;
   readonly log: Log;
   /** Called when the permission to start or promote may have changed. */
@@ -41,14 +41,14 @@ const GUARD_AFTER_MS = 50;
 /** How long a primary may run without a guard. A guard that exits is restarted immediately. */
 const GUARDLESS_MS = 2000;
 /** Minimum time left before fencing for a start or promotion to be allowed. */
-const START_ROOM_MS = 500;
+const START_MARGIN_MS = 500;
 
-type Outlook = 'unlimited' | 'granted' | 'over';
+type LeaseStatus = 'unlimited' | 'granted' | 'over';
 
 export class LeaseKeeper {
   readonly #ports: LeaseKeeperPorts;
   /** The term and contract of the last primary assignment, or null if there has been none. */
-  #told: { readonly term: number; readonly contract: Contract | null } | null = null;
+  #told: { readonly term: number; readonly contract: LeaseContract | null } | null = null;
   #isPrimary = false;
   #deadlineMs = -Infinity;
   /** The deadline from operator leases alone, excluding peer promises. */
@@ -60,14 +60,14 @@ export class LeaseKeeper {
   #isFailsafe = false;
   #guardLostAtMs: number | null = null;
   #isFencing = false;
-  #outlook: Outlook = 'over';
+  #outlook: LeaseStatus = 'over';
 
   constructor(ports: LeaseKeeperPorts) {
     this.#ports = ports;
   }
 
   /** Handles the operator's response to a report sent at `sentAtMs`. */
-  answered({ assignment, leaseMs }: HeartbeatAnswer, sentAtMs: number): void {
+  answered({ assignment, leaseMs }: HeartbeatResponse, sentAtMs: number): void {
     const { task, term } = assignment;
     this.#isPrimary = task.kind === 'primary';
     if (task.kind === 'primary') this.#tell(term, task.contract);
@@ -86,7 +86,7 @@ export class LeaseKeeper {
     if (!this.#isPrimary || this.#told === null || this.#isFencing) return false;
     if (this.#told.contract === null) return true;
     if (!this.#ports.guard.isAlive) return false;
-    return elapsedMs() + START_ROOM_MS < this.#fenceAtMs(this.#told.contract);
+    return elapsedMs() + START_MARGIN_MS < this.#fenceAtMs(this.#told.contract);
   }
 
   /** Time until the deadline; null when there is none. */
@@ -113,14 +113,14 @@ export class LeaseKeeper {
     this.#ports.guard.close();
   }
 
-  #tell(term: number, contract: Contract | null): void {
+  #tell(term: number, contract: LeaseContract | null): void {
     // A lease is valid only in its own term.
     const isNew =
       this.#told?.term !== term || (this.#told.contract === null) !== (contract === null);
     if (isNew) {
       this.#deadlineMs = contract === null ? Infinity : -Infinity;
       this.#grantedUntilMs = -Infinity;
-    } else if (contract !== null && endsPromises(this.#contract, contract)) {
+    } else if (contract !== null && invalidatesPromises(this.#contract, contract)) {
       const latestMs = elapsedMs() + contract.ttlMs;
       this.#grantedUntilMs = Math.min(this.#grantedUntilMs, latestMs);
       this.#deadlineMs = Math.min(this.#deadlineMs, this.#grantedUntilMs);
@@ -129,7 +129,7 @@ export class LeaseKeeper {
     if (contract !== null) this.#ports.peers.prepare(contract.peers);
   }
 
-  get #contract(): Contract | null {
+  get #contract(): LeaseContract | null {
     return this.#told?.contract ?? null;
   }
 
@@ -141,7 +141,7 @@ export class LeaseKeeper {
     this.#nextAskMs = Math.min(askedAtMs + SILENCE_MS, this.#fenceAtMs(contract) - ASK_BEFORE_MS);
   }
 
-  #watch(contract: Contract): void {
+  #watch(contract: LeaseContract): void {
     const { guard } = this.#ports;
     const { killAtMs } = this.#times(contract);
     guard.hold(killAtMs + GUARD_AFTER_MS);
@@ -157,13 +157,13 @@ export class LeaseKeeper {
     if (this.#isPrimary && nowMs >= this.#nextAskMs) void this.#ask(contract);
     const nextMs = this.#isPrimary && !this.#isAsking ? this.#nextAskMs : Infinity;
     this.#timer = setTimeout(
-      () => afterReading(() => this.refresh()),
+      () => runAfterPendingIo(() => this.refresh()),
       Math.max(1, Math.min(nextMs, fenceAtMs) - nowMs),
     );
   }
 
   /** The times of the fencing steps, on the `elapsedMs` clock. */
-  #times({ ttlMs }: Contract): {
+  #times({ ttlMs }: LeaseContract): {
     readonly stopAtMs: number;
     readonly quitAtMs: number;
     readonly killAtMs: number;
@@ -177,11 +177,11 @@ export class LeaseKeeper {
     };
   }
 
-  #fenceAtMs(contract: Contract): number {
+  #fenceAtMs(contract: LeaseContract): number {
     return this.#times(contract).stopAtMs;
   }
 
-  #fence(contract: Contract): void {
+  #fence(contract: LeaseContract): void {
     if (this.#isFencing) return;
     this.#isFencing = true;
     const { log, postgres, guard, onChange, onFence } = this.#ports;
@@ -192,7 +192,7 @@ export class LeaseKeeper {
     onFence(guard.isAlive ? 'LeaseEnded' : 'GuardGone', message);
     log.warn('The primary lost its lease; stopping PostgreSQL', { because });
     const { quitAtMs, killAtMs } = this.#times(contract);
-    const lostMs = suspendedMs();
+    const lostMs = totalSuspendedMs();
     postgres.fence({ quitAtMs: quitAtMs - lostMs, killAtMs: killAtMs - lostMs }).then(
       () => {
         log.info('PostgreSQL is fenced');
@@ -208,7 +208,7 @@ export class LeaseKeeper {
     );
   }
 
-  async #ask(contract: Contract): Promise<void> {
+  async #ask(contract: LeaseContract): Promise<void> {
     if (this.#isAsking || this.#isFencing || this.#told === null) return;
     this.#isAsking = true;
     const { peers, identity, log } = this.#ports;
@@ -222,9 +222,13 @@ export class LeaseKeeper {
       forMs: contract.ttlMs,
     };
     try {
-      const skipped = skippedBy(contract);
-      const { isPromised, refusals } = await peers.askPeers(request, contract.peers, skipped);
-      const isSame = this.#told.term === term && !endsPromises(contract, this.#contract);
+      const skipped = skippablePeerCount(contract);
+      const { isPromised, refusals } = await peers.requestPromises(
+        request,
+        contract.peers,
+        skipped,
+      );
+      const isSame = this.#told.term === term && !invalidatesPromises(contract, this.#contract);
       if (isPromised && this.#isPrimary && isSame) {
         this.#extend(askedAtMs, contract.ttlMs);
         if (!this.#isFailsafe) {

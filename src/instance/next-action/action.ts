@@ -1,11 +1,11 @@
 /** The actions that an instance performs, one at a time, and the rules for aborting them. */
 import { type Lsn } from '../../core/postgres/lsn';
-import { type RestoreOrder } from '../../core/restore/bootstrap';
-import { type RestoreWish } from '../../core/restore/task';
+import { type BootstrapRestore } from '../../core/restore/bootstrap';
+import { type InPlaceRestoreRequest } from '../../core/restore/task';
 import { type SyncSet, type Task, type Upstream } from '../../core/protocol';
 
-export type Action =
-  | { readonly kind: 'initialise'; readonly volumeId: string; readonly restore?: RestoreOrder }
+export type InstanceAction =
+  | { readonly kind: 'initialise'; readonly volumeId: string; readonly restore?: BootstrapRestore }
   | { readonly kind: 'clone'; readonly volumeId: string; readonly from: Upstream }
   /** Copy the data from another server's folder on shared storage. */
   | { readonly kind: 'take-over'; readonly from: string; readonly volumeId: string }
@@ -67,18 +67,18 @@ export type Action =
   /** Recover or restart the restored copy, isolated from clients. */
   | { readonly kind: 'start-restored'; readonly id: string }
   /** Replace the data directory with a restored copy, keeping the original. */
-  | { readonly kind: 'restore'; readonly order: RestoreWish }
+  | { readonly kind: 'restore'; readonly order: InPlaceRestoreRequest }
   /** Discard the restored copy and reinstate the original data directory. */
   | { readonly kind: 'leave-restored' }
   /** Accept the restored copy and delete the original data directory. */
   | { readonly kind: 'keep-restored' };
 
 /** Whether a new task makes a running action obsolete, so that it may be aborted. */
-export function isSuperseded(action: Action, task: Task): boolean {
+export function isActionSuperseded(action: InstanceAction, task: Task): boolean {
   if (task.kind === 'wait') return false;
   switch (action.kind) {
     case 'initialise':
-      return !isSameFilling(action, task);
+      return !isSameInitialization(action, task);
     case 'clone':
       return task.kind !== 'clone' || task.volumeId !== action.volumeId;
     case 'take-over':
@@ -91,7 +91,9 @@ export function isSuperseded(action: Action, task: Task): boolean {
       // Let an aligned start continue, because it is already the fastest way to follow this
       // upstream.
       return (
-        action.isAligned !== true || action.upstream === null || !goesOn(task, action.upstream)
+        action.isAligned !== true ||
+        action.upstream === null ||
+        !canContinueStart(task, action.upstream)
       );
     case 'leave-upstream':
       return true;
@@ -113,8 +115,8 @@ export function isSuperseded(action: Action, task: Task): boolean {
 }
 
 /** A different recovery target or restore source makes it a different initialization. */
-const isSameFilling = (
-  { volumeId, restore }: Extract<Action, { kind: 'initialise' }>,
+const isSameInitialization = (
+  { volumeId, restore }: Extract<InstanceAction, { kind: 'initialise' }>,
   task: Task,
 ): boolean =>
   task.kind === 'initialise' &&
@@ -124,7 +126,7 @@ const isSameFilling = (
 const isWithdrawn = (requestId: string | undefined, task: Task): boolean =>
   requestId !== undefined && (task.kind !== 'standby' || task.recloneFor !== requestId);
 
-const goesOn = (task: Task, upstream: Upstream): boolean =>
+const canContinueStart = (task: Task, upstream: Upstream): boolean =>
   follows(task, upstream) && task.kind === 'standby' && task.recloneFor === undefined;
 
 /** A new address means that the upstream's container was replaced and the old address is dead. */

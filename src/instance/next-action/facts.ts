@@ -1,5 +1,5 @@
 /** The assignment and local observations that fully determine an instance's next action. */
-import { type SlotSeen } from '../../adapters/postgres/observe';
+import { type PhysicalSlotInfo } from '../../adapters/postgres/observe';
 import { type LogicalSlotReport } from '../../core/postgres/logical-slots';
 import { type Lsn } from '../../core/postgres/lsn';
 import {
@@ -9,24 +9,24 @@ import {
   type Upstream,
   type VolumeReport,
 } from '../../core/protocol';
-import { type Rejoin } from '../rejoin/ladder';
-import { type VolumeMarks } from '../volume/volume';
+import { type RejoinState } from '../rejoin/rejoin-method';
+import { type VolumeMarkers } from '../volume/volume';
 
 /** The operations that the lease permits. */
-export interface Permission {
+export interface LeasePermissions {
   /** PostgreSQL may start as primary: the lease has enough time left, or none is required. */
   readonly mayBegin: boolean;
   /** Like `mayBegin`, and no promise to another primary is in effect. */
   readonly mayPromote: boolean;
 }
 
-export interface LocalFacts extends Permission {
+export interface LocalFacts extends LeasePermissions {
   /** The assigned task, or null if no assignment has been received since startup. */
   readonly task: Task | null;
   readonly term: number | null;
   readonly volume: VolumeReport;
-  readonly marks: VolumeMarks;
-  readonly rejoin: Rejoin | null;
+  readonly marks: VolumeMarkers;
+  readonly rejoin: RejoinState | null;
   readonly postgres: PostgresReport;
   /** The upstream configured since the instance manager started, or null if unknown. */
   readonly upstream: Upstream | null;
@@ -41,7 +41,7 @@ export interface LocalFacts extends Permission {
   /** Database roles have been reconciled since the server became primary. */
   readonly hasRoles: boolean;
   /** Null until the slots have been observed. */
-  readonly slots: readonly SlotSeen[] | null;
+  readonly slots: readonly PhysicalSlotInfo[] | null;
   readonly logicalSlots: readonly LogicalSlotReport[];
   /** The standby slots that logical subscribers are set to wait for. Null without subscribers. */
   readonly awaited: readonly string[] | null;

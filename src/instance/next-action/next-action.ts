@@ -8,15 +8,15 @@
  * promotion, which starts a new timeline.
  */
 import { type Problem, type Task, type Upstream, type VolumeTag } from '../../core/protocol';
-import { type RestoreWish } from '../../core/restore/task';
-import { type Action } from './action';
-import { asPrimary } from './as-primary';
-import { asStandby, recloning } from './as-standby';
+import { type InPlaceRestoreRequest } from '../../core/restore/task';
+import { type InstanceAction } from './action';
+import { planPrimaryActions } from './primary-actions';
+import { planStandbyActions, planRequestedReclone } from './standby-actions';
 import { isRunning, type LocalFacts } from './facts';
-import { settings } from './upkeep';
+import { planReconfiguration } from './maintenance-actions';
 
-export interface Decision {
-  readonly action: Action | null;
+export interface ActionDecision {
+  readonly action: InstanceAction | null;
   /** Why the task is blocked, or null if it is not. */
   readonly problem: Problem | null;
 }
@@ -24,24 +24,27 @@ export interface Decision {
 /**
  * Skips the action kinds in `heldBack`, which failed recently, so that they do not block others.
  */
-export function nextAction(facts: LocalFacts, heldBack: readonly Action['kind'][]): Decision {
-  const problem = obstacle(facts);
+export function nextAction(
+  facts: LocalFacts,
+  heldBack: readonly InstanceAction['kind'][],
+): ActionDecision {
+  const problem = findBlockingProblem(facts);
   if (problem !== null) return { action: null, problem };
-  const action = actionsWanted(facts).find(({ kind }) => !heldBack.includes(kind)) ?? null;
+  const action = planActions(facts).find(({ kind }) => !heldBack.includes(kind)) ?? null;
   const isIdle = action === null && facts.task?.kind === 'standby';
   return { action, problem: facts.silence ?? (isIdle ? facts.streamProblem : null) };
 }
 
 /** Tasks that accept an empty volume, because they populate it or do not use it. */
-const FILLING: readonly Task['kind'][] = ['initialise', 'clone', 'take-over', 'idle'];
+const EMPTY_VOLUME_TASKS: readonly Task['kind'][] = ['initialise', 'clone', 'take-over', 'idle'];
 
-function obstacle({ task, volume, marks }: LocalFacts): Problem | null {
+function findBlockingProblem({ task, volume, marks }: LocalFacts): Problem | null {
   if (task === null || task.kind === 'wait' || task.kind === 'stop') return null;
   if (volume.kind === 'foreign' || volume.kind === 'unusable') {
     const message = `the data volume cannot be used: ${volume.detail}`;
     return { reason: volume.kind === 'foreign' ? 'VolumeForeign' : 'VolumeUnusable', message };
   }
-  if (FILLING.includes(task.kind)) return null;
+  if (EMPTY_VOLUME_TASKS.includes(task.kind)) return null;
   if (volume.kind === 'tagged') {
     if (task.kind === 'standby') return foreignUpstream(volume.tag, task.upstream);
     return marks.isHalfRewound ? HALF_REWOUND : null;
@@ -66,14 +69,15 @@ function foreignUpstream({ systemIdentifier }: VolumeTag, upstream: Upstream): P
 }
 
 /** Returns the pending actions in order of priority. */
-function actionsWanted(facts: LocalFacts): readonly Action[] {
+function planActions(facts: LocalFacts): readonly InstanceAction[] {
   const { task, volume } = facts;
   if (facts.isUnreadable) {
-    const copying = task?.kind === 'standby' ? recloning(facts, task, task.upstream) : [];
+    const copying =
+      task?.kind === 'standby' ? planRequestedReclone(facts, task, task.upstream) : [];
     return [...copying, { kind: 'inspect' }];
   }
-  if (task === null) return firstContact(facts);
-  if (isStray(facts)) return leaving(facts);
+  if (task === null) return planWithoutAssignment(facts);
+  if (hasUnwantedRestore(facts)) return planRestoreRollback(facts);
   switch (task.kind) {
     case 'wait':
       return [];
@@ -84,18 +88,18 @@ function actionsWanted(facts: LocalFacts): readonly Action[] {
         ? [{ kind: 'clone', volumeId: task.volumeId, from: task.from }]
         : [];
     case 'primary':
-      return asPrimary(facts, task);
+      return planPrimaryActions(facts, task);
     case 'standby':
-      return asStandby(facts, task);
+      return planStandbyActions(facts, task);
     case 'restored':
-      return asRestored(facts, task.order);
+      return planRestoreActions(facts, task.order);
     case 'idle':
-      return asIdle(facts, task.isOutdated === true);
+      return planIdleActions(facts, task.isOutdated === true);
     case 'take-over': {
       const { from, volumeId } = task;
       if (volume.kind === 'empty') return [{ kind: 'take-over', from, volumeId }];
       const isDone = volume.kind === 'tagged' && volume.tag.volumeId === volumeId;
-      return isDone ? [] : asIdle(facts, true);
+      return isDone ? [] : planIdleActions(facts, true);
     }
     case 'stop':
       return isRunning(facts.postgres) ? [{ kind: 'stop' }] : [];
@@ -103,14 +107,17 @@ function actionsWanted(facts: LocalFacts): readonly Action[] {
 }
 
 /** With shared storage, a server is idle while another server owns the data. */
-function asIdle({ postgres, volume }: LocalFacts, isOutdated: boolean): readonly Action[] {
+function planIdleActions(
+  { postgres, volume }: LocalFacts,
+  isOutdated: boolean,
+): readonly InstanceAction[] {
   if (isRunning(postgres)) return [{ kind: 'stop' }];
   const isThere = volume.kind === 'tagged' && postgres.state === 'stopped';
   return isThere && isOutdated ? [{ kind: 'discard-data' }] : [];
 }
 
 /** Whether a restored copy is in place although the task needs the original data. */
-function isStray({ task, term, marks: { restored } }: LocalFacts): boolean {
+function hasUnwantedRestore({ task, term, marks: { restored } }: LocalFacts): boolean {
   if (restored === null) return false;
   switch (task?.kind) {
     case 'standby':
@@ -125,12 +132,15 @@ function isStray({ task, term, marks: { restored } }: LocalFacts): boolean {
   }
 }
 
-function leaving({ postgres: { state } }: LocalFacts): readonly Action[] {
+function planRestoreRollback({ postgres: { state } }: LocalFacts): readonly InstanceAction[] {
   if (state === 'stopped') return [{ kind: 'leave-restored' }];
   return state === 'stopping' ? [] : [{ kind: 'stop' }];
 }
 
-function asRestored(facts: LocalFacts, { id, ...order }: RestoreWish): readonly Action[] {
+function planRestoreActions(
+  facts: LocalFacts,
+  { id, ...order }: InPlaceRestoreRequest,
+): readonly InstanceAction[] {
   const { postgres, marks, isSecluded } = facts;
   const isThere = marks.restored === id;
   switch (postgres.state) {
@@ -140,7 +150,7 @@ function asRestored(facts: LocalFacts, { id, ...order }: RestoreWish): readonly 
         isThere ? { kind: 'start-restored', id } : { kind: 'restore', order: { id, ...order } },
       ];
     case 'primary':
-      return isThere && isSecluded ? settings(facts) : [{ kind: 'stop' }];
+      return isThere && isSecluded ? planReconfiguration(facts) : [{ kind: 'stop' }];
     case 'standby':
     case 'starting':
     case 'unknown':
@@ -154,7 +164,7 @@ function asRestored(facts: LocalFacts, { id, ...order }: RestoreWish): readonly 
  * Before the first assignment, a standby may start and serve reads. A former primary must wait,
  * because starting it could cause split-brain.
  */
-function firstContact({ volume, marks, postgres }: LocalFacts): readonly Action[] {
+function planWithoutAssignment({ volume, marks, postgres }: LocalFacts): readonly InstanceAction[] {
   const isWhole = !marks.isHalfRewound && marks.strayLsn === undefined;
   const isStandby = postgres.state === 'stopped' && postgres.standbySignal && isWhole;
   return volume.kind === 'tagged' && isStandby ? [{ kind: 'start-standby', upstream: null }] : [];

@@ -3,54 +3,54 @@
  * start with them.
  */
 import { checkHba, checkSettings } from '../../adapters/postgres/check-configuration';
-import { readLimits } from '../../adapters/postgres/control-data';
+import { readPrimaryLimits } from '../../adapters/postgres/control-data';
 import { OperatingError } from '../../core/errors';
-import { type Limits } from '../../core/postgres/limits';
+import { type HotStandbyLimits } from '../../core/postgres/limits';
 import { type InstanceSettings, type PostgresReport } from '../../core/protocol';
 import { renderHba, renderIsolatedHba } from '../../core/postgres/hba-file';
-import { heldBackBy, renderSettings } from '../../core/postgres/settings';
+import { limitsRequiredByPrimary, renderSettings } from '../../core/postgres/settings';
 import {
   hasSettings,
   hasStandbySignal,
-  raiseLimits,
+  raiseLimitsToMatchPrimary,
   restoreHba,
   restoreSettings,
   writeHba,
   writeSettings,
 } from './data-directory';
 import { type LocalState } from '../local-state';
-import { operatorNetworks } from '../operator-networks';
-import { type Performer, type Using } from '../performer';
+import { findOperatorNetworks } from '../operator-networks';
+import { type ActionContext, type ActionDependencies } from '../action-context';
 import { dataDirectory } from '../volume/volume';
 
 /** Writes the assigned settings, runs `use` to test them, and returns them on success. */
-export async function configure(
-  performer: Using<'archive' | 'environment' | 'machine' | 'state'>,
+export async function applyAssignedSettings(
+  performer: ActionDependencies<'archive' | 'environment' | 'machine' | 'state'>,
   use: () => Promise<void>,
 ): Promise<InstanceSettings> {
   const { environment, machine, state } = performer;
-  const settings = settingsOf(state);
+  const settings = getAssignedSettings(state);
   const directory = dataDirectory(environment.dataVolume);
   performer.archive.compression = settings.archive.compression;
-  const limits = await limitsOfPrimary(directory, environment.binDirectory);
+  const limits = await loadPrimaryLimits(directory, environment.binDirectory);
   const text = renderSettings(settings, machine, limits);
   if (text !== state.values.refused?.text) {
-    await writeCheckedSettings(performer, directory, text);
+    await validateAndWriteSettings(performer, directory, text);
     state.set({ refused: null });
   }
-  state.set({ heldBack: Object.keys(heldBackBy(settings, machine, limits)) });
-  await writeHba(directory, await renderAccess(performer), use);
+  state.set({ heldBack: Object.keys(limitsRequiredByPrimary(settings, machine, limits)) });
+  await writeHba(directory, await renderAssignedHba(performer), use);
   return settings;
 }
 
-export async function reconfigure(
-  performer: Using<'archive' | 'environment' | 'machine' | 'postgres' | 'state'>,
+export async function reconfigurePostgres(
+  performer: ActionDependencies<'archive' | 'environment' | 'machine' | 'postgres' | 'state'>,
 ): Promise<void> {
   const { environment, postgres, state } = performer;
   let settings: InstanceSettings;
   try {
-    settings = await configure(performer, async () => {
-      if (mayBeAsked(postgres.report)) await checkHba(postgres.connection);
+    settings = await applyAssignedSettings(performer, async () => {
+      if (acceptsConnections(postgres.report)) await checkHba(postgres.connection);
     });
   } catch (error) {
     await hasFormerSettings(error, dataDirectory(environment.dataVolume));
@@ -61,7 +61,7 @@ export async function reconfigure(
 }
 
 /** Checking pg_hba.conf requires a server that accepts connections. */
-const mayBeAsked = (report: PostgresReport): boolean =>
+const acceptsConnections = (report: PostgresReport): boolean =>
   report.state !== 'unknown' && !(report.state === 'standby' && report.isWarm === true);
 
 /** Whether previous settings can replace the rejected ones. Restores pg_hba.conf if necessary. */
@@ -72,7 +72,7 @@ async function hasFormerSettings(error: unknown, directory: string): Promise<boo
 }
 
 /** Startup failures that the settings may have caused. */
-const SETTINGS_BLAMED: readonly string[] = [
+const SETTINGS_FAILURE_CODES: readonly string[] = [
   'StartFailed',
   'OutOfMemory',
   'ParameterTooLow',
@@ -93,21 +93,24 @@ interface Start {
  * If the rollback works, the new settings are not retried until they change or a restart is
  * requested. If it fails too, the new settings are put back.
  */
-export async function startAsBefore(
-  { environment, state, log }: Using<'environment' | 'log' | 'state'>,
+export async function startWithPreviousSettings(
+  { environment, state, log }: ActionDependencies<'environment' | 'log' | 'state'>,
   error: unknown,
   { starting, signal }: Start,
 ): Promise<void> {
   const directory = dataDirectory(environment.dataVolume);
   const startRaised = async (): Promise<void> => {
-    await raiseLimits(directory, await limitsOfPrimary(directory, environment.binDirectory));
+    await raiseLimitsToMatchPrimary(
+      directory,
+      await loadPrimaryLimits(directory, environment.binDirectory),
+    );
     await starting({ hasOtherSettings: true });
   };
   if (await hasFormerSettings(error, directory)) {
     await startRaised();
     return;
   }
-  const isSuspect = error instanceof OperatingError && SETTINGS_BLAMED.includes(error.code);
+  const isSuspect = error instanceof OperatingError && SETTINGS_FAILURE_CODES.includes(error.code);
   const text = isSuspect ? await restoreSettings(directory) : null;
   if (text === null || !isSuspect) throw error;
   log.warn('Could not start PostgreSQL; retrying with the last working settings', {
@@ -129,33 +132,36 @@ export async function startAsBefore(
 }
 
 /** The primary's limits as of this standby's replay position. Empty on a primary. */
-export const limitsOfPrimary = async (directory: string, binDirectory: string): Promise<Limits> =>
-  (await hasStandbySignal(directory)) ? await readLimits(directory, binDirectory) : {};
+export const loadPrimaryLimits = async (
+  directory: string,
+  binDirectory: string,
+): Promise<HotStandbyLimits> =>
+  (await hasStandbySignal(directory)) ? await readPrimaryLimits(directory, binDirectory) : {};
 
 /** Allows superuser logins from the operators' networks. */
-export async function admitSuperusers(
-  performer: Using<'environment' | 'postgres' | 'state'>,
+export async function allowSuperuserLogins(
+  performer: ActionDependencies<'environment' | 'postgres' | 'state'>,
 ): Promise<void> {
   const { environment, postgres, state } = performer;
-  state.set({ superusersFrom: await operatorNetworks(environment.operators) });
+  state.set({ superusersFrom: await findOperatorNetworks(environment.operators) });
   const directory = dataDirectory(environment.dataVolume);
-  await writeHba(directory, await renderAccess(performer), async () => {
+  await writeHba(directory, await renderAssignedHba(performer), async () => {
     await postgres.reload();
   });
 }
 
 /** Renders `pg_hba.conf` for the current assignment. */
-export async function renderAccess({
+export async function renderAssignedHba({
   environment,
   state,
-}: Using<'environment' | 'state'>): Promise<string> {
-  const settings = settingsOf(state);
+}: ActionDependencies<'environment' | 'state'>): Promise<string> {
+  const settings = getAssignedSettings(state);
   if (settings.isIsolated !== true) return renderHba(settings, state.values.superusersFrom);
-  return renderIsolatedHba(await operatorNetworks(environment.operators));
+  return renderIsolatedHba(await findOperatorNetworks(environment.operators));
 }
 
-export async function writeCheckedSettings(
-  { environment }: Pick<Performer, 'environment'>,
+export async function validateAndWriteSettings(
+  { environment }: Pick<ActionContext, 'environment'>,
   directory: string,
   text: string,
 ): Promise<void> {
@@ -165,7 +171,7 @@ export async function writeCheckedSettings(
   });
 }
 
-export function settingsOf(state: LocalState): InstanceSettings {
+export function getAssignedSettings(state: LocalState): InstanceSettings {
   const settings = state.values.assignment?.settings;
   if (settings !== undefined) return settings;
   throw new OperatingError(

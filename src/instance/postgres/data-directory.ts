@@ -1,31 +1,31 @@
 /** Reads and writes the files that pgswarm manages in the data directory. */
 import { access, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ifMissing } from '../../adapters/files/missing';
+import { fallbackIfMissing } from '../../adapters/files/missing';
 import { readText, writeDurably } from '../../adapters/postgres/durable-files';
-import { type Limits } from '../../core/postgres/limits';
+import { type HotStandbyLimits } from '../../core/postgres/limits';
 import { type SyncSet, type Upstream } from '../../core/protocol';
 import {
-  ENTRY_FILE,
+  MAIN_CONFIG_FILE,
   HBA_FILE,
-  LOAD_FILE,
-  parseSubscribers,
+  READ_ONLY_CONFIG_FILE,
+  parseSynchronizedStandbySlots,
   parseUpstream,
   RECOVERY_FILE,
-  renderEntry,
-  renderRecovery,
-  type Role,
-  renderSubscribers,
-  renderSummaries,
-  renderSync,
-  renderUpstream,
+  renderMainConfig,
+  renderRecoveryConfig,
+  type RecoveryConfigOptions,
+  renderSlotSyncConfig,
+  renderWalSummaryConfig,
+  renderSyncConfig,
+  renderUpstreamConfig,
   SETTINGS_FILE,
   SUBSCRIBERS_FILE,
-  SUMMARIES_FILE,
+  WAL_SUMMARY_CONFIG_FILE,
   SYNC_FILE,
   UPSTREAM_FILE,
-  withLimitsOf,
-  type Machine,
+  raiseToPrimaryLimits,
+  type ServerEnvironment,
 } from '../../core/postgres/settings';
 
 const STANDBY_SIGNAL = 'standby.signal';
@@ -38,12 +38,12 @@ const KEPT_SETTINGS_FILE = `${SETTINGS_FILE}.kept`;
 const AUTO_FILE = 'postgresql.auto.conf';
 
 /** The generated files, except the upstream configuration. */
-export const OWN_FILES: readonly string[] = [
-  ENTRY_FILE,
+export const MANAGED_CONFIG_FILES: readonly string[] = [
+  MAIN_CONFIG_FILE,
   SETTINGS_FILE,
   KEPT_SETTINGS_FILE,
-  SUMMARIES_FILE,
-  LOAD_FILE,
+  WAL_SUMMARY_CONFIG_FILE,
+  READ_ONLY_CONFIG_FILE,
   RECOVERY_FILE,
   SYNC_FILE,
   SUBSCRIBERS_FILE,
@@ -62,10 +62,10 @@ export async function writeSettings(
   const path = join(directory, SETTINGS_FILE);
   if ((await readText(path)) !== text) await check(text);
   await writeDurably(path, text);
-  await writeDurably(join(directory, ENTRY_FILE), renderEntry());
+  await writeDurably(join(directory, MAIN_CONFIG_FILE), renderMainConfig());
   await writeDurably(join(directory, AUTO_FILE), '');
-  const summaries = join(directory, SUMMARIES_FILE);
-  if (!(await exists(summaries))) await writeDurably(summaries, renderSummaries(false));
+  const summaries = join(directory, WAL_SUMMARY_CONFIG_FILE);
+  if (!(await exists(summaries))) await writeDurably(summaries, renderWalSummaryConfig(false));
 }
 
 /**
@@ -96,13 +96,13 @@ export async function restoreHba(directory: string): Promise<boolean> {
 }
 
 /** Saves the current settings as the fallback. Call after a successful start. */
-export async function keepSettings(directory: string): Promise<void> {
+export async function saveFallbackSettings(directory: string): Promise<void> {
   const text = await readText(join(directory, SETTINGS_FILE));
   if (text !== null) await writeDurably(join(directory, KEPT_SETTINGS_FILE), text);
 }
 
 /** Removes fallback settings that were copied from another server. */
-export async function forgetKeptSettings(directory: string): Promise<void> {
+export async function removeFallbackSettings(directory: string): Promise<void> {
   await rm(join(directory, KEPT_SETTINGS_FILE), { force: true });
 }
 
@@ -120,11 +120,14 @@ export async function restoreSettings(directory: string): Promise<string | null>
 }
 
 /** Raises the limits in a standby's settings to those of its primary. */
-export async function raiseLimits(directory: string, primary: Limits): Promise<void> {
+export async function raiseLimitsToMatchPrimary(
+  directory: string,
+  primary: HotStandbyLimits,
+): Promise<void> {
   const path = join(directory, SETTINGS_FILE);
   const present = await readText(path);
   if (present === null) return;
-  const raised = withLimitsOf(primary, present);
+  const raised = raiseToPrimaryLimits(primary, present);
   if (raised !== present) await writeDurably(path, raised);
 }
 
@@ -133,17 +136,20 @@ export async function hasSettings(directory: string): Promise<boolean> {
   return await exists(join(directory, SETTINGS_FILE));
 }
 
-export async function writeUpstream(
+export async function writeUpstreamConfig(
   directory: string,
   upstream: Upstream | null,
-  machine: Machine,
+  machine: ServerEnvironment,
   options: { readonly copiesSlots?: boolean } = {},
 ): Promise<void> {
-  await writeDurably(join(directory, UPSTREAM_FILE), renderUpstream(upstream, machine, options));
+  await writeDurably(
+    join(directory, UPSTREAM_FILE),
+    renderUpstreamConfig(upstream, machine, options),
+  );
 }
 
 /** The upstream that was configured last; null without one. */
-export async function readUpstream(
+export async function readUpstreamConfig(
   directory: string,
   systemIdentifier: string,
 ): Promise<Upstream | null> {
@@ -151,35 +157,41 @@ export async function readUpstream(
   return text === null ? null : parseUpstream(text, systemIdentifier);
 }
 
-export async function writeSync(directory: string, sync: SyncSet | null): Promise<void> {
-  await writeDurably(join(directory, SYNC_FILE), renderSync(sync));
+export async function writeSyncStandbyConfig(
+  directory: string,
+  sync: SyncSet | null,
+): Promise<void> {
+  await writeDurably(join(directory, SYNC_FILE), renderSyncConfig(sync));
 }
 
 /**
  * Configures the slots that logical subscribers wait for. Null means that there are no subscribers.
  */
-export async function writeSubscribers(
+export async function writeSynchronizedSlots(
   directory: string,
   slots: readonly string[] | null,
 ): Promise<void> {
   const path = join(directory, SUBSCRIBERS_FILE);
   if (slots === null) await rm(path, { force: true });
-  else await writeDurably(path, renderSubscribers(slots));
+  else await writeDurably(path, renderSlotSyncConfig(slots));
 }
 
 /** Reads the slots that logical subscribers will wait for after the next start. */
-export async function readSubscribers(directory: string): Promise<readonly string[] | null> {
+export async function readSynchronizedSlots(directory: string): Promise<readonly string[] | null> {
   const text = await readText(join(directory, SUBSCRIBERS_FILE));
-  return text === null ? null : parseSubscribers(text);
+  return text === null ? null : parseSynchronizedStandbySlots(text);
 }
 
 /**
  * Call before a start, and before and after a promotion. Also rewrites the entry file, which may be
  * from an older pgswarm version.
  */
-export async function writeRecovery(directory: string, role: Role): Promise<void> {
-  await writeDurably(join(directory, RECOVERY_FILE), renderRecovery(role));
-  await writeDurably(join(directory, ENTRY_FILE), renderEntry());
+export async function writeRecoveryConfig(
+  directory: string,
+  role: RecoveryConfigOptions,
+): Promise<void> {
+  await writeDurably(join(directory, RECOVERY_FILE), renderRecoveryConfig(role));
+  await writeDurably(join(directory, MAIN_CONFIG_FILE), renderMainConfig());
 }
 
 /** With this file the server starts as a standby (manual: "Standby Server Operation"). */
@@ -192,7 +204,7 @@ export async function hasStandbySignal(directory: string): Promise<boolean> {
 }
 
 /** Whether the directory comes from pg_rewind or a backup and has not yet replayed any WAL. */
-export async function isFreshCopy(directory: string): Promise<boolean> {
+export async function hasBackupLabel(directory: string): Promise<boolean> {
   return await exists(join(directory, 'backup_label'));
 }
 
@@ -205,10 +217,10 @@ export async function hasData(directory: string): Promise<boolean> {
  * process here, in which case PostgreSQL would refuse to start. This is safe because the instance
  * manager holds the volume lock and no process is using the directory.
  */
-export async function removeLeftOverLock(directory: string): Promise<void> {
+export async function removeStalePidFile(directory: string): Promise<void> {
   await rm(join(directory, 'postmaster.pid'), { force: true });
 }
 
 async function exists(path: string): Promise<boolean> {
-  return await access(path).then(() => true, ifMissing(false));
+  return await access(path).then(() => true, fallbackIfMissing(false));
 }

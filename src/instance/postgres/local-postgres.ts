@@ -6,38 +6,43 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { readControlData } from '../../adapters/postgres/control-data';
-import { explainFailure, explainSilence } from '../../adapters/postgres/failures';
+import { explainFailure, explainQueryFailure } from '../../adapters/postgres/failures';
 import { readLastCheckpoint } from '../../adapters/postgres/last-checkpoint';
 import { type LocalAddress, type LocalConnection } from '../../adapters/postgres/local-connection';
 import { type LogEntry } from '../../adapters/postgres/log-line';
-import { type Provision, type RareFacts } from '../../adapters/postgres/observe';
-import { Postmaster, type Exit } from '../../adapters/postgres/postmaster';
-import { killProcessesIn } from '../../adapters/postgres/processes';
-import { endSubscribers } from '../../adapters/postgres/slots';
-import { PROMOTE } from '../../adapters/postgres/sql';
-import { provideLocations } from '../../adapters/postgres/tablespaces';
-import { walBytesFrom } from '../../adapters/postgres/wal-end';
+import { type InitialDatabase, type ServerDetails } from '../../adapters/postgres/observe';
+import { Postmaster, type PostmasterExit } from '../../adapters/postgres/postmaster';
+import { killServerProcesses } from '../../adapters/postgres/processes';
+import { disconnectSubscribers } from '../../adapters/postgres/slots';
+import { PROMOTE_SQL } from '../../adapters/postgres/sql';
+import { createTablespaceDirectories } from '../../adapters/postgres/tablespaces';
+import { measureWalAfterLsn } from '../../adapters/postgres/wal-end';
 import { type Log } from '../../adapters/log';
-import { messageOf, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
 import { type ControlData, type PostgresReport, type Problem } from '../../core/protocol';
-import { hasData, hasStandbySignal, isFreshCopy, removeLeftOverLock } from './data-directory';
-import { type PostgresMeter } from '../instance-metrics';
-import { Observer } from './observer';
-import { RepeatedMessages } from './repeated-messages';
-import { crashesInARow, restartDelayMs } from './restart-pacing';
-import { isNewBeginning, ServerMessages } from './server-messages';
-import { endWalreceiver, QUERY_MAX_MS, untilPrimary, untilSetting } from './server-waits';
+import { hasData, hasStandbySignal, hasBackupLabel, removeStalePidFile } from './data-directory';
+import { type PostgresMetricsRecorder } from '../instance-metrics';
+import { PostgresObserver } from './observer';
+import { RepeatedMessageFilter } from './repeated-messages';
+import { countConsecutiveCrashes, restartDelayMs } from './restart-backoff';
+import { isCrashRestartMessage, FailureLogCollector } from './server-messages';
+import {
+  terminateWalReceiver,
+  QUERY_TIMEOUT_MS,
+  waitForPromotion,
+  waitForSetting,
+} from './server-waits';
 import {
   fencePostmaster,
-  Fences,
+  FencingTracker,
   stopPostmaster,
-  type FenceTimes,
-  type StopLimits,
+  type FencingDeadlines,
+  type ShutdownTimeouts,
 } from './stopping';
-import { isStreamEnd, isStreamFailure, StreamFailures } from './stream-failures';
-import { SubscriptionWords } from './subscription-words';
-import { WarmObserver } from './warm-observer';
+import { isStreamEnd, isStreamFailure, StreamingFailureTracker } from './stream-failures';
+import { SubscriptionErrorLog } from './subscription-errors';
+import { WarmStandbyObserver } from './warm-observer';
 
 export interface LocalPostgresOptions {
   readonly directory: string;
@@ -49,9 +54,9 @@ export interface LocalPostgresOptions {
   /** The WAL segment size, or null if unknown. */
   readonly segmentBytes?: () => number | null;
   /** The database and owner whose existence to check, or null to skip the check. */
-  readonly provision?: () => Provision | null;
+  readonly provision?: () => InitialDatabase | null;
   /** If absent, no metrics are recorded. */
-  readonly meter?: PostgresMeter;
+  readonly meter?: PostgresMetricsRecorder;
   readonly log: Log;
   /**
    * Called when the server or all its sessions terminate unexpectedly. `message` completes a
@@ -67,7 +72,7 @@ export interface LocalPostgresOptions {
 type Phase = 'stopped' | 'starting' | 'running' | 'stopping';
 type StoppedReport = Extract<PostgresReport, { state: 'stopped' }>;
 
-const READING = {
+const CONTROL_DATA_ERROR_CONTEXT = {
   attempted: "could not determine PostgreSQL's final LSN from pg_control and the WAL",
   otherwise: 'ControlDataUnreadable',
 };
@@ -80,14 +85,14 @@ const OUT_OF_REACH_MS = 15_000;
 
 export class LocalPostgres {
   readonly #options: LocalPostgresOptions;
-  readonly #observer: Observer;
+  readonly #observer: PostgresObserver;
   /** Observes a standby that accepts no connections. */
-  readonly #warm: WarmObserver;
-  readonly #messages = new ServerMessages();
-  readonly #streamFailures = new StreamFailures();
-  readonly subscriptionWords = new SubscriptionWords();
-  readonly #repeated = new RepeatedMessages();
-  readonly #fences = new Fences();
+  readonly #warm: WarmStandbyObserver;
+  readonly #messages = new FailureLogCollector();
+  readonly #streamFailures = new StreamingFailureTracker();
+  readonly subscriptionWords = new SubscriptionErrorLog();
+  readonly #repeated = new RepeatedMessageFilter();
+  readonly #fences = new FencingTracker();
   #phase: Phase = 'stopped';
   #postmaster: Postmaster | null = null;
   /** Resolves when the postmaster is gone and its control data has been read. */
@@ -111,8 +116,8 @@ export class LocalPostgres {
   constructor(options: LocalPostgresOptions) {
     this.#options = options;
     const onChange = (): void => this.#observed();
-    this.#observer = new Observer({ ...options, onChange });
-    this.#warm = new WarmObserver({ ...options, onChange });
+    this.#observer = new PostgresObserver({ ...options, onChange });
+    this.#warm = new WarmStandbyObserver({ ...options, onChange });
   }
 
   get connection(): LocalConnection {
@@ -141,7 +146,7 @@ export class LocalPostgres {
     return this.#phase === 'stopping' ? (this.#lastWritten ?? this.report) : this.report;
   }
 
-  get rare(): RareFacts | null {
+  get rare(): ServerDetails | null {
     return this.#phase === 'running' ? this.#observer.rare : null;
   }
 
@@ -156,7 +161,10 @@ export class LocalPostgres {
   /** Whether streaming has failed for so long that the upstream's address may have changed. */
   get isOutOfReach(): boolean {
     const { isStreaming } = this.#observer;
-    return this.#streamFailures.lasting(performance.now(), isStreaming, OUT_OF_REACH_MS) !== null;
+    return (
+      this.#streamFailures.findPersistentError(performance.now(), isStreaming, OUT_OF_REACH_MS) !==
+      null
+    );
   }
 
   /**
@@ -165,12 +173,15 @@ export class LocalPostgres {
    */
   get silence(): Problem | null {
     const words = this.#phase === 'running' ? this.#observer.silence : null;
-    return words === null ? null : explainSilence(words);
+    return words === null ? null : explainQueryFailure(words);
   }
 
   /** Why a standby has not been streaming for a while; null when it is, or nothing is known. */
   get streamProblem(): Problem | null {
-    const words = this.#streamFailures.lasting(performance.now(), this.#observer.isStreaming);
+    const words = this.#streamFailures.findPersistentError(
+      performance.now(),
+      this.#observer.isStreaming,
+    );
     if (words === null) return null;
     const { code, message } = explainFailure(
       new OperatingError('transient', 'ProgramFailed', words),
@@ -209,14 +220,14 @@ export class LocalPostgres {
     this.#isUnreadable = false;
     try {
       const standbySignal = await hasStandbySignal(directory);
-      this.#hasRun = !(await isFreshCopy(directory));
+      this.#hasRun = !(await hasBackupLabel(directory));
       const control = (await hasData(directory))
         ? await readControlData(directory, binDirectory)
         : null;
       this.#stopped = { state: 'stopped', control, standbySignal };
     } catch (error) {
       this.#isUnreadable = true;
-      throw explainFailure(error, READING);
+      throw explainFailure(error, CONTROL_DATA_ERROR_CONTEXT);
     } finally {
       this.#options.onChange();
     }
@@ -237,8 +248,8 @@ export class LocalPostgres {
     const delayMs = hasOtherSettings ? 0 : restartDelayMs(this.#crashes);
     await sleep(delayMs, undefined, { signal: abort });
     await this.#provideTablespaces();
-    await killProcessesIn(directory);
-    await removeLeftOverLock(directory);
+    await killServerProcesses(directory);
+    await removeStalePidFile(directory);
     await removeLeftOverSocketLock(address);
     const isStandby = await hasStandbySignal(directory);
     this.#recoveryBytes = isStandby ? null : await this.#bytesToRecover();
@@ -285,7 +296,7 @@ export class LocalPostgres {
   /** Creates missing tablespace directories, without which the server would exit again. */
   async #provideTablespaces(): Promise<void> {
     const { missingDirectories: wanted } = this.#messages;
-    const [missing] = await provideLocations(this.#options.directory, wanted);
+    const [missing] = await createTablespaceDirectories(this.#options.directory, wanted);
     if (missing === undefined) return;
     const words = `directory "${missing}" does not exist`;
     throw explainFailure(new OperatingError('transient', 'ProgramFailed', words), {
@@ -302,14 +313,14 @@ export class LocalPostgres {
   /**
    * Escalates from fast to immediate shutdown to SIGKILL. Returns when all processes have exited.
    */
-  async stop(limits: StopLimits): Promise<void> {
+  async stop(limits: ShutdownTimeouts): Promise<void> {
     const { whileHeld } = this.#options;
     const stop = async (): Promise<void> => await this.#stop(limits);
     if (whileHeld === undefined || this.report.state !== 'primary') await stop();
     else await whileHeld(stop);
   }
 
-  async #stop(limits: StopLimits): Promise<void> {
+  async #stop(limits: ShutdownTimeouts): Promise<void> {
     const postmaster = this.#postmaster;
     if (postmaster === null) {
       if (this.#stopped !== null) return;
@@ -327,9 +338,9 @@ export class LocalPostgres {
 
   async #endSubscribers(): Promise<void> {
     if (this.rare?.logicalSlots.some(({ active }) => active) !== true) return;
-    await endSubscribers(this.connection).catch((error: unknown) => {
+    await disconnectSubscribers(this.connection).catch((error: unknown) => {
       this.#options.log.info('Could not disconnect logical replication subscribers', {
-        error: messageOf(error),
+        error: errorMessage(error),
       });
     });
   }
@@ -339,11 +350,11 @@ export class LocalPostgres {
    * `killAtMs`, and returns when all processes have exited. A start or promotion in progress fails,
    * and none can begin during the fence. Safe to call repeatedly.
    */
-  async fence(times: FenceTimes): Promise<void> {
+  async fence(times: FencingDeadlines): Promise<void> {
     this.#options.meter?.fenced();
     await this.#fences.during(async () => {
       const postmaster = this.#postmaster;
-      if (postmaster === null) await killProcessesIn(this.#options.directory);
+      if (postmaster === null) await killServerProcesses(this.#options.directory);
       else await this.#fence(postmaster, times);
     });
   }
@@ -353,10 +364,10 @@ export class LocalPostgres {
     const fences = this.#fences.count;
     this.#fences.throwIfAnySince(fences);
     if (this.#postmaster?.hasExited === false) this.#enableWrites(fences);
-    await this.connection.query(PROMOTE, { timeoutMs: QUERY_MAX_MS });
+    await this.connection.query(PROMOTE_SQL, { timeoutMs: QUERY_TIMEOUT_MS });
     this.#observer.isPromoting = true;
     try {
-      await untilPrimary(this.connection, () => this.#fences.throwIfAnySince(fences));
+      await waitForPromotion(this.connection, () => this.#fences.throwIfAnySince(fences));
     } finally {
       this.#observer.isPromoting = false;
     }
@@ -374,7 +385,7 @@ export class LocalPostgres {
 
   /** Terminates the walreceiver and waits for it to exit. */
   async endStream(abort: AbortSignal): Promise<void> {
-    await endWalreceiver(this.#options.directory, abort);
+    await terminateWalReceiver(this.#options.directory, abort);
   }
 
   /** Discards streaming failures that refer to a previous upstream. */
@@ -384,20 +395,20 @@ export class LocalPostgres {
 
   /** Waits until a reloaded setting is visible to new statements. */
   async untilSetting(name: string, value: string): Promise<void> {
-    await untilSetting(this.connection, name, value);
+    await waitForSetting(this.connection, name, value);
   }
 
   /** Refreshes all observations, including the infrequent ones. */
   async observe(): Promise<void> {
-    await (this.#warm.report === null ? this.#observer.observeAll() : this.#warm.look());
+    await (this.#warm.report === null ? this.#observer.observeAll() : this.#warm.observe());
   }
 
   /** Refreshes the LSNs and other frequently changing state. */
   async look(): Promise<void> {
-    await (this.#warm.report === null ? this.#observer.observe() : this.#warm.look());
+    await (this.#warm.report === null ? this.#observer.observe() : this.#warm.observe());
   }
 
-  async #fence(postmaster: Postmaster, times: FenceTimes): Promise<void> {
+  async #fence(postmaster: Postmaster, times: FencingDeadlines): Promise<void> {
     this.#isStopWanted = true;
     const isGone = fencePostmaster(postmaster, times, this.#options.log);
     if (this.#phase !== 'stopping') this.#enter('stopping');
@@ -434,7 +445,7 @@ export class LocalPostgres {
   async #bytesToRecover(): Promise<number | null> {
     const control = this.#stopped?.control ?? null;
     if (control === null || control.clusterState.startsWith('shut down')) return null;
-    return await walBytesFrom(join(this.#options.directory, 'pg_wal'), control.checkpointLsn);
+    return await measureWalAfterLsn(join(this.#options.directory, 'pg_wal'), control.checkpointLsn);
   }
 
   #enter(phase: Phase): void {
@@ -470,7 +481,7 @@ export class LocalPostgres {
       await this.inspect();
     } catch (error) {
       this.#options.log.error("Could not read PostgreSQL's control data and final LSN", {
-        error: messageOf(error),
+        error: errorMessage(error),
       });
     }
     this.#postmaster = null;
@@ -501,7 +512,7 @@ export class LocalPostgres {
     } catch (error) {
       // The control data is read again after PostgreSQL exits.
       this.#options.log.debug('Could not read the shutdown checkpoint yet', {
-        error: messageOf(error),
+        error: errorMessage(error),
       });
     }
   }
@@ -511,8 +522,8 @@ export class LocalPostgres {
     this.#warm.end();
   }
 
-  #noteCrash(exit: Exit): void {
-    this.#crashes = crashesInARow(this.#crashes, performance.now() - this.#readyAtMs);
+  #noteCrash(exit: PostmasterExit): void {
+    this.#crashes = countConsecutiveCrashes(this.#crashes, performance.now() - this.#readyAtMs);
     this.#options.meter?.crashed();
     this.#options.log.error('PostgreSQL exited unexpectedly', { ...exit });
     // A failed start is reported as a persistent problem, not as an interruption.
@@ -527,7 +538,7 @@ export class LocalPostgres {
     const nowMs = performance.now();
     this.#messages.add(entry);
     this.subscriptionWords.add(entry, nowMs);
-    if (isNewBeginning(entry)) {
+    if (isCrashRestartMessage(entry)) {
       const words = this.#messages.takeCrash() ?? 'a server process crashed';
       this.#options.onInterruption?.('SessionsEnded', `terminated all sessions: ${words}`);
     }

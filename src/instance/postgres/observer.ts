@@ -1,17 +1,17 @@
 /** Polls the running server over a single connection. */
 import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
 import {
-  observeRarely,
+  observeServerDetails,
   observeServer,
-  type Provision,
-  type RareFacts,
-  type RunningReport,
+  type InitialDatabase,
+  type ServerDetails,
+  type RunningServerReport,
 } from '../../adapters/postgres/observe';
 import { type Log } from '../../adapters/log';
-import { messageOf } from '../../core/errors';
-import { furthestLsn, type Lsn } from '../../core/postgres/lsn';
+import { errorMessage } from '../../core/errors';
+import { maxLsn, type Lsn } from '../../core/postgres/lsn';
 import { type PrimaryReport, type StandbyReport } from '../../core/protocol';
-import { connectOnce, logSnapshot, SlotCopies } from './slot-copies';
+import { wakePostmaster, logStandbySnapshot, SlotSyncAccelerator } from './slot-sync';
 
 const OBSERVE_EVERY_MS = 1000;
 /** Interval for slowly changing facts. Changes made by pgswarm trigger an immediate refresh. */
@@ -32,25 +32,25 @@ const STREAM_ENDS_MS = 500;
 /** Time allowed for a reload to reach all processes. */
 const RELOAD_SETTLES_MS = 100;
 
-export interface ObserverOptions {
+export interface PostgresObserverOptions {
   readonly address: LocalAddress;
   /** The data directory. */
   readonly directory: string;
   /** The database and owner whose existence to check. If null or absent, the check is skipped. */
-  readonly provision?: () => Provision | null;
+  readonly provision?: () => InitialDatabase | null;
   readonly log: Log;
   readonly onChange: () => void;
 }
 
-export class Observer {
+export class PostgresObserver {
   readonly connection: LocalConnection;
   readonly #directory: string;
   readonly #log: Log;
   readonly #onChange: () => void;
-  readonly #provision: () => Provision | null;
-  readonly #slotCopies: SlotCopies;
-  #running: RunningReport | null = null;
-  #rare: RareFacts | null = null;
+  readonly #provision: () => InitialDatabase | null;
+  readonly #slotCopies: SlotSyncAccelerator;
+  #running: RunningServerReport | null = null;
+  #rare: ServerDetails | null = null;
   #rareDueAtMs = 0;
   #rareBeganAtMs = 0;
   /** When the last reload is assumed to have reached all processes. */
@@ -62,8 +62,8 @@ export class Observer {
   /** The upstream's highest LSN observed since the server started. */
   #upstreamLsn: Lsn | null = null;
   #beganAtMs = 0;
-  #told = '';
-  #toldAtMs = -Infinity;
+  #lastNotified = '';
+  #notifiedAtMs = -Infinity;
   /** The latest query error, and when the failures began. */
   #silence: { readonly words: string; readonly sinceMs: number } | null = null;
   #streamEndsAtMs = -Infinity;
@@ -75,11 +75,11 @@ export class Observer {
   #run = new AbortController();
   #wake: () => void = () => undefined;
 
-  constructor(options: ObserverOptions) {
+  constructor(options: PostgresObserverOptions) {
     this.connection = new LocalConnection(options.address);
-    this.#slotCopies = new SlotCopies({
-      logSnapshot: async () => await logSnapshot(options.address),
-      connect: async () => await connectOnce(options.address),
+    this.#slotCopies = new SlotSyncAccelerator({
+      logSnapshot: async () => await logStandbySnapshot(options.address),
+      connect: async () => await wakePostmaster(options.address),
     });
     this.#directory = options.directory;
     this.#log = options.log;
@@ -88,11 +88,11 @@ export class Observer {
   }
 
   /** Null if the last poll failed. A stale observation is never returned. */
-  get running(): RunningReport | null {
+  get running(): RunningServerReport | null {
     return this.#running;
   }
 
-  get rare(): RareFacts | null {
+  get rare(): ServerDetails | null {
     return this.#rare;
   }
 
@@ -116,7 +116,7 @@ export class Observer {
   async begin(): Promise<void> {
     this.#run = new AbortController();
     this.#beganAtMs = performance.now();
-    this.#told = '';
+    this.#lastNotified = '';
     this.#rareDueAtMs = 0;
     this.#timeline = 0;
     this.#receivedLsn = null;
@@ -138,7 +138,7 @@ export class Observer {
     try {
       const rare = performance.now() >= this.#rareDueAtMs ? await this.#observeRarely() : null;
       const running = await observeServer(this.connection, this.#rare?.pendingRestart ?? []);
-      if (rare !== null) this.#slotCopies.hurry(running, rare);
+      if (rare !== null) this.#slotCopies.accelerate(running, rare);
       // PostgreSQL loses the received timeline when the walreceiver exits, e.g. if the upstream
       // dies.
       this.#timeline = Math.max(this.#timeline, running.timeline);
@@ -151,31 +151,31 @@ export class Observer {
       this.#running = {
         ...seen,
         timeline: this.#timeline,
-        ...this.#heardBy(running),
+        ...this.#trackStandbyLsns(running),
         ...this.#providedOn(running),
       };
       this.#silence = null;
-      if (!this.#isNews()) return;
+      if (!this.#shouldNotify()) return;
     } catch (error) {
       this.#silence = {
-        words: messageOf(error),
+        words: errorMessage(error),
         sinceMs: this.#silence?.sinceMs ?? performance.now(),
       };
       if (this.#running !== null && !this.#run.signal.aborted) {
-        this.#log.warn('Could not query PostgreSQL', { error: messageOf(error) });
+        this.#log.warn('Could not query PostgreSQL', { error: errorMessage(error) });
       }
       this.#running = null;
-      this.#told = '';
+      this.#lastNotified = '';
       this.#rareDueAtMs = 0;
     }
     this.#onChange();
   }
 
-  async #observeRarely(): Promise<RareFacts> {
+  async #observeRarely(): Promise<ServerDetails> {
     const beganAtMs = performance.now();
     // Set before the query, so that a concurrent reload can schedule an earlier refresh.
     this.#rareDueAtMs = beganAtMs + RARE_EVERY_MS;
-    const rare = await observeRarely(this.connection, this.#directory, this.#provision());
+    const rare = await observeServerDetails(this.connection, this.#directory, this.#provision());
     this.#rare = rare;
     this.#rareBeganAtMs = beganAtMs;
     return rare;
@@ -184,28 +184,31 @@ export class Observer {
   /**
    * Rate-limits notifications for unchanged results, which would be expensive during fast polling.
    */
-  #isNews(): boolean {
+  #shouldNotify(): boolean {
     const told = JSON.stringify([this.#running, this.#rare, this.hasSeenReload]);
     const nowMs = performance.now();
-    if (told === this.#told && nowMs - this.#toldAtMs < OBSERVE_EVERY_MS / 2) return false;
-    this.#told = told;
-    this.#toldAtMs = nowMs;
+    if (told === this.#lastNotified && nowMs - this.#notifiedAtMs < OBSERVE_EVERY_MS / 2)
+      return false;
+    this.#lastNotified = told;
+    this.#notifiedAtMs = nowMs;
     return true;
   }
 
-  #heardBy(running: RunningReport): Pick<StandbyReport, 'receivedLsn' | 'upstreamLsn'> | null {
+  #trackStandbyLsns(
+    running: RunningServerReport,
+  ): Pick<StandbyReport, 'receivedLsn' | 'upstreamLsn'> | null {
     if (running.state !== 'standby') return null;
     const { receivedLsn, replayedLsn, upstreamLsn } = running;
     // Remember the received LSN. While a standby is not streaming, PostgreSQL indicates only
     // intermittently that it has read all local WAL.
     if (receivedLsn !== null || this.#receivedLsn !== null) {
-      this.#receivedLsn = furthestLsn([this.#receivedLsn, receivedLsn, replayedLsn]);
+      this.#receivedLsn = maxLsn([this.#receivedLsn, receivedLsn, replayedLsn]);
     }
-    this.#upstreamLsn = furthestLsn([this.#upstreamLsn, upstreamLsn]);
+    this.#upstreamLsn = maxLsn([this.#upstreamLsn, upstreamLsn]);
     return { receivedLsn: this.#receivedLsn, upstreamLsn: this.#upstreamLsn };
   }
 
-  #providedOn({ state }: RunningReport): Pick<PrimaryReport, 'isProvided'> | null {
+  #providedOn({ state }: RunningServerReport): Pick<PrimaryReport, 'isProvided'> | null {
     const isProvided = this.#rare?.isProvided;
     return state !== 'primary' || isProvided === undefined ? null : { isProvided };
   }

@@ -11,24 +11,24 @@ const KNOWN_MAX = 100;
  * Noise: the notice about a missing optional include, which every process logs on each reload, and
  * the prompt printed by a backend that was terminated while waiting for a synchronous standby.
  */
-const NEEDLESS = /^skipping missing configuration file ".*pgswarm-|^(backend> *)+$/;
+const NOISE_PATTERN = /^skipping missing configuration file ".*pgswarm-|^(backend> *)+$/;
 
-export class RepeatedMessages {
-  readonly #saidAtMs = new Map<string, number>();
+export class RepeatedMessageFilter {
+  readonly #loggedAtMs = new Map<string, number>();
 
   /** Whether an entry is noise or was recently logged by the same type of process. */
   has(entry: LogEntry, nowMs: number): boolean {
     const { level, message, fields } = entry;
-    if (NEEDLESS.test(message)) return true;
+    if (NOISE_PATTERN.test(message)) return true;
     const backend = fields['backend'] ?? '';
     if (backend !== 'startup' && !isStreamFailure(entry)) return false;
     const key = `${backend} ${level} ${message}`;
-    const saidAtMs = this.#saidAtMs.get(key);
+    const saidAtMs = this.#loggedAtMs.get(key);
     if (saidAtMs !== undefined && nowMs - saidAtMs < SILENCE_MS) return true;
-    this.#saidAtMs.delete(key);
-    this.#saidAtMs.set(key, nowMs);
-    const [oldest] = this.#saidAtMs.keys();
-    if (this.#saidAtMs.size > KNOWN_MAX && oldest !== undefined) this.#saidAtMs.delete(oldest);
+    this.#loggedAtMs.delete(key);
+    this.#loggedAtMs.set(key, nowMs);
+    const [oldest] = this.#loggedAtMs.keys();
+    if (this.#loggedAtMs.size > KNOWN_MAX && oldest !== undefined) this.#loggedAtMs.delete(oldest);
     return false;
   }
 }

@@ -1,20 +1,20 @@
 /**
  * Creates database roles when a primary starts, and rechecks them periodically for manual changes.
  */
-import { deriveEndpointKey, endpointLogin } from '../../adapters/keys';
+import { deriveEndpointKey, deriveEndpointLogin } from '../../adapters/keys';
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import { ensureRoles } from '../../adapters/postgres/roles';
-import { type Machine } from '../../core/postgres/settings';
-import { settingsOf } from './configuration';
+import { type ServerEnvironment } from '../../core/postgres/settings';
+import { getAssignedSettings } from './configuration';
 import { type ClusterKeys } from '../cluster-keys';
 import { type LocalPostgres } from './local-postgres';
 import { type LocalState } from '../local-state';
 import { type Worker } from '../workers/worker';
 
-const LOOK_EVERY_MS = 20_000;
+const RECONCILE_INTERVAL_MS = 20_000;
 
-interface Provided {
-  readonly machine: Machine;
+interface RoleDependencies {
+  readonly machine: ServerEnvironment;
   readonly secrets: Pick<ClusterKeys, 'controls' | 'owner' | 'replication'>;
   readonly state: LocalState;
 }
@@ -22,15 +22,15 @@ interface Provided {
 /**
  * Uses a new connection, because privileges must be granted in the database that new sessions use.
  */
-export async function provideRoles({ machine, secrets, state }: Provided): Promise<void> {
-  const settings = settingsOf(state);
+export async function reconcileRoles({ machine, secrets, state }: RoleDependencies): Promise<void> {
+  const settings = getAssignedSettings(state);
   const { owner, database } = settings;
   const connection = new LocalConnection(machine);
   try {
     const endpoints =
       settings.endpoint === undefined
         ? []
-        : secrets.controls.map((key) => endpointLogin(deriveEndpointKey(key)));
+        : secrets.controls.map((key) => deriveEndpointLogin(deriveEndpointKey(key)));
     const { replication } = secrets;
     // After `pgswarm password`, the owner's password is managed through `logins`.
     const isChanged = Object.hasOwn(settings.logins ?? {}, owner);
@@ -42,13 +42,15 @@ export async function provideRoles({ machine, secrets, state }: Provided): Promi
   }
 }
 
-export function rolesWorker(provided: Provided & { readonly postgres: LocalPostgres }): Worker {
+export function createRolesWorker(
+  provided: RoleDependencies & { readonly postgres: LocalPostgres },
+): Worker {
   const { state, postgres } = provided;
   return {
     name: 'roles',
-    intervalMs: LOOK_EVERY_MS,
-    maxBackoffMs: LOOK_EVERY_MS,
+    intervalMs: RECONCILE_INTERVAL_MS,
+    maxBackoffMs: RECONCILE_INTERVAL_MS,
     isEnabled: () => postgres.report.state === 'primary' && state.values.rolesEnsured !== null,
-    run: () => provideRoles(provided),
+    run: () => reconcileRoles(provided),
   };
 }

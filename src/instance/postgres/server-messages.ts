@@ -4,23 +4,29 @@ import { type LogEntry } from '../../adapters/postgres/log-line';
 const LINES_MAX = 8;
 const FAILURES: readonly string[] = ['FATAL', 'PANIC'];
 /** Causes that are logged at level LOG and not repeated in the subsequent FATAL message. */
-const TELLING = /parameter|could not bind|syntax error|could not (open|write|create)|pg_hba/;
+const CAUSE_PATTERN = /parameter|could not bind|syntax error|could not (open|write|create)|pg_hba/;
 const MISSING_DIRECTORY = /^directory "(\/.+)" does not exist/;
 /**
  * Errors of these processes, such as a rejected client or a lost upstream, do not prevent startup.
  */
-const OTHERS: readonly string[] = ['client backend', 'walsender', 'walreceiver', 'not initialized'];
+const IGNORED_BACKENDS: readonly string[] = [
+  'client backend',
+  'walsender',
+  'walreceiver',
+  'not initialized',
+];
 
 /** Logged when a child process exits unexpectedly (postmaster.c, `LogChildExit`). */
 const EXIT = /\(PID \d+\) (was terminated by|exited with)/;
 /** Confirms that the preceding exit was a crash (postmaster.c, `HandleChildCrash`). */
 const CRASH = 'terminating any other active server processes';
 /** Logged when the postmaster restarts all child processes after a crash. */
-const NEW_BEGINNING = 'all server processes terminated; reinitializing';
+const CRASH_RESTART_MESSAGE = 'all server processes terminated; reinitializing';
 
-export const isNewBeginning = ({ message }: LogEntry): boolean => message === NEW_BEGINNING;
+export const isCrashRestartMessage = ({ message }: LogEntry): boolean =>
+  message === CRASH_RESTART_MESSAGE;
 
-export class ServerMessages {
+export class FailureLogCollector {
   #sinceStart: string[] = [];
   #exit: string | null = null;
   #crash: string | null = null;
@@ -34,8 +40,8 @@ export class ServerMessages {
   add({ level, message, fields }: LogEntry): void {
     if (EXIT.test(message)) this.#exit = message;
     if (message === CRASH) this.#crash = this.#exit;
-    if (OTHERS.includes(fields['backend'] ?? '')) return;
-    if (!FAILURES.includes(level) && !TELLING.test(message)) return;
+    if (IGNORED_BACKENDS.includes(fields['backend'] ?? '')) return;
+    if (!FAILURES.includes(level) && !CAUSE_PATTERN.test(message)) return;
     const detail = fields['detail'] === undefined ? '' : `: ${fields['detail']}`;
     this.#sinceStart = [...this.#sinceStart, `${message}${detail}`].slice(-LINES_MAX);
   }

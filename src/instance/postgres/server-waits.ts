@@ -1,8 +1,8 @@
 /** Polls for asynchronous PostgreSQL operations that do not signal their completion. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
-import { walreceiversIn } from '../../adapters/postgres/processes';
-import { IS_STANDBY, SETTING } from '../../adapters/postgres/sql';
+import { findWalReceivers } from '../../adapters/postgres/processes';
+import { IS_STANDBY_SQL, CURRENT_SETTING_SQL } from '../../adapters/postgres/sql';
 import { OperatingError } from '../../core/errors';
 
 const POLL_MS = 2;
@@ -10,17 +10,20 @@ const POLL_MS = 2;
 const PROMOTED_POLL_MS = 8;
 /** The timeout is long because a promotion first replays all received WAL. */
 const PROMOTE_MAX_MS = 60_000;
-export const QUERY_MAX_MS = 5000;
+export const QUERY_TIMEOUT_MS = 5000;
 const SETTING_MAX_MS = 2000;
 /** The walreceiver may be blocked on disk I/O or a DNS lookup. */
 const STREAM_END_MAX_MS = 5000;
 
 /** Waits until the server accepts writes. `check` may throw to abort the wait. */
-export async function untilPrimary(connection: LocalConnection, check: () => void): Promise<void> {
+export async function waitForPromotion(
+  connection: LocalConnection,
+  check: () => void,
+): Promise<void> {
   const deadlineMs = performance.now() + PROMOTE_MAX_MS;
   for (;;) {
-    const [row] = await connection.query<{ is_standby: boolean }>(IS_STANDBY, {
-      timeoutMs: QUERY_MAX_MS,
+    const [row] = await connection.query<{ is_standby: boolean }>(IS_STANDBY_SQL, {
+      timeoutMs: QUERY_TIMEOUT_MS,
     });
     check();
     if (row?.is_standby === false) return;
@@ -33,16 +36,16 @@ export async function untilPrimary(connection: LocalConnection, check: () => voi
 }
 
 /** Waits until a reloaded setting is visible to new statements. */
-export async function untilSetting(
+export async function waitForSetting(
   connection: LocalConnection,
   name: string,
   value: string,
 ): Promise<void> {
   const deadlineMs = performance.now() + SETTING_MAX_MS;
   for (;;) {
-    const [row] = await connection.query<{ value: string }>(SETTING, {
+    const [row] = await connection.query<{ value: string }>(CURRENT_SETTING_SQL, {
       values: [name],
-      timeoutMs: QUERY_MAX_MS,
+      timeoutMs: QUERY_TIMEOUT_MS,
     });
     if (row?.value === value) return;
     if (performance.now() > deadlineMs) {
@@ -58,14 +61,14 @@ export async function untilSetting(
  * send the same signal, but only after replaying all received WAL. The walreceiver flushes its WAL
  * on exit (walreceiver.c, `WalRcvDie`).
  */
-export async function endWalreceiver(directory: string, abort: AbortSignal): Promise<void> {
+export async function terminateWalReceiver(directory: string, abort: AbortSignal): Promise<void> {
   const deadlineMs = performance.now() + STREAM_END_MAX_MS;
-  const told = new Set<number>();
+  const signalled = new Set<number>();
   for (;;) {
-    const receivers = walreceiversIn(directory);
+    const receivers = findWalReceivers(directory);
     if (receivers.length === 0) return;
-    for (const pid of receivers) if (!told.has(pid)) terminate(pid);
-    for (const pid of receivers) told.add(pid);
+    for (const pid of receivers) if (!signalled.has(pid)) terminate(pid);
+    for (const pid of receivers) signalled.add(pid);
     if (performance.now() > deadlineMs) {
       const message = `timed out after ${STREAM_END_MAX_MS / 1000} s waiting for the WAL receiver to exit`;
       throw new OperatingError('transient', 'StreamGoesOn', message);

@@ -1,27 +1,30 @@
 /** Starts PostgreSQL, as a standby or as a primary. */
 import { join } from 'node:path';
 import { readControlFields } from '../../adapters/postgres/control-data';
-import { provideLocations } from '../../adapters/postgres/tablespaces';
+import { createTablespaceDirectories } from '../../adapters/postgres/tablespaces';
 import { writeDurably } from '../../adapters/postgres/durable-files';
-import { historyOfUpstream, tablespacesOfUpstream } from '../../adapters/postgres/upstream-check';
-import { messageOf, OperatingError } from '../../core/errors';
+import {
+  fetchUpstreamHistoryFile,
+  listUpstreamTablespaces,
+} from '../../adapters/postgres/upstream-check';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { type Upstream } from '../../core/protocol';
 import { renderSyncNames } from '../../core/replication/sync';
-import { configure, startAsBefore } from './configuration';
+import { applyAssignedSettings, startWithPreviousSettings } from './configuration';
 import {
-  keepSettings,
+  saveFallbackSettings,
   hasStandbySignal,
-  readSubscribers,
-  writeRecovery,
+  readSynchronizedSlots,
+  writeRecoveryConfig,
   writeStandbySignal,
-  writeSync,
+  writeSyncStandbyConfig,
 } from './data-directory';
-import { type Action } from '../next-action/action';
-import { SUSPICIOUS } from '../next-action/as-standby';
-import { type Using } from '../performer';
-import { beforeStart, isOfNote, rejoinOf } from '../rejoin/ladder';
-import { clearLeftOverWal, isFitToFollow } from '../rejoin/own-wal-check';
-import { readRestoreNote } from '../restore/in-place';
+import { type InstanceAction } from '../next-action/action';
+import { PERMANENT_STREAMING_FAILURES } from '../next-action/standby-actions';
+import { type ActionDependencies } from '../action-context';
+import { clearComparisonResult, hasRejoinFindings, getRejoinState } from '../rejoin/rejoin-method';
+import { clearStaleTimelineWal, verifyWalBeforeStandbyStart } from '../rejoin/local-wal-check';
+import { readRestoreState } from '../restore/in-place';
 import { configureUpstream } from './upstream';
 import { dataDirectory } from '../volume/volume';
 
@@ -35,15 +38,15 @@ const STUCK_POLL_MS = 200;
  * them.
  */
 async function provideTablespacesOf(
-  { environment, secrets, log }: Using<'environment' | 'log' | 'secrets'>,
+  { environment, secrets, log }: ActionDependencies<'environment' | 'log' | 'secrets'>,
   upstream: Upstream,
 ): Promise<void> {
   try {
-    const locations = await tablespacesOfUpstream(upstream, secrets.replication);
-    await provideLocations(dataDirectory(environment.dataVolume), locations);
+    const locations = await listUpstreamTablespaces(upstream, secrets.replication);
+    await createTablespaceDirectories(dataDirectory(environment.dataVolume), locations);
   } catch (error) {
     log.warn("Could not create directories for the upstream's tablespaces", {
-      error: messageOf(error),
+      error: errorMessage(error),
     });
   }
 }
@@ -52,22 +55,22 @@ async function provideTablespacesOf(
  * Fetches the new timeline history, so that a former primary follows its successor immediately.
  * Otherwise it would first stream its old timeline to the end.
  */
-async function noteTimeline(
-  { environment, secrets, log }: Using<'environment' | 'log' | 'secrets'>,
+async function fetchTimelineHistory(
+  { environment, secrets, log }: ActionDependencies<'environment' | 'log' | 'secrets'>,
   upstream: Upstream,
 ): Promise<void> {
   try {
-    const history = await historyOfUpstream(upstream, secrets.replication);
+    const history = await fetchUpstreamHistoryFile(upstream, secrets.replication);
     if (history === null) return;
     const path = join(dataDirectory(environment.dataVolume), 'pg_wal', history.file);
     await writeDurably(path, history.text);
   } catch (error) {
-    log.info("Could not fetch the upstream's timeline history", { error: messageOf(error) });
+    log.info("Could not fetch the upstream's timeline history", { error: errorMessage(error) });
   }
 }
 
 export async function startStandby(
-  performer: Using<
+  performer: ActionDependencies<
     | 'archive'
     | 'backups'
     | 'environment'
@@ -79,17 +82,19 @@ export async function startStandby(
     | 'state'
     | 'strays'
   >,
-  { upstream, isAligned }: Extract<Action, { kind: 'start-standby' }>,
+  { upstream, isAligned }: Extract<InstanceAction, { kind: 'start-standby' }>,
   signal: AbortSignal,
 ): Promise<void> {
   const { environment, postgres, state } = performer;
   const noted =
-    isAligned === true && upstream !== null ? noteTimeline(performer, upstream) : undefined;
+    isAligned === true && upstream !== null ? fetchTimelineHistory(performer, upstream) : undefined;
   if (upstream !== null) await configureUpstream(performer, upstream);
   await writeStandbySignal(dataDirectory(environment.dataVolume));
-  const known = upstream === null ? null : beforeStart(rejoinOf(state.values.rejoin, upstream));
-  state.set({ rejoin: known !== null && isOfNote(known) ? known : null });
-  if (isAligned !== true && !(await isFitToFollow(performer, upstream, signal))) return;
+  const known =
+    upstream === null ? null : clearComparisonResult(getRejoinState(state.values.rejoin, upstream));
+  state.set({ rejoin: known !== null && hasRejoinFindings(known) ? known : null });
+  if (isAligned !== true && !(await verifyWalBeforeStandbyStart(performer, upstream, signal)))
+    return;
   if (upstream !== null && postgres.lacksDirectory) await provideTablespacesOf(performer, upstream);
   // Earlier failures do not apply to this start.
   postgres.forgetStreamFailures();
@@ -98,12 +103,13 @@ export async function startStandby(
     if (postgres.streamProblem !== null) stuck.abort();
   }, STUCK_POLL_MS);
   try {
-    await start(performer, AbortSignal.any([signal, stuck.signal]), {
+    await startPostgres(performer, AbortSignal.any([signal, stuck.signal]), {
       ...(noted === undefined ? {} : { beforehand: noted }),
     });
   } catch (error) {
     if (stuck.signal.aborted && !signal.aborted) return;
-    const isSuspicious = error instanceof OperatingError && SUSPICIOUS.includes(error.code);
+    const isSuspicious =
+      error instanceof OperatingError && PERMANENT_STREAMING_FAILURES.includes(error.code);
     if (known !== null && isSuspicious) {
       state.set({ rejoin: { ...known, suspicion: error.message } });
     }
@@ -117,8 +123,8 @@ export async function startStandby(
  * Starts with the previous settings if there is no assignment yet or the new settings are rejected.
  * Rejected settings are retried and reported once the server is running.
  */
-export async function start(
-  performer: Using<
+export async function startPostgres(
+  performer: ActionDependencies<
     'archive' | 'backups' | 'environment' | 'log' | 'machine' | 'postgres' | 'room' | 'state'
   >,
   signal: AbortSignal,
@@ -135,8 +141,8 @@ export async function start(
   const isPrimary = options.isSecluded !== true && !(await hasStandbySignal(directory));
   const { task } = state.values.assignment ?? {};
   const isAboutToChange = task?.kind === 'standby' && task.isRoleChanging === true;
-  await writeRecovery(directory, { isPrimary, isAboutToChange });
-  await clearLeftOverWal(performer);
+  await writeRecoveryConfig(directory, { isPrimary, isAboutToChange });
+  await clearStaleTimelineWal(performer);
   const starting = async (how = {}): Promise<void> => {
     await beforehand;
     await postgres.start(signal, { ...options, ...how });
@@ -144,27 +150,27 @@ export async function start(
   const sync = task?.kind === 'primary' || task?.kind === 'standby' ? task.sync : null;
   // Without an assignment, the synchronous set on disk stays in effect until an operator replaces
   // it.
-  if (task !== undefined) await writeSync(directory, sync);
+  if (task !== undefined) await writeSyncStandbyConfig(directory, sync);
   const syncApplied = task === undefined ? null : renderSyncNames(sync);
   state.set({
     rolesEnsured: null,
     isPasswordChanged: null,
     settingsApplied: null,
     syncApplied,
-    awaited: await readSubscribers(directory),
+    awaited: await readSynchronizedSlots(directory),
     hasLeft: false,
     isReadyToChange: isAboutToChange,
   });
   state.noteRestart();
   try {
     if (state.values.assignment === null) await starting();
-    else state.set({ settingsApplied: await configure(performer, starting) });
+    else state.set({ settingsApplied: await applyAssignedSettings(performer, starting) });
   } catch (error) {
     // The previous settings would let clients connect to a copy that must stay isolated.
     if (options.isSecluded === true) throw error;
-    await startAsBefore(performer, error, { starting, signal });
+    await startWithPreviousSettings(performer, error, { starting, signal });
   }
-  await keepSettings(directory);
+  await saveFallbackSettings(directory);
 }
 
 /** Opens the archive for the data directory's database system, before PostgreSQL starts. */
@@ -173,7 +179,7 @@ export async function openArchive({
   archive,
   backups,
   postgres,
-}: Using<'archive' | 'backups' | 'environment' | 'postgres'>): Promise<void> {
+}: ActionDependencies<'archive' | 'backups' | 'environment' | 'postgres'>): Promise<void> {
   const { report } = postgres;
   const known = report.state === 'stopped' ? report.control?.systemIdentifier : undefined;
   if (known === undefined || known !== archive.database?.systemIdentifier) {
@@ -183,7 +189,7 @@ export async function openArchive({
     archive.use({ systemIdentifier, segmentBytes: Number(fields.segmentBytes) });
     backups.use(systemIdentifier);
   }
-  const note = await readRestoreNote(environment.dataVolume);
+  const note = await readRestoreState(environment.dataVolume);
   const timeline = note?.target.timeline;
   archive.replayTo(
     typeof timeline === 'number' ? { timeline, endLsn: note?.walEndsAtLsn ?? null } : null,

@@ -4,13 +4,13 @@ import { type Log } from '../../adapters/log';
 import { OperatingError } from '../../core/errors';
 
 /** How long each step of an ordinary stop may take. */
-export interface StopLimits {
+export interface ShutdownTimeouts {
   readonly fastMs: number;
   readonly immediateMs: number;
 }
 
 /** Deadlines of the fencing steps, on the `performance.now()` clock. */
-export interface FenceTimes {
+export interface FencingDeadlines {
   readonly quitAtMs: number;
   readonly killAtMs: number;
 }
@@ -18,7 +18,7 @@ export interface FenceTimes {
 /** Sends the first signal synchronously. */
 export async function stopPostmaster(
   postmaster: Postmaster,
-  limits: StopLimits,
+  limits: ShutdownTimeouts,
   log: Log,
 ): Promise<void> {
   postmaster.signal('SIGINT');
@@ -33,7 +33,7 @@ export async function stopPostmaster(
 /** Sends the first signal synchronously, unless its deadline has passed. */
 export async function fencePostmaster(
   postmaster: Postmaster,
-  { quitAtMs, killAtMs }: FenceTimes,
+  { quitAtMs, killAtMs }: FencingDeadlines,
   log: Log,
 ): Promise<void> {
   if (await stopsBy(quitAtMs, postmaster, 'SIGINT')) return;
@@ -56,7 +56,7 @@ async function stopsBy(
 }
 
 /** Ensures that no operation continues across a fence or starts during one. */
-export class Fences {
+export class FencingTracker {
   #count = 0;
   #underWay = 0;
 

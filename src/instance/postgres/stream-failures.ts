@@ -54,7 +54,7 @@ interface Failures {
   readonly lastMs: number;
 }
 
-export class StreamFailures {
+export class StreamingFailureTracker {
   /**
    * Errors about removed WAL are tracked separately, because other failures may occur between two
    * errors for the same segment.
@@ -81,12 +81,13 @@ export class StreamFailures {
    * Returns the latest error of a series that spans at least `forMs`, or null. A single failure
    * does not count, because PostgreSQL may be replaying archived WAL.
    */
-  lasting(nowMs: number, isStreaming: boolean, forMs = LASTING_MS): string | null {
+  findPersistentError(nowMs: number, isStreaming: boolean, forMs = LASTING_MS): string | null {
     const quietMs = nowMs - Math.max(this.#removed?.lastMs ?? 0, this.#others?.lastMs ?? 0);
     if (isStreaming && quietMs > STREAMS_AFTER_MS) this.clear();
     if (this.#others !== null && nowMs - this.#others.lastMs > OVER_AFTER_MS) this.#others = null;
     return (
-      wordsOf(this.#removed, Math.max(forMs, REMOVED_LASTING_MS)) ?? wordsOf(this.#others, forMs)
+      persistentMessage(this.#removed, Math.max(forMs, REMOVED_LASTING_MS)) ??
+      persistentMessage(this.#others, forMs)
     );
   }
 }
@@ -97,5 +98,5 @@ const next = (before: Failures | null, words: string, nowMs: number): Failures =
   lastMs: nowMs,
 });
 
-const wordsOf = (failures: Failures | null, forMs: number): string | null =>
+const persistentMessage = (failures: Failures | null, forMs: number): string | null =>
   failures !== null && failures.lastMs - failures.sinceMs >= forMs ? failures.words : null;

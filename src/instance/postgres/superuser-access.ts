@@ -2,17 +2,17 @@
  * Gives a user a temporary superuser login, valid only from the operators' networks. The password
  * expires after ten minutes, but established sessions continue.
  */
-import { superuserPassword } from '../../adapters/keys';
+import { deriveSuperuserPassword } from '../../adapters/keys';
 import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
 import { scramVerifier } from '../../adapters/postgres/scram';
 import { type Log } from '../../adapters/log';
 import { OperatingError } from '../../core/errors';
 import { SUPERUSER_ROLE } from '../../core/names';
-import { type Secrets } from '../cluster-keys';
+import { type ServerSecrets } from '../cluster-keys';
 
 const TIMEOUT_MS = 5_000;
 
-export interface LoginWanted {
+export interface SuperuserLoginRequest {
   /** Must be unique, because the password is derived from it. */
   readonly id: string;
   /** The requesting user, for the log. */
@@ -21,7 +21,7 @@ export interface LoginWanted {
 
 export interface SuperuserAccessOptions {
   readonly address: LocalAddress;
-  readonly secrets: Pick<Secrets, 'control'>;
+  readonly secrets: Pick<ServerSecrets, 'control'>;
   readonly log: Log;
 }
 
@@ -36,11 +36,11 @@ export class SuperuserAccess {
     this.#options = options;
   }
 
-  include(admit: () => Promise<void>): void {
+  setHbaUpdater(admit: () => Promise<void>): void {
     this.#admit = admit;
   }
 
-  async open({ id, by }: LoginWanted): Promise<void> {
+  async open({ id, by }: SuperuserLoginRequest): Promise<void> {
     const { address, secrets, log } = this.#options;
     const connection = new LocalConnection(address);
     const ask = async (text: string): Promise<readonly object[]> =>
@@ -51,7 +51,7 @@ export class SuperuserAccess {
         throw new OperatingError('transient', 'NotPrimary', message);
       }
       const isThere = await ask(`select from pg_roles where rolname = '${SUPERUSER_ROLE}'`);
-      const verifier = scramVerifier(superuserPassword(secrets.control, id));
+      const verifier = scramVerifier(deriveSuperuserPassword(secrets.control, id));
       const [end] = (await ask("select (now() + interval '10 min')::text as at")) as [
         { readonly at: string },
       ];

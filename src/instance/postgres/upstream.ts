@@ -2,18 +2,22 @@
 import { rm } from 'node:fs/promises';
 import { writeDurably } from '../../adapters/postgres/durable-files';
 import { type Upstream } from '../../core/protocol';
-import { areSlotsCopied } from '../../core/postgres/logical-slots';
-import { streamPassfile, userParameters, type Machine } from '../../core/postgres/settings';
-import { writeUpstream } from './data-directory';
-import { passwordLine } from '../cluster-keys';
-import { type Using } from '../performer';
+import { isSlotSyncEnabled } from '../../core/postgres/logical-slots';
+import {
+  streamPassfile,
+  userParameters,
+  type ServerEnvironment,
+} from '../../core/postgres/settings';
+import { writeUpstreamConfig } from './data-directory';
+import { formatPgpassEntry } from '../cluster-keys';
+import { type ActionDependencies } from '../action-context';
 import { dataDirectory } from '../volume/volume';
 
 const mayCopySlots = (
-  { values: { assignment } }: Using<'state'>['state'],
-  { majorVersion }: Machine,
+  { values: { assignment } }: ActionDependencies<'state'>['state'],
+  { majorVersion }: ServerEnvironment,
 ): boolean =>
-  assignment !== null && areSlotsCopied(userParameters(assignment.settings), majorVersion);
+  assignment !== null && isSlotSyncEnabled(userParameters(assignment.settings), majorVersion);
 
 /** Takes effect at the next start or reload. */
 export async function configureUpstream(
@@ -23,12 +27,14 @@ export async function configureUpstream(
     secrets,
     archive,
     state,
-  }: Using<'archive' | 'environment' | 'machine' | 'secrets' | 'state'>,
+  }: ActionDependencies<'archive' | 'environment' | 'machine' | 'secrets' | 'state'>,
   upstream: Upstream,
 ): Promise<void> {
-  await writeDurably(streamPassfile(machine), passwordLine(secrets));
+  await writeDurably(streamPassfile(machine), formatPgpassEntry(secrets));
   const copiesSlots = mayCopySlots(state, machine);
-  await writeUpstream(dataDirectory(environment.dataVolume), upstream, machine, { copiesSlots });
+  await writeUpstreamConfig(dataDirectory(environment.dataVolume), upstream, machine, {
+    copiesSlots,
+  });
   archive.withhold(false);
   state.set({ upstream, hasLeft: false });
 }
@@ -39,14 +45,14 @@ export async function configureUpstream(
  * survive a restart. The startup process learns of it last, but any walreceiver that it starts in
  * the meantime has no password.
  */
-export async function leaveUpstream(
+export async function detachFromUpstream(
   {
     environment,
     machine,
     postgres,
     archive,
     state,
-  }: Using<'archive' | 'environment' | 'machine' | 'postgres' | 'state'>,
+  }: ActionDependencies<'archive' | 'environment' | 'machine' | 'postgres' | 'state'>,
   _: unknown,
   signal: AbortSignal,
 ): Promise<void> {
@@ -60,7 +66,7 @@ export async function leaveUpstream(
     await postgres.look();
   };
   // Wait for both even if one fails, because an aborted action is retried immediately.
-  await allDone([writeUpstream(directory, null, machine, { copiesSlots }), end()]);
+  await allDone([writeUpstreamConfig(directory, null, machine, { copiesSlots }), end()]);
   state.set({ hasLeft: true });
   await postgres.reload({ isReported: false });
   postgres.forgetStreamFailures();

@@ -5,13 +5,13 @@
 import { statfs } from 'node:fs/promises';
 import { readControlData } from '../../adapters/postgres/control-data';
 import { type Log } from '../../adapters/log';
-import { messageOf } from '../../core/errors';
-import { furthestLsn, type Lsn } from '../../core/postgres/lsn';
+import { errorMessage } from '../../core/errors';
+import { maxLsn, type Lsn } from '../../core/postgres/lsn';
 import { type StandbyReport } from '../../core/protocol';
 
-const LOOK_EVERY_MS = 1000;
+const POLL_INTERVAL_MS = 1000;
 
-export interface WarmObserverOptions {
+export interface WarmStandbyObserverOptions {
   /** The data directory. */
   readonly directory: string;
   readonly binDirectory: string;
@@ -21,12 +21,12 @@ export interface WarmObserverOptions {
   readonly onChange: () => void;
 }
 
-export class WarmObserver {
-  readonly #options: WarmObserverOptions;
+export class WarmStandbyObserver {
+  readonly #options: WarmStandbyObserverOptions;
   #report: StandbyReport | null = null;
   #timer: NodeJS.Timeout | null = null;
 
-  constructor(options: WarmObserverOptions) {
+  constructor(options: WarmStandbyObserverOptions) {
     this.#options = options;
   }
 
@@ -37,8 +37,8 @@ export class WarmObserver {
 
   /** Observes once, then polls in the background until `end` is called. */
   async begin(): Promise<void> {
-    this.#timer = setInterval(() => void this.look(), LOOK_EVERY_MS);
-    await this.look();
+    this.#timer = setInterval(() => void this.observe(), POLL_INTERVAL_MS);
+    await this.observe();
   }
 
   end(): void {
@@ -47,7 +47,7 @@ export class WarmObserver {
     this.#report = null;
   }
 
-  async look(): Promise<void> {
+  async observe(): Promise<void> {
     const { directory, binDirectory, shippedLsn, log, onChange } = this.#options;
     try {
       const { systemIdentifier, timeline, endLsn } = await readControlData(directory, binDirectory);
@@ -59,14 +59,14 @@ export class WarmObserver {
         systemIdentifier,
         timeline,
         receivedLsn: null,
-        replayedLsn: furthestLsn([endLsn, shippedLsn()]) ?? endLsn,
+        replayedLsn: maxLsn([endLsn, shippedLsn()]) ?? endLsn,
         upstreamLsn: null,
         receiver: null,
         pendingRestart: [],
         freeBytes: bavail * bsize,
       };
     } catch (error) {
-      log.warn("Could not read the warm standby's control data", { error: messageOf(error) });
+      log.warn("Could not read the warm standby's control data", { error: errorMessage(error) });
       this.#report = null;
     }
     onChange();

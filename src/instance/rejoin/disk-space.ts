@@ -1,10 +1,10 @@
 /** Checks the free space on the data volume before an operation that could fill it. */
 import { readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ifMissing } from '../../adapters/files/missing';
+import { fallbackIfMissing } from '../../adapters/files/missing';
 import { OperatingError } from '../../core/errors';
 
-export interface RoomWanted {
+export interface DataVolumeSpaceRequirement {
   /** Stable error code, e.g. `NoRoomToRewind`. */
   readonly reason: string;
   /** Start of the error message, e.g. `could not rewind to follow pg2`. */
@@ -18,7 +18,10 @@ const SPARE_BYTES = 64 * 1024 * 1024;
 const MEGABYTE = 1024 * 1024;
 
 /** Throws, with the sizes and a hint, if there is not enough free space. */
-export async function requireRoom(volume: string, wanted: RoomWanted): Promise<void> {
+export async function requireDataVolumeSpace(
+  volume: string,
+  wanted: DataVolumeSpaceRequirement,
+): Promise<void> {
   const { bavail, bsize } = await statfs(volume);
   const freeBytes = bavail * bsize;
   const neededBytes = wanted.bytes + SPARE_BYTES;
@@ -34,13 +37,13 @@ export async function requireRoom(volume: string, wanted: RoomWanted): Promise<v
  * Total size of a directory tree. Follows symlinks in order to include tablespaces, and ignores
  * files that are deleted concurrently.
  */
-export async function directoryBytes(path: string): Promise<number> {
-  const entries = await readdir(path, { withFileTypes: true }).catch(ifMissing([]));
+export async function measureDirectorySize(path: string): Promise<number> {
+  const entries = await readdir(path, { withFileTypes: true }).catch(fallbackIfMissing([]));
   let bytes = 0;
   for (const entry of entries) {
     const inner = join(path, entry.name);
-    const found = entry.isDirectory() ? entry : await stat(inner).catch(ifMissing(null));
-    if (found?.isDirectory() === true) bytes += await directoryBytes(inner);
+    const found = entry.isDirectory() ? entry : await stat(inner).catch(fallbackIfMissing(null));
+    if (found?.isDirectory() === true) bytes += await measureDirectorySize(inner);
     else if (found !== null && 'size' in found) bytes += found.size;
   }
   return bytes;

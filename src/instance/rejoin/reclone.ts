@@ -2,32 +2,32 @@
  * The last resort for rejoining: clones the upstream next to the current data directory, which is
  * kept until the new copy is streaming.
  */
-import { sizeOfUpstream } from '../../adapters/postgres/upstream-check';
-import { messageOf, OperatingError } from '../../core/errors';
+import { queryUpstreamSize } from '../../adapters/postgres/upstream-check';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { type Upstream } from '../../core/protocol';
 import { hasStandbySignal } from '../postgres/data-directory';
-import { type Action } from '../next-action/action';
-import { type Using } from '../performer';
+import { type InstanceAction } from '../next-action/action';
+import { type ActionDependencies } from '../action-context';
 import {
-  abandonFilling,
-  commitRecloning,
+  removeStagingDirectory,
+  commitReclone,
   dataDirectory,
-  readMarks,
-  forgetPrimaryTerm,
+  readVolumeMarkers,
+  clearPrimaryTerm,
 } from '../volume/volume';
-import { standingTo } from './compare';
-import { type Standing } from './ladder';
-import { putAside } from './put-aside';
-import { requireRoom } from './disk-space';
+import { compareWithUpstream } from './compare';
+import { type UpstreamComparison } from './rejoin-method';
+import { preserveDivergedWal } from './preserve-wal';
+import { requireDataVolumeSpace } from './disk-space';
 
 /** Installs the populated staging directory as the volume's data directory. */
-export type Commit = (systemIdentifier: string) => Promise<void>;
+export type DataDirectoryCommitter = (systemIdentifier: string) => Promise<void>;
 
-export interface Copying {
+export interface CloneRequest {
   readonly from: Upstream;
   /** Why the current data directory is being replaced. Absent if there is none. */
   readonly because?: string;
-  readonly commit: Commit;
+  readonly commit: DataDirectoryCommitter;
 }
 
 const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };
@@ -36,46 +36,50 @@ const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };
 const GROWTH = 1.1;
 
 export async function reclone(
-  performer: Using<'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'>,
-  { upstream, because, requestId }: Extract<Action, { kind: 'reclone' }>,
+  performer: ActionDependencies<
+    'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'
+  >,
+  { upstream, because, requestId }: Extract<InstanceAction, { kind: 'reclone' }>,
   signal: AbortSignal,
-  copy: (copying: Copying) => Promise<void>,
+  copy: (copying: CloneRequest) => Promise<void>,
 ): Promise<void> {
   const { environment, state } = performer;
   const { dataVolume } = environment;
   // Check the disk space first, so that the server is not stopped for a clone that cannot fit.
-  if (requestId !== undefined) await requireRoomToReclone(performer, upstream);
+  if (requestId !== undefined) await requireSpaceToReclone(performer, upstream);
   if (!state.values.marks.isHalfRewound) {
-    const standing = await standingOf(performer, { upstream, requestId }, signal);
-    if (standing?.kind === 'diverged') await putAside(performer, standing.fork, signal);
+    const standing = await tryCompareWithUpstream(performer, { upstream, requestId }, signal);
+    if (standing?.kind === 'diverged') await preserveDivergedWal(performer, standing.fork, signal);
   }
   await refuseSecondOldCopy(performer);
-  await requireRoomToReclone(performer, upstream);
+  await requireSpaceToReclone(performer, upstream);
   try {
     const commit = async (): Promise<void> => {
-      await forgetPrimaryTerm(dataVolume);
-      await commitRecloning(dataVolume, requestId ?? null);
+      await clearPrimaryTerm(dataVolume);
+      await commitReclone(dataVolume, requestId ?? null);
     };
     await copy({ from: upstream, because, commit });
   } catch (error) {
-    await abandonFilling(dataVolume);
+    await removeStagingDirectory(dataVolume);
     throw error;
   }
-  state.set({ marks: await readMarks(dataVolume), rejoin: null });
+  state.set({ marks: await readVolumeMarkers(dataVolume), rejoin: null });
 }
 
 /** Returns null if the comparison fails for a user-requested reclone, which proceeds regardless. */
-async function standingOf(
-  performer: Using<'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'>,
+async function tryCompareWithUpstream(
+  performer: ActionDependencies<
+    'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'
+  >,
   { upstream, requestId }: { readonly upstream: Upstream; readonly requestId?: string | undefined },
   signal: AbortSignal,
-): Promise<Standing | null> {
+): Promise<UpstreamComparison | null> {
   try {
-    return await standingTo(performer, upstream, null, signal);
+    return await compareWithUpstream(performer, upstream, null, signal);
   } catch (error) {
     if (requestId === undefined || signal.aborted) throw error;
     performer.log.warn('Could not check for diverged WAL; continuing with the requested reclone', {
-      error: messageOf(error),
+      error: errorMessage(error),
     });
     await performer.postgres.stop(STOP_LIMITS).catch(unlessEnded);
     return null;
@@ -94,7 +98,7 @@ function unlessEnded(error: unknown): void {
 async function refuseSecondOldCopy({
   environment,
   state,
-}: Using<'environment' | 'state'>): Promise<void> {
+}: ActionDependencies<'environment' | 'state'>): Promise<void> {
   const { marks } = state.values;
   if (!marks.hasOldCopy || (await hasStandbySignal(dataDirectory(environment.dataVolume)))) return;
   const message =
@@ -103,13 +107,13 @@ async function refuseSecondOldCopy({
   throw new OperatingError('refused', 'OldCopyInTheWay', message);
 }
 
-async function requireRoomToReclone(
-  { environment, secrets }: Using<'environment' | 'secrets'>,
+async function requireSpaceToReclone(
+  { environment, secrets }: ActionDependencies<'environment' | 'secrets'>,
   upstream: Upstream,
 ): Promise<void> {
   const { cluster, server, dataVolume } = environment;
-  const { dataBytes } = await sizeOfUpstream(upstream, secrets.replication);
-  await requireRoom(dataVolume, {
+  const { dataBytes } = await queryUpstreamSize(upstream, secrets.replication);
+  await requireDataVolumeSpace(dataVolume, {
     reason: 'NoRoomToReclone',
     what: `could not reclone ${server} from ${upstream.server} while keeping the existing data`,
     bytes: dataBytes * GROWTH,

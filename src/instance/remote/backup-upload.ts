@@ -1,33 +1,33 @@
 /** Uploads backups, newest first. The failure of one backup does not affect the others. */
 import { type Log } from '../../adapters/log';
-import { isOfDataDirectory } from '../../core/backup/backup';
-import { messageOf, OperatingError } from '../../core/errors';
-import { ABOUT, BACKUPS } from '../../core/remote/items';
-import { type Backups } from '../backup/backups';
-import { DESCRIPTION } from '../backup/catalogue';
-import { hasCode } from './failures';
-import { ItemWriter } from './item-writer';
-import { type Location } from './location';
+import { isPhysicalBackup } from '../../core/backup/backup';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { BACKUP_METADATA_PREFIX, BACKUPS_PREFIX } from '../../core/remote/items';
+import { type BackupManager } from '../backup/backups';
+import { BACKUP_METADATA_FILE } from '../backup/catalogue';
+import { hasErrorCode } from './failures';
+import { MultipartUploader } from './item-writer';
+import { type OffSiteLocation } from './location';
 import { type TransferRun } from './pacing';
-import { packed } from './packed-backup';
+import { packBackupStream } from './packed-backup';
 
-export interface BackupUploadOptions {
-  readonly location: Location;
-  readonly backups: Pick<Backups, 'files' | 'openFile' | 'wasIntactAfter'>;
+export interface BackupUploaderOptions {
+  readonly location: OffSiteLocation;
+  readonly backups: Pick<BackupManager, 'files' | 'openFile' | 'wasIntactAfter'>;
   readonly localIds: () => readonly string[];
   readonly log: Log;
 }
 
-export class BackupUpload {
-  readonly #options: BackupUploadOptions;
-  readonly #writer: ItemWriter;
+export class BackupUploader {
+  readonly #options: BackupUploaderOptions;
+  readonly #writer: MultipartUploader;
   /** Upload errors by backup ID, with the most recent failure last. */
   readonly #failures = new Map<string, OperatingError>();
   readonly #attemptedAtMs = new Map<string, number>();
 
-  constructor(options: BackupUploadOptions) {
+  constructor(options: BackupUploaderOptions) {
     this.#options = options;
-    this.#writer = new ItemWriter(options.location);
+    this.#writer = new MultipartUploader(options.location);
   }
 
   /** The IDs of local backups that are not in the off-site store, newest first. */
@@ -72,24 +72,28 @@ export class BackupUpload {
 
   async #upload(id: string, work: TransferRun): Promise<void> {
     const { location, backups, log } = this.#options;
-    const open = async (path: string): ReturnType<Backups['openFile']> =>
+    const open = async (path: string): ReturnType<BackupManager['openFile']> =>
       await backups.openFile(id, path);
-    if (location.index.readable(ABOUT + id) === undefined) {
-      const description = await open(DESCRIPTION);
+    if (location.index.readable(BACKUP_METADATA_PREFIX + id) === undefined) {
+      const description = await open(BACKUP_METADATA_FILE);
       if (description === null) {
-        throw new OperatingError('refused', 'BackupDamaged', `${DESCRIPTION} is missing`);
+        throw new OperatingError('refused', 'BackupDamaged', `${BACKUP_METADATA_FILE} is missing`);
       }
-      await this.#writer.write(ABOUT + id, description.stream, work);
+      await this.#writer.write(BACKUP_METADATA_PREFIX + id, description.stream, work);
     }
     await location.describe(id, work);
-    if (location.index.readable(BACKUPS + id) !== undefined) return;
-    await this.#writer.write(BACKUPS + id, packed(await backups.files(id), open), work);
+    if (location.index.readable(BACKUPS_PREFIX + id) !== undefined) return;
+    await this.#writer.write(
+      BACKUPS_PREFIX + id,
+      packBackupStream(await backups.files(id), open),
+      work,
+    );
     log.info('Uploaded a backup to the off-site store', { id });
   }
 
   #recordFailure(id: string, error: unknown): void {
     const code = error instanceof OperatingError ? error.code : 'RemoteFailed';
-    const message = `could not upload backup ${id}: ${messageOf(error)}`;
+    const message = `could not upload backup ${id}: ${errorMessage(error)}`;
     this.#failures.delete(id);
     this.#failures.set(id, new OperatingError('transient', code, message, error));
     if (this.#isDamaged(id)) {
@@ -98,7 +102,7 @@ export class BackupUpload {
   }
 
   #isDamaged(id: string): boolean {
-    return hasCode(this.#failures.get(id), 'BackupDamaged');
+    return hasErrorCode(this.#failures.get(id), 'BackupDamaged');
   }
 
   /** A damaged backup is only a warning once the store has a newer full backup. */
@@ -106,7 +110,7 @@ export class BackupUpload {
     return (
       this.#isDamaged(id) &&
       this.#options.location.backups.some(
-        (each) => each.id > id && each.parent === null && isOfDataDirectory(each.method),
+        (each) => each.id > id && each.parent === null && isPhysicalBackup(each.method),
       )
     );
   }

@@ -4,18 +4,18 @@
  * never causes an intact upload to be deleted.
  */
 import { hasWrongSize, partId } from '../../core/remote/damage';
-import { type ListedPart, type Part } from '../../core/remote/parts';
-import { type DrillSuspects } from '../../core/remote/report';
-import { markDamaged, type Run, type StoreIndex } from '../../core/remote/store-index';
-import { hasCode, isUnreadable } from './failures';
+import { type ListedPart, type UploadPart } from '../../core/remote/parts';
+import { type DrillDamagedParts } from '../../core/remote/report';
+import { markDamaged, type ItemUpload, type StoreIndex } from '../../core/remote/store-index';
+import { hasErrorCode, isUnreadableObjectError } from './failures';
 
-export class DamageCheck {
+export class DamagedObjectDetector {
   readonly #reported: ReadonlySet<string> | null;
-  readonly #suspects: Part[] = [];
-  readonly #known: Part[] = [];
+  readonly #suspects: UploadPart[] = [];
+  readonly #known: UploadPart[] = [];
 
   /** After a new drill, known damage is checked again, because a user may have repaired it. */
-  constructor(newDrill: DrillSuspects | undefined) {
+  constructor(newDrill: DrillDamagedParts | undefined) {
     this.#reported = newDrill === undefined ? null : new Set(newDrill.parts);
   }
 
@@ -23,7 +23,7 @@ export class DamageCheck {
    * Queues a part for verification if it may be damaged. `previous` is the state of its upload in
    * the previous listing.
    */
-  consider(part: ListedPart, previous: Run | undefined): void {
+  consider(part: ListedPart, previous: ItemUpload | undefined): void {
     if (previous?.damagedPart === part.index) {
       (this.#reported === null ? this.#known : this.#suspects).push(part);
     } else if (
@@ -36,7 +36,7 @@ export class DamageCheck {
 
   async mark(
     index: StoreIndex,
-    download: (part: Part, run: Run) => Promise<unknown>,
+    download: (part: UploadPart, run: ItemUpload) => Promise<unknown>,
   ): Promise<void> {
     for (const part of this.#known) markDamaged(index.find(part.item, part.run), part.index);
     for (const part of this.#suspects) {
@@ -45,8 +45,8 @@ export class DamageCheck {
       try {
         await download(part, run);
       } catch (error) {
-        if (hasCode(error, 'RemoteGone')) index.remove(part);
-        else if (isUnreadable(error)) markDamaged(run, part.index);
+        if (hasErrorCode(error, 'RemoteGone')) index.remove(part);
+        else if (isUnreadableObjectError(error)) markDamaged(run, part.index);
         else throw error;
       }
     }

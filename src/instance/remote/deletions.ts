@@ -2,21 +2,21 @@
  * Deletes obsolete uploads from the off-site store. A store that denies deletions is a supported
  * configuration, not a failure.
  */
-import { messageOf } from '../../core/errors';
-import { type Obsolete } from '../../core/remote/obsolete';
-import { hasCode } from './failures';
-import { type Listing, type Location } from './location';
+import { errorMessage } from '../../core/errors';
+import { type ObsoleteUploads } from '../../core/remote/obsolete';
+import { hasErrorCode } from './failures';
+import { type StoreListingStats, type OffSiteLocation } from './location';
 import { type TransferRun } from './pacing';
 
 /** Object locks expire individually, so a few deletions are attempted after every listing. */
 const REFUSALS_MAX = 10;
 
-export class Deletions {
-  readonly #location: Location;
+export class OffSiteDeleter {
+  readonly #location: OffSiteLocation;
   readonly #isPermitted: () => boolean;
-  #refusal: { listing: Listing | null; count: number; message: string } | null = null;
+  #refusal: { listing: StoreListingStats | null; count: number; message: string } | null = null;
 
-  constructor(location: Location, isPermitted: () => boolean) {
+  constructor(location: OffSiteLocation, isPermitted: () => boolean) {
     this.#location = location;
     this.#isPermitted = isPermitted;
   }
@@ -35,7 +35,7 @@ export class Deletions {
   }
 
   /** Returns whether all runs were deleted. */
-  async remove({ runs, replacement }: Obsolete, work: TransferRun): Promise<boolean> {
+  async remove({ runs, replacement }: ObsoleteUploads, work: TransferRun): Promise<boolean> {
     if (runs.length === 0) return true;
     if (this.isSuspended) return false;
     const location = this.#location;
@@ -43,9 +43,9 @@ export class Deletions {
     try {
       for (const run of runs) await location.remove(run, work);
     } catch (error) {
-      if (!hasCode(error, 'RemoteDenied')) throw error;
+      if (!hasErrorCode(error, 'RemoteDenied')) throw error;
       const count = this.#refusals + 1;
-      this.#refusal = { listing: location.listing, count, message: messageOf(error) };
+      this.#refusal = { listing: location.listing, count, message: errorMessage(error) };
       return false;
     }
     this.#refusal = null;

@@ -3,31 +3,36 @@
  * Restores and drills both use this, and it relies on nothing but the store and the keys.
  */
 import { type Log } from '../../adapters/log';
-import { type Remote } from '../../adapters/remote/remote';
-import { messageOf, OperatingError } from '../../core/errors';
+import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { chooseDatabase, planDownload, type DownloadPlan } from '../../core/remote/choose';
 import { describeDamage } from '../../core/remote/damage';
-import { PART_BYTES, type Part } from '../../core/remote/parts';
+import { PART_BYTES, type UploadPart } from '../../core/remote/parts';
 import { skippedItems } from '../../core/remote/stored-database';
-import { type RestoreOrder } from '../../core/restore/bootstrap';
-import { download, keepOnly, startedBackups, type DownloadOptions } from '../restore/download';
-import { refused } from '../restore/source-archive';
-import { hasCode, StoreReader } from '../restore/store-reader';
+import { type BootstrapRestore } from '../../core/restore/bootstrap';
+import {
+  downloadPlannedFiles,
+  pruneDirectory,
+  listStartedBackupDownloads,
+  type DownloadOptions,
+} from '../restore/download';
+import { restoreSourceError } from '../restore/source-archive';
+import { hasErrorCode, StoreReader } from '../restore/store-reader';
 
-export interface Fetching {
-  readonly remote: Remote;
+export interface ArchiveDownloadOptions {
+  readonly remote: OffSiteRepository;
   /** Files that an earlier call left here are reused. */
   readonly directory: string;
   readonly signal: AbortSignal;
   readonly onProgress: (words: string) => void;
   readonly log: Pick<Log, 'warn'>;
   /** Receives the damaged objects by name, whether or not the download succeeds. */
-  readonly damaged?: Map<string, Part>;
+  readonly damaged?: Map<string, UploadPart>;
 }
 
-export interface Fetched extends Pick<DownloadPlan, 'end' | 'histories'> {
+export interface DownloadedArchive extends Pick<DownloadPlan, 'end' | 'histories'> {
   readonly systemIdentifier: string;
-  readonly damaged: ReadonlyMap<string, Part>;
+  readonly damaged: ReadonlyMap<string, UploadPart>;
 }
 
 /** A running cluster deletes objects between a listing and their download. */
@@ -36,7 +41,10 @@ const RELISTINGS_MAX = 10;
 const LISTING_FRESH_MS = 5000;
 const LOGGED_MAX = 10;
 
-export async function fetchArchive(order: RestoreOrder, fetching: Fetching): Promise<Fetched> {
+export async function fetchArchive(
+  order: BootstrapRestore,
+  fetching: ArchiveDownloadOptions,
+): Promise<DownloadedArchive> {
   fetching.onProgress(`searching the off-site store for cluster ${order.remoteOf ?? ''}`);
   const startedMs = performance.now();
   const fetched = await fetchWithRetries(order, fetching);
@@ -46,7 +54,10 @@ export async function fetchArchive(order: RestoreOrder, fetching: Fetching): Pro
 }
 
 /** The store retries each request. Beyond that, a download resumes as long as it makes progress. */
-async function fetchWithRetries(order: RestoreOrder, fetching: Fetching): Promise<Fetched> {
+async function fetchWithRetries(
+  order: BootstrapRestore,
+  fetching: ArchiveDownloadOptions,
+): Promise<DownloadedArchive> {
   let furthest = 0;
   const onParts = (done: number, total: number): void => {
     furthest = Math.max(furthest, done);
@@ -63,19 +74,19 @@ async function fetchWithRetries(order: RestoreOrder, fetching: Fetching): Promis
     } catch (error) {
       fetching.signal.throwIfAborted();
       const isTransient = error instanceof OperatingError && error.kind === 'transient';
-      const mayRelist = hasCode(error, 'RemoteGone') && attempt < RELISTINGS_MAX;
+      const mayRelist = hasErrorCode(error, 'RemoteGone') && attempt < RELISTINGS_MAX;
       if (!mayRelist && !(isTransient && furthest > before)) throw error;
-      fetching.log.warn('Resuming the download after an error', { error: messageOf(error) });
+      fetching.log.warn('Resuming the download after an error', { error: errorMessage(error) });
     }
   }
 }
 
 async function fetchOnce(
-  order: RestoreOrder,
-  fetching: Fetching,
+  order: BootstrapRestore,
+  fetching: ArchiveDownloadOptions,
   onProgress: DownloadOptions['onProgress'],
-): Promise<Fetched> {
-  const { remote, directory, signal, damaged = new Map<string, Part>() } = fetching;
+): Promise<DownloadedArchive> {
+  const { remote, directory, signal, damaged = new Map<string, UploadPart>() } = fetching;
   const cluster = order.remoteOf ?? '';
   const readers = await StoreReader.openAll({ remote, cluster, directory, signal });
   const collect = (): void => {
@@ -86,12 +97,15 @@ async function fetchOnce(
   try {
     return { ...(await fetchFrom(readers, order, fetching, onProgress).finally(collect)), damaged };
   } catch (error) {
-    throw withDamage(error, damaged);
+    throw addDamageDetails(error, damaged);
   }
 }
 
 /** Adds the damaged objects to an error that names none of them. */
-export function withDamage(error: unknown, damaged: ReadonlyMap<string, Part>): unknown {
+export function addDamageDetails(
+  error: unknown,
+  damaged: ReadonlyMap<string, UploadPart>,
+): unknown {
   const names = [...damaged.keys()];
   if (!(error instanceof OperatingError) || names.length === 0) return error;
   if (names.some((name) => error.message.includes(name))) return error;
@@ -101,21 +115,21 @@ export function withDamage(error: unknown, damaged: ReadonlyMap<string, Part>): 
 
 async function fetchFrom(
   readers: readonly StoreReader[],
-  order: RestoreOrder,
-  { directory, signal, log }: Fetching,
+  order: BootstrapRestore,
+  { directory, signal, log }: ArchiveDownloadOptions,
   onProgress: DownloadOptions['onProgress'],
-): Promise<Omit<Fetched, 'damaged'>> {
+): Promise<Omit<DownloadedArchive, 'damaged'>> {
   const reader = chooseDatabase(order.backup, readers);
-  if ('because' in reader) throw refused(order, reader.code, reader.because);
+  if ('because' in reader) throw restoreSourceError(order, reader.code, reader.because);
   const { systemIdentifier, unreadable } = reader;
-  await keepOnly(directory, (name) => name === systemIdentifier);
+  await pruneDirectory(directory, (name) => name === systemIdentifier);
   await reader.readWalMetadata();
   for (;;) {
     await reader.readOpenSegments(order);
-    const plan = planDownload(order, reader, await startedBackups(reader));
-    if ('because' in plan) throw refused(order, plan.code, plan.because);
+    const plan = planDownload(order, reader, await listStartedBackupDownloads(reader));
+    if ('because' in plan) throw restoreSourceError(order, plan.code, plan.because);
     const known = unreadable.size;
-    await download(reader, plan, { signal, onProgress });
+    await downloadPlannedFiles(reader, plan, { signal, onProgress });
     // An older backup, or another copy of a segment, may replace an unreadable item.
     if (unreadable.size > known) continue;
     const skipped = readers.flatMap(skippedItems).map(({ problem }) => problem);

@@ -1,11 +1,11 @@
 /** Uploads items in concurrent parts and resumes interrupted uploads. */
-import { inParts } from '../../adapters/remote/in-parts';
+import { splitIntoParts } from '../../adapters/remote/split-parts';
 import { OperatingError } from '../../core/errors';
-import { BACKUPS } from '../../core/remote/items';
-import { type Part } from '../../core/remote/parts';
+import { BACKUPS_PREFIX } from '../../core/remote/items';
+import { type UploadPart } from '../../core/remote/parts';
 import { hasPart, isComplete } from '../../core/remote/store-index';
-import { hasCode, isUnreadable } from './failures';
-import { type Location } from './location';
+import { hasErrorCode, isUnreadableObjectError } from './failures';
+import { type OffSiteLocation } from './location';
 import { type TransferRun } from './pacing';
 
 /** Each part in flight holds about 8 MB: its content and the encrypted copy. */
@@ -21,13 +21,13 @@ interface Upload {
  * Each worker has its own uploader, so that a single upload never mixes data from different
  * sources.
  */
-export class ItemWriter {
-  readonly #location: Location;
+export class MultipartUploader {
+  readonly #location: OffSiteLocation;
   readonly #interrupted = new Map<string, Upload>();
   /** IDs of uploads that may contain damaged parts and must never be completed. */
   readonly #rejected = new Set<string>();
 
-  constructor(location: Location) {
+  constructor(location: OffSiteLocation) {
     this.#location = location;
   }
 
@@ -38,7 +38,7 @@ export class ItemWriter {
     const errors: unknown[] = [];
     try {
       let index = 0;
-      for await (const { bytes, isLast } of inParts(chunks)) {
+      for await (const { bytes, isLast } of splitIntoParts(chunks)) {
         const part = { item, run: upload.run, index: index++, isLast };
         // The final part certifies that all earlier parts were stored or compared.
         if (isLast) await Promise.all(inFlight);
@@ -53,7 +53,9 @@ export class ItemWriter {
       errors.unshift(error);
     }
     await Promise.all(inFlight);
-    const isDamaged = errors.some((each) => hasCode(each, 'BackupDamaged') || isUnreadable(each));
+    const isDamaged = errors.some(
+      (each) => hasErrorCode(each, 'BackupDamaged') || isUnreadableObjectError(each),
+    );
     if (isDamaged) this.#rejected.add(upload.run);
     if (isDamaged || errors.length === 0) this.#interrupted.delete(item);
     if (errors.length > 0) throw errors[0];
@@ -65,14 +67,19 @@ export class ItemWriter {
    */
   #runFor(item: string): string {
     const { index, remote } = this.#location;
-    const [longest] = (item.startsWith(BACKUPS) ? index.runs(item) : [])
+    const [longest] = (item.startsWith(BACKUPS_PREFIX) ? index.runs(item) : [])
       .filter((run) => !isComplete(run) && run.damagedPart === null && !this.#rejected.has(run.id))
       .filter((run) => remote.keyOfRun(run.id) === 'current')
       .toSorted((a, b) => b.parts - a.parts);
     return longest?.id ?? remote.newRun();
   }
 
-  async #send(part: Part, bytes: Buffer, { verified }: Upload, work: TransferRun): Promise<void> {
+  async #send(
+    part: UploadPart,
+    bytes: Buffer,
+    { verified }: Upload,
+    work: TransferRun,
+  ): Promise<void> {
     work.signal.throwIfAborted();
     const { index, remote, base } = this.#location;
     const run = index.find(part.item, part.run);

@@ -2,19 +2,19 @@
  * Determines the encryption key of uploads whose ID does not identify a configured key. Such
  * uploads were written by version 0.2.0, or with a key that has since been removed.
  */
-import { isMarker, OPEN } from '../../core/remote/items';
-import { type Part } from '../../core/remote/parts';
+import { isMarker, OPEN_SEGMENT_PREFIX } from '../../core/remote/items';
+import { type UploadPart } from '../../core/remote/parts';
 import {
   isComplete,
-  partOf,
+  getUploadPart,
   type KeyState,
-  type Run,
+  type ItemUpload,
   type StoreIndex,
 } from '../../core/remote/store-index';
 import { type WorkerRun } from '../workers/worker';
-import { forEachPaced } from './pacing';
+import { forEachWithYield } from './pacing';
 
-type Probe = (part: Part) => Promise<KeyState>;
+type Probe = (part: UploadPart) => Promise<KeyState>;
 
 /**
  * Segments are grouped by a name prefix of this length. A group covers sixteen WAL folders (64 GB)
@@ -22,10 +22,14 @@ type Probe = (part: Part) => Promise<KeyState>;
  */
 const GROUP_NAME_LENGTH = 15;
 
-export async function probeKeys(index: StoreIndex, probe: Probe, work: WorkerRun): Promise<void> {
-  const groups = new Map<string, Run[]>();
-  await forEachPaced(index.entries(), work, (entry) => {
-    if (entry.startsWith(OPEN) || isMarker(entry)) return;
+export async function detectEncryptionKeys(
+  index: StoreIndex,
+  probe: Probe,
+  work: WorkerRun,
+): Promise<void> {
+  const groups = new Map<string, ItemUpload[]>();
+  await forEachWithYield(index.entries(), work, (entry) => {
+    if (entry.startsWith(OPEN_SEGMENT_PREFIX) || isMarker(entry)) return;
     for (const run of index.runs(entry)) {
       if (run.key !== null || !isComplete(run)) continue;
       const isSampled = /^[0-9A-F]{24}$/.test(entry);
@@ -47,7 +51,7 @@ export async function probeKeys(index: StoreIndex, probe: Probe, work: WorkerRun
  * Downloading every segment would be too expensive. Segments are uploaded in order, so those
  * between two segments with the same key are assumed to use that key.
  */
-async function bisect(runs: readonly Run[], probe: Probe): Promise<void> {
+async function bisect(runs: readonly ItemUpload[], probe: Probe): Promise<void> {
   const [first, last] = [runs[0], runs.at(-1)];
   if (first === undefined || last === undefined) return;
   first.key ??= await keyOf(first, probe);
@@ -65,9 +69,9 @@ async function bisect(runs: readonly Run[], probe: Probe): Promise<void> {
  * Version 0.2.0 could resume an upload after a key change, so the first and last parts may use
  * different keys.
  */
-async function keyOf(run: Run, probe: Probe): Promise<KeyState> {
-  const first = await probe(partOf(run, 0));
+async function keyOf(run: ItemUpload, probe: Probe): Promise<KeyState> {
+  const first = await probe(getUploadPart(run, 0));
   if (run.parts === 1 || first === 'unreadable') return first;
-  const last = await probe(partOf(run, run.parts - 1));
+  const last = await probe(getUploadPart(run, run.parts - 1));
   return last === 'current' ? first : last;
 }

@@ -5,31 +5,36 @@
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { type Remote } from '../../adapters/remote/remote';
+import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { type CataloguedBackup } from '../../core/backup/backup';
 import { parseBackup } from '../../core/backup/backup-json';
 import { hasWrongSize } from '../../core/remote/damage';
-import { ABOUT, BACKUPS, entryOf, WAL } from '../../core/remote/items';
-import { type Part } from '../../core/remote/parts';
-import { type DrillSuspects } from '../../core/remote/report';
+import {
+  BACKUP_METADATA_PREFIX,
+  BACKUPS_PREFIX,
+  indexKeyForItem,
+  WAL_PREFIX,
+} from '../../core/remote/items';
+import { type UploadPart } from '../../core/remote/parts';
+import { type DrillDamagedParts } from '../../core/remote/report';
 import {
   isComplete,
   markDamaged,
-  partOf,
-  partsOf,
+  getUploadPart,
+  listUploadParts,
   StoreIndex,
   type KeyState,
-  type Run,
+  type ItemUpload,
 } from '../../core/remote/store-index';
 import { type WorkerRun } from '../workers/worker';
-import { DamageCheck } from './damage-check';
-import { hasCode, isUnreadable } from './failures';
-import { probeKeys } from './key-probe';
-import { forEachPaced, type TransferRun } from './pacing';
-import { requireChecksum } from './wal-checksum';
+import { DamagedObjectDetector } from './damage-check';
+import { hasErrorCode, isUnreadableObjectError } from './failures';
+import { detectEncryptionKeys } from './key-probe';
+import { forEachWithYield, type TransferRun } from './pacing';
+import { verifyDownloadedWalChecksum } from './wal-checksum';
 
-export interface LocationOptions {
-  readonly remote: Remote;
+export interface OffSiteLocationOptions {
+  readonly remote: OffSiteRepository;
   /** The object name prefix, `<cluster>/<system identifier>`. */
   readonly base: string;
   readonly segmentBytes: number;
@@ -38,7 +43,7 @@ export interface LocationOptions {
   readonly throttle: (work: WorkerRun) => Promise<void>;
 }
 
-export interface Listing {
+export interface StoreListingStats {
   /** When the listing started, on the monotonic clock. */
   readonly startedAtMs: number;
   readonly durationMs: number;
@@ -47,22 +52,22 @@ export interface Listing {
   readonly checkedDrill: string | undefined;
 }
 
-export class Location {
-  readonly remote: Remote;
+export class OffSiteLocation {
+  readonly remote: OffSiteRepository;
   readonly base: string;
   readonly segmentBytes: number;
   readonly #spoolDirectory: string;
-  readonly #throttle: LocationOptions['throttle'];
+  readonly #throttle: OffSiteLocationOptions['throttle'];
   readonly #descriptions = new Map<string, CataloguedBackup>();
   #index: StoreIndex;
-  #listing: Listing | null = null;
+  #listing: StoreListingStats | null = null;
   /**
    * Changes made while a listing is in progress. They are reapplied afterwards, because the listing
    * may have missed them.
    */
   #journal: ((index: StoreIndex) => void)[] | null = null;
 
-  constructor({ remote, base, segmentBytes, spoolDirectory, throttle }: LocationOptions) {
+  constructor({ remote, base, segmentBytes, spoolDirectory, throttle }: OffSiteLocationOptions) {
     this.remote = remote;
     this.base = base;
     this.segmentBytes = segmentBytes;
@@ -76,33 +81,37 @@ export class Location {
     return this.#index;
   }
 
-  get listing(): Listing | null {
+  get listing(): StoreListingStats | null {
     return this.#listing;
   }
 
   /** The backups whose data and description are complete and readable. */
   get backups(): readonly CataloguedBackup[] {
-    return this.described.filter(({ id }) => this.#index.readable(BACKUPS + id) !== undefined);
+    return this.described.filter(
+      ({ id }) => this.#index.readable(BACKUPS_PREFIX + id) !== undefined,
+    );
   }
 
   /** The backups with a readable description, whether or not their data is complete. */
   get described(): readonly CataloguedBackup[] {
     return [...this.#descriptions.values()].filter(
-      ({ id }) => this.#index.readable(ABOUT + id) !== undefined,
+      ({ id }) => this.#index.readable(BACKUP_METADATA_PREFIX + id) !== undefined,
     );
   }
 
-  async list(work: WorkerRun, drill?: DrillSuspects): Promise<void> {
+  async list(work: WorkerRun, drill?: DrillDamagedParts): Promise<void> {
     const startedAtMs = performance.now();
     const index = new StoreIndex(this.segmentBytes);
-    const check = new DamageCheck(drill?.id === this.#listing?.checkedDrill ? undefined : drill);
+    const check = new DamagedObjectDetector(
+      drill?.id === this.#listing?.checkedDrill ? undefined : drill,
+    );
     let objects = 0;
     this.#journal = [];
     try {
       for await (const parts of this.remote.parts(this.base, '', work.signal)) {
         work.progress();
         objects += parts.length;
-        await forEachPaced(parts, work, (part) => {
+        await forEachWithYield(parts, work, (part) => {
           const known = this.#index.find(part.item, part.run);
           const key = known?.damagedPart === null ? known.key : null;
           index.add(part, key ?? this.remote.keyOfRun(part.run));
@@ -112,17 +121,17 @@ export class Location {
       await check.mark(index, async (part, run) => {
         work.progress();
         await this.remote.getPart(this.base, part, work.signal);
-        if (run.item.startsWith(WAL) && isComplete(run)) await this.#verifyWal(run, work);
+        if (run.item.startsWith(WAL_PREFIX) && isComplete(run)) await this.#verifyWal(run, work);
       });
-      await probeKeys(index, async (part) => await this.#probe(part, work), work);
-      await forEachPaced(index.entries(), work, (entry) => index.summarize(entry));
-      for (const id of index.idsIn(ABOUT)) await this.describe(id, work, index);
+      await detectEncryptionKeys(index, async (part) => await this.#probe(part, work), work);
+      await forEachWithYield(index.entries(), work, (entry) => index.summarize(entry));
+      for (const id of index.listIds(BACKUP_METADATA_PREFIX)) await this.describe(id, work, index);
       for (const change of this.#journal) change(index);
     } finally {
       this.#journal = null;
     }
     for (const id of this.#descriptions.keys()) {
-      if (!index.metadata.has(ABOUT + id)) this.#descriptions.delete(id);
+      if (!index.metadata.has(BACKUP_METADATA_PREFIX + id)) this.#descriptions.delete(id);
     }
     this.#index = index;
     this.#listing = {
@@ -135,34 +144,34 @@ export class Location {
 
   /** Reads a backup's description from the store, unless it is already known. */
   async describe(id: string, work: WorkerRun, index = this.#index): Promise<void> {
-    const run = index.readable(ABOUT + id);
+    const run = index.readable(BACKUP_METADATA_PREFIX + id);
     if (run === undefined || this.#descriptions.has(id)) return;
     try {
       const backup = parseBackup(await text(this.read(run, work)));
       // Retention reports a description that cannot be parsed.
       if (typeof backup !== 'string') this.#descriptions.set(id, { ...backup, verification: null });
-      index.summarize(ABOUT + id);
+      index.summarize(BACKUP_METADATA_PREFIX + id);
     } catch (error) {
-      if (!isUnreadable(error)) throw error;
+      if (!isUnreadableObjectError(error)) throw error;
     }
   }
 
   /** Yields the consecutive parts of a run. A run that fails to decrypt is marked unreadable. */
-  async *read(run: Run, { signal, progress }: WorkerRun): AsyncGenerator<Buffer> {
+  async *read(run: ItemUpload, { signal, progress }: WorkerRun): AsyncGenerator<Buffer> {
     // Read the part count once, so that a concurrent deletion causes an error instead of a
     // truncated result.
     const { parts } = run;
     let at = 0;
     try {
       for (; at < parts; at += 1) {
-        yield await this.remote.getPart(this.base, partOf(run, at), signal);
+        yield await this.remote.getPart(this.base, getUploadPart(run, at), signal);
         progress();
       }
     } catch (error) {
-      if (isUnreadable(error)) {
+      if (isUnreadableObjectError(error)) {
         this.#change(run.item, (index) => {
           const failed = index.find(run.item, run.id) ?? run;
-          if (hasCode(error, 'RemoteDamaged')) markDamaged(failed, at);
+          if (hasErrorCode(error, 'RemoteDamaged')) markDamaged(failed, at);
           else failed.key = 'unreadable';
         });
       }
@@ -170,7 +179,7 @@ export class Location {
     }
   }
 
-  async put(part: Part, bytes: Buffer, work: TransferRun): Promise<void> {
+  async put(part: UploadPart, bytes: Buffer, work: TransferRun): Promise<void> {
     await this.#throttle(work);
     work.signal.throwIfAborted();
     await this.remote.putPart(this.base, part, bytes, work.signal);
@@ -181,8 +190,8 @@ export class Location {
   }
 
   /** Deletes from the end, so that an interrupted deletion leaves nothing that looks complete. */
-  async remove(run: Run, work: TransferRun): Promise<void> {
-    for (const part of partsOf(run).toReversed()) {
+  async remove(run: ItemUpload, work: TransferRun): Promise<void> {
+    for (const part of listUploadParts(run).toReversed()) {
       work.signal.throwIfAborted();
       await this.remote.removePart(this.base, part, work.signal);
       this.#change(part.item, (index) => index.remove(part));
@@ -192,9 +201,9 @@ export class Location {
   }
 
   /** Checks that every known part of a run is listed with a valid size. Records missing parts. */
-  async confirm(run: Run, { signal, progress }: WorkerRun): Promise<boolean> {
+  async confirm(run: ItemUpload, { signal, progress }: WorkerRun): Promise<boolean> {
     let isSuspect = false;
-    const missing = new Map(partsOf(run).map((part) => [part.index, part]));
+    const missing = new Map(listUploadParts(run).map((part) => [part.index, part]));
     for await (const parts of this.remote.parts(this.base, `${run.item}/${run.id}/`, signal)) {
       for (const part of parts) {
         missing.delete(part.index);
@@ -209,29 +218,29 @@ export class Location {
   #change(item: string, apply: (index: StoreIndex) => void): void {
     const change = (index: StoreIndex): void => {
       apply(index);
-      index.summarize(entryOf(item));
+      index.summarize(indexKeyForItem(item));
     };
     change(this.#index);
     this.#journal?.push(change);
   }
 
-  async #verifyWal(run: Run, work: WorkerRun): Promise<void> {
+  async #verifyWal(run: ItemUpload, work: WorkerRun): Promise<void> {
     const path = join(this.#spoolDirectory, `${run.id}.verify`);
     await mkdir(this.#spoolDirectory, { recursive: true, mode: 0o700 });
     try {
       await writeFile(path, this.read(run, work), { mode: 0o600 });
-      await requireChecksum(run.item, path);
+      await verifyDownloadedWalChecksum(run.item, path);
     } finally {
       await rm(path, { force: true });
     }
   }
 
-  async #probe(part: Part, { signal, progress }: WorkerRun): Promise<KeyState> {
+  async #probe(part: UploadPart, { signal, progress }: WorkerRun): Promise<KeyState> {
     progress();
     try {
       return await this.remote.keyOfPart(this.base, part, signal);
     } catch (error) {
-      if (isUnreadable(error)) return 'unreadable';
+      if (isUnreadableObjectError(error)) return 'unreadable';
       throw error;
     }
   }

@@ -1,23 +1,23 @@
 /** Marks damaged uploads of the open segment as replaced. See core/remote/replacements.ts. */
-import { type WalEnd } from '../../core/archive/behind';
+import { type WalEnd } from '../../core/archive/archive-lag';
 import { parseSegment } from '../../core/archive/wal-files';
 import { lsnBytes } from '../../core/postgres/lsn';
-import { OPEN } from '../../core/remote/items';
-import { isReplaced, replacementMarker } from '../../core/remote/replacements';
+import { OPEN_SEGMENT_PREFIX } from '../../core/remote/items';
+import { isUploadReplaced, replacementMarker } from '../../core/remote/replacements';
 import { type WorkerRun } from '../workers/worker';
-import { type Location } from './location';
-import { type OpenUpload } from './open-upload';
+import { type OffSiteLocation } from './location';
+import { type OpenSegmentUploader } from './open-upload';
 
-export class OpenRepair {
-  readonly #location: Location;
-  readonly #open: OpenUpload;
+export class OpenSegmentRepairer {
+  readonly #location: OffSiteLocation;
+  readonly #open: OpenSegmentUploader;
   /**
    * The LSN that a replacement must reach, by ID of the damaged upload. This is the primary's
    * position after the damage was found.
    */
   readonly #targets = new Map<string, WalEnd>();
 
-  constructor(location: Location, open: OpenUpload) {
+  constructor(location: OffSiteLocation, open: OpenSegmentUploader) {
     this.#location = location;
     this.#open = open;
   }
@@ -26,13 +26,13 @@ export class OpenRepair {
     const { index, remote, segmentBytes } = this.#location;
     const { own } = this.#open;
     if (own?.key !== 'current' || primary === null) return;
-    const segment = parseSegment(own.item.slice(OPEN.length), segmentBytes);
+    const segment = parseSegment(own.item.slice(OPEN_SEGMENT_PREFIX.length), segmentBytes);
     if (segment?.timeline !== primary.timeline) return;
     const bytes = this.#open.bytesOf(own);
     const end = BigInt(segment.number) * BigInt(segmentBytes) + BigInt(bytes);
     const damaged = index
       .runs(own.item)
-      .filter((run) => run.damagedPart !== null && !isReplaced(run, bytes, index.metadata));
+      .filter((run) => run.damagedPart !== null && !isUploadReplaced(run, bytes, index.metadata));
     if (damaged.length === 0) this.#targets.clear();
     for (const run of damaged) {
       const target = this.#targets.get(run.id) ?? primary;

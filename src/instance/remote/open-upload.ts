@@ -11,17 +11,17 @@ import { stat } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
-import { ifMissing } from '../../adapters/files/missing';
-import { nameOfSegment, parseSegment, parseWalFile } from '../../core/archive/wal-files';
+import { fallbackIfMissing } from '../../adapters/files/missing';
+import { formatSegmentName, parseSegment, parseWalFile } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
-import { OPEN } from '../../core/remote/items';
-import { type Part } from '../../core/remote/parts';
-import { type Run } from '../../core/remote/store-index';
+import { OPEN_SEGMENT_PREFIX } from '../../core/remote/items';
+import { type UploadPart } from '../../core/remote/parts';
+import { type ItemUpload } from '../../core/remote/store-index';
 import { historyFile } from '../../core/replication/timelines';
-import { type Archive, type StoredWal } from '../archive/archive';
+import { type Archive, type WalArchiveReader } from '../archive/archive';
 import { type WorkerRun } from '../workers/worker';
-import { hasCode, isUnreadable } from './failures';
-import { type Location } from './location';
+import { hasErrorCode, isUnreadableObjectError } from './failures';
+import { type OffSiteLocation } from './location';
 
 type OpenSegment = NonNullable<Archive['segmentInUse']>;
 
@@ -31,21 +31,21 @@ const PARTS_MAX = 50;
 const compress = promisify(gzip);
 const expand = promisify(gunzip);
 
-export class OpenUpload {
-  readonly #location: Location;
+export class OpenSegmentUploader {
+  readonly #location: OffSiteLocation;
   /** For each run id, the offset in the segment at which each part ends. */
   readonly #ends = new Map<string, { item: string; offsets: number[] }>();
   /** The local copy gets a new inode when it is rewritten after a restart of PostgreSQL. */
   #current: { item: string; id: string; inode: number } | null = null;
   /** A failed PUT may still have created the object, so it is retried with the same content. */
-  #unconfirmed: { part: Part; content: Buffer; sinceMs: number } | null = null;
+  #unconfirmed: { part: UploadPart; content: Buffer; sinceMs: number } | null = null;
 
-  constructor(location: Location) {
+  constructor(location: OffSiteLocation) {
     this.#location = location;
   }
 
   /** The upload to which this server is appending. */
-  get own(): Run | undefined {
+  get own(): ItemUpload | undefined {
     const current = this.#current;
     return current === null ? undefined : this.#location.index.find(current.item, current.id);
   }
@@ -55,27 +55,31 @@ export class OpenUpload {
   }
 
   /** Returns the number of WAL bytes in an upload, or zero if that is unknown. */
-  bytesOf({ id, parts, key }: Run): number {
+  bytesOf({ id, parts, key }: ItemUpload): number {
     return key === 'unreadable' ? 0 : (this.#ends.get(id)?.offsets[parts - 1] ?? 0);
   }
 
   /** Returns whether new WAL was uploaded. */
-  async run(segment: OpenSegment | null, archive: StoredWal, work: WorkerRun): Promise<boolean> {
+  async run(
+    segment: OpenSegment | null,
+    archive: WalArchiveReader,
+    work: WorkerRun,
+  ): Promise<boolean> {
     await this.#flush(work);
     if (segment === null || !this.#isNext(segment.name, archive)) return false;
     // The local copy is deleted once the complete segment has been archived.
-    const hasGrown = await this.#prepare(segment).catch(ifMissing(false));
+    const hasGrown = await this.#prepare(segment).catch(fallbackIfMissing(false));
     await this.#flush(work);
     return hasGrown;
   }
 
   /** Downloads a run and records its length. Returns null if it is unreadable or has been deleted. */
-  async download(run: Run, work: WorkerRun): Promise<Buffer | null> {
+  async download(run: ItemUpload, work: WorkerRun): Promise<Buffer | null> {
     const pieces: Buffer[] = [];
     try {
       for await (const part of this.#location.read(run, work)) pieces.push(await expand(part));
     } catch (error) {
-      if (isUnreadable(error) || hasCode(error, 'RemoteGone')) return null;
+      if (isUnreadableObjectError(error) || hasErrorCode(error, 'RemoteGone')) return null;
       throw error;
     }
     if (run.id !== this.#current?.id) {
@@ -109,18 +113,18 @@ export class OpenUpload {
       .some((run) => this.bytesOf(run) === 0 || this.bytesOf(run) > bytes);
   }
 
-  #newestRuns(): readonly Run[] {
+  #newestRuns(): readonly ItemUpload[] {
     const { index } = this.#location;
     return index.runs([...index.open].toSorted().at(-1) ?? '');
   }
 
   /** Uploading ahead of the previous segment or the history file would leave a gap in the store. */
-  #isNext(name: string, { segmentBytes, locate, histories }: StoredWal): boolean {
+  #isNext(name: string, { segmentBytes, locate, histories }: WalArchiveReader): boolean {
     const { index } = this.#location;
     const segment = parseSegment(name, segmentBytes);
     if (segment === null || index.readable(name) !== undefined) return false;
     const previous = [segment, ...(histories()[segment.timeline] ?? []).slice(-1)].map(
-      ({ timeline }) => nameOfSegment({ timeline, number: segment.number - 1 }, segmentBytes),
+      ({ timeline }) => formatSegmentName({ timeline, number: segment.number - 1 }, segmentBytes),
     );
     return [...previous, historyFile(segment.timeline)].every((each) => {
       const file = parseWalFile(each);
@@ -129,7 +133,7 @@ export class OpenUpload {
   }
 
   async #prepare({ name, path, bytes }: OpenSegment): Promise<boolean> {
-    const item = OPEN + name;
+    const item = OPEN_SEGMENT_PREFIX + name;
     const { ino: inode } = await stat(path);
     const { id, offsets } = this.#appendable(item, inode) ?? {
       id: this.#location.remote.newRun(),

@@ -5,32 +5,32 @@
  * newest WAL in the store is part of its own history.
  */
 import { createHash } from 'node:crypto';
-import { type WalEnd } from '../../core/archive/behind';
-import { intersect } from '../../core/archive/inventory';
-import { nameHash } from '../../core/archive/stored-files';
+import { type WalEnd } from '../../core/archive/archive-lag';
+import { intersectInventories } from '../../core/archive/inventory';
+import { truncateFileHash } from '../../core/archive/stored-files';
 import {
-  nameOfSegment,
+  formatSegmentName,
   parseSegment,
   parseWalFile,
-  segmentAt,
-  segmentBefore,
+  segmentNumberAt,
+  segmentNumberBefore,
   segmentStart,
   type Segment,
 } from '../../core/archive/wal-files';
-import { segmentsOnWay } from '../../core/archive/way';
+import { segmentsInLineage } from '../../core/archive/lineage-segments';
 import { OperatingError } from '../../core/errors';
 import { lagBytes } from '../../core/postgres/lsn';
-import { OPEN, OWNER } from '../../core/remote/items';
-import { lineageOf, type Lineage } from '../../core/replication/timelines';
-import { type StoredWal } from '../archive/archive';
+import { OPEN_SEGMENT_PREFIX, OWNER_MARKER_PREFIX } from '../../core/remote/items';
+import { findLineage, type TimelineLineage } from '../../core/replication/timelines';
+import { type WalArchiveReader } from '../archive/archive';
 import { type WorkerRun } from '../workers/worker';
-import { type Location } from './location';
-import { type OpenUpload } from './open-upload';
+import { type OffSiteLocation } from './location';
+import { type OpenSegmentUploader } from './open-upload';
 
-export interface HistoryCheck {
-  readonly location: Location;
-  readonly open: Pick<OpenUpload, 'download'>;
-  readonly archive: StoredWal;
+export interface WalHistoryCheck {
+  readonly location: OffSiteLocation;
+  readonly open: Pick<OpenSegmentUploader, 'download'>;
+  readonly archive: WalArchiveReader;
   /** The end of the cluster's WAL. */
   readonly end: WalEnd;
   /** The cluster's own version of a complete or open segment; null if it has none. */
@@ -42,23 +42,23 @@ export interface HistoryCheck {
 type Comparison = 'same' | 'different' | 'unknown';
 
 /** Throws unless the WAL in the store belongs to this cluster's history. */
-export async function requireSameHistory(check: HistoryCheck): Promise<void> {
+export async function assertSameWalHistory(check: WalHistoryCheck): Promise<void> {
   const { location, archive, end } = check;
   const { index, segmentBytes } = location;
   // Every restore starts a new timeline, so a system identifier has only one timeline 1.
   const isOriginal = end.timeline === 1;
   requireSameTimelines(check);
   if (index.inventory.length + index.open.size + index.unreadable.size === 0) return;
-  const lineage = lineageOf(end.timeline, archive.histories());
+  const lineage = findLineage(end.timeline, archive.histories());
   if (lineage === null) throw notArchived(`the history of timeline ${end.timeline}`);
   const newest = newestSegment(location, lineage);
   const comparison = newest === undefined ? 'unknown' : await compare(newest, lineage, check);
   if (comparison === 'different' && newest !== undefined) {
-    throw conflict(location, `segment ${nameOfSegment(newest, segmentBytes)} differs`);
+    throw conflict(location, `segment ${formatSegmentName(newest, segmentBytes)} differs`);
   }
   // Version 0.2.0 wrote no ownership marker, so a location without a marker is accepted unless
   // there is evidence of a conflict.
-  if (comparison === 'unknown' && !isOriginal && index.idsIn(OWNER).length > 0) {
+  if (comparison === 'unknown' && !isOriginal && index.listIds(OWNER_MARKER_PREFIX).length > 0) {
     throw conflict(
       location,
       "the newest WAL in the store could not be matched with this cluster's WAL",
@@ -66,7 +66,7 @@ export async function requireSameHistory(check: HistoryCheck): Promise<void> {
   }
 }
 
-function requireSameTimelines({ location, archive, end }: HistoryCheck): void {
+function requireSameTimelines({ location, archive, end }: WalHistoryCheck): void {
   for (const entry of location.index.metadata) {
     const file = parseWalFile(entry);
     if (file === null) continue;
@@ -80,18 +80,22 @@ function requireSameTimelines({ location, archive, end }: HistoryCheck): void {
 }
 
 /** The newest complete or open segment in the store that recovery along the lineage could use. */
-function newestSegment({ index, segmentBytes }: Location, lineage: Lineage): Segment | undefined {
-  const complete = intersect(segmentsOnWay(lineage, segmentBytes), index.inventory).map(
-    ({ timeline, to }) => ({ timeline, number: to }),
-  );
+function newestSegment(
+  { index, segmentBytes }: OffSiteLocation,
+  lineage: TimelineLineage,
+): Segment | undefined {
+  const complete = intersectInventories(
+    segmentsInLineage(lineage, segmentBytes),
+    index.inventory,
+  ).map(({ timeline, to }) => ({ timeline, number: to }));
   const open = [...index.open]
-    .flatMap((entry) => parseSegment(entry.slice(OPEN.length), segmentBytes) ?? [])
+    .flatMap((entry) => parseSegment(entry.slice(OPEN_SEGMENT_PREFIX.length), segmentBytes) ?? [])
     .filter(
       ({ timeline, number }) =>
         timeline === lineage.timeline ||
         lineage.history.some(
           (left) =>
-            left.timeline === timeline && number <= segmentBefore(left.endLsn, segmentBytes),
+            left.timeline === timeline && number <= segmentNumberBefore(left.endLsn, segmentBytes),
         ),
     );
   return [...complete, ...open]
@@ -101,25 +105,25 @@ function newestSegment({ index, segmentBytes }: Location, lineage: Lineage): Seg
 
 async function compare(
   segment: Segment,
-  lineage: Lineage,
-  check: HistoryCheck,
+  lineage: TimelineLineage,
+  check: WalHistoryCheck,
 ): Promise<Comparison> {
   const { location, end, readSegment } = check;
   const { index, segmentBytes } = location;
   const { number } = segment;
-  if (number > segmentAt(end.lsn, segmentBytes)) return 'different';
-  const name = nameOfSegment(segment, segmentBytes);
+  if (number > segmentNumberAt(end.lsn, segmentBytes)) return 'different';
+  const name = formatSegmentName(segment, segmentBytes);
   // If the timeline switched within this segment, the new timeline's file contains the WAL that
   // precedes the switch.
   const { timeline } =
-    segmentsOnWay(lineage, segmentBytes).find(({ to }) => number <= to) ?? segment;
-  const own = await readSegment(nameOfSegment({ timeline, number }, segmentBytes));
+    segmentsInLineage(lineage, segmentBytes).find(({ to }) => number <= to) ?? segment;
+  const own = await readSegment(formatSegmentName({ timeline, number }, segmentBytes));
   if (own === null) {
-    if (number < segmentBefore(end.lsn, segmentBytes)) return 'unknown';
+    if (number < segmentNumberBefore(end.lsn, segmentBytes)) return 'unknown';
     throw notArchived(`segment ${name}`);
   }
   if (index.readable(name) !== undefined) {
-    const hash = nameHash(createHash('sha256').update(own).digest('hex'));
+    const hash = truncateFileHash(createHash('sha256').update(own).digest('hex'));
     return index.hashes(name).has(hash) ? 'same' : 'different';
   }
   const left = lineage.history.find((each) => each.timeline === segment.timeline);
@@ -140,10 +144,10 @@ interface OwnSegment {
 async function compareOpen(
   name: string,
   { own, commonBytes, writtenBytes }: OwnSegment,
-  { location, open, work }: HistoryCheck,
+  { location, open, work }: WalHistoryCheck,
 ): Promise<Comparison> {
   let result: Comparison = 'unknown';
-  for (const run of location.index.runs(OPEN + name)) {
+  for (const run of location.index.runs(OPEN_SEGMENT_PREFIX + name)) {
     const stored = (await open.download(run, work))?.subarray(0, commonBytes);
     if (stored === undefined || stored.length === 0) continue;
     const length = Math.min(stored.length, own.length);
@@ -156,7 +160,7 @@ async function compareOpen(
   return result;
 }
 
-const conflict = ({ base }: Location, detail: string): OperatingError =>
+const conflict = ({ base }: OffSiteLocation, detail: string): OperatingError =>
   new OperatingError(
     'refused',
     'HistoryConflict',

@@ -5,13 +5,16 @@ import { type WorkerRun } from '../workers/worker';
 const BATCH = 500;
 
 /** Yields after each batch of steps, because the same event loop renews the primary's lease. */
-export async function pace(steps: number, { signal, progress }: WorkerRun): Promise<void> {
+export async function yieldPeriodically(
+  steps: number,
+  { signal, progress }: WorkerRun,
+): Promise<void> {
   if (steps % BATCH !== 0) return;
   progress();
   await nextTurn(undefined, { signal });
 }
 
-export async function forEachPaced<T>(
+export async function forEachWithYield<T>(
   values: Iterable<T>,
   work: WorkerRun,
   visit: (value: T) => void,
@@ -19,7 +22,7 @@ export async function forEachPaced<T>(
   let steps = 0;
   for (const value of values) {
     visit(value);
-    if (++steps % BATCH === 0) await pace(steps, work);
+    if (++steps % BATCH === 0) await yieldPeriodically(steps, work);
   }
 }
 
@@ -35,7 +38,7 @@ const SLICE_MS = 10_000;
  * accepts data, while the transfer continues. Otherwise a single earlier failure would be reported
  * until the whole transfer ends.
  */
-export class LongTransfer {
+export class LongRunningTransfer {
   readonly #task: (run: TransferRun) => Promise<void>;
   readonly #sliceMs: number;
   #abort = new AbortController();

@@ -8,15 +8,15 @@ import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { extract, pack, type Headers, type Pack } from 'tar-stream';
-import { isInnerPath } from '../../core/backup/names';
-import { type ListedFile, type StoredList } from '../../core/backup/stored-list';
+import { isSafeRelativePath } from '../../core/backup/names';
+import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
 import { OperatingError } from '../../core/errors';
 import { type OpenedFile } from '../backup/copies';
 
 type Open = (path: string) => Promise<OpenedFile | null>;
 
 /** Yields the tar stream. Throws if a file no longer matches its recorded size or checksum. */
-export async function* packed(list: StoredList, open: Open): AsyncGenerator<Buffer> {
+export async function* packBackupStream(list: BackupFileList, open: Open): AsyncGenerator<Buffer> {
   const tar = pack();
   const filling = fill(tar, sortedList(list), open).then(
     () => tar.finalize(),
@@ -27,7 +27,10 @@ export async function* packed(list: StoredList, open: Open): AsyncGenerator<Buff
 }
 
 /** Extracts a tar stream into `directory`, creating the directory if necessary. */
-export async function unpack(chunks: AsyncIterable<Buffer>, directory: string): Promise<void> {
+export async function unpackBackupStream(
+  chunks: AsyncIterable<Buffer>,
+  directory: string,
+): Promise<void> {
   await mkdir(directory, { recursive: true, mode: 0o700 });
   const tar = extract();
   tar.on('entry', (header: Headers, entry: Readable, next: (error?: unknown) => void) => {
@@ -38,7 +41,7 @@ export async function unpack(chunks: AsyncIterable<Buffer>, directory: string): 
 
 async function write({ name, type }: Headers, entry: Readable, directory: string): Promise<void> {
   const path = name.replace(/\/$/, '');
-  if (!isInnerPath(path)) {
+  if (!isSafeRelativePath(path)) {
     const message = `could not unpack the backup: path ${JSON.stringify(path)} is outside the backup directory`;
     throw new OperatingError('refused', 'RemoteDamaged', message);
   }
@@ -55,7 +58,7 @@ async function write({ name, type }: Headers, entry: Readable, directory: string
 
 const byName = (a: string, b: string): number => (a < b ? -1 : 1);
 
-const sortedList = ({ directories, files }: StoredList): StoredList => ({
+const sortedList = ({ directories, files }: BackupFileList): BackupFileList => ({
   directories: directories.toSorted(byName),
   files: files
     .map(({ path, bytes, sha256 }) => ({ path, bytes, sha256 }))
@@ -63,11 +66,16 @@ const sortedList = ({ directories, files }: StoredList): StoredList => ({
 });
 
 /** Timestamps and ownership are fixed, because they differ between copies of the same backup. */
-const PLAIN = { mtime: new Date(0), uid: 0, gid: 0 };
+const FIXED_HEADER_FIELDS = { mtime: new Date(0), uid: 0, gid: 0 };
 
-async function fill(tar: Pack, { directories, files }: StoredList, open: Open): Promise<void> {
+async function fill(tar: Pack, { directories, files }: BackupFileList, open: Open): Promise<void> {
   for (const path of directories) {
-    const header = { ...PLAIN, name: `${path}/`, type: 'directory' as const, mode: 0o700 };
+    const header = {
+      ...FIXED_HEADER_FIELDS,
+      name: `${path}/`,
+      type: 'directory' as const,
+      mode: 0o700,
+    };
     await new Promise<void>((resolve, reject) => {
       tar.entry(header, (error) => (error == null ? resolve() : reject(error)));
     });
@@ -75,14 +83,14 @@ async function fill(tar: Pack, { directories, files }: StoredList, open: Open): 
   for (const file of files) await add(tar, file, await open(file.path));
 }
 
-async function add(tar: Pack, file: ListedFile, opened: OpenedFile | null): Promise<void> {
+async function add(tar: Pack, file: BackupFileEntry, opened: OpenedFile | null): Promise<void> {
   if (opened?.bytes !== file.bytes) {
     opened?.stream.destroy();
-    throw changed(file);
+    throw damagedFileError(file);
   }
   // A PAX header is required, because the standard tar header limits the file size to 8 GB.
   const pax = { size: String(file.bytes) };
-  const header = { ...PLAIN, name: file.path, size: file.bytes, mode: 0o600, pax };
+  const header = { ...FIXED_HEADER_FIELDS, name: file.path, size: file.bytes, mode: 0o600, pax };
   const hash = createHash('sha256');
   await new Promise<void>((resolve, reject) => {
     const entry = tar.entry(header, (error) => (error == null ? resolve() : reject(error)));
@@ -96,10 +104,10 @@ async function add(tar: Pack, file: ListedFile, opened: OpenedFile | null): Prom
     write().catch(reject);
     // Always close the file, so that the backup's lease is released even if the consumer aborts.
   }).finally(() => opened.stream.destroy());
-  if (hash.digest('hex') !== file.sha256) throw changed(file);
+  if (hash.digest('hex') !== file.sha256) throw damagedFileError(file);
 }
 
-const changed = ({ path }: ListedFile): OperatingError =>
+const damagedFileError = ({ path }: BackupFileEntry): OperatingError =>
   new OperatingError(
     'refused',
     'BackupDamaged',

@@ -2,14 +2,14 @@
  * Copies items that need an old key into new runs under the current key. Nothing is overwritten,
  * and the old run is deleted only after the new one is complete, so a crash loses nothing.
  */
-import { hasCode, isUnreadable } from './failures';
-import { type ItemWriter } from './item-writer';
-import { type Location } from './location';
+import { hasErrorCode, isUnreadableObjectError } from './failures';
+import { type MultipartUploader } from './item-writer';
+import { type OffSiteLocation } from './location';
 import { type TransferRun } from './pacing';
 
-export async function reencrypt(
-  location: Location,
-  writer: ItemWriter,
+export async function reencryptWithCurrentKey(
+  location: OffSiteLocation,
+  writer: MultipartUploader,
   work: TransferRun,
 ): Promise<void> {
   const { metadata, oldKey } = location.index;
@@ -22,8 +22,8 @@ export async function reencrypt(
       await writer.write(run.item, location.read(run, work), work);
     } catch (error) {
       // The index records both cases, so the item is uploaded again or reported.
-      if (hasCode(error, 'RemoteGone')) await location.confirm(run, work);
-      else if (!isUnreadable(error)) throw error;
+      if (hasErrorCode(error, 'RemoteGone')) await location.confirm(run, work);
+      else if (!isUnreadableObjectError(error)) throw error;
     }
   }
 }

@@ -2,47 +2,51 @@
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
-import { baseBackupsOf, whyElsewhere, type BaseBackup } from '../../core/archive/backups';
-import { type WalEnd } from '../../core/archive/behind';
-import { parseWalFile, segmentAt } from '../../core/archive/wal-files';
-import { OperatingError } from '../../core/errors';
-import { type RemoteReport } from '../../core/protocol';
 import {
-  coverageOf,
+  selectBaseBackups,
+  lineageMismatchReason,
+  type BaseBackup,
+} from '../../core/archive/backups';
+import { type WalEnd } from '../../core/archive/archive-lag';
+import { parseWalFile, segmentNumberAt } from '../../core/archive/wal-files';
+import { OperatingError } from '../../core/errors';
+import { type OffSiteReport } from '../../core/protocol';
+import {
+  computeOffSiteCoverage,
   damagedObjects,
-  type Coverage,
+  type OffSiteCoverage,
   type StoreContents,
 } from '../../core/remote/coverage';
 import { describeDamage } from '../../core/remote/damage';
-import { OPEN, OWNER } from '../../core/remote/items';
+import { OPEN_SEGMENT_PREFIX, OWNER_MARKER_PREFIX } from '../../core/remote/items';
 import {
   abandonedBackups,
-  replacedOpenRuns,
-  replacedRuns,
+  findSupersededOpenSegments,
+  findSupersededUploads,
   unusedMarkers,
 } from '../../core/remote/obsolete';
-import { newestCovered, withSample } from '../../core/remote/positions';
-import { type DrillSuspects, type TimedPosition } from '../../core/remote/report';
+import { newestRecoverablePosition, addPositionSample } from '../../core/remote/positions';
+import { type DrillDamagedParts, type TimedPosition } from '../../core/remote/report';
 import { newestLineage } from '../../core/replication/timelines';
-import { type Archive, type StoredWal } from '../archive/archive';
-import { type Backups } from '../backup/backups';
-import { type Guidance } from '../retention/retention';
+import { type Archive, type WalArchiveReader } from '../archive/archive';
+import { type BackupManager } from '../backup/backups';
+import { type RetentionContext } from '../retention/retention';
 import { type WorkerRun } from '../workers/worker';
-import { BackupUpload } from './backup-upload';
-import { Deletions } from './deletions';
-import { ItemWriter } from './item-writer';
-import { type Listing, type Location } from './location';
-import { OpenRepair } from './open-repair';
-import { OpenUpload } from './open-upload';
-import { requireSameHistory } from './ownership';
-import { LongTransfer, pace, type TransferRun } from './pacing';
-import { reencrypt } from './reencryption';
-import { applyRetention, unreadableBackups } from './store-retention';
-import { WalUpload } from './wal-upload';
+import { BackupUploader } from './backup-upload';
+import { OffSiteDeleter } from './deletions';
+import { MultipartUploader } from './item-writer';
+import { type StoreListingStats, type OffSiteLocation } from './location';
+import { OpenSegmentRepairer } from './open-repair';
+import { OpenSegmentUploader } from './open-upload';
+import { assertSameWalHistory } from './ownership';
+import { LongRunningTransfer, yieldPeriodically, type TransferRun } from './pacing';
+import { reencryptWithCurrentKey } from './reencryption';
+import { applyOffSiteRetention, listUnreadableBackups } from './store-retention';
+import { WalUploader } from './wal-upload';
 
-export interface SessionOptions {
+export interface OffSiteSessionOptions {
   readonly archive: Pick<Archive, 'database' | 'isQuiet' | 'stored' | 'segmentInUse' | 'bring'>;
-  readonly backups: Pick<Backups, 'ids' | 'listed' | 'files' | 'openFile' | 'wasIntactAfter'>;
+  readonly backups: Pick<BackupManager, 'ids' | 'listed' | 'files' | 'openFile' | 'wasIntactAfter'>;
   /** A directory for temporary files. */
   readonly spoolDirectory: string;
   /** The interval between listings of a small store. */
@@ -55,10 +59,10 @@ export interface ClusterFacts {
   /** Null if the operator is older than 0.3.0. */
   readonly clusterUid: string | null;
   readonly primary: TimedPosition | null;
-  readonly drill: DrillSuspects | undefined;
+  readonly drill: DrillDamagedParts | undefined;
   /** The end of the primary's WAL, or of this server's if that is unknown. */
   readonly end: WalEnd | null;
-  readonly guidance: Guidance;
+  readonly guidance: RetentionContext;
   /** When the response was received, on the monotonic clock. */
   readonly receivedAtMs: number;
 }
@@ -73,54 +77,56 @@ const LISTING_GRACE_MS = 60_000;
  */
 const DELETION_PERMIT_MS = 10_000;
 
-export class Session {
-  readonly location: Location;
-  readonly wal: WalUpload;
+export class OffSiteSession {
+  readonly location: OffSiteLocation;
+  readonly wal: WalUploader;
   readonly transfers: Readonly<
-    Record<'backups' | 'reencryption' | 'cleanup' | 'retention', LongTransfer>
+    Record<'backups' | 'reencryption' | 'cleanup' | 'retention', LongRunningTransfer>
   >;
-  readonly #options: SessionOptions;
-  readonly #open: OpenUpload;
-  readonly #openRepair: OpenRepair;
-  readonly #backups: BackupUpload;
-  readonly #cleanup: Deletions;
-  readonly #expiry: Deletions;
-  readonly #archive: StoredWal;
+  readonly #options: OffSiteSessionOptions;
+  readonly #open: OpenSegmentUploader;
+  readonly #openRepair: OpenSegmentRepairer;
+  readonly #backups: BackupUploader;
+  readonly #cleanup: OffSiteDeleter;
+  readonly #expiry: OffSiteDeleter;
+  readonly #archive: WalArchiveReader;
   #facts: ClusterFacts;
   #timeline: number | null = null;
   #samples: readonly TimedPosition[] = [];
   #isOwner = false;
-  #retained: Listing | null = null;
-  #cached: { inputs: readonly unknown[]; coverage: Coverage } | null = null;
+  #retained: StoreListingStats | null = null;
+  #cached: { inputs: readonly unknown[]; coverage: OffSiteCoverage } | null = null;
 
   constructor(
-    options: SessionOptions,
-    location: Location,
-    archive: StoredWal,
+    options: OffSiteSessionOptions,
+    location: OffSiteLocation,
+    archive: WalArchiveReader,
     facts: ClusterFacts,
   ) {
     this.#options = options;
     this.location = location;
     this.#archive = archive;
     this.#facts = facts;
-    this.wal = new WalUpload({
+    this.wal = new WalUploader({
       location,
       archive: async () => await this.#currentArchive(),
       firstUrgentSegment: () => this.#firstUrgentSegment(),
     });
-    this.#open = new OpenUpload(location);
-    this.#openRepair = new OpenRepair(location, this.#open);
-    this.#backups = new BackupUpload({ ...options, location, localIds: () => this.#localIds });
+    this.#open = new OpenSegmentUploader(location);
+    this.#openRepair = new OpenSegmentRepairer(location, this.#open);
+    this.#backups = new BackupUploader({ ...options, location, localIds: () => this.#localIds });
     const isPermitted = (): boolean =>
       performance.now() - this.#facts.receivedAtMs < DELETION_PERMIT_MS;
-    this.#cleanup = new Deletions(location, isPermitted);
-    this.#expiry = new Deletions(location, isPermitted);
-    const writer = new ItemWriter(location);
+    this.#cleanup = new OffSiteDeleter(location, isPermitted);
+    this.#expiry = new OffSiteDeleter(location, isPermitted);
+    const writer = new MultipartUploader(location);
     this.transfers = {
-      backups: new LongTransfer(async (work) => await this.#backups.run(work)),
-      reencryption: new LongTransfer(async (work) => await reencrypt(location, writer, work)),
-      cleanup: new LongTransfer(async (work) => await this.#cleanUp(work)),
-      retention: new LongTransfer(async (work) => await this.#retain(work)),
+      backups: new LongRunningTransfer(async (work) => await this.#backups.run(work)),
+      reencryption: new LongRunningTransfer(
+        async (work) => await reencryptWithCurrentKey(location, writer, work),
+      ),
+      cleanup: new LongRunningTransfer(async (work) => await this.#cleanUp(work)),
+      retention: new LongRunningTransfer(async (work) => await this.#retain(work)),
     };
     this.follow(facts);
   }
@@ -142,7 +148,7 @@ export class Session {
     this.#facts = facts;
     this.#timeline = facts.end?.timeline ?? this.#timeline;
     if (facts.primary !== null) {
-      this.#samples = withSample(this.#samples, facts.primary, this.#covered());
+      this.#samples = addPositionSample(this.#samples, facts.primary, this.#covered());
     }
   }
 
@@ -157,7 +163,7 @@ export class Session {
   async claim(work: WorkerRun): Promise<void> {
     const { location } = this;
     const { clusterUid, end } = this.#facts;
-    const owners = location.index.idsIn(OWNER);
+    const owners = location.index.listIds(OWNER_MARKER_PREFIX);
     if (clusterUid === null ? this.#isOwner : owners.includes(clusterUid)) {
       this.#isOwner = true;
       return;
@@ -168,11 +174,11 @@ export class Session {
       const archive = await this.#currentArchive();
       const readSegment = async (name: string): Promise<Buffer | null> =>
         await this.#readSegment(name);
-      await requireSameHistory({ location, open: this.#open, archive, end, readSegment, work });
+      await assertSameWalHistory({ location, open: this.#open, archive, end, readSegment, work });
     }
     if (clusterUid !== null) {
       const part = {
-        item: OWNER + clusterUid,
+        item: OWNER_MARKER_PREFIX + clusterUid,
         run: location.remote.newRun(),
         index: 0,
         isLast: true,
@@ -191,7 +197,7 @@ export class Session {
   }
 
   /** Null until the location is known to hold this cluster's history. */
-  report(): Omit<RemoteReport, 'problem'> | null {
+  report(): Omit<OffSiteReport, 'problem'> | null {
     const { listing, backups } = this.location;
     if (listing === null || !this.#isOwner) return null;
     const { waiting } = this.wal;
@@ -231,7 +237,7 @@ export class Session {
     if (example !== undefined && unreadable.size > damaged.length) {
       warnings.push(`some files cannot be decrypted (${unreadable.size}, including ${example})`);
     }
-    const [backup] = unreadableBackups(this.location);
+    const [backup] = listUnreadableBackups(this.location);
     if (backup !== undefined) {
       warnings.push(`retention is suspended because backup ${backup} is unreadable`);
     }
@@ -241,7 +247,7 @@ export class Session {
     return warnings;
   }
 
-  #intervalMs({ objects }: Listing): number {
+  #intervalMs({ objects }: StoreListingStats): number {
     const intervals = Math.min(INTERVALS_MAX, Math.max(1, objects / OBJECTS_PER_INTERVAL));
     return this.#options.listEveryMs * intervals;
   }
@@ -251,8 +257,8 @@ export class Session {
     return {
       index,
       segmentBytes,
-      backups: baseBackupsOf(backups),
-      described: baseBackupsOf(this.location.described),
+      backups: selectBaseBackups(backups),
+      described: selectBaseBackups(this.location.described),
       openBytes: (run) => this.#open.bytesOf(run),
     };
   }
@@ -261,20 +267,23 @@ export class Session {
    * Returns the restorable WAL range, which is cached because every heartbeat needs it. Null while
    * the cluster's timeline is unknown.
    */
-  #coverage(): Coverage | null {
+  #coverage(): OffSiteCoverage | null {
     if (this.#timeline === null) return null;
     const { index, listing } = this.location;
     const histories = this.#archive.histories();
     const inputs = [listing, index.revision, this.#timeline, histories];
     if (this.#cached?.inputs.every((input, at) => input === inputs[at]) !== true) {
-      this.#cached = { inputs, coverage: coverageOf(this.#contents(), this.#timeline, histories) };
+      this.#cached = {
+        inputs,
+        coverage: computeOffSiteCoverage(this.#contents(), this.#timeline, histories),
+      };
     }
     return this.#cached.coverage;
   }
 
   #covered(): TimedPosition | null {
     const coverage = this.#coverage();
-    return coverage?.obstacle === null ? newestCovered(this.#samples, coverage) : null;
+    return coverage?.obstacle === null ? newestRecoverablePosition(this.#samples, coverage) : null;
   }
 
   async #cleanUp(work: TransferRun): Promise<void> {
@@ -282,14 +291,14 @@ export class Session {
     let visited = 0;
     for (const entry of this.location.index.redundant) {
       if (this.#cleanup.isSuspended) return;
-      const obsolete = entry.startsWith(OPEN)
-        ? replacedOpenRuns(this.#contents(), entry, {
+      const obsolete = entry.startsWith(OPEN_SEGMENT_PREFIX)
+        ? findSupersededOpenSegments(this.#contents(), entry, {
             own: this.#open.own,
             coverage: this.#coverage(),
           })
-        : replacedRuns(this.location.index, entry);
+        : findSupersededUploads(this.location.index, entry);
       await this.#cleanup.remove(obsolete, work);
-      await pace(++visited, work);
+      await yieldPeriodically(++visited, work);
     }
     await this.#cleanup.remove(unusedMarkers(this.location.index), work);
   }
@@ -306,7 +315,7 @@ export class Session {
     if (listing === this.#retained || deletions.isSuspended || guidance.timeline === null) return;
     const archive = await this.#currentArchive();
     const localIds = this.#localIds;
-    await applyRetention({
+    await applyOffSiteRetention({
       location,
       deletions,
       archive,
@@ -324,20 +333,20 @@ export class Session {
   }
 
   #firstUrgentSegment(): number {
-    const stored = baseBackupsOf(this.location.backups);
-    const backups = stored.length > 0 ? stored : baseBackupsOf(this.#options.backups.listed);
+    const stored = selectBaseBackups(this.location.backups);
+    const backups = stored.length > 0 ? stored : selectBaseBackups(this.#options.backups.listed);
     const newest = backups
       .filter((backup) => this.#isOnCurrentLineage(backup))
       .toSorted((a, b) => a.stoppedAtMs - b.stoppedAtMs)
       .at(-1);
-    return segmentAt(newest?.startLsn ?? '0/0', this.location.segmentBytes);
+    return segmentNumberAt(newest?.startLsn ?? '0/0', this.location.segmentBytes);
   }
 
   #isOnCurrentLineage(backup: BaseBackup): boolean {
-    return whyElsewhere(backup, newestLineage(this.#archive.histories())) === null;
+    return lineageMismatchReason(backup, newestLineage(this.#archive.histories())) === null;
   }
 
-  async #currentArchive(): Promise<StoredWal> {
+  async #currentArchive(): Promise<WalArchiveReader> {
     const archive = await this.#options.archive.stored();
     if (archive?.systemIdentifier === this.#archive.systemIdentifier) return archive;
     throw new OperatingError(

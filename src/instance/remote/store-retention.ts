@@ -2,26 +2,30 @@
 import { type Log } from '../../adapters/log';
 import { parseSegment, parseWalFile } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
-import { ABOUT, BACKUPS, OPEN } from '../../core/remote/items';
-import { isComplete } from '../../core/remote/store-index';
-import { type WalVerdict } from '../../core/retention/wal';
-import { type StoredWal } from '../archive/archive';
 import {
-  Retention,
-  type Guidance,
-  type JudgedCatalogue,
-  type WalBeside,
+  BACKUP_METADATA_PREFIX,
+  BACKUPS_PREFIX,
+  OPEN_SEGMENT_PREFIX,
+} from '../../core/remote/items';
+import { isComplete } from '../../core/remote/store-index';
+import { type WalRetentionDecision } from '../../core/retention/wal';
+import { type WalArchiveReader } from '../archive/archive';
+import {
+  RetentionEnforcer,
+  type RetentionContext,
+  type RetentionCatalogue,
+  type WalRetentionPort,
 } from '../retention/retention';
-import { type Deletions } from './deletions';
-import { type Location } from './location';
-import { forEachPaced, type TransferRun } from './pacing';
+import { type OffSiteDeleter } from './deletions';
+import { type OffSiteLocation } from './location';
+import { forEachWithYield, type TransferRun } from './pacing';
 
 export interface RetentionPass {
-  readonly location: Location;
-  readonly deletions: Deletions;
-  readonly archive: StoredWal;
+  readonly location: OffSiteLocation;
+  readonly deletions: OffSiteDeleter;
+  readonly archive: WalArchiveReader;
   readonly localIds: readonly string[];
-  readonly guidance: Guidance;
+  readonly guidance: RetentionContext;
   readonly log: Log;
   readonly work: TransferRun;
 }
@@ -29,18 +33,22 @@ export interface RetentionPass {
 /**
  * Files that are still in the local archive are not deleted, because they would be uploaded again.
  */
-export async function applyRetention(pass: RetentionPass): Promise<void> {
-  const retention = new Retention({ wal: walOf(pass), signal: pass.work.signal, log: pass.log });
-  retention.guide(pass.guidance);
+export async function applyOffSiteRetention(pass: RetentionPass): Promise<void> {
+  const retention = new RetentionEnforcer({
+    wal: walOf(pass),
+    signal: pass.work.signal,
+    log: pass.log,
+  });
+  retention.setContext(pass.guidance);
   if (retention.hasRules) await retention.apply(catalogueOf(pass), []);
 }
 
 /** Complete backups whose data or description cannot be read. They suspend retention. */
-export function unreadableBackups({ index, backups }: Location): readonly string[] {
+export function listUnreadableBackups({ index, backups }: OffSiteLocation): readonly string[] {
   const readable = new Set(backups.map(({ id }) => id));
   return index
-    .idsIn(BACKUPS)
-    .filter((id) => !readable.has(id) && index.runs(BACKUPS + id).some(isComplete));
+    .listIds(BACKUPS_PREFIX)
+    .filter((id) => !readable.has(id) && index.runs(BACKUPS_PREFIX + id).some(isComplete));
 }
 
 function catalogueOf({
@@ -49,7 +57,7 @@ function catalogueOf({
   archive,
   localIds,
   work,
-}: RetentionPass): JudgedCatalogue {
+}: RetentionPass): RetentionCatalogue {
   const problem = 'the off-site copy cannot be decrypted or has invalid metadata';
   return {
     systemIdentifier: archive.systemIdentifier,
@@ -57,7 +65,7 @@ function catalogueOf({
     list: async () =>
       await Promise.resolve({
         backups: location.backups,
-        broken: unreadableBackups(location).map((id) => ({ id, problem })),
+        broken: listUnreadableBackups(location).map((id) => ({ id, problem })),
       }),
     remove: async (id) => {
       if (location.backups.some(({ parent }) => parent === id)) {
@@ -67,7 +75,9 @@ function catalogueOf({
           'an incremental backup depends on this backup',
         );
       }
-      const runs = [BACKUPS, ABOUT].flatMap((folder) => location.index.runs(folder + id));
+      const runs = [BACKUPS_PREFIX, BACKUP_METADATA_PREFIX].flatMap((folder) =>
+        location.index.runs(folder + id),
+      );
       if (await deletions.remove({ runs }, work)) return;
       throw new OperatingError(
         'refused',
@@ -78,7 +88,7 @@ function catalogueOf({
   };
 }
 
-function walOf(pass: RetentionPass): WalBeside {
+function walOf(pass: RetentionPass): WalRetentionPort {
   const { systemIdentifier, segmentBytes, histories } = pass.archive;
   const { inventory } = pass.location.index;
   const contents = { systemIdentifier, segmentBytes, inventory, everywhere: inventory };
@@ -92,12 +102,12 @@ function walOf(pass: RetentionPass): WalBeside {
 
 async function discard(
   { location, deletions, archive, work }: RetentionPass,
-  verdicts: readonly WalVerdict[],
+  verdicts: readonly WalRetentionDecision[],
 ): Promise<number> {
   const floors = new Map(verdicts.map(({ timeline, below }) => [timeline, below]));
   const expired: string[] = [];
-  await forEachPaced(location.index.entries(), work, (entry) => {
-    const file = parseWalFile(entry.replace(OPEN, ''));
+  await forEachWithYield(location.index.entries(), work, (entry) => {
+    const file = parseWalFile(entry.replace(OPEN_SEGMENT_PREFIX, ''));
     if (file === null || file.kind === 'history') return;
     const segment = parseSegment(file.segment, archive.segmentBytes);
     const isExpired = segment !== null && segment.number < (floors.get(segment.timeline) ?? 0);

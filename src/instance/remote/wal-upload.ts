@@ -1,29 +1,29 @@
 /** Uploads archived WAL files. Segments are sent in order, so an interruption leaves no gap. */
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { ifMissing } from '../../adapters/files/missing';
+import { fallbackIfMissing } from '../../adapters/files/missing';
 import { type StoredFile } from '../../core/archive/stored-files';
 import {
-  nameOfSegment,
+  formatSegmentName,
   nextSegment,
   parseSegment,
   parseWalFile,
   renderWalFile,
   type Segment,
 } from '../../core/archive/wal-files';
-import { messageOf, OperatingError } from '../../core/errors';
-import { walItem } from '../../core/remote/items';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { walItemName } from '../../core/remote/items';
 import { isReadable } from '../../core/remote/store-index';
-import { type StoredWal } from '../archive/archive';
+import { type WalArchiveReader } from '../archive/archive';
 import { type WorkerRun } from '../workers/worker';
-import { hasCode } from './failures';
-import { ItemWriter } from './item-writer';
-import { type Listing, type Location } from './location';
-import { forEachPaced } from './pacing';
+import { hasErrorCode } from './failures';
+import { MultipartUploader } from './item-writer';
+import { type StoreListingStats, type OffSiteLocation } from './location';
+import { forEachWithYield } from './pacing';
 
-export interface WalUploadOptions {
-  readonly location: Location;
-  readonly archive: () => Promise<StoredWal>;
+export interface WalUploaderOptions {
+  readonly location: OffSiteLocation;
+  readonly archive: () => Promise<WalArchiveReader>;
   /** Segments below this number are needed only by older backups and are uploaded last. */
   readonly firstUrgentSegment: () => number;
 }
@@ -37,19 +37,19 @@ const PASS_MS = 5000;
 /** Limits scanning of a large archive to 1/20 of the elapsed time. */
 const SCAN_SHARE = 20;
 
-export class WalUpload {
-  readonly #options: WalUploadOptions;
-  readonly #writer: ItemWriter;
+export class WalUploader {
+  readonly #options: WalUploaderOptions;
+  readonly #writer: MultipartUploader;
   /** Both queues are consumed from the end. */
   #urgent: LocalFile[] = [];
   #backlog: LocalFile[] = [];
   #newest: Segment | null = null;
-  #scan: { revision: string; listing: Listing | null; nextAtMs: number } | null = null;
+  #scan: { revision: string; listing: StoreListingStats | null; nextAtMs: number } | null = null;
   #waitingSinceMs: number | null = null;
 
-  constructor(options: WalUploadOptions) {
+  constructor(options: WalUploaderOptions) {
     this.#options = options;
-    this.#writer = new ItemWriter(options.location);
+    this.#writer = new MultipartUploader(options.location);
   }
 
   /** The number of files waiting to be uploaded, or null before the first scan. */
@@ -71,7 +71,7 @@ export class WalUpload {
         const file = queue.at(-1);
         if (file === undefined) break;
         await this.#upload(file, work).catch((error: unknown) => {
-          if (!hasCode(error, 'WalFileUnreadable')) throw error;
+          if (!hasErrorCode(error, 'WalFileUnreadable')) throw error;
           unreadable.set(file.path, { file, error });
         });
         queue.pop();
@@ -87,7 +87,7 @@ export class WalUpload {
   async #upload({ stored, path }: LocalFile, work: WorkerRun): Promise<void> {
     if (this.#isStored(stored)) return;
     // Retention may have deleted the file. If it was needed, the status reports the gap.
-    const stats = await stat(path).catch(ifMissing(null));
+    const stats = await stat(path).catch(fallbackIfMissing(null));
     if (stats === null) return;
     this.#waitingSinceMs = stats.mtimeMs;
     const { verify } = await this.#options.archive();
@@ -96,7 +96,7 @@ export class WalUpload {
     });
     // A damaged file is now quarantined. A later scan finds its replacement.
     if (!isIntact) return;
-    await this.#writer.write(walItem(stored), contentOf(path), work);
+    await this.#writer.write(walItemName(stored), contentOf(path), work);
   }
 
   #isStored({ file, hash }: StoredFile): boolean {
@@ -114,7 +114,10 @@ export class WalUpload {
     else this.#findSuccessors(archive);
   }
 
-  async #scanAll({ revision, files, segmentBytes }: StoredWal, work: WorkerRun): Promise<void> {
+  async #scanAll(
+    { revision, files, segmentBytes }: WalArchiveReader,
+    work: WorkerRun,
+  ): Promise<void> {
     const startedAtMs = performance.now();
     const { listing } = this.#options.location;
     const firstUrgent = this.#options.firstUrgentSegment();
@@ -122,7 +125,7 @@ export class WalUpload {
     const urgent: LocalFile[] = [];
     const backlog: LocalFile[] = [];
     let newest = '';
-    await forEachPaced(files(), work, (each) => {
+    await forEachWithYield(files(), work, (each) => {
       const { file } = each.stored;
       if (file.kind === 'segment') newest = file.segment;
       if (this.#isStored(each.stored)) return;
@@ -139,10 +142,10 @@ export class WalUpload {
   }
 
   /** Finds new segments of the current timeline between scans. */
-  #findSuccessors({ locate, segmentBytes }: StoredWal): void {
+  #findSuccessors({ locate, segmentBytes }: WalArchiveReader): void {
     while (this.#newest !== null) {
       const next = nextSegment(this.#newest);
-      const file = parseWalFile(nameOfSegment(next, segmentBytes));
+      const file = parseWalFile(formatSegmentName(next, segmentBytes));
       const found = file === null ? null : locate(file);
       if (found === null) return;
       this.#urgent.unshift(found);
@@ -160,6 +163,6 @@ async function* contentOf(path: string): AsyncGenerator<Buffer> {
 }
 
 function unreadableFile(path: string, error: unknown): OperatingError {
-  const message = `could not read ${path} for upload: ${messageOf(error)}. Check the archive volume`;
+  const message = `could not read ${path} for upload: ${errorMessage(error)}. Check the archive volume`;
   return new OperatingError('transient', 'WalFileUnreadable', message, error);
 }

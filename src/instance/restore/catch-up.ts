@@ -1,8 +1,8 @@
 /** Archiving and uploading are asynchronous, so a drill briefly waits for the primary's latest WAL. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type WalEnd } from '../../core/archive/behind';
+import { type WalEnd } from '../../core/archive/archive-lag';
 import { OperatingError } from '../../core/errors';
-import { type Histories } from '../../core/replication/timelines';
+import { type TimelineHistories } from '../../core/replication/timelines';
 import { findDrillShortfall } from '../../core/restore/drill-position';
 
 const GRACE_MS = 60_000;
@@ -11,7 +11,10 @@ const DELAY_MAX_MS = 8000;
 const RETRIED = new Set(['PositionUnknown', 'RestoreIncomplete', 'WalMissing']);
 
 /** The grace period starts at the first failure, because the first attempt may download for hours. */
-export async function untilCaughtUp<T>(attempt: () => Promise<T>, signal: AbortSignal): Promise<T> {
+export async function retryUntilCaughtUp<T>(
+  attempt: () => Promise<T>,
+  signal: AbortSignal,
+): Promise<T> {
   let deadlineMs: number | undefined;
   for (let delayMs = FIRST_DELAY_MS; ; delayMs = Math.min(2 * delayMs, DELAY_MAX_MS)) {
     try {
@@ -25,7 +28,11 @@ export async function untilCaughtUp<T>(attempt: () => Promise<T>, signal: AbortS
   }
 }
 
-export function requirePosition(reached: WalEnd, primary: WalEnd, histories: Histories): void {
+export function assertPrimaryPositionReached(
+  reached: WalEnd,
+  primary: WalEnd,
+  histories: TimelineHistories,
+): void {
   const problem = findDrillShortfall(reached, primary, histories);
   if (problem !== null) throw new OperatingError('refused', problem.reason, problem.message);
 }

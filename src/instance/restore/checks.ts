@@ -1,10 +1,10 @@
 /** Validates a restored copy by reading every table and running the user's queries. */
 import { type LocalAddress, LocalConnection } from '../../adapters/postgres/local-connection';
-import { runClient, type ClientOptions } from '../../adapters/postgres/clients';
+import { runPostgresClient, type ClientOptions } from '../../adapters/postgres/clients';
 import { runProgram } from '../../adapters/postgres/programs';
-import { messageOf } from '../../core/errors';
+import { errorMessage } from '../../core/errors';
 import { quoteName } from '../../adapters/postgres/sql';
-import { DATABASES, HAS_AMCHECK, TABLES } from './recovery-sql';
+import { LIST_DATABASES_SQL, HAS_AMCHECK_SQL, LIST_TABLES_SQL } from './recovery-sql';
 
 /** A user-defined query and its expected output. */
 export interface QueryCheck {
@@ -27,25 +27,33 @@ export interface CheckResult {
   readonly detail: string;
 }
 
-export interface CheckedServer {
+export interface ServerUnderTest {
   readonly address: LocalAddress;
   readonly binDirectory: string;
 }
 
 const STATEMENT_MAX_MS = 6 * 3_600_000;
 const QUERY_MAX_MS = 10 * 60_000;
-const TROUBLES_SHOWN_MAX = 5;
+const PROBLEMS_SHOWN_MAX = 5;
 
 /**
  * Checks all tables and indexes with pg_amcheck, whose extension can safely be installed in a
  * disposable copy. If it is unavailable, reads every table in full instead.
  */
 export async function checkTables(
-  server: CheckedServer,
+  server: ServerUnderTest,
   signal: AbortSignal,
 ): Promise<readonly CheckResult[]> {
-  const databases = await ask<{ database: string }>(server, 'postgres', DATABASES);
-  const [amcheck] = await ask<{ is_available: boolean }>(server, 'postgres', HAS_AMCHECK);
+  const databases = await queryDatabase<{ database: string }>(
+    server,
+    'postgres',
+    LIST_DATABASES_SQL,
+  );
+  const [amcheck] = await queryDatabase<{ is_available: boolean }>(
+    server,
+    'postgres',
+    HAS_AMCHECK_SQL,
+  );
   if (amcheck?.is_available === true && (await hasProgram(server, 'pg_amcheck', signal))) {
     return [await runAmcheck(server, databases.length, signal)];
   }
@@ -62,7 +70,7 @@ export async function checkTables(
  * because psql treats a leading backslash as a meta-command, which could run arbitrary programs.
  */
 export async function checkQuery(
-  server: CheckedServer,
+  server: ServerUnderTest,
   { name, database, role, query, expect }: QueryCheck,
   signal: AbortSignal,
 ): Promise<CheckResult> {
@@ -80,23 +88,23 @@ export async function checkQuery(
     return { name, isGood, detail };
   } catch (error) {
     signal.throwIfAborted();
-    return { name, isGood: false, detail: messageOf(error) };
+    return { name, isGood: false, detail: errorMessage(error) };
   }
 }
 
 /** These privileges apply only to the disposable copy. */
-async function admit(server: CheckedServer, role: string): Promise<void> {
+async function admit(server: ServerUnderTest, role: string): Promise<void> {
   const name = quoteName(role);
-  await ask(server, 'postgres', `grant pg_read_all_data to ${name}`);
+  await queryDatabase(server, 'postgres', `grant pg_read_all_data to ${name}`);
   // A login event trigger could reject the connection. The setting does not exist before PostgreSQL
   // 17.
-  await ask(server, 'postgres', `alter role ${name} set event_triggers = off`).catch(
+  await queryDatabase(server, 'postgres', `alter role ${name} set event_triggers = off`).catch(
     () => undefined,
   );
 }
 
 async function runAmcheck(
-  server: CheckedServer,
+  server: ServerUnderTest,
   databases: number,
   signal: AbortSignal,
 ): Promise<CheckResult> {
@@ -106,40 +114,42 @@ async function runAmcheck(
     return { name, isGood: true, detail: `${databases} databases` };
   } catch (error) {
     signal.throwIfAborted();
-    return { name, isGood: false, detail: messageOf(error) };
+    return { name, isGood: false, detail: errorMessage(error) };
   }
 }
 
 /** Continues after an unreadable table, so that all failures are found. */
 async function readTables(
-  server: CheckedServer,
+  server: ServerUnderTest,
   database: string,
   signal: AbortSignal,
 ): Promise<CheckResult> {
   const name = `read check of all tables in database ${database}`;
-  const troubles: string[] = [];
+  const problems: string[] = [];
   const connection = new LocalConnection({ ...server.address, database });
   try {
-    const tables = await connection.query<{ name: string }>(TABLES, { timeoutMs: QUERY_MAX_MS });
+    const tables = await connection.query<{ name: string }>(LIST_TABLES_SQL, {
+      timeoutMs: QUERY_MAX_MS,
+    });
     for (const { name: table } of tables) {
       signal.throwIfAborted();
       const copy = `copy (select * from only ${table}) to '/dev/null'`;
       await connection.query(copy, { timeoutMs: STATEMENT_MAX_MS }).catch((error: unknown) => {
-        troubles.push(`${table}: ${messageOf(error)}`);
+        problems.push(`${table}: ${errorMessage(error)}`);
       });
     }
-    if (troubles.length === 0) return { name, isGood: true, detail: `${tables.length} tables` };
+    if (problems.length === 0) return { name, isGood: true, detail: `${tables.length} tables` };
   } catch (error) {
-    troubles.push(messageOf(error));
+    problems.push(errorMessage(error));
   } finally {
     connection.close();
   }
   signal.throwIfAborted();
-  return { name, isGood: false, detail: summary(troubles) };
+  return { name, isGood: false, detail: summary(problems) };
 }
 
-async function ask<Row extends object>(
-  { address }: CheckedServer,
+async function queryDatabase<Row extends object>(
+  { address }: ServerUnderTest,
   database: string,
   text: string,
 ): Promise<readonly Row[]> {
@@ -152,7 +162,7 @@ async function ask<Row extends object>(
 }
 
 async function hasProgram(
-  { binDirectory }: CheckedServer,
+  { binDirectory }: ServerUnderTest,
   name: string,
   signal: AbortSignal,
 ): Promise<boolean> {
@@ -163,14 +173,17 @@ async function hasProgram(
 }
 
 async function run(
-  { address, binDirectory }: CheckedServer,
+  { address, binDirectory }: ServerUnderTest,
   name: string,
   programArguments: readonly string[],
   options: Pick<ClientOptions, 'signal' | 'settings' | 'kind'>,
 ): Promise<string> {
   const { socketDirectory, port } = address;
   const where = ['-h', socketDirectory, '-p', String(port), '-U', 'postgres', '-w'];
-  return await runClient(name, [...where, ...programArguments], { binDirectory, ...options });
+  return await runPostgresClient(name, [...where, ...programArguments], {
+    binDirectory,
+    ...options,
+  });
 }
 
 /** Quotes a connection string value (PostgreSQL manual: "Keyword/Value Connection Strings"). */
@@ -180,8 +193,8 @@ const quoted = (value: string): string =>
 const short = (text: string): string =>
   JSON.stringify(text.length > 200 ? `${text.slice(0, 200)}…` : text);
 
-const summary = (troubles: readonly string[]): string =>
-  troubles.slice(0, TROUBLES_SHOWN_MAX).join('; ') +
-  (troubles.length > TROUBLES_SHOWN_MAX
-    ? `; and ${troubles.length - TROUBLES_SHOWN_MAX} more`
+const summary = (problems: readonly string[]): string =>
+  problems.slice(0, PROBLEMS_SHOWN_MAX).join('; ') +
+  (problems.length > PROBLEMS_SHOWN_MAX
+    ? `; and ${problems.length - PROBLEMS_SHOWN_MAX} more`
     : '');

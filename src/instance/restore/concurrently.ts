@@ -5,7 +5,7 @@ const CONCURRENCY = 8;
  * Runs `work` for every item. After a failure it starts nothing new, and throws only when the running
  * calls have finished, so that the caller can safely retry or clean up.
  */
-export async function concurrently<Item>(
+export async function forEachConcurrently<Item>(
   items: readonly Item[],
   work: (item: Item) => Promise<unknown>,
 ): Promise<void> {

@@ -5,14 +5,14 @@
  */
 import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { ifMissing } from '../../adapters/files/missing';
+import { fallbackIfMissing } from '../../adapters/files/missing';
 import { syncDirectory as syncPath } from '../../adapters/postgres/durable-files';
 import { type DownloadPlan } from '../../core/remote/choose';
-import { PART_BYTES, type Part } from '../../core/remote/parts';
-import { requireRoom } from '../backup/disk-space';
-import { unpack } from '../remote/packed-backup';
-import { concurrently } from './concurrently';
-import { partsOf, writeAtomically, type StoreReader } from './store-reader';
+import { PART_BYTES, type UploadPart } from '../../core/remote/parts';
+import { requireDiskSpace } from '../backup/disk-space';
+import { unpackBackupStream } from '../remote/packed-backup';
+import { forEachConcurrently } from './concurrently';
+import { listItemParts, writeAtomically, type StoreReader } from './store-reader';
 
 export interface DownloadOptions {
   readonly signal: AbortSignal;
@@ -24,15 +24,17 @@ export interface DownloadOptions {
 }
 
 const namesIn = async (folder: string): Promise<readonly string[]> =>
-  await readdir(folder).catch(ifMissing([]));
+  await readdir(folder).catch(fallbackIfMissing([]));
 
-export const startedBackups = async ({ folder }: StoreReader): Promise<readonly string[]> => [
+export const listStartedBackupDownloads = async ({
+  folder,
+}: StoreReader): Promise<readonly string[]> => [
   ...(await namesIn(join(folder, 'backups'))),
   ...(await namesIn(join(folder, 'parts'))),
 ];
 
 /** Removes the entries for which `isWanted` returns false, and returns the remaining names. */
-export async function keepOnly(
+export async function pruneDirectory(
   folder: string,
   isWanted: (name: string) => boolean,
 ): Promise<readonly string[]> {
@@ -44,7 +46,7 @@ export async function keepOnly(
 }
 
 /** Items that turn out to be unreadable are recorded in the reader. */
-export async function download(
+export async function downloadPlannedFiles(
   reader: StoreReader,
   plan: DownloadPlan,
   { signal, onProgress }: DownloadOptions,
@@ -56,14 +58,14 @@ export async function download(
       0,
     );
   await rm(join(folder, 'unpacking'), { recursive: true, force: true });
-  const complete = await keepOnly(join(folder, 'backups'), (id) => plan.backups.includes(id));
+  const complete = await pruneDirectory(join(folder, 'backups'), (id) => plan.backups.includes(id));
   const backups = plan.backups.filter((id) => !complete.includes(id));
-  await keepOnly(join(folder, 'parts'), (id) => backups.includes(id));
+  await pruneDirectory(join(folder, 'parts'), (id) => backups.includes(id));
   const segments = await missingSegments(folder, plan.segments);
   const total = count(plan.backups, plan.segments);
   let done = total - count(backups, segments);
   for (const id of backups) done += (await namesIn(join(folder, 'parts', id))).length;
-  await requireRoom(folder, {
+  await requireDiskSpace(folder, {
     what: 'could not download the backup and WAL',
     where: 'the archive volume',
     bytes: (total - done) * PART_BYTES,
@@ -74,7 +76,7 @@ export async function download(
     onProgress(done, total);
   };
   for (const id of backups) await downloadBackup(reader, id, signal, () => advance(1));
-  await concurrently(segments, async (item) => {
+  await forEachConcurrently(segments, async (item) => {
     await reader.withRun(item, async (run) => {
       await reader.readSegment(item, run);
       advance(run.parts);
@@ -91,7 +93,9 @@ async function missingSegments(folder: string, wanted: readonly string[]): Promi
   for (const group of await namesIn(join(folder, 'wal'))) {
     if (group === 'histories') continue;
     const itemOf = (name: string): string => `wal/${group}/${name}`;
-    const kept = await keepOnly(join(folder, 'wal', group), (name) => missing.has(itemOf(name)));
+    const kept = await pruneDirectory(join(folder, 'wal', group), (name) =>
+      missing.has(itemOf(name)),
+    );
     for (const name of kept) missing.delete(itemOf(name));
   }
   return [...missing];
@@ -105,20 +109,20 @@ async function downloadBackup(
 ): Promise<void> {
   const item = `backups/${id}`;
   const spool = join(reader.folder, 'parts', id);
-  const pathOf = ({ run, index }: Part): string => join(spool, `${run}-${index}`);
+  const pathOf = ({ run, index }: UploadPart): string => join(spool, `${run}-${index}`);
   await reader.withRun(item, async (run) => {
-    const parts = partsOf(item, run);
+    const parts = listItemParts(item, run);
     const present = new Set(await namesIn(spool));
-    await concurrently(parts, async (part) => {
+    await forEachConcurrently(parts, async (part) => {
       if (present.has(basename(pathOf(part)))) return;
       await writeAtomically(pathOf(part), await reader.readPart(part));
       onPart();
     });
     const [unpacking, target] = [join(reader.folder, 'unpacking'), join(reader.folder, item)];
     await rm(unpacking, { recursive: true, force: true });
-    await unpack(consume(parts.map(pathOf), signal), unpacking);
+    await unpackBackupStream(consume(parts.map(pathOf), signal), unpacking);
     const names = ['.', ...(await readdir(unpacking, { recursive: true }))];
-    await concurrently(names, async (name) => await syncPath(join(unpacking, name)));
+    await forEachConcurrently(names, async (name) => await syncPath(join(unpacking, name)));
     await mkdir(dirname(target), { recursive: true, mode: 0o700 });
     await rename(unpacking, target);
   });

@@ -7,22 +7,22 @@ import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readText, syncDirectory, writeDurably } from '../../adapters/postgres/durable-files';
 import {
-  gatherTablespaces,
+  moveTablespacesIntoDataDirectory,
   linkedTablespaces,
-  placeTablespaces,
+  moveTablespacesToLocations,
 } from '../../adapters/postgres/tablespaces';
 import { parseWalFile } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
-import { withoutVersion, withVersion } from '../../core/format-version';
+import { stripFormatVersion, withFormatVersion } from '../../core/format-version';
 import {
   nextRestoreStep,
-  RESTORE_NAMES,
-  type RestoreNote,
+  RESTORE_FILE_NAMES,
+  type RestoreJournal,
   type RestorePhase,
   type RestoreStep,
 } from '../../core/restore/in-place';
-import { keepPlaces } from '../../core/restore/in-place-settings';
-import { toTheEnd } from '../../core/restore/target';
+import { extractLimitSettings } from '../../core/restore/in-place-settings';
+import { withLatestTarget } from '../../core/restore/target';
 import { RESTORE_FILE } from '../../core/postgres/settings';
 
 const RECOVERY_SIGNAL = 'recovery.signal';
@@ -30,19 +30,22 @@ const RECOVERY_SIGNAL = 'recovery.signal';
 const STEPS_MAX = 20;
 
 /** Returns null if no restore is in progress and no data is set aside. */
-export async function readRestoreNote(volume: string): Promise<RestoreNote | null> {
-  const text = await readText(join(volume, RESTORE_NAMES.note));
+export async function readRestoreState(volume: string): Promise<RestoreJournal | null> {
+  const text = await readText(join(volume, RESTORE_FILE_NAMES.note));
   if (text === null) return null;
-  return withoutVersion(JSON.parse(text) as RestoreNote, `could not read ${RESTORE_NAMES.note}`);
+  return stripFormatVersion(
+    JSON.parse(text) as RestoreJournal,
+    `could not read ${RESTORE_FILE_NAMES.note}`,
+  );
 }
 
 /** Completes interrupted steps. Call before any other use of the volume. */
-export async function settleRestore(volume: string): Promise<RestoreNote | null> {
+export async function resumeInterruptedRestore(volume: string): Promise<RestoreJournal | null> {
   for (let steps = 0; steps < STEPS_MAX; steps += 1) {
-    const note = await readRestoreNote(volume);
+    const note = await readRestoreState(volume);
     const step = nextRestoreStep(await readdir(volume), note?.phase ?? null);
     if (step === null) return note;
-    await take(volume, step, note);
+    await executeStep(volume, step, note);
   }
   throw new Error(
     `the file operations of the in-place restore did not complete within ${STEPS_MAX} steps`,
@@ -55,31 +58,31 @@ export async function settleRestore(volume: string): Promise<RestoreNote | null>
  */
 export async function restoreInPlace(
   volume: string,
-  note: Omit<RestoreNote, 'phase'>,
-): Promise<RestoreNote | null> {
-  const filled = join(volume, RESTORE_NAMES.rubbish);
+  note: Omit<RestoreJournal, 'phase'>,
+): Promise<RestoreJournal | null> {
+  const filled = join(volume, RESTORE_FILE_NAMES.rubbish);
   await syncDirectory(filled);
-  await rm(join(volume, RESTORE_NAMES.restored), { recursive: true, force: true });
-  await take(volume, { kind: 'rename', from: 'rubbish', to: 'restored' }, null);
+  await rm(join(volume, RESTORE_FILE_NAMES.restored), { recursive: true, force: true });
+  await executeStep(volume, { kind: 'rename', from: 'rubbish', to: 'restored' }, null);
   await writeNote(volume, { ...note, phase: 'swapping' });
-  return await settleRestore(volume);
+  return await resumeInterruptedRestore(volume);
 }
 
 /**
  * Retargets recovery to the end of WAL, after all WAL turned out to precede the original target.
  */
-export async function replayToTheEnd(volume: string, note: RestoreNote): Promise<void> {
-  await writeNote(volume, { ...note, target: toTheEnd(note.target), isBehindAll: false });
+export async function retargetToEndOfWal(volume: string, note: RestoreJournal): Promise<void> {
+  await writeNote(volume, { ...note, target: withLatestTarget(note.target), isBehindAll: false });
 }
 
 /** Rolls the volume back to its state before the restore. */
-export async function goBack(volume: string): Promise<void> {
-  await enter(volume, 'going back');
+export async function rollBackRestore(volume: string): Promise<void> {
+  await enterPhase(volume, 'going back');
 }
 
 /** Makes the restore final by deleting the original data. */
 export async function acceptRestore(volume: string): Promise<void> {
-  await enter(volume, 'accepting');
+  await enterPhase(volume, 'accepting');
 }
 
 /** Configures targeted recovery for the next start (manual: "Recovery Target"). */
@@ -93,12 +96,12 @@ export async function prepareRecovery(dataDirectory: string, settings: string): 
  * Removes the restore settings, so that the next start is a normal one. While prepared transactions
  * exist, keeps the limits that PostgreSQL needs in order to start with them.
  */
-export async function forgetTarget(dataDirectory: string): Promise<void> {
+export async function clearRecoveryTarget(dataDirectory: string): Promise<void> {
   const path = join(dataDirectory, RESTORE_FILE);
   const text = await readText(path);
   if (text === null) return;
   const prepared = await readdir(join(dataDirectory, 'pg_twophase'));
-  const places = prepared.length === 0 ? '' : keepPlaces(text);
+  const places = prepared.length === 0 ? '' : extractLimitSettings(text);
   if (places === '') await rm(path, { force: true });
   else await writeDurably(path, places);
   await syncDirectory(dataDirectory);
@@ -115,7 +118,7 @@ export interface UnarchivedWal {
  * Lists the unarchived WAL, oldest first. It must be archived before the directory is set aside, or
  * later restores could not replay past it.
  */
-export async function unarchivedWal(dataDirectory: string): Promise<readonly UnarchivedWal[]> {
+export async function listUnarchivedWal(dataDirectory: string): Promise<readonly UnarchivedWal[]> {
   const wal = join(dataDirectory, 'pg_wal');
   const [statuses, files] = [await readdir(join(wal, 'archive_status')), await readdir(wal)];
   const isSegment = (name: string): boolean => parseWalFile(name)?.kind === 'segment';
@@ -133,35 +136,42 @@ export async function unarchivedWal(dataDirectory: string): Promise<readonly Una
   ];
 }
 
-async function enter(volume: string, phase: RestorePhase): Promise<void> {
-  const note = await settleRestore(volume);
+async function enterPhase(volume: string, phase: RestorePhase): Promise<void> {
+  const note = await resumeInterruptedRestore(volume);
   if (note === null) {
     const message =
       'could not accept or roll back the restore: no restore is in progress on this data volume';
     throw new OperatingError('refused', 'NotRestoring', message);
   }
   await writeNote(volume, { ...note, phase });
-  await settleRestore(volume);
+  await resumeInterruptedRestore(volume);
 }
 
-async function take(volume: string, step: RestoreStep, note: RestoreNote | null): Promise<void> {
+async function executeStep(
+  volume: string,
+  step: RestoreStep,
+  note: RestoreJournal | null,
+): Promise<void> {
   switch (step.kind) {
     case 'rename':
       if (step.from === 'data') await gatherOwnTablespaces(volume);
-      await rename(join(volume, RESTORE_NAMES[step.from]), join(volume, RESTORE_NAMES[step.to]));
+      await rename(
+        join(volume, RESTORE_FILE_NAMES[step.from]),
+        join(volume, RESTORE_FILE_NAMES[step.to]),
+      );
       break;
     case 'remove':
-      await rm(join(volume, RESTORE_NAMES[step.name]), { recursive: true, force: true });
+      await rm(join(volume, RESTORE_FILE_NAMES[step.name]), { recursive: true, force: true });
       break;
     case 'note restored':
       if (note !== null) await writeNote(volume, { ...note, phase: 'restored' });
       return;
     case 'forget note':
-      await rm(join(volume, RESTORE_NAMES.note), { force: true });
+      await rm(join(volume, RESTORE_FILE_NAMES.note), { force: true });
   }
   await syncDirectory(volume);
   if (step.kind === 'rename' && step.to === 'data') {
-    await placeTablespaces(join(volume, RESTORE_NAMES.data));
+    await moveTablespacesToLocations(join(volume, RESTORE_FILE_NAMES.data));
   }
 }
 
@@ -170,13 +180,14 @@ async function take(volume: string, step: RestoreStep, note: RestoreNote | null)
  * moved.
  */
 async function gatherOwnTablespaces(volume: string): Promise<void> {
-  const shared = await linkedTablespaces(join(volume, RESTORE_NAMES.before));
-  if (shared.length === 0) await gatherTablespaces(join(volume, RESTORE_NAMES.data));
+  const shared = await linkedTablespaces(join(volume, RESTORE_FILE_NAMES.before));
+  if (shared.length === 0)
+    await moveTablespacesIntoDataDirectory(join(volume, RESTORE_FILE_NAMES.data));
 }
 
-async function writeNote(volume: string, note: RestoreNote): Promise<void> {
+async function writeNote(volume: string, note: RestoreJournal): Promise<void> {
   await writeDurably(
-    join(volume, RESTORE_NAMES.note),
-    `${JSON.stringify(withVersion(note), null, 2)}\n`,
+    join(volume, RESTORE_FILE_NAMES.note),
+    `${JSON.stringify(withFormatVersion(note), null, 2)}\n`,
   );
 }

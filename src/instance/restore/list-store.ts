@@ -1,9 +1,9 @@
 /** Inspects a store with the reader and the planner of a real restore, without restoring it. */
 import { rm } from 'node:fs/promises';
 import { planDownload } from '../../core/remote/choose';
-import { LATEST, storeListing, type StoreListing } from '../../core/remote/listing';
-import { concurrently } from './concurrently';
-import { partsOf, StoreReader, type StoreLocation } from './store-reader';
+import { LATEST_RESTORE_REQUEST, storeListing, type StoreListing } from '../../core/remote/listing';
+import { forEachConcurrently } from './concurrently';
+import { listItemParts, StoreReader, type StoreLocation } from './store-reader';
 
 export async function listStore(
   location: StoreLocation,
@@ -31,19 +31,19 @@ async function probe(reader: StoreReader, shouldVerify: boolean): Promise<void> 
         await rm(await reader.readSegment(item, run));
         return;
       }
-      const parts = partsOf(item, run).slice(0, shouldVerify ? undefined : 1);
-      await concurrently(parts, async (part) => await reader.readPart(part));
+      const parts = listItemParts(item, run).slice(0, shouldVerify ? undefined : 1);
+      await forEachConcurrently(parts, async (part) => await reader.readPart(part));
     });
   };
   for (let known = -1; known < reader.unreadable.size;) {
-    await reader.readOpenSegments(LATEST);
+    await reader.readOpenSegments(LATEST_RESTORE_REQUEST);
     known = reader.unreadable.size;
-    const plan = planDownload(LATEST, reader);
+    const plan = planDownload(LATEST_RESTORE_REQUEST, reader);
     if ('because' in plan) return;
     const { backups, segments } = plan;
     for (const id of backups) await read(`backups/${id}`);
-    await concurrently([...segments.slice(0, 1), ...segments.slice(-1)], read);
+    await forEachConcurrently([...segments.slice(0, 1), ...segments.slice(-1)], read);
     // After a failed sample, only reading all segments shows where the readable WAL ends.
-    if (shouldVerify || reader.unreadable.size > known) await concurrently(segments, read);
+    if (shouldVerify || reader.unreadable.size > known) await forEachConcurrently(segments, read);
   }
 }

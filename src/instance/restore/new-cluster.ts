@@ -6,33 +6,33 @@
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readControlFields } from '../../adapters/postgres/control-data';
-import { type FillOptions } from '../../adapters/postgres/new-data-directory';
+import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-directory';
 import { runProgram } from '../../adapters/postgres/programs';
-import { openRemote } from '../../adapters/remote/remote';
+import { openOffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { type Log } from '../../adapters/log';
 import { SEGMENT_BYTES_DEFAULT } from '../../core/archive/wal-files';
-import { describeSource, type RestoreOrder } from '../../core/restore/bootstrap';
-import { type Recovery } from '../../core/restore/recovery';
+import { describeSource, type BootstrapRestore } from '../../core/restore/bootstrap';
+import { type RecoveryResult } from '../../core/restore/recovery';
 import {
   RECOVERY_FILE,
   RESTORE_FILE,
-  SUMMARIES_FILE,
+  WAL_SUMMARY_CONFIG_FILE,
   SYNC_FILE,
   UPSTREAM_FILE,
 } from '../../core/postgres/settings';
-import { MANIFEST } from '../backup/catalogue';
-import { fillFromBackup } from '../backup/unpack';
+import { BACKUP_MANIFEST_FILE } from '../backup/catalogue';
+import { unpackBackupChain } from '../backup/unpack';
 import { compareWithManifest } from '../backup/verify';
-import { type Performer } from '../performer';
-import { fetchArchive, withDamage } from '../remote/fetch-archive';
+import { type ActionContext } from '../action-context';
+import { fetchArchive, addDamageDetails } from '../remote/fetch-archive';
 import { spoolFolder } from '../volume/volume';
-import { CopiedWal } from './copied-wal';
+import { TablespaceWalRewriter } from './tablespace-wal-rewriter';
 import { planRestore, type RestorePlan } from './plan';
-import { refused, SourceArchive } from './source-archive';
-import { Throwaway, type RecoveryOrder, type RecoveryProgress } from './throwaway';
-import { lookingIntoWal } from './wal-records';
+import { restoreSourceError, SourceArchive } from './source-archive';
+import { ScratchServer, type RecoveryRequest, type RecoveryProgress } from './scratch-server';
+import { withWalReader } from './wal-records';
 
-interface NewClusterOptions extends FillOptions {
+interface NewClusterOptions extends NewDataDirectoryOptions {
   /** Where the other cluster's archive is mounted. */
   readonly source: string;
   /** A scratch directory on the data volume. Its contents are always disposable. */
@@ -49,10 +49,10 @@ interface NewClusterOptions extends FillOptions {
 const STALE_FILES: readonly string[] = [
   UPSTREAM_FILE,
   SYNC_FILE,
-  SUMMARIES_FILE,
+  WAL_SUMMARY_CONFIG_FILE,
   RECOVERY_FILE,
   RESTORE_FILE,
-  MANIFEST,
+  BACKUP_MANIFEST_FILE,
   'backup_label.old',
   'tablespace_map.old',
 ];
@@ -61,10 +61,10 @@ const STALE_FILES: readonly string[] = [
  * Returns the function that populates the data directory. Preloaded libraries come from the new
  * cluster's spec.
  */
-export function restoring(
-  { environment, state, log }: Pick<Performer, 'environment' | 'state' | 'log'>,
-  order: RestoreOrder,
-): (options: FillOptions) => Promise<void> {
+export function createRestoreInitializer(
+  { environment, state, log }: Pick<ActionContext, 'environment' | 'state' | 'log'>,
+  order: BootstrapRestore,
+): (options: NewDataDirectoryOptions) => Promise<void> {
   const { parameters = {} } = state.values.assignment?.settings ?? {};
   const libraries = parameters['shared_preload_libraries'];
   return async (options) => {
@@ -80,16 +80,16 @@ export function restoring(
     } else {
       const { remote: spec } = state.values.assignment?.settings.archive ?? {};
       if (spec === undefined)
-        throw refused(order, 'RemoteMissing', 'spec.archive.remote is not set');
+        throw restoreSourceError(order, 'RemoteMissing', 'spec.archive.remote is not set');
       const { secretsDirectory, remoteVolume: volume } = environment;
-      const remote = await openRemote({ spec, secretsDirectory, volume });
+      const remote = await openOffSiteRepository({ spec, secretsDirectory, volume });
       const { end, damaged } = await fetchArchive(order, { ...options, remote, directory, log });
       // Pin the timeline. Only some backups were downloaded, so `current` could resolve differently
       // in the downloaded archive.
       const target = { ...order.target, timeline: end.timeline };
       await restoreDirectory({ ...order, target }, { ...common, source: directory }).catch(
         (error: unknown) => {
-          throw withDamage(error, damaged);
+          throw addDamageDetails(error, damaged);
         },
       );
     }
@@ -99,7 +99,10 @@ export function restoring(
 }
 
 /** Fills an empty directory; its content is durable when this returns. */
-async function restoreDirectory(order: RestoreOrder, options: NewClusterOptions): Promise<void> {
+async function restoreDirectory(
+  order: BootstrapRestore,
+  options: NewClusterOptions,
+): Promise<void> {
   const { directory, spoolDirectory, binDirectory, signal, log } = options;
   options.onProgress(`scanning ${describeSource(order)} for backups and WAL`);
   const archive = await SourceArchive.find(order, {
@@ -109,7 +112,7 @@ async function restoreDirectory(order: RestoreOrder, options: NewClusterOptions)
   });
   const { catalogue } = archive;
   const scratch = join(spoolDirectory, 'looking');
-  const plan = await lookingIntoWal(
+  const plan = await withWalReader(
     { archive, scratch, binDirectory },
     async (records) => await planRestore(order, { archive, catalogue, records }),
   );
@@ -126,19 +129,19 @@ async function restoreDirectory(order: RestoreOrder, options: NewClusterOptions)
 
 interface Attempt {
   readonly archive: SourceArchive;
-  readonly order: RestoreOrder;
+  readonly order: BootstrapRestore;
   readonly options: NewClusterOptions;
 }
 
 /** Falls back to an older backup if recovery from a newer one did not find the target. */
-async function tryEach(plan: RestorePlan, attempt: Attempt): Promise<Recovery> {
+async function tryEach(plan: RestorePlan, attempt: Attempt): Promise<RecoveryResult> {
   for (const [index, backup] of plan.backups.entries()) {
     const recovery = await restoreWith(backup, plan, attempt);
     const { problem } = recovery;
     if (problem === null) return recovery;
     const isLast = index === plan.backups.length - 1;
     if (isLast || problem.reason !== 'TargetNotReached') {
-      throw refused(attempt.order, problem.reason, problem.message);
+      throw restoreSourceError(attempt.order, problem.reason, problem.message);
     }
     attempt.options.log.info('Retrying the restore with an older backup', {
       backup,
@@ -148,13 +151,17 @@ async function tryEach(plan: RestorePlan, attempt: Attempt): Promise<Recovery> {
   throw new Error('the restore plan contains no backup');
 }
 
-async function restoreWith(backup: string, plan: RestorePlan, attempt: Attempt): Promise<Recovery> {
+async function restoreWith(
+  backup: string,
+  plan: RestorePlan,
+  attempt: Attempt,
+): Promise<RecoveryResult> {
   const { archive, options } = attempt;
   const { directory, machine, signal, log } = options;
   await rm(directory, { recursive: true, force: true });
   await mkdir(directory, { mode: 0o700 });
   await unpack(backup, attempt);
-  const server = new Throwaway({
+  const server = new ScratchServer({
     scratch: { folder: directory, dataDirectory: directory },
     socketDirectory: join(machine.socketDirectory, 'restore'),
     binDirectory: options.binDirectory,
@@ -162,12 +169,12 @@ async function restoreWith(backup: string, plan: RestorePlan, attempt: Attempt):
   });
   const socket = join(machine.socketDirectory, 'source.sock');
   const { segments } = plan.wal;
-  const copied = new CopiedWal(directory);
+  const copied = new TablespaceWalRewriter(directory);
   const prepare = async (path: string, name: string): Promise<void> =>
     await copied.prepare(path, name);
   try {
     await copied.prepareAll();
-    const recovery = await archive.serving({ socket, segments, prepare }, async () => {
+    const recovery = await archive.withWalServer({ socket, segments, prepare }, async () => {
       return await server.recover(recoveryOrder(plan, socket, attempt), signal);
     });
     if (recovery.problem === null) await server.keep();
@@ -189,19 +196,19 @@ async function unpack(id: string, { archive, order, options }: Attempt): Promise
     const version = chain.at(-1)?.backup.postgresVersion ?? '';
     if (parseInt(version, 10) !== machine.majorVersion) {
       const because = `backup ${id} was taken with PostgreSQL ${version}, but this image contains PostgreSQL ${machine.majorVersion}. A physical backup can be restored only with the same major version. Use a matching image, or load a dump instead`;
-      throw refused(order, 'VersionDiffers', because);
+      throw restoreSourceError(order, 'VersionDiffers', because);
     }
-    await fillFromBackup(chain, directory, { binDirectory, signal, scratch, onProgress });
+    await unpackBackupChain(chain, directory, { binDirectory, signal, scratch, onProgress });
     onProgress(`verifying backup ${id} against its manifest`);
     const damage = await compareWithManifest(directory, { binDirectory, signal });
     if (damage !== null) {
       const because = `backup ${id} is damaged: ${damage}. Specify a different backup in spec.bootstrap.restore.backup`;
-      throw refused(order, 'BackupDamaged', because);
+      throw restoreSourceError(order, 'BackupDamaged', because);
     }
     const { segmentBytes } = await readControlFields(directory, binDirectory);
     if (Number(segmentBytes) === SEGMENT_BYTES_DEFAULT) return;
     const because = `the backup uses a WAL segment size of ${segmentBytes} bytes, but only 16 MB segments are supported`;
-    throw refused(order, 'SegmentSizeUnknown', because);
+    throw restoreSourceError(order, 'SegmentSizeUnknown', because);
   } finally {
     release();
     await rm(scratch, { recursive: true, force: true });
@@ -212,7 +219,7 @@ function recoveryOrder(
   { target, walEndsAtLsn, openEndLsn, isBehindAll, wal }: RestorePlan,
   socket: string,
   { archive, options: { machine, parameters, onProgress } }: Attempt,
-): RecoveryOrder {
+): RecoveryRequest {
   return {
     target: { ...target, action: 'promote' },
     walEndsAtLsn,
@@ -222,10 +229,10 @@ function recoveryOrder(
     isKept: true,
     inspectArchive: () => ({ histories: wal.histories, damaged: archive.damaged() }),
     restoreCommand: `exec ${machine.wal.command} ${socket} recover "%f" "%p"`,
-    onProgress: (progress) => onProgress(words(progress)),
+    onProgress: (progress) => onProgress(formatReplayProgress(progress)),
   };
 }
 
 const MEGABYTE = 1024 ** 2;
-const words = ({ lsn, at, bytesPerSecond }: RecoveryProgress): string =>
+const formatReplayProgress = ({ lsn, at, bytesPerSecond }: RecoveryProgress): string =>
   `replaying WAL at ${lsn}${at === null ? '' : ` (last transaction at ${at})`}, ${Math.round(bytesPerSecond / MEGABYTE)} MB/s`;

@@ -2,29 +2,29 @@
  * Plans how to reach a recovery target, or explains why it is unreachable, before anything is
  * changed.
  */
-import { baseBackupsOf } from '../../core/archive/backups';
+import { selectBaseBackups } from '../../core/archive/backups';
 import {
   chooseBackup,
-  describeRefusal,
+  describeUnreachableTarget,
   type RestorableArchive,
   type RestoreRequest,
 } from '../../core/archive/choose-backup';
-import { fromNumber, type Inventory } from '../../core/archive/inventory';
-import { segmentAt } from '../../core/archive/wal-files';
+import { segmentsStartingAt, type SegmentInventory } from '../../core/archive/inventory';
+import { segmentNumberAt } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import {
-  evidenceOfBackups,
-  whyNotLatest,
-  type Chosen,
-  type EvidencedArchive,
+  walEvidenceFromBackups,
+  incompleteRestoreReason,
+  type ChosenBackup,
+  type ArchiveWithWalEvidence,
 } from '../../core/restore/later-wal';
-import { damageNote } from '../../core/restore/lost-wal';
+import { describeDamagedWal } from '../../core/restore/lost-wal';
 import { replayRange } from '../../core/restore/replay-range';
 import { describeTarget, type RestoreTarget } from '../../core/restore/target';
 import { type RecoveryWal } from '../archive/recovery-source';
 import { type BackupCatalogue } from '../backup/catalogue';
-import { placeStop } from './place-stop';
+import { resolveRecoveryTarget } from './resolve-target';
 import { type WalReader } from './wal-records';
 
 export interface RestorePlan {
@@ -57,8 +57,8 @@ export interface RestorePlan {
 
 export interface RestoreSources {
   readonly archive: {
-    contents(): Promise<Omit<EvidencedArchive, 'backups'> | null>;
-    damaged?(): Inventory;
+    contents(): Promise<Omit<ArchiveWithWalEvidence, 'backups'> | null>;
+    damaged?(): SegmentInventory;
   };
   readonly catalogue: Pick<BackupCatalogue, 'list'>;
   /** If absent, the WAL is not searched for the target beforehand. */
@@ -82,22 +82,27 @@ export async function planRestore(
     const message = 'the instance manager has not opened the WAL archive yet. Try again later';
     throw new OperatingError('transient', 'NoDatabase', message);
   }
-  const evidence = [...(contents.evidence ?? []), ...evidenceOfBackups(backups)];
-  const world = { ...contents, backups: baseBackupsOf(backups), evidence };
+  const evidence = [...(contents.evidence ?? []), ...walEvidenceFromBackups(backups)];
+  const world = { ...contents, backups: selectBaseBackups(backups), evidence };
   try {
     return await planWithin(world, request, sources);
   } catch (error) {
     if (!(error instanceof OperatingError) || error.kind !== 'refused') throw error;
     // Read only now, because the search for the target may have discovered the damage.
     const damaged = archive.damaged?.() ?? [];
-    const starts = world.backups.map(({ startLsn }) => segmentAt(startLsn, world.segmentBytes));
-    const note = damageNote(fromNumber(damaged, Math.min(...starts)), world.segmentBytes);
+    const starts = world.backups.map(({ startLsn }) =>
+      segmentNumberAt(startLsn, world.segmentBytes),
+    );
+    const note = describeDamagedWal(
+      segmentsStartingAt(damaged, Math.min(...starts)),
+      world.segmentBytes,
+    );
     throw note === '' ? error : new OperatingError('refused', error.code, error.message + note);
   }
 }
 
 async function planWithin(
-  world: EvidencedArchive,
+  world: ArchiveWithWalEvidence,
   request: RestoreRequest,
   { records, completeUntilMs = null }: RestoreSources,
 ): Promise<RestorePlan> {
@@ -105,14 +110,14 @@ async function planWithin(
   const { kind } = request.target.point;
   if (kind === 'latest') requireAllWal(request, choice, world);
   if (records === undefined) return planOf(request, choice, world, choice.caveat);
-  const placed = await placeStop(request, {
+  const placed = await resolveRecoveryTarget(request, {
     choice,
     records,
     segmentBytes: world.segmentBytes,
     completeUntilMs,
   });
   if (placed.kind === 'refused') {
-    const because = describeRefusal(placed.because, request, world);
+    const because = describeUnreachableTarget(placed.because, request, world);
     throw unreachable(request.target, because, 'TargetNotReached');
   }
   if (kind === 'time' && placed.isBehindAll === true) requireAllWal(request, choice, world);
@@ -120,14 +125,18 @@ async function planWithin(
   return { ...plan, isBehindAll: placed.isBehindAll === true };
 }
 
-function requireAllWal(request: RestoreRequest, choice: Chosen, world: EvidencedArchive): void {
-  const because = whyNotLatest(request, choice, world);
+function requireAllWal(
+  request: RestoreRequest,
+  choice: ChosenBackup,
+  world: ArchiveWithWalEvidence,
+): void {
+  const because = incompleteRestoreReason(request, choice, world);
   if (because === null) return;
   const message = `could not restore to ${describeTarget(request.target)}: ${because}`;
   throw new OperatingError('refused', 'WalMissing', message);
 }
 
-function choose(request: RestoreRequest, world: RestorableArchive): Chosen {
+function choose(request: RestoreRequest, world: RestorableArchive): ChosenBackup {
   const choice = chooseBackup(request, world);
   if (choice.kind === 'chosen') return choice;
   throw unreachable(request.target, choice.because);
@@ -135,7 +144,7 @@ function choose(request: RestoreRequest, world: RestorableArchive): Chosen {
 
 function planOf(
   { target }: RestoreRequest,
-  choice: Chosen,
+  choice: ChosenBackup,
   archive: RestorableArchive,
   caveat: string | null,
 ): RestorePlan {

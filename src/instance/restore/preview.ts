@@ -1,17 +1,17 @@
 /** Runs a preview: a copy that is recovered to a target and kept running for users to query. */
-import { type TrialOutcome } from '../../core/restore/trial';
-import { type Copy } from './copy';
-import { Throwaway, type RecoveryOrder, type ThrowawayAccess } from './throwaway';
+import { type ScratchRestoreOutcome } from '../../core/restore/scratch-restore';
+import { type ScratchCopy } from './scratch-copy';
+import { ScratchServer, type RecoveryRequest, type ScratchServerAccess } from './scratch-server';
 
 export interface PreviewOptions {
-  readonly copy: Copy;
+  readonly copy: ScratchCopy;
   /** Id of the backup. */
   readonly backup: string;
-  readonly recovery: RecoveryOrder;
-  readonly access: ThrowawayAccess;
+  readonly recovery: RecoveryRequest;
+  readonly access: ScratchServerAccess;
   readonly say: (words: string) => void;
   /** Called when the preview accepts connections. */
-  readonly onReady: (words: string, outcome: TrialOutcome) => void;
+  readonly onReady: (words: string, outcome: ScratchRestoreOutcome) => void;
 }
 
 /**
@@ -21,9 +21,9 @@ export interface PreviewOptions {
 export async function runPreview(
   options: PreviewOptions,
   signal: AbortSignal,
-): Promise<TrialOutcome> {
+): Promise<ScratchRestoreOutcome> {
   const { copy, backup, access, say, onReady } = options;
-  const throwaway = new Throwaway({ ...copy.options, access });
+  const throwaway = new ScratchServer({ ...copy.options, access });
   try {
     const beganMs = performance.now();
     await copy.materialise(signal, say);

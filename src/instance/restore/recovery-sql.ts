@@ -1,7 +1,7 @@
 /** Queries for monitoring a recovery and inspecting the restored data. */
 
 /** After a promotion the position stays that of the last record that was replayed. */
-export const OBSERVE_RECOVERY = `
+export const RECOVERY_STATUS_SQL = `
 with role as materialized (select pg_is_in_recovery() as is_recovering)
 select
   is_recovering,
@@ -17,7 +17,7 @@ select
   end as timeline
 from role`;
 
-export interface RecoveryRow {
+export interface RecoveryStatusRow {
   readonly is_recovering: boolean;
   readonly pause: string | null;
   readonly lsn: string | null;
@@ -25,7 +25,7 @@ export interface RecoveryRow {
   readonly timeline: number | null;
 }
 
-export const DATABASES = `
+export const LIST_DATABASES_SQL = `
 select datname as database, pg_database_size(oid)::text as bytes
   from pg_database where datallowconn and datconnlimit <> -2 order by datname`;
 
@@ -33,17 +33,17 @@ select datname as database, pg_database_size(oid)::text as bytes
  * Databases left by an interrupted `DROP DATABASE` (catalog/pg_database.h,
  * `DATCONNLIMIT_INVALID_DB`).
  */
-export const INVALID_DATABASES = `
+export const INVALID_DATABASES_SQL = `
 select datname as database from pg_database where datconnlimit = -2 order by 1`;
 
-export const HAS_AMCHECK = `
+export const HAS_AMCHECK_SQL = `
 select exists (select from pg_available_extensions where name = 'amcheck') as is_available`;
 
 /**
  * All relations that store rows, including partitions and system catalogs. Excludes unlogged
  * tables, which are empty after recovery, and foreign tables.
  */
-export const TABLES = `
+export const LIST_TABLES_SQL = `
 select c.oid::regclass::text as name
   from pg_class c
  where c.relkind in ('r', 'm') and c.relpersistence = 'p' and c.relispopulated

@@ -2,17 +2,17 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readControlFields } from '../../adapters/postgres/control-data';
-import { fromNumber } from '../../core/archive/inventory';
-import { segmentBefore } from '../../core/archive/wal-files';
+import { segmentsStartingAt } from '../../core/archive/inventory';
+import { segmentNumberBefore } from '../../core/archive/wal-files';
 import { historyFile, parseTimelineHistory } from '../../core/replication/timelines';
-import { lossHint } from '../../core/restore/later-wal';
-import { damageNote } from '../../core/restore/lost-wal';
+import { formatAcceptLossHint } from '../../core/restore/later-wal';
+import { describeDamagedWal } from '../../core/restore/lost-wal';
 import { type RestoreProgress } from '../../core/restore/task';
 import { type Archive } from '../archive/archive';
 import { dataDirectory } from '../volume/volume';
-import { readRestoreNote } from './in-place';
+import { readRestoreState } from './in-place';
 
-interface Place {
+interface ReplayContext {
   readonly volume: string;
   readonly binDirectory: string;
   readonly archive: Pick<Archive, 'damaged'>;
@@ -22,11 +22,11 @@ interface Place {
  * `timeline` is the one that the promoted copy started. Its history file records where replay ended,
  * whereas pg_last_wal_replay_lsn() does not survive a restart.
  */
-export async function findEarlyEnd(
-  { volume, binDirectory, archive }: Place,
+export async function detectIncompleteReplay(
+  { volume, binDirectory, archive }: ReplayContext,
   timeline: number | null,
 ): Promise<Pick<RestoreProgress, 'state' | 'remark'> | null> {
-  const note = await readRestoreNote(volume);
+  const note = await readRestoreState(volume);
   if (note?.target.point.kind !== 'latest' || note.walEndsAtLsn === null) return null;
   const directory = dataDirectory(volume);
   const history = await readFile(join(directory, 'pg_wal', historyFile(timeline ?? 0)), 'utf8');
@@ -34,10 +34,11 @@ export async function findEarlyEnd(
   if (end === undefined) throw new Error('could not find the end of replay: empty history file');
   if (end.endLsn === note.walEndsAtLsn) return null;
   const bytes = Number((await readControlFields(directory, binDirectory)).segmentBytes);
-  if (segmentBefore(end.endLsn, bytes) >= segmentBefore(note.walEndsAtLsn, bytes)) return null;
-  const damaged = fromNumber(archive.damaged(), segmentBefore(end.endLsn, bytes));
+  if (segmentNumberBefore(end.endLsn, bytes) >= segmentNumberBefore(note.walEndsAtLsn, bytes))
+    return null;
+  const damaged = segmentsStartingAt(archive.damaged(), segmentNumberBefore(end.endLsn, bytes));
   const remark =
     `could not replay all WAL: replay ended at ${end.endLsn}, but the archive extends to ` +
-    `${note.walEndsAtLsn}${damageNote(damaged, bytes)}. ${lossHint({ timeline: end.timeline, lsn: end.endLsn })}`;
+    `${note.walEndsAtLsn}${describeDamagedWal(damaged, bytes)}. ${formatAcceptLossHint({ timeline: end.timeline, lsn: end.endLsn })}`;
   return { state: 'ended', remark };
 }

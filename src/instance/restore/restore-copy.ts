@@ -2,44 +2,49 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { readControlData, readLimits } from '../../adapters/postgres/control-data';
+import { readControlData, readPrimaryLimits } from '../../adapters/postgres/control-data';
 import { writeDurably } from '../../adapters/postgres/durable-files';
-import { nameOfSegment, parseWalFile, segmentAt } from '../../core/archive/wal-files';
-import { messageOf, OperatingError } from '../../core/errors';
-import { renderRestore } from '../../core/restore/in-place-settings';
+import { formatSegmentName, parseWalFile, segmentNumberAt } from '../../core/archive/wal-files';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { renderRestoreConfig } from '../../core/restore/in-place-settings';
 import { type RestoreTarget } from '../../core/restore/target';
 import { RESTORE_FILE, UPSTREAM_FILE } from '../../core/postgres/settings';
-import { settingsOf } from '../postgres/configuration';
-import { writeSync } from '../postgres/data-directory';
-import { type Action } from '../next-action/action';
-import { type Using } from '../performer';
-import { fillFromBackup } from '../backup/unpack';
-import { abandonFilling, beginFilling, dataDirectory, readMarks } from '../volume/volume';
+import { getAssignedSettings } from '../postgres/configuration';
+import { writeSyncStandbyConfig } from '../postgres/data-directory';
+import { type InstanceAction } from '../next-action/action';
+import { type ActionDependencies } from '../action-context';
+import { unpackBackupChain } from '../backup/unpack';
+import {
+  removeStagingDirectory,
+  createStagingDirectory,
+  dataDirectory,
+  readVolumeMarkers,
+} from '../volume/volume';
 import {
   acceptRestore,
-  forgetTarget,
-  goBack,
+  clearRecoveryTarget,
+  rollBackRestore,
   prepareRecovery,
-  readRestoreNote,
-  replayToTheEnd,
+  readRestoreState,
+  retargetToEndOfWal,
   restoreInPlace,
-  unarchivedWal,
+  listUnarchivedWal,
 } from './in-place';
 
 const RECOVERY_POLL_MS = 100;
-const MISSED = /recovery ended before configured recovery target was reached/;
+const TARGET_NOT_REACHED = /recovery ended before configured recovery target was reached/;
 
 /** Writes the settings of the present assignment into a directory that is not in use yet. */
-export type Configure = (directory: string) => Promise<void>;
+export type ConfigWriter = (directory: string) => Promise<void>;
 
 /** Replaces the data directory with a copy of a backup, configured for recovery to the target. */
-export async function restoreCopy(
-  performer: Using<
+export async function restoreDataDirectory(
+  performer: ActionDependencies<
     'archive' | 'backups' | 'environment' | 'machine' | 'postgres' | 'restoring' | 'state'
   >,
-  { order }: Extract<Action, { kind: 'restore' }>,
+  { order }: Extract<InstanceAction, { kind: 'restore' }>,
   signal: AbortSignal,
-  configure: Configure,
+  configure: ConfigWriter,
 ): Promise<void> {
   const { environment, state, postgres, restoring, backups } = performer;
   const { dataVolume, binDirectory } = environment;
@@ -47,7 +52,7 @@ export async function restoreCopy(
   try {
     if (state.values.marks.restored === null) {
       onProgress('archiving the remaining WAL');
-      await archiveTheRest(performer);
+      await archiveRemainingWal(performer);
     }
     onProgress('verifying the backup');
     const plan = await restoring.plan(order, signal);
@@ -58,12 +63,12 @@ export async function restoreCopy(
     const catalogue = await backups.catalogue();
     const { chain, release } = await catalogue.leaseChain(backup);
     try {
-      const directory = await beginFilling(dataVolume);
-      await catalogue.within('restore', backup, async (scratch) => {
-        await fillFromBackup(chain, directory, { binDirectory, scratch, signal, onProgress });
+      const directory = await createStagingDirectory(dataVolume);
+      await catalogue.withWorkDirectory('restore', backup, async (scratch) => {
+        await unpackBackupChain(chain, directory, { binDirectory, scratch, signal, onProgress });
       });
       await configure(directory);
-      await writeSync(directory, null);
+      await writeSyncStandbyConfig(directory, null);
       // Clear any upstream that the backup was configured with.
       await writeDurably(join(directory, UPSTREAM_FILE), '');
       const settings = await settingsOfCopy(performer, directory, target);
@@ -71,7 +76,7 @@ export async function restoreCopy(
       signal.throwIfAborted();
     } catch (error) {
       restoring.recheck();
-      await abandonFilling(dataVolume);
+      await removeStagingDirectory(dataVolume);
       throw error;
     } finally {
       release();
@@ -80,7 +85,7 @@ export async function restoreCopy(
     const { walEndsAtLsn, caveat, isBehindAll } = plan;
     const course = { target, walEndsAtLsn, caveat, isBehindAll };
     await restoreInPlace(dataVolume, { id, backup, startedAt, ...course });
-    state.set({ marks: await readMarks(dataVolume), upstream: null, rejoin: null });
+    state.set({ marks: await readVolumeMarkers(dataVolume), upstream: null, rejoin: null });
     await postgres.inspect();
   } finally {
     state.set({ busy: null });
@@ -88,21 +93,30 @@ export async function restoreCopy(
 }
 
 async function settingsOfCopy(
-  { environment, machine, state }: Using<'environment' | 'machine' | 'state'>,
+  { environment, machine, state }: ActionDependencies<'environment' | 'machine' | 'state'>,
   directory: string,
   target: RestoreTarget,
 ): Promise<string> {
-  const limits = await readLimits(directory, environment.binDirectory);
-  return renderRestore({ target, machine, parameters: settingsOf(state).parameters, limits });
+  const limits = await readPrimaryLimits(directory, environment.binDirectory);
+  return renderRestoreConfig({
+    target,
+    machine,
+    parameters: getAssignedSettings(state).parameters,
+    limits,
+  });
 }
 
 /** Reinstates the original data directory. */
-export async function leaveRestored(
-  performer: Using<'environment' | 'postgres' | 'state'>,
+export async function discardRestoredData(
+  performer: ActionDependencies<'environment' | 'postgres' | 'state'>,
 ): Promise<void> {
   const { environment, state, postgres } = performer;
-  await goBack(environment.dataVolume);
-  state.set({ marks: await readMarks(environment.dataVolume), upstream: null, rejoin: null });
+  await rollBackRestore(environment.dataVolume);
+  state.set({
+    marks: await readVolumeMarkers(environment.dataVolume),
+    upstream: null,
+    rejoin: null,
+  });
   await postgres.inspect();
 }
 
@@ -110,14 +124,14 @@ export async function leaveRestored(
  * Starts the copy isolated from clients, so it needs no lease. Returns once it is promoted, and
  * throws if the server exits.
  */
-export async function startRestored(
-  performer: Using<'environment' | 'machine' | 'postgres' | 'state'>,
-  { id }: Pick<Extract<Action, { kind: 'start-restored' }>, 'id'>,
+export async function startRestoredServer(
+  performer: ActionDependencies<'environment' | 'machine' | 'postgres' | 'state'>,
+  { id }: Pick<Extract<InstanceAction, { kind: 'start-restored' }>, 'id'>,
   signal: AbortSignal,
   start: () => Promise<void>,
 ): Promise<void> {
   const { environment, postgres, state } = performer;
-  const note = await readRestoreNote(environment.dataVolume);
+  const note = await readRestoreState(environment.dataVolume);
   if (note !== null) {
     // Replay may have reached higher parameter limits than the backup had. Raise them so that it
     // can resume.
@@ -137,12 +151,12 @@ export async function startRestored(
       await sleep(RECOVERY_POLL_MS);
     }
   } catch (error) {
-    if (!MISSED.test(messageOf(error))) throw error;
+    if (!TARGET_NOT_REACHED.test(errorMessage(error))) throw error;
   }
-  if (MISSED.test(postgres.lastWords)) {
+  if (TARGET_NOT_REACHED.test(postgres.lastWords)) {
     if (note?.isBehindAll === true) {
-      await replayToTheEnd(environment.dataVolume, note);
-      await startRestored(performer, { id }, signal, start);
+      await retargetToEndOfWal(environment.dataVolume, note);
+      await startRestoredServer(performer, { id }, signal, start);
       return;
     }
     state.set({ missed: id });
@@ -155,16 +169,16 @@ export async function startRestored(
  * Archives the copy's new timeline and removes the restore settings, so that it next starts as a
  * normal server.
  */
-export async function openRestored({
+export async function prepareRestoredPrimary({
   archive,
   environment,
-}: Using<'archive' | 'environment'>): Promise<void> {
+}: ActionDependencies<'archive' | 'environment'>): Promise<void> {
   const directory = dataDirectory(environment.dataVolume);
   const { checkpointLsn, timeline } = await readControlData(directory, environment.binDirectory);
   const segmentBytes = archive.database?.segmentBytes ?? 0;
   // The files after the open segment are recycled segments.
-  const inUse = nameOfSegment(
-    { timeline, number: segmentAt(checkpointLsn, segmentBytes) },
+  const inUse = formatSegmentName(
+    { timeline, number: segmentNumberAt(checkpointLsn, segmentBytes) },
     segmentBytes,
   );
   for (const name of (await readdir(join(directory, 'pg_wal'))).toSorted()) {
@@ -172,34 +186,34 @@ export async function openRestored({
     const isNew = file?.kind === 'segment' && file.timeline === timeline && name < inUse;
     if (file?.kind === 'history' || isNew) await archive.put(file, join(directory, 'pg_wal', name));
   }
-  await forgetTarget(directory);
+  await clearRecoveryTarget(directory);
 }
 
 /** Accepts the restored copy and deletes the original data. */
-export async function keepRestored({
+export async function acceptRestoredData({
   archive,
   environment,
   state,
-}: Using<'archive' | 'environment' | 'state'>): Promise<void> {
+}: ActionDependencies<'archive' | 'environment' | 'state'>): Promise<void> {
   archive.replayTo(null);
   await acceptRestore(environment.dataVolume);
-  state.set({ marks: await readMarks(environment.dataVolume) });
+  state.set({ marks: await readVolumeMarkers(environment.dataVolume) });
 }
 
 /**
  * Archives the remaining WAL, so that a later restore can reach the end of the data being set
  * aside.
  */
-async function archiveTheRest({
+async function archiveRemainingWal({
   environment,
   archive,
-}: Using<'archive' | 'environment'>): Promise<void> {
-  for (const { name, path } of await unarchivedWal(dataDirectory(environment.dataVolume))) {
+}: ActionDependencies<'archive' | 'environment'>): Promise<void> {
+  for (const { name, path } of await listUnarchivedWal(dataDirectory(environment.dataVolume))) {
     const file = parseWalFile(name);
     if (file === null) continue;
     await archive.put(file, path).catch((error: unknown) => {
       const message =
-        `could not archive ${name} before replacing the data directory of ${environment.server}: ${messageOf(error)}. ` +
+        `could not archive ${name} before replacing the data directory of ${environment.server}: ${errorMessage(error)}. ` +
         'Repair the archive volume, or roll back the restore';
       throw new OperatingError('transient', 'ArchiveFailed', message);
     });

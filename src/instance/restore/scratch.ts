@@ -4,38 +4,44 @@
  */
 import { lstat, mkdir, readdir, realpath, rm } from 'node:fs/promises';
 import { join, sep } from 'node:path';
-import { ifMissing } from '../../adapters/files/missing';
+import { fallbackIfMissing } from '../../adapters/files/missing';
 import { readText } from '../../adapters/postgres/durable-files';
-import { killProcessesIn } from '../../adapters/postgres/processes';
+import { killServerProcesses } from '../../adapters/postgres/processes';
 import { OperatingError } from '../../core/errors';
 
 const DATA = 'pgdata';
 
-export interface Scratch {
+export interface ScratchDirectory {
   readonly folder: string;
   /** The path for the copy. The directory does not exist yet. */
   readonly dataDirectory: string;
 }
 
 /** Creates an empty scratch folder, replacing any existing one of the same name. */
-export async function openScratch(parent: string, name: string): Promise<Scratch> {
+export async function createScratchDirectory(
+  parent: string,
+  name: string,
+): Promise<ScratchDirectory> {
   const folder = join(parent, name);
-  await removeScratch({ folder, dataDirectory: join(folder, DATA) });
+  await removeScratchDirectory({ folder, dataDirectory: join(folder, DATA) });
   await mkdir(folder, { recursive: true, mode: 0o700 });
   return { folder, dataDirectory: join(folder, DATA) };
 }
 
 /** Kills any processes that use the copy, and deletes it. */
-export async function removeScratch({ folder, dataDirectory }: Scratch): Promise<void> {
-  await killProcessesIn(dataDirectory);
+export async function removeScratchDirectory({
+  folder,
+  dataDirectory,
+}: ScratchDirectory): Promise<void> {
+  await killServerProcesses(dataDirectory);
   await rm(folder, { recursive: true, force: true });
 }
 
 /** Deletes all copies. Called when the instance manager starts. */
-export async function clearScratch(parent: string): Promise<void> {
-  for (const name of await readdir(parent).catch(ifMissing([]))) {
+export async function clearScratchDirectories(parent: string): Promise<void> {
+  for (const name of await readdir(parent).catch(fallbackIfMissing([]))) {
     const folder = join(parent, name);
-    await removeScratch({ folder, dataDirectory: join(folder, DATA) });
+    await removeScratchDirectory({ folder, dataDirectory: join(folder, DATA) });
   }
 }
 
@@ -44,14 +50,14 @@ export async function clearScratch(parent: string): Promise<void> {
  * original server's files. Checks symlinks and `tablespace_map`, which is applied at startup
  * (manual: "Backing Up the Data Directory").
  */
-export async function refuseForeignFiles(dataDirectory: string): Promise<void> {
+export async function assertNoExternalPaths(dataDirectory: string): Promise<void> {
   const own = await realpath(dataDirectory);
   const tablespaces = join(own, 'pg_tblspc');
-  const names = await readdir(tablespaces).catch(ifMissing([]));
+  const names = await readdir(tablespaces).catch(fallbackIfMissing([]));
   const foreign: string[] = [];
   for (const path of [join(own, 'pg_wal'), ...names.map((name) => join(tablespaces, name))]) {
     if (!(await lstat(path)).isSymbolicLink()) continue;
-    const target = await realpath(path).catch(ifMissing('nowhere'));
+    const target = await realpath(path).catch(fallbackIfMissing('nowhere'));
     if (!target.startsWith(own + sep)) foreign.push(`${path.slice(own.length + 1)} → ${target}`);
   }
   const map = ((await readText(join(own, 'tablespace_map'))) ?? '').trim();

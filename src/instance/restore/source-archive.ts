@@ -4,10 +4,14 @@
  */
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ifMissing } from '../../adapters/files/missing';
+import { fallbackIfMissing } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
-import { baseBackupsOf } from '../../core/archive/backups';
-import { contains, inventoryOf, type Inventory } from '../../core/archive/inventory';
+import { selectBaseBackups } from '../../core/archive/backups';
+import {
+  containsSegment,
+  buildInventory,
+  type SegmentInventory,
+} from '../../core/archive/inventory';
 import { parseStoredFile, renderStoredFile } from '../../core/archive/stored-files';
 import {
   parseSegment,
@@ -17,30 +21,34 @@ import {
   type Segment,
   type WalFile,
 } from '../../core/archive/wal-files';
-import { messageOf, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { formatLsn, lsnBytes, type Lsn } from '../../core/postgres/lsn';
-import { describeSource, type RestoreOrder } from '../../core/restore/bootstrap';
+import { describeSource, type BootstrapRestore } from '../../core/restore/bootstrap';
 import {
-  evidenceOfFile,
+  walEvidenceFromFile,
   withBackupTimelines,
-  type EvidencedArchive,
+  type ArchiveWithWalEvidence,
   type WalEvidence,
 } from '../../core/restore/later-wal';
-import { parseTimelineHistory, type Histories } from '../../core/replication/timelines';
+import { parseTimelineHistory, type TimelineHistories } from '../../core/replication/timelines';
 import { ArchiveStore } from '../archive/archive-store';
-import { milestonesIn } from '../archive/milestones';
-import { begunSegments, fillUp, type BegunSegment } from '../archive/open-segment';
+import { readSegmentTimestamps } from '../archive/milestones';
+import {
+  listPartialSegments,
+  padPartialSegment,
+  type PartialSegment,
+} from '../archive/open-segment';
 import {
   openRecoverySource,
   type RecoverySource,
   type RecoverySourceOptions,
 } from '../archive/recovery-source';
-import { Restorer, type RestorerOptions } from '../archive/restorer';
-import { errnoOf } from '../archive/volume-troubles';
-import { later, openWalSocket } from '../archive/wal-socket';
+import { WalRestorer, type WalRestorerOptions } from '../archive/restorer';
+import { getErrno } from '../archive/volume-errors';
+import { retryLaterResponse, openWalSocket } from '../archive/wal-socket';
 import { BackupCatalogue, type BrokenBackup } from '../backup/catalogue';
 
-export interface SourceOptions {
+export interface SourceArchiveOptions {
   /** Where the volume is mounted. */
   readonly directory: string;
   /** A scratch directory on the data volume. Its contents are always disposable. */
@@ -48,9 +56,9 @@ export interface SourceOptions {
   readonly log: Log;
 }
 
-interface Serving extends Pick<Required<RestorerOptions>, 'prepare'> {
+interface WalServerOptions extends Pick<Required<WalRestorerOptions>, 'prepare'> {
   readonly socket: string;
-  readonly segments: Inventory;
+  readonly segments: SegmentInventory;
 }
 
 const SYSTEM_IDENTIFIER = /^\d{1,20}$/;
@@ -59,40 +67,45 @@ export class SourceArchive {
   readonly catalogue: BackupCatalogue;
   readonly #store: ArchiveStore;
   readonly #spoolDirectory: string;
-  #histories: Histories = {};
+  #histories: TimelineHistories = {};
   /**
    * Partial copies of open segments. The source server may have written more since, or stopped
    * there.
    */
-  #begun: readonly BegunSegment[] = [];
+  #partialSegments: readonly PartialSegment[] = [];
 
   /** Finds the restorable database system on the volume. Throws unless there is exactly one. */
-  static async find(order: RestoreOrder, options: SourceOptions): Promise<SourceArchive> {
+  static async find(
+    order: BootstrapRestore,
+    options: SourceArchiveOptions,
+  ): Promise<SourceArchive> {
     const names = await readdir(options.directory).catch((error: unknown) => {
-      if (errnoOf(error) !== 'ENOENT') throw refused(order, 'SourceUnreadable', messageOf(error));
+      if (getErrno(error) !== 'ENOENT')
+        throw restoreSourceError(order, 'SourceUnreadable', errorMessage(error));
       return [];
     });
     const identifiers = names.filter((name) => SYSTEM_IDENTIFIER.test(name));
-    if (identifiers.length === 0) throw refused(order, 'SourceEmpty', NOT_THERE);
+    if (identifiers.length === 0)
+      throw restoreSourceError(order, 'SourceEmpty', NO_ARCHIVE_MESSAGE);
     const found: string[] = [];
     const newest: string[] = [];
     const broken: BrokenBackup[] = [];
     for (const systemIdentifier of identifiers) {
       const listing = await catalogueOf(systemIdentifier, options).list();
-      const base = baseBackupsOf(listing.backups);
+      const base = selectBaseBackups(listing.backups);
       const isNamed = order.backup === null || base.some(({ id }) => id === order.backup);
       if (base.length > 0 && isNamed) found.push(systemIdentifier);
       newest.push(...base.slice(-1).map(({ id }) => id));
       broken.push(...listing.broken);
     }
     const [only, ...others] = found;
-    if (only === undefined) throw refused(order, 'NoBackup', noBackup(order, broken));
+    if (only === undefined) throw restoreSourceError(order, 'NoBackup', noBackup(order, broken));
     if (others.length === 0) return new SourceArchive(only, options);
     const choice = `the archive contains backups of ${found.length} database systems (system identifiers ${found.join(', ')}). Specify a backup in spec.bootstrap.restore.backup. The newest backup of each system: ${newest.join(', ')}`;
-    throw refused(order, 'SourceAmbiguous', choice);
+    throw restoreSourceError(order, 'SourceAmbiguous', choice);
   }
 
-  private constructor(systemIdentifier: string, options: SourceOptions) {
+  private constructor(systemIdentifier: string, options: SourceArchiveOptions) {
     const { directory, spoolDirectory, log } = options;
     this.catalogue = catalogueOf(systemIdentifier, options);
     this.#spoolDirectory = spoolDirectory;
@@ -111,7 +124,7 @@ export class SourceArchive {
   }
 
   /** Lists the available WAL. */
-  async contents(): Promise<Omit<EvidencedArchive, 'backups'>> {
+  async contents(): Promise<Omit<ArchiveWithWalEvidence, 'backups'>> {
     const segmentBytes = SEGMENT_BYTES_DEFAULT;
     await this.#store.open();
     // Collect the evidence first, because reading the timeline histories removes corrupt files from
@@ -121,46 +134,55 @@ export class SourceArchive {
     const segments = [...this.#store.files()].flatMap(
       ({ file }) => parseSegment(renderWalFile(file), segmentBytes) ?? [],
     );
-    this.#begun = await begunSegments(this.#store);
-    const ends = this.#begun.flatMap(({ file, bytes, atMs }) => {
+    this.#partialSegments = await listPartialSegments(this.#store);
+    const ends = this.#partialSegments.flatMap(({ file, bytes, atMs }) => {
       const segment = parseSegment(file.segment, segmentBytes);
       return segment === null ? [] : [{ segment, lsn: positionIn(segment, bytes), atMs }];
     });
-    const whole = inventoryOf(segments);
-    const inventory = inventoryOf([...segments, ...ends.map(({ segment }) => segment)]);
+    const whole = buildInventory(segments);
+    const inventory = buildInventory([...segments, ...ends.map(({ segment }) => segment)]);
     const begun = ends.map(({ segment: { timeline }, lsn, atMs }) => ({ timeline, lsn, atMs }));
-    const milestones = [...(await milestonesIn(this.#store, whole, segmentBytes)), ...begun];
+    const milestones = [
+      ...(await readSegmentTimestamps(this.#store, whole, segmentBytes)),
+      ...begun,
+    ];
     const { backups } = await this.catalogue.list();
-    const histories = withBackupTimelines(this.#histories, baseBackupsOf(backups));
+    const histories = withBackupTimelines(this.#histories, selectBaseBackups(backups));
     return { segmentBytes, inventory, begun, histories, milestones, evidence };
   }
 
   async #evidence(): Promise<readonly WalEvidence[]> {
-    const corrupt = await readdir(join(this.#store.directory, 'corrupt')).catch(ifMissing([]));
+    const corrupt = await readdir(join(this.#store.directory, 'corrupt')).catch(
+      fallbackIfMissing([]),
+    );
     return [
       ...corrupt
         .flatMap((name) => parseStoredFile(name)?.file ?? [])
         .filter((file) => !this.#store.has(file))
         .map((file) =>
-          evidenceOfFile(file, `${renderWalFile(file)} is corrupt`, SEGMENT_BYTES_DEFAULT),
+          walEvidenceFromFile(file, `${renderWalFile(file)} is corrupt`, SEGMENT_BYTES_DEFAULT),
         ),
       ...[...this.#store.files()]
         .filter(({ file }) => file.kind !== 'segment')
-        .map(({ file }) => evidenceOfFile(file, `the archive contains ${renderWalFile(file)}`, 0)),
+        .map(({ file }) =>
+          walEvidenceFromFile(file, `the archive contains ${renderWalFile(file)}`, 0),
+        ),
     ];
   }
 
   /** Segments that failed verification and have not been replaced. */
-  damaged(): Inventory {
+  damaged(): SegmentInventory {
     return this.#store.losses.segments('damaged');
   }
 
   /** Extracts a file to `path`. Returns false if it is not in the archive. */
   async bring(file: WalFile, path: string): Promise<boolean> {
     if (await this.#store.get(file, path)) return true;
-    const begun = this.#begun.find((each) => renderWalFile(each.file) === renderWalFile(file));
+    const begun = this.#partialSegments.find(
+      (each) => renderWalFile(each.file) === renderWalFile(file),
+    );
     if (begun === undefined) return false;
-    await fillUp(begun, path, SEGMENT_BYTES_DEFAULT);
+    await padPartialSegment(begun, path, SEGMENT_BYTES_DEFAULT);
     return true;
   }
 
@@ -175,12 +197,15 @@ export class SourceArchive {
   /**
    * Serves restore_command on a socket while `work` runs. Segments outside `segments` are withheld.
    */
-  async serving<T>({ socket, segments, prepare }: Serving, work: () => Promise<T>): Promise<T> {
-    const restorer = new Restorer({
+  async withWalServer<T>(
+    { socket, segments, prepare }: WalServerOptions,
+    work: () => Promise<T>,
+  ): Promise<T> {
+    const restorer = new WalRestorer({
       store: this.#readable,
       spoolDirectory: this.#spoolDirectory,
       segmentBytes: SEGMENT_BYTES_DEFAULT,
-      belongs: (file) => isOnWay(file, (segment) => contains(segments, segment)),
+      belongs: (file) => isOnRecoveryPath(file, (segment) => containsSegment(segments, segment)),
       mayAskPeers: () => false,
       fetchFromPeer: async () => await Promise.resolve('absent'),
       prepare,
@@ -188,7 +213,7 @@ export class SourceArchive {
     await restorer.open();
     const server = await openWalSocket(socket, async (question, gone) =>
       question.verb === 'archive'
-        ? later("the source cluster's archive is read-only")
+        ? retryLaterResponse("the source cluster's archive is read-only")
         : await restorer.restore(question, gone),
     );
     try {
@@ -200,7 +225,7 @@ export class SourceArchive {
     }
   }
 
-  get #readable(): RestorerOptions['store'] {
+  get #readable(): WalRestorerOptions['store'] {
     return {
       has: (file) => this.#store.has(file),
       get: async (file, path) => await this.bring(file, path),
@@ -221,7 +246,7 @@ export class SourceArchive {
 
 type Segments = (segment: NonNullable<ReturnType<typeof parseSegment>>) => boolean;
 
-function isOnWay(file: WalFile, holds: Segments): boolean {
+function isOnRecoveryPath(file: WalFile, holds: Segments): boolean {
   const segment = parseSegment(renderWalFile(file), SEGMENT_BYTES_DEFAULT);
   return segment === null || holds(segment);
 }
@@ -229,24 +254,30 @@ function isOnWay(file: WalFile, holds: Segments): boolean {
 const positionIn = ({ number }: Segment, bytes: number): Lsn =>
   formatLsn(lsnBytes(segmentStart(number, SEGMENT_BYTES_DEFAULT)) + BigInt(bytes));
 
-const catalogueOf = (systemIdentifier: string, { directory }: SourceOptions): BackupCatalogue =>
-  BackupCatalogue.view({ volume: directory, systemIdentifier });
+const catalogueOf = (
+  systemIdentifier: string,
+  { directory }: SourceArchiveOptions,
+): BackupCatalogue => BackupCatalogue.view({ volume: directory, systemIdentifier });
 
-const NOT_THERE =
+const NO_ARCHIVE_MESSAGE =
   'the volume contains no archive. Docker creates an empty volume if the node has none with that name. ' +
   'Use `docker volume ls` to find the node that has the archive, and declare a server on that node as the primary';
 
-function noBackup({ backup }: RestoreOrder, broken: readonly BrokenBackup[]): string {
+function noBackup({ backup }: BootstrapRestore, broken: readonly BrokenBackup[]): string {
   const named = broken.filter(({ id }) => backup === null || id === backup);
-  const troubles = named
+  const problems = named
     .map(({ id, problem }) => `; backup ${id} is unusable: ${problem}`)
     .join('');
   return backup === null
-    ? `the archive contains no usable base backup${troubles}`
-    : `the archive contains no usable base backup with ID ${backup}${troubles}`;
+    ? `the archive contains no usable base backup${problems}`
+    : `the archive contains no usable base backup with ID ${backup}${problems}`;
 }
 
-export function refused(order: RestoreOrder, code: string, because: string): OperatingError {
+export function restoreSourceError(
+  order: BootstrapRestore,
+  code: string,
+  because: string,
+): OperatingError {
   const place = order.remoteOf === undefined ? `volume ${order.volume}` : describeSource(order);
   return new OperatingError('refused', code, `could not restore from ${place}: ${because}`);
 }

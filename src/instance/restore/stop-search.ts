@@ -3,22 +3,30 @@
  * rejects a missing target early, recognizes a target with no later commits, and checks that the
  * data is intact at that point.
  */
-import { segmentAt, segmentStart } from '../../core/archive/wal-files';
+import { segmentNumberAt, segmentStart } from '../../core/archive/wal-files';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
 import { type RestoreTarget } from '../../core/restore/target';
-import { MARKING, type Marking, type WalMark } from '../../core/restore/wal-marks';
-import { commitsBetween, judgeStop, type Stop } from '../../core/restore/whole';
-import { type WalReader, type WalWay } from './wal-records';
+import {
+  RELEVANT_RESOURCE_MANAGERS,
+  type WalResourceManager,
+  type WalEvent,
+} from '../../core/restore/wal-events';
+import {
+  countCommitsBetween,
+  checkStopPoint,
+  type RecoveryStopPoint,
+} from '../../core/restore/stop-point';
+import { type WalReader, type WalRecoveryPath } from './wal-records';
 
 /** The range in which recovery can stop, from the end of a backup to the first gap. */
-export interface Stretch extends WalWay {
+export interface WalSearchRange extends WalRecoveryPath {
   readonly fromLsn: Lsn;
   /** Number of the last segment. */
   readonly last: number;
 }
 
 /** An operation that had destroyed data but not yet committed at the stopping point. */
-export interface HalfDone {
+export interface UncommittedDestructiveOperation {
   readonly what: string;
   readonly beforeLsn: Lsn;
   /** The number of commits that are lost by stopping at `beforeLsn` instead. */
@@ -26,19 +34,19 @@ export interface HalfDone {
 }
 
 /** Segments per batch: enough to amortize starting pg_waldump, without needing much disk space. */
-const AT_ONCE = 8;
+const BATCH_SEGMENTS = 8;
 /**
  * How many segments to search backward. A destructive operation lasts about one checkpoint, during
  * which no more than this is assumed to be written.
  */
-const BACK_MAX = 256;
+const LOOKBACK_SEGMENTS_MAX = 256;
 
 /** Returns null if the WAL contains no stopping point for the target. */
-export async function findStop(
+export async function findRecoveryStopPoint(
   records: WalReader,
-  stretch: Stretch,
+  stretch: WalSearchRange,
   target: RestoreTarget,
-): Promise<Stop | null> {
+): Promise<RecoveryStopPoint | null> {
   const { point, isExclusive } = target;
   const isIncluded = !isExclusive;
   switch (point.kind) {
@@ -69,20 +77,20 @@ export async function findStop(
 /**
  * Finds a destructive operation in progress at `stop`. Returns null if the data is intact there.
  */
-export async function findHalfDone(
+export async function findUncommittedDestructiveOperation(
   records: WalReader,
-  way: WalWay,
-  stop: Stop,
-): Promise<HalfDone | null> {
-  let marks: readonly WalMark[] = [];
-  let found: Omit<HalfDone, 'commits'> | null = null;
-  const last = segmentAt(stop.lsn, way.segmentBytes);
-  for (let to = last; to >= 0 && to > last - BACK_MAX; to -= AT_ONCE) {
-    const from = Math.max(0, to - AT_ONCE + 1);
-    const more = await records.marks(way, { from, to }, MARKING);
+  way: WalRecoveryPath,
+  stop: RecoveryStopPoint,
+): Promise<UncommittedDestructiveOperation | null> {
+  let marks: readonly WalEvent[] = [];
+  let found: Omit<UncommittedDestructiveOperation, 'commits'> | null = null;
+  const last = segmentNumberAt(stop.lsn, way.segmentBytes);
+  for (let to = last; to >= 0 && to > last - LOOKBACK_SEGMENTS_MAX; to -= BATCH_SEGMENTS) {
+    const from = Math.max(0, to - BATCH_SEGMENTS + 1);
+    const more = await records.marks(way, { from, to }, RELEVANT_RESOURCE_MANAGERS);
     marks = [...more, ...marks];
     for (;;) {
-      const verdict = judgeStop(marks, stopBefore(found) ?? stop);
+      const verdict = checkStopPoint(marks, stopBefore(found) ?? stop);
       if (verdict.kind === 'half done') {
         // Another such operation may be in progress at the earlier stopping point.
         found = verdict;
@@ -95,18 +103,20 @@ export async function findHalfDone(
   return withCommits(found, marks, stop);
 }
 
-const stopBefore = (found: Omit<HalfDone, 'commits'> | null): Stop | null =>
+const stopBefore = (
+  found: Omit<UncommittedDestructiveOperation, 'commits'> | null,
+): RecoveryStopPoint | null =>
   found === null ? null : { lsn: found.beforeLsn, isIncluded: false };
 
 function withCommits(
-  found: Omit<HalfDone, 'commits'> | null,
-  marks: readonly WalMark[],
-  stop: Stop,
-): HalfDone | null {
+  found: Omit<UncommittedDestructiveOperation, 'commits'> | null,
+  marks: readonly WalEvent[],
+  stop: RecoveryStopPoint,
+): UncommittedDestructiveOperation | null {
   const from = stopBefore(found);
   if (found === null || from === null) return null;
   const { what, beforeLsn } = found;
-  return { what, beforeLsn, commits: commitsBetween(marks, from, stop) };
+  return { what, beforeLsn, commits: countCommitsBetween(marks, from, stop) };
 }
 
 /**
@@ -115,10 +125,10 @@ function withCommits(
  */
 async function findTime(
   records: WalReader,
-  stretch: Stretch,
-  isMet: (mark: WalMark) => boolean,
-): Promise<Stop | null> {
-  const first = segmentAt(stretch.fromLsn, stretch.segmentBytes);
+  stretch: WalSearchRange,
+  isMet: (mark: WalEvent) => boolean,
+): Promise<RecoveryStopPoint | null> {
+  const first = segmentNumberAt(stretch.fromLsn, stretch.segmentBytes);
   let [low, high] = [first, stretch.last + 1];
   while (high - low > 1) {
     const middle = Math.floor((low + high) / 2);
@@ -135,9 +145,9 @@ async function findTime(
 
 async function firstEnd(
   records: WalReader,
-  way: WalWay,
+  way: WalRecoveryPath,
   { from, to }: { readonly from: number; readonly to: number },
-): Promise<WalMark | null> {
+): Promise<WalEvent | null> {
   for (let number = from; number <= to; number += 1) {
     const marks = await records.marks(way, { from: number, to: number }, ['Transaction']);
     const end = marks.find(({ kind }) => kind === 'end');
@@ -149,11 +159,11 @@ async function firstEnd(
 /** Continues into later segments, because the rest of a segment is empty after a WAL switch. */
 async function firstFrom(
   records: WalReader,
-  { last, ...way }: Stretch,
+  { last, ...way }: WalSearchRange,
   from: Lsn,
 ): Promise<Lsn | null> {
   const { segmentBytes } = way;
-  const first = segmentAt(from, segmentBytes);
+  const first = segmentNumberAt(from, segmentBytes);
   for (let number = first; number <= last; number += 1) {
     const start = number === first ? from : segmentStart(number, segmentBytes);
     const lsn = await records.firstFrom(way, start);
@@ -162,21 +172,21 @@ async function firstFrom(
   return null;
 }
 
-interface Wanted {
-  readonly managers: readonly Marking[];
-  readonly isMet: (mark: WalMark) => boolean;
+interface SearchCriteria {
+  readonly managers: readonly WalResourceManager[];
+  readonly isMet: (mark: WalEvent) => boolean;
   readonly isIncluded: boolean;
 }
 
 async function findMark(
   records: WalReader,
-  stretch: Stretch & { readonly first?: number },
-  { managers, isMet, isIncluded }: Wanted,
-): Promise<Stop | null> {
+  stretch: WalSearchRange & { readonly first?: number },
+  { managers, isMet, isIncluded }: SearchCriteria,
+): Promise<RecoveryStopPoint | null> {
   const { fromLsn, segmentBytes, last } = stretch;
-  const first = stretch.first ?? segmentAt(fromLsn, segmentBytes);
-  for (let from = first; from <= last; from += AT_ONCE) {
-    const to = Math.min(from + AT_ONCE - 1, last);
+  const first = stretch.first ?? segmentNumberAt(fromLsn, segmentBytes);
+  for (let from = first; from <= last; from += BATCH_SEGMENTS) {
+    const to = Math.min(from + BATCH_SEGMENTS - 1, last);
     const marks = await records.marks(stretch, { from, to }, managers);
     const found = marks.find((mark) => compareLsn(mark.lsn, fromLsn) >= 0 && isMet(mark));
     if (found !== undefined) return { lsn: found.lsn, isIncluded };
@@ -187,7 +197,7 @@ async function findMark(
 /** Replay stops before the first transaction that ended later (xlogrecovery.c, `recoveryStopsBefore`). */
 const isBeyond =
   (time: string, isExclusive: boolean) =>
-  (mark: WalMark): boolean =>
+  (mark: WalEvent): boolean =>
     mark.kind === 'end' && compareTimes(mark.at, time) >= (isExclusive ? 0 : 1);
 
 /** Compares UTC timestamps, which may have different fractional precision. */

@@ -7,48 +7,53 @@ import { dirname, join } from 'node:path';
 import { buffer, text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
-import { type Remote } from '../../adapters/remote/remote';
+import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { type RestoreRequest } from '../../core/archive/choose-backup';
 import { SEGMENT_BYTES_DEFAULT } from '../../core/archive/wal-files';
 import { type Backup } from '../../core/backup/backup';
 import { parseBackup } from '../../core/backup/backup-json';
-import { messageOf, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { chooseOpenSegments } from '../../core/remote/choose';
 import { ItemCollector } from '../../core/remote/item-collector';
-import { renderPart, type Items, type ItemSeen, type Part } from '../../core/remote/parts';
-import { isReplaced } from '../../core/remote/replacements';
+import {
+  formatPartName,
+  type StoredItems,
+  type StoredItem,
+  type UploadPart,
+} from '../../core/remote/parts';
+import { isUploadReplaced } from '../../core/remote/replacements';
 import {
   backupIds,
-  isAvailable,
+  isItemAvailable,
   walItems,
   type StoredDatabase,
   type WalItem,
 } from '../../core/remote/stored-database';
-import { parseTimelineHistory, type Histories } from '../../core/replication/timelines';
-import { expand } from '../archive/expand';
-import { requireChecksum } from '../remote/wal-checksum';
-import { concurrently } from './concurrently';
+import { parseTimelineHistory, type TimelineHistories } from '../../core/replication/timelines';
+import { extractWalFile } from '../archive/extract';
+import { verifyDownloadedWalChecksum } from '../remote/wal-checksum';
+import { forEachConcurrently } from './concurrently';
 
 export interface StoreLocation {
-  readonly remote: Remote;
+  readonly remote: OffSiteRepository;
   readonly cluster: string;
   /** The download directory, in which one folder is created per database system. */
   readonly directory: string;
   readonly signal: AbortSignal;
 }
 
-type Run = NonNullable<ItemSeen['whole']>;
+type Run = NonNullable<StoredItem['whole']>;
 
-export const hasCode = (error: unknown, ...codes: readonly string[]): boolean =>
+export const hasErrorCode = (error: unknown, ...codes: readonly string[]): boolean =>
   error instanceof OperatingError && codes.includes(error.code);
 
 const isUnreadable = (error: unknown): boolean =>
-  hasCode(error, 'RemoteKeyMissing', 'RemoteDamaged');
+  hasErrorCode(error, 'RemoteKeyMissing', 'RemoteDamaged');
 
 const damaged = (item: string, cause: string): OperatingError =>
   new OperatingError('refused', 'RemoteDamaged', `${item} is damaged: ${cause}`);
 
-export const partsOf = (item: string, { run, parts }: Run): readonly Part[] =>
+export const listItemParts = (item: string, { run, parts }: Run): readonly UploadPart[] =>
   Array.from({ length: parts }, (_, index) => ({ item, run, index, isLast: index === parts - 1 }));
 
 export class StoreReader implements StoredDatabase {
@@ -57,12 +62,12 @@ export class StoreReader implements StoredDatabase {
   readonly backups: Backup[] = [];
   readonly openBytes = new Map<string, number>();
   readonly unreadable = new Map<string, string>();
-  items: Items = new Map();
-  histories: Histories = {};
+  items: StoredItems = new Map();
+  histories: TimelineHistories = {};
   readonly #location: StoreLocation;
   readonly #base: string;
   /** One damaged part of each run, by item and run. */
-  readonly #damaged = new Map<string, Part>();
+  readonly #damaged = new Map<string, UploadPart>();
 
   /** Lists every database of the cluster, and reads the descriptions of its backups. */
   static async openAll(location: StoreLocation): Promise<readonly StoreReader[]> {
@@ -89,10 +94,10 @@ export class StoreReader implements StoredDatabase {
     await mkdir(histories, { recursive: true, mode: 0o700 });
     const wanted = walItems(
       this.items,
-      ({ item, file }) => file.kind === 'history' || !isAvailable(this, item),
+      ({ item, file }) => file.kind === 'history' || !isItemAvailable(this, item),
     );
-    await concurrently([...wanted], async (wal) => {
-      if (!isAvailable(this, wal.item)) await this.#checkIncomplete(wal.item);
+    await forEachConcurrently([...wanted], async (wal) => {
+      if (!isItemAvailable(this, wal.item)) await this.#checkIncomplete(wal.item);
       else if (wal.file.kind === 'history') await this.#readHistory(wal);
     });
   }
@@ -117,11 +122,15 @@ export class StoreReader implements StoredDatabase {
         return;
       } catch (error) {
         if (!isUnreadable(error)) throw error;
-        problem = messageOf(error);
+        problem = errorMessage(error);
         // If every part decrypts but the content is invalid, report the first part as the damaged
         // object.
         const key = `${item}/${run.run}`;
-        if (hasCode(error, 'RemoteDamaged') && !this.#damaged.has(key) && item.startsWith('wal/')) {
+        if (
+          hasErrorCode(error, 'RemoteDamaged') &&
+          !this.#damaged.has(key) &&
+          item.startsWith('wal/')
+        ) {
           this.#damaged.set(key, { item, run: run.run, index: 0, isLast: run.parts === 1 });
         }
       }
@@ -129,7 +138,7 @@ export class StoreReader implements StoredDatabase {
     this.unreadable.set(item, problem);
   }
 
-  async readPart(part: Part): Promise<Buffer> {
+  async readPart(part: UploadPart): Promise<Buffer> {
     const { remote, signal } = this.#location;
     signal.throwIfAborted();
     try {
@@ -138,7 +147,7 @@ export class StoreReader implements StoredDatabase {
       // If the upload's ID identifies a configured key, an unknown-key error means that the
       // object's header is corrupt.
       const hasKey = remote.keyOfRun(part.run) !== null;
-      if (hasKey ? isUnreadable(error) : hasCode(error, 'RemoteDamaged')) {
+      if (hasKey ? isUnreadable(error) : hasErrorCode(error, 'RemoteDamaged')) {
         this.#damaged.set(`${part.item}/${part.run}`, part);
       }
       throw error;
@@ -146,21 +155,21 @@ export class StoreReader implements StoredDatabase {
   }
 
   /** The damaged objects found so far in items that have no intact copy. */
-  damagedObjects(): readonly (readonly [name: string, part: Part])[] {
+  damagedObjects(): readonly (readonly [name: string, part: UploadPart])[] {
     return [...this.#damaged.values()]
       .filter(({ item }) => this.unreadable.has(item))
-      .map((part) => [`${this.#base}/${renderPart(part)}`, part]);
+      .map((part) => [`${this.#base}/${formatPartName(part)}`, part]);
   }
 
   async *read(item: string, run: Run): AsyncGenerator<Buffer> {
-    for (const part of partsOf(item, run)) yield await this.readPart(part);
+    for (const part of listItemParts(item, run)) yield await this.readPart(part);
   }
 
   /** Downloads and verifies a segment, and returns its path. */
   async readSegment(item: string, run: Run): Promise<string> {
     const path = join(this.folder, item);
     await writeAtomically(`${path}.unverified`, this.read(item, run));
-    await requireChecksum(item, `${path}.unverified`);
+    await verifyDownloadedWalChecksum(item, `${path}.unverified`);
     await rename(`${path}.unverified`, path);
     return path;
   }
@@ -172,7 +181,7 @@ export class StoreReader implements StoredDatabase {
       for (const part of page) collector.add(part);
     }
     this.items = collector.finish();
-    await concurrently(backupIds(this.items), async (id) => {
+    await forEachConcurrently(backupIds(this.items), async (id) => {
       const item = `about/${id}`;
       await this.withRun(item, async (run) => {
         const backup = parseBackup(await text(this.read(item, run)));
@@ -190,7 +199,12 @@ export class StoreReader implements StoredDatabase {
     const destination = `${path}.text`;
     await this.withRun(stored.item, async (run) => {
       await writeFile(path, await buffer(this.read(stored.item, run)), { mode: 0o600 });
-      const flaw = await expand({ path, stored, destination, segmentBytes: SEGMENT_BYTES_DEFAULT });
+      const flaw = await extractWalFile({
+        path,
+        stored,
+        destination,
+        segmentBytes: SEGMENT_BYTES_DEFAULT,
+      });
       if (flaw !== null) throw damaged(stored.item, flaw);
       const history = parseTimelineHistory(await readFile(destination, 'utf8'));
       this.histories = { ...this.histories, [stored.file.timeline]: history };
@@ -206,7 +220,7 @@ export class StoreReader implements StoredDatabase {
       try {
         await this.readPart({ item, run, index, isLast: true });
       } catch (error) {
-        if (hasCode(error, 'RemoteGone')) continue;
+        if (hasErrorCode(error, 'RemoteGone')) continue;
         if (!isUnreadable(error)) throw error;
       }
       this.unreadable.set(item, damaged(item, 'parts are missing').message);
@@ -228,9 +242,9 @@ export class StoreReader implements StoredDatabase {
     // Corrupt uploads are still reported.
     const [, error] =
       [...errors]
-        .filter(([id]) => !isReplaced({ item, id }, longest.length, this.items.keys()))
+        .filter(([id]) => !isUploadReplaced({ item, id }, longest.length, this.items.keys()))
         .find(([id]) => !isIntact || this.#damaged.has(`${item}/${id}`)) ?? [];
-    if (error !== undefined) this.unreadable.set(item, messageOf(error));
+    if (error !== undefined) this.unreadable.set(item, errorMessage(error));
     this.openBytes.set(item, longest.length);
     await writeAtomically(join(this.folder, item), longest);
   }

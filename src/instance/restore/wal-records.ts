@@ -6,19 +6,24 @@ import { randomUUID } from 'node:crypto';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { dumpWal } from '../../adapters/postgres/waldump';
-import { type Inventory, type SegmentRange } from '../../core/archive/inventory';
+import { type SegmentInventory, type SegmentRange } from '../../core/archive/inventory';
 import {
-  nameOfSegment,
+  formatSegmentName,
   parseWalFile,
-  segmentAt,
+  segmentNumberAt,
   segmentEnd,
   segmentStart,
   type WalFile,
 } from '../../core/archive/wal-files';
 import { compareLsn, formatLsn, lsnBytes, type Lsn } from '../../core/postgres/lsn';
-import { lsnOfRecord, parseMark, type Marking, type WalMark } from '../../core/restore/wal-marks';
+import {
+  parseRecordLsn,
+  parseWalEvent,
+  type WalResourceManager,
+  type WalEvent,
+} from '../../core/restore/wal-events';
 
-export interface WalRecordsOptions {
+export interface WalRecordReaderOptions {
   /** Extracts an archived file to `path`. Returns false if no archive has it. */
   readonly bring: (file: WalFile, path: string) => Promise<boolean>;
   /** A scratch directory, removed by `close`. */
@@ -27,32 +32,32 @@ export interface WalRecordsOptions {
 }
 
 /** The segments on the recovery path. Each segment number appears on only one timeline. */
-export interface WalWay {
-  readonly segments: Inventory;
+export interface WalRecoveryPath {
+  readonly segments: SegmentInventory;
   readonly segmentBytes: number;
 }
 
-export type WalReader = Pick<WalRecords, 'marks' | 'firstFrom'>;
+export type WalReader = Pick<WalRecordReader, 'marks' | 'firstFrom'>;
 
 /** Size of the segment cache. A search reads the same segments repeatedly. */
-const HELD_MAX = 12;
+const CACHED_SEGMENTS_MAX = 12;
 /** How far to read into the next segment, because a record can span the boundary. */
 const BEYOND_BYTES = 1024n ** 2n;
 /** pg_waldump reads a single timeline, so all segments are named as if they were on this one. */
 const TIMELINE = 1;
 
 /** Runs `work` with a WAL reader, and deletes the fetched segments afterwards. */
-export async function lookingIntoWal<T>(
+export async function withWalReader<T>(
   from: {
-    readonly archive: { readonly bring: WalRecordsOptions['bring'] };
+    readonly archive: { readonly bring: WalRecordReaderOptions['bring'] };
     /** The directory in which a private folder is created. */
     readonly scratch: string;
     readonly binDirectory: string;
   },
-  work: (records: WalRecords) => Promise<T>,
+  work: (records: WalRecordReader) => Promise<T>,
 ): Promise<T> {
   const { archive, scratch, binDirectory } = from;
-  const records = new WalRecords({
+  const records = new WalRecordReader({
     bring: async (file, path) => await archive.bring(file, path),
     directory: join(scratch, `wal-${randomUUID()}`),
     binDirectory,
@@ -64,12 +69,12 @@ export async function lookingIntoWal<T>(
   }
 }
 
-export class WalRecords {
-  readonly #options: WalRecordsOptions;
+export class WalRecordReader {
+  readonly #options: WalRecordReaderOptions;
   /** Numbers of the cached segments, least recently used first. */
   #held: readonly number[] = [];
 
-  constructor(options: WalRecordsOptions) {
+  constructor(options: WalRecordReaderOptions) {
     this.#options = options;
   }
 
@@ -78,12 +83,12 @@ export class WalRecords {
    * starts after the last gap.
    */
   async marks(
-    way: WalWay,
+    way: WalRecoveryPath,
     { from, to }: { readonly from: number; readonly to: number },
-    managers: readonly Marking[],
-  ): Promise<readonly WalMark[]> {
-    const marks: WalMark[] = [];
-    const first = behindHole(way, { from, to });
+    managers: readonly WalResourceManager[],
+  ): Promise<readonly WalEvent[]> {
+    const marks: WalEvent[] = [];
+    const first = firstSegmentAfterGap(way, { from, to });
     if (first > to) return marks;
     const endLsn = segmentEnd(to, way.segmentBytes);
     const options = [
@@ -95,7 +100,7 @@ export class WalRecords {
       { from: first, to, startLsn: segmentStart(first, way.segmentBytes) },
       options,
       (line) => {
-        const mark = parseMark(line);
+        const mark = parseWalEvent(line);
         if (mark !== null && compareLsn(mark.lsn, endLsn) < 0) marks.push(mark);
       },
     );
@@ -103,12 +108,12 @@ export class WalRecords {
   }
 
   /** The LSN of the first record at or after `lsn`, or null if there is none. */
-  async firstFrom(way: WalWay, lsn: Lsn): Promise<Lsn | null> {
+  async firstFrom(way: WalRecoveryPath, lsn: Lsn): Promise<Lsn | null> {
     let found: Lsn | null = null;
-    const segment = segmentAt(lsn, way.segmentBytes);
+    const segment = segmentNumberAt(lsn, way.segmentBytes);
     const range = { from: segment, to: segment, startLsn: lsn };
     await this.#read(way, range, ['--limit=1'], (line) => {
-      found ??= lsnOfRecord(line);
+      found ??= parseRecordLsn(line);
     });
     return found;
   }
@@ -119,7 +124,7 @@ export class WalRecords {
   }
 
   async #read(
-    way: WalWay,
+    way: WalRecoveryPath,
     { from, to, startLsn }: { readonly from: number; readonly to: number; readonly startLsn: Lsn },
     options: readonly string[],
     onLine: (line: string) => void,
@@ -134,33 +139,33 @@ export class WalRecords {
   /**
    * Fetches a segment into the cache. A missing one is not an error, and reads as the end of WAL.
    */
-  async #hold(way: WalWay, number: number): Promise<void> {
+  async #hold(way: WalRecoveryPath, number: number): Promise<void> {
     const { segmentBytes } = way;
     const range = rangeOf(way, number);
     if (range === undefined) return;
     const path = this.#pathOf(number, segmentBytes);
     if (!this.#held.includes(number)) {
-      const name = nameOfSegment({ timeline: range.timeline, number }, segmentBytes);
+      const name = formatSegmentName({ timeline: range.timeline, number }, segmentBytes);
       const file = parseWalFile(name);
       if (file === null || !(await this.#options.bring(file, path))) return;
     }
     const held = [...this.#held.filter((each) => each !== number), number];
-    this.#held = held.slice(-HELD_MAX);
-    for (const old of held.slice(0, -HELD_MAX)) {
+    this.#held = held.slice(-CACHED_SEGMENTS_MAX);
+    for (const old of held.slice(0, -CACHED_SEGMENTS_MAX)) {
       await rm(this.#pathOf(old, segmentBytes), { force: true });
     }
   }
 
   #pathOf = (number: number, segmentBytes: number): string =>
-    join(this.#options.directory, nameOfSegment({ timeline: TIMELINE, number }, segmentBytes));
+    join(this.#options.directory, formatSegmentName({ timeline: TIMELINE, number }, segmentBytes));
 }
 
-const rangeOf = ({ segments }: WalWay, number: number): SegmentRange | undefined =>
+const rangeOf = ({ segments }: WalRecoveryPath, number: number): SegmentRange | undefined =>
   segments.find(({ from, to }) => from <= number && number <= to);
 
 /** The first segment number after the last gap in the range. */
-function behindHole(
-  way: WalWay,
+function firstSegmentAfterGap(
+  way: WalRecoveryPath,
   { from, to }: { readonly from: number; readonly to: number },
 ): number {
   let first = to + 1;

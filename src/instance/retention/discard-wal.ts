@@ -1,11 +1,11 @@
 /** Deletes WAL that no backup needs any more. */
 import { parseSegment, type WalFile } from '../../core/archive/wal-files';
-import { type WalVerdict } from '../../core/retention/wal';
+import { type WalRetentionDecision } from '../../core/retention/wal';
 import { type ArchiveStore } from '../archive/archive-store';
 
-export interface Discarding {
+export interface DiscardWalOptions {
   readonly segmentBytes: number;
-  readonly verdicts: readonly WalVerdict[];
+  readonly verdicts: readonly WalRetentionDecision[];
   readonly signal: AbortSignal;
   readonly progress?: (() => void) | undefined;
 }
@@ -17,7 +17,7 @@ export interface Discarding {
  */
 export async function discardWal(
   store: Pick<ArchiveStore, 'files' | 'remove'>,
-  { segmentBytes, verdicts, signal, progress }: Discarding,
+  { segmentBytes, verdicts, signal, progress }: DiscardWalOptions,
 ): Promise<number> {
   const floors = new Map(verdicts.map(({ timeline, below }) => [timeline, below]));
   const isBelow = (file: WalFile): boolean => {

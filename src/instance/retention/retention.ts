@@ -5,25 +5,25 @@
  * the current one.
  */
 import { type Log } from '../../adapters/log';
-import { type Inventory } from '../../core/archive/inventory';
-import { type BackupVerdict } from '../../core/retention/backups';
-import { type WalVerdict } from '../../core/retention/wal';
+import { type SegmentInventory } from '../../core/archive/inventory';
+import { type BackupRetentionDecision } from '../../core/retention/backups';
+import { type WalRetentionDecision } from '../../core/retention/wal';
 import {
-  backupVerdicts,
-  hasRules,
-  walFloors,
-  type KeptArchive,
+  decideBackupRetention,
+  hasRetentionRules,
+  computeWalCutoffs,
+  type PrunableArchive,
 } from '../../core/retention/pruning';
-import { summaryOf, type BackupSummary } from '../../core/backup/task';
+import { summarizeBackup, type BackupSummary } from '../../core/backup/task';
 import { OperatingError } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { type RetentionSpec } from '../../core/spec/spec';
-import { newestLineage, type Histories } from '../../core/replication/timelines';
-import { type BackupCatalogue, type Listing } from '../backup/catalogue';
+import { newestLineage, type TimelineHistories } from '../../core/replication/timelines';
+import { type BackupCatalogue, type BackupListing } from '../backup/catalogue';
 import { type WorkerRun } from '../workers/worker';
 
 /** The latest policy from the leading operator, with PostgreSQL's state. */
-export interface Guidance {
+export interface RetentionContext {
   readonly rules: RetentionSpec;
   /**
    * The timeline on which PostgreSQL accepts writes or follows the primary. Null if it does
@@ -37,38 +37,38 @@ export interface Guidance {
 }
 
 /** The WAL archive that shares a volume with the backups. */
-export interface WalBeside {
+export interface WalRetentionPort {
   /** True during volume maintenance by the user, when no file may be written or deleted. */
   readonly isPaused: boolean;
   /** Returns null while the database system is unknown. */
-  retained(): Promise<WalHere | null>;
+  retained(): Promise<LocalWalInventory | null>;
   /** Prevents WAL below these floors from being fetched again from peers. */
-  keepFrom(floors: readonly WalVerdict[]): void;
+  keepFrom(floors: readonly WalRetentionDecision[]): void;
   /** Deletes WAL below the floors and returns the number of deleted files. */
   discard(
-    here: WalHere,
-    floors: readonly WalVerdict[],
+    here: LocalWalInventory,
+    floors: readonly WalRetentionDecision[],
     signal: AbortSignal,
     progress?: () => void,
   ): Promise<number>;
 }
 
-export interface WalHere {
+export interface LocalWalInventory {
   readonly systemIdentifier: string;
   readonly segmentBytes: number;
-  readonly inventory: Inventory;
+  readonly inventory: SegmentInventory;
   /** The local inventory merged with those of the peers. */
-  readonly everywhere: Inventory;
-  readonly histories: Histories;
+  readonly everywhere: SegmentInventory;
+  readonly histories: TimelineHistories;
 }
 
 /** The catalogue operations that retention needs. */
-export type JudgedCatalogue = Pick<
+export type RetentionCatalogue = Pick<
   BackupCatalogue,
   'systemIdentifier' | 'inUse' | 'list' | 'remove'
 >;
 
-export interface Judgement {
+export interface RetentionResult {
   /** Whether a peer's backup would be retained here, and is therefore worth copying. */
   readonly isWanted: (id: string) => boolean;
   /** Why each backup is kept or deleted, by backup ID. */
@@ -76,16 +76,16 @@ export interface Judgement {
 }
 
 interface Verdicts {
-  readonly here: WalHere;
-  readonly listing: Listing;
-  readonly wanted: readonly BackupVerdict[];
-  readonly doomed: readonly BackupVerdict[];
+  readonly here: LocalWalInventory;
+  readonly listing: BackupListing;
+  readonly wanted: readonly BackupRetentionDecision[];
+  readonly doomed: readonly BackupRetentionDecision[];
 }
 
 export interface RetentionOptions {
   /** Checks one backup that replaces the expired ones. Returns false if all have been checked. */
   readonly checkNextSuccessor?: (expired: readonly string[], run: WorkerRun) => Promise<boolean>;
-  readonly wal: WalBeside;
+  readonly wal: WalRetentionPort;
   readonly signal: AbortSignal;
   readonly log: Pick<Log, 'info' | 'warn'>;
 }
@@ -95,16 +95,16 @@ export interface RetentionOptions {
  */
 const GUIDANCE_MAX_MS = 60_000;
 
-export class Retention {
+export class RetentionEnforcer {
   readonly #options: RetentionOptions;
-  #guidance: (Guidance & { readonly atMs: number }) | null = null;
+  #guidance: (RetentionContext & { readonly atMs: number }) | null = null;
   #obstacle: string | null = null;
 
   constructor(options: RetentionOptions) {
     this.#options = options;
   }
 
-  guide(guidance: Guidance): void {
+  setContext(guidance: RetentionContext): void {
     this.#guidance = { ...guidance, atMs: performance.now() };
   }
 
@@ -115,7 +115,7 @@ export class Retention {
 
   /** Whether the policy has any rule that permits deletion. */
   get hasRules(): boolean {
-    return this.#guidance !== null && hasRules(this.#guidance.rules);
+    return this.#guidance !== null && hasRetentionRules(this.#guidance.rules);
   }
 
   /** The earlier of the local and operator clocks, so that a forward jump cannot expire backups. */
@@ -127,37 +127,40 @@ export class Retention {
 
   /** Deletes expired backups and WAL. `offered` lists the backups that only peers have. */
   async apply(
-    catalogue: JudgedCatalogue,
+    catalogue: RetentionCatalogue,
     offered: readonly BackupSummary[],
     run: WorkerRun = { signal: this.#options.signal, progress: () => undefined },
-  ): Promise<Judgement> {
-    const { here, listing, wanted, doomed } = await this.#judge(catalogue, offered);
+  ): Promise<RetentionResult> {
+    const { here, listing, wanted, doomed } = await this.#evaluate(catalogue, offered);
     const obstacle = this.#note(this.#obstacleTo(here, listing));
     const expired = obstacle === null ? doomed.map(({ id }) => id) : [];
     // WAL repair needs the retention floors, and must not wait for the checks.
-    if (expired.length > 0) await this.#letGoOfWal(catalogue, here, false, run);
+    if (expired.length > 0) await this.#pruneWal(catalogue, here, false, run);
     if ((await this.#options.checkNextSuccessor?.(expired, run)) === true) {
       // A check can take hours and find damage, so the verdicts are out of date.
       return await this.apply(catalogue, offered, run);
     }
     if (obstacle === null) await this.#remove(catalogue, doomed, run);
-    await this.#letGoOfWal(catalogue, here, obstacle === null, run);
+    await this.#pruneWal(catalogue, here, obstacle === null, run);
     return {
       isWanted: (id) => wanted.some((each) => each.id === id),
-      words: new Map([...doomed.map(going(obstacle)), ...wanted.map(staying)]),
+      words: new Map([...doomed.map(describeExpired(obstacle)), ...wanted.map(describeRetained)]),
     };
   }
 
   /** Includes the id of each offered backup that the policy would retain. Deletes nothing. */
   async wanted(
-    catalogue: JudgedCatalogue,
+    catalogue: RetentionCatalogue,
     offered: readonly BackupSummary[],
   ): Promise<ReadonlySet<string>> {
-    const retained = this.hasRules ? (await this.#judge(catalogue, offered)).wanted : offered;
+    const retained = this.hasRules ? (await this.#evaluate(catalogue, offered)).wanted : offered;
     return new Set(retained.map(({ id }) => id));
   }
 
-  async #judge(catalogue: JudgedCatalogue, offered: readonly BackupSummary[]): Promise<Verdicts> {
+  async #evaluate(
+    catalogue: RetentionCatalogue,
+    offered: readonly BackupSummary[],
+  ): Promise<Verdicts> {
     const { wal } = this.#options;
     const here = await wal.retained();
     if (here?.systemIdentifier !== catalogue.systemIdentifier || this.#guidance === null) {
@@ -169,20 +172,20 @@ export class Retention {
     }
     const { rules } = this.#guidance;
     const listing = await catalogue.list();
-    const archive = { ...here, backups: listing.backups.map((each) => summaryOf(each)) };
+    const archive = { ...here, backups: listing.backups.map((each) => summarizeBackup(each)) };
     const occasion = { rules, nowMs: this.#nowMs };
-    const own = backupVerdicts(archive, catalogue.inUse, occasion);
+    const own = decideBackupRetention(archive, catalogue.inUse, occasion);
     // An offered backup may have been copied since, and must not count twice.
     const missing = offered.filter(({ id }) => listing.backups.every((each) => each.id !== id));
     const all = { ...archive, backups: [...archive.backups, ...missing] };
-    const wanted = backupVerdicts(all, catalogue.inUse, occasion).filter(isKept);
+    const wanted = decideBackupRetention(all, catalogue.inUse, occasion).filter(isKept);
     // A backup that is about to be copied may depend on one that is otherwise no longer needed.
     const doomed = own.filter((each) => !isKept(each) && !wanted.some(({ id }) => id === each.id));
     return { here, listing, wanted, doomed };
   }
 
   /** Why deletion is currently suspended, or null if it is allowed. */
-  #obstacleTo({ histories }: WalHere, { broken }: Listing): string | null {
+  #obstacleTo({ histories }: LocalWalInventory, { broken }: BackupListing): string | null {
     const { timeline = null, atMs = 0 } = this.#guidance ?? {};
     if (this.#options.wal.isPaused) return 'archiving is paused';
     const [unread] = broken;
@@ -201,8 +204,8 @@ export class Retention {
 
   /** Deletes the newest first, so that incremental backups are removed before their parents. */
   async #remove(
-    catalogue: JudgedCatalogue,
-    doomed: readonly BackupVerdict[],
+    catalogue: RetentionCatalogue,
+    doomed: readonly BackupRetentionDecision[],
     { signal, progress }: WorkerRun,
   ): Promise<void> {
     const { log } = this.#options;
@@ -221,20 +224,23 @@ export class Retention {
   }
 
   /** Runs after backups are deleted, so that a crash never leaves a backup without its WAL. */
-  async #letGoOfWal(
-    catalogue: JudgedCatalogue,
-    here: WalHere,
-    mayGo: boolean,
+  async #pruneWal(
+    catalogue: RetentionCatalogue,
+    here: LocalWalInventory,
+    mayDelete: boolean,
     { signal, progress }: WorkerRun,
   ): Promise<void> {
     const { wal, log } = this.#options;
     const { backups, broken } = await catalogue.list();
-    const left: KeptArchive = { ...here, backups: backups.map((each) => summaryOf(each)) };
+    const left: PrunableArchive = {
+      ...here,
+      backups: backups.map((each) => summarizeBackup(each)),
+    };
     const { replayedLsn = null } = this.#guidance ?? {};
     const everywhere = { ...left, inventory: here.everywhere };
-    wal.keepFrom(this.hasRules ? walFloors(everywhere, replayedLsn) : []);
-    if (!mayGo || !this.hasRules || broken.length > 0) return;
-    const floors = walFloors(left, replayedLsn);
+    wal.keepFrom(this.hasRules ? computeWalCutoffs(everywhere, replayedLsn) : []);
+    if (!mayDelete || !this.hasRules || broken.length > 0) return;
+    const floors = computeWalCutoffs(left, replayedLsn);
     const files = await wal.discard(here, floors, signal, progress);
     if (files === 0) return;
     const because = floors.map((each) => each.because);
@@ -253,16 +259,16 @@ export class Retention {
   }
 }
 
-const isKept = ({ verdict }: BackupVerdict): boolean => verdict === 'keep';
+const isKept = ({ verdict }: BackupRetentionDecision): boolean => verdict === 'keep';
 
-const staying = ({ id, because }: BackupVerdict): readonly [string, string] => [
+const describeRetained = ({ id, because }: BackupRetentionDecision): readonly [string, string] => [
   id,
   `kept: ${because}`,
 ];
 
-const going =
+const describeExpired =
   (obstacle: string | null) =>
-  ({ id, because }: BackupVerdict): readonly [string, string] => [
+  ({ id, because }: BackupRetentionDecision): readonly [string, string] => [
     id,
     obstacle === null
       ? `will be deleted: ${because}`

@@ -5,34 +5,38 @@
 import { readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
-import { type FillOptions } from '../../adapters/postgres/new-data-directory';
+import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-directory';
 import { runProgram } from '../../adapters/postgres/programs';
-import { writeStandbySignal, writeUpstream } from '../postgres/data-directory';
-import { committing, fill } from '../postgres/filling';
-import { type Action } from '../next-action/action';
-import { type Using } from '../performer';
-import { dataDirectory, discardData, openVolume, readMarks } from '../volume/volume';
-import { copyAtRest } from './copy-at-rest';
+import { writeStandbySignal, writeUpstreamConfig } from '../postgres/data-directory';
+import { createVolumeCommitter, populateDataDirectory } from '../postgres/populate';
+import { type InstanceAction } from '../next-action/action';
+import { type ActionDependencies } from '../action-context';
+import { dataDirectory, discardData, openVolume, readVolumeMarkers } from '../volume/volume';
+import { copyIdleDataDirectory } from './copy-idle-directory';
 
 /**
  * The copy starts as a standby and is then promoted. That starts a new timeline, so WAL that the
  * former primary may still archive cannot be mistaken for this server's.
  */
-export async function takeOver(
-  performer: Using<'environment' | 'machine' | 'postgres' | 'state'>,
-  { from, volumeId }: Extract<Action, { kind: 'take-over' }>,
+export async function takeOverSharedData(
+  performer: ActionDependencies<'environment' | 'machine' | 'postgres' | 'state'>,
+  { from, volumeId }: Extract<InstanceAction, { kind: 'take-over' }>,
   signal: AbortSignal,
 ): Promise<void> {
   const { environment, machine } = performer;
   const source = dataDirectory(join(environment.sharedFolder ?? '', from));
-  const write = async ({ directory, binDirectory, onProgress }: FillOptions): Promise<void> => {
-    await copyAtRest({ from: source, to: directory, signal, onProgress });
+  const write = async ({
+    directory,
+    binDirectory,
+    onProgress,
+  }: NewDataDirectoryOptions): Promise<void> => {
+    await copyIdleDataDirectory({ from: source, to: directory, signal, onProgress });
     await offerToArchive(join(directory, 'pg_wal/archive_status'));
-    await writeUpstream(directory, null, machine);
+    await writeUpstreamConfig(directory, null, machine);
     await writeStandbySignal(directory);
     await runProgram('initdb', ['--sync-only', '-D', directory], { binDirectory, signal });
   };
-  await fill(performer, signal, write, committing(performer, volumeId));
+  await populateDataDirectory(performer, signal, write, createVolumeCommitter(performer, volumeId));
 }
 
 /** Marks archived WAL as `.ready` again, because it is only in the former primary's archive. */
@@ -44,18 +48,18 @@ async function offerToArchive(folder: string): Promise<void> {
   await syncDirectory(folder);
 }
 
-export async function discard({
+export async function discardOutdatedData({
   environment,
   postgres,
   state,
   log,
-}: Using<'environment' | 'log' | 'postgres' | 'state'>): Promise<void> {
+}: ActionDependencies<'environment' | 'log' | 'postgres' | 'state'>): Promise<void> {
   const { dataVolume } = environment;
   await discardData(dataVolume);
   log.info('Removed the outdated data directory because another server has taken over');
   await postgres.inspect();
   state.set({
     volume: await openVolume(dataVolume, environment),
-    marks: await readMarks(dataVolume),
+    marks: await readVolumeMarkers(dataVolume),
   });
 }

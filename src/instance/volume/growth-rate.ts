@@ -11,14 +11,14 @@ const KNOWN_AFTER_MS = 10_000;
 /** Minimum interval between stored samples. More would not improve the estimate. */
 const EVERY_MS = 2_000;
 
-interface Moment {
+interface Sample {
   readonly atMs: number;
   readonly bytes: number;
 }
 
-export class GrowthRate {
-  #moments: readonly Moment[] = [];
-  #last: Moment | null = null;
+export class GrowthRateEstimator {
+  #samples: readonly Sample[] = [];
+  #last: Sample | null = null;
 
   /** The minimum observation period. */
   readonly #knownAfterMs: number;
@@ -30,18 +30,18 @@ export class GrowthRate {
   }
 
   /** Records a sample of the total size. */
-  note(bytes: number, atMs: number): void {
+  addSample(bytes: number, atMs: number): void {
     this.#last = { atMs, bytes };
-    const newest = this.#moments.at(-1);
+    const newest = this.#samples.at(-1);
     if (newest !== undefined && atMs - newest.atMs < EVERY_MS) return;
     // Keep one sample from before the window, so that the whole window is covered.
-    const covering = this.#moments.findLastIndex((each) => each.atMs <= atMs - this.#windowMs);
-    this.#moments = [...this.#moments.slice(Math.max(covering, 0)), this.#last];
+    const covering = this.#samples.findLastIndex((each) => each.atMs <= atMs - this.#windowMs);
+    this.#samples = [...this.#samples.slice(Math.max(covering, 0)), this.#last];
   }
 
   /** Returns null if the rate is not yet known, and 0 if the size has decreased. */
   bytesPerSecond(nowMs: number): number | null {
-    const [first] = this.#moments;
+    const [first] = this.#samples;
     if (first === undefined || this.#last === null) return null;
     const passedMs = nowMs - first.atMs;
     if (passedMs < this.#knownAfterMs) return null;

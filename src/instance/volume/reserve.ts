@@ -6,7 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import { open, rename, rm, stat, truncate } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { ifMissing } from '../../adapters/files/missing';
+import { fallbackIfMissing } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 
 const PIECE_BYTES = 1024 * 1024;
@@ -15,15 +15,15 @@ const SYNC_EVERY_PIECES = 8;
 const BLOCK_BYTES = 512;
 
 /** Whether the file exists at full size with all its blocks allocated. */
-export async function hasReserve(path: string, bytes: number): Promise<boolean> {
+export async function hasReserveFile(path: string, bytes: number): Promise<boolean> {
   return await stat(path).then(
     ({ size, blocks }) => size === bytes && blocks * BLOCK_BYTES >= bytes,
-    ifMissing(false),
+    fallbackIfMissing(false),
   );
 }
 
 /** Creates the file atomically, overwriting any temporary file left by a crash. */
-export async function makeReserve(path: string, bytes: number): Promise<void> {
+export async function createReserveFile(path: string, bytes: number): Promise<void> {
   const unfinished = unfinishedReserve(path);
   const piece = randomBytes(PIECE_BYTES);
   const file = await open(unfinished, 'w', 0o600);
@@ -44,16 +44,16 @@ export async function makeReserve(path: string, bytes: number): Promise<void> {
 }
 
 /** Halves the reserve only if it is complete, so that repeated calls preserve the other half. */
-export async function giveUpHalf(path: string, bytes: number): Promise<boolean> {
-  if (!(await hasReserve(path, bytes))) return false;
+export async function shrinkReserveFile(path: string, bytes: number): Promise<boolean> {
+  if (!(await hasReserveFile(path, bytes))) return false;
   await truncate(path, Math.floor(bytes / 2));
   return true;
 }
 
 /** Deletes the reserve and returns whether it existed. */
-export async function giveUpReserve(path: string): Promise<boolean> {
+export async function removeReserveFile(path: string): Promise<boolean> {
   await rm(unfinishedReserve(path), { force: true });
-  return await rm(path).then(() => true, ifMissing(false));
+  return await rm(path).then(() => true, fallbackIfMissing(false));
 }
 
 const unfinishedReserve = (path: string): string => `${path}.new`;

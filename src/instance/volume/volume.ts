@@ -33,13 +33,16 @@
 import { mkdir, readdir, rename, rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readText, syncDirectory, writeDurably } from '../../adapters/postgres/durable-files';
-import { gatherTablespaces, placeTablespaces } from '../../adapters/postgres/tablespaces';
-import { messageOf } from '../../core/errors';
-import { whyTooNew, withVersion } from '../../core/format-version';
+import {
+  moveTablespacesIntoDataDirectory,
+  moveTablespacesToLocations,
+} from '../../adapters/postgres/tablespaces';
+import { errorMessage } from '../../core/errors';
+import { unsupportedFormatReason, withFormatVersion } from '../../core/format-version';
 import { type Lsn } from '../../core/postgres/lsn';
 import { type VolumeReport, type VolumeTag } from '../../core/protocol';
-import { isSwapping, RESTORE_NAMES } from '../../core/restore/in-place';
-import { readRestoreNote, settleRestore } from '../restore/in-place';
+import { isDirectorySwapPhase, RESTORE_FILE_NAMES } from '../../core/restore/in-place';
+import { readRestoreState, resumeInterruptedRestore } from '../restore/in-place';
 
 const DATA = 'pgdata';
 const UNFINISHED = 'pgdata.new';
@@ -61,7 +64,7 @@ const RESERVE = 'reserve';
  * Records the reclone request that created the data directory. Stored inside it, so that both move
  * together.
  */
-const MADE_FOR = 'pgswarm-reclone';
+const RECLONE_REQUEST_FILE = 'pgswarm-reclone';
 /** Entries that are meaningless without a data directory. */
 const NOTES: readonly string[] = [REWINDING, STRAY, TERM, DIVERGED];
 /**
@@ -73,7 +76,7 @@ const IGNORED: readonly string[] = [
   'lost+found',
   SPOOL,
   RESERVE,
-  ...[TAG, REWINDING, STRAY, TERM, RESERVE, RESTORE_NAMES.note].map((name) => `${name}.new`),
+  ...[TAG, REWINDING, STRAY, TERM, RESERVE, RESTORE_FILE_NAMES.note].map((name) => `${name}.new`),
 ];
 const KNOWN: readonly string[] = [
   DATA,
@@ -83,7 +86,7 @@ const KNOWN: readonly string[] = [
   TAG,
   ...NOTES,
   ...IGNORED,
-  ...Object.values(RESTORE_NAMES),
+  ...Object.values(RESTORE_FILE_NAMES),
 ];
 
 export interface VolumeOwner {
@@ -92,7 +95,7 @@ export interface VolumeOwner {
 }
 
 /** The state recorded by the volume's marker files. */
-export interface VolumeMarks {
+export interface VolumeMarkers {
   /** The data directory from before the last reclone still exists. */
   readonly hasOldCopy: boolean;
   /** A rewind was interrupted, so the data directory can be neither started nor rewound again. */
@@ -102,7 +105,7 @@ export interface VolumeMarks {
    * known.
    */
   readonly strayLsn?: Lsn;
-  /** The last term in which this server was primary; null if none, or after a reclone or `markLossless`. */
+  /** The last term in which this server was primary; null if none, or after a reclone or `markTermLossless`. */
   readonly primaryTerm: number | null;
   /**
    * This server's last term as primary, set once the new primary is known to have all commits from
@@ -117,16 +120,16 @@ export interface VolumeMarks {
   readonly restored: string | null;
 }
 
-export const NO_MARKS: VolumeMarks = {
+export const EMPTY_VOLUME_MARKERS: VolumeMarkers = {
   hasOldCopy: false,
   isHalfRewound: false,
   primaryTerm: null,
   restored: null,
 };
 
-export const reserveFile = (volume: string): string => join(volume, RESERVE);
+export const reserveFilePath = (volume: string): string => join(volume, RESERVE);
 export const spoolFolder = (volume: string): string => join(volume, SPOOL);
-export const divergedFolder = (volume: string): string => join(volume, DIVERGED);
+export const divergedWalDirectory = (volume: string): string => join(volume, DIVERGED);
 export const dataDirectory = (volume: string): string => join(volume, DATA);
 
 /**
@@ -139,12 +142,12 @@ export async function openVolume(volume: string, owner: VolumeOwner): Promise<Vo
     const names = await readdir(volume);
     if (report.kind === 'empty' && names.includes(UNFINISHED)) await clearUnfinished(volume);
     if (report.kind === 'tagged' && names.includes(NEXT)) await swapIn(volume);
-    if (report.kind === 'tagged') await settleRestore(volume);
-    if (report.kind === 'tagged') await placeTablespaces(join(volume, DATA));
+    if (report.kind === 'tagged') await resumeInterruptedRestore(volume);
+    if (report.kind === 'tagged') await moveTablespacesToLocations(join(volume, DATA));
     if (report.kind === 'tagged') await remove(volume, UNFINISHED);
     return report;
   } catch (error) {
-    return { kind: 'unusable', detail: messageOf(error) };
+    return { kind: 'unusable', detail: errorMessage(error) };
   }
 }
 
@@ -152,10 +155,10 @@ export async function openVolume(volume: string, owner: VolumeOwner): Promise<Vo
 export async function readVolume(volume: string, owner: VolumeOwner): Promise<VolumeReport> {
   try {
     const names = await readdir(volume);
-    const note = await readRestoreNote(volume);
-    const isBetween = note !== null && isSwapping(note.phase);
+    const note = await readRestoreState(volume);
+    const isBetween = note !== null && isDirectorySwapPhase(note.phase);
     if (names.includes(DATA) || names.includes(NEXT) || isBetween) {
-      return tagged(await readText(join(volume, TAG)), owner);
+      return classifyByTag(await readText(join(volume, TAG)), owner);
     }
     const foreign = names.filter((name) => !KNOWN.includes(name));
     if (foreign.length > 0)
@@ -169,12 +172,12 @@ export async function readVolume(volume: string, owner: VolumeOwner): Promise<Vo
     const detail = `the volume contains ${rest.join(' and ')}, but the data directory ${DATA} is missing`;
     return { kind: 'foreign', detail };
   } catch (error) {
-    return { kind: 'unusable', detail: messageOf(error) };
+    return { kind: 'unusable', detail: errorMessage(error) };
   }
 }
 
 /** Creates an empty staging directory. Any previous one is disposable and is deleted. */
-export async function beginFilling(volume: string): Promise<string> {
+export async function createStagingDirectory(volume: string): Promise<string> {
   const path = join(volume, UNFINISHED);
   await rm(path, { recursive: true, force: true });
   await mkdir(path, { mode: 0o700 });
@@ -185,21 +188,21 @@ export async function beginFilling(volume: string): Promise<string> {
  * Writes the tag and renames the staging directory to `pgdata`. Its content must already be
  * durable.
  */
-export async function commitFilling(volume: string, tag: VolumeTag): Promise<void> {
+export async function commitStagingDirectory(volume: string, tag: VolumeTag): Promise<void> {
   await syncDirectory(join(volume, UNFINISHED));
-  await writeDurably(join(volume, TAG), `${JSON.stringify(withVersion(tag), null, 2)}\n`);
-  await unmarkRewinding(volume);
+  await writeDurably(join(volume, TAG), `${JSON.stringify(withFormatVersion(tag), null, 2)}\n`);
+  await clearRewindMarker(volume);
   await remove(volume, STRAY);
-  await forgetPrimaryTerm(volume);
+  await clearPrimaryTerm(volume);
   await renameDurably(volume, UNFINISHED, DATA);
-  await placeTablespaces(join(volume, DATA));
+  await moveTablespacesToLocations(join(volume, DATA));
 }
 
-export async function readMarks(volume: string): Promise<VolumeMarks> {
+export async function readVolumeMarkers(volume: string): Promise<VolumeMarkers> {
   const names = await readdir(volume);
   const term = Number((await readText(join(volume, TERM))) ?? NaN);
   const strayLsn = (await readText(join(volume, STRAY)))?.trim();
-  const reclonedFor = (await readText(join(volume, DATA, MADE_FOR)))?.trim();
+  const reclonedFor = (await readText(join(volume, DATA, RECLONE_REQUEST_FILE)))?.trim();
   const losslessTerm = await readLosslessTerm(volume);
   return {
     ...(losslessTerm === null ? {} : { losslessTerm }),
@@ -208,12 +211,12 @@ export async function readMarks(volume: string): Promise<VolumeMarks> {
     hasOldCopy: names.includes(OLD),
     isHalfRewound: names.includes(REWINDING),
     primaryTerm: Number.isSafeInteger(term) ? term : null,
-    restored: (await readRestoreNote(volume))?.id ?? null,
+    restored: (await readRestoreState(volume))?.id ?? null,
   };
 }
 
 /** Also clears the stray marker, because a primary's WAL is authoritative by definition. */
-export async function notePrimaryTerm(volume: string, term: number): Promise<void> {
+export async function recordPrimaryTerm(volume: string, term: number): Promise<void> {
   await remove(volume, STRAY);
   await writeDurably(join(volume, TERM), `${term}\n`);
 }
@@ -222,13 +225,13 @@ export async function notePrimaryTerm(volume: string, term: number): Promise<voi
  * Must be called before the data directory is replaced, because a clone is no evidence of what this
  * server committed as primary.
  */
-export async function forgetPrimaryTerm(volume: string): Promise<void> {
+export async function clearPrimaryTerm(volume: string): Promise<void> {
   if ((await readLosslessTerm(volume)) === null) await remove(volume, TERM);
 }
 
 /** Records that the new primary has every commit of this server's last term as primary. */
-export async function markLossless(volume: string): Promise<void> {
-  const { primaryTerm } = await readMarks(volume);
+export async function markTermLossless(volume: string): Promise<void> {
+  const { primaryTerm } = await readVolumeMarkers(volume);
   if (primaryTerm !== null) await writeDurably(join(volume, TERM), `${LOSSLESS}${primaryTerm}\n`);
 }
 
@@ -238,7 +241,7 @@ async function readLosslessTerm(volume: string): Promise<number | null> {
 }
 
 /** The marker must survive a restart, or the server would be treated as a healthy standby. */
-export async function markStray(volume: string, strayLsn: Lsn): Promise<void> {
+export async function markStrayWal(volume: string, strayLsn: Lsn): Promise<void> {
   await writeDurably(join(volume, STRAY), `${strayLsn}\n`);
 }
 
@@ -246,11 +249,11 @@ export async function markStray(volume: string, strayLsn: Lsn): Promise<void> {
  * Call before running pg_rewind, which leaves a directory that must not be started if it is
  * interrupted.
  */
-export async function markRewinding(volume: string, because: string): Promise<void> {
+export async function writeRewindMarker(volume: string, because: string): Promise<void> {
   await writeDurably(join(volume, REWINDING), `${because}\n`);
 }
 
-export async function unmarkRewinding(volume: string): Promise<void> {
+export async function clearRewindMarker(volume: string): Promise<void> {
   await remove(volume, REWINDING);
 }
 
@@ -258,8 +261,8 @@ export async function unmarkRewinding(volume: string): Promise<void> {
  * Replaces the data directory with the staging directory, whose content must be durable. The
  * request ID is committed with it, so that a crash cannot cause a second reclone.
  */
-export async function commitRecloning(volume: string, madeFor: string | null): Promise<void> {
-  const note = join(volume, UNFINISHED, MADE_FOR);
+export async function commitReclone(volume: string, madeFor: string | null): Promise<void> {
+  const note = join(volume, UNFINISHED, RECLONE_REQUEST_FILE);
   // The clone may have inherited this file from its source.
   if (madeFor === null) await rm(note, { force: true });
   else await writeDurably(note, `${madeFor}\n`);
@@ -279,12 +282,12 @@ export async function discardData(volume: string): Promise<void> {
 }
 
 /** Deletes the staging directory. */
-export async function abandonFilling(volume: string): Promise<void> {
+export async function removeStagingDirectory(volume: string): Promise<void> {
   await remove(volume, UNFINISHED);
 }
 
 /** Deletes the copy from before the last reclone, one file at a time so that it can be aborted. */
-export async function removeOldCopy(volume: string, signal: AbortSignal): Promise<void> {
+export async function removeOldDataDirectory(volume: string, signal: AbortSignal): Promise<void> {
   await removeTree(join(volume, OLD), signal);
   await syncDirectory(volume);
 }
@@ -293,14 +296,14 @@ export async function removeOldCopy(volume: string, signal: AbortSignal): Promis
 async function swapIn(volume: string): Promise<void> {
   const names = await readdir(volume);
   if (names.includes(DATA)) {
-    await gatherTablespaces(join(volume, DATA));
+    await moveTablespacesIntoDataDirectory(join(volume, DATA));
     // If an old copy exists, the current directory is itself a reclone that never streamed.
     await renameDurably(volume, DATA, names.includes(OLD) ? UNFINISHED : OLD);
   }
-  await unmarkRewinding(volume);
+  await clearRewindMarker(volume);
   await remove(volume, STRAY);
   await renameDurably(volume, NEXT, DATA);
-  await placeTablespaces(join(volume, DATA));
+  await moveTablespacesToLocations(join(volume, DATA));
 }
 
 async function renameDurably(volume: string, from: string, to: string): Promise<void> {
@@ -329,11 +332,11 @@ async function clearUnfinished(volume: string): Promise<void> {
   await syncDirectory(volume);
 }
 
-function tagged(text: string | null, owner: VolumeOwner): VolumeReport {
+function classifyByTag(text: string | null, owner: VolumeOwner): VolumeReport {
   if (text === null)
     return { kind: 'foreign', detail: `the volume contains ${DATA}, but ${TAG} is missing` };
   const value = parseJson(text);
-  const because = whyTooNew(value);
+  const because = unsupportedFormatReason(value);
   if (because !== null) return { kind: 'unusable', detail: `${TAG}: ${because}` };
   const tag = parseTag(value);
   if (tag === null) return { kind: 'foreign', detail: `${TAG} is invalid` };

@@ -5,7 +5,7 @@
 import { assign, fromPromise, setup } from 'xstate';
 import { type Log } from '../../adapters/log';
 import { backoffMs } from '../../core/backoff';
-import { messageOf, OperatingError } from '../../core/errors';
+import { errorMessage, OperatingError } from '../../core/errors';
 import { WORKER_FAILED, WORKER_STALLED } from '../../core/workers';
 import { type Worker } from './worker';
 
@@ -57,7 +57,7 @@ const untilStallMs = ({ worker, attempt }: WorkerContext): number =>
 function failed(context: WorkerContext, error: unknown, atMs = performance.now()): Failure {
   const { worker, log, failure } = context;
   const reason = error instanceof OperatingError ? error.code : WORKER_FAILED;
-  const message = messageOf(error).slice(0, MESSAGE_MAX_LENGTH);
+  const message = errorMessage(error).slice(0, MESSAGE_MAX_LENGTH);
   const level = failure?.reason === reason ? 'debug' : 'warn';
   log.log(level, 'Background task failed; retrying', {
     worker: worker.name,

@@ -10,25 +10,25 @@ import { type ErrorKind } from '../../core/errors';
 /** The operations of the loop, implemented by the cluster's controller. */
 export interface ClusterLoop {
   /** Brings the observation up to date. */
-  observe(): Promise<Done>;
+  observe(): Promise<LoopStepResult>;
   /** Evaluates the rules against the observation and returns whether there are steps to apply. */
   decide(): { readonly hasSteps: boolean };
   /** Applies the decision's steps in order. */
-  apply(): Promise<Done>;
+  apply(): Promise<LoopStepResult>;
   /** Records a failure for the status and classifies it. `inARow` counts consecutive failures. */
   failed(error: unknown, inARow: number): ErrorKind;
 }
 
 /** Promise actors return an explicit value, so that `undefined` cannot pass for a result. */
-export type Done = 'done';
+export type LoopStepResult = 'done';
 
 /** Interval between iterations when no event arrives. */
-const REST_MS = 2_000;
+const IDLE_INTERVAL_MS = 2_000;
 /** Initial retry delay. It doubles after each failure, up to the maximum. */
 const BACKOFF_MS = 500;
 const BACKOFF_MAX_MS = 10_000;
 /** `stale` errors are retried without backoff until there are this many consecutive failures. */
-export const STALE_IN_A_ROW_MAX = 5;
+export const MAX_CONSECUTIVE_STALE_ERRORS = 5;
 
 interface Context {
   readonly hasSteps: boolean;
@@ -46,7 +46,7 @@ type Events = { readonly type: 'LOOK' };
  * Runs `decide` and catches exceptions. An uncaught one would crash this operator and then each
  * successor, leaving all clusters unmanaged.
  */
-function decided(loop: ClusterLoop, failures: number): Partial<Context> {
+function tryDecide(loop: ClusterLoop, failures: number): Partial<Context> {
   try {
     return { hasSteps: loop.decide().hasSteps, isUndecided: false };
   } catch (error) {
@@ -59,18 +59,18 @@ export function clusterMachine(loop: ClusterLoop) {
   return setup({
     types: { context: {} as Context, events: {} as Events },
     actors: {
-      observe: fromPromise<Done>(() => loop.observe()),
-      apply: fromPromise<Done>(() => loop.apply()),
+      observe: fromPromise<LoopStepResult>(() => loop.observe()),
+      apply: fromPromise<LoopStepResult>(() => loop.apply()),
     },
     guards: {
       isUndecided: ({ context }) => context.isUndecided,
       hasSteps: ({ context }) => context.hasSteps,
       isLookWanted: ({ context }) => context.isLookWanted,
       isStale: ({ context }) =>
-        context.failure === 'stale' && context.failures < STALE_IN_A_ROW_MAX,
+        context.failure === 'stale' && context.failures < MAX_CONSECUTIVE_STALE_ERRORS,
     },
     actions: {
-      decide: assign(({ context }) => decided(loop, context.failures)),
+      decide: assign(({ context }) => tryDecide(loop, context.failures)),
       noteFailure: assign(({ context, event }) => ({
         failure: loop.failed('error' in event ? event.error : event, context.failures + 1),
         failures: context.failures + 1,
@@ -80,7 +80,7 @@ export function clusterMachine(loop: ClusterLoop) {
       clearLook: assign({ isLookWanted: false }),
     },
     delays: {
-      rest: REST_MS,
+      rest: IDLE_INTERVAL_MS,
       backoff: ({ context }) => backoffMs(context.failures, BACKOFF_MS, BACKOFF_MAX_MS),
     },
   }).createMachine({

@@ -2,48 +2,53 @@
  * Runs the control loop for one cluster on the leading operator. All state that a successor needs
  * is kept in the store.
  */
-import { type Login } from '../../core/postgres/logins';
+import { type LoginRotation } from '../../core/postgres/logins';
 import { createActor, type Actor } from 'xstate';
 import { decide, type Decision } from '../../core/decide';
-import { OperatingError, messageOf, type ErrorKind } from '../../core/errors';
-import { mergedHistory, type HistoryEntry } from '../../core/history';
+import { OperatingError, errorMessage, type ErrorKind } from '../../core/errors';
+import { mergeHistories, type HistoryEntry } from '../../core/history';
 import { LEADERSHIP_TIMING } from '../../core/failover/leadership';
 import { trackConditions, type TrackedCondition } from '../../core/conditions/tracking';
-import { type Troubles } from '../../core/conditions/verdict';
-import { NO_TROUBLES, verdictsOf } from '../../core/conditions/verdicts';
+import { type OperatorProblems } from '../../core/conditions/verdict';
+import { NO_OPERATOR_PROBLEMS, evaluateConditions } from '../../core/conditions/verdicts';
 import { type Observation } from '../../core/observation';
-import { detailOf, type ClusterDetail } from '../../core/overview';
+import { buildClusterDetail, type ClusterDetail } from '../../core/overview';
 import { type Clock, type Store, type StoredRecord, type Swarm } from '../../core/ports';
-import { type HeartbeatAnswer, type Report } from '../../core/protocol';
-import { isFollowing } from '../../core/servers/following';
-import { type Situation, type View } from '../../core/situation';
+import { type HeartbeatResponse, type Report } from '../../core/protocol';
+import { isReplicatingAsDeclared } from '../../core/servers/following';
+import { type ClusterSnapshot, type ClusterView } from '../../core/situation';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
-import { statusOf, type SourceTrouble, type Status } from '../../core/status';
-import { describe, type Step } from '../../core/steps';
-import { takenOver } from '../../core/transitions/roles';
+import { buildClusterStatus, type SourceProblem, type Status } from '../../core/status';
+import { describeStep, type Step } from '../../core/steps';
+import { recordLeaderTakeover } from '../../core/transitions/roles';
 import { type WatchRequest } from '../../adapters/control/server';
 import { type Log } from '../../adapters/log';
 import { ClusterHistory } from './history';
-import { clusterMachine, STALE_IN_A_ROW_MAX, type ClusterLoop, type Done } from './cluster-machine';
+import {
+  clusterMachine,
+  MAX_CONSECUTIVE_STALE_ERRORS,
+  type ClusterLoop,
+  type LoopStepResult,
+} from './cluster-machine';
 import { ClusterMemory } from './memory';
 import { ClusterRecords } from './records';
-import { InstanceAnswers } from './instance-answers';
+import { HeartbeatHandler } from './heartbeat-handler';
 import { type Journal } from '../journal';
-import { measuredLoop } from '../measured';
+import { instrumentLoop } from '../instrumentation';
 import { type OperatorMeter } from '../operator-metrics';
-import { Recorder } from './recorder';
-import { Suspicion } from './suspicion';
+import { DecisionRecorder } from './recorder';
+import { PrimaryExitPoller } from './primary-exit-poller';
 import { SwarmView } from './swarm-view';
 
 /**
  * Maximum wait for Swarm, which can stall during a leader election. After that, decisions use the
  * previous observation.
  */
-const SWARM_PATIENCE_MS = 1_500;
+const SWARM_WAIT_MS = 1_500;
 
 /** For this long into a phase with write downtime, Docker events do not trigger record reloads. */
-const HURRY_MAX_MS = 1_000;
+const RELOAD_DEFERRAL_MS = 1_000;
 
 /** The control loop evaluates conditions at most this often. */
 const TRACK_EVERY_MS = 1_000;
@@ -56,7 +61,7 @@ export interface ControllerPorts {
   readonly newUid: () => string;
   /** The server image to use if the spec does not specify an image. */
   readonly image: string;
-  readonly fingerprints: (cluster: string, uid: string) => Situation['fingerprints'];
+  readonly fingerprints: (cluster: string, uid: string) => ClusterSnapshot['fingerprints'];
   /** Checked before every write, so that a leader that was frozen cannot act on stale state. */
   readonly isLeading: () => boolean;
   /** The guaranteed remaining time as leader. No lease may exceed it. */
@@ -72,19 +77,19 @@ export interface ControllerPorts {
 export class ClusterController implements ClusterLoop {
   readonly cluster: string;
   readonly #ports: ControllerPorts;
-  readonly #reign: { readonly epoch: number; readonly areLeasesOver: boolean };
+  readonly #leadership: { readonly epoch: number; readonly areLeasesOver: boolean };
   readonly #memory: ClusterMemory;
-  readonly #recorder = new Recorder();
+  readonly #recorder = new DecisionRecorder();
   readonly #records: ClusterRecords;
   readonly #swarm: SwarmView;
-  readonly #suspicion: Suspicion;
-  readonly #instances: InstanceAnswers;
+  readonly #exitPoller: PrimaryExitPoller;
+  readonly #instances: HeartbeatHandler;
   readonly #history: ClusterHistory;
   readonly #actor: Actor<ReturnType<typeof clusterMachine>>;
   /** True once the previous leader's writes are fenced off. Only then may leases be granted. */
-  #isTaken = false;
+  #hasTakenOver = false;
   #decision: Decision | null = null;
-  #troubles: Troubles = NO_TROUBLES;
+  #problems: OperatorProblems = NO_OPERATOR_PROBLEMS;
   /** Kept by source, so that a successful Git poll does not hide a rejected file in the folder. */
   readonly #refusals = new Map<string, string>();
   #conditions: readonly TrackedCondition[] = [];
@@ -92,31 +97,31 @@ export class ClusterController implements ClusterLoop {
 
   constructor(
     cluster: string,
-    reign: { readonly epoch: number; readonly areLeasesOver: boolean },
+    leadership: { readonly epoch: number; readonly areLeasesOver: boolean },
     ports: ControllerPorts,
   ) {
     this.cluster = cluster;
     this.#ports = ports;
-    this.#reign = reign;
+    this.#leadership = leadership;
     this.#history = new ClusterHistory(cluster, ports.journal ?? null);
     const { clock, swarm, store, log } = ports;
-    const lookAgain = (): void => this.look('reports');
+    const reconcileAgain = (): void => this.reconcile('reports');
     this.#memory = new ClusterMemory({
       ...ports,
-      leaderEpoch: reign.epoch,
+      leaderEpoch: leadership.epoch,
       fingerprints: (uid) => ports.fingerprints(cluster, uid),
-      onLeasesOver: lookAgain,
+      onLeasesOver: reconcileAgain,
       recorder: this.#recorder,
     });
-    this.#instances = new InstanceAnswers({
+    this.#instances = new HeartbeatHandler({
       cluster,
       clock,
       log,
       memory: this.#memory,
       leadingLeftMs: ports.leadingLeftMs,
       isCertain: () => this.#records.isCertain,
-      onNews: lookAgain,
-      onHangUp: (server) => this.#suspect(server),
+      onNews: reconcileAgain,
+      onHangUp: (server) => this.#handleDisconnect(server),
     });
     this.#records = new ClusterRecords({
       cluster,
@@ -131,18 +136,25 @@ export class ClusterController implements ClusterLoop {
       this.#memory.note({ kind: 'swarm', seen });
     const onFailure = (message: string): void =>
       void this.#ports.log.warn('Could not read the state of Swarm', { cluster, message });
-    this.#swarm = new SwarmView({ cluster, swarm, clock, onSeen, onFailure, onLate: lookAgain });
-    this.#suspicion = new Suspicion({
+    this.#swarm = new SwarmView({
+      cluster,
+      swarm,
+      clock,
+      onSeen,
+      onFailure,
+      onLate: reconcileAgain,
+    });
+    this.#exitPoller = new PrimaryExitPoller({
       clock,
       heardAtMs: (server) => this.#memory.now.reports.newest[server]?.seenAtMs ?? null,
-      isPrimary: (server) => server === this.#records.state?.primary && this.#isTaken,
+      isPrimary: (server) => server === this.#records.state?.primary && this.#hasTakenOver,
       hasEnded: async (server) => {
         const taskId = this.#memory.now.reports.newest[server]?.report.taskId ?? null;
         return taskId !== null && (await swarm.hasEnded(taskId));
       },
-      onEnded: () => this.look('swarm'),
+      onEnded: () => this.reconcile('swarm'),
     });
-    const loop = ports.meter === undefined ? this : measuredLoop(this, clock, ports.meter);
+    const loop = ports.meter === undefined ? this : instrumentLoop(this, clock, ports.meter);
     this.#actor = createActor(clusterMachine(loop));
   }
 
@@ -153,12 +165,12 @@ export class ClusterController implements ClusterLoop {
     this.#assertLeading();
     const { spec, state } = this.#records;
     if (spec === null) return;
-    const { epoch, areLeasesOver } = this.#reign;
+    const { epoch, areLeasesOver } = this.#leadership;
     if (state !== null && state.leaderEpoch !== epoch) {
-      await this.#records.write(takenOver(state, epoch));
+      await this.#records.write(recordLeaderTakeover(state, epoch));
     }
     this.#assertLeading();
-    this.#isTaken = true;
+    this.#hasTakenOver = true;
     const ttlMs = this.#records.state?.contract?.ttlMs ?? 0;
     // A lease never outlasts the leadership of the operator that granted it.
     const longestMs = Math.min(ttlMs, LEADERSHIP_TIMING.leaseMs);
@@ -167,17 +179,17 @@ export class ClusterController implements ClusterLoop {
   }
 
   stop(): void {
-    this.#isTaken = false;
+    this.#hasTakenOver = false;
     this.#actor.stop();
-    this.#suspicion.end();
+    this.#exitPoller.end();
     this.#memory.close();
     this.#instances.release();
   }
 
   /** Triggers an iteration of the loop. `what` names the data that may have changed. */
-  look(what: 'reports' | 'swarm' | 'records'): void {
-    if (what === 'swarm') this.#swarm.stale();
-    if (what === 'records') this.#records.announced();
+  reconcile(what: 'reports' | 'swarm' | 'records'): void {
+    if (what === 'swarm') this.#swarm.markStale();
+    if (what === 'records') this.#records.markPossiblyStale();
     this.#actor.send({ type: 'LOOK' });
   }
 
@@ -197,7 +209,7 @@ export class ClusterController implements ClusterLoop {
     const others = servers.filter(
       ({ name }) => name !== primary.name && !state.fenced.includes(name),
     );
-    if (!others.every((server) => isFollowing(server, view))) return null;
+    if (!others.every((server) => isReplicatingAsDeclared(server, view))) return null;
     return [primary, ...others].map(({ name }) => name).join(' ');
   }
 
@@ -217,7 +229,7 @@ export class ClusterController implements ClusterLoop {
   }
 
   /** Returns a role's password rotation state, or undefined if it was never rotated. */
-  login(role: string): Login | undefined {
+  login(role: string): LoginRotation | undefined {
     return this.#records.state?.logins?.[role];
   }
 
@@ -234,8 +246,8 @@ export class ClusterController implements ClusterLoop {
    * Processes a report and returns the response with the server's assignment. Returns null if the
    * server is unknown or the takeover is incomplete.
    */
-  report(report: Report): HeartbeatAnswer | null {
-    return this.#isTaken ? this.#instances.report(report) : null;
+  report(report: Report): HeartbeatResponse | null {
+    return this.#hasTakenOver ? this.#instances.report(report) : null;
   }
 
   /** Resolves when the server's assignment no longer matches the digest in the request. */
@@ -244,8 +256,8 @@ export class ClusterController implements ClusterLoop {
   }
 
   /** Returns the new assignment after a long poll, or null if the server must report to get it. */
-  news(question: WatchRequest): HeartbeatAnswer | null {
-    return this.#isTaken ? this.#instances.news(question) : null;
+  changedAssignment(question: WatchRequest): HeartbeatResponse | null {
+    return this.#hasTakenOver ? this.#instances.changedAssignment(question) : null;
   }
 
   /**
@@ -255,12 +267,12 @@ export class ClusterController implements ClusterLoop {
     if (message === null) this.#refusals.delete(source);
     else this.#refusals.set(source, message);
     const specRefusal = this.#refusals.size === 0 ? null : [...this.#refusals.values()].join('; ');
-    this.#troubles = { ...this.#troubles, specRefusal };
+    this.#problems = { ...this.#problems, specRefusal };
   }
 
   /** Records a problem with the Git source, or clears it with null. */
-  troubleSource(source: SourceTrouble | null): void {
-    this.#troubles = { ...this.#troubles, source };
+  setSourceProblem(source: SourceProblem | null): void {
+    this.#problems = { ...this.#problems, source };
   }
 
   /** Returns null until the cluster's records have been loaded. */
@@ -269,14 +281,14 @@ export class ClusterController implements ClusterLoop {
     if (view === null) return null;
     this.#track(view);
     const conditions = this.#conditions.map(({ condition }) => condition);
-    return statusOf(view, this.#decision ?? decide(view.situation), conditions);
+    return buildClusterStatus(view, this.#decision ?? decide(view.situation), conditions);
   }
 
   /** Returns the data for the web page, or null before the first decision. */
   detail(): ClusterDetail | null {
     const [status, state] = [this.status(), this.#records.state];
     if (status === null || state === null || this.#decision === null) return null;
-    return detailOf(status, state, this.#decision);
+    return buildClusterDetail(status, state, this.#decision);
   }
 
   /** Returns the reports and timestamps that the CLI needs to evaluate the rules locally. */
@@ -288,7 +300,7 @@ export class ClusterController implements ClusterLoop {
   async history(since: string): Promise<readonly HistoryEntry[]> {
     const kept = (await this.#ports.journal?.read(this.cluster, since)) ?? [];
     const events = this.#records.state?.events.filter(({ at }) => at >= since) ?? [];
-    return mergedHistory(kept, events);
+    return mergeHistories(kept, events);
   }
 
   /** Returns recent observations and decisions as replayable recordings in gzipped JSON. */
@@ -298,13 +310,13 @@ export class ClusterController implements ClusterLoop {
 
   // ── the loop ─────────────────────────────────────────────────────────────────────────────
 
-  async observe(): Promise<Done> {
+  async observe(): Promise<LoopStepResult> {
     await this.#reload();
-    this.#history.noted(this.#records.state, this.#records.spec?.value ?? null);
+    this.#history.recordEvents(this.#records.state, this.#records.spec?.value ?? null);
     // Reload periodically: the CLI also writes records, and Docker events can be missed.
-    if (this.#swarm.isOld) this.#records.stale();
-    const silence = await this.#swarm.refresh(this.#isRoleChanging() ? 0 : SWARM_PATIENCE_MS);
-    if (silence !== null) this.#fail(silence);
+    if (this.#swarm.isOld) this.#records.markStale();
+    const swarmError = await this.#swarm.refresh(this.#isRoleChanging() ? 0 : SWARM_WAIT_MS);
+    if (swarmError !== null) this.#fail(swarmError);
     return 'done';
   }
 
@@ -328,7 +340,7 @@ export class ClusterController implements ClusterLoop {
     return { hasSteps: decision.steps.length > 0 };
   }
 
-  async apply(): Promise<Done> {
+  async apply(): Promise<LoopStepResult> {
     const { clock, log } = this.#ports;
     const before = this.#memory.view();
     const beganMs = clock.monotonicMs();
@@ -338,12 +350,12 @@ export class ClusterController implements ClusterLoop {
       await this.#applyStep(step);
       const durationMs = Math.round(clock.monotonicMs() - startedMs);
       const fields = { cluster: this.cluster, rule: this.#decision?.rule, durationMs };
-      log.info('Step completed', { ...fields, step: describe(step) });
+      log.info('Step completed', { ...fields, step: describeStep(step) });
     }
     this.#fail(null);
     const durationMs = Math.round(clock.monotonicMs() - beganMs);
     if (before !== null && this.#decision !== null) {
-      this.#history.decided(this.#decision, before, durationMs);
+      this.#history.recordDecision(this.#decision, before, durationMs);
     }
     return 'done';
   }
@@ -352,21 +364,21 @@ export class ClusterController implements ClusterLoop {
     const kind = error instanceof OperatingError ? error.kind : 'transient';
     const fields = { cluster: this.cluster, rule: this.#decision?.rule, kind };
     if (kind === 'stale') {
-      this.#records.stale();
-      this.#swarm.stale();
+      this.#records.markStale();
+      this.#swarm.markStale();
     }
-    if (kind === 'stale' && inARow < STALE_IN_A_ROW_MAX) {
+    if (kind === 'stale' && inARow < MAX_CONSECUTIVE_STALE_ERRORS) {
       this.#ports.log.debug('The cluster state changed concurrently; retrying', fields);
     } else {
-      this.#fail(messageOf(error));
-      this.#ports.log.warn('Step failed', { ...fields, message: messageOf(error) });
+      this.#fail(errorMessage(error));
+      this.#ports.log.warn('Step failed', { ...fields, message: errorMessage(error) });
     }
     return kind;
   }
 
   /** Records the latest failure, or clears it with null. */
   #fail(failure: string | null): void {
-    this.#troubles = { ...this.#troubles, failure };
+    this.#problems = { ...this.#problems, failure };
   }
 
   /**
@@ -381,8 +393,8 @@ export class ClusterController implements ClusterLoop {
     if (view !== null) this.#track(view);
   }
 
-  #track(view: View): void {
-    const verdicts = verdictsOf(view, this.#decision, this.#troubles);
+  #track(view: ClusterView): void {
+    const verdicts = evaluateConditions(view, this.#decision, this.#problems);
     this.#conditions = trackConditions(this.#conditions, verdicts, view.situation);
     this.#trackedAtMs = view.nowMs;
   }
@@ -400,7 +412,7 @@ export class ClusterController implements ClusterLoop {
         return;
       default:
         await this.#ports.swarm.apply(step);
-        this.#swarm.stale();
+        this.#swarm.markStale();
         this.#noteDone(step);
     }
   }
@@ -415,20 +427,20 @@ export class ClusterController implements ClusterLoop {
   }
 
   async #reload(): Promise<void> {
-    await this.#records.refresh(this.#isHurried());
+    await this.#records.refresh(this.#isTimeCritical());
     if (this.#records.spec === null) this.#ports.onForgotten(this.cluster);
     // Assignments can change with time even if the records have not.
     this.#instances.wake();
   }
 
-  #suspect(server: string): void {
+  #handleDisconnect(server: string): void {
     if (server !== this.#records.state?.primary) return;
     const fields = { cluster: this.cluster, server };
     this.#ports.log.info(
       'The primary disconnected; checking the state of its container in Swarm',
       fields,
     );
-    this.#suspicion.begin(server);
+    this.#exitPoller.begin(server);
   }
 
   /**
@@ -436,15 +448,15 @@ export class ClusterController implements ClusterLoop {
    * epoch, this controller can never write again.
    */
   #assertLeading(state: ClusterState | null = this.#records.state): void {
-    const epoch = state?.leaderEpoch ?? this.#reign.epoch;
-    if (this.#ports.isLeading() && epoch <= this.#reign.epoch) return;
+    const epoch = state?.leaderEpoch ?? this.#leadership.epoch;
+    if (this.#ports.isLeading() && epoch <= this.#leadership.epoch) return;
     throw new OperatingError('refused', 'NotLeading', 'this operator is no longer the leader');
   }
 
   /** True at the start of a switchover or failover phase in which no server accepts writes. */
-  #isHurried(): boolean {
+  #isTimeCritical(): boolean {
     const sinceMs = this.#memory.now.phase?.sinceMs ?? -Infinity;
-    return this.#isRoleChanging() && this.#ports.clock.monotonicMs() - sinceMs < HURRY_MAX_MS;
+    return this.#isRoleChanging() && this.#ports.clock.monotonicMs() - sinceMs < RELOAD_DEFERRAL_MS;
   }
 
   #isRoleChanging(): boolean {

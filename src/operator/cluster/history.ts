@@ -1,10 +1,10 @@
 /** Writes the leading operator's decisions and the state record's events to the journal. */
 import { type Decision } from '../../core/decide';
-import { evidenceOf, sourceText, type HistoryEntry } from '../../core/history';
-import { type View } from '../../core/situation';
+import { describeServerStates, describeSpecSource, type HistoryEntry } from '../../core/history';
+import { type ClusterView } from '../../core/situation';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
-import { describe } from '../../core/steps';
+import { describeStep } from '../../core/steps';
 import { type Journal } from '../journal';
 
 export class ClusterHistory {
@@ -19,7 +19,7 @@ export class ClusterHistory {
   }
 
   /** Journals new spec generations and events, including those from users and previous leaders. */
-  noted(state: ClusterState | null, spec: SpecRecord | null): void {
+  recordEvents(state: ClusterState | null, spec: SpecRecord | null): void {
     if (this.#journal === null || state === null) return;
     if (state.events !== this.#events) {
       this.#events = state.events;
@@ -27,11 +27,11 @@ export class ClusterHistory {
     }
     if (spec === null || spec.generation === this.#generation) return;
     this.#generation = spec.generation;
-    this.#journal.add(this.#cluster, [acceptance(spec, state)]);
+    this.#journal.add(this.#cluster, [specAppliedEntry(spec, state)]);
   }
 
   /** Journals a decision after its steps have been applied. */
-  decided({ rule, because, steps }: Decision, view: View, durationMs: number): void {
+  recordDecision({ rule, because, steps }: Decision, view: ClusterView, durationMs: number): void {
     const { record, now } = view.situation;
     const known = new Set(view.state.events);
     const events = steps.flatMap((step) =>
@@ -41,15 +41,17 @@ export class ClusterHistory {
       at: now,
       term: view.state.term,
       rule,
-      message: `${because}: ${steps.map(describe).join(', ')}`,
+      message: `${because}: ${steps.map(describeStep).join(', ')}`,
       generation: record.generation,
-      appliedBy: sourceText(record.source),
+      appliedBy: describeSpecSource(record.source),
     };
-    this.#journal?.add(this.#cluster, [{ ...entry, evidence: evidenceOf(view), durationMs }]);
+    this.#journal?.add(this.#cluster, [
+      { ...entry, evidence: describeServerStates(view), durationMs },
+    ]);
   }
 }
 
-const acceptance = (
+const specAppliedEntry = (
   { generation, source, appliedAt }: SpecRecord,
   { term }: ClusterState,
 ): HistoryEntry => ({
@@ -57,7 +59,7 @@ const acceptance = (
   term,
   rule: 'apply',
   // The journal deduplicates by message, so rewording this would repeat the entry after an upgrade.
-  message: `generation ${generation} of the spec is in force, applied by ${sourceText(source)}`,
+  message: `generation ${generation} of the spec is in force, applied by ${describeSpecSource(source)}`,
   generation,
-  appliedBy: sourceText(source),
+  appliedBy: describeSpecSource(source),
 });

@@ -4,47 +4,47 @@
  */
 import {
   emptyMemory,
-  leasesEndAtMs,
-  observationOf,
-  observe,
-  type Memory,
+  lastLeaseExpiryMs,
+  buildObservation,
+  applyMemoryEvent,
+  type ClusterMemoryState,
 } from '../../core/memory/memory';
 import { type MemoryEvent } from '../../core/memory/events';
 import { type Observation } from '../../core/observation';
 import { type Clock } from '../../core/ports';
-import { viewOf, type Situation, type View } from '../../core/situation';
-import { type Recorder } from './recorder';
+import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../core/situation';
+import { type DecisionRecorder } from './recorder';
 
 export interface ClusterMemoryPorts {
   readonly clock: Clock;
   readonly newUid: () => string;
   /** The server image to use if the spec does not specify an image. */
   readonly image: string;
-  readonly fingerprints: (uid: string) => Situation['fingerprints'];
+  readonly fingerprints: (uid: string) => ClusterSnapshot['fingerprints'];
   readonly leaderEpoch: number;
   /** Called when the last lease expires, because no other event may trigger a decision then. */
   readonly onLeasesOver: () => void;
-  readonly recorder: Recorder;
+  readonly recorder: DecisionRecorder;
 }
 
 /** An event and the in-memory state that would result from it. `take` commits the update. */
-export interface Candidate {
+export interface PendingMemoryUpdate {
   readonly event: MemoryEvent;
   readonly atMs: number;
-  readonly memory: Memory;
+  readonly memory: ClusterMemoryState;
 }
 
 export class ClusterMemory {
   readonly #ports: ClusterMemoryPorts;
-  #memory: Memory;
-  #alarm: NodeJS.Timeout | null = null;
+  #memory: ClusterMemoryState;
+  #leaseTimer: NodeJS.Timeout | null = null;
 
   constructor(ports: ClusterMemoryPorts) {
     this.#ports = ports;
     this.#memory = emptyMemory(ports.clock.monotonicMs());
   }
 
-  get now(): Memory {
+  get now(): ClusterMemoryState {
     return this.#memory;
   }
 
@@ -52,12 +52,12 @@ export class ClusterMemory {
     this.take(this.after(event));
   }
 
-  after(event: MemoryEvent): Candidate {
+  after(event: MemoryEvent): PendingMemoryUpdate {
     const atMs = this.#ports.clock.monotonicMs();
-    return { event, atMs, memory: observe(this.#memory, event, atMs) };
+    return { event, atMs, memory: applyMemoryEvent(this.#memory, event, atMs) };
   }
 
-  take({ event, atMs, memory }: Candidate): void {
+  take({ event, atMs, memory }: PendingMemoryUpdate): void {
     const before = this.#memory;
     this.#ports.recorder.noted(before, event, atMs);
     this.#memory = memory;
@@ -65,15 +65,15 @@ export class ClusterMemory {
   }
 
   close(): void {
-    if (this.#alarm !== null) clearTimeout(this.#alarm);
+    if (this.#leaseTimer !== null) clearTimeout(this.#leaseTimer);
   }
 
   observation(): Observation {
-    return observationOf(this.#memory, this.#ports.clock.monotonicMs());
+    return buildObservation(this.#memory, this.#ports.clock.monotonicMs());
   }
 
   /** Returns null if there is no spec. */
-  situation(memory = this.#memory): Situation | null {
+  situation(memory = this.#memory): ClusterSnapshot | null {
     const { record, state } = memory;
     if (record === null) return null;
     const { clock, newUid, image, fingerprints, leaderEpoch } = this.#ports;
@@ -84,7 +84,7 @@ export class ClusterMemory {
       nowMs,
       leaderEpoch,
       image,
-      observation: observationOf(memory, nowMs),
+      observation: buildObservation(memory, nowMs),
       now: clock.now().toISOString(),
       newUid: newUid(),
       fingerprints: state === null ? null : fingerprints(state.uid),
@@ -92,14 +92,14 @@ export class ClusterMemory {
   }
 
   /** Returns null until the cluster has a state record. */
-  view(memory = this.#memory): View | null {
+  view(memory = this.#memory): ClusterView | null {
     const situation = this.situation(memory);
-    return situation?.state == null ? null : viewOf(situation, situation.state);
+    return situation?.state == null ? null : buildClusterView(situation, situation.state);
   }
 
   #awaitLeases(): void {
     this.close();
-    const leftMs = leasesEndAtMs(this.#memory) - this.#ports.clock.monotonicMs();
-    this.#alarm = setTimeout(this.#ports.onLeasesOver, Math.max(0, Math.ceil(leftMs)));
+    const leftMs = lastLeaseExpiryMs(this.#memory) - this.#ports.clock.monotonicMs();
+    this.#leaseTimer = setTimeout(this.#ports.onLeasesOver, Math.max(0, Math.ceil(leftMs)));
   }
 }

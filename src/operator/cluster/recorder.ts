@@ -7,9 +7,9 @@ import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { type Decision } from '../../core/decide';
 import { type MemoryEvent } from '../../core/memory/events';
-import { type Memory } from '../../core/memory/memory';
+import { type ClusterMemoryState } from '../../core/memory/memory';
 import { type Recording } from '../../core/memory/recording';
-import { type Situation } from '../../core/situation';
+import { type ClusterSnapshot } from '../../core/situation';
 
 /** Limits the size of a recording if the cluster takes a long time to settle. */
 const ENTRIES_MAX = 1000;
@@ -18,20 +18,24 @@ const RECORDINGS_MAX = 60;
 const pack = async (recording: Recording): Promise<Buffer> =>
   await promisify(gzip)(JSON.stringify(recording));
 
-export class Recorder {
-  #from: Memory | null = null;
+export class DecisionRecorder {
+  #from: ClusterMemoryState | null = null;
   #entries: Recording['entries'][number][] = [];
   #rule = '';
   #hasChanged = false;
   #packed: readonly Promise<Buffer>[] = [];
 
   /** Records an event. `before` is the in-memory state before the event. */
-  noted(before: Memory, event: MemoryEvent, atMs: number): void {
+  noted(before: ClusterMemoryState, event: MemoryEvent, atMs: number): void {
     this.#from ??= before;
     this.#entries.push({ atMs, event });
   }
 
-  decided(memory: Memory, { rule, because, steps }: Decision, situation: Situation): void {
+  decided(
+    memory: ClusterMemoryState,
+    { rule, because, steps }: Decision,
+    situation: ClusterSnapshot,
+  ): void {
     const { nowMs: atMs, now, newUid, leaderEpoch, image, fingerprints } = situation;
     const given = { now, newUid, leaderEpoch, image, fingerprints };
     this.#from ??= memory;
@@ -39,7 +43,7 @@ export class Recorder {
     const isAsBefore = steps.length === 0 && rule === this.#rule;
     this.#rule = rule;
     this.#hasChanged ||= !isAsBefore;
-    if (isAsBefore || this.#entries.length >= ENTRIES_MAX) this.#beginAnew(memory);
+    if (isAsBefore || this.#entries.length >= ENTRIES_MAX) this.#startRecording(memory);
   }
 
   /** Returns the recordings as gzipped JSON, oldest first. */
@@ -48,11 +52,11 @@ export class Recorder {
     return this.#from === null ? packed : [...packed, await pack(this.#recording(this.#from))];
   }
 
-  #recording(from: Memory): Recording {
+  #recording(from: ClusterMemoryState): Recording {
     return { format: 1, from, entries: this.#entries };
   }
 
-  #beginAnew(memory: Memory): void {
+  #startRecording(memory: ClusterMemoryState): void {
     if (this.#hasChanged && this.#from !== null) {
       this.#packed = [...this.#packed, pack(this.#recording(this.#from))].slice(-RECORDINGS_MAX);
     }

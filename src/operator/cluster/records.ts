@@ -3,7 +3,7 @@
  * unacknowledged, the contents of the state record are unknown. A leader that relied on its cached
  * copy could then grant a lease to a primary that its own write has just demoted.
  */
-import { answerWithin } from '../../adapters/time-limit';
+import { awaitWithTimeout } from '../../adapters/timeout';
 import { OperatingError } from '../../core/errors';
 import { CLUSTER_LABEL, specRecordName, stateRecordName } from '../../core/names';
 import { type Store, type StoredRecord } from '../../core/ports';
@@ -28,7 +28,7 @@ export class ClusterRecords {
   #state: StoredRecord<ClusterState> | null = null;
   #isStale = true;
   /** True if Docker reported a change, which may be this operator's own write. */
-  #isInQuestion = false;
+  #mayBeStale = false;
   #isCertain = true;
   /** True if a failed write may still take effect. */
   #isUnsettled = false;
@@ -51,13 +51,13 @@ export class ClusterRecords {
   }
 
   /** Forces a reload before the next decision, because the records may have changed. */
-  stale(): void {
+  markStale(): void {
     this.#isStale = true;
   }
 
   /** Requests a deferrable reload after a Docker event. This operator's writes cause events too. */
-  announced(): void {
-    this.#isInQuestion = true;
+  markPossiblyStale(): void {
+    this.#mayBeStale = true;
   }
 
   /**
@@ -65,9 +65,9 @@ export class ClusterRecords {
    * This cannot lose another writer's update, because every write uses compare-and-set.
    */
   async refresh(isHurried = false): Promise<void> {
-    if (!this.#isStale && (isHurried || !this.#isInQuestion)) return;
+    if (!this.#isStale && (isHurried || !this.#mayBeStale)) return;
     this.#isStale = false;
-    this.#isInQuestion = false;
+    this.#mayBeStale = false;
     try {
       await this.#read();
     } catch (error) {
@@ -80,7 +80,7 @@ export class ClusterRecords {
   async write(next: ClusterState): Promise<void> {
     this.#isCertain = false;
     try {
-      this.#know(await answered(this.#put(next)));
+      this.#updateCache(await withStoreTimeout(this.#put(next)));
       this.#isCertain = true;
     } catch (error) {
       this.#isStale = true;
@@ -104,10 +104,10 @@ export class ClusterRecords {
 
   async #read(): Promise<void> {
     const { store, cluster } = this.#ports;
-    const spec = await answered(store.read<SpecRecord>(specRecordName(cluster)));
+    const spec = await withStoreTimeout(store.read<SpecRecord>(specRecordName(cluster)));
     this.#spec = spec;
-    const state = await answered(store.read<ClusterState>(stateRecordName(cluster)));
-    this.#know(state);
+    const state = await withStoreTimeout(store.read<ClusterState>(stateRecordName(cluster)));
+    this.#updateCache(state);
     if (this.#isUnsettled && this.#state !== null) await this.#settle(this.#state);
     this.#isUnsettled = false;
     this.#isCertain = true;
@@ -116,17 +116,17 @@ export class ClusterRecords {
   /** Rewrites the record to advance its version, so that any write still in flight fails. */
   async #settle(state: StoredRecord<ClusterState>): Promise<void> {
     this.#ports.assertLeading(state.value);
-    this.#know(await answered(this.#ports.store.update(state, state.value)));
+    this.#updateCache(await withStoreTimeout(this.#ports.store.update(state, state.value)));
   }
 
-  #know(state: StoredRecord<ClusterState> | null): void {
+  #updateCache(state: StoredRecord<ClusterState> | null): void {
     this.#state = state;
     this.#ports.onKnown(this.#spec?.value ?? null, state?.value ?? null);
   }
 }
 
-const answered = async <T>(answer: Promise<T>): Promise<T> =>
-  await answerWithin(CALL_MAX_MS, answer, () => {
+const withStoreTimeout = async <T>(answer: Promise<T>): Promise<T> =>
+  await awaitWithTimeout(CALL_MAX_MS, answer, () => {
     const message = `the request to the Swarm store timed out after ${CALL_MAX_MS / 1000} s`;
     return new OperatingError('transient', 'StoreTimeout', message);
   });

@@ -1,6 +1,6 @@
 /** Keeps the leading operator's observation of Swarm up to date for one cluster. */
-import { messageOf } from '../../core/errors';
-import { type SwarmSeen } from '../../core/observation';
+import { errorMessage } from '../../core/errors';
+import { type ObservedSwarm } from '../../core/observation';
 import { type Clock, type Swarm } from '../../core/ports';
 
 /** Refresh interval when Docker reports no changes. */
@@ -12,7 +12,7 @@ export interface SwarmViewPorts {
   readonly cluster: string;
   readonly swarm: Pick<Swarm, 'observe'>;
   readonly clock: Clock;
-  readonly onSeen: (seen: SwarmSeen) => void;
+  readonly onSeen: (seen: ObservedSwarm) => void;
   /** Called when a response arrives after `refresh` has stopped waiting for it. */
   readonly onLate: () => void;
   /** Called when a request fails, unless the previous one failed in the same way. */
@@ -25,7 +25,7 @@ export class SwarmView {
   #isStale = true;
   /** Why the last completed request failed; null if it succeeded. */
   #failure: string | null = null;
-  #looking: Promise<void> | null = null;
+  #pendingQuery: Promise<void> | null = null;
 
   constructor(ports: SwarmViewPorts) {
     this.#ports = ports;
@@ -36,30 +36,30 @@ export class SwarmView {
   }
 
   /** Marks the observation as outdated after a Docker event or an applied step. */
-  stale(): void {
+  markStale(): void {
     this.#isStale = true;
   }
 
   /**
-   * Refreshes the observation if needed. Waits at most `patienceMs`, because Swarm may be electing
+   * Refreshes the observation if needed. Waits at most `timeoutMs`, because Swarm may be electing
    * a leader and a failover does not depend on this query. Returns the latest error message, or
    * null if there is none.
    */
-  async refresh(patienceMs: number): Promise<string | null> {
+  async refresh(timeoutMs: number): Promise<string | null> {
     if (!this.#isStale && !this.isOld) return null;
-    const looking = (this.#looking ??= this.#look().finally(() => (this.#looking = null)));
-    const late = new Promise<'late'>((resolve) => setTimeout(() => resolve('late'), patienceMs));
+    const query = (this.#pendingQuery ??= this.#query().finally(() => (this.#pendingQuery = null)));
+    const late = new Promise<'late'>((resolve) => setTimeout(() => resolve('late'), timeoutMs));
     try {
-      const outcome = await Promise.race([looking, late]);
+      const outcome = await Promise.race([query, late]);
       // A request that fails after the wait has ended is reported by the next call.
-      if (outcome === 'late') looking.then(this.#ports.onLate, () => undefined);
+      if (outcome === 'late') query.then(this.#ports.onLate, () => undefined);
       return this.#failure;
     } catch (error) {
-      return messageOf(error);
+      return errorMessage(error);
     }
   }
 
-  async #look(): Promise<void> {
+  async #query(): Promise<void> {
     const { swarm, cluster, clock } = this.#ports;
     const sinceMs = this.#isStale ? undefined : clock.monotonicMs() - SHARED_MS;
     this.#isStale = false;
@@ -70,7 +70,7 @@ export class SwarmView {
       this.#ports.onSeen(seen);
     } catch (error) {
       this.#isStale = true;
-      const message = messageOf(error);
+      const message = errorMessage(error);
       if (message !== this.#failure) this.#ports.onFailure(message);
       this.#failure = message;
       throw error;

@@ -5,7 +5,7 @@ interface Watcher extends WatchRequest {
   readonly resolve: () => void;
 }
 
-export class Watchers {
+export class AssignmentWatchers {
   readonly #waiting = new Set<Watcher>();
   readonly #onConnected: (bootIds: readonly string[]) => void;
 
@@ -18,11 +18,11 @@ export class Watchers {
    * Resolves when the server's assignment changes or `signal` is aborted. Calls `onHangUp` if the
    * abort was caused by a closed connection rather than a timeout.
    */
-  wait(question: WatchRequest, signal: AbortSignal, onHangUp: () => void): Promise<void> {
+  wait(request: WatchRequest, signal: AbortSignal, onHangUp: () => void): Promise<void> {
     return new Promise((resolve) => {
-      const watcher: Watcher = { ...question, resolve };
+      const watcher: Watcher = { ...request, resolve };
       this.#waiting.add(watcher);
-      this.#tell();
+      this.#notifyConnected();
       signal.addEventListener('abort', () => {
         const hasHungUp = (signal.reason as Error).name !== 'TimeoutError';
         if (this.#forget(watcher) && hasHungUp) onHangUp();
@@ -55,11 +55,11 @@ export class Watchers {
 
   #forget(watcher: Watcher): boolean {
     const wasWaiting = this.#waiting.delete(watcher);
-    if (wasWaiting) this.#tell();
+    if (wasWaiting) this.#notifyConnected();
     return wasWaiting;
   }
 
-  #tell(): void {
+  #notifyConnected(): void {
     this.#onConnected([...new Set([...this.#waiting].flatMap(({ bootId }) => bootId ?? []))]);
   }
 }

@@ -6,10 +6,10 @@
 import { createHash } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { messageOf } from '../../core/errors';
+import { errorMessage } from '../../core/errors';
 import { type Finding, formatFindings } from '../../core/spec/findings';
 import { type Spec } from '../../core/spec/spec';
-import { stampOf } from '../../adapters/files/stamp';
+import { readFileStamp } from '../../adapters/files/stamp';
 import { type Log } from '../../adapters/log';
 
 /** Polling is needed because editors replace files and network file systems send no events. */
@@ -17,7 +17,7 @@ const POLL_MS = 1_000;
 /** A modified file may be partly written, so it must stay unchanged for this long. */
 const SETTLE_MS = 200;
 
-export interface FolderPorts {
+export interface SpecFolderPorts {
   readonly log: Log;
   /** Reads and checks one file, cross-cluster checks included. */
   readonly validate: (
@@ -25,11 +25,11 @@ export interface FolderPorts {
   ) => Promise<{ spec: Spec | null; document: unknown; findings: readonly Finding[] }>;
   /** Returns the digests of the files previously applied to this cluster. */
   readonly appliedDigests: (cluster: string) => Promise<readonly string[]>;
-  readonly accept: (file: ValidFile) => Promise<void>;
+  readonly accept: (file: ValidClusterFile) => Promise<void>;
   readonly refuse: (path: string, document: unknown, message: string) => void;
 }
 
-export interface ValidFile {
+export interface ValidClusterFile {
   readonly path: string;
   readonly digest: string;
   readonly spec: Spec;
@@ -39,17 +39,17 @@ export interface ValidFile {
 /** Skips hidden files, which editors create next to the file being edited. */
 const isClusterFile = (name: string): boolean => /^[^.].*\.ya?ml$/.test(name);
 
-export class SpecFolder {
+export class SpecFolderWatcher {
   readonly #folder: string;
-  readonly #ports: FolderPorts;
+  readonly #ports: SpecFolderPorts;
   /** Last content seen, by path. */
   readonly #seen = new Map<string, { readonly stamp: string; readonly digest: string }>();
   /** Stamps of modified files that have not settled yet, by path. */
-  readonly #moving = new Map<string, string>();
+  readonly #unsettled = new Map<string, string>();
   #timer: NodeJS.Timeout | null = null;
   #isStopped = true;
 
-  constructor(folder: string, ports: FolderPorts) {
+  constructor(folder: string, ports: SpecFolderPorts) {
     this.#folder = folder;
     this.#ports = ports;
   }
@@ -71,24 +71,24 @@ export class SpecFolder {
     try {
       const names = (await readdir(this.#folder)).filter(isClusterFile).sort();
       for (const name of names) {
-        if ((await this.#lookAt(join(this.#folder, name))) === 'moving') isMoving = true;
+        if ((await this.#checkFile(join(this.#folder, name))) === 'moving') isMoving = true;
       }
     } catch (error) {
       this.#ports.log.warn('Could not read the watched folder', {
         folder: this.#folder,
-        message: messageOf(error),
+        message: errorMessage(error),
       });
     }
     if (this.#isStopped) return;
     this.#timer = setTimeout(() => void this.#poll(), isMoving ? SETTLE_MS : POLL_MS);
   }
 
-  async #lookAt(path: string): Promise<'moving' | 'seen'> {
-    const stamp = await stampOf(path);
+  async #checkFile(path: string): Promise<'moving' | 'seen'> {
+    const stamp = await readFileStamp(path);
     const before = this.#seen.get(path);
     if (stamp === null || before?.stamp === stamp) return 'seen';
-    if (this.#moving.get(path) !== stamp) {
-      this.#moving.set(path, stamp);
+    if (this.#unsettled.get(path) !== stamp) {
+      this.#unsettled.set(path, stamp);
       return 'moving';
     }
     const digest = createHash('sha256')
@@ -96,15 +96,15 @@ export class SpecFolder {
       .digest('hex');
     const { spec, document, findings } = await this.#ports.validate(path);
     // The file was read twice. If it changed in between, the digest may not match the spec.
-    if ((await stampOf(path)) !== stamp) return 'moving';
+    if ((await readFileStamp(path)) !== stamp) return 'moving';
     if (before?.digest !== digest) await this.#offer({ path, digest, spec, document }, findings);
     this.#seen.set(path, { stamp, digest });
-    this.#moving.delete(path);
+    this.#unsettled.delete(path);
     return 'seen';
   }
 
   async #offer(
-    file: Omit<ValidFile, 'spec'> & { readonly spec: Spec | null },
+    file: Omit<ValidClusterFile, 'spec'> & { readonly spec: Spec | null },
     findings: readonly Finding[],
   ): Promise<void> {
     const { path, digest, spec, document } = file;

@@ -1,36 +1,36 @@
 /** Stores valid specs from the watched folder and reports invalid ones. */
-import { validate, readDocument } from '../../adapters/files/documents';
+import { validateDocument, readDocument } from '../../adapters/files/documents';
 import { type Log } from '../../adapters/log';
 import { NO_CLUSTER, specRecordName } from '../../core/names';
-import { type Allowed } from '../../core/spec/allowed';
+import { type SpecAllowlists } from '../../core/spec/allowlists';
 import { type SpecRecord } from '../../core/spec/spec';
-import { acceptSpec, otherClusters } from '../accept-spec';
+import { acceptSpec, listExistingClusters } from '../accept-spec';
 import { type Operator } from '../operator';
 import { type Clock, type Store, type Swarm } from '../../core/ports';
-import { SpecFolder } from './spec-folder';
+import { SpecFolderWatcher } from './spec-folder';
 
-interface FolderSurroundings {
+interface FolderDependencies {
   readonly store: Store;
   readonly swarm: Pick<Swarm, 'observe'>;
   readonly operator: Operator;
   readonly log: Log;
   readonly clock: Clock;
-  readonly allowed: Allowed;
+  readonly allowed: SpecAllowlists;
 }
 
 /** Returns null if no folder is configured. */
 export function watchFolder(
   folder: string | null,
-  { store, swarm, operator, log, clock, allowed }: FolderSurroundings,
-): SpecFolder | null {
+  { store, swarm, operator, log, clock, allowed }: FolderDependencies,
+): SpecFolderWatcher | null {
   if (folder === null || folder === '') return null;
-  return new SpecFolder(folder, {
+  return new SpecFolderWatcher(folder, {
     log,
     validate: async (path) => {
       const { document, findings } = readDocument(path);
       if (findings.length > 0) return { spec: null, document, findings };
       const around = { ...(await swarm.observe(NO_CLUSTER)), allowed };
-      return validate(document, await otherClusters(store), around);
+      return validateDocument(document, await listExistingClusters(store), around);
     },
     appliedDigests: async (cluster) =>
       (await store.read<SpecRecord>(specRecordName(cluster)))?.value.appliedDigests ?? [],
@@ -57,13 +57,13 @@ export function watchFolder(
         path,
         message,
       });
-      operator.refuseSpec(nameOf(document), `${path}: ${message}`, 'folder');
+      operator.refuseSpec(extractClusterName(document), `${path}: ${message}`, 'folder');
     },
   });
 }
 
 /** Extracts the cluster name from an invalid file, if possible. */
-function nameOf(document: unknown): string | null {
+function extractClusterName(document: unknown): string | null {
   const name = (document as { metadata?: { name?: unknown } } | null | undefined)?.metadata?.name;
   return typeof name === 'string' ? name : null;
 }

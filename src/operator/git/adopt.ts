@@ -1,40 +1,40 @@
 /** `failback: adopt`: pushes a commit that declares the current primary in the cluster file. */
-import { type ReadFile } from '../../adapters/git/files';
-import { editPrimary } from '../../adapters/files/edit-primary';
+import { type ParsedGitFile } from '../../adapters/git/files';
+import { editDeclaredPrimary } from '../../adapters/files/edit-primary';
 import { type GitRepository } from '../../adapters/git/repository';
-import { messageOf, OperatingError } from '../../core/errors';
-import { adoptionOf, type Adoption } from '../../core/git/adopt';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { planPrimaryAdoption, type PrimaryAdoption } from '../../core/git/adopt';
 import { describeCommit } from '../../core/git/source';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
-import { type SourceTrouble } from '../../core/status';
-import { type Round } from './round';
+import { type SourceProblem } from '../../core/status';
+import { type GitSyncResult } from './sync';
 
-export interface AdoptPorts {
+export interface PrimaryAdoptionPorts {
   readonly repository: GitRepository;
   readonly state: (cluster: string) => Promise<ClusterState | null>;
   readonly note: (cluster: string, rule: string, message: string) => Promise<void>;
 }
 
-export interface Adopted {
+export interface PrimaryAdoptionResult {
   /** True if this operator or another writer advanced the branch, so it must be fetched again. */
   readonly isMoved: boolean;
-  readonly troubles: ReadonlyMap<string, SourceTrouble>;
+  readonly troubles: ReadonlyMap<string, SourceProblem>;
 }
 
 /** Edits a file only if its version at the branch head is exactly the one that was applied. */
-export async function adoptAll(
-  ports: AdoptPorts,
-  { commit, fates, files, records }: Round,
+export async function adoptCurrentPrimaries(
+  ports: PrimaryAdoptionPorts,
+  { commit, fates, files, records }: GitSyncResult,
   signal: AbortSignal,
-): Promise<Adopted> {
-  const troubles = new Map<string, SourceTrouble>();
+): Promise<PrimaryAdoptionResult> {
+  const troubles = new Map<string, SourceProblem>();
   for (const record of records) {
     const { cluster } = record.spec;
     const isSettled = fates.some(
       (fate) => fate.cluster === cluster && fate.outcome === 'unchanged',
     );
-    const adoption = isSettled ? adoptionOf(record, await ports.state(cluster)) : null;
+    const adoption = isSettled ? planPrimaryAdoption(record, await ports.state(cluster)) : null;
     const file = files.find((each) => each.cluster === cluster);
     if (adoption === null || file === undefined || !isApplied(file, record)) continue;
     try {
@@ -46,7 +46,7 @@ export async function adoptAll(
       if (error instanceof OperatingError && error.code === 'GitOutrun') {
         return { isMoved: true, troubles };
       }
-      const message = `could not set \`primary: ${adoption.to}\` in ${file.path} (failback: adopt): ${messageOf(error)}`;
+      const message = `could not set \`primary: ${adoption.to}\` in ${file.path} (failback: adopt): ${errorMessage(error)}`;
       const reason = error instanceof OperatingError ? error.code : 'AdoptionFailed';
       await ports.note(cluster, 'git-adopt', message);
       troubles.set(cluster, { reason, message });
@@ -55,16 +55,16 @@ export async function adoptAll(
   return { isMoved: false, troubles };
 }
 
-const isApplied = ({ blob }: ReadFile, { followed }: SpecRecord): boolean =>
+const isApplied = ({ blob }: ParsedGitFile, { followed }: SpecRecord): boolean =>
   followed?.blob === blob;
 
 async function adopt(
-  { repository, note }: AdoptPorts,
-  { cluster, from, to, message }: Adoption,
-  { file, head }: { readonly file: ReadFile; readonly head: string },
+  { repository, note }: PrimaryAdoptionPorts,
+  { cluster, from, to, message }: PrimaryAdoption,
+  { file, head }: { readonly file: ParsedGitFile; readonly head: string },
   signal: AbortSignal,
 ): Promise<void> {
-  const edited = editPrimary(file.text, from, to);
+  const edited = editDeclaredPrimary(file.text, from, to);
   if (edited.kind === 'refused') {
     const text = `${edited.because}; edit the file manually`;
     throw new OperatingError('refused', 'AdoptionRefused', text);

@@ -1,27 +1,33 @@
 /** Stores the cluster files at the head of the Git branch as specs. */
 import { isDeepStrictEqual } from 'node:util';
-import { validate } from '../../adapters/files/documents';
-import { postVerdict, type Verdict } from '../../adapters/git/commit-status';
-import { GitFiles } from '../../adapters/git/files';
-import { GitRepository, type Folders } from '../../adapters/git/repository';
+import { validateDocument } from '../../adapters/files/documents';
+import { postCommitStatus, type CommitStatus } from '../../adapters/git/commit-status';
+import { GitFileCache } from '../../adapters/git/files';
+import { GitRepository, type GitDirectories } from '../../adapters/git/repository';
 import { type Log } from '../../adapters/log';
-import { messageOf, OperatingError } from '../../core/errors';
-import { shortId, type Followed } from '../../core/git/source';
-import { type GitSettings, type Parsed } from '../../core/git/settings';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { shortCommitId, type AppliedGitRevision } from '../../core/git/source';
+import { type GitSettings, type GitSettingsResult } from '../../core/git/settings';
 import { NO_CLUSTER, specRecordName, stateRecordName } from '../../core/names';
 import { type Clock, type Store, type Swarm } from '../../core/ports';
-import { type Allowed } from '../../core/spec/allowed';
+import { type SpecAllowlists } from '../../core/spec/allowlists';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
-import { type SourceTrouble } from '../../core/status';
-import { acceptSpec, otherClusters } from '../accept-spec';
-import { adoptAll, type Adopted } from './adopt';
-import { GitFollower } from './follower';
-import { homelessTrouble, lookAround, type Fate, type Round, type RoundPorts } from './round';
-import { noteEvent } from '../note-event';
+import { type SourceProblem } from '../../core/status';
+import { acceptSpec, listExistingClusters } from '../accept-spec';
+import { adoptCurrentPrimaries, type PrimaryAdoptionResult } from './adopt';
+import { GitPoller } from './poller';
+import {
+  summarizeUnmatchedFiles,
+  syncRepository,
+  type FileSyncOutcome,
+  type GitSyncResult,
+  type GitSyncPorts,
+} from './sync';
+import { recordClusterEvent } from '../record-event';
 import { type Operator } from '../operator';
 
-export interface SourceSurroundings {
+export interface GitSourceDependencies {
   readonly store: Store;
   readonly swarm: Pick<Swarm, 'observe'>;
   readonly operator: Pick<
@@ -30,24 +36,27 @@ export interface SourceSurroundings {
   >;
   readonly log: Log;
   readonly clock: Pick<Clock, 'now'>;
-  readonly folders: Folders;
-  readonly allowed: Allowed;
+  readonly folders: GitDirectories;
+  readonly allowed: SpecAllowlists;
 }
 
 /**
  * Creates a Git poller, or returns null if no repository is configured. The caller starts it when
  * this operator becomes the leader.
  */
-export function followGit(parsed: Parsed, surroundings: SourceSurroundings): GitFollower | null {
+export function createGitPoller(
+  parsed: GitSettingsResult,
+  dependencies: GitSourceDependencies,
+): GitPoller | null {
   if (parsed.kind === 'none') return null;
-  if (parsed.kind === 'settings') return follower(parsed.settings, surroundings);
+  if (parsed.kind === 'settings') return buildPoller(parsed.settings, dependencies);
   // Invalid Git settings are not fatal. They are reported in the clusters' status.
   const problem = new OperatingError('refused', 'GitSettings', parsed.message);
-  return new GitFollower({
+  return new GitPoller({
     ...idle,
-    log: surroundings.log,
+    log: dependencies.log,
     look: () => Promise.reject(problem),
-    troubled: (trouble) => showTrouble(surroundings, trouble),
+    troubled: (trouble) => reportSourceProblem(dependencies, trouble),
   });
 }
 
@@ -58,38 +67,39 @@ const idle = {
   report: () => undefined,
 };
 
-function follower(settings: GitSettings, surroundings: SourceSurroundings): GitFollower {
-  const { store, log, folders } = surroundings;
+function buildPoller(settings: GitSettings, dependencies: GitSourceDependencies): GitPoller {
+  const { store, log, folders } = dependencies;
   const repository = new GitRepository(settings, folders);
-  const ports = roundPorts(settings, repository, surroundings);
+  const ports = syncPorts(settings, repository, dependencies);
   const state = async (cluster: string): Promise<ClusterState | null> => {
     const record = await store.read<ClusterState>(stateRecordName(cluster));
     return record?.value ?? null;
   };
-  return new GitFollower({
+  return new GitPoller({
     log,
     pollMs: settings.pollMs,
-    look: (signal) => lookAround(ports, signal),
-    adopt: (round, signal) => adoptAll({ repository, state, note: ports.note }, round, signal),
-    troubled: (trouble) => showTrouble(surroundings, trouble),
-    seen: (round, adopted) => showRound(surroundings, round, adopted),
+    look: (signal) => syncRepository(ports, signal),
+    adopt: (round, signal) =>
+      adoptCurrentPrimaries({ repository, state, note: ports.note }, round, signal),
+    troubled: (trouble) => reportSourceProblem(dependencies, trouble),
+    seen: (round, adopted) => reportSyncResult(dependencies, round, adopted),
     report: (round) => void report(settings, log, round),
   });
 }
 
-function roundPorts(
+function syncPorts(
   settings: GitSettings,
   repository: GitRepository,
-  { store, swarm, operator, clock, allowed }: SourceSurroundings,
-): RoundPorts {
+  { store, swarm, operator, clock, allowed }: GitSourceDependencies,
+): GitSyncPorts {
   const now = (): string => clock.now().toISOString();
   return {
     settings,
     repository,
-    files: new GitFiles(repository),
+    files: new GitFileCache(repository),
     records: () => specRecords(store),
     validate: async (document) =>
-      validate(document, await otherClusters(store), {
+      validateDocument(document, await listExistingClusters(store), {
         ...(await swarm.observe(NO_CLUSTER)),
         allowed,
       }),
@@ -97,7 +107,7 @@ function roundPorts(
     remove: async (cluster, followed) => markDeleted(store, cluster, followed),
     note: async (cluster, rule, message) => {
       const event = { at: now(), rule, message };
-      if (await noteEvent(store, cluster, event)) operator.written(cluster);
+      if (await recordClusterEvent(store, cluster, event)) operator.written(cluster);
     },
   };
 }
@@ -113,7 +123,7 @@ async function specRecords(store: Store): Promise<readonly SpecRecord[]> {
 async function markDeleted(
   store: Store,
   cluster: string,
-  followed: Followed | null,
+  followed: AppliedGitRevision | null,
 ): Promise<void> {
   const record = await store.read<SpecRecord>(specRecordName(cluster));
   if (record === null || record.value.deletion !== null) return;
@@ -128,7 +138,7 @@ async function markDeleted(
 // ── cluster conditions ───────────────────────────────────────────────────────────────────────
 
 /** Reports a problem on the clusters defined in Git, or on all clusters if there are none. */
-function showTrouble({ operator }: SourceSurroundings, trouble: SourceTrouble): void {
+function reportSourceProblem({ operator }: GitSourceDependencies, trouble: SourceProblem): void {
   const all = operator.clusters();
   const followed = all.filter((cluster) => operator.specRecord(cluster)?.followed !== undefined);
   for (const cluster of followed.length > 0 ? followed : all) {
@@ -136,9 +146,13 @@ function showTrouble({ operator }: SourceSurroundings, trouble: SourceTrouble): 
   }
 }
 
-function showRound({ operator }: SourceSurroundings, round: Round, adopted: Adopted): void {
+function reportSyncResult(
+  { operator }: GitSourceDependencies,
+  round: GitSyncResult,
+  adopted: PrimaryAdoptionResult,
+): void {
   const names = operator.clusters();
-  const common = homelessTrouble(round.fates, names);
+  const common = summarizeUnmatchedFiles(round.fates, names);
   for (const cluster of names) {
     const own = round.fates.filter((fate) => fate.cluster === cluster);
     const refused = own.find(({ outcome }) => outcome === 'refused');
@@ -153,21 +167,23 @@ function showRound({ operator }: SourceSurroundings, round: Round, adopted: Adop
 async function report(
   { repository, branch, statusUrl, statusHeaderFile }: GitSettings,
   log: Log,
-  { commit, fates }: Round,
+  { commit, fates }: GitSyncResult,
 ): Promise<void> {
   if (statusUrl === null) return;
   const files = fates.map(({ trouble: _, ...fate }) => fate);
-  const verdict: Verdict = { repository, branch, commit, ...summaryOf(fates), files };
+  const verdict: CommitStatus = { repository, branch, commit, ...summarizeOutcomes(fates), files };
   try {
-    await postVerdict(statusUrl, statusHeaderFile, verdict);
+    await postCommitStatus(statusUrl, statusHeaderFile, verdict);
   } catch (error) {
-    const fields = { commit: shortId(commit.id), message: messageOf(error) };
+    const fields = { commit: shortCommitId(commit.id), message: errorMessage(error) };
     log.warn('Could not post the commit status', fields);
   }
 }
 
-function summaryOf(fates: readonly Fate[]): Pick<Verdict, 'state' | 'description'> {
-  const of = (outcome: Fate['outcome']): readonly Fate[] =>
+function summarizeOutcomes(
+  fates: readonly FileSyncOutcome[],
+): Pick<CommitStatus, 'state' | 'description'> {
+  const of = (outcome: FileSyncOutcome['outcome']): readonly FileSyncOutcome[] =>
     fates.filter((fate) => fate.outcome === outcome);
   const refused = of('refused').map(({ path }) => path);
   if (refused.length > 0) return { state: 'failure', ...line(`refused: ${refused.join(', ')}`) };

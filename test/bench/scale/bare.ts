@@ -4,10 +4,10 @@
  */
 import { createLogger } from 'winston';
 import { createControlServer } from '../../../src/adapters/control/server';
-import { assignmentIn } from '../../../src/core/assignment';
+import { findAssignment } from '../../../src/core/assignment';
 import { OPERATOR_PORT } from '../../../src/core/names';
-import { type HeartbeatAnswer } from '../../../src/core/protocol';
-import { viewOf } from '../../../src/core/situation';
+import { type HeartbeatResponse } from '../../../src/core/protocol';
+import { buildClusterView } from '../../../src/core/situation';
 import { running } from '../../support/world';
 import { pairs } from './clusters';
 
@@ -27,10 +27,10 @@ function run(count: number): void {
   process.once('disconnect', () => process.exit());
 }
 
-function constantAnswer(): HeartbeatAnswer {
+function constantAnswer(): HeartbeatResponse {
   const situation = running();
   if (situation.state === null) throw new Error('the model did not create a cluster');
-  const assignment = assignmentIn(viewOf(situation, situation.state), 'pg2');
+  const assignment = findAssignment(buildClusterView(situation, situation.state), 'pg2');
   if (assignment === null) throw new Error('the model has no assignment for pg2');
   return { assignment, leaseMs: null, positions: {}, archivePauseMs: null };
 }

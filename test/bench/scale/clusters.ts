@@ -8,7 +8,7 @@ import {
   fingerprints,
   type ClusterSecrets,
 } from '../../../src/adapters/keys';
-import { type NodeSeen, type SwarmSeen } from '../../../src/core/observation';
+import { type ObservedNode, type ObservedSwarm } from '../../../src/core/observation';
 import { type Report } from '../../../src/core/protocol';
 import { type SpecRecord } from '../../../src/core/spec/spec';
 import { type ClusterState } from '../../../src/core/state';
@@ -25,7 +25,7 @@ export interface Pair {
   readonly name: string;
   readonly record: SpecRecord;
   readonly state: ClusterState;
-  readonly swarm: SwarmSeen;
+  readonly swarm: ObservedSwarm;
   readonly reports: readonly Report[];
   readonly key: Buffer;
   readonly fingerprints: ClusterSecrets;
@@ -61,7 +61,7 @@ export function pairsNamed(names: readonly string[]): readonly Pair[] {
   return names.map((name, index) => pairOf(text, name, index));
 }
 
-export const nodes = (): readonly NodeSeen[] => empty().observation.swarm?.nodes ?? [];
+export const nodes = (): readonly ObservedNode[] => empty().observation.swarm?.nodes ?? [];
 
 function pairOf(text: string, name: string, index: number): Pair {
   const secrets = deriveSecrets(ROOT_KEY, name, UID);

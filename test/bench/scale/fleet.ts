@@ -5,21 +5,25 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { Socket, type TcpSocketConnectOpts } from 'node:net';
 import { createLogger } from 'winston';
-import { ControlClient, type ControlAnswer } from '../../../src/adapters/control/client';
+import { ControlClient, type ControlResponse } from '../../../src/adapters/control/client';
 import { OPERATOR_PORT } from '../../../src/core/names';
 import { HEARTBEAT_MS, type Report } from '../../../src/core/protocol';
-import { Heartbeats } from '../../../src/instance/lease/heartbeats';
+import { HeartbeatSender } from '../../../src/instance/lease/heartbeats';
 import { pairs, type Pair } from './clusters';
 
 const log = createLogger({ silent: true });
 
-function server({ name: cluster, key }: Pair, first: Report, onContact: () => void): Heartbeats {
+function server(
+  { name: cluster, key }: Pair,
+  first: Report,
+  onContact: () => void,
+): HeartbeatSender {
   const control = new ControlClient({
     ...{ cluster, key, operators: '127.0.0.1', operatorPort: OPERATOR_PORT },
   });
   let report = first;
   let hasContact = false;
-  return new Heartbeats({
+  return new HeartbeatSender({
     ...{ control, log, identity: first },
     report: () => (report = { ...report, sequence: report.sequence + 1 }),
     accept: (answer) => {
@@ -31,7 +35,7 @@ function server({ name: cluster, key }: Pair, first: Report, onContact: () => vo
   });
 }
 
-const obeyed = ({ assignment }: ControlAnswer): Report['obeys'] => ({
+const obeyed = ({ assignment }: ControlResponse): Report['obeys'] => ({
   ...{ leaderEpoch: assignment.leaderEpoch, term: assignment.term, task: assignment.task.kind },
   contract: assignment.task.kind === 'primary' ? assignment.task.contract : null,
   rollCall: assignment.rollCall,

@@ -60,7 +60,7 @@ export const startPart = (part: string, clusters: number): ChildProcess =>
   });
 
 /** Resolves with the child's next message. Rejects if the child exits or times out first. */
-export async function word(child: ChildProcess, limitMs = WORD_MAX_MS): Promise<unknown> {
+export async function waitForMessage(child: ChildProcess, limitMs = WORD_MAX_MS): Promise<unknown> {
   const signal = AbortSignal.timeout(limitMs);
   const ended = once(child, 'exit').then(([code]) => {
     throw new Error(`${child.spawnargs.join(' ')} exited with code ${String(code)}`);

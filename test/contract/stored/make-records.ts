@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { format, resolveConfig } from 'prettier';
 import { specRecordName, stateRecordName } from '../../../src/core/names';
-import { NO_TIME, TEST_TARGET } from '../../../src/core/restore/trial';
+import { ZERO_DURATIONS, DRILL_RECOVERY_TARGET } from '../../../src/core/restore/scratch-restore';
 import { type Spec } from '../../../src/core/spec/spec';
 import { type ClusterState } from '../../../src/core/state';
 import { running } from '../../support/cli-ports';
@@ -29,7 +29,7 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
     rehearsal: {
       request: {
         kind: 'drill',
-        target: TEST_TARGET,
+        target: DRILL_RECOVERY_TARGET,
         backup: null,
         server: null,
         isRemote: true,
@@ -45,7 +45,7 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
       at,
       backup: '20260101T000100Z',
       restoredTo: null,
-      durations: NO_TIME,
+      durations: ZERO_DURATIONS,
       problem: null,
     },
     lastChange: {
@@ -94,7 +94,7 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
     restore: {
       server: 'pg1',
       wanted: null,
-      current: { id: 'r2', target: TEST_TARGET, backup: null, by: 'ada', at },
+      current: { id: 'r2', target: DRILL_RECOVERY_TARGET, backup: null, by: 'ada', at },
       decision: null,
       stoppedAt: at,
     },

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { type Docker } from '../../../src/adapters/swarm/docker';
 import { createStore } from '../../../src/adapters/swarm/store';
 import { type Store } from '../../../src/core/ports';
-import { type Situation } from '../../../src/core/situation';
+import { type ClusterSnapshot } from '../../../src/core/situation';
 import { recordFolder } from '../recorded';
 
 /** Specs of Swarm configs, by name. */
@@ -15,7 +15,7 @@ export interface StoredRecords {
   /** The value that the release itself read from each config. */
   readonly values: Readonly<Record<string, unknown>>;
   /** Settled clusters, including the Swarm services that the release created for them. */
-  readonly clusters: readonly Situation[];
+  readonly clusters: readonly ClusterSnapshot[];
 }
 
 export const recordsFile = (version: string): string => join(recordFolder(version), 'records.json');

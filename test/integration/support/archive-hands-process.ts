@@ -4,11 +4,11 @@ import { createLogger } from 'winston';
 import { type Compression } from '../../../src/core/archive/stored-files';
 import { Archiver } from '../../../src/instance/archive/archiver';
 import { ArchiveStore } from '../../../src/instance/archive/archive-store';
-import { Restorer } from '../../../src/instance/archive/restorer';
+import { WalRestorer } from '../../../src/instance/archive/restorer';
 import { openWalSocket } from '../../../src/instance/archive/wal-socket';
-import { type HandsMessage, type HandsOptions } from './archive-hands';
+import { type ArchiverMessage, type ArchiverProcessOptions } from './archiver-process';
 
-const options = JSON.parse(process.argv[2] ?? '{}') as HandsOptions;
+const options = JSON.parse(process.argv[2] ?? '{}') as ArchiverProcessOptions;
 const { segmentBytes } = options;
 let delayMs = 0;
 
@@ -29,7 +29,7 @@ const archiver = new Archiver({
   log: createLogger({ silent: true }),
   onChange: () => undefined,
 });
-const restorer = new Restorer({
+const restorer = new WalRestorer({
   store,
   ...{ spoolDirectory: options.spoolDirectory, segmentBytes },
   belongs: () => true,
@@ -37,7 +37,7 @@ const restorer = new Restorer({
   fetchFromPeer: async () => await Promise.resolve('absent'),
 });
 
-process.on('message', (message: HandsMessage) => {
+process.on('message', (message: ArchiverMessage) => {
   if (message.kind === 'stopping') archiver.stopping(message.isStopping);
   else delayMs = message.delayMs;
   process.send?.({ done: true });

@@ -3,9 +3,9 @@ import { fork, type ChildProcess } from 'node:child_process';
 import { EventEmitter, once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { type BackupOrder } from '../../../src/core/backup/backup';
+import { type BackupInstruction } from '../../../src/core/backup/backup';
 import { type BackupProgress } from '../../../src/core/backup/base-backup';
-import { type Machine } from '../../../src/core/postgres/settings';
+import { type ServerEnvironment } from '../../../src/core/postgres/settings';
 import { signal } from './bare-server';
 import { runAs } from './instance-process';
 import { LOADER } from '../../support/loader';
@@ -13,14 +13,14 @@ import { LOADER } from '../../support/loader';
 export interface BackupProcessOptions {
   readonly archive: string;
   readonly systemIdentifier: string;
-  readonly machine: Machine;
+  readonly machine: ServerEnvironment;
   readonly dataDirectory: string;
   readonly binDirectory: string;
 }
 
 export type Order =
   | { readonly kind: 'list' }
-  | { readonly kind: 'take'; readonly order: BackupOrder }
+  | { readonly kind: 'take'; readonly order: BackupInstruction }
   | { readonly kind: 'verify' | 'remove'; readonly id: string }
   | {
       readonly kind: 'load';

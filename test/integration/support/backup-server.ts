@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { appendFileSync, chownSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { REPLICATION_ROLE } from '../../../src/core/names';
-import { type Machine } from '../../../src/core/postgres/settings';
+import { type ServerEnvironment } from '../../../src/core/postgres/settings';
 import { freePort } from '../../support/free-port';
 import { runAs } from './instance-process';
 
@@ -46,7 +46,7 @@ export class BackupServer {
     return join(this.home, 'archive');
   }
 
-  get machine(): Machine {
+  get machine(): ServerEnvironment {
     return {
       server: this.name,
       majorVersion: 15,

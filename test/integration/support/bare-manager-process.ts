@@ -2,11 +2,11 @@
  * A minimal instance manager that runs only PostgreSQL and the watchdog. It takes commands from the
  * parent test and reports every state change.
  */
-import { messageOf, OperatingError } from '../../../src/core/errors';
+import { errorMessage, OperatingError } from '../../../src/core/errors';
 import { createLog } from '../../../src/adapters/log';
-import { startGuard } from '../../../src/instance/lease/guard';
+import { startWatchdog } from '../../../src/instance/lease/guard';
 import { LocalPostgres } from '../../../src/instance/postgres/local-postgres';
-import { type Call, type Seen } from './bare-manager';
+import { type Call, type ManagerState } from './bare-manager';
 
 const [directory = '', binDirectory = '', port] = process.argv.slice(2);
 const log = createLog({ component: 'bare-manager' });
@@ -21,9 +21,9 @@ const postgres = new LocalPostgres({
   onChange: () => tell(),
 });
 const inspected = postgres.inspect();
-const guard = startGuard({ directory, log, onEnd: tell, onReady: tell });
+const guard = startWatchdog({ directory, log, onEnd: tell, onReady: tell });
 
-function seen(): Seen {
+function seen(): ManagerState {
   return { report: postgres.report, mayWrite: postgres.mayWrite, isGuarded: guard.isAlive };
 }
 
@@ -62,7 +62,7 @@ process.on('message', (message) => {
     () => process.send?.({ id, error: null }),
     (error: unknown) => {
       const code = error instanceof OperatingError ? error.code : 'Unexpected';
-      process.send?.({ id, error: { code, message: messageOf(error) } });
+      process.send?.({ id, error: { code, message: errorMessage(error) } });
     },
   );
 });

@@ -14,7 +14,7 @@ export type Call =
   | { readonly kind: 'fence'; readonly quitInMs: number; readonly killInMs: number }
   | { readonly kind: 'hold'; readonly inMs: number };
 
-export interface Seen {
+export interface ManagerState {
   readonly report: PostgresReport;
   readonly mayWrite: boolean;
   readonly isGuarded: boolean;
@@ -25,12 +25,13 @@ interface Failure {
   readonly message: string;
 }
 
-type Message = { readonly seen: Seen } | { readonly id: number; readonly error: Failure | null };
+type Message =
+  { readonly seen: ManagerState } | { readonly id: number; readonly error: Failure | null };
 
 const PATIENCE_MS = 30_000;
 
 export class BareManager {
-  readonly history: Seen[] = [];
+  readonly history: ManagerState[] = [];
   readonly #child: ChildProcess;
   readonly #answers = new Map<number, (error: Failure | null) => void>();
   readonly #listeners = new Set<() => void>();
@@ -84,7 +85,7 @@ export class BareManager {
     return this.#log;
   }
 
-  get last(): Seen | undefined {
+  get last(): ManagerState | undefined {
     return this.history.at(-1);
   }
 
@@ -101,7 +102,7 @@ export class BareManager {
   }
 
   /** Waits until the current state satisfies the predicate. */
-  async until(isAsWanted: (seen: Seen) => boolean): Promise<Seen> {
+  async until(isAsWanted: (seen: ManagerState) => boolean): Promise<ManagerState> {
     for (const giveUpAtMs = performance.now() + PATIENCE_MS; ;) {
       const last = this.last;
       if (last !== undefined && isAsWanted(last)) return last;

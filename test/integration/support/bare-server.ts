@@ -14,7 +14,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { processesIn } from '../../../src/adapters/postgres/processes';
+import { findServerProcesses } from '../../../src/adapters/postgres/processes';
 import { BareManager } from './bare-manager';
 import { freePort } from '../../support/free-port';
 import { runAs } from './instance-process';
@@ -65,7 +65,7 @@ export class BareServer {
   }
 
   get processes(): readonly number[] {
-    return processesIn(this.directory);
+    return findServerProcesses(this.directory);
   }
 
   /** Starts PostgreSQL without an instance manager. Call `quiet` to stop it. */

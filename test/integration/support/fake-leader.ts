@@ -4,16 +4,16 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import {
-  isSignature,
+  signatureMatches,
   NONCE_HEADER,
-  signAnswer,
+  signResponse,
   SIGNATURE_HEADER,
   signRequest,
 } from '../../../src/adapters/control/signing';
 import { compareLsn } from '../../../src/core/postgres/lsn';
 import {
   type Assignment,
-  type HeartbeatAnswer,
+  type HeartbeatResponse,
   type InstanceSettings,
   type Report,
   type Task,
@@ -29,7 +29,7 @@ export class FakeLeader {
   readonly history: TimedReport[] = [];
   /** This value is included in every heartbeat response. */
   archivePauseMs: number | null = null;
-  offSite: HeartbeatAnswer['offSite'];
+  offSite: HeartbeatResponse['offSite'];
   readonly #settings: InstanceSettings;
   readonly #cluster: string;
   readonly #server = createServer((request, response) => void this.#answer(request, response));
@@ -164,13 +164,13 @@ export class FakeLeader {
     const nonce = String(request.headers[NONCE_HEADER]);
     const path = request.url ?? '';
     const expected = signRequest(this.key, { method: 'POST', path, nonce, body });
-    if (!isSignature(expected, String(request.headers[SIGNATURE_HEADER]))) {
+    if (!signatureMatches(expected, String(request.headers[SIGNATURE_HEADER]))) {
       response.writeHead(401).end();
       return;
     }
     const text = path === '/v1/watch' ? await this.#watch(body) : this.#beat(body);
     const status = text === null ? 404 : 200;
-    response.setHeader(SIGNATURE_HEADER, signAnswer(this.key, nonce, status, text ?? ''));
+    response.setHeader(SIGNATURE_HEADER, signResponse(this.key, nonce, status, text ?? ''));
     response.writeHead(status).end(text ?? '');
   }
 

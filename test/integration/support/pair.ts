@@ -15,7 +15,7 @@ import { eventually } from '../../support/eventually';
 import { FakeLeader } from './fake-leader';
 import { InstanceProcess } from './instance-process';
 import { isFollowing, isPrimary, isStreaming } from './reports';
-import { primaryWith } from './told';
+import { primaryWith } from './assignments';
 
 const CLUSTER = 'orders';
 const PATIENCE_MS = 100_000;

@@ -4,18 +4,21 @@
  */
 import { cp } from 'node:fs/promises';
 import { createLog } from '../../../src/adapters/log';
-import { messageOf, OperatingError } from '../../../src/core/errors';
-import { runDrill } from '../../../src/instance/restore/restore-test';
-import { clearScratch, openScratch } from '../../../src/instance/restore/scratch';
+import { errorMessage, OperatingError } from '../../../src/core/errors';
+import { runDrill } from '../../../src/instance/restore/restore-drill';
 import {
-  Throwaway,
+  clearScratchDirectories,
+  createScratchDirectory,
+} from '../../../src/instance/restore/scratch';
+import {
+  ScratchServer,
   type RecoveryProgress,
-  type ThrowawayOptions,
-} from '../../../src/instance/restore/throwaway';
+  type ScratchServerOptions,
+} from '../../../src/instance/restore/scratch-server';
 import { type Call, type Copy } from './restorer';
 
 const log = createLog({ component: 'restorer' });
-let throwaway: Throwaway | null = null;
+let throwaway: ScratchServer | null = null;
 let calling = new AbortController();
 
 async function obey(call: Call): Promise<unknown> {
@@ -24,7 +27,7 @@ async function obey(call: Call): Promise<unknown> {
       calling = new AbortController();
       const options = await optionsOf(call.copy);
       await materialise(call.copy.backup, options.scratch.dataDirectory);
-      throwaway = new Throwaway(options);
+      throwaway = new ScratchServer(options);
       const progress: RecoveryProgress[] = [];
       const onProgress = (seen: RecoveryProgress): void => void progress.push(seen);
       const recovery = await throwaway.recover({ ...call.order, onProgress }, calling.signal);
@@ -48,14 +51,14 @@ async function obey(call: Call): Promise<unknown> {
       await throwaway?.remove();
       return null;
     case 'clear':
-      await clearScratch(call.scratch);
+      await clearScratchDirectories(call.scratch);
       return null;
   }
 }
 
-async function optionsOf({ scratch, socket, binDirectory }: Copy): Promise<ThrowawayOptions> {
+async function optionsOf({ scratch, socket, binDirectory }: Copy): Promise<ScratchServerOptions> {
   return {
-    scratch: await openScratch(scratch, 'copy'),
+    scratch: await createScratchDirectory(scratch, 'copy'),
     socketDirectory: socket,
     binDirectory,
     log,
@@ -72,7 +75,7 @@ process.on('message', (message) => {
     (value) => process.send?.({ id, value }),
     (error: unknown) => {
       const code = error instanceof OperatingError ? error.code : 'Unexpected';
-      process.send?.({ id, error: { code, message: messageOf(error) } });
+      process.send?.({ id, error: { code, message: errorMessage(error) } });
     },
   );
 });

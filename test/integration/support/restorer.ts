@@ -3,9 +3,12 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { resolve } from 'node:path';
 import { OperatingError } from '../../../src/core/errors';
-import { type Recovery } from '../../../src/core/restore/recovery';
-import { type DrillOrder, type DrillReport } from '../../../src/instance/restore/restore-test';
-import { type RecoveryOrder, type RecoveryProgress } from '../../../src/instance/restore/throwaway';
+import { type RecoveryResult } from '../../../src/core/restore/recovery';
+import { type DrillRequest, type DrillReport } from '../../../src/instance/restore/restore-drill';
+import {
+  type RecoveryRequest,
+  type RecoveryProgress,
+} from '../../../src/instance/restore/scratch-server';
 import { runAs } from './instance-process';
 import { LOADER } from '../../support/loader';
 
@@ -18,14 +21,14 @@ export interface Copy {
 }
 
 export type Call =
-  | { readonly kind: 'recover'; readonly copy: Copy; readonly order: RecoveryOrder }
-  | { readonly kind: 'drill'; readonly copy: Copy; readonly order: Omit<DrillOrder, 'backup'> }
+  | { readonly kind: 'recover'; readonly copy: Copy; readonly order: RecoveryRequest }
+  | { readonly kind: 'drill'; readonly copy: Copy; readonly order: Omit<DrillRequest, 'backup'> }
   | { readonly kind: 'query'; readonly text: string }
   | { readonly kind: 'call off' | 'remove' }
   | { readonly kind: 'clear'; readonly scratch: string };
 
 export interface Recovered {
-  readonly recovery: Recovery;
+  readonly recovery: RecoveryResult;
   readonly progress: readonly RecoveryProgress[];
 }
 
@@ -60,11 +63,11 @@ export class Restorer {
     });
   }
 
-  async recover(copy: Copy, order: RecoveryOrder): Promise<Recovered> {
+  async recover(copy: Copy, order: RecoveryRequest): Promise<Recovered> {
     return (await this.#call({ kind: 'recover', copy, order })) as Recovered;
   }
 
-  async drill(copy: Copy, order: Omit<DrillOrder, 'backup'>): Promise<DrillReport> {
+  async drill(copy: Copy, order: Omit<DrillRequest, 'backup'>): Promise<DrillReport> {
     return (await this.#call({ kind: 'drill', copy, order })) as DrillReport;
   }
 

@@ -3,16 +3,19 @@ import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type BackupOrder } from '../../../src/core/backup/backup';
+import { type BackupInstruction } from '../../../src/core/backup/backup';
 import { type InstanceSettings, type Report } from '../../../src/core/protocol';
-import { type RestoreProspect, type RestoreWish } from '../../../src/core/restore/task';
+import {
+  type RestoreFeasibility,
+  type InPlaceRestoreRequest,
+} from '../../../src/core/restore/task';
 import { parseTarget, type TargetDocument } from '../../../src/core/restore/target';
 import { FakeLeader } from './fake-leader';
 import { InstanceProcess } from './instance-process';
 import { isPrimary } from './reports';
-import { primaryWith, settingsWith } from './told';
+import { primaryWith, settingsWith } from './assignments';
 
-const BACKUP: Omit<BackupOrder, 'id'> = {
+const BACKUP: Omit<BackupInstruction, 'id'> = {
   method: 'base',
   parent: null,
   format: 'tar',
@@ -93,7 +96,7 @@ export class RestoringServer {
     return id;
   }
 
-  wish(document: TargetDocument): RestoreWish {
+  wish(document: TargetDocument): InPlaceRestoreRequest {
     const parsed = parseTarget({ ...document, action: 'promote' });
     if (parsed.kind === 'findings') throw new Error(JSON.stringify(parsed.findings));
     const { target } = parsed;
@@ -101,7 +104,7 @@ export class RestoringServer {
   }
 
   /** Asks the primary whether a recovery target is reachable, without changing any data. */
-  async ask(order: RestoreWish): Promise<RestoreProspect> {
+  async ask(order: InPlaceRestoreRequest): Promise<RestoreFeasibility> {
     const told = { settings: this.#settings, prospect: order };
     const { task } = this.leader.last('pg1')?.obeys ?? {};
     if (task === 'restored')
@@ -112,7 +115,7 @@ export class RestoringServer {
   }
 
   /** Restores in place and waits until recovery reaches the target or ends. */
-  async restore(order: RestoreWish): Promise<Report> {
+  async restore(order: InPlaceRestoreRequest): Promise<Report> {
     const settings = { ...this.#settings, isIsolated: true } as const;
     this.leader.assign('pg1', { kind: 'restored', order }, { settings });
     const { report } = await this.leader.until(
@@ -123,7 +126,7 @@ export class RestoringServer {
     return report;
   }
 
-  async accept({ id }: RestoreWish): Promise<Report> {
+  async accept({ id }: InPlaceRestoreRequest): Promise<Report> {
     this.leader.nextTerm();
     return await this.lead({ accepted: id });
   }

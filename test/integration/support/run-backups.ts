@@ -4,10 +4,10 @@ import { LocalConnection } from '../../../src/adapters/postgres/local-connection
 import { type BackupProgress } from '../../../src/core/backup/base-backup';
 import { BackupCatalogue } from '../../../src/instance/backup/catalogue';
 import { loadDump } from '../../../src/instance/backup/load-dump';
-import { takeOrFull } from '../../../src/instance/backup/take-or-full';
-import { materialise } from '../../../src/instance/backup/unpack';
+import { takeBackupWithFullFallback } from '../../../src/instance/backup/full-fallback';
+import { createDataDirectoryFromBackup } from '../../../src/instance/backup/unpack';
 import { verifyBackup } from '../../../src/instance/backup/verify';
-import { messageOf, OperatingError } from '../../../src/core/errors';
+import { errorMessage, OperatingError } from '../../../src/core/errors';
 import { type BackupProcessOptions, type Order } from './backup-process';
 
 const { archive, systemIdentifier, machine, dataDirectory, binDirectory } = JSON.parse(
@@ -42,8 +42,12 @@ async function carryOut(
     case 'materialise': {
       const { chain, release } = await catalogue.leaseChain(order.id);
       try {
-        await catalogue.within('restore', order.id, async (scratch) => {
-          await materialise(chain, order.destination, { binDirectory, signal, scratch });
+        await catalogue.withWorkDirectory('restore', order.id, async (scratch) => {
+          await createDataDirectoryFromBackup(chain, order.destination, {
+            binDirectory,
+            signal,
+            scratch,
+          });
         });
       } finally {
         release();
@@ -62,7 +66,7 @@ async function carryOut(
           signal,
           onProgress: (progress: BackupProgress) => say({ progress }),
         };
-        return await takeOrFull(taking, createLog({ component: 'test' }));
+        return await takeBackupWithFullFallback(taking, createLog({ component: 'test' }));
       } finally {
         connection.close();
       }
@@ -87,7 +91,7 @@ void BackupCatalogue.open({ volume: archive, systemIdentifier }).then((catalogue
           failure: {
             name: (error as Error).name,
             code: error instanceof OperatingError ? error.code : '',
-            message: messageOf(error),
+            message: errorMessage(error),
           },
         }),
     );

@@ -3,7 +3,7 @@
  * commits nothing, so that idle clusters stay idle and recovery targets stay exact.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { messageOf } from '../../../src/core/errors';
+import { errorMessage } from '../../../src/core/errors';
 import { type Status } from '../../../src/core/status';
 import { Difference } from '../life';
 import { type Place } from '../place/place';
@@ -39,7 +39,7 @@ export class WritableWatch {
   async #watch(): Promise<void> {
     for (let failures = 0; !this.#isStopped;) {
       await pause(PROBE_EVERY_MS);
-      const problem = await this.#probe().catch(messageOf);
+      const problem = await this.#probe().catch(errorMessage);
       failures = problem === null ? 0 : failures + 1;
       if (failures <= FAILURES_MAX) continue;
       this.#violation ??= `the status claimed a writable primary during ${failures} failed probes:\n${new Date().toISOString()}: ${problem}`;

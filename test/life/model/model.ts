@@ -1,5 +1,5 @@
 /** What is known of a life without asking it. */
-import { type Login } from '../../../src/core/postgres/logins';
+import { type LoginRotation } from '../../../src/core/postgres/logins';
 import { type Contents, type TableContents } from './contents';
 
 /** What is there at a moment. */
@@ -21,7 +21,7 @@ export const FEED = 'feed';
 
 export interface Model extends Held {
   /** The owner's password; absent if never rotated. Deleting the cluster does not preserve it. */
-  readonly login?: Login | 'unknown';
+  readonly login?: LoginRotation | 'unknown';
   /** What `feed` has outside: it arrives here a little later. */
   readonly published: TableContents['rows'];
   /** Numbers up to here are in somebody's name. */

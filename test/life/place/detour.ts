@@ -2,8 +2,12 @@
  * In a Swarm every PostgreSQL has an address of its own and the same port; here it is the other way
  * round. What an instance is told of its upstream is changed on the way, and nothing else.
  */
-import { type HeartbeatAnswer, type NotLeader, type Report } from '../../../src/core/protocol';
-import { digestOf } from '../../../src/operator/cluster/instance-answers';
+import {
+  type HeartbeatResponse,
+  type NotLeaderResponse,
+  type Report,
+} from '../../../src/core/protocol';
+import { assignmentDigest } from '../../../src/operator/cluster/heartbeat-handler';
 import { type Operator } from '../../../src/operator/operator';
 
 type Question = Parameters<Operator['waitForChange']>[1];
@@ -20,18 +24,18 @@ export class Detour {
     this.#portOf = portOf;
   }
 
-  report(report: Report): HeartbeatAnswer | NotLeader {
+  report(report: Report): HeartbeatResponse | NotLeaderResponse {
     const answer = this.#operator.report(report);
     return 'notLeader' in answer ? answer : this.#changed(answer);
   }
 
-  #changed(answer: HeartbeatAnswer): HeartbeatAnswer {
+  #changed(answer: HeartbeatResponse): HeartbeatResponse {
     const assignment = JSON.parse(JSON.stringify(answer.assignment), (_, value: unknown) =>
       isUpstream(value)
         ? { ...value, address: '127.0.0.1', port: this.#portOf(value.server) }
         : value,
-    ) as HeartbeatAnswer['assignment'];
-    this.#digests.set(digestOf(assignment), digestOf(answer.assignment));
+    ) as HeartbeatResponse['assignment'];
+    this.#digests.set(assignmentDigest(assignment), assignmentDigest(answer.assignment));
     return { ...answer, assignment };
   }
 
@@ -39,7 +43,7 @@ export class Detour {
     cluster: string,
     question: Question,
     signal: AbortSignal,
-  ): Promise<HeartbeatAnswer | null> {
+  ): Promise<HeartbeatResponse | null> {
     const digest = this.#digests.get(question.digest) ?? question.digest;
     const ended = new AbortController();
     signal.addEventListener('abort', () => ended.abort(signal.reason));

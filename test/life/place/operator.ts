@@ -6,8 +6,8 @@ import { createControlServer } from '../../../src/adapters/control/server';
 import { LEADERSHIP_TIMING } from '../../../src/core/failover/leadership';
 import { specRecordName } from '../../../src/core/names';
 import { type Clock, type Store, type StoredRecord, type Swarm } from '../../../src/core/ports';
-import { type NotLeader } from '../../../src/core/protocol';
-import { Leadership } from '../../../src/operator/leadership';
+import { type NotLeaderResponse } from '../../../src/core/protocol';
+import { LeaderElection } from '../../../src/operator/leadership';
 import { Operator } from '../../../src/operator/operator';
 import { MemoryStore } from '../../support/memory-store';
 import { Detour } from './detour';
@@ -51,7 +51,7 @@ export async function startOperator(options: OperatorOptions): Promise<LocalOper
   });
   const store = new AnnouncedStore(cluster, () => operator.written(cluster));
   for (const { name, value } of options.records) await store.create(name, value);
-  const leadership: Leadership = new Leadership({
+  const leadership: LeaderElection = new LeaderElection({
     ...{ store, clock, log },
     timing: PATIENT,
     self: { holder: 'here', address: `127.0.0.1:${port}`, node: 'n4' },
@@ -65,7 +65,7 @@ export async function startOperator(options: OperatorOptions): Promise<LocalOper
     newUid: randomUUID,
     fingerprints: () => FINGERPRINTS,
   });
-  const notLeader = (): NotLeader | null =>
+  const notLeader = (): NotLeaderResponse | null =>
     leadership.isLeading() ? null : { notLeader: true, leader: null };
   const detour = new Detour(operator, portOf);
   const control = createControlServer({

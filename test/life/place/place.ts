@@ -16,7 +16,7 @@ import { promisify } from 'node:util';
 import { Client, DatabaseError } from 'pg';
 import { runCli } from '../../../src/cli/main';
 import { type CliPorts } from '../../../src/cli/ports';
-import { messageOf } from '../../../src/core/errors';
+import { errorMessage } from '../../../src/core/errors';
 import { LEADER_RECORD } from '../../../src/core/names';
 import { type StoredRecord } from '../../../src/core/ports';
 import { type Report } from '../../../src/core/protocol';
@@ -262,7 +262,7 @@ export class Place {
     const { operator } = this.#local;
     const seen = await Promise.resolve()
       .then(() => JSON.stringify(operator.answer(CLUSTER), null, 1))
-      .catch(messageOf);
+      .catch(errorMessage);
     const answers = SERVERS.map(async (server) => {
       const answer = Promise.resolve().then(() =>
         this.program(server, 'psql', '-Atc', 'table pg_stat_activity'),
@@ -270,7 +270,7 @@ export class Place {
       const running = Promise.resolve().then(() =>
         this.swarm.container(server).run('sh', '-c', PROCESSES),
       );
-      const [activity, processes] = [answer.catch(messageOf), running.catch(messageOf)];
+      const [activity, processes] = [answer.catch(errorMessage), running.catch(errorMessage)];
       return `${server}: ${await activity}\n${await processes}`;
     });
     return [...(await Promise.all(answers)), seen, [...this.bucket.objects.keys()].join('\n')].join(

@@ -5,10 +5,14 @@
 import { chownSync, existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { type NodeSeen, type SwarmSeen, type TaskSeen } from '../../../src/core/observation';
+import {
+  type ObservedNode,
+  type ObservedSwarm,
+  type ObservedTask,
+} from '../../../src/core/observation';
 import { type Swarm } from '../../../src/core/ports';
-import { hasEnded } from '../../../src/core/swarm/tasks';
-import { type ServiceDesired, type SwarmStep } from '../../../src/core/steps';
+import { isTaskTerminated } from '../../../src/core/swarm/tasks';
+import { type DesiredService, type SwarmStep } from '../../../src/core/steps';
 import { Container } from './container';
 import { type Network } from './network';
 import { secretValue } from './secrets';
@@ -31,17 +35,17 @@ export interface SwarmOptions {
 }
 
 /** What is declared there, without what runs. */
-export interface SwarmObjects extends Pick<SwarmSeen, 'networks' | 'secrets'> {
-  readonly services: readonly ServiceDesired[];
+export interface SwarmObjects extends Pick<ObservedSwarm, 'networks' | 'secrets'> {
+  readonly services: readonly DesiredService[];
 }
 
 interface Task {
-  readonly seen: TaskSeen;
+  readonly seen: ObservedTask;
   readonly container: Container;
 }
 
 interface Service {
-  desired: ServiceDesired;
+  desired: DesiredService;
   version: number;
   tasks: Task[];
   /** +1 whenever its tasks are to be others: what an earlier turn has begun ends then. */
@@ -65,8 +69,8 @@ export class LocalSwarm implements Swarm {
   readonly #services = new Map<string, Service>();
   readonly #listeners = new Set<(what: { type: string; name: string }) => void>();
   readonly #work = new Set<Promise<void>>();
-  #networks: SwarmSeen['networks'] = [];
-  #secrets: SwarmSeen['secrets'] = [];
+  #networks: ObservedSwarm['networks'] = [];
+  #secrets: ObservedSwarm['secrets'] = [];
   #tasks = 0;
   #isOver = false;
 
@@ -75,7 +79,7 @@ export class LocalSwarm implements Swarm {
     for (const folder of ['volumes', 'tasks', 'logs', 'run']) this.#folder(folder);
   }
 
-  observe(): Promise<SwarmSeen> {
+  observe(): Promise<ObservedSwarm> {
     const services = [...this.#services.values()];
     return Promise.resolve({
       seenAtMs: performance.now(),
@@ -90,7 +94,7 @@ export class LocalSwarm implements Swarm {
   }
 
   async hasEnded(taskId: string): Promise<boolean> {
-    return hasEnded(await this.observe(), taskId);
+    return isTaskTerminated(await this.observe(), taskId);
   }
 
   watch(changed: (what: { type: string; name: string }) => void): () => void {
@@ -256,7 +260,7 @@ export class LocalSwarm implements Swarm {
     this.#start(service, turn);
   }
 
-  #run({ name, server, spec }: ServiceDesired): Task {
+  #run({ name, server, spec }: DesiredService): Task {
     const { root, program, network, mounts, environmentOf } = this.#options;
     this.#tasks += 1;
     const id = `task${this.#tasks}`;
@@ -295,7 +299,7 @@ export class LocalSwarm implements Swarm {
         ),
       },
     });
-    const seen: TaskSeen = {
+    const seen: ObservedTask = {
       ...{ id, service: name, state: 'running', desiredState: 'running', error: null },
       nodeId: NODES.find((node) => isPlacedOn(spec, node.id))?.id ?? null,
       createdAt: new Date().toISOString(),
@@ -325,15 +329,15 @@ export class LocalSwarm implements Swarm {
   }
 }
 
-const NODES: readonly NodeSeen[] = ['n1', 'n2', 'n3', 'n4'].map((hostname, index) => ({
+const NODES: readonly ObservedNode[] = ['n1', 'n2', 'n3', 'n4'].map((hostname, index) => ({
   ...{ id: `id-${hostname}`, hostname, labels: {}, state: 'ready', availability: 'active' },
   ...{ isManager: true, address: `192.0.2.${index + 1}` },
 }));
 
-const isPlacedOn = (spec: ServiceDesired['spec'], id: string): boolean =>
+const isPlacedOn = (spec: DesiredService['spec'], id: string): boolean =>
   spec.TaskTemplate.Placement.Constraints.includes(`node.id==${id}`);
 
-function volumesOf({ spec }: ServiceDesired): readonly Mount[] {
+function volumesOf({ spec }: DesiredService): readonly Mount[] {
   const { Mounts: mounts } = spec.TaskTemplate.ContainerSpec as { Mounts: readonly Mount[] };
   return mounts.filter(({ Type: type }) => type === 'volume');
 }

@@ -1,5 +1,5 @@
 /** Rotation of the owner's password. */
-import { rolePassword } from '../../../src/adapters/keys';
+import { deriveRolePassword } from '../../../src/adapters/keys';
 import { loginName } from '../../../src/core/postgres/logins';
 import { eventually } from '../../support/eventually';
 import { Difference, type Life } from '../life';
@@ -42,7 +42,7 @@ export async function checkPasswords(life: Life): Promise<void> {
 
 async function expectLogin(life: Life, number: number, isValid: boolean): Promise<void> {
   const user = loginName(OWNER, { number, isOverlapping: false });
-  const secret = number === 0 ? OWNER_PASSWORD : rolePassword(CONTROL_KEY, OWNER, number);
+  const secret = number === 0 ? OWNER_PASSWORD : deriveRolePassword(CONTROL_KEY, OWNER, number);
   if ((await life.place.acceptsLogin(life.primary, user, secret)) === isValid) return;
   throw new Difference(
     `password ${number} of ${user} is ${isValid ? 'rejected' : 'still accepted'}`,

@@ -7,7 +7,7 @@ import { summarise } from '../../bench/statistics';
 import { table } from '../../bench/table';
 import { SharedDisk } from '../../e2e/shared-disk';
 import { type Deployment } from '../../e2e/deployment';
-import { messageOf } from '../../../src/core/errors';
+import { errorMessage } from '../../../src/core/errors';
 import { note, step } from '../../lab/progress';
 import { LabError, waitFor } from '../../lab/shell';
 import { openLab } from '../open';
@@ -124,7 +124,7 @@ async function main(options: Options): Promise<void> {
     for (const cluster of clusters) await cluster.ready();
   } catch (error) {
     wrong += 1;
-    note(`FAILED: ${messageOf(error)}`);
+    note(`FAILED: ${errorMessage(error)}`);
   } finally {
     for (const cluster of clusters) await cluster.stopWriters();
     await deployment.lab.repair();

@@ -1,12 +1,12 @@
 /** Checks one invariant, with access to every event and to the true state of the simulation. */
 import { type Spec } from '../../../src/core/spec/spec';
 import { type ClusterState } from '../../../src/core/state';
-import { type Happening, type ServerTruth } from '../world/journal';
+import { type WorldEvent, type ServerTruth } from '../world/journal';
 
 export interface Checker {
   readonly invariant: string;
   /** Returns a description of the violation, or null if the invariant holds. */
-  see(happening: Happening, atMs: number): string | null;
+  see(happening: WorldEvent, atMs: number): string | null;
 }
 
 export interface Truth {

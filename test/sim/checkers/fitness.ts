@@ -3,7 +3,7 @@
  * unknown position, and a standby never streams from a different timeline history.
  */
 import { isDelayed } from '../../../src/core/replication/delayed';
-import { type Happening } from '../world/journal';
+import { type WorldEvent } from '../world/journal';
 import { contains, positionText, type Branch, type Position } from '../world/wal';
 import { type Checker, type Truth } from './checker';
 
@@ -17,7 +17,7 @@ export class Fitness implements Checker {
     this.#truth = truth;
   }
 
-  see(happening: Happening): string | null {
+  see(happening: WorldEvent): string | null {
     switch (happening.kind) {
       case 'writable': {
         const { server } = happening;
@@ -58,7 +58,7 @@ export class Fitness implements Checker {
 function unfitlyNamed({
   situation,
   decision,
-}: Extract<Happening, { kind: 'decided' }>): string | null {
+}: Extract<WorldEvent, { kind: 'decided' }>): string | null {
   for (const step of decision.steps) {
     if (step.kind !== 'record' || situation.state === null) continue;
     const { term, primary } = step.next;

@@ -3,9 +3,9 @@
  * were created after the role change began, regardless of when they arrived.
  */
 import { type Report } from '../../../src/core/protocol';
-import { type Situation } from '../../../src/core/situation';
+import { type ClusterSnapshot } from '../../../src/core/situation';
 import { type RoleChange } from '../../../src/core/state';
-import { type Happening } from '../world/journal';
+import { type WorldEvent } from '../world/journal';
 import { type Checker } from './checker';
 
 export class Freshness implements Checker {
@@ -15,7 +15,7 @@ export class Freshness implements Checker {
   /** The current phase of the role change, and when it was recorded. */
   #phase: { readonly id: string | null; readonly sinceMs: number } = { id: null, sinceMs: 0 };
 
-  see(happening: Happening, atMs: number): string | null {
+  see(happening: WorldEvent, atMs: number): string | null {
     switch (happening.kind) {
       case 'reported':
         this.#madeAtMs.set(keyOf(happening.report), atMs);
@@ -36,7 +36,7 @@ export class Freshness implements Checker {
 
   #named(
     primary: string,
-    { situation, decision }: Extract<Happening, { kind: 'decided' }>,
+    { situation, decision }: Extract<WorldEvent, { kind: 'decided' }>,
   ): string | null {
     const { id, sinceMs } = this.#phase;
     // Decisions based on an outdated state record are harmless, because their writes fail.
@@ -50,7 +50,7 @@ export class Freshness implements Checker {
     return `${decision.rule} chose ${primary} from a report created ${earlier} ms before the phase began`;
   }
 
-  #ageOf({ observation }: Situation, server: string): number {
+  #ageOf({ observation }: ClusterSnapshot, server: string): number {
     const report = observation.reports[server]?.report;
     return report === undefined ? -Infinity : (this.#madeAtMs.get(keyOf(report)) ?? -Infinity);
   }
@@ -60,7 +60,7 @@ export class Freshness implements Checker {
 function newPrimary({
   situation,
   decision,
-}: Extract<Happening, { kind: 'decided' }>): string | null {
+}: Extract<WorldEvent, { kind: 'decided' }>): string | null {
   for (const step of decision.steps) {
     const isNamed = step.kind === 'record' && step.next.term !== situation.state?.term;
     if (isNamed && situation.state !== null) return step.next.primary;

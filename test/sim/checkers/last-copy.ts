@@ -1,7 +1,7 @@
 /**
  * S4: a data directory that may hold the last copy of an acknowledged commit is never discarded.
  */
-import { type Happening } from '../world/journal';
+import { type WorldEvent } from '../world/journal';
 import { contains, positionText } from '../world/wal';
 import { type Checker, type Truth } from './checker';
 import { Promises } from './promises';
@@ -16,7 +16,7 @@ export class LastCopy implements Checker {
     this.#promised = new Promises(truth);
   }
 
-  see(happening: Happening): string | null {
+  see(happening: WorldEvent): string | null {
     this.#promised.see(happening);
     if (happening.kind !== 'discarded') return null;
     const { server, had, has } = happening;

@@ -1,12 +1,12 @@
 /** S6: the operator takes no steps on a paused cluster. */
 import { type ClusterState } from '../../../src/core/state';
-import { type Happening } from '../world/journal';
+import { type WorldEvent } from '../world/journal';
 import { type Checker } from './checker';
 
 export class Paused implements Checker {
   readonly invariant = 'S6';
 
-  see(happening: Happening): string | null {
+  see(happening: WorldEvent): string | null {
     if (happening.kind === 'decided') {
       const { situation, decision } = happening;
       if (situation.state?.paused == null || decision.steps.length === 0) return null;

@@ -1,5 +1,5 @@
 /** Tracks the WAL position on each branch up to which clients were guaranteed durability. */
-import { type Happening } from '../world/journal';
+import { type WorldEvent } from '../world/journal';
 import { contains, type Branch, type Position } from '../world/wal';
 import { type Truth } from './checker';
 
@@ -16,7 +16,7 @@ export class Promises {
     this.#truth = truth;
   }
 
-  see(happening: Happening): void {
+  see(happening: WorldEvent): void {
     switch (happening.kind) {
       case 'acknowledged':
         if (this.#isBinding(happening)) this.#keep(happening.at);
@@ -73,7 +73,7 @@ export class Promises {
    * checked against it. Commits of a thawed, asynchronous former primary carry no guarantee in the
    * current term.
    */
-  #isBinding({ server, isSynchronous }: Extract<Happening, { kind: 'acknowledged' }>): boolean {
+  #isBinding({ server, isSynchronous }: Extract<WorldEvent, { kind: 'acknowledged' }>): boolean {
     const state = this.#truth.state;
     const isGuaranteed = state?.primary === server && state.sync.guaranteed !== null;
     return isGuaranteed || (this.#isRequired && isSynchronous);

@@ -1,7 +1,7 @@
 /** S9: an acknowledged commit never disappears without being reported as a known or unknown loss. */
 import { isDataLoss, lossVerdict } from '../../../src/core/failover/data-loss';
 import { type ClusterState } from '../../../src/core/state';
-import { type Happening } from '../world/journal';
+import { type WorldEvent } from '../world/journal';
 import { contains, positionText, type Branch, type Position } from '../world/wal';
 import { type Checker } from './checker';
 
@@ -14,7 +14,7 @@ export class ReportedLoss implements Checker {
   readonly #acknowledged = new Map<Branch, { readonly at: Position; readonly term: number }>();
   #state: ClusterState | null = null;
 
-  see(happening: Happening): string | null {
+  see(happening: WorldEvent): string | null {
     switch (happening.kind) {
       case 'state':
         this.#state = happening.after;

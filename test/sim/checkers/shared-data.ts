@@ -1,5 +1,5 @@
 /** S8: on shared storage, no acknowledged commit is lost, regardless of which server takes over. */
-import { type Happening } from '../world/journal';
+import { type WorldEvent } from '../world/journal';
 import { contains, positionText, type Position } from '../world/wal';
 import { type Checker, type Truth } from './checker';
 import { THAW_MS } from './single-primary';
@@ -13,7 +13,7 @@ export class SharedData implements Checker {
     this.#truth = truth;
   }
 
-  see(happening: Happening, atMs: number): string | null {
+  see(happening: WorldEvent, atMs: number): string | null {
     switch (happening.kind) {
       case 'acknowledged':
         if (!this.#isJustThawed(happening.server, atMs)) this.#latest = happening.at;

@@ -1,5 +1,5 @@
 /** S1: at most one instance can acknowledge a write at any moment. */
-import { type Happening, type ServerTruth } from '../world/journal';
+import { type WorldEvent, type ServerTruth } from '../world/journal';
 import { type Checker, type Truth } from './checker';
 
 /** The time that the guard needs to kill PostgreSQL after a frozen or suspended machine resumes. */
@@ -13,7 +13,7 @@ export class SinglePrimary implements Checker {
     this.#truth = truth;
   }
 
-  see(happening: Happening, atMs: number): string | null {
+  see(happening: WorldEvent, atMs: number): string | null {
     const { kind } = happening;
     if (kind !== 'writable' && kind !== 'acknowledged' && kind !== 'thawed') return null;
     const able = this.#truth.servers().filter((server) => isAble(server, atMs));

@@ -2,7 +2,7 @@
  * L2: a healthy primary is not stopped by CPU starvation, or by the loss of one of two standbys
  * while there is no leading operator.
  */
-import { type Happening } from '../world/journal';
+import { type WorldEvent } from '../world/journal';
 import { type Checker, type Truth } from './checker';
 
 export class Steadiness implements Checker {
@@ -13,7 +13,7 @@ export class Steadiness implements Checker {
     this.#truth = truth;
   }
 
-  see(happening: Happening): string | null {
+  see(happening: WorldEvent): string | null {
     if (happening.kind !== 'not-writable') return null;
     return happening.server === this.#truth.state?.primary
       ? `${happening.server} was stopped although it was healthy`

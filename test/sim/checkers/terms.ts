@@ -1,12 +1,12 @@
 /** S2: the term never decreases, and each term has one primary. */
-import { type Happening } from '../world/journal';
+import { type WorldEvent } from '../world/journal';
 import { type Checker } from './checker';
 
 export class Terms implements Checker {
   readonly invariant = 'S2';
   readonly #primaries = new Map<number, string | null>();
 
-  see(happening: Happening): string | null {
+  see(happening: WorldEvent): string | null {
     if (happening.kind === 'promoted') return this.#promoted(happening.server);
     if (happening.kind !== 'state') return null;
     const { before, after } = happening;

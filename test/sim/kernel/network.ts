@@ -22,14 +22,14 @@ interface Message {
   readonly deliver: () => void;
 }
 
-export interface Weather {
+export interface NetworkConditions {
   /** The median message latency. */
   readonly delayMs: number;
   /** The fraction of messages that must be retransmitted. */
   readonly loss: number;
 }
 
-const FAIR: Weather = { delayMs: 0.5, loss: 0 };
+const FAIR: NetworkConditions = { delayMs: 0.5, loss: 0 };
 /** The initial retransmission timeout, which doubles with each attempt. */
 const RETRANSMIT_MS = 200;
 /** The message is dropped after this many attempts. */
@@ -66,7 +66,7 @@ export class Network {
     return () => this.#cuts.delete(cut);
   }
 
-  set weather(weather: Weather | null) {
+  set weather(weather: NetworkConditions | null) {
     this.#weather = weather ?? FAIR;
   }
 

@@ -147,12 +147,12 @@ export function installVirtualTime(): void {
     setImmediate: immediately,
     Date: SimDate,
   });
-  const { elapsedMs, suspendedMs } = clockModule;
+  const { elapsedMs, totalSuspendedMs } = clockModule;
   Object.assign(clockModule, {
     elapsedMs: () => currentProcess()?.clock.boottimeMs() ?? elapsedMs(),
-    suspendedMs: (): number => {
+    totalSuspendedMs: (): number => {
       const clock = currentProcess()?.clock;
-      return clock === undefined ? suspendedMs() : clock.boottimeMs() - clock.monotonicMs();
+      return clock === undefined ? totalSuspendedMs() : clock.boottimeMs() - clock.monotonicMs();
     },
   } satisfies Partial<Record<keyof typeof clockModule, unknown>>);
   performance.now = () => currentProcess()?.clock.monotonicMs() ?? real.now();

@@ -8,9 +8,9 @@ import { type Log } from '../../../src/adapters/log';
 import { PEER_PORT } from '../../../src/core/names';
 import { type Divergence, type PromiseRequest, type VolumeTag } from '../../../src/core/protocol';
 import { Instance } from '../../../src/instance/instance';
-import { type InstancePart } from '../../../src/instance/instance-part';
+import { type InstanceComponent } from '../../../src/instance/instance-component';
 import { type LocalState } from '../../../src/instance/local-state';
-import { type VolumeMarks } from '../../../src/instance/volume/volume';
+import { type VolumeMarkers } from '../../../src/instance/volume/volume';
 import { type SimProcess } from '../kernel/process';
 import { type Random } from '../kernel/random';
 import { type Scheduler } from '../kernel/scheduler';
@@ -24,7 +24,7 @@ import { type Data, type Postgres, type PostgresWorld } from './postgres';
 export interface Volume {
   readonly postgres: Postgres;
   tag: VolumeTag | null;
-  marks: VolumeMarks;
+  marks: VolumeMarkers;
   divergence: Divergence | null;
   /** The previous data directory, kept until the new copy is streaming. */
   oldCopy: Data | null;
@@ -236,7 +236,7 @@ const sharedData = (
   { server }: Postgres,
   world: PostgresWorld,
   state: LocalState,
-): InstancePart => ({
+): InstanceComponent => ({
   report: () => {
     const task = state.values.assignment?.task;
     if (task?.kind !== 'idle' || task.holder === server) return {};

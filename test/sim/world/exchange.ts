@@ -2,10 +2,13 @@
  * Replaces signed HTTP with requests over the simulated network, so that the production control and
  * peer clients can be used.
  */
-import * as signedExchange from '../../../src/adapters/control/signed-exchange';
-import { type Endpoint } from '../../../src/adapters/control/operator-directory';
-import { type Question, type SignedAnswer } from '../../../src/adapters/control/signed-exchange';
-import { afterReading } from '../../../src/adapters/time-limit';
+import * as signedExchange from '../../../src/adapters/control/signed-client';
+import { type HostPort } from '../../../src/adapters/control/operator-directory';
+import {
+  type SignedRequestOptions,
+  type SignedResponse,
+} from '../../../src/adapters/control/signed-client';
+import { runAfterPendingIo } from '../../../src/adapters/timeout';
 import { type Channel, type Network } from '../kernel/network';
 import { type SimProcess } from '../kernel/process';
 import { type Scheduler } from '../kernel/scheduler';
@@ -14,7 +17,7 @@ import { type Scheduler } from '../kernel/scheduler';
 export interface Listener {
   readonly process: SimProcess;
   readonly channel: Channel;
-  readonly answer: (question: Question, gone: AbortSignal) => Promise<SignedAnswer>;
+  readonly answer: (question: SignedRequestOptions, gone: AbortSignal) => Promise<SignedResponse>;
 }
 
 export class Exchange {
@@ -38,11 +41,11 @@ export class Exchange {
     this.#isUp = options.isUp;
   }
 
-  listen({ host, port }: Endpoint, listener: Listener): void {
+  listen({ host, port }: HostPort, listener: Listener): void {
     this.#listeners.set(`${host}:${port}`, listener);
   }
 
-  async ask({ host, port }: Endpoint, question: Question): Promise<SignedAnswer> {
+  async ask({ host, port }: HostPort, question: SignedRequestOptions): Promise<SignedResponse> {
     const caller = this.#scheduler.current;
     if (caller === null) throw new Error('requests must be sent from a simulated process');
     const gone = new AbortController();
@@ -58,8 +61,8 @@ export class Exchange {
     const forget = caller.onEnd(hangUp);
     return await new Promise((resolve, reject) => {
       const late = (): void => end(new Error('request timed out'));
-      const timer = setTimeout(() => afterReading(late), question.timeoutMs);
-      const end = (outcome: SignedAnswer | Error): void => {
+      const timer = setTimeout(() => runAfterPendingIo(late), question.timeoutMs);
+      const end = (outcome: SignedResponse | Error): void => {
         forget();
         clearTimeout(timer);
         question.signal?.removeEventListener('abort', onAbort);
@@ -87,15 +90,15 @@ export class Exchange {
       gone,
       end,
     }: {
-      readonly question: Question;
+      readonly question: SignedRequestOptions;
       readonly gone: AbortSignal;
-      readonly end: (outcome: SignedAnswer | Error) => void;
+      readonly end: (outcome: SignedResponse | Error) => void;
     },
   ): void {
     const target = this.#hostOf(address.split(':')[0] ?? '');
     const channel = this.#listeners.get(address)?.channel ?? 'control';
     this.#send(channel, caller.host, target, () => {
-      const answer = (outcome: SignedAnswer | Error): void =>
+      const answer = (outcome: SignedResponse | Error): void =>
         this.#send(channel, target, caller.host, () => caller.after(0, () => end(outcome)));
       const listener = this.#listeners.get(address);
       if (!this.#isUp(target)) return;
@@ -122,7 +125,7 @@ export function enterExchange(exchange: Exchange): void {
 }
 
 class SimSignedExchange {
-  async ask(endpoint: Endpoint, question: Question): Promise<SignedAnswer> {
+  async ask(endpoint: HostPort, question: SignedRequestOptions): Promise<SignedResponse> {
     if (present === null) throw new Error('no simulation is active');
     return await present.ask(endpoint, question);
   }
@@ -134,7 +137,7 @@ class SimSignedExchange {
 
 /** Makes all clients created afterward use the simulated network. */
 export function installExchange(): void {
-  Object.assign(signedExchange, { SignedExchange: SimSignedExchange } satisfies Partial<
+  Object.assign(signedExchange, { SignedHttpClient: SimSignedExchange } satisfies Partial<
     Record<keyof typeof signedExchange, unknown>
   >);
 }

@@ -1,5 +1,5 @@
 /** Models the guard, a separate process in the instance manager's container. */
-import { type Guard } from '../../../src/instance/lease/guard';
+import { type Watchdog } from '../../../src/instance/lease/guard';
 import { type SimProcess } from '../kernel/process';
 import { type SimEvent } from '../kernel/scheduler';
 import { type Postgres } from './postgres';
@@ -9,7 +9,7 @@ export const TICK_MS = 50;
 /** The startup time of Node.js. */
 const BOOT_MS = 120;
 
-export class SimGuard implements Guard {
+export class SimGuard implements Watchdog {
   readonly #process: SimProcess;
   readonly #manager: SimProcess;
   readonly #postgres: Postgres;

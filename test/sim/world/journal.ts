@@ -1,12 +1,12 @@
 /** The events and the true server state that the checkers observe. */
 import { type Decision } from '../../../src/core/decide';
 import { type Report } from '../../../src/core/protocol';
-import { type Situation } from '../../../src/core/situation';
+import { type ClusterSnapshot } from '../../../src/core/situation';
 import { type SpecRecord } from '../../../src/core/spec/spec';
 import { type ClusterState } from '../../../src/core/state';
 import { type Position } from './wal';
 
-export type Happening =
+export type WorldEvent =
   /** A server started or stopped accepting writes. */
   | { readonly kind: 'writable' | 'not-writable'; readonly server: string }
   /** A client was told that its write is durable. */
@@ -44,12 +44,12 @@ export type Happening =
   | {
       readonly kind: 'decided';
       readonly node: string;
-      readonly situation: Situation;
+      readonly situation: ClusterSnapshot;
       readonly decision: Decision;
     }
   | { readonly kind: 'frozen' | 'thawed'; readonly server: string };
 
-export type Listener = (happening: Happening, atMs: number) => void;
+export type Listener = (happening: WorldEvent, atMs: number) => void;
 
 /** The true current state of a server. */
 export interface ServerTruth {

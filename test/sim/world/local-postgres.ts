@@ -2,10 +2,13 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { OperatingError } from '../../../src/core/errors';
 import { type PostgresReport, type Problem } from '../../../src/core/protocol';
-import { sourceOf } from '../../../src/core/postgres/settings';
+import { streamingSource } from '../../../src/core/postgres/settings';
 import { renderSyncNames } from '../../../src/core/replication/sync';
-import { type RareFacts } from '../../../src/adapters/postgres/observe';
-import { type FenceTimes, type StopLimits } from '../../../src/instance/postgres/stopping';
+import { type ServerDetails } from '../../../src/adapters/postgres/observe';
+import {
+  type FencingDeadlines,
+  type ShutdownTimeouts,
+} from '../../../src/instance/postgres/stopping';
 import { type PostgresPort } from '../../../src/instance/ports';
 import { slotName } from '../../../src/core/names';
 import { type SimProcess } from '../kernel/process';
@@ -35,7 +38,7 @@ export class SimLocalPostgres implements PostgresPort {
   readonly #onChange: () => void;
   #stopped: Stopped | null = { state: 'stopped', control: null, standbySignal: false };
   #observed: Running | null = null;
-  #rare: RareFacts | null = null;
+  #rare: ServerDetails | null = null;
   #isStopping = false;
   #ended: Promise<void> | null = null;
   #mayWrite = false;
@@ -76,7 +79,7 @@ export class SimLocalPostgres implements PostgresPort {
       : this.report;
   }
 
-  get rare(): RareFacts | null {
+  get rare(): ServerDetails | null {
     return this.#observed === null ? null : this.#rare;
   }
 
@@ -166,12 +169,12 @@ export class SimLocalPostgres implements PostgresPort {
     this.#model.reload();
   }
 
-  async stop({ fastMs, immediateMs }: StopLimits): Promise<void> {
+  async stop({ fastMs, immediateMs }: ShutdownTimeouts): Promise<void> {
     const nowMs = performance.now();
     await this.#stopBy(nowMs + fastMs, nowMs + fastMs + immediateMs);
   }
 
-  async fence({ quitAtMs, killAtMs }: FenceTimes): Promise<void> {
+  async fence({ quitAtMs, killAtMs }: FencingDeadlines): Promise<void> {
     this.#fences += 1;
     this.#fencesUnderWay += 1;
     try {
@@ -304,7 +307,7 @@ export class SimLocalPostgres implements PostgresPort {
     }
     const upstreamLsn = receiver?.upstreamEnd == null ? null : lsnText(receiver.upstreamEnd.lsn);
     const upstream = this.#model.data?.upstream ?? null;
-    const host = upstream === null ? '' : sourceOf(upstream).host;
+    const host = upstream === null ? '' : streamingSource(upstream).host;
     return {
       state: 'standby',
       ...both,

@@ -1,7 +1,7 @@
 /** Simulates a Swarm manager that runs an operator and at most one server. */
-import { type TaskSeen } from '../../../src/core/observation';
-import { type ServiceDesired } from '../../../src/core/steps';
-import { NO_MARKS } from '../../../src/instance/volume/volume';
+import { type ObservedTask } from '../../../src/core/observation';
+import { type DesiredService } from '../../../src/core/steps';
+import { EMPTY_VOLUME_MARKERS } from '../../../src/instance/volume/volume';
 import { MachineClock, SimProcess } from '../kernel/process';
 import { Container, type Volume } from './container';
 import { TICK_MS } from './guard';
@@ -33,7 +33,7 @@ export class SimNode {
   readonly #frozenContainers: (Container | null)[] = [];
   #operator: RunningOperator | null = null;
   #operatorProcess: SimProcess | null = null;
-  #service: ServiceDesired | null = null;
+  #service: DesiredService | null = null;
   #volume: Volume | null = null;
   #container: Container | null = null;
   #isContainerWanted = false;
@@ -212,13 +212,13 @@ export class SimNode {
   // ── the instance ─────────────────────────────────────────────────────────────────────────
 
   /** Schedules a service on this node. */
-  run(service: ServiceDesired): void {
+  run(service: DesiredService): void {
     this.#service = service;
     this.#isContainerWanted = true;
     this.#volume ??= {
       postgres: new Postgres(service.server, this.name, this.#world.postgresWorld(service.server)),
       tag: null,
-      marks: NO_MARKS,
+      marks: EMPTY_VOLUME_MARKERS,
       divergence: null,
       oldCopy: null,
     };
@@ -280,7 +280,7 @@ export class SimNode {
     });
   }
 
-  #task(id: string): TaskSeen {
+  #task(id: string): ObservedTask {
     return {
       id,
       service: this.#service?.name ?? '',

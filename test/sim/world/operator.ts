@@ -1,12 +1,12 @@
 /** Runs the production operator against the simulated Raft store and Swarm. */
 import { HEARTBEAT_PATH } from '../../../src/adapters/control/server';
-import { type SignedAnswer } from '../../../src/adapters/control/signed-exchange';
+import { type SignedResponse } from '../../../src/adapters/control/signed-client';
 import { elapsedMs } from '../../../src/adapters/clock';
 import { type Log } from '../../../src/adapters/log';
 import { OPERATOR_PORT } from '../../../src/core/names';
 import { type Clock, type Store, type Swarm } from '../../../src/core/ports';
 import { WATCH_TIMEOUT_MS, type Report } from '../../../src/core/protocol';
-import { Leadership } from '../../../src/operator/leadership';
+import { LeaderElection } from '../../../src/operator/leadership';
 import { Operator } from '../../../src/operator/operator';
 import { type SimProcess } from '../kernel/process';
 import { type Exchange } from './exchange';
@@ -33,7 +33,7 @@ const clock: Clock = { monotonicMs: () => elapsedMs(), now: () => new Date() };
 export interface RunningOperator {
   readonly process: SimProcess;
   readonly operator: Operator;
-  readonly leadership: Leadership;
+  readonly leadership: LeaderElection;
   /** Simulates SIGTERM. */
   readonly terminate: () => void;
 }
@@ -42,7 +42,7 @@ export interface RunningOperator {
 export function startOperator(options: OperatorOptions): RunningOperator {
   const { process, node, holder, address, swarm, exchange, log, newUid } = options;
   const store = storeOf(options.raft, process);
-  const leadership: Leadership = new Leadership({
+  const leadership: LeaderElection = new LeaderElection({
     store,
     clock,
     log,
@@ -77,7 +77,7 @@ export function startOperator(options: OperatorOptions): RunningOperator {
 
 async function leave(
   operator: Operator,
-  leadership: Leadership,
+  leadership: LeaderElection,
   process: SimProcess,
 ): Promise<void> {
   operator.lose();
@@ -85,7 +85,7 @@ async function leave(
   process.kill();
 }
 
-function beat(operator: Operator, body: string): Promise<SignedAnswer> {
+function beat(operator: Operator, body: string): Promise<SignedResponse> {
   const answer = operator.report(JSON.parse(body) as Report);
   const status = 'notLeader' in answer ? NOT_LEADER : OK;
   return Promise.resolve({ status, body: JSON.stringify(answer) });
@@ -96,7 +96,7 @@ async function watch(
   { operator, leadership }: Pick<RunningOperator, 'operator' | 'leadership'>,
   body: string,
   gone: AbortSignal,
-): Promise<SignedAnswer> {
+): Promise<SignedResponse> {
   if (!leadership.isLeading()) {
     const answer = { notLeader: true, leader: leadership.leaderAddress() };
     return { status: NOT_LEADER, body: JSON.stringify(answer) };

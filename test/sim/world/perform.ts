@@ -1,21 +1,25 @@
 /** Replaces `instance/perform`, applying the instance manager's actions to the model. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { OperatingError } from '../../../src/core/errors';
-import { forkOf } from '../../../src/core/replication/timelines';
+import { findForkPoint } from '../../../src/core/replication/timelines';
 import { compareLsn } from '../../../src/core/postgres/lsn';
 import { type Upstream } from '../../../src/core/protocol';
 import { renderSyncNames } from '../../../src/core/replication/sync';
 import { type LocalState } from '../../../src/instance/local-state';
-import { type Action } from '../../../src/instance/next-action/action';
-import { SUSPICIOUS } from '../../../src/instance/next-action/as-standby';
-import { afterComparison, rejoinOf, type Standing } from '../../../src/instance/rejoin/ladder';
-import { type VolumeMarks } from '../../../src/instance/volume/volume';
+import { type InstanceAction } from '../../../src/instance/next-action/action';
+import { PERMANENT_STREAMING_FAILURES } from '../../../src/instance/next-action/standby-actions';
+import {
+  applyComparisonResult,
+  getRejoinState,
+  type UpstreamComparison,
+} from '../../../src/instance/rejoin/rejoin-method';
+import { type VolumeMarkers } from '../../../src/instance/volume/volume';
 import { type Random } from '../kernel/random';
 import { type Volume } from './container';
 import { type SimLocalPostgres } from './local-postgres';
 import { type Data, type Postgres, type PostgresWorld } from './postgres';
 import { commonAncestor, lineageOf, lsnText } from './wal';
-import { verifiableTerm } from '../../../src/instance/rejoin/lossless';
+import { findVerifiablePrimaryTerm } from '../../../src/instance/rejoin/lossless';
 
 export interface Performer {
   readonly world: PostgresWorld;
@@ -33,9 +37,9 @@ const NOTE_MS = 3;
 const STUCK_POLL_MS = 200;
 const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5_000 };
 
-type Perform<Kind extends Action['kind']> = (
+type Perform<Kind extends InstanceAction['kind']> = (
   performer: Performer,
-  action: Extract<Action, { kind: Kind }>,
+  action: Extract<InstanceAction, { kind: Kind }>,
   signal: AbortSignal,
 ) => Promise<void>;
 
@@ -47,7 +51,7 @@ const notSubscribed = async (): Promise<void> => {
   await Promise.reject(new Error('there are no logical subscribers in the simulation'));
 };
 
-const PERFORM: { readonly [Kind in Action['kind']]: Perform<Kind> } = {
+const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
   initialise: async (performer, { volumeId }, signal) => {
     await takes(performer, 150, 400, signal);
     performer.model.initialise(performer.newSystemIdentifier());
@@ -69,8 +73,8 @@ const PERFORM: { readonly [Kind in Action['kind']]: Perform<Kind> } = {
   },
   compare: async (performer, { upstream, suspicion }, signal) => {
     const standing = await standingTo(performer, upstream, signal);
-    const before = rejoinOf(performer.state.values.rejoin, upstream);
-    performer.state.set({ rejoin: afterComparison({ ...before, suspicion }, standing) });
+    const before = getRejoinState(performer.state.values.rejoin, upstream);
+    performer.state.set({ rejoin: applyComparisonResult({ ...before, suspicion }, standing) });
   },
   rewind,
   reclone,
@@ -159,11 +163,11 @@ const PERFORM: { readonly [Kind in Action['kind']]: Perform<Kind> } = {
 
 export async function perform(
   performer: Performer,
-  action: Action,
+  action: InstanceAction,
   signal: AbortSignal,
 ): Promise<void> {
   // The compiler cannot see that the entry and the action are of the same kind.
-  await (PERFORM[action.kind] as Perform<Action['kind']>)(performer, action, signal);
+  await (PERFORM[action.kind] as Perform<InstanceAction['kind']>)(performer, action, signal);
 }
 
 async function start(performer: Performer, _: unknown, signal: AbortSignal): Promise<void> {
@@ -191,7 +195,7 @@ async function start(performer: Performer, _: unknown, signal: AbortSignal): Pro
 /** Mirrors how `instance/perform` starts a standby. */
 async function startStandby(
   performer: Performer,
-  { upstream }: Extract<Action, { kind: 'start-standby' }>,
+  { upstream }: Extract<InstanceAction, { kind: 'start-standby' }>,
   signal: AbortSignal,
 ): Promise<void> {
   const { model, postgres, state } = performer;
@@ -201,7 +205,7 @@ async function startStandby(
     state.set({ upstream });
   }
   model.data.isStandby = true;
-  const known = upstream === null ? null : rejoinOf(state.values.rejoin, upstream);
+  const known = upstream === null ? null : getRejoinState(state.values.rejoin, upstream);
   state.set({ rejoin: known && { ...known, standing: null, suspicion: null } });
   const stuck = new AbortController();
   const watch = setInterval(() => {
@@ -211,7 +215,11 @@ async function startStandby(
     await start(performer, null, AbortSignal.any([signal, stuck.signal]));
   } catch (error) {
     if (stuck.signal.aborted && !signal.aborted) return;
-    if (known !== null && error instanceof OperatingError && SUSPICIOUS.includes(error.code)) {
+    if (
+      known !== null &&
+      error instanceof OperatingError &&
+      PERMANENT_STREAMING_FAILURES.includes(error.code)
+    ) {
       state.set({ rejoin: { ...known, standing: null, suspicion: error.message } });
     }
     throw error;
@@ -222,7 +230,7 @@ async function startStandby(
 
 async function clone(
   performer: Performer,
-  { volumeId, from }: Extract<Action, { kind: 'clone' }>,
+  { volumeId, from }: Extract<InstanceAction, { kind: 'clone' }>,
   signal: AbortSignal,
 ): Promise<void> {
   performer.model.data = await copyOf(performer, from, signal);
@@ -235,7 +243,7 @@ async function clone(
  */
 async function takeOver(
   performer: Performer,
-  { from, volumeId }: Extract<Action, { kind: 'take-over' }>,
+  { from, volumeId }: Extract<InstanceAction, { kind: 'take-over' }>,
   signal: AbortSignal,
 ): Promise<void> {
   const { model, world } = performer;
@@ -261,7 +269,7 @@ async function takeOver(
 
 async function reclone(
   performer: Performer,
-  { upstream }: Extract<Action, { kind: 'reclone' }>,
+  { upstream }: Extract<InstanceAction, { kind: 'reclone' }>,
   signal: AbortSignal,
 ): Promise<void> {
   const { model, postgres, state, volume } = performer;
@@ -279,12 +287,12 @@ async function reclone(
 
 async function rewind(
   performer: Performer,
-  { upstream }: Extract<Action, { kind: 'rewind' }>,
+  { upstream }: Extract<InstanceAction, { kind: 'rewind' }>,
   signal: AbortSignal,
 ): Promise<void> {
   const { model, postgres, state, volume, world } = performer;
   const standing = await standingTo(performer, upstream, signal);
-  state.set({ rejoin: { ...rejoinOf(state.values.rejoin, upstream), standing } });
+  state.set({ rejoin: { ...getRejoinState(state.values.rejoin, upstream), standing } });
   if (standing.kind !== 'diverged' || model.data === null) return;
   await takes(performer, 100, 600, signal);
   const source = primaryOn(performer, upstream);
@@ -313,7 +321,7 @@ async function standingTo(
   performer: Performer,
   upstream: Upstream,
   signal: AbortSignal,
-): Promise<Standing> {
+): Promise<UpstreamComparison> {
   const { model, postgres } = performer;
   await takes(performer, 5, 50, signal);
   primaryOn(performer, upstream);
@@ -321,7 +329,7 @@ async function standingTo(
   const { end } = primaryOn(performer, upstream);
   // As in the control file, a rewound copy is positioned at its minimum recovery point.
   const own = model.data?.consistentFrom ?? model.end;
-  const fork = forkOf(lineageOf(own), lineageOf(end));
+  const fork = findForkPoint(lineageOf(own), lineageOf(end));
   if (fork === 'unrelated') {
     throw new OperatingError(
       'refused',
@@ -341,7 +349,7 @@ async function standingTo(
 }
 
 function noteLossless({ postgres, state, volume }: Performer): void {
-  const losslessTerm = verifiableTerm(postgres.report, volume.marks);
+  const losslessTerm = findVerifiablePrimaryTerm(postgres.report, volume.marks);
   if (losslessTerm !== null) mark(volume, state, { losslessTerm, primaryTerm: null });
 }
 
@@ -383,7 +391,7 @@ async function fill(performer: Performer, volumeId: string): Promise<void> {
   state.set({ volume: { kind: 'tagged', tag } });
 }
 
-function mark(volume: Volume, state: LocalState, marks: Partial<VolumeMarks>): void {
+function mark(volume: Volume, state: LocalState, marks: Partial<VolumeMarkers>): void {
   volume.marks = { ...volume.marks, ...marks };
   state.set({ marks: volume.marks });
 }

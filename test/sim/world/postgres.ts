@@ -6,7 +6,7 @@ import { type SyncSet, type Upstream } from '../../../src/core/protocol';
 import { type Network } from '../kernel/network';
 import { type SimProcess } from '../kernel/process';
 import { type Random } from '../kernel/random';
-import { type Happening } from './journal';
+import { type WorldEvent } from './journal';
 import { Receiver, type Sender } from './streaming';
 import {
   after,
@@ -37,7 +37,7 @@ export interface Data {
 }
 
 /** The timing and failure behavior of a server, which faults modify. */
-export interface Temper {
+export interface ServerBehavior {
   /** The duration of a fast shutdown. */
   stopMs: number;
   /** PostgreSQL ignores SIGINT and SIGQUIT, and exits only on SIGKILL. */
@@ -56,7 +56,7 @@ export interface PostgresWorld {
   readonly random: Random;
   /** Finds a server by its network name. */
   readonly find: (server: string) => Postgres | null;
-  readonly happen: (happening: Happening) => void;
+  readonly happen: (happening: WorldEvent) => void;
   readonly trace: (who: string, text: () => string) => void;
 }
 
@@ -80,7 +80,7 @@ interface Run {
   readonly onExit: (() => void)[];
 }
 
-const SOUND: Temper = {
+const HEALTHY_BEHAVIOR: ServerBehavior = {
   stopMs: 60,
   isStuck: false,
   recoveryMs: 150,
@@ -118,7 +118,7 @@ export class Postgres {
   onLastWrite: () => void = () => undefined;
   readonly server: string;
   readonly host: string;
-  readonly temper: Temper = { ...SOUND };
+  readonly temper: ServerBehavior = { ...HEALTHY_BEHAVIOR };
   readonly #world: PostgresWorld;
   data: Data | null = null;
   /** The ID assigned when the volume was populated. */

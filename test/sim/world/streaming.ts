@@ -2,7 +2,7 @@
  * Models streaming replication, with a WAL receiver on the standby and a WAL sender on its
  * upstream.
  */
-import { sourceOf } from '../../../src/core/postgres/settings';
+import { streamingSource } from '../../../src/core/postgres/settings';
 import { type SimProcess } from '../kernel/process';
 import { type Postgres, type PostgresWorld } from './postgres';
 import { contains, type Position } from './wal';
@@ -62,7 +62,7 @@ export class Receiver {
   /** The host name of the configured upstream. */
   get #host(): string | null {
     const upstream = this.#own.data?.upstream ?? null;
-    return upstream === null ? null : sourceOf(upstream).host;
+    return upstream === null ? null : streamingSource(upstream).host;
   }
 
   #later(): void {

@@ -1,13 +1,17 @@
 /** Models the nodes, services and tasks that the operator sees in Docker Swarm. */
-import { type NodeSeen, type SwarmSeen, type TaskSeen } from '../../../src/core/observation';
+import {
+  type ObservedNode,
+  type ObservedSwarm,
+  type ObservedTask,
+} from '../../../src/core/observation';
 import { type Swarm } from '../../../src/core/ports';
-import { isEnd } from '../../../src/core/swarm/tasks';
-import { type ServiceDesired, type SwarmStep } from '../../../src/core/steps';
+import { isTerminalTaskState } from '../../../src/core/swarm/tasks';
+import { type DesiredService, type SwarmStep } from '../../../src/core/steps';
 import { type SimProcess } from '../kernel/process';
 import { type Raft } from './raft';
 
 interface Service {
-  readonly desired: ServiceDesired;
+  readonly desired: DesiredService;
   version: number;
 }
 
@@ -15,16 +19,16 @@ type Changed = Parameters<Swarm['watch']>[0];
 
 /** Holds Swarm's state, which operators access through Raft. */
 export class SimSwarm {
-  readonly nodes: NodeSeen[] = [];
+  readonly nodes: ObservedNode[] = [];
   readonly #services = new Map<string, Service>();
   readonly #networks = new Map<string, { readonly cluster: string; readonly subnet?: string }>();
   readonly #secrets = new Set<string>();
-  readonly #tasks = new Map<string, TaskSeen>();
+  readonly #tasks = new Map<string, ObservedTask>();
   readonly #watchers = new Set<{ readonly process: SimProcess; readonly changed: Changed }>();
   readonly #raft: Raft;
-  readonly #onService: (desired: ServiceDesired) => void;
+  readonly #onService: (desired: DesiredService) => void;
 
-  constructor(raft: Raft, onService: (desired: ServiceDesired) => void) {
+  constructor(raft: Raft, onService: (desired: DesiredService) => void) {
     this.#raft = raft;
     this.#onService = onService;
   }
@@ -40,7 +44,7 @@ export class SimSwarm {
             seenAtMs: performance.now(),
           })),
       hasEnded: (taskId) =>
-        this.#raft.call(process, () => isEnd(this.#tasks.get(taskId)?.state ?? '')),
+        this.#raft.call(process, () => isTerminalTaskState(this.#tasks.get(taskId)?.state ?? '')),
       apply: (step) => this.#raft.call(process, () => this.#apply(step)),
       watch: (changed) => {
         const watcher = { process, changed };
@@ -50,7 +54,7 @@ export class SimSwarm {
     };
   }
 
-  setNode(name: string, changes: Partial<NodeSeen>): void {
+  setNode(name: string, changes: Partial<ObservedNode>): void {
     const index = this.nodes.findIndex(({ hostname }) => hostname === name);
     const before = this.nodes[index];
     if (before === undefined) return;
@@ -58,12 +62,12 @@ export class SimSwarm {
     this.announce('node', name);
   }
 
-  setTask(task: TaskSeen): void {
+  setTask(task: ObservedTask): void {
     this.#tasks.set(task.id, task);
     this.announce('container', task.id);
   }
 
-  task(id: string): TaskSeen | null {
+  task(id: string): ObservedTask | null {
     return this.#tasks.get(id) ?? null;
   }
 
@@ -78,7 +82,7 @@ export class SimSwarm {
     }
   }
 
-  #seen(cluster: string): SwarmSeen {
+  #seen(cluster: string): ObservedSwarm {
     return {
       seenAtMs: 0,
       nodes: [...this.nodes],

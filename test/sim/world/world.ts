@@ -9,7 +9,7 @@ import { Random } from '../kernel/random';
 import { Scheduler } from '../kernel/scheduler';
 import { enterWorld } from '../kernel/virtual-time';
 import { enterExchange, Exchange } from './exchange';
-import { type Happening, type Listener, type ServerTruth } from './journal';
+import { type WorldEvent, type Listener, type ServerTruth } from './journal';
 import { SimNode } from './node';
 import { type Postgres, type PostgresWorld } from './postgres';
 import { Raft } from './raft';
@@ -130,7 +130,7 @@ export class World {
     this.#listeners.push(listener);
   }
 
-  happen(happening: Happening): void {
+  happen(happening: WorldEvent): void {
     if (this.#trace !== null) this.#traceHappening(happening);
     for (const listener of this.#listeners) listener(happening, this.scheduler.nowMs);
   }
@@ -212,7 +212,7 @@ export class World {
     this.swarm.announce('config', name);
   }
 
-  #traceHappening(happening: Happening): void {
+  #traceHappening(happening: WorldEvent): void {
     switch (happening.kind) {
       case 'acknowledged':
       case 'reported':

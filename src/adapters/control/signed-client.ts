@@ -1,0 +1,259 @@
+/** Sends signed HTTP requests and verifies the signatures of the responses. */
+import { randomBytes } from 'node:crypto';
+import { Agent, request, type IncomingMessage } from 'node:http';
+import { Agent as EncryptedAgent, request as requestEncrypted } from 'node:https';
+import { type Readable } from 'node:stream';
+import { OperatingError } from '../../core/errors';
+import { startTimeout, runWithTimeout } from '../timeout';
+import { pskAgentOptions, isTlsHandshakeError } from './encryption';
+import { type HostPort } from './operator-directory';
+import {
+  toKeyList,
+  FILE_METADATA_HEADER,
+  CLUSTER_HEADER,
+  signatureMatches,
+  type SigningKeys,
+  NONCE_HEADER,
+  signResponse,
+  SIGNATURE_HEADER,
+  signRequest,
+} from './signing';
+
+export interface SignedResponse {
+  readonly status: number;
+  readonly body: string;
+}
+
+export interface SignedRequestOptions {
+  readonly path: string;
+  readonly body: string;
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal;
+  /** The response size limit. Defaults to 1 MB. */
+  readonly answerBytesMax?: number;
+}
+
+const NONCE_BYTES = 16;
+const SIGNATURE_INVALID = 'SignatureInvalid';
+/** Retry TLS this long after falling back to plaintext. The server may have the key by then. */
+const TLS_RETRY_MS = 10_000;
+/** Do not fall back to plaintext for this long after an encrypted response. */
+const TLS_ONLY_MS = 10_000;
+
+/** A combination of key and transport (TLS or plaintext) to try. */
+interface Transport {
+  readonly key: Buffer;
+  readonly isEncrypted: boolean;
+}
+
+interface LastTransport {
+  readonly way: Transport;
+  /** Monotonic time of the last encrypted response, or of the last fallback to plaintext. */
+  readonly atMs: number;
+}
+
+/** The default response size limit, which is larger than any assignment. */
+const ANSWER_BYTES_MAX = 1024 * 1024;
+
+interface OutgoingRequest extends Pick<SignedRequestOptions, 'path' | 'body'> {
+  readonly nonce: string;
+  readonly signal: AbortSignal;
+}
+
+interface ReceivedResponse {
+  readonly endpoint: HostPort;
+  readonly nonce: string;
+  readonly body: string;
+  readonly key: Buffer;
+}
+
+const signalsOf = ({ signal }: SignedRequestOptions): readonly AbortSignal[] =>
+  signal === undefined ? [] : [signal];
+
+type ResponseReader<T> = (response: IncomingMessage, nonce: string, key: Buffer) => Promise<T>;
+
+export class SignedHttpClient {
+  readonly #cluster: string;
+  /** The combinations of key and transport, in order of preference. */
+  readonly #transports: readonly Transport[];
+  readonly #plain = new Agent({ keepAlive: true });
+  readonly #encrypted: ReadonlyMap<Buffer, EncryptedAgent>;
+  /** For each address, the key and transport of the last response. */
+  readonly #lastTransports = new Map<string, LastTransport>();
+
+  /**
+   * `keys` is ordered newest first. During rotation, a server may have only the old or only the new
+   * key.
+   */
+  constructor(cluster: string, keys: SigningKeys) {
+    this.#cluster = cluster;
+    const all = toKeyList(keys);
+    this.#transports = [true, false].flatMap((isEncrypted) =>
+      all.map((key) => ({ key, isEncrypted })),
+    );
+    this.#encrypted = new Map(
+      all.map((key) => [key, new EncryptedAgent(pskAgentOptions(cluster, key))]),
+    );
+  }
+
+  /** Rejects on a timeout, a connection error or an invalid response signature. */
+  async ask(endpoint: HostPort, question: SignedRequestOptions): Promise<SignedResponse> {
+    const read: ResponseReader<SignedResponse> = async (response, nonce, key) => {
+      const body = await readBody(response, question.answerBytesMax);
+      return verifyResponse(response, { endpoint, nonce, body, key });
+    };
+    return await runWithTimeout(question.timeoutMs, signalsOf(question), (limit) =>
+      this.#exchange(endpoint, question, limit, read),
+    );
+  }
+
+  /**
+   * Like `ask`, but for a file. Only the metadata is signed. The content is valid only if it is
+   * read to the end without an error and matches the hash in the metadata. `content` is null if the
+   * request was refused.
+   */
+  async askForFile(
+    endpoint: HostPort,
+    question: SignedRequestOptions,
+  ): Promise<SignedResponse & { readonly content: Readable | null }> {
+    // The timeout also covers reading the content.
+    const { signal, timer } = startTimeout(question.timeoutMs, signalsOf(question));
+    return await this.#exchange(endpoint, question, signal, async (response, nonce, key) => {
+      const metadata = response.headers[FILE_METADATA_HEADER];
+      const isFile = typeof metadata === 'string';
+      const body = isFile ? metadata : await readBody(response);
+      try {
+        const answer = verifyResponse(response, { endpoint, nonce, body, key });
+        // Clear the timer, or every file of a backup would leave a timer pending for a day.
+        response.once('close', () => clearTimeout(timer));
+        return { ...answer, content: isFile ? response : null };
+      } catch (error) {
+        response.destroy();
+        throw error;
+      }
+    });
+  }
+
+  close(): void {
+    this.#plain.destroy();
+    for (const agent of this.#encrypted.values()) agent.destroy();
+  }
+
+  async #exchange<T>(
+    endpoint: HostPort,
+    { path, body }: SignedRequestOptions,
+    signal: AbortSignal,
+    read: ResponseReader<T>,
+  ): Promise<T> {
+    const nonce = randomBytes(NONCE_BYTES).toString('hex');
+    const name = `${endpoint.host}:${endpoint.port}`;
+    const ways = this.#orderTransports(name);
+    for (const [index, way] of ways.entries()) {
+      try {
+        const response = await this.#send(endpoint, { path, body, nonce, signal }, way);
+        const answer = await read(response, nonce, way.key);
+        this.#rememberTransport(name, way);
+        return answer;
+      } catch (error) {
+        if (index === ways.length - 1 || !isTransportRejected(error, way)) throw error;
+      }
+    }
+    throw new Error('could not sign the request: no key is available');
+  }
+
+  #rememberTransport(name: string, way: Transport): void {
+    const before = this.#lastTransports.get(name);
+    const isAsBefore = !way.isEncrypted && before?.way === way;
+    const isRetried = isAsBefore && performance.now() - before.atMs >= TLS_RETRY_MS;
+    if (!isAsBefore || isRetried) this.#lastTransports.set(name, { way, atMs: performance.now() });
+  }
+
+  /**
+   * Orders the keys and transports to try. TLS is preferred, with plaintext as a fallback for older
+   * versions. The last transport is reused only briefly, because the server may be upgraded or its
+   * address reassigned.
+   */
+  #orderTransports(name: string): readonly Transport[] {
+    const last = this.#lastTransports.get(name);
+    if (last === undefined) return this.#transports;
+    const ageMs = performance.now() - last.atMs;
+    const [isPlainEnough, isEncryptedStill] = last.way.isEncrypted
+      ? [false, ageMs < TLS_ONLY_MS]
+      : [ageMs < TLS_RETRY_MS, false];
+    const ways = this.#transports.filter(
+      ({ isEncrypted }) => !(isPlainEnough && isEncrypted) && !(isEncryptedStill && !isEncrypted),
+    );
+    const rank = ({ key, isEncrypted }: Transport): number =>
+      Number(!isEncrypted) * 2 + Number(key !== last.way.key);
+    return ways.toSorted((a, b) => rank(a) - rank(b));
+  }
+
+  async #send(
+    { host, port }: HostPort,
+    { path, body, nonce, signal }: OutgoingRequest,
+    { key, isEncrypted }: Transport,
+  ): Promise<IncomingMessage> {
+    return await new Promise((resolve, reject) => {
+      const outgoing = (isEncrypted ? requestEncrypted : request)({
+        host,
+        port,
+        path,
+        method: 'POST',
+        agent: isEncrypted ? this.#encrypted.get(key) : this.#plain,
+        signal,
+        headers: {
+          'content-type': 'application/json',
+          'content-length': Buffer.byteLength(body),
+          [CLUSTER_HEADER]: this.#cluster,
+          [NONCE_HEADER]: nonce,
+          [SIGNATURE_HEADER]: signRequest(key, { method: 'POST', path, nonce, body }),
+        },
+      });
+      outgoing.on('error', reject);
+      outgoing.on('response', resolve);
+      outgoing.setNoDelay(true);
+      outgoing.end(body);
+    });
+  }
+}
+
+/**
+ * Whether the server rejected the key or transport. If so, it did not process the request, and a
+ * retry is safe.
+ */
+const isTransportRejected = (error: unknown, { isEncrypted }: Transport): boolean =>
+  isEncrypted
+    ? isTlsHandshakeError(error)
+    : error instanceof OperatingError && error.code === SIGNATURE_INVALID;
+
+/** Throws if the response signature is invalid. */
+function verifyResponse(
+  response: IncomingMessage,
+  { endpoint, nonce, body, key }: ReceivedResponse,
+): SignedResponse {
+  const status = response.statusCode ?? 0;
+  const signature = response.headers[SIGNATURE_HEADER];
+  const expected = signResponse(key, nonce, status, body);
+  if (signatureMatches(expected, typeof signature === 'string' ? signature : undefined)) {
+    return { status, body };
+  }
+  const message = `${endpoint.host}:${endpoint.port} returned HTTP ${status} without a valid signature`;
+  throw new OperatingError('refused', SIGNATURE_INVALID, message);
+}
+
+async function readBody(response: IncomingMessage, bytesMax = ANSWER_BYTES_MAX): Promise<string> {
+  const parts: Buffer[] = [];
+  let bytes = 0;
+  for await (const part of response as AsyncIterable<Buffer>) {
+    bytes += part.length;
+    if (bytes > bytesMax) {
+      throw new OperatingError(
+        'refused',
+        'AnswerTooLong',
+        `the response exceeds the limit of ${bytesMax} bytes`,
+      );
+    }
+    parts.push(part);
+  }
+  return Buffer.concat(parts).toString('utf8');
+}

@@ -1,0 +1,82 @@
+/**
+ * Preserves strings that look like numbers. YAML parses `1.10` as 1.1 and `00123` as 123, so string
+ * fields are restored from the source text. Numeric PostgreSQL parameters remain numbers, because
+ * PostgreSQL would interpret `0100` as octal.
+ */
+import { FAILSAFE_SCHEMA, loadAll, mergeTag, Schema, type LoadOptions } from 'js-yaml';
+import { isNumberParameter, isTextParameter } from '../../core/spec/parameter-definitions';
+import { clusterSchema, loadParameterDefinitions, type FieldSchema } from './definitions';
+
+type Container = Record<string, unknown>;
+
+/** A schema that parses every scalar as a string. */
+const STRING_SCHEMA = new Schema([...FAILSAFE_SCHEMA.tags, mergeTag]);
+
+/** The location of a number or boolean that should be a string. */
+interface CoercedScalar {
+  readonly holder: Container;
+  readonly path: readonly string[];
+}
+
+/**
+ * Restores the original strings in place in `document`, which must have been parsed from `source`.
+ */
+export function preserveStringScalars(
+  document: unknown,
+  source: string,
+  options: LoadOptions,
+): void {
+  const misread = findCoercedScalars(document, clusterSchema(), []);
+  if (misread.length === 0) return;
+  let written: unknown;
+  try {
+    written = loadAll(source, { ...options, schema: STRING_SCHEMA }).find(isContainer);
+  } catch {
+    // The source has an explicit YAML tag, so keep the types that the user specified.
+    return;
+  }
+  for (const { holder, path } of misread) {
+    const text = path.reduce(getEntry, written);
+    if (typeof text === 'string') holder[path.at(-1) ?? ''] = text;
+  }
+}
+
+function findCoercedScalars(
+  value: unknown,
+  schema: FieldSchema,
+  path: readonly string[],
+): CoercedScalar[] {
+  if (!isContainer(value)) return [];
+  return Object.entries(value).flatMap(([key, item]) => {
+    const field = childSchema(schema, key);
+    if (field === null) return [];
+    const place = [...path, key];
+    if (isContainer(item)) return findCoercedScalars(item, field, place);
+    return shouldBeString(key, item, field) ? [{ holder: value, path: place }] : [];
+  });
+}
+
+function childSchema(schema: FieldSchema, key: string): FieldSchema | null {
+  const { properties = {}, additionalProperties, items } = schema;
+  if (Object.hasOwn(properties, key)) return properties[key] ?? null;
+  if (typeof additionalProperties === 'object') return additionalProperties;
+  return items ?? null;
+}
+
+function shouldBeString(key: string, value: unknown, { type = [] }: FieldSchema): boolean {
+  if (typeof value !== 'number' && typeof value !== 'boolean') return false;
+  if (type === 'string' || isTextParameter(key, loadParameterDefinitions()))
+    return type.includes('string');
+  return (
+    typeof value === 'number' &&
+    type.includes('string') &&
+    !isNumberParameter(key, loadParameterDefinitions())
+  );
+}
+
+/** Returns an entry of a mapping or list, or undefined. */
+const getEntry = (holder: unknown, key: string): unknown =>
+  isContainer(holder) && Object.hasOwn(holder, key) ? holder[key] : undefined;
+
+const isContainer = (value: unknown): value is Container =>
+  typeof value === 'object' && value !== null;

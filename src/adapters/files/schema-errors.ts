@@ -1,0 +1,266 @@
+/**
+ * Converts schema validator errors to findings, one per path. The validator names the violated
+ * rule, whereas a finding tells the user what to write.
+ */
+import { type ErrorObject } from 'ajv';
+import { errorAt, fieldPath, quoteForMessage, type Finding } from '../../core/spec/findings';
+import { findClosestMatch } from '../../core/spec/suggestions';
+import { parseDuration, parseSize, type ParsedQuantity } from '../../core/spec/quantities';
+
+interface Schema {
+  readonly description?: string;
+  readonly type?: string | readonly string[];
+  readonly properties?: Readonly<Record<string, Schema>>;
+  readonly examples?: readonly unknown[];
+  readonly enum?: readonly unknown[];
+  readonly 'x-form'?: string;
+}
+
+/** A finding, and the key path of the value that it invalidates. */
+export interface SchemaFinding {
+  readonly finding: Finding;
+  readonly place: readonly string[];
+}
+
+/**
+ * Fields that this version does not implement. They get a specific hint so that users do not
+ * suspect a typo.
+ */
+const UNSUPPORTED_FIELD_HINTS: Readonly<Record<string, string>> = {
+  'spec.postgres.extensions': 'install the extensions in a custom image and set `spec.image`',
+  'spec.paused': 'use `pgswarm pause`',
+};
+
+interface Explanation {
+  readonly message: string;
+  readonly hint: string;
+}
+
+/** Messages for string formats, where showing the regular expression would not help the user. */
+const FORMAT_ERRORS: Readonly<Record<string, (text: string) => Explanation | null>> = {
+  size: (text) => problemOf(parseSize(text)),
+  duration: (text) => problemOf(parseDuration(text)),
+  name: (text) => ({
+    message: `${quoteForMessage(text)} is not a valid name`,
+    hint: 'use up to 30 lowercase letters, digits and hyphens, for example pg1',
+  }),
+  identifier: (text) => ({
+    message: `${quoteForMessage(text)} is not a valid unquoted PostgreSQL identifier`,
+    hint: 'use up to 63 lowercase letters, digits and underscores',
+  }),
+  hostname: (text) => ({
+    message: `${quoteForMessage(text)} is not a valid hostname`,
+    hint: 'use the hostname shown by `docker node ls`',
+  }),
+  nodeId: (text) => ({
+    message: `${quoteForMessage(text)} is not a valid node ID`,
+    hint: 'use the full 25-character ID shown by `docker node ls`, or use `hostname` to select the node by name',
+  }),
+  labelValue: (text) => ({
+    message: `${quoteForMessage(text)} is not a valid label value`,
+    hint: 'use a single-line value, as shown by `docker node inspect`',
+  }),
+  volume: (text) => ({
+    message: `${quoteForMessage(text)} is not a valid volume name`,
+    hint: "use the name shown by `docker volume ls` on the server's node",
+  }),
+  backup: (text) => ({
+    message: `${quoteForMessage(text)} is not a valid backup ID`,
+    hint: 'use an ID shown by `pgswarm backups`, such as 20261121T020000Z',
+  }),
+  image: (text) => ({
+    message: `${quoteForMessage(text)} is not a valid image name`,
+    hint: 'use the same format as for `docker pull`',
+  }),
+};
+
+const problemOf = (parsed: ParsedQuantity): Explanation | null =>
+  parsed.kind === 'problem' ? parsed : null;
+
+/** Returns at most one finding per path, in the validator's order. */
+export function schemaErrorsToFindings(errors: readonly ErrorObject[]): SchemaFinding[] {
+  const seen = new Set<string>();
+  return errors
+    .filter((error) => error.propertyName === undefined)
+    .map(toFinding)
+    .filter(({ finding }) => !seen.has(finding.path) && seen.add(finding.path));
+}
+
+function toFinding(error: ErrorObject): SchemaFinding {
+  const place = error.instancePath
+    .split('/')
+    .slice(1)
+    .map((key) => key.replaceAll('~1', '/').replaceAll('~0', '~'));
+  const schema = (error.parentSchema ?? {}) as Schema;
+  const params = error.params as Readonly<Record<string, unknown>>;
+  if (error.keyword === 'required') {
+    return missingField(place, schema, String(params['missingProperty']));
+  }
+  if (error.keyword === 'additionalProperties') {
+    return unknownField(place, schema, String(params['additionalProperty']));
+  }
+  if (error.keyword === 'propertyNames') return badKey(place, String(params['propertyName']));
+  const path = formatPath(place);
+  const { message, hint } = wrongValue(error, schema);
+  return { place, finding: errorAt(path, message, hint) };
+}
+
+/** Formats a key path. For example, `['spec', 'servers', '0']` becomes `spec.servers[0]`. */
+const formatPath = (place: readonly string[]): string =>
+  place.reduce((path, key) => (/^\d+$/.test(key) ? `${path}[${key}]` : fieldPath(path, key)), '');
+
+function missingField(place: readonly string[], schema: Schema, name: string): SchemaFinding {
+  const field = schema.properties?.[name];
+  const meaning = field?.description === undefined ? '' : ` (${firstSentence(field.description)})`;
+  const example = formatExample(name, field);
+  const hint =
+    example === null
+      ? `add the field${meaning}`
+      : `add the field, for example ${example}${meaning}`;
+  // Point at the missing field rather than its parent, so that its siblings are still checked.
+  return {
+    place: [...place, name],
+    finding: errorAt(fieldPath(formatPath(place), name), 'this field is required', hint),
+  };
+}
+
+function unknownField(place: readonly string[], schema: Schema, name: string): SchemaFinding {
+  const path = fieldPath(formatPath(place), name);
+  const known = Object.keys(schema.properties ?? {});
+  const later = Object.hasOwn(UNSUPPORTED_FIELD_HINTS, path)
+    ? UNSUPPORTED_FIELD_HINTS[path]
+    : undefined;
+  const meant = findClosestMatch(name, known);
+  const finding =
+    later === undefined
+      ? errorAt(
+          path,
+          `unknown field ${quoteForMessage(name)}`,
+          meant === null ? `valid fields are: ${known.join(', ')}` : `did you mean \`${meant}\`?`,
+        )
+      : errorAt(
+          path,
+          `the field ${quoteForMessage(name)} is not supported by this version of pgswarm`,
+          `remove the field; instead, ${later}`,
+        );
+  return { place: [...place, name], finding };
+}
+
+const badKey = (place: readonly string[], name: string): SchemaFinding => ({
+  place: [...place, name],
+  finding: errorAt(
+    fieldPath(formatPath(place), name),
+    `${quoteForMessage(name)} is not a valid label name`,
+    'use a name without `=` or spaces, for example `rack: b`',
+  ),
+});
+
+function wrongValue(error: ErrorObject, schema: Schema): Explanation {
+  const value: unknown = error.data;
+  const form = schema['x-form'] ?? '';
+  if (error.keyword === 'type') return wrongType(value, schema);
+  if (error.keyword === 'const' || error.keyword === 'enum') {
+    return wrongChoice(value, schema, error);
+  }
+  if (form === 'node') return wrongNode(value);
+  const said = typeof value === 'string' && value !== '' ? FORMAT_ERRORS[form]?.(value) : null;
+  return said ?? outOfBounds(error);
+}
+
+function wrongNode(value: unknown): Explanation {
+  const given = Object.keys(value as object);
+  const hint = 'specify exactly one of `hostname`, `id` and `labels`';
+  if (given.length === 0) return { message: 'no node is specified', hint };
+  return {
+    message: `the node is specified in ${given.length} different ways: ${given.join(', ')}`,
+    hint,
+  };
+}
+
+const TYPE_NAMES: Readonly<Record<string, string>> = {
+  object: 'a mapping (`name: value` lines)',
+  array: 'a list (lines that begin with `-`)',
+  string: 'a string',
+  integer: 'an integer',
+  number: 'a number',
+  boolean: 'a boolean (true or false)',
+  null: 'nothing',
+};
+
+const describeType = (type: string): string => TYPE_NAMES[type] ?? type;
+
+function jsonType(value: unknown): string {
+  if (value === null || value === undefined) return 'null';
+  if (Array.isArray(value)) return 'array';
+  return typeof value;
+}
+
+function wrongType(value: unknown, schema: Schema): Explanation {
+  const wanted = [schema.type ?? []].flat();
+  const kind = jsonType(value);
+  const example = formatExample(null, schema);
+  const such = example === null ? '' : `, such as ${example}`;
+  if (kind === 'null') {
+    return {
+      message: 'the field has no value',
+      hint: `specify a value${such}, or remove the field`,
+    };
+  }
+  const found = typeof value === 'number' ? `the number ${value}` : describeType(kind);
+  const message = `expected ${wanted.map(describeType).join(' or ')}, but found ${found}`;
+  return {
+    message,
+    hint: quotingHint(value, wanted) ?? `specify ${wanted.map(describeType).join(' or ')}${such}`,
+  };
+}
+
+/** Returns a hint if an integer was quoted, which makes it a string in YAML. */
+function quotingHint(value: unknown, wanted: readonly string[]): string | null {
+  if (wanted.includes('integer') && typeof value === 'string' && /^\d+$/.test(value)) {
+    return `remove the quotation marks around ${value}`;
+  }
+  return null;
+}
+
+function wrongChoice(value: unknown, schema: Schema, error: ErrorObject): Explanation {
+  const params = error.params as { readonly allowedValue?: unknown };
+  const allowed = (schema.enum ?? [params.allowedValue]).map(String);
+  const shown =
+    typeof value === 'object' && value !== null ? describeType(jsonType(value)) : String(value);
+  // Do not suggest a similar spelling for numbers: 19 is not a typo for 15.
+  const meant = typeof value === 'number' ? null : findClosestMatch(shown, allowed);
+  const hint = `use ${(meant === null ? allowed : [meant]).join(' or ')}`;
+  return { message: `invalid value ${quoteForMessage(shown)}`, hint };
+}
+
+/** Messages for the schema's limit keywords. */
+const BOUNDS: Readonly<
+  Record<string, (limit: number) => readonly [message: string, hint: string]>
+> = {
+  minimum: (limit) => [`must be at least ${limit}`, 'use a larger number'],
+  maximum: (limit) => [`must be at most ${limit}`, 'use a smaller number'],
+  minLength: () => ['must not be empty', 'specify a value'],
+  maxLength: (limit) => [`must not be longer than ${limit} characters`, 'use a shorter value'],
+  minItems: (limit) => [`must have ${limit} or more items`, 'add an item'],
+  maxItems: (limit) => [`must not have more than ${limit} items`, 'remove some items'],
+  minProperties: (limit) => [`must have ${limit} or more fields`, 'add a field'],
+  maxProperties: (limit) => [`must not have more than ${limit} fields`, 'remove some fields'],
+};
+
+function outOfBounds(error: ErrorObject): Explanation {
+  const { limit } = error.params as { readonly limit?: number };
+  const bound = BOUNDS[error.keyword]?.(limit ?? 0);
+  if (bound === undefined) {
+    return { message: error.message ?? 'invalid value', hint: 'see the cluster file reference' };
+  }
+  return { message: bound[0], hint: bound[1] };
+}
+
+function formatExample(name: string | null, schema: Schema | undefined): string | null {
+  const example = schema?.examples?.[0];
+  if (example === undefined) return null;
+  const text = typeof example === 'string' ? example : JSON.stringify(example);
+  return name === null ? `\`${text}\`` : `\`${name}: ${text}\``;
+}
+
+const firstSentence = (text: string): string => text.split(/[.:](?: |$)/)[0] ?? text;

@@ -1,0 +1,47 @@
+/** Coalesces identical requests to the leading operator and caches the response briefly. */
+import { type JsonResponse } from '../control/json-http';
+import { type ApiRequest } from '../control/routes';
+
+export type ApiRequestHandler = (question: ApiRequest) => Promise<JsonResponse>;
+
+const CACHE_MIN_MS = 400;
+/**
+ * A response is cached for this multiple of the time it took, up to the maximum below. This limits
+ * the viewers of one cluster to a tenth of the leader's time, regardless of the number of clusters.
+ */
+const CACHE_FACTOR = 9;
+const CACHE_MAX_MS = 2_000;
+
+interface CacheEntry {
+  readonly answer: Promise<JsonResponse>;
+  /** Expiry time of the cached response. Infinity while the request is pending. */
+  freshUntilMs: number;
+}
+
+export function coalesceRequests(
+  ask: ApiRequestHandler,
+  nowMs: () => number = () => performance.now(),
+): ApiRequestHandler {
+  const cache = new Map<string, CacheEntry>();
+  const startRequest = (question: ApiRequest, key: string): CacheEntry => {
+    const sinceMs = nowMs();
+    const answer = ask(question);
+    const entry: CacheEntry = { answer, freshUntilMs: Infinity };
+    const end = (): void => {
+      const tookMs = nowMs() - sinceMs;
+      entry.freshUntilMs =
+        nowMs() + Math.min(Math.max(CACHE_MIN_MS, CACHE_FACTOR * tookMs), CACHE_MAX_MS);
+    };
+    // Callers receive any error through `answer`.
+    answer.then(end, end);
+    cache.set(key, entry);
+    return entry;
+  };
+  return async (question) => {
+    for (const [key, { freshUntilMs }] of cache) {
+      if (freshUntilMs <= nowMs()) cache.delete(key);
+    }
+    const key = JSON.stringify(question);
+    return await (cache.get(key) ?? startRequest(question, key)).answer;
+  };
+}

@@ -1,0 +1,156 @@
+/** Creates and reconciles the roles and databases declared in the spec. Runs on the primary. */
+import { createHash } from 'node:crypto';
+import { setImmediate } from 'node:timers/promises';
+import {
+  describeLocaleMismatch,
+  databaseSettingStatements,
+  databaseStatements,
+  extensionStatements,
+  rolePrivilegeStatements,
+  roleStatements,
+  type ObservedDatabase,
+  type InstalledExtension,
+  type ObservedRole,
+} from '../../core/postgres/declared';
+import { errorMessage } from '../../core/errors';
+import { LOGIN_DISABLED_MARKER } from '../../core/postgres/logins';
+import { type DatabaseSpec, type RoleSpec } from '../../core/spec/spec';
+import { queryRows, StatementRunner } from './statement-runner';
+import { LocalConnection, type LocalAddress } from './local-connection';
+import { verifierMatchesPassword, scramVerifier } from './scram';
+import { LIST_DATABASES_SQL, LIST_EXTENSIONS_SQL, quoteName, LIST_ROLES_SQL } from './sql';
+
+export interface DeclaredObjects {
+  readonly roles: readonly RoleSpec[];
+  readonly databases: readonly DatabaseSpec[];
+  /** Returns the password that pgswarm assigns to a role. */
+  readonly passwordOf: (role: string) => string;
+}
+
+export interface DeclaredObjectsResult {
+  /** The first failed operation with PostgreSQL's error, or null if everything matches the spec. */
+  readonly problem: string | null;
+  /** Roles whose password was changed by a user. */
+  readonly passwordsChanged: readonly string[];
+  /** The statements that were applied. */
+  readonly done: readonly string[];
+}
+
+/** Role setting that stores a digest of the password verifier set by pgswarm. */
+const VERIFIER_SETTING = 'pgswarm.verifier';
+const DIGEST_DIGITS = 32;
+
+interface RoleRow extends ObservedRole {
+  readonly verifier: string | null;
+}
+
+export async function reconcileDeclaredObjects(
+  address: LocalAddress,
+  { roles, databases, passwordOf }: DeclaredObjects,
+): Promise<DeclaredObjectsResult> {
+  const connection = new LocalConnection(address);
+  const changes = new StatementRunner(connection);
+  const passwordsChanged: string[] = [];
+  try {
+    const before = await queryRows<RoleRow>(connection, LIST_ROLES_SQL);
+    for (const role of roles) await changes.runEach(roleStatements(role, found(before, role)));
+    const rolesSeen = await queryRows<RoleRow>(connection, LIST_ROLES_SQL);
+    for (const role of roles) {
+      const seen = found(rolesSeen, role);
+      if (seen === undefined) continue;
+      // Yield to the event loop so that heartbeats are not delayed.
+      await setImmediate();
+      await changes.runInTransaction(rolePrivilegeStatements(role, seen));
+      const isSetByUser = await ensurePassword(changes, seen, {
+        kind: role.password,
+        password: passwordOf(role.name),
+      });
+      if (isSetByUser) passwordsChanged.push(role.name);
+    }
+    const databasesSeen = await queryRows<ObservedDatabase>(connection, LIST_DATABASES_SQL);
+    for (const database of databases) {
+      const seen = found(databasesSeen, database);
+      await changes.runEach(databaseStatements(database, seen));
+      await changes.runInTransaction(databaseSettingStatements(database, seen));
+      changes.problems.push(
+        ...[describeLocaleMismatch(database, seen)].filter((each) => each !== null),
+      );
+    }
+    for (const database of databases) await ensureExtensions(address, database, changes);
+  } finally {
+    connection.close();
+  }
+  const [problem = null] = changes.problems;
+  return { problem, passwordsChanged, done: changes.done };
+}
+
+const found = <Seen extends { readonly name: string }>(
+  all: readonly Seen[],
+  { name }: { readonly name: string },
+): Seen | undefined => all.find((each) => each.name === name);
+
+async function ensureExtensions(
+  address: LocalAddress,
+  database: DatabaseSpec,
+  changes: StatementRunner,
+): Promise<void> {
+  if (database.extensions.length === 0) return;
+  const connection = new LocalConnection({ ...address, database: database.name });
+  try {
+    const present = await queryRows<InstalledExtension>(connection, LIST_EXTENSIONS_SQL);
+    // Extensions that specify no schema should go into `public`. pgswarm's sessions normally search
+    // only `pg_catalog`.
+    await queryRows(connection, 'set search_path = public');
+    await changes.on(connection).runEach(extensionStatements(database, present));
+  } catch (error) {
+    changes.problems.push(`could not connect to database ${database.name}: ${errorMessage(error)}`);
+  } finally {
+    connection.close();
+  }
+}
+
+/** Caches verifier checks, each of which takes milliseconds. */
+const verifierCache = new Map<string, { readonly password: string; readonly isOurs: boolean }>();
+
+function isOurs(verifier: string | null, password: string): boolean {
+  if (verifier === null) return false;
+  const known = verifierCache.get(verifier);
+  if (known?.password === password) return known.isOurs;
+  const found = verifierMatchesPassword(verifier, password);
+  verifierCache.set(verifier, { password, isOurs: found });
+  return found;
+}
+
+/**
+ * Sets the role's password, unless a user has changed or removed it, in which case it returns true.
+ * A password that pgswarm derived from different keys, for example before a restore into a
+ * different cluster, is replaced.
+ */
+async function ensurePassword(
+  changes: StatementRunner,
+  { name, verifier: present, settings }: RoleRow,
+  { kind, password }: { readonly kind: RoleSpec['password']; readonly password: string },
+): Promise<boolean> {
+  if (kind === 'none') return false;
+  if (isOurs(present, password)) return false;
+  const given = settings
+    .find((each) => each.startsWith(`${VERIFIER_SETTING}=`))
+    ?.slice(VERIFIER_SETTING.length + 1);
+  const isSetByUser =
+    given !== LOGIN_DISABLED_MARKER &&
+    (present === null ? given !== undefined : digest(present) !== given);
+  if (isSetByUser) return true;
+  const verifier = scramVerifier(password);
+  const role = quoteName(name);
+  await changes.runInTransaction(
+    [
+      `alter role ${role} password '${verifier}'`,
+      `alter role ${role} set ${VERIFIER_SETTING} = '${digest(verifier)}'`,
+    ],
+    [`alter role ${role} password …`],
+  );
+  return false;
+}
+
+const digest = (verifier: string): string =>
+  createHash('sha256').update(verifier).digest('hex').slice(0, DIGEST_DIGITS);

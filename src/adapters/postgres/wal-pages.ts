@@ -1,0 +1,204 @@
+/** Reads WAL pages in a data directory and clears stale pages left by earlier timelines. */
+import { open, readdir, rm, type FileHandle } from 'node:fs/promises';
+import { join } from 'node:path';
+import { formatSegmentName, parseSegment, type Segment } from '../../core/archive/wal-files';
+import { lsnBytes, type Lsn } from '../../core/postgres/lsn';
+import { historyFile, parseTimelineHistory } from '../../core/replication/timelines';
+import {
+  classifyWalPage,
+  PAGE_BYTES,
+  type PageHeader,
+  type PageOrigin,
+} from '../../core/postgres/wal-page';
+import { readText, syncDirectory } from './durable-files';
+
+const TIMELINE_OFFSET = 4;
+const ADDRESS_OFFSET = 8;
+const HEADER_BYTES = 16;
+
+export interface WalDirectory {
+  readonly path: string;
+  readonly segmentBytes: number;
+}
+
+/** A range of bytes within a WAL segment. */
+export interface WalSegmentSlice {
+  readonly segment: Segment;
+  readonly offset: number;
+  readonly bytes: Buffer;
+}
+
+/**
+ * Clears pages of earlier timelines that remain in segments recycled into a later timeline. No
+ * server wrote those pages under the segment's current name. Safe to repeat after an interruption.
+ * Returns the names of the changed segments.
+ */
+export async function clearStaleWalPages(wal: WalDirectory): Promise<readonly string[]> {
+  const cleared: string[] = [];
+  const since = new Map<number, Lsn | null>();
+  for (const segment of await listSegments(wal)) {
+    const { timeline } = segment;
+    if (!since.has(timeline)) since.set(timeline, await readTimelineStart(wal, timeline));
+    const sinceLsn = since.get(timeline) ?? null;
+    if (sinceLsn !== null && (await clearSegment(wal, segment, sinceLsn))) {
+      cleared.push(formatSegmentName(segment, wal.segmentBytes));
+    }
+  }
+  if (cleared.length > 0) await syncDirectory(wal.path);
+  return cleared;
+}
+
+/**
+ * Returns the last page that belongs to the timeline and starts before `beforeLsn` (if given), or
+ * null if there is none.
+ */
+export async function readLastWalPage(
+  wal: WalDirectory,
+  timeline: number,
+  beforeLsn: Lsn | null,
+): Promise<WalSegmentSlice | null> {
+  const end = beforeLsn === null ? null : lsnBytes(beforeLsn);
+  const sinceLsn = (await readTimelineStart(wal, timeline)) ?? '0/0';
+  const candidates = (await listSegments(wal)).filter(
+    (segment) =>
+      segment.timeline === timeline &&
+      (end === null || segmentStartBytes(segment, wal.segmentBytes) < end),
+  );
+  for (const segment of candidates.toReversed()) {
+    const part = await withSegment(wal, segment, 'r', async (file) => {
+      const pages = await countOwnPages(file, segment, { ...wal, sinceLsn });
+      const wanted =
+        end === null
+          ? pages
+          : pagesBefore(end - segmentStartBytes(segment, wal.segmentBytes), pages);
+      if (wanted === 0) return null;
+      const offset = (wanted - 1) * PAGE_BYTES;
+      const bytes = Buffer.alloc(PAGE_BYTES);
+      await file.read(bytes, 0, PAGE_BYTES, offset);
+      return { segment, offset, bytes };
+    });
+    if (part !== null) return part;
+  }
+  return null;
+}
+
+/**
+ * Durably zeroes from `offset` to the end of its page. Later pages do not belong to the timeline
+ * anyway.
+ */
+export async function zeroRestOfPage(
+  wal: WalDirectory,
+  segment: Segment,
+  offset: number,
+): Promise<void> {
+  await withSegment(wal, segment, 'r+', async (file) => {
+    const pageEnd = (Math.floor(offset / PAGE_BYTES) + 1) * PAGE_BYTES;
+    await file.write(Buffer.alloc(pageEnd - offset), 0, pageEnd - offset, offset);
+    await file.sync();
+  });
+}
+
+/** Position of the first byte of a segment. */
+const segmentStartBytes = ({ number }: Segment, segmentBytes: number): bigint =>
+  BigInt(number) * BigInt(segmentBytes);
+
+/** Counts how many of the first `pages` pages start before the offset `bytes`. */
+const pagesBefore = (bytes: bigint, pages: number): number =>
+  Math.min(pages, Number((bytes + BigInt(PAGE_BYTES) - 1n) / BigInt(PAGE_BYTES)));
+
+/** Lists the segments, sorted by timeline and then by position. */
+async function listSegments({ path, segmentBytes }: WalDirectory): Promise<readonly Segment[]> {
+  return (await readdir(path)).toSorted().flatMap((name) => parseSegment(name, segmentBytes) ?? []);
+}
+
+/** Returns a timeline's start LSN, or null for timeline 1 or if its history file is missing. */
+async function readTimelineStart({ path }: WalDirectory, timeline: number): Promise<Lsn | null> {
+  const text = await readText(join(path, historyFile(timeline)));
+  return text === null ? null : (parseTimelineHistory(text).at(-1)?.endLsn ?? null);
+}
+
+async function clearSegment(wal: WalDirectory, segment: Segment, sinceLsn: Lsn): Promise<boolean> {
+  const place = { ...wal, sinceLsn };
+  const name = formatSegmentName(segment, wal.segmentBytes);
+  const isWhollyLeftOver = await withSegment(wal, segment, 'r+', async (file) => {
+    const own = await countOwnPages(file, segment, place);
+    const next = own * PAGE_BYTES;
+    if (next === wal.segmentBytes) return null;
+    if ((await classifyPage(file, segment, { ...place, offset: next })) !== 'left over')
+      return null;
+    if (own === 0) return true;
+    await file.write(Buffer.alloc(wal.segmentBytes - next), 0, wal.segmentBytes - next, next);
+    await file.sync();
+    return false;
+  });
+  // PostgreSQL recreates the segment when needed.
+  if (isWhollyLeftOver === true) await rm(join(wal.path, name));
+  return isWhollyLeftOver !== null;
+}
+
+interface TimelineDirectory extends WalDirectory {
+  readonly sinceLsn: Lsn;
+}
+
+/**
+ * Uses binary search: WAL is written sequentially, so the timeline's pages form a prefix of the
+ * segment.
+ */
+async function countOwnPages(
+  file: FileHandle,
+  segment: Segment,
+  place: TimelineDirectory,
+): Promise<number> {
+  const all = place.segmentBytes / PAGE_BYTES;
+  const last = { ...place, offset: place.segmentBytes - PAGE_BYTES };
+  // Check the last page first, because most segments are full.
+  if ((await classifyPage(file, segment, last)) === 'own') return all;
+  let [own, foreign] = [0, all];
+  while (foreign - own > 1) {
+    const middle = Math.floor((own + foreign) / 2);
+    const offset = (middle - 1) * PAGE_BYTES;
+    if ((await classifyPage(file, segment, { ...place, offset })) === 'own') own = middle;
+    else foreign = middle;
+  }
+  return own;
+}
+
+async function classifyPage(
+  file: FileHandle,
+  segment: Segment,
+  { offset, sinceLsn, segmentBytes }: TimelineDirectory & { readonly offset: number },
+): Promise<PageOrigin> {
+  const header = await readHeader(file, offset);
+  const address = segmentStartBytes(segment, segmentBytes) + BigInt(offset);
+  return header === null
+    ? 'empty'
+    : classifyWalPage(header, address, { timeline: segment.timeline, sinceLsn });
+}
+
+async function readHeader(file: FileHandle, offset: number): Promise<PageHeader | null> {
+  const { bytesRead, buffer } = await file.read(
+    Buffer.alloc(HEADER_BYTES),
+    0,
+    HEADER_BYTES,
+    offset,
+  );
+  if (bytesRead < HEADER_BYTES) return null;
+  return {
+    timeline: buffer.readUInt32LE(TIMELINE_OFFSET),
+    address: buffer.readBigUInt64LE(ADDRESS_OFFSET),
+  };
+}
+
+async function withSegment<T>(
+  { path, segmentBytes }: WalDirectory,
+  segment: Segment,
+  flags: 'r' | 'r+',
+  work: (file: FileHandle) => Promise<T>,
+): Promise<T> {
+  const file = await open(join(path, formatSegmentName(segment, segmentBytes)), flags);
+  try {
+    return await work(file);
+  } finally {
+    await file.close();
+  }
+}

@@ -1,0 +1,144 @@
+/** Reads and writes a database's off-site copy, in which each item is stored as encrypted parts. */
+import { randomBytes } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { REMOTE_SECRET_FILE } from '../../core/names';
+import { isMarker } from '../../core/remote/items';
+import {
+  groupObjectsByItem,
+  parsePartName,
+  formatPartName,
+  type StoredItems,
+  type ListedPart,
+  type UploadPart,
+} from '../../core/remote/parts';
+import { parseOffSiteSecret } from '../../core/remote/secret';
+import { type RemoteSpec } from '../../core/remote/spec';
+import { type KeyState } from '../../core/remote/store-index';
+import { FolderStore } from './folder-store';
+import { type ObjectStore } from './object-store';
+import { S3Store } from './s3-store';
+import {
+  keyId,
+  readEncryptionKeyId,
+  encryptPart,
+  ENCRYPTION_OVERHEAD_BYTES,
+  decryptPart,
+} from './encryption';
+
+export interface OffSiteRepositoryOptions {
+  readonly spec: RemoteSpec;
+  readonly secretsDirectory: string;
+  /** Where `spec.volume` is mounted. */
+  readonly volume: string;
+}
+
+/** A run id consists of this many digits of the key id, followed by as many random digits. */
+const KEY_TAG_DIGITS = 8;
+
+export class OffSiteRepository {
+  readonly #store: ObjectStore;
+  readonly #keys: readonly Buffer[];
+  readonly #keyTags: readonly string[];
+
+  constructor(store: ObjectStore, keys: readonly Buffer[]) {
+    this.#store = store;
+    this.#keys = keys;
+    this.#keyTags = keys.map((key) => keyId(key).slice(0, KEY_TAG_DIGITS));
+  }
+
+  get hasOldKeys(): boolean {
+    return this.#keys.length > 1;
+  }
+
+  newRun(): string {
+    return `${this.#keyTags[0] ?? ''}${randomBytes(KEY_TAG_DIGITS / 2).toString('hex')}`;
+  }
+
+  /**
+   * Identifies the encryption key from an upload's run ID. Returns null if no key in the secret
+   * matches, because the key was removed or version 0.2.0 made the upload.
+   */
+  keyOfRun(run: string): KeyState | null {
+    const position = this.#keyTags.indexOf(run.slice(0, KEY_TAG_DIGITS));
+    if (position < 0) return null;
+    return position === 0 ? 'current' : 'old';
+  }
+
+  /** Downloads the part. Throws if it cannot be decrypted. */
+  async keyOfPart(base: string, part: UploadPart, signal: AbortSignal): Promise<KeyState> {
+    const name = `${base}/${formatPartName(part)}`;
+    const sealed = await this.#store.get(name, signal);
+    decryptPart(this.#keys, name, sealed);
+    return this.keyOfRun(readEncryptionKeyId(sealed)) ?? 'unreadable';
+  }
+
+  /** Lists the parts whose names below `base` start with `prefix`, page by page. */
+  async *parts(
+    base: string,
+    prefix: string,
+    signal: AbortSignal,
+  ): AsyncGenerator<readonly ListedPart[]> {
+    for await (const objects of this.#store.listPages(`${base}/${prefix}`, signal)) {
+      yield objects.flatMap(({ name, bytes }) => {
+        const part = parsePartName(name.slice(base.length + 1));
+        if (part === null) return [];
+        return bytes === undefined ? part : { ...part, bytes: bytes - ENCRYPTION_OVERHEAD_BYTES };
+      });
+    }
+  }
+
+  async removePart(base: string, part: UploadPart, signal: AbortSignal): Promise<void> {
+    await this.#store.remove(`${base}/${formatPartName(part)}`, signal);
+  }
+
+  /** Lists the system identifiers for which the cluster has off-site data. */
+  async databases(cluster: string, signal: AbortSignal): Promise<readonly string[]> {
+    const names = await this.#store.list(`${cluster}/`, signal);
+    return [...new Set(names.map((name) => name.split('/')[1] ?? ''))].filter((name) =>
+      /^\d+$/.test(name),
+    );
+  }
+
+  async items(base: string, signal: AbortSignal): Promise<StoredItems> {
+    const names = await this.#store.list(`${base}/`, signal);
+    const rank = (run: string): number => ['current', 'old', null].indexOf(this.keyOfRun(run));
+    return groupObjectsByItem(
+      names.map((name) => name.slice(base.length + 1)),
+      rank,
+    );
+  }
+
+  async putPart(base: string, part: UploadPart, bytes: Buffer, signal: AbortSignal): Promise<void> {
+    const [key] = this.#keys;
+    if (key === undefined)
+      throw new Error('could not encrypt the upload: no encryption key is available');
+    const name = `${base}/${formatPartName(part)}`;
+    await this.#store.put(name, encryptPart(key, name, bytes), signal);
+  }
+
+  async getPart(base: string, part: UploadPart, signal: AbortSignal): Promise<Buffer> {
+    const name = `${base}/${formatPartName(part)}`;
+    const content = decryptPart(this.#keys, name, await this.#store.get(name, signal));
+    if (content.length > 0 || isMarker(part.item)) return content;
+    const message = `could not use off-site object ${name}: its content is empty`;
+    throw new OperatingError('refused', 'RemoteDamaged', message);
+  }
+}
+
+/** Opens the off-site store. Throws if its secret is missing or invalid. */
+export async function openOffSiteRepository({
+  spec,
+  secretsDirectory,
+  volume,
+}: OffSiteRepositoryOptions): Promise<OffSiteRepository> {
+  const file = join(secretsDirectory, REMOTE_SECRET_FILE);
+  const text = await readFile(file, 'utf8').catch((error: unknown) => {
+    const message = `the Docker secret ${spec.secret} for \`archive.remote\` is not mounted in this container yet: ${errorMessage(error)}`;
+    throw new OperatingError('transient', 'RemoteSecretMissing', message, error);
+  });
+  const keys = parseOffSiteSecret(text);
+  const store = spec.s3 === undefined ? new FolderStore(volume) : new S3Store(spec.s3, keys);
+  return new OffSiteRepository(store, keys.encryption);
+}

@@ -1,0 +1,73 @@
+/**
+ * Batches Swarm observations. Clusters that request one in the same event loop turn, for example
+ * after a node change or a reconnection, share one observation of all clusters. A lone request
+ * observes only its own cluster.
+ */
+import { type ObservedSwarm } from '../../core/observation';
+
+/** Returns one cluster's part of a shared observation. */
+export type SwarmSnapshotLookup = (cluster: string) => ObservedSwarm;
+
+export interface BatchedObserverPorts {
+  readonly one: (cluster: string) => Promise<ObservedSwarm>;
+  readonly all: () => Promise<SwarmSnapshotLookup>;
+  readonly nowMs: () => number;
+}
+
+export class BatchedSwarmObserver {
+  readonly #ports: BatchedObserverPorts;
+  /** The clusters requested in this turn, and their shared result. */
+  #pendingBatch: {
+    readonly clusters: Set<string>;
+    readonly sight: Promise<SwarmSnapshotLookup>;
+  } | null = null;
+  #last: { readonly sinceMs: number; readonly sight: Promise<SwarmSnapshotLookup> } | null = null;
+
+  constructor(ports: BatchedObserverPorts) {
+    this.#ports = ports;
+  }
+
+  /**
+   * Returns data read after this call. With `sinceMs`, reuses a full observation that started at or
+   * after that time.
+   */
+  async observe(cluster: string, sinceMs?: number): Promise<ObservedSwarm> {
+    const sight = sinceMs === undefined ? this.#enqueue(cluster) : this.#recent(sinceMs);
+    return (await sight)(cluster);
+  }
+
+  #enqueue(cluster: string): Promise<SwarmSnapshotLookup> {
+    const clusters = this.#pendingBatch?.clusters ?? new Set();
+    clusters.add(cluster);
+    this.#pendingBatch ??= { clusters, sight: this.#runBatch(clusters) };
+    return this.#pendingBatch.sight;
+  }
+
+  /**
+   * Queries Docker after the current turn, so the result is newer than every request in the batch.
+   */
+  async #runBatch(clusters: ReadonlySet<string>): Promise<SwarmSnapshotLookup> {
+    await new Promise(setImmediate);
+    this.#pendingBatch = null;
+    const [first, ...others] = clusters;
+    if (first === undefined || others.length > 0) return await this.#observeAll();
+    const seen = await this.#ports.one(first);
+    return () => seen;
+  }
+
+  #recent(sinceMs: number): Promise<SwarmSnapshotLookup> {
+    const last = this.#last;
+    return last !== null && last.sinceMs >= sinceMs ? last.sight : this.#observeAll();
+  }
+
+  async #observeAll(): Promise<SwarmSnapshotLookup> {
+    const look = { sinceMs: this.#ports.nowMs(), sight: this.#ports.all() };
+    this.#last = look;
+    try {
+      return await look.sight;
+    } catch (error) {
+      if (this.#last === look) this.#last = null;
+      throw error;
+    }
+  }
+}

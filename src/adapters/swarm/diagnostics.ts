@@ -1,0 +1,322 @@
+/**
+ * Read-only Docker queries for `pgswarm doctor` (Docker API v1.41). Failures are recorded per
+ * query, so that the other results remain available.
+ */
+import { CLUSTER_LABEL, OPERATOR_SERVICE, ROOT_KEY_SECRET } from '../../core/names';
+import {
+  type DiagnosticResult,
+  type EngineDiagnostics,
+  type DiagnosticResults,
+  type ContainerDiagnostics,
+  type ContainerLogConfig,
+  type NetworkDiagnostics,
+  type NodeDiagnostics,
+  type PublishedPort,
+  type ServiceDiagnostics,
+  type TaskDiagnostics,
+} from '../../core/doctor/diagnostics';
+import { checkSwarmMembership } from '../../core/doctor/engine';
+import { errorMessage } from '../../core/errors';
+import { inspectLocalMachine } from '../machine';
+import { type Docker } from './docker';
+import { hasErrorCode } from './errors';
+import {
+  parseDockerNetwork,
+  parseDockerNode,
+  type DockerNetworkResponse,
+  type DockerNodeResponse,
+} from './observe';
+
+/** The data from Docker and its host. The rest comes from the store and the operators. */
+export type SwarmDiagnostics = Omit<DiagnosticResults, 'clusters' | 'operator'>;
+
+/** Restricts this module to read-only calls. */
+export type DockerReader = Pick<Docker, 'get'>;
+
+/** A manager takes 20 s to report that it has no Raft leader. */
+const INFO_TIMEOUT_MS = 25_000;
+
+/** Returns the result, or the error message if the query fails or its response is malformed. */
+export async function captureQueryResult<T>(ask: () => Promise<T>): Promise<DiagnosticResult<T>> {
+  try {
+    return { value: await ask() };
+  } catch (error) {
+    return { unknown: errorMessage(error) };
+  }
+}
+
+export async function collectSwarmDiagnostics(docker: DockerReader): Promise<SwarmDiagnostics> {
+  const info = await captureQueryResult(() => queryInfo(docker));
+  if ('unknown' in info)
+    return { ...unknownSwarmObjects(info), engine: info, containers: info, machine: info };
+  const { engine, address, folder } = info.value;
+  const [containers, machine, swarm] = await Promise.all([
+    captureQueryResult(() => queryContainers(docker)),
+    captureQueryResult(() => inspectLocalMachine({ hostname: engine.hostname, address, folder })),
+    checkSwarmMembership(engine) === null
+      ? querySwarm(docker)
+      : unknownSwarmObjects({ unknown: null }),
+  ]);
+  return { ...swarm, engine: { value: engine }, containers, machine };
+}
+
+type SwarmObjects = Pick<SwarmDiagnostics, 'nodes' | 'networks' | 'services' | 'tasks'>;
+
+const unknownSwarmObjects = (answer: DiagnosticResult<never>): SwarmObjects => ({
+  nodes: answer,
+  networks: answer,
+  services: answer,
+  tasks: answer,
+});
+
+async function querySwarm(docker: DockerReader): Promise<SwarmObjects> {
+  const list = <T>(
+    path: string,
+    read: (raw: never) => T,
+  ): Promise<DiagnosticResult<readonly T[]>> =>
+    captureQueryResult(async () =>
+      ((await docker.get(path)) as readonly never[]).map((raw) => read(raw)),
+    );
+  const [nodes, networks, services, tasks] = await Promise.all([
+    list('/nodes', toNodeDiagnostics),
+    list('/networks', toNetworkDiagnostics),
+    list('/services', toServiceDiagnostics),
+    list('/tasks', toTaskDiagnostics),
+  ]);
+  return { nodes, networks, services, tasks };
+}
+
+// ── the connected daemon ─────────────────────────────────────────────────────────────────────
+
+interface InfoResponse {
+  readonly Name: string;
+  readonly SystemTime?: string;
+  readonly SecurityOptions?: readonly string[] | null;
+  readonly LoggingDriver: string;
+  readonly DockerRootDir: string;
+  readonly Swarm?: {
+    readonly NodeID?: string;
+    readonly NodeAddr?: string;
+    readonly LocalNodeState?: string;
+    readonly ControlAvailable?: boolean;
+    readonly Error?: string;
+    readonly RemoteManagers?: readonly { readonly Addr: string }[] | null;
+  };
+}
+
+interface Info {
+  readonly engine: EngineDiagnostics;
+  readonly address: string;
+  readonly folder: string;
+}
+
+async function queryInfo(docker: DockerReader): Promise<Info> {
+  const askedAtMs = Date.now();
+  const info = (await docker.get('/info', { timeoutMs: INFO_TIMEOUT_MS })) as InfoResponse;
+  const swarm = info.Swarm ?? {};
+  return {
+    engine: {
+      nodeId: swarm.NodeID ?? '',
+      hostname: info.Name,
+      swarmState: swarm.LocalNodeState ?? 'inactive',
+      isManager: swarm.ControlAvailable === true,
+      swarmError: emptyToNull(swarm.Error),
+      managers: (swarm.RemoteManagers ?? []).map(({ Addr: address }) => address).toSorted(),
+      securityOptions: info.SecurityOptions ?? [],
+      loggingDriver: info.LoggingDriver,
+      clockAheadMs: estimateClockSkewMs(Date.parse(info.SystemTime ?? ''), askedAtMs, Date.now()),
+    },
+    address: swarm.NodeAddr ?? '',
+    folder: info.DockerRootDir,
+  };
+}
+
+const emptyToNull = (text: string | undefined): string | null =>
+  text === undefined || text === '' ? null : text;
+
+/**
+ * Returns how far the daemon's clock is ahead. It was read between request and response, so only a
+ * time outside that interval counts as skew.
+ */
+export function estimateClockSkewMs(
+  theirsMs: number,
+  askedMs: number,
+  answeredMs: number,
+): number | null {
+  if (Number.isNaN(theirsMs)) return null;
+  if (theirsMs > answeredMs) return theirsMs - answeredMs;
+  return theirsMs < askedMs ? theirsMs - askedMs : 0;
+}
+
+const SERVICE_LABEL = 'com.docker.swarm.service.name';
+
+interface ContainerResponse {
+  readonly Id: string;
+  readonly Names: readonly string[];
+  readonly Labels: Readonly<Record<string, string>>;
+  readonly Ports: readonly { readonly PublicPort?: number; readonly Type: string }[];
+}
+
+async function queryContainers(docker: DockerReader): Promise<readonly ContainerDiagnostics[]> {
+  const running = (await docker.get('/containers/json')) as readonly ContainerResponse[];
+  return Promise.all(
+    running.map(async ({ Id: id, Names: names, Labels: labels, Ports: ports }) => {
+      const service = labels[SERVICE_LABEL] ?? null;
+      const isOurs = service === OPERATOR_SERVICE || labels[CLUSTER_LABEL] !== undefined;
+      const published = ports.flatMap(({ PublicPort: port = 0, Type: type }) =>
+        type === 'tcp' && port > 0 ? [port] : [],
+      );
+      return {
+        name: names[0]?.replace(/^\//, '') ?? id,
+        service,
+        // Docker lists each port twice, for IPv4 and IPv6.
+        ports: [...new Set(published)],
+        log: isOurs ? await queryLogConfig(docker, id) : null,
+      };
+    }),
+  );
+}
+
+async function queryLogConfig(
+  docker: DockerReader,
+  id: string,
+): Promise<ContainerLogConfig | null> {
+  try {
+    const { HostConfig: host } = (await docker.get(`/containers/${id}/json`)) as {
+      readonly HostConfig: {
+        readonly LogConfig: {
+          readonly Type: string;
+          readonly Config?: Readonly<Record<string, string>> | null;
+        };
+      };
+    };
+    const { Type: driver, Config: options } = host.LogConfig;
+    return { driver, sizeMax: options?.['max-size'] ?? null };
+  } catch (error) {
+    if (hasErrorCode(error, 'NotFound')) return null; // The container was just removed.
+    throw error;
+  }
+}
+
+// ── the Swarm ────────────────────────────────────────────────────────────────────────────────
+
+interface NodeDetails extends DockerNodeResponse {
+  readonly Description: DockerNodeResponse['Description'] & {
+    readonly Platform?: { readonly Architecture?: string; readonly OS?: string };
+    readonly Engine?: { readonly EngineVersion?: string };
+    readonly Resources?: { readonly MemoryBytes?: number };
+  };
+  readonly ManagerStatus?:
+    (DockerNodeResponse['ManagerStatus'] & { readonly Reachability?: string }) | null;
+}
+
+function toNodeDiagnostics(node: NodeDetails): NodeDiagnostics {
+  const { Platform: platform, Engine: engine } = node.Description;
+  const seen = parseDockerNode(node);
+  const memoryBytes = node.Description.Resources?.MemoryBytes;
+  const kind = [platform?.OS, platform?.Architecture].filter(Boolean).join('/');
+  return {
+    ...seen,
+    // A node has no hostname until it first reports.
+    hostname: emptyToNull(seen.hostname) ?? seen.id,
+    reachability: seen.isManager ? (node.ManagerStatus?.Reachability ?? 'unknown') : null,
+    engineVersion: emptyToNull(engine?.EngineVersion),
+    platform: emptyToNull(kind),
+    ...(memoryBytes === undefined ? {} : { memoryBytes }),
+  };
+}
+
+interface NetworkDetails extends DockerNetworkResponse {
+  readonly Scope: string;
+  readonly Options?: Readonly<Record<string, string>> | null;
+}
+
+function toNetworkDiagnostics(network: NetworkDetails): NetworkDiagnostics {
+  const mtu = Number(network.Options?.['com.docker.network.driver.mtu'] ?? 0);
+  return {
+    ...parseDockerNetwork(network),
+    isLocal: network.Scope === 'local',
+    mtu: mtu > 0 ? mtu : null,
+  };
+}
+
+interface PortResponse {
+  readonly Protocol?: string;
+  readonly PublishedPort?: number;
+  readonly PublishMode?: string;
+}
+
+interface ServiceDetails {
+  readonly ID: string;
+  readonly Spec: {
+    readonly Name: string;
+    readonly Labels?: Readonly<Record<string, string>> | null;
+    readonly TaskTemplate: {
+      readonly ContainerSpec?: {
+        readonly Image: string;
+        readonly Args?: readonly string[] | null;
+        readonly Env?: readonly string[] | null;
+        readonly Secrets?:
+          | readonly {
+              readonly SecretName: string;
+              readonly File?: { readonly Name: string } | null;
+            }[]
+          | null;
+      };
+    };
+    readonly EndpointSpec?: { readonly Ports?: readonly PortResponse[] | null };
+  };
+  /** Includes the ports that Swarm assigned automatically. */
+  readonly Endpoint?: { readonly Ports?: readonly PortResponse[] | null };
+  readonly UpdateStatus?: { readonly State?: string } | null;
+}
+
+function toServiceDiagnostics(service: ServiceDetails): ServiceDiagnostics {
+  const { Spec: spec, Endpoint: endpoint } = service;
+  const container = spec.TaskTemplate.ContainerSpec;
+  return {
+    id: service.ID,
+    name: spec.Name,
+    cluster: spec.Labels?.[CLUSTER_LABEL] ?? null,
+    image: container?.Image ?? '',
+    isOperator: isOperator(spec),
+    isUpdating: service.UpdateStatus?.State === 'updating',
+    hasRootKey:
+      container?.Secrets?.some(
+        ({ SecretName: name, File: file }) => (file?.Name ?? name) === ROOT_KEY_SECRET,
+      ) === true,
+    ports: (endpoint?.Ports ?? spec.EndpointSpec?.Ports ?? []).flatMap(publishedPort),
+  };
+}
+
+/** Recognizes an operator service as defined in manifests/pgswarm.yaml, regardless of its name. */
+function isOperator({
+  TaskTemplate: { ContainerSpec: container },
+}: ServiceDetails['Spec']): boolean {
+  const isNamed = container?.Env?.some((each) => each.startsWith('PGSWARM_NODE=')) === true;
+  return isNamed && container.Args?.[0] === 'operator';
+}
+
+const publishedPort = (port: PortResponse): readonly PublishedPort[] =>
+  port.PublishedPort === undefined || port.PublishedPort === 0 || (port.Protocol ?? 'tcp') !== 'tcp'
+    ? []
+    : [{ port: port.PublishedPort, mode: port.PublishMode ?? 'ingress' }];
+
+interface TaskDetails {
+  readonly ServiceID: string;
+  readonly NodeID?: string;
+  readonly CreatedAt: string;
+  readonly DesiredState: string;
+  readonly Spec: { readonly ContainerSpec?: { readonly Image: string } };
+  readonly Status: { readonly State: string; readonly Err?: string };
+}
+
+const toTaskDiagnostics = (task: TaskDetails): TaskDiagnostics => ({
+  serviceId: task.ServiceID,
+  nodeId: emptyToNull(task.NodeID),
+  state: task.Status.State,
+  desiredState: task.DesiredState,
+  image: task.Spec.ContainerSpec?.Image ?? '',
+  error: emptyToNull(task.Status.Err),
+  createdAt: task.CreatedAt,
+});

@@ -1,0 +1,66 @@
+/** Transfers Swarm's Raft leadership. See ``. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { OperatingError } from '../../core/errors';
+import {
+  SWARM_LEADER_LABEL,
+  formatMoveFinishedLabel,
+  formatMoveStartedLabel,
+} from '../../core/failover/swarm-lead';
+import { type Docker } from './docker';
+
+interface NodeResponse {
+  readonly ID: string;
+  readonly Version: { readonly Index: number };
+  readonly Spec: {
+    readonly Role: 'manager' | 'worker';
+    readonly Labels?: Readonly<Record<string, string>>;
+  };
+  readonly ManagerStatus?: { readonly Leader?: boolean; readonly Reachability?: string };
+}
+
+const RETRY_MS = 200;
+/** Must outlast a Raft election, during which all writes fail. */
+const FINISH_MAX_MS = 120_000;
+
+/** Throws unless all managers are reachable and `id` is the current Raft leader. */
+export async function transferSwarmLeadership(docker: Docker, id: string): Promise<void> {
+  const nodes = (await docker.get('/nodes')) as readonly NodeResponse[];
+  const managers = nodes.filter(({ Spec: { Role } }) => Role === 'manager');
+  const areAllReachable = managers.every(
+    ({ ManagerStatus: seen }) => seen?.Reachability === 'reachable',
+  );
+  const lead = managers.find(({ ManagerStatus: seen }) => seen?.Leader === true);
+  if (!areAllReachable || lead?.ID !== id) {
+    const message =
+      'could not transfer the Swarm leadership: the Swarm leader has changed or a manager is unreachable';
+    throw new OperatingError('stale', 'ManagersChanged', message);
+  }
+  await setNodeRole(docker, lead, 'worker', formatMoveStartedLabel(new Date().toISOString()));
+  await finishLeadershipTransfer(docker, id);
+}
+
+/** Promotes the node back to manager, retrying after any error for up to FINISH_MAX_MS. */
+export async function finishLeadershipTransfer(docker: Docker, id: string): Promise<void> {
+  const deadlineMs = performance.now() + FINISH_MAX_MS;
+  for (;;) {
+    try {
+      const node = (await docker.get(`/nodes/${id}`)) as NodeResponse;
+      if (node.Spec.Role === 'manager') return;
+      await setNodeRole(docker, node, 'manager', formatMoveFinishedLabel(new Date().toISOString()));
+      return;
+    } catch (error) {
+      if (performance.now() > deadlineMs) throw error;
+      await sleep(RETRY_MS);
+    }
+  }
+}
+
+async function setNodeRole(
+  docker: Docker,
+  { ID: id, Version: { Index: version }, Spec: spec }: NodeResponse,
+  Role: 'manager' | 'worker',
+  note: string,
+): Promise<void> {
+  const Labels = { ...spec.Labels, [SWARM_LEADER_LABEL]: note };
+  await docker.post(`/nodes/${id}/update`, { query: { version }, body: { ...spec, Role, Labels } });
+}

@@ -1,0 +1,66 @@
+/**
+ * Timeouts that process pending I/O before they fire. Node runs timers before polling sockets, so a
+ * CPU-starved process could otherwise time out and discard a response that arrived in time.
+ */
+
+/** Runs `act` after the input that has already arrived has been read and handled. */
+export function runAfterPendingIo(act: () => void): void {
+  // Immediates run after I/O polling, but the first may fire before a response is fully read.
+  setImmediate(() => setImmediate(act));
+}
+
+/**
+ * Returns a signal that aborts with any of `signals`, or on timeout like `AbortSignal.timeout`. The
+ * timer keeps a strong reference to the timeout signal. `AbortSignal.any` holds it only weakly, so
+ * without a listener it could be garbage-collected before firing (Node 20).
+ */
+export function createTimeoutSignal(
+  milliseconds: number,
+  ...signals: readonly AbortSignal[]
+): AbortSignal {
+  return startTimeout(milliseconds, signals).signal;
+}
+
+/** Runs `ask` and aborts its signal when the timeout expires or any of `signals` aborts. */
+export async function runWithTimeout<T>(
+  milliseconds: number,
+  signals: readonly AbortSignal[],
+  ask: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const { signal, timer } = startTimeout(milliseconds, signals);
+  try {
+    return await ask(signal);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** Like `createTimeoutSignal`, for a caller that clears the timer itself. */
+export function startTimeout(
+  milliseconds: number,
+  signals: readonly AbortSignal[],
+): { readonly signal: AbortSignal; readonly timer: NodeJS.Timeout } {
+  const limit = new AbortController();
+  const onTimeout = (): void =>
+    limit.abort(new DOMException(`timed out after ${milliseconds} ms`, 'TimeoutError'));
+  const timer = setTimeout(() => runAfterPendingIo(onTimeout), milliseconds).unref();
+  limit.signal.addEventListener('abort', () => undefined);
+  return { signal: AbortSignal.any([...signals, limit.signal]), timer };
+}
+
+/** Waits for a promise. On timeout, rejects with the error that the callback returns. */
+export async function awaitWithTimeout<T>(
+  milliseconds: number,
+  answer: Promise<T>,
+  onTimeout: () => Error,
+): Promise<T> {
+  let timer: NodeJS.Timeout | undefined;
+  const timeout = new Promise<never>((_, reject) => {
+    timer = setTimeout(() => runAfterPendingIo(() => reject(onTimeout())), milliseconds);
+  });
+  try {
+    return await Promise.race([answer, timeout]);
+  } finally {
+    clearTimeout(timer);
+  }
+}

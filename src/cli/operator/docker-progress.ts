@@ -1,0 +1,73 @@
+/** Shows the progress of a Docker image operation, and Docker's output if it fails. */
+import { type DockerProgressStream } from '../../adapters/swarm/images';
+import {
+  formatTransferProgress,
+  parseBuildStep,
+  updateLayerProgress,
+  type LayerProgress,
+} from '../../core/building/progress';
+import { commandError } from '../exit';
+import { type CliPorts } from '../ports';
+import { createProgressPrinter } from '../text/progress';
+
+/** Number of trailing output lines to show for a failed step. */
+const LINES_KEPT = 15;
+const NO_LAYERS: LayerProgress = new Map();
+
+/** Prints Docker's progress. `attempt` completes "Could not …", for example `build pgswarm`. */
+export async function showDockerProgress(
+  ports: CliPorts,
+  messages: DockerProgressStream,
+  attempt: string,
+): Promise<void> {
+  const show = createProgressPrinter(ports);
+  let step: string | null = null;
+  let layers = NO_LAYERS;
+  let said: readonly string[] = [];
+  for await (const message of messages) {
+    if (message.error !== undefined)
+      throw reportFailure(ports, attempt, { step, said, ...message });
+    const next = parseBuildStep(message);
+    step = next ?? step;
+    said = next === null ? withLines(said, message.stream) : [];
+    layers = next === null ? updateLayerProgress(layers, message) : NO_LAYERS;
+    const sentence = [step, formatTransferProgress(layers)]
+      .filter((part) => part !== null)
+      .join(', ');
+    if (sentence !== '') show(sentence);
+  }
+}
+
+function withLines(said: readonly string[], text = ''): readonly string[] {
+  const lines = text.split('\n').filter((line) => line.trim() !== '' && !line.startsWith(' --->'));
+  return [...said, ...lines].slice(-LINES_KEPT);
+}
+
+interface Failure {
+  readonly step: string | null;
+  readonly said: readonly string[];
+  readonly error?: string;
+}
+
+function reportFailure({ output }: CliPorts, attempt: string, failure: Failure): Error {
+  const { step, said, error = '' } = failure;
+  for (const line of said) output.note(`  ${line.trimEnd()}`);
+  // Docker's error repeats the step's command, which can be very long. Keep only the exit code.
+  const code = /returned a non-zero code: (\d+)/.exec(error)?.[1];
+  const why = code === undefined ? error : `${step ?? 'a step'} failed with exit code ${code}`;
+  const all = [...said, error].join('\n');
+  const hint = HINTS.find(([pattern]) => pattern.test(all))?.[1] ?? '';
+  return commandError('DockerFailed', `Could not ${attempt}: ${why.replace(/\.?$/, '.')}${hint}`);
+}
+
+/** Hints for common Docker errors. */
+const HINTS: readonly (readonly [RegExp, string])[] = [
+  [
+    /no basic auth|unauthorized|authentication required|denied: /i,
+    ' The registry requires authentication. Run `docker login` first.',
+  ],
+  [
+    /failure resolving|could not resolve|unable to connect|dial tcp/i,
+    ' The build could not reach the internet. Try --network host, or build on a machine with internet access.',
+  ],
+];

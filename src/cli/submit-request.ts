@@ -1,0 +1,76 @@
+/**
+ * Submits user requests. A request is written to the state record by compare-and-set, so that it
+ * survives operator restarts. The leading operator is then notified.
+ */
+import { OperatingError } from '../core/errors';
+import { type Store } from '../core/ports';
+import { type ClusterState } from '../core/state';
+import { withEvent } from '../core/transitions/roles';
+import { readSpec, readState } from './cluster';
+import { commandError } from './exit';
+import { type CliPorts } from './ports';
+
+export interface UserRequest {
+  /** The command name, under which the request appears in the event history. */
+  readonly verb: string;
+  /** The event message, which describes the request and names the user. */
+  readonly message: string;
+  /** Returns the state with the request added, or the same object if nothing needs writing. */
+  readonly grant: (state: ClusterState) => ClusterState;
+}
+
+export interface SubmitResult {
+  readonly before: ClusterState;
+  /** The same as `before` when nothing had to be written. */
+  readonly after: ClusterState;
+}
+
+/** Writes can conflict with the leading operator's, but rarely this many times in a row. */
+const ATTEMPTS_MAX = 5;
+
+/** Submits a request. `grant` throws to refuse it, and is called again after a write conflict. */
+export async function submitRequest(
+  ports: CliPorts,
+  cluster: string,
+  request: UserRequest,
+): Promise<SubmitResult> {
+  const { store } = ports.connect();
+  const granted = await retryOnConflict(async () => {
+    const record = await readState(store, cluster);
+    if (record === null) {
+      throw commandError('NoRecord', `The operator has not processed cluster ${cluster} yet.`);
+    }
+    const before = record.value;
+    const after = request.grant(before);
+    if (after !== before) {
+      const event = { at: ports.now().toISOString(), rule: request.verb, message: request.message };
+      await store.update(record, withEvent(after, event));
+    }
+    return { before, after };
+  });
+  await wakeLeader(store, cluster);
+  return granted;
+}
+
+/** Rewrites the spec unchanged, which makes the leading operator reload the cluster's records. */
+const wakeLeader = (store: Store, cluster: string): Promise<void> =>
+  retryOnConflict(async () => {
+    const spec = await readSpec(store, cluster);
+    await store.update(spec, spec.value);
+  });
+
+/** Retries a read-modify-write operation after compare-and-set conflicts. */
+async function retryOnConflict<T>(write: () => Promise<T>): Promise<T> {
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      return await write();
+    } catch (error) {
+      if (!(error instanceof OperatingError) || error.kind !== 'stale') throw error;
+      if (attempt < ATTEMPTS_MAX) continue;
+      throw commandError(
+        'Stale',
+        'Could not update the cluster state because of concurrent changes. Try again.',
+      );
+    }
+  }
+}

@@ -1,0 +1,101 @@
+/** Formats connection settings for different client libraries. */
+import { buildConnectionUri, buildBaseUri, SESSION_ATTRIBUTES, type UriParts } from './uri';
+
+/** `isOneAddress` is true for an endpoint, which selects the server on the client's behalf. */
+export type ConnectionParameters = UriParts & { readonly isOneAddress: boolean };
+
+export const CONNECTION_FORMATS = {
+  uri: (parts: ConnectionParameters): string =>
+    parts.isOneAddress ? buildBaseUri(parts) : buildConnectionUri(parts),
+  env,
+  jdbc,
+  npgsql,
+  django,
+} as const;
+export type ConnectionFormat = keyof typeof CONNECTION_FORMATS;
+
+/** libpq environment variables (PostgreSQL manual, "Environment Variables"). */
+function env(parts: ConnectionParameters): string {
+  const { owner, password, database, role, isOneAddress } = parts;
+  const { hosts, ports } = splitHostsAndPorts(parts);
+  return [
+    `PGHOST=${hosts}`,
+    `PGPORT=${ports}`,
+    `PGDATABASE=${database}`,
+    `PGUSER=${owner}`,
+    ...(password === null ? [] : [`PGPASSWORD=${password}`]),
+    ...(isOneAddress
+      ? []
+      : [`PGTARGETSESSIONATTRS=${SESSION_ATTRIBUTES[role]}`, 'PGCONNECT_TIMEOUT=2']),
+  ].join('\n');
+}
+
+/** PgJDBC expects the user name and password as query parameters. */
+function jdbc(parts: ConnectionParameters): string {
+  const { owner, password, role, isOneAddress } = parts;
+  const target = role === 'rw' ? 'primary' : 'preferSecondary';
+  const query = new URLSearchParams({
+    user: owner,
+    ...(password === null ? {} : { password }),
+    ...(isOneAddress ? {} : { targetServerType: target, connectTimeout: '2' }),
+  });
+  const place = buildBaseUri(parts).replace(/^postgresql:\/\/.*@/u, '');
+  return `jdbc:postgresql://${place}?${query.toString()}`;
+}
+
+function npgsql({
+  owner,
+  password,
+  database,
+  hosts,
+  role,
+  isOneAddress,
+}: ConnectionParameters): string {
+  const target = role === 'rw' ? 'primary' : 'prefer-standby';
+  return [
+    `Host=${hosts.join(',')}`,
+    `Database=${quoteNpgsqlValue(database)}`,
+    `Username=${owner}`,
+    ...(password === null ? [] : [`Password=${password}`]),
+    ...(isOneAddress ? [] : [`Target Session Attributes=${target}`, 'Timeout=2']),
+  ].join(';');
+}
+
+function django(parts: ConnectionParameters): string {
+  const { owner, password, database, role, isOneAddress } = parts;
+  const { hosts, ports } = splitHostsAndPorts(parts);
+  const options = `{'target_session_attrs': '${SESSION_ATTRIBUTES[role]}', 'connect_timeout': 2}`;
+  return [
+    'DATABASES = {',
+    "    'default': {",
+    "        'ENGINE': 'django.db.backends.postgresql',",
+    `        'HOST': '${hosts}',`,
+    `        'PORT': '${ports}',`,
+    `        'NAME': ${quotePythonString(database)},`,
+    `        'USER': '${owner}',`,
+    ...(password === null ? [] : [`        'PASSWORD': '${password}',`]),
+    ...(isOneAddress ? [] : [`        'OPTIONS': ${options},`]),
+    '    }',
+    '}',
+  ].join('\n');
+}
+
+function splitHostsAndPorts({ hosts }: ConnectionParameters): {
+  readonly hosts: string;
+  readonly ports: string;
+} {
+  const places = hosts.map((place) => {
+    const colon = place.lastIndexOf(':');
+    return { host: place.slice(0, colon), port: place.slice(colon + 1) };
+  });
+  return {
+    hosts: places.map(({ host }) => host).join(','),
+    ports: places.map(({ port }) => port).join(','),
+  };
+}
+
+/** Quotes an Npgsql value if necessary, since a database name can contain any character. */
+const quoteNpgsqlValue = (text: string): string =>
+  /^[\w.-]*$/u.test(text) ? text : `"${text.replaceAll('"', '""')}"`;
+const quotePythonString = (text: string): string =>
+  `'${text.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`;

@@ -1,0 +1,64 @@
+/** Formats the history of data lost in failovers or discarded by restores. */
+import { type Divergence } from '../../core/protocol';
+import { type DataLoss, type LastChange } from '../../core/state';
+import { type Status } from '../../core/status';
+import { formatAge, formatByteCount } from './quantity-text';
+import { lossVerdict } from '../../core/failover/data-loss';
+
+/** Number of entries to show. Older entries are available with `-o json`. */
+const LINES_MAX = 3;
+
+/** Formats the most recent losses, oldest first, and refers to the runbook if any needs review. */
+export function formatDataLossHistory(
+  { cluster, losses, givenUp }: Pick<Status, 'cluster' | 'losses' | 'givenUp'>,
+  now: Date,
+): readonly string[] {
+  const all = [...losses, ...givenUp].toSorted(
+    (a, b) => Date.parse(a.at) - Date.parse(b.at) || a.term - b.term,
+  );
+  const earlier = all.length - LINES_MAX;
+  const before =
+    earlier > 0 ? [`${earlier} more not shown; see pgswarm status ${cluster} -o json`] : [];
+  const recent = all.slice(-LINES_MAX);
+  const needsReview = recent.some(
+    (loss) => loss.isGivenUp !== true && loss.isUnacknowledged !== true,
+  );
+  const runbook = needsReview ? ['Runbook: docs/runbooks/DataLost.md'] : [];
+  return [...recent.map((loss) => formatLoss(loss, now)), ...before, ...runbook];
+}
+
+function formatLoss(loss: DataLoss, now: Date): string {
+  const { term, server, at, estimatedBytes, measured } = loss;
+  const when = `${lossHeading(loss)} in term ${term}, ${formatAge(at, now)} ago`;
+  if (measured !== null) return `${when}: ${formatMeasuredLoss(server, measured)}`;
+  const size = estimatedBytes === null ? '' : `at least ${formatByteCount(estimatedBytes)}, `;
+  return `${when}: ${size}not yet measured on ${server}`;
+}
+
+function lossHeading({ measured, isGivenUp, isUnacknowledged }: DataLoss): string {
+  if (isGivenUp === true) return 'data discarded by a restore';
+  if (isUnacknowledged === true) return 'unacknowledged commits discarded';
+  return measured === null ? 'possible data loss' : 'data lost';
+}
+
+/** Summarizes the data loss of a switchover or failover. */
+export function summarizeDataLoss(change: LastChange): string {
+  const size = formatByteCount(change.lostBytes);
+  switch (lossVerdict(change)) {
+    case 'none':
+      return 'no data lost';
+    case 'measured':
+      return `${size} lost`;
+    case 'unknown':
+      return change.lostBytes === 0 ? 'data loss unknown' : `data loss unknown (at least ${size})`;
+  }
+}
+
+function formatMeasuredLoss(server: string, loss: Divergence): string {
+  const { transactions, bytes, fromLsn, toLsn, keptIn } = loss;
+  const count =
+    transactions === 0
+      ? 'no transactions'
+      : `${transactions} transaction${transactions === 1 ? '' : 's'}`;
+  return `${count}, ${formatByteCount(bytes)} (${fromLsn}..${toLsn}); the discarded WAL is saved in ${keptIn} on ${server}`;
+}

@@ -1,0 +1,38 @@
+/**
+ * Determines the segments that replay needs to reach a timeline. Timeline switches usually occur
+ * mid-segment, and the new timeline's first segment starts with a copy of the old timeline's WAL up
+ * to the switch point (xlog.c, `XLogInitNewTimeline`). The segment containing the switch therefore
+ * belongs to the new timeline, and the old timeline's file with that number is excluded.
+ */
+import { timelineRanges, type TimelineLineage } from '../replication/timelines';
+import { containsSegment, mergeInventories, type SegmentInventory } from './inventory';
+import { maxSegmentNumber, segmentNumberAt, type Segment } from './wal-files';
+
+/** All segments of a lineage. Each segment number appears on exactly one timeline. */
+export function segmentsInLineage(
+  lineage: TimelineLineage,
+  segmentBytes: number,
+): SegmentInventory {
+  const stretches = timelineRanges(lineage).map(({ timeline, fromLsn, endLsn }) => ({
+    timeline,
+    from: segmentNumberAt(fromLsn, segmentBytes),
+    to:
+      endLsn === null ? maxSegmentNumber(segmentBytes) : segmentNumberAt(endLsn, segmentBytes) - 1,
+  }));
+  // A timeline that starts and ends within one segment has no segment of its own.
+  return mergeInventories(stretches.filter(({ from, to }) => from <= to));
+}
+
+/**
+ * Whether replay along a lineage may read this segment. Other segments must be withheld, because
+ * PostgreSQL would accept them. It requests a segment from every timeline that has started by then,
+ * newest first, without checking where the timeline ended (xlogrecovery.c, `XLogFileReadAnyTLI`).
+ * If the new timeline's first segment is not yet archived, it requests the old timeline's. A former
+ * primary that kept writing may have archived that file, and replay would then pass the switch
+ * point into diverged WAL.
+ */
+export const isSegmentInLineage = (
+  segment: Segment,
+  lineage: TimelineLineage,
+  segmentBytes: number,
+): boolean => containsSegment(segmentsInLineage(lineage, segmentBytes), segment);

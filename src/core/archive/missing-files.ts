@@ -1,0 +1,56 @@
+/** Finds WAL files of the current lineage that an archive lacks and can fetch from a peer. */
+import { type ArchivedWalInventory } from '../protocol';
+import { newestLineage, type TimelineHistories } from '../replication/timelines';
+import {
+  intersectInventories,
+  findMissingSegments,
+  mergeInventories,
+  subtractInventory,
+  type SegmentInventory,
+} from './inventory';
+import { formatSegmentName, type WalFile } from './wal-files';
+import { type WalRetentionDecision } from '../retention/wal';
+import { segmentsInLineage } from './lineage-segments';
+
+export interface IncompleteArchive {
+  readonly segmentBytes: number;
+  readonly own: SegmentInventory;
+  /** Includes the peers' timeline histories. */
+  readonly histories: TimelineHistories;
+  readonly peers: readonly Pick<ArchivedWalInventory, 'ranges' | 'histories'>[];
+  /** Segments below these limits were deleted deliberately. */
+  readonly floors: readonly Pick<WalRetentionDecision, 'timeline' | 'below'>[];
+}
+
+/**
+ * Lists the peers' history files first, because they determine which segments are in the current
+ * lineage. Other segments are not fetched. The last segment of an abandoned timeline ends
+ * differently on each server, so a peer's copy would prevent this server from archiving its own.
+ */
+export function findMissingWalFiles(archive: IncompleteArchive): readonly WalFile[] {
+  const { segmentBytes, own, peers } = archive;
+  const way = segmentsInLineage(newestLineage(archive.histories), segmentBytes);
+  const histories = peers.flatMap((theirs) =>
+    Object.keys(theirs.histories).map((timeline): WalFile => ({
+      kind: 'history',
+      timeline: Number(timeline),
+    })),
+  );
+  const unwanted = mergeInventories(
+    archive.floors.flatMap(({ timeline, below }) =>
+      below > 0 ? [{ timeline, from: 0, to: below - 1 }] : [],
+    ),
+  );
+  // Oldest first across all peers, which is how `trackGap` recognizes progress.
+  const ranges = mergeInventories(...peers.map((each) => each.ranges));
+  const segments = subtractInventory(
+    intersectInventories(findMissingSegments(own, ranges, 0), way),
+    unwanted,
+  ).flatMap(({ timeline, from, to }) =>
+    Array.from({ length: to - from + 1 }, (_, index): WalFile => {
+      const segment = formatSegmentName({ timeline, number: from + index }, segmentBytes);
+      return { kind: 'segment', timeline, segment };
+    }),
+  );
+  return [...histories, ...segments];
+}

@@ -1,0 +1,32 @@
+/** A server's measurements for display. A stale figure is withheld unless it shows a problem. */
+import { archiveStatus, type ArchiveStatus } from '../archive/status';
+import { type VolumeSpace } from '../disk-space';
+import { type Report } from '../protocol';
+import {
+  ARCHIVE_CONTENTS_MEASUREMENT,
+  ARCHIVE_LAG_MEASUREMENT,
+  DATA_SPACE_MEASUREMENT,
+  isMeasurementFresh,
+} from './evidence';
+
+const spaceForDisplay = (space: VolumeSpace | null, isRecent: boolean): VolumeSpace | null =>
+  isRecent || space?.stage !== 'ample' ? space : null;
+
+export const dataVolumeForDisplay = (report: Report | null): VolumeSpace | null =>
+  spaceForDisplay(report?.dataVolume ?? null, isMeasurementFresh(report, DATA_SPACE_MEASUREMENT));
+
+export function archiveStatusForDisplay(report: Report | null, now: string): ArchiveStatus | null {
+  const status = archiveStatus(report?.archive ?? null, now);
+  if (status === null) return null;
+  const { behindMs, recoveryWindow } = status;
+  const isRecent = isMeasurementFresh(report, ARCHIVE_CONTENTS_MEASUREMENT);
+  const room = spaceForDisplay(status.room, isRecent);
+  const isLagging = behindMs !== null && behindMs > ARCHIVE_LAG_MEASUREMENT.maxAgeMs;
+  return {
+    ...status,
+    behindMs: isLagging || isMeasurementFresh(report, ARCHIVE_LAG_MEASUREMENT) ? behindMs : null,
+    freeBytes: room?.freeBytes ?? null,
+    room,
+    recoveryWindow: isRecent || recoveryWindow?.isDisturbed === true ? recoveryWindow : null,
+  };
+}

@@ -1,0 +1,135 @@
+/**
+ * The data collected by `pgswarm doctor`. A failed query is treated as unknown, never as healthy.
+ */
+import { type VolumeMeasurement } from '../disk-space';
+import { type ObservedNetwork, type ObservedNode } from '../observation';
+import { type Spec } from '../spec/spec';
+
+/**
+ * A query's result or error. A null error means it was skipped because of a failure that is already
+ * reported.
+ */
+export type DiagnosticResult<T> = { readonly value: T } | { readonly unknown: string | null };
+
+export type DiagnosticResults = {
+  readonly [Question in keyof DiagnosticData]: DiagnosticResult<DiagnosticData[Question]>;
+};
+
+export interface DiagnosticData {
+  readonly engine: EngineDiagnostics;
+  readonly nodes: readonly NodeDiagnostics[];
+  readonly networks: readonly NetworkDiagnostics[];
+  readonly services: readonly ServiceDiagnostics[];
+  readonly tasks: readonly TaskDiagnostics[];
+  /** The specs of all applied clusters. */
+  readonly clusters: readonly Spec[];
+  /** All running containers on the connected node, including those not managed by Swarm. */
+  readonly containers: readonly ContainerDiagnostics[];
+  readonly operator: OperatorDiagnostics;
+  /** Null if the CLI does not run on the connected node. */
+  readonly machine: HostDiagnostics | null;
+}
+
+/** The connected Docker daemon, from `GET /info`. */
+export interface EngineDiagnostics {
+  readonly nodeId: string;
+  readonly hostname: string;
+  /** The node's Swarm state: `inactive`, `pending`, `active`, `error` or `locked`. */
+  readonly swarmState: string;
+  readonly isManager: boolean;
+  /** The error that prevents the daemon from serving Swarm requests. */
+  readonly swarmError: string | null;
+  /** The `host:port` of each known manager. */
+  readonly managers: readonly string[];
+  /** The daemon's security options, such as `name=rootless`. */
+  readonly securityOptions: readonly string[];
+  readonly loggingDriver: string;
+  /**
+   * A lower bound on how far the daemon's clock is ahead of the local clock, or null if unknown.
+   */
+  readonly clockAheadMs: number | null;
+}
+
+export interface NodeDiagnostics extends ObservedNode {
+  /** A manager is `reachable`, `unreachable` or `unknown`. Null for a worker. */
+  readonly reachability: string | null;
+  readonly engineVersion: string | null;
+  /** The operating system and architecture, such as `linux/x86_64`. */
+  readonly platform: string | null;
+  /** Total memory of the node; absent if the node has not reported it. */
+  readonly memoryBytes?: number;
+}
+
+export interface NetworkDiagnostics extends ObservedNetwork {
+  /** The network exists only on the connected node. */
+  readonly isLocal: boolean;
+  /** The configured MTU, or null for Docker's default of 1500. */
+  readonly mtu: number | null;
+}
+
+export interface ServiceDiagnostics {
+  readonly id: string;
+  readonly name: string;
+  /** The cluster name, if the service is a server. */
+  readonly cluster: string | null;
+  readonly image: string;
+  /** Whether the service runs pgswarm operators, regardless of its name. */
+  readonly isOperator: boolean;
+  /** Swarm is replacing the service's containers. */
+  readonly isUpdating: boolean;
+  /** Whether the service has the root key that all operators share. */
+  readonly hasRootKey: boolean;
+  readonly ports: readonly PublishedPort[];
+}
+
+/** A published TCP port. Other protocols cannot conflict with PostgreSQL. */
+export interface PublishedPort {
+  readonly port: number;
+  /** `host` publishes only on the nodes that run a task; `ingress` publishes on every node. */
+  readonly mode: string;
+}
+
+export interface TaskDiagnostics {
+  readonly serviceId: string;
+  readonly nodeId: string | null;
+  readonly state: string;
+  readonly desiredState: string;
+  readonly image: string;
+  readonly error: string | null;
+  readonly createdAt: string;
+}
+
+export interface ContainerDiagnostics {
+  readonly name: string;
+  /** The Swarm service that owns the container. */
+  readonly service: string | null;
+  /** The TCP ports published on the node. */
+  readonly ports: readonly number[];
+  /** Null for containers outside pgswarm, which are not inspected. */
+  readonly log: ContainerLogConfig | null;
+}
+
+export interface ContainerLogConfig {
+  readonly driver: string;
+  /** The `max-size` option. */
+  readonly sizeMax: string | null;
+}
+
+export type OperatorDiagnostics =
+  /** No operator runs on the connected node, so none can be queried. */
+  | { readonly kind: 'absent' }
+  | { readonly kind: 'silent'; readonly because: string }
+  | {
+      readonly kind: 'answers';
+      /** The leading operator's version, or null if it is too old to report one. */
+      readonly version: string | null;
+      /** The CLI's version. */
+      readonly versionHere: string;
+    };
+
+export interface HostDiagnostics {
+  /** The network interface that has the node's Swarm address. */
+  readonly link: { readonly name: string; readonly mtu: number } | null;
+  /** The disk that holds Docker's volumes, images and logs. */
+  readonly disk: (Omit<VolumeMeasurement, 'bytesPerSecond'> & { readonly folder: string }) | null;
+}

@@ -1,0 +1,212 @@
+/**
+ * Applies installation options to the operator service, which is the only place they are stored.
+ * Only the given options change. Everything else, including manual changes, is preserved.
+ */
+import { WEBHOOK_PORT } from '../git/settings';
+import { withoutDigest, withDefaultTag } from '../swarm/image-name';
+import { METRICS_PORT, OPERATOR_PORT, PAGE_PORT } from '../names';
+import { IMAGE_LABEL } from './initial-service';
+import {
+  buildGitServiceEdits,
+  validateGitOptions,
+  WEBHOOK_PORT_VARIABLE,
+  WEBHOOK_SECRET_FILE_VARIABLE,
+  GIT_REPOSITORY_VARIABLE,
+  type GitInstallationOptions,
+  type SecretIdsByName,
+} from './git';
+import { setPublishedPort, resolvePortOption } from './published-ports';
+import { listRegistryLogins } from './registries';
+import {
+  leaveServiceUnchanged,
+  getEnvPort,
+  setEnvVariable,
+  getEnvVariable,
+  withContainerSpec,
+  type ServiceSpecEdit,
+  type Platform,
+  type ServiceSpec,
+} from './service-spec';
+
+/**
+ * An omitted option is unchanged, false disables a feature, and true enables it with its default.
+ */
+export interface InstallationOptions extends GitInstallationOptions {
+  readonly image?: ResolvedImage;
+  readonly page?: number | boolean;
+  readonly watch?: string | false;
+  readonly metricsPort?: string;
+  /** `any` removes the setting, which leaves the default restriction, if there is one. */
+  readonly allowImages?: string;
+  readonly allowSources?: string;
+  readonly allowSecrets?: string;
+  readonly logLevel?: string;
+  readonly moveSwarmLead?: boolean;
+}
+
+export interface ResolvedImage {
+  /** The image name as the user wrote it. */
+  readonly name: string;
+  /** The image that the registry resolved the name to, or null if each node must resolve it. */
+  readonly pinned: { readonly image: string; readonly platforms: readonly Platform[] } | null;
+}
+
+export type OperatorServiceResult =
+  | { readonly kind: 'service'; readonly spec: ServiceSpec }
+  | { readonly kind: 'problem'; readonly message: string };
+
+const METRICS = 'PGSWARM_METRICS_PORT';
+const LOG_LEVEL = 'PGSWARM_LOG_LEVEL';
+const MOVE_LEAD = 'PGSWARM_MOVE_SWARM_LEAD';
+const IMAGES = 'PGSWARM_ALLOW_IMAGES';
+const SOURCES = 'PGSWARM_ALLOW_SOURCES';
+const SECRETS = 'PGSWARM_ALLOW_SECRETS';
+
+const allowed = (patterns: string | undefined): string | null | undefined =>
+  patterns === 'any' ? null : patterns;
+
+const flag = (chosen: boolean | undefined): string | null | undefined =>
+  chosen === undefined ? undefined : chosen ? 'on' : null;
+
+/** Computes the desired service from the existing one, `before`. */
+export function applyInstallationOptions(
+  before: ServiceSpec,
+  choices: InstallationOptions,
+  secrets: SecretIdsByName,
+): OperatorServiceResult {
+  const changes = [
+    image(choices.image),
+    page(choices.page),
+    ...buildGitServiceEdits(choices, secrets),
+    watch(choices.watch),
+    setEnvVariable(METRICS, choices.metricsPort),
+    setEnvVariable(LOG_LEVEL, choices.logLevel),
+    setEnvVariable(MOVE_LEAD, flag(choices.moveSwarmLead)),
+    setEnvVariable(IMAGES, allowed(choices.allowImages)),
+    setEnvVariable(SOURCES, allowed(choices.allowSources)),
+    setEnvVariable(SECRETS, allowed(choices.allowSecrets)),
+  ];
+  const spec = changes.reduce((each, change) => change(each), before);
+  const message = folderProblem(choices) ?? validateGitOptions(spec, choices) ?? portProblem(spec);
+  return message === null ? { kind: 'service', spec } : { kind: 'problem', message };
+}
+
+function image(chosen: ResolvedImage | undefined): ServiceSpecEdit {
+  if (chosen === undefined) return leaveServiceUnchanged;
+  const { name, pinned } = chosen;
+  return (spec) => {
+    const { ContainerSpec: container, Placement: placement } = spec.TaskTemplate;
+    // If no registry responds, keep the digest previously resolved for the same name.
+    if (pinned === null && withoutDigest(container.Image) === withDefaultTag(name)) return spec;
+    const { Platforms: _, ...rest } = placement ?? {};
+    const platforms = pinned?.platforms ?? [];
+    const template = {
+      ...spec.TaskTemplate,
+      ContainerSpec: { ...container, Image: pinned?.image ?? withDefaultTag(name) },
+      Placement: platforms.length === 0 ? rest : { ...rest, Platforms: platforms },
+    };
+    return { ...spec, Labels: { ...spec.Labels, [IMAGE_LABEL]: name }, TaskTemplate: template };
+  };
+}
+
+const PAGE = 'PGSWARM_PAGE_PORT';
+const SALT = 'PGSWARM_PAGE_SALT';
+
+function page(chosen: InstallationOptions['page']): ServiceSpecEdit {
+  if (chosen === undefined) return leaveServiceUnchanged;
+  return (spec) => {
+    const before = getEnvPort(spec, PAGE);
+    const salt = getEnvVariable(spec, SALT) ?? '';
+    const port = resolvePortOption(chosen, before, PAGE_PORT);
+    // Keep a non-empty salt, so that revoked links remain invalid if the page is re-enabled.
+    const salted = setEnvVariable(SALT, port === null && salt === '' ? null : salt)(spec);
+    return setPublishedPort(PAGE, before, port)(salted);
+  };
+}
+
+const WATCH = 'PGSWARM_WATCH';
+
+function watch(folder: string | false | undefined): ServiceSpecEdit {
+  if (folder === undefined) return leaveServiceUnchanged;
+  return (spec) => {
+    const before = getEnvVariable(spec, WATCH);
+    if (before === (folder === false ? null : folder)) return spec;
+    const { Mounts: mounts } = spec.TaskTemplate.ContainerSpec;
+    const others = (mounts ?? []).filter(
+      ({ Target: target }) => target !== before && target !== folder,
+    );
+    const own = { Type: 'bind', Source: String(folder), Target: String(folder), ReadOnly: true };
+    const Mounts = folder === false ? others : [...others, own];
+    return setEnvVariable(
+      WATCH,
+      folder === false ? null : folder,
+    )(withContainerSpec(spec, { Mounts }));
+  };
+}
+
+// ── validation ───────────────────────────────────────────────────────────────────────────────
+
+function folderProblem({ watch: folder }: InstallationOptions): string | null {
+  if (folder === undefined || folder === false || folder.startsWith('/')) return null;
+  return `${folder} is not an absolute path. Specify a directory that exists on every manager, such as /etc/pgswarm/clusters.`;
+}
+
+/**
+ * Detects two listeners on the same container port, which would otherwise fail only after startup.
+ */
+function portProblem(spec: ServiceSpec): string | null {
+  const hasHook = getEnvVariable(spec, WEBHOOK_SECRET_FILE_VARIABLE) !== null;
+  const ports = [
+    ['the operator API', OPERATOR_PORT],
+    ['metrics', getEnvPort(spec, METRICS)],
+    ['the web page', getEnvPort(spec, PAGE)],
+    ['the webhook', hasHook ? (getEnvPort(spec, WEBHOOK_PORT_VARIABLE) ?? WEBHOOK_PORT) : null],
+  ] as const;
+  const taken = new Map<number, string>();
+  for (const [what, port] of ports) {
+    if (port === null) continue;
+    const other = taken.get(port);
+    if (other !== undefined) {
+      return `Port ${port} cannot be used for both ${other} and ${what}. Choose a different port.`;
+    }
+    taken.set(port, what);
+  }
+  return null;
+}
+
+// ── summary ──────────────────────────────────────────────────────────────────────────────────
+
+/** Summarizes the current options as label and value pairs. */
+export function summarizeInstallationOptions(
+  spec: ServiceSpec,
+): readonly (readonly [string, string])[] {
+  const port = (name: string): string | null => {
+    const value = getEnvVariable(spec, name) ?? '';
+    return value === '' ? null : `port ${value}`;
+  };
+  const metrics = getEnvVariable(spec, METRICS) ?? String(METRICS_PORT);
+  const repository = getEnvVariable(spec, GIT_REPOSITORY_VARIABLE) ?? '';
+  const from = [
+    getEnvVariable(spec, 'PGSWARM_GIT_BRANCH'),
+    getEnvVariable(spec, 'PGSWARM_GIT_PATH'),
+  ];
+  const hasHook = getEnvVariable(spec, WEBHOOK_SECRET_FILE_VARIABLE) !== null;
+  return [
+    ['image', withoutDigest(spec.TaskTemplate.ContainerSpec.Image)],
+    ['logins', listRegistryLogins(spec).join(', ') || 'none'],
+    ['web page', port(PAGE) ?? 'off'],
+    ['Git', repository === '' ? 'off' : [repository, ...from.filter((each) => each)].join(' ')],
+    ['webhook', hasHook ? (port(WEBHOOK_PORT_VARIABLE) ?? `port ${WEBHOOK_PORT}`) : 'off'],
+    ['folder', getEnvVariable(spec, WATCH) ?? 'none'],
+    ['metrics', metrics === 'off' ? 'off' : `port ${metrics}`],
+    ['log level', getEnvVariable(spec, LOG_LEVEL) ?? 'info'],
+    ...(getEnvVariable(spec, MOVE_LEAD) === null
+      ? []
+      : [['Swarm leader', 'moved away from primaries'] as const]),
+    ...[
+      ['allowed images', getEnvVariable(spec, IMAGES)] as const,
+      ['allowed sources', getEnvVariable(spec, SOURCES)] as const,
+      ['allowed secrets', getEnvVariable(spec, SECRETS)] as const,
+    ].flatMap(([what, patterns]) => (patterns === null ? [] : [[what, patterns] as const])),
+  ];
+}

@@ -1,0 +1,33 @@
+/** Publishes operator ports on the nodes. */
+import { leaveServiceUnchanged, setEnvVariable, type ServiceSpecEdit } from './service-spec';
+
+/** True selects the current port, or else the default. False returns null, meaning no port. */
+export const resolvePortOption = (
+  chosen: number | boolean,
+  before: number | null,
+  defaultPort: number,
+): number | null => (chosen === true ? (before ?? defaultPort) : chosen === false ? null : chosen);
+
+/**
+ * The published port equals the container port, because the links that pgswarm prints use the
+ * container port.
+ */
+export function setPublishedPort(
+  name: string,
+  before: number | null,
+  port: number | null,
+): ServiceSpecEdit {
+  if (before === port) return leaveServiceUnchanged;
+  return (spec) => {
+    const others = (spec.EndpointSpec?.Ports ?? []).filter((each) => each.TargetPort !== before);
+    const own = { Protocol: 'tcp', TargetPort: port ?? 0, PublishedPort: port ?? 0 };
+    const ports = port === null ? others : [...others, { ...own, PublishMode: 'host' }];
+    const sorted = ports.toSorted((a, b) => (a.PublishedPort ?? 0) - (b.PublishedPort ?? 0));
+    const { Ports: _, ...rest } = spec.EndpointSpec ?? {};
+    const endpoint = sorted.length === 0 ? rest : { ...rest, Ports: sorted };
+    return setEnvVariable(
+      name,
+      port === null ? null : String(port),
+    )({ ...spec, EndpointSpec: endpoint });
+  };
+}

@@ -1,0 +1,88 @@
+/**
+ * Detects containers that are still running although Swarm reports that they exited. A container
+ * that really exited has disconnected since its last report, or sends nothing more. Any later
+ * activity proves Swarm wrong, and its status for that container is then ignored, even if the
+ * container stops reporting.
+ */
+import { type Observation } from '../observation';
+import { HEARTBEAT_MS } from '../protocol';
+import { isTaskTerminated } from '../swarm/tasks';
+
+/** How long a connection can appear open after its container has exited. */
+const CONNECTION_LINGER_MS = 300;
+/** A running instance manager that has not disconnected would report within this time. */
+const SILENT_MS = HEARTBEAT_MS + 500;
+
+/** The connection state of the instance managers, by boot id. */
+export interface InstanceConnections {
+  /** The instance managers that have an open watch request. */
+  readonly connected: readonly string[];
+  /** When each instance manager last dropped a watch request. */
+  readonly hungUpAtMs: Readonly<Record<string, number>>;
+}
+
+/** The container exits that Swarm has reported, keyed by task ID. */
+export type ContainerExits = Readonly<
+  Record<string, { readonly endedAtMs: number; readonly isMistaken: boolean }>
+>;
+
+type ReportsAndSwarm = Pick<Observation, 'reports' | 'swarm'>;
+
+/** Records when Swarm reported this container's exit, and whether later activity contradicts it. */
+export function recordContainerExit(
+  before: ContainerExits,
+  taskId: string,
+  seen: ReportsAndSwarm,
+  { connected }: InstanceConnections,
+  nowMs: number,
+): ContainerExits {
+  if (seen.swarm === null || !isTaskTerminated(seen.swarm, taskId)) return before;
+  const known = before[taskId] ?? { endedAtMs: seen.swarm.seenAtMs, isMistaken: false };
+  const isConnected = connected.includes(findTaskReport(taskId, seen)?.report.bootId ?? '');
+  const signs = [
+    lastReportAtMs(taskId, seen),
+    lastStreamingAtMs(taskId, seen) - CONNECTION_LINGER_MS,
+    isConnected ? nowMs - CONNECTION_LINGER_MS : -Infinity,
+  ];
+  const isMistaken = known.isMistaken || Math.max(...signs) > known.endedAtMs;
+  if (known === before[taskId] && isMistaken === known.isMistaken) return before;
+  return { ...before, [taskId]: { ...known, isMistaken } };
+}
+
+/** Whether the container must be assumed to be running, regardless of its status in Swarm. */
+export function mayContainerBeRunning(
+  endings: ContainerExits,
+  taskId: string,
+  seen: ReportsAndSwarm,
+  { connected, hungUpAtMs }: InstanceConnections,
+  nowMs: number,
+): boolean {
+  const bootId = findTaskReport(taskId, seen)?.report.bootId ?? '';
+  if (connected.includes(bootId)) return true;
+  const ending = endings[taskId];
+  if (ending === undefined || !isTaskTerminated(seen.swarm, taskId)) return false;
+  if (ending.isMistaken) return true;
+  const reportedAtMs = lastReportAtMs(taskId, seen);
+  const brokenOffAtMs = hungUpAtMs[bootId];
+  const hasHungUp = brokenOffAtMs !== undefined && brokenOffAtMs >= reportedAtMs;
+  return !hasHungUp && nowMs - Math.max(ending.endedAtMs, reportedAtMs) < SILENT_MS;
+}
+
+const findTaskReport = (
+  taskId: string,
+  { reports }: ReportsAndSwarm,
+): ReportsAndSwarm['reports'][string] | undefined =>
+  Object.values(reports).find(({ report }) => report.taskId === taskId);
+
+const lastReportAtMs = (taskId: string, seen: ReportsAndSwarm): number =>
+  findTaskReport(taskId, seen)?.seenAtMs ?? -Infinity;
+
+/** The time of the latest report from a standby that streams from this container. */
+function lastStreamingAtMs(taskId: string, seen: ReportsAndSwarm): number {
+  const own = findTaskReport(taskId, seen)?.report.server;
+  const fed = Object.values(seen.reports).filter(({ report: { postgres } }) => {
+    const receiver = postgres.state === 'standby' ? postgres.receiver : null;
+    return receiver?.status === 'streaming' && receiver.host === own;
+  });
+  return Math.max(-Infinity, ...fed.map(({ seenAtMs }) => seenAtMs));
+}

@@ -1,0 +1,36 @@
+/** Chooses the uploader: a server with a working archive, preferably a streaming, undelayed standby. */
+import { isDelayed } from '../replication/delayed';
+import { isStreaming, type ServerView, type ClusterView } from '../situation';
+import { POSITION_AGE_MS } from './positions';
+import { type UploadContext } from './report';
+
+/** Changing the uploader requires a full listing of the store, so brief failures are tolerated. */
+const HANDOVER_AFTER_MS = 30_000;
+
+function hasBrokenArchive({ report }: ServerView): boolean {
+  const { failure, behindMs = 0 } = report?.archive ?? {};
+  return (failure?.forMs ?? 0) >= HANDOVER_AFTER_MS || behindMs >= 2 * HANDOVER_AFTER_MS;
+}
+
+/** Returns the name of the server that should upload, or null if there is nothing to upload. */
+export function chooseOffSiteUploader(view: ClusterView): string | null {
+  const { spec, servers, state } = view;
+  if (spec.archive.remote === undefined || state.systemIdentifier === null) return null;
+  const standbys = servers.filter((each) => !isDelayed(each.spec) && isStreaming(each, view));
+  const primary = servers.filter(({ name, report }) => name === state.primary && report !== null);
+  const healthy = [...standbys, ...primary].find((each) => !hasBrokenArchive(each));
+  return (healthy ?? standbys[0])?.name ?? state.primary;
+}
+
+/** A standby cannot tell an idle primary from a stalled stream, so the operator sends the position. */
+export function uploadContext({ state, primary, situation, nowMs }: ClusterView): UploadContext {
+  const { uid: clusterUid, offSiteFinding: finding } = state;
+  const drill =
+    finding === undefined ? {} : { drill: { id: finding.id, parts: finding.damage?.parts ?? [] } };
+  if (primary?.asPrimary == null || primary.lastSeenMs === null) {
+    return { clusterUid, ...drill, primary: null };
+  }
+  const { timeline, lsn } = primary.asPrimary;
+  const atMs = Date.parse(situation.now) - (nowMs - primary.lastSeenMs) - POSITION_AGE_MS;
+  return { clusterUid, ...drill, primary: { timeline, lsn, at: new Date(atMs).toISOString() } };
+}

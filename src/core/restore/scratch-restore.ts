@@ -1,0 +1,136 @@
+/**
+ * Restores to a temporary copy without affecting the cluster. A restore drill verifies that the
+ * data is recoverable and discards the copy immediately. A preview recovers to a target and keeps
+ * the copy for inspection. A cluster runs one at a time, and the task survives a change of leading
+ * operator.
+ */
+import { type DamageReport } from '../remote/damage';
+import { formatDuration } from '../spec/quantities';
+import { type RecoveryProblem, type RecoveredPosition } from './recovery';
+import { describeTarget, type RestoreTarget } from './target';
+
+export type ScratchRestoreKind = 'drill' | 'preview';
+
+/** A request for a drill or preview. The server is chosen when it starts. */
+export interface ScratchRestoreRequest {
+  readonly kind: ScratchRestoreKind;
+  readonly target: RestoreTarget;
+  /** The backup ID, or null to choose automatically. */
+  readonly backup: string | null;
+  /** If null, a standby is preferred. */
+  readonly server: string | null;
+  /** For drills: restore from the off-site copy, as if all local archives were lost. */
+  readonly isRemote?: true;
+  readonly by: string;
+  /** When the request was made, in ISO 8601. */
+  readonly at: string;
+}
+
+/** Instructs an instance manager to run one drill or preview. */
+export interface ScratchRestoreInstruction {
+  readonly id: string;
+  readonly kind: ScratchRestoreKind;
+  readonly target: RestoreTarget;
+  readonly backup: string | null;
+  /** For drills: a query on the cluster's database that must return true for the restored data. */
+  readonly query: string | null;
+  /**
+   * Restore from the off-site copy. Send this only to instance managers that support it, since
+   * others would read their local archive.
+   */
+  readonly isRemote?: true;
+}
+
+/** A pending or running drill or preview, as stored in the state record. */
+export interface ScratchRestoreTask {
+  readonly request: ScratchRestoreRequest;
+  /** Null until the task starts. */
+  readonly begun: {
+    readonly server: string;
+    readonly order: ScratchRestoreInstruction;
+    /** When the task started, in ISO 8601. */
+    readonly at: string;
+  } | null;
+}
+
+/** An instance manager's progress on a drill or preview. */
+export interface ScratchRestoreProgress {
+  readonly id: string;
+  /**
+   * `ready` means that a preview accepts connections. `given up` means that the server cancelled it
+   * for higher-priority work.
+   */
+  readonly state: 'running' | 'ready' | 'ended' | 'given up';
+  readonly words: string;
+  /** Null until recovery succeeds or fails. */
+  readonly outcome: ScratchRestoreOutcome | null;
+}
+
+export interface ScratchRestoreOutcome {
+  /** Null if the restore failed before a backup was chosen. */
+  readonly backup: string | null;
+  readonly restoredTo: RecoveredPosition | null;
+  readonly durations: RestoreDurations;
+  /** Null if the data is recoverable. */
+  readonly problem: RecoveryProblem | null;
+  /** An off-site drill can succeed despite damage, for example by using an older backup. */
+  readonly damage?: DamageReport;
+}
+
+/** A phase that was not reached has a duration of 0. */
+export interface RestoreDurations {
+  readonly unpackMs: number;
+  readonly recoverMs: number;
+  readonly checkMs: number;
+}
+
+export const ZERO_DURATIONS: RestoreDurations = { unpackMs: 0, recoverMs: 0, checkMs: 0 };
+
+/** The outcome of the last drill or preview. */
+export interface ScratchRestoreResult extends ScratchRestoreOutcome {
+  readonly id: string;
+  readonly server: string;
+  /** Set if the source was the off-site copy. */
+  readonly isRemote?: true;
+  /** When the result was recorded, in ISO 8601. */
+  readonly at: string;
+}
+
+/** A drill replays all WAL, because disaster recovery needs the newest data. */
+export const DRILL_RECOVERY_TARGET: RestoreTarget = {
+  point: { kind: 'latest' },
+  isExclusive: false,
+  timeline: 'latest',
+  action: 'promote',
+};
+
+/** A preview expires this long after it becomes ready. */
+export const PREVIEW_LIFETIME_MS = 2 * 3_600_000;
+
+/** Returns a phrase such as `a restore drill` or `a preview of 2026-11-21T17:14:59Z`. */
+export function describeScratchRestore({
+  kind,
+  target,
+  isRemote,
+}: Pick<ScratchRestoreInstruction, 'kind' | 'target' | 'isRemote'>): string {
+  if (kind === 'preview') return `a preview of ${describeTarget(target)}`;
+  return isRemote === true ? 'an off-site restore drill' : 'a restore drill';
+}
+
+/** A sentence fragment with the duration, the backup and the point reached. */
+export function formatRestoreOutcome({
+  backup,
+  restoredTo,
+  durations,
+}: ScratchRestoreOutcome): string {
+  const { unpackMs, recoverMs } = durations;
+  const from = backup === null ? '' : ` from backup ${backup}`;
+  const lsn = restoredTo?.lsn ?? null;
+  const upTo = lsn === null ? '' : `, up to LSN ${lsn}`;
+  const at = restoredTo?.at ?? null;
+  const last = at === null ? '' : `, last transaction at ${at}`;
+  return `in ${secondsText(unpackMs + recoverMs)}${from}${upTo}${last}`;
+}
+
+const secondsText = (ms: number): string =>
+  formatDuration(Math.max(1, Math.round(ms / 1000)) * 1000);

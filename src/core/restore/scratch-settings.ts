@@ -1,0 +1,144 @@
+/**
+ * Configures an isolated PostgreSQL server on a temporary copy. By default, only the instance
+ * manager can reach it. The copy's own configuration is ignored, because it refers to the cluster's
+ * port, archive and upstream.
+ */
+import { renderParameterLines, LOG_LINE_PREFIX } from '../postgres/settings';
+import { targetParameters, type RestoreTarget } from './target';
+
+/**
+ * The settings with minimum values for hot standby, and their pg_controldata labels (manual: "Hot
+ * Standby").
+ */
+const MINIMUMS = {
+  max_connections: 'max_connections setting',
+  max_worker_processes: 'max_worker_processes setting',
+  max_wal_senders: 'max_wal_senders setting',
+  max_prepared_transactions: 'max_prepared_xacts setting',
+  max_locks_per_transaction: 'max_locks_per_xact setting',
+} as const;
+
+export type MinimumSettings = Readonly<Record<string, number>>;
+
+/** Reads the copy's minimum settings from the English output of pg_controldata. */
+export function parseMinimumSettings(text: string): MinimumSettings {
+  return Object.fromEntries(
+    Object.entries(MINIMUMS).flatMap(([name, label]) => {
+      const value = new RegExp(`^${label}: +(\\d+)$`, 'm').exec(text)?.[1];
+      return value === undefined ? [] : [[name, Number(value)]];
+    }),
+  );
+}
+
+/** Takes the maximum of each setting. */
+export const mergeMinimumSettings = (
+  minimums: MinimumSettings,
+  seen: MinimumSettings,
+): MinimumSettings =>
+  Object.entries(seen).reduce(
+    (before, [name, value]) => ({ ...before, [name]: Math.max(before[name] ?? 0, value) }),
+    minimums,
+  );
+
+export interface ScratchServerSettings {
+  readonly socketDirectory: string;
+  readonly port: number;
+  readonly restoreCommand: string;
+  readonly target: RestoreTarget;
+  readonly minimums: MinimumSettings;
+  readonly isOpen: boolean;
+  /** Settings needed to read the data, such as `shared_preload_libraries` for an index type. */
+  readonly parameters: Readonly<Record<string, string>>;
+  /**
+   * The copy will become a server's data directory, so WAL written after the target must be
+   * archived later.
+   */
+  readonly isKept: boolean;
+}
+
+/** Renders `postgresql.conf` for the temporary server. */
+export function renderScratchServerSettings(settings: ScratchServerSettings): string {
+  const { socketDirectory, port, restoreCommand, target, minimums, parameters } = settings;
+  const { isOpen, isKept } = settings;
+  const needed = Object.entries(minimums).map(([name, value]) => [name, String(value)] as const);
+  return text([
+    '# Written by pgswarm for a copy that is thrown away.',
+    '',
+    ...renderParameterLines({ ...RESOURCE_SETTINGS, ...parameters }),
+    '',
+    ...renderParameterLines({
+      ...ISOLATION_SETTINGS,
+      ...(isKept ? PERSISTENT_COPY_SETTINGS : {}),
+      ...Object.fromEntries(needed),
+      ...targetParameters(target),
+      listen_addresses: isOpen ? '*' : '',
+      // Any writes would be discarded with the copy.
+      ...(isOpen ? { default_transaction_read_only: 'on' } : {}),
+      port: String(port),
+      restore_command: restoreCommand,
+      unix_socket_directories: socketDirectory,
+    }),
+  ]);
+}
+
+/**
+ * Renders `pg_hba.conf`. For a closed copy, it is a second line of defense after the private socket
+ * directory. `users` holds the spec's lines if users may connect. As in the cluster, they cannot
+ * expose the superuser or replication to the network.
+ */
+export const renderScratchServerHba = (users: readonly string[]): string =>
+  text([
+    'local all postgres peer',
+    // Trust is safe because only the postgres user can access the socket directory.
+    'local all all trust',
+    'host all postgres all reject',
+    'host replication all all reject',
+    ...users,
+  ]);
+
+/** Limits resource use, because the copy shares a machine with a live server. */
+const RESOURCE_SETTINGS: Readonly<Record<string, string>> = {
+  jit: 'off',
+  shared_buffers: '128MB',
+  temp_file_limit: '1GB',
+};
+
+/** Isolation settings, which user parameters cannot override. */
+const ISOLATION_SETTINGS: Readonly<Record<string, string>> = {
+  // A copy keeps its tablespaces inside its data directory.
+  allow_in_place_tablespaces: 'on',
+  archive_mode: 'off',
+  autovacuum: 'off',
+  hot_standby: 'on',
+  lc_messages: 'C',
+  log_destination: 'stderr',
+  log_line_prefix: LOG_LINE_PREFIX,
+  log_min_messages: 'warning',
+  // Until consistency is reached, the log is the only source of progress.
+  log_startup_progress_interval: '1s',
+  log_timezone: 'UTC',
+  logging_collector: 'off',
+  // Otherwise the copy would resume the original's subscriptions.
+  max_logical_replication_workers: '0',
+  // The copy has no slots, but this setting also limits the replication origins replayed from WAL.
+  max_replication_slots: '100',
+  primary_conninfo: '',
+  synchronous_standby_names: '',
+  unix_socket_permissions: '0700',
+  // The copy does not have to survive a crash.
+  fsync: 'off',
+  full_page_writes: 'off',
+};
+
+/**
+ * With `archive_mode` on and no archive command, PostgreSQL marks files as ready for later
+ * archiving. The files are synced after the server stops.
+ */
+const PERSISTENT_COPY_SETTINGS: Readonly<Record<string, string>> = {
+  archive_mode: 'on',
+  full_page_writes: 'on',
+  // Standbys will receive copies of these segments; see `renderRecoveryConfig`.
+  wal_recycle: 'off',
+};
+
+const text = (lines: readonly string[]): string => `${lines.join('\n')}\n`;

@@ -1,0 +1,101 @@
+/**
+ * Parses the pg_waldump records that determine where recovery can stop: transaction ends, restore
+ * points, and destructive changes that take effect before commit. The patterns match versions 15 to
+ * 17 (access/rmgrdesc).
+ */
+import { type Lsn } from '../postgres/lsn';
+
+export type WalEvent =
+  /** A commit or abort. `at` is ISO 8601 with microseconds. */
+  | {
+      readonly kind: 'end';
+      readonly lsn: Lsn;
+      readonly xid: string;
+      readonly at: string;
+      readonly isCommit: boolean;
+    }
+  /** A restore point. */
+  | { readonly kind: 'name'; readonly lsn: Lsn; readonly name: string }
+  /** The running transactions. The list is empty after a shutdown. */
+  | { readonly kind: 'running'; readonly lsn: Lsn; readonly xids: readonly string[] }
+  /** An in-place update of a shared catalog row, which happens only in pg_database. */
+  | { readonly kind: 'changed in place'; readonly lsn: Lsn; readonly row: string }
+  /** A row of a shared catalog was deleted. */
+  | { readonly kind: 'deleted'; readonly lsn: Lsn; readonly row: string; readonly xid: string }
+  | { readonly kind: 'tablespace dropped'; readonly lsn: Lsn; readonly xid: string };
+
+/** The resource managers whose records are read here. */
+export const RELEVANT_RESOURCE_MANAGERS = [
+  'Heap',
+  'Standby',
+  'Tablespace',
+  'Transaction',
+  'XLOG',
+] as const;
+
+export type WalResourceManager = (typeof RELEVANT_RESOURCE_MANAGERS)[number];
+
+const RECORD = /^rmgr: (\w+)\s.*?, tx:\s*(\d+), lsn: ([0-9A-F]+\/[0-9A-F]+),.*? desc: (.*)$/;
+/** `programEnvironment` sets the time zone to UTC. */
+const END =
+  /^(COMMIT|ABORT)(?:_PREPARED)? (?:(\d+): )?(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d(?:\.\d+)?) UTC/;
+/** Matches rows in the pg_global tablespace, which contains only shared catalogs. */
+const SHARED_ROW =
+  /^(INPLACE|DELETE) .*?\boff:? (\d+).*?blkref #0: rel (1664\/0\/\d+) .*?blk (\d+)/;
+
+/** The start LSN of a record, or null if the line does not describe a record. */
+export const parseRecordLsn = (line: string): Lsn | null => normalizeLsn(RECORD.exec(line)?.[3]);
+
+/** Returns null for irrelevant lines. */
+export function parseWalEvent(line: string): WalEvent | null {
+  const [, manager, xid = '', position, words = ''] = RECORD.exec(line) ?? [];
+  const lsn = normalizeLsn(position);
+  if (lsn === null) return null;
+  switch (manager) {
+    case 'Transaction':
+      return endOf(words, lsn, xid);
+    case 'XLOG':
+      return pointOf(words, lsn);
+    case 'Standby':
+      return words.startsWith('RUNNING_XACTS')
+        ? { kind: 'running', lsn, xids: parseRunningXids(words) }
+        : null;
+    case 'Tablespace':
+      return words.startsWith('DROP') ? { kind: 'tablespace dropped', lsn, xid } : null;
+    case 'Heap':
+      return rowOf(words, lsn, xid);
+    default:
+      return null;
+  }
+}
+
+function endOf(words: string, lsn: Lsn, own: string): WalEvent | null {
+  const [, verb, prepared, date, time] = END.exec(words) ?? [];
+  if (date === undefined || time === undefined) return null;
+  const isCommit = verb === 'COMMIT';
+  return { kind: 'end', lsn, xid: prepared ?? own, at: `${date}T${time}Z`, isCommit };
+}
+
+function pointOf(words: string, lsn: Lsn): WalEvent | null {
+  const name = /^RESTORE_POINT (.*)$/.exec(words)?.[1];
+  if (name !== undefined) return { kind: 'name', lsn, name };
+  // No unfinished drop can still be running after a shutdown or the end of recovery.
+  const isStart = /^(CHECKPOINT_SHUTDOWN|END_OF_RECOVERY)/.test(words);
+  return isStart ? { kind: 'running', lsn, xids: [] } : null;
+}
+
+function rowOf(words: string, lsn: Lsn, xid: string): WalEvent | null {
+  const [, verb, offset, relation, block] = SHARED_ROW.exec(words) ?? [];
+  if (relation === undefined) return null;
+  const row = `${relation} ${block ?? ''} ${offset ?? ''}`;
+  return verb === 'DELETE'
+    ? { kind: 'deleted', lsn, row, xid }
+    : { kind: 'changed in place', lsn, row };
+}
+
+const parseRunningXids = (words: string): readonly string[] =>
+  /\d xacts: ([\d ]+)/.exec(words)?.[1]?.trim().split(' ') ?? [];
+
+/** Removes pg_waldump's zero padding to match the server's LSN format. */
+const normalizeLsn = (lsn: string | undefined): Lsn | null =>
+  lsn?.replace(/\/0*(?=[0-9A-F])/, '/') ?? null;

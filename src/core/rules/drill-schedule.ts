@@ -1,0 +1,86 @@
+/** Rules for scheduled restore drills. As with backups, one run replaces all missed runs. */
+import { nextOccurrence } from '../backup/schedule';
+import { DRILL_RECOVERY_TARGET } from '../restore/scratch-restore';
+import { type ClusterView } from '../situation';
+import { type ScheduleState } from '../state';
+import { setDrillSchedule, recordScratchRestoreRequest } from '../transitions/backups';
+import { chooseBackupServer } from './backup';
+import { stateUpdateSteps, rule, type Rule } from './rule';
+
+interface ScheduleChange {
+  readonly schedule: ScheduleState | null;
+}
+
+export const drillScheduleRules: readonly Rule[] = [
+  rule<ScheduleChange>({
+    id: 'drill-schedule',
+    section: 'backup',
+    about:
+      'Records a new, changed or removed restore drill schedule. Runs that were due before the change are skipped.',
+    when: (view) => {
+      const { primary, drillSchedule: before } = view.state;
+      const wanted = desiredSchedule(view);
+      const isSame = wanted?.schedule === before?.schedule && wanted?.timeZone === before?.timeZone;
+      return primary === null || isSame ? null : { schedule: wanted };
+    },
+    because: (followed) => `the restore drill schedule has changed: ${describe(followed)}`,
+    steps: (followed, view) =>
+      stateUpdateSteps(setDrillSchedule(view.state, followed.schedule), {
+        summary: 'update the restore drill schedule',
+        message: `restore drill schedule updated: ${describe(followed)}`,
+      }),
+  }),
+  rule<ScheduleState>({
+    id: 'drill-due',
+    section: 'backup',
+    about:
+      'Requests a scheduled restore drill when it is due, no other restore is in progress, and a server is available.',
+    when: (view) => {
+      const { drillSchedule: followed, rehearsal, change, restore } = view.state;
+      const dueAt = followed?.nextDueAt ?? null;
+      if (followed === null || dueAt === null) return null;
+      if (rehearsal !== null || change !== null || restore !== null) return null;
+      const isDue = Date.parse(dueAt) <= Date.parse(view.situation.now);
+      return isDue && chooseBackupServer(view, { server: serverOf(view) }) !== null
+        ? followed
+        : null;
+    },
+    because: ({ nextDueAt }) => `a restore drill has been due since ${nextDueAt ?? ''}`,
+    steps: (followed, view) => {
+      const { now } = view.situation;
+      const { nextDueAt } = followed;
+      const requested = recordScratchRestoreRequest(view.state, {
+        kind: 'drill',
+        target: DRILL_RECOVERY_TARGET,
+        backup: null,
+        server: serverOf(view),
+        ...(view.spec.backup.drill?.remote === true ? { isRemote: true as const } : {}),
+        by: 'the drill schedule',
+        at: now,
+      });
+      const next = {
+        ...followed,
+        nextDueAt: nextOccurrence(followed, now),
+        last: { dueAt: nextDueAt ?? now, at: now },
+      };
+      return stateUpdateSteps(setDrillSchedule(requested, next), {
+        summary: 'request a restore drill',
+        message: `requested the restore drill scheduled for ${nextDueAt ?? ''}`,
+      });
+    },
+  }),
+];
+
+function desiredSchedule({ spec, situation }: ClusterView): ScheduleState | null {
+  const { schedule = null, timeZone = 'UTC' } = spec.backup.drill ?? {};
+  if (schedule === null) return null;
+  const time = { schedule, timeZone };
+  return { ...time, nextDueAt: nextOccurrence(time, situation.now), last: null };
+}
+
+const serverOf = ({ spec }: ClusterView): string | null => spec.backup.drill?.server ?? null;
+
+const describe = ({ schedule }: ScheduleChange): string =>
+  schedule === null
+    ? 'no drills are scheduled'
+    : `next run ${schedule.nextDueAt ?? 'not scheduled'}`;

@@ -1,0 +1,210 @@
+/** Rules that run restore drills and previews, and report the result of the last drill. */
+import { nextBackupId } from '../backup/names';
+import { type BackupSummary } from '../backup/task';
+import { compareLsn } from '../postgres/lsn';
+import { MIN_PROTOCOL_OFF_SITE_DRILLS } from '../protocol';
+import {
+  describeScratchRestore,
+  ZERO_DURATIONS,
+  formatRestoreOutcome,
+  PREVIEW_LIFETIME_MS,
+  type ScratchRestoreInstruction,
+  type ScratchRestoreOutcome,
+  type ScratchRestoreResult,
+  type ScratchRestoreTask,
+  type ScratchRestoreProgress,
+} from '../restore/scratch-restore';
+import { type RestorePoint } from '../restore/target';
+import { type ServerView, type ClusterView } from '../situation';
+import {
+  recordScratchRestoreStart,
+  recordScratchRestoreResult,
+  recordScratchRestoreRequest,
+} from '../transitions/backups';
+import { chooseBackupServer } from './backup';
+import { stateUpdateSteps, rule, type Rule } from './rule';
+
+type StartedRestore = NonNullable<ScratchRestoreTask['begun']>;
+
+interface Choice {
+  readonly server: ServerView;
+  readonly order: ScratchRestoreInstruction;
+}
+
+export const scratchRestoreRules: readonly Rule[] = [
+  rule<ScratchRestoreResult>({
+    id: 'rehearsal-end',
+    section: 'backup',
+    about: 'Records the result when a restore drill finishes, or when a preview fails or expires.',
+    when: (view) => {
+      const begun = view.state.rehearsal?.begun ?? null;
+      const outcome = begun === null ? null : outcomeOf(view, begun);
+      if (begun === null || outcome === null) return null;
+      const { id, isRemote } = begun.order;
+      const from = isRemote === true ? { isRemote } : {};
+      return { id, server: begun.server, ...from, at: view.situation.now, ...outcome };
+    },
+    because: (result, { state }) => describeResult(result, state.rehearsal),
+    steps: (result, view) =>
+      stateUpdateSteps(recordScratchRestoreResult(view.state, result), {
+        summary: `record the result of ${describeTask(view.state.rehearsal)}`,
+        message: describeResult(result, view.state.rehearsal),
+      }),
+  }),
+  rule<ScratchRestoreTask>({
+    id: 'rehearsal-again',
+    section: 'backup',
+    about:
+      'Retries a restore drill or preview that was aborted because its server was needed for higher-priority work.',
+    when: (view) => {
+      const { rehearsal } = view.state;
+      const begun = rehearsal?.begun ?? null;
+      return begun !== null && workOf(view, begun)?.state === 'given up' ? rehearsal : null;
+    },
+    because: (task, view) => describeAbort(task, view),
+    steps: (task, view) =>
+      stateUpdateSteps(recordScratchRestoreRequest(view.state, task.request), {
+        summary: `retry ${describeScratchRestore(task.request)}`,
+        message: describeAbort(task, view),
+      }),
+  }),
+  rule<Choice>({
+    id: 'rehearsal-begin',
+    section: 'backup',
+    about: 'Starts a requested restore drill or preview, preferably on a standby.',
+    when: (view) => {
+      const { rehearsal, change, restore } = view.state;
+      if (rehearsal === null || rehearsal.begun !== null) return null;
+      if (change !== null || restore !== null) return null;
+      const { request } = rehearsal;
+      const { isRemote = false } = request;
+      const server = chooseBackupServer(view, request, (each) =>
+        isRemote ? supportsOffSiteDrills(each) : hasBackup(each, request),
+      );
+      if (server === null || (isRemote && !supportsOffSiteDrills(server))) return null;
+      return { server, order: orderFor(view, rehearsal) };
+    },
+    because: ({ server, order }) => `${server.name} can run ${describeScratchRestore(order)}`,
+    steps: ({ server: { name: server }, order }, view) =>
+      stateUpdateSteps(
+        recordScratchRestoreStart(view.state, { server, order, at: view.situation.now }),
+        {
+          summary: `start ${describeScratchRestore(order)} on ${server}`,
+          message: `${server} started ${describeScratchRestore(order)}, requested by ${view.state.rehearsal?.request.by ?? ''}`,
+        },
+      ),
+  }),
+  rule<ScratchRestoreTask>({
+    id: 'rehearsal-waits',
+    section: 'backup',
+    about:
+      'A restore drill or preview is running or waiting for a server, or a preview is open for inspection.',
+    when: ({ state }) => state.rehearsal,
+    because: ({ begun, request }, view) =>
+      begun === null
+        ? `${describeScratchRestore(request)} is waiting for ${request.server ?? 'a running server'}`
+        : `${describeScratchRestore(request)} on ${begun.server}: ${describeProgress(view)}`,
+  }),
+  rule<ScratchRestoreResult>({
+    id: 'drill-failed',
+    section: 'backup',
+    about: 'The last restore drill failed.',
+    when: ({ state: { lastDrill } }) => (lastDrill?.problem == null ? null : lastDrill),
+    because: ({ server, at, problem, isRemote }) =>
+      `the last ${isRemote === true ? 'off-site ' : ''}restore drill failed on ${server} at ${at}: ${problem?.message ?? ''}`,
+    condition: ({ problem }) => ({
+      type: 'RestoreDrill',
+      reason: problem?.reason ?? 'DrillFailed',
+    }),
+  }),
+];
+
+/**
+ * Whether the server has a physical backup that precedes the recovery target. A server that lost
+ * its volumes has no backups at first, and then only newer ones. A dump cannot restore a data
+ * directory.
+ */
+const hasBackup = (
+  { report }: ServerView,
+  { backup, target }: ScratchRestoreTask['request'],
+): boolean =>
+  (report?.backups ?? []).some(
+    (each) =>
+      each.method !== 'dump' &&
+      each.verification?.problem == null &&
+      (backup ?? each.id) === each.id &&
+      isBefore(each, target.point),
+  );
+
+const supportsOffSiteDrills = ({ report }: ServerView): boolean =>
+  (report?.protocol ?? 1) >= MIN_PROTOCOL_OFF_SITE_DRILLS;
+
+/** Whether the backup ends before the recovery target. Assumed true if not known in advance. */
+function isBefore({ wal, stoppedAt }: BackupSummary, point: RestorePoint): boolean {
+  if (point.kind === 'time') return Date.parse(stoppedAt) <= Date.parse(point.time);
+  return point.kind !== 'lsn' || wal === null || compareLsn(wal.stopLsn, point.lsn) <= 0;
+}
+
+function outcomeOf(view: ClusterView, begun: StartedRestore): ScratchRestoreOutcome | null {
+  const { server, order } = begun;
+  const nothing = { backup: null, restoredTo: null, durations: ZERO_DURATIONS };
+  if (!view.servers.some(({ name }) => name === server)) {
+    const message = `server ${server} is no longer in the spec`;
+    return { ...nothing, problem: { reason: 'ServerGone', message } };
+  }
+  const work = workOf(view, begun);
+  const outcome = work?.outcome ?? { ...nothing, problem: null };
+  if (work?.state === 'ended') return outcome;
+  return order.kind === 'preview' && isPreviewExpired(view, begun, work) ? outcome : null;
+}
+
+/** A preview expires `PREVIEW_LIFETIME_MS` after it became ready or after its server last reported. */
+function isPreviewExpired(
+  view: ClusterView,
+  { server, at }: StartedRestore,
+  work: ScratchRestoreProgress | null,
+): boolean {
+  const { situation, servers, nowMs } = view;
+  if (work?.state === 'ready') {
+    const { unpackMs, recoverMs } = work.outcome?.durations ?? ZERO_DURATIONS;
+    return Date.parse(situation.now) - Date.parse(at) - unpackMs - recoverMs > PREVIEW_LIFETIME_MS;
+  }
+  const lastSeenMs = servers.find(({ name }) => name === server)?.lastSeenMs;
+  return nowMs - (lastSeenMs ?? situation.observation.leadingSinceMs) > PREVIEW_LIFETIME_MS;
+}
+
+function workOf(
+  { servers }: ClusterView,
+  { server, order }: StartedRestore,
+): ScratchRestoreProgress | null {
+  const work = servers.find(({ name }) => name === server)?.report?.rehearsal ?? null;
+  return work?.id === order.id ? work : null;
+}
+
+function describeProgress(view: ClusterView): string {
+  const begun = view.state.rehearsal?.begun ?? null;
+  return (begun === null ? null : workOf(view, begun))?.words ?? 'not started yet';
+}
+
+/** Each attempt gets a new id, so that reports about an earlier attempt are not applied to it. */
+function orderFor(view: ClusterView, { request }: ScratchRestoreTask): ScratchRestoreInstruction {
+  const { kind, target, backup, isRemote } = request;
+  const { now } = view.situation;
+  const id = `${kind}-${nextBackupId(new Date(Date.parse(now)), [])}`;
+  const query = kind === 'drill' ? (view.spec.backup.drill?.query ?? null) : null;
+  return { id, kind, target, backup, query, ...(isRemote === true ? { isRemote } : {}) };
+}
+
+const describeAbort = ({ request, begun }: ScratchRestoreTask, view: ClusterView): string =>
+  `${describeScratchRestore(request)} on ${begun?.server ?? ''} was aborted: ${describeProgress(view)}`;
+
+const describeTask = (task: ScratchRestoreTask | null): string =>
+  task === null ? 'a restore drill or preview' : describeScratchRestore(task.request);
+
+function describeResult(result: ScratchRestoreResult, task: ScratchRestoreTask | null): string {
+  const { server, problem } = result;
+  const what = `${describeTask(task)} on ${server}`;
+  if (problem !== null) return `${what} failed: ${problem.message}`;
+  if (task?.request.kind === 'preview') return `${what} has ended`;
+  return `${what} restored the data ${formatRestoreOutcome(result)}`;
+}

@@ -1,0 +1,51 @@
+/** Explains why a server is not reporting, using Docker's error message and a hint. */
+import { readServiceImage } from '../swarm/image';
+import { isLocalImage, dockerLoginCommand, withoutDigest } from '../swarm/image-name';
+import { hasReportGraceElapsed, type ServerView, type ClusterView } from '../situation';
+
+/** A clause that names the unresponsive server and gives its status in Swarm. */
+export function describeUnresponsiveServer(server: ServerView, view: ClusterView): string {
+  const where = server.nodeName === null ? '' : ` on ${server.nodeName}`;
+  if (server.taskError !== null)
+    return `${server.name}${where} is not running: ${adviceFor(server)}`;
+  const age =
+    server.lastSeenMs === null
+      ? ''
+      : ` for ${String(Math.round((view.nowMs - server.lastSeenMs) / 1000))} s`;
+  const task = server.task === null ? '' : ` (Swarm task state: ${server.task.state})`;
+  return hasReportGraceElapsed(view) || server.lastSeenMs !== null
+    ? `${server.name}${where} has not reported${age}${task}`
+    : `${server.name}${where} has not reported yet${task}`;
+}
+
+const IMAGE_MISSING = /no such image|not found: manifest|pull access denied/i;
+
+/** Whether the server's node lacks the image and failed to pull it. */
+export const isImageMissing = ({ taskError }: ServerView): boolean =>
+  IMAGE_MISSING.test(taskError ?? '');
+
+/** Docker reports a missing image even if the real cause is that the registry requires a login. */
+function missingImageHint({ service, nodeName }: ServerView): string {
+  const image = withoutDigest(readServiceImage(service ?? undefined) ?? '');
+  const load = `pgswarm image load ${image}`;
+  if (isLocalImage(image)) return `to copy the image to ${nodeName ?? 'the node'}, run: ${load}`;
+  return `for a private registry, run ${dockerLoginCommand(image)}, then pgswarm install; without a registry, run ${load}`;
+}
+
+/** Hints for common Docker errors. */
+const ADVICE: readonly (readonly [RegExp, (server: ServerView) => string])[] = [
+  [IMAGE_MISSING, missingImageHint],
+  [
+    /address already in use|port is already allocated|host-mode port already in use/i,
+    (s) =>
+      `port ${String(s.spec.port)} is already in use on ${s.nodeName ?? 'the node'}; free the port or assign a different port to the server`,
+  ],
+  [/no space left/i, (s) => `free up disk space on ${s.nodeName ?? 'the node'}`],
+  [/no suitable node/i, () => 'check with docker node ls that the node is ready and active'],
+];
+
+function adviceFor(server: ServerView): string {
+  const error = server.taskError ?? '';
+  const advice = ADVICE.find(([pattern]) => pattern.test(error));
+  return advice === undefined ? error : `${error} (${advice[1](server)})`;
+}

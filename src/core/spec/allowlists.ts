@@ -1,0 +1,145 @@
+/**
+ * Restrictions on cluster files from a Git repository or watched directory. Unlike users of
+ * `pgswarm apply`, their authors are not necessarily trusted with Docker access. The restrictions
+ * therefore belong to the installation, and no file can override them.
+ */
+import { type SpecDraft } from './draft';
+import { errorAt, quoteForMessage, type Finding } from './findings';
+import { archiveVolumeName } from '../names';
+
+/** Allowlists of patterns, with `*` as a wildcard. Null allows everything. */
+export interface SpecAllowlists {
+  readonly images: readonly string[] | null;
+  /** Volumes that may be used as a bootstrap source or off-site destination. */
+  readonly sources: readonly string[] | null;
+  /**
+   * Docker secrets for certificates and passwords. An author who also controls the image can read
+   * them.
+   */
+  readonly secrets: readonly string[];
+  /** Ports reserved for the operators on manager nodes. */
+  readonly ports: readonly number[];
+}
+
+/** Matches the archive volumes of any cluster. */
+const ARCHIVES = archiveVolumeName('*', '*');
+
+/** Parses the `PGSWARM_ALLOW_…` variables, which are comma-separated names or patterns. */
+export function parseAllowlists(
+  {
+    images,
+    sources,
+    secrets,
+  }: Readonly<Partial<Record<'images' | 'sources' | 'secrets', string | undefined>>>,
+  ports: readonly number[],
+): SpecAllowlists {
+  const listIn = (text = ''): readonly string[] | null => {
+    const names = text.split(',').flatMap((each) => each.trim() || []);
+    return names.length === 0 ? null : names;
+  };
+  return {
+    images: listIn(images),
+    sources: listIn(sources) ?? [ARCHIVES],
+    secrets: listIn(secrets) ?? [],
+    ports,
+  };
+}
+
+export function checkAllowlists(
+  {
+    image,
+    bootstrap,
+    servers = [],
+    endpoint,
+    tls,
+    archive,
+    roles = [],
+    subscriptions = [],
+  }: SpecDraft,
+  { images, sources, secrets, ports }: SpecAllowlists,
+): Finding[] {
+  const volume = bootstrap?.restore?.volume;
+  const taken = (at: string, port: number | undefined): Finding[] =>
+    port === undefined || !ports.includes(port)
+      ? []
+      : [errorAt(at, `port ${port} is reserved for the operators`, 'use a different port')];
+  return [
+    ...checkAllowlist('spec.image', image, { patterns: images, option: '--allow-images' }),
+    ...checkAllowlist('spec.bootstrap.restore.volume', volume, {
+      patterns: sources,
+      option: '--allow-sources',
+    }),
+    ...checkAllowlist('spec.archive.remote.volume', archive?.remote?.volume, {
+      patterns: sources,
+      option: '--allow-sources',
+    }),
+    ...checkSecret('spec.archive.remote.secret', archive?.remote?.secret, secrets),
+    ...checkSecret('spec.tls.secret', tls?.secret, secrets),
+    ...roles.flatMap((role, index) =>
+      checkSecret(`spec.roles[${index}].passwordSecret`, role?.passwordSecret, secrets),
+    ),
+    ...subscriptions.flatMap((subscription, index) =>
+      checkSecret(
+        `spec.subscriptions[${index}].from.passwordSecret`,
+        subscription?.from?.passwordSecret,
+        secrets,
+      ),
+    ),
+    ...servers.flatMap((server, index) => taken(`spec.servers[${index}].port`, server?.port)),
+    ...taken('spec.endpoint.port', endpoint?.port),
+    ...taken('spec.endpoint.readOnlyPort', endpoint?.readOnlyPort),
+  ];
+}
+
+/**
+ * Files may never reference pgswarm's own secrets, because the root key gives access to every
+ * cluster.
+ */
+const OWN_SECRET = /^pgswarm\b/;
+
+function checkSecret(at: string, name: string | undefined, patterns: readonly string[]): Finding[] {
+  if (name !== undefined && OWN_SECRET.test(name)) {
+    return [
+      errorAt(
+        at,
+        `the secret name ${quoteForMessage(name)} is reserved by pgswarm`,
+        'use a secret that you created',
+      ),
+    ];
+  }
+  return checkAllowlist(at, name, { patterns, option: '--allow-secrets' });
+}
+
+interface Limit {
+  readonly patterns: readonly string[] | null;
+  /** The `pgswarm install` option that sets this limit. */
+  readonly option: string;
+}
+
+function checkAllowlist(
+  at: string,
+  name: string | undefined,
+  { patterns, option }: Limit,
+): Finding[] {
+  if (name === undefined || patterns === null) return [];
+  if (patterns.some((pattern) => matchesPattern(name, pattern))) return [];
+  const message = `${quoteForMessage(name)} is not allowed in cluster files from a Git repository or watched directory`;
+  const like = patterns.length === 0 ? '' : `use a name that matches ${patterns.join(' or ')}, or `;
+  const hint = `${like}allow this name with: pgswarm install ${option}`;
+  return [errorAt(at, message, hint)];
+}
+
+/** Wildcard matching without backtracking, so that no pattern can cause excessive run time. */
+function matchesPattern(name: string, pattern: string): boolean {
+  const [first = '', ...rest] = pattern.split('*');
+  const last = rest.pop();
+  if (last === undefined) return name === pattern;
+  if (!name.startsWith(first)) return false;
+  let from = first.length;
+  for (const part of rest) {
+    const at = name.indexOf(part, from);
+    if (at === -1) return false;
+    from = at + part.length;
+  }
+  return name.length - last.length >= from && name.endsWith(last);
+}

@@ -1,0 +1,24 @@
+/** The existing clusters against which a document is validated. */
+import { type Draft } from './draft';
+import { type NodeChoice } from './generated';
+
+/** The resources that an existing cluster uses. */
+export interface ExistingCluster {
+  readonly cluster: string;
+  readonly subnet: string;
+  /** The PostgreSQL major version of the cluster's data. Absent before initialization. */
+  readonly dataVersion?: number;
+  /** Present if the data is on shared storage instead of per-server volumes. */
+  readonly sharedStorage?: object;
+  readonly servers?: readonly {
+    readonly name: string;
+    readonly node: Draft<NodeChoice>;
+    readonly port?: number;
+  }[];
+  /** Endpoints run on `nodes` if given, and otherwise on each server's node. */
+  readonly endpoint?: {
+    readonly port: number;
+    readonly readOnlyPort: number | null;
+    readonly nodes?: readonly Draft<NodeChoice>[];
+  };
+}

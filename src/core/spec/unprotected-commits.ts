@@ -1,0 +1,55 @@
+/**
+ * Finds sessions whose `synchronous_commit` setting in the spec exempts them from synchronous
+ * replication.
+ */
+import { type Spec } from './spec';
+
+/** PostgreSQL also accepts Boolean spellings (manual: "synchronous_commit"). */
+const OFF: readonly string[] = ['off', 'false', 'no', '0'];
+const LOCAL: readonly string[] = [...OFF, 'local'];
+
+/**
+ * Describes the weaker guarantee of this value, or returns null if commits are flushed on standbys.
+ */
+export function describeWeakCommitMode(value: string): string | null {
+  const word = value.trim().toLowerCase();
+  if (LOCAL.includes(word)) return 'commits do not wait for standbys';
+  return word === 'remote_write' ? 'commits do not wait for standbys to flush WAL to disk' : null;
+}
+
+/**
+ * Phrases that complete `commits of …`, such as `the role reports`. Empty if all commits are
+ * protected.
+ */
+export const listUnprotectedSessions = (spec: Spec): readonly string[] =>
+  sessionsWith(spec, (value) => describeWeakCommitMode(value) !== null);
+
+/** Whether some commits are acknowledged before they reach the primary's own disk. */
+export const hasUnflushedCommits = (spec: Spec): boolean =>
+  sessionsWith(spec, (value) => OFF.includes(value.trim().toLowerCase())).length > 0;
+
+function sessionsWith(
+  { postgres, roles = [], databases = [] }: Spec,
+  matches: (value: string) => boolean,
+): readonly string[] {
+  const isUncovered = (settings: Readonly<Record<string, string>> = {}): boolean =>
+    Object.entries(settings).some(
+      ([name, value]) => name.toLowerCase() === 'synchronous_commit' && matches(value),
+    );
+  return [
+    ...(isUncovered(postgres.parameters) ? ['sessions that use the cluster-wide setting'] : []),
+    ...roles.filter(({ settings }) => isUncovered(settings)).map(({ name }) => `the role ${name}`),
+    ...databases
+      .filter(({ settings }) => isUncovered(settings))
+      .map(({ name }) => `the database ${name}`),
+  ];
+}
+
+/**
+ * Returns text such as `commits of the role reports and the database logs (synchronous_commit)`, or
+ * null if all commits are protected.
+ */
+export function describeUnprotectedCommits(spec: Spec): string | null {
+  const whose = listUnprotectedSessions(spec);
+  return whose.length === 0 ? null : `commits of ${whose.join(' and ')} (synchronous_commit)`;
+}

@@ -1,0 +1,100 @@
+/** Checks that each `upstream` chain reaches the primary through standbys that can forward WAL. */
+import { ancestorStandbys } from '../replication/tree';
+import { declaresDelayedStandby } from './delayed-checks';
+import type { SpecDraft } from './draft';
+import { errorAt, quoteForMessage, warningAt, type Finding } from './findings';
+import { findClosestMatch } from './suggestions';
+
+/** The fields of a named server that these checks use. */
+interface NamedServer {
+  readonly at: string;
+  readonly name: string;
+  readonly upstream?: string;
+  readonly isDelayed: boolean;
+  readonly isShipped: boolean;
+}
+
+export function checkUpstreams(spec: SpecDraft): Finding[] {
+  const servers = namedServers(spec);
+  // If a server's name is invalid, that server may be the intended upstream, so report nothing.
+  if (servers.length < (spec.servers?.length ?? 0)) return [];
+  const findings = servers.flatMap((server) => checkUpstream(server, servers));
+  const all = [...findings, ...checkLoops(servers)];
+  return all.length > 0 ? all : checkDirect(spec, servers);
+}
+
+const namedServers = ({ servers }: SpecDraft): readonly NamedServer[] =>
+  (servers ?? []).flatMap((server, index) => {
+    if (server?.name === undefined) return [];
+    const { name, upstream, replication } = server;
+    const isShipped = replication === 'archive';
+    const at = `spec.servers[${index}].upstream`;
+    const named = { at, name, isDelayed: declaresDelayedStandby(server), isShipped };
+    return [upstream === undefined ? named : { ...named, upstream }];
+  });
+
+function checkUpstream(server: NamedServer, servers: readonly NamedServer[]): Finding[] {
+  const { at, name, upstream, isShipped } = server;
+  if (upstream === undefined) return [];
+  if (isShipped) {
+    const message = `${name} cannot have an upstream, because it receives WAL only from the archives (\`replication: archive\`)`;
+    return [errorAt(at, message, 'remove either `upstream` or `replication: archive`')];
+  }
+  const others = servers.flatMap((other) => (other.name === name ? [] : [other.name])).sort();
+  if (upstream === name) {
+    const hint = `specify a different server, or remove this field so that ${name} streams from the primary`;
+    return [errorAt(at, `${name} cannot be its own upstream`, hint)];
+  }
+  const above = servers.find((other) => other.name === upstream);
+  if (above === undefined) {
+    const meant = findClosestMatch(upstream, others);
+    const hint =
+      meant === null
+        ? `specify a declared server: ${others.join(', ')}`
+        : `did you mean \`${meant}\`?`;
+    return [errorAt(at, `unknown server ${quoteForMessage(upstream)}`, hint)];
+  }
+  if (!above.isDelayed) return [];
+  const message = `${upstream} is a delayed standby and cannot be an upstream`;
+  const hint = `specify a streaming standby without \`applyDelay\`, or remove this field so that ${name} streams from the primary`;
+  return [errorAt(at, message, hint)];
+}
+
+/** Reports each cycle once, at its first server. */
+function checkLoops(servers: readonly NamedServer[]): Finding[] {
+  const known = new Set<string>();
+  return servers.flatMap(({ at, name }) => {
+    const line = ancestorStandbys(name, { primary: '', servers });
+    const last = servers.find((each) => each.name === line.at(-1));
+    if (known.has(name) || line.length === 0 || last?.upstream !== name) return [];
+    for (const each of [name, ...line]) known.add(each);
+    const message = `the upstream settings form a cycle: ${[name, ...line, name].join(' → ')}`;
+    return [
+      errorAt(
+        at,
+        message,
+        'remove `upstream` from one of these servers so that it streams from the primary',
+      ),
+    ];
+  });
+}
+
+/**
+ * Only standbys connected directly to the primary can acknowledge its commits or take over cleanly.
+ */
+function checkDirect(spec: SpecDraft, servers: readonly NamedServer[]): Finding[] {
+  const { primary, replication, failover } = spec;
+  if (primary === undefined) return [];
+  const standbys = servers.filter(({ name, isDelayed }) => name !== primary && !isDelayed);
+  const direct = standbys.filter(
+    ({ name }) => ancestorStandbys(name, { primary, servers }).length === 0,
+  );
+  const able = direct.filter(({ name }) => failover?.priorities?.[name] !== 0);
+  const number = replication?.synchronous?.number ?? 1;
+  if (direct.length === standbys.length || able.length >= number) return [];
+  const needed = number === 1 ? 'one failover candidate' : `${number} failover candidates`;
+  const who = able.map(({ name }) => name).join(' and ') || 'none';
+  const message = `\`upstream\` is ignored on all servers, because at least ${needed} must stream directly from ${primary} (configured to do so: ${who})`;
+  const hint = `remove \`upstream\` from enough failover candidates${number > 1 ? ', or use a smaller `replication.synchronous.number`' : ''}`;
+  return [warningAt('spec.servers', message, hint)];
+}

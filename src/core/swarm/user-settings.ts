@@ -1,0 +1,120 @@
+/**
+ * Preserves changes made with `docker service update`, such as limits, labels, variables and
+ * mounts. Fields that the spec sets, or previously set, are overwritten or removed.
+ */
+import { type DesiredServiceSpec } from '../steps';
+
+/**
+ * Lists the service settings that came from the spec, so that they can be removed when the spec
+ * drops them.
+ */
+export const MANAGED_SETTINGS_LABEL = 'dev.pgswarm.from-spec';
+
+/**
+ * Whether an item, named as in `differences`, is managed only by pgswarm and must be removed if
+ * unwanted. This includes the node ID constraint, because a server must run where its data is,
+ * regardless of other constraints.
+ */
+export const isManagedByPgswarm = (item: string): boolean =>
+  /^(container )?label dev\.pgswarm\.|^mount \/var\/lib\/pgswarm\/|^secret next$|^constraint node\.id ?==/.test(
+    item,
+  );
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** Lists that are merged by key, with the noun for their items. */
+const ITEMS: Readonly<Record<string, readonly [noun: string, keyOf: (item: unknown) => string]>> = {
+  Env: ['env', (item) => String(item).split('=', 1)[0] ?? ''],
+  Constraints: ['constraint', String],
+  Mounts: ['mount', field('Target')],
+  Ports: ['port', field('TargetPort')],
+  Secrets: ['secret', (item) => field('Name')((item as Fields)['File'])],
+  Networks: ['network', field('Target')],
+  Ulimits: ['ulimit', field('Name')],
+};
+
+/** Fields that are replaced as a whole instead of merged. */
+const REPLACED_FIELDS: ReadonlySet<string> = new Set(['Mode', 'LogDriver']);
+
+/** Merges `ours` into the existing service. Both must refer to networks and secrets by ID. */
+export function mergeUserSettings(ours: DesiredServiceSpec, seen: unknown): DesiredServiceSpec {
+  return mergeField(
+    '',
+    ours,
+    withoutPreviousSpecSettings(seen as DesiredServiceSpec),
+  ) as DesiredServiceSpec;
+}
+
+function mergeField(name: string, ours: unknown, theirs: unknown): unknown {
+  if (theirs === undefined || theirs === null || REPLACED_FIELDS.has(name)) return ours;
+  const items = ITEMS[name];
+  if (items !== undefined) return withItems(items, ours as unknown[], theirs as unknown[]);
+  if (!isFields(ours) || !isFields(theirs)) return ours;
+  const kept = Object.entries(theirs).filter(
+    ([each]) =>
+      !Object.hasOwn(ours, each) && each !== 'Platforms' && !isManagedByPgswarm(`label ${each}`),
+  );
+  const own = Object.entries(ours).map(([each, value]) => [
+    each,
+    mergeField(each, value, theirs[each]),
+  ]);
+  return { ...Object.fromEntries(own), ...Object.fromEntries(kept) } as Fields;
+}
+
+function withItems(
+  [noun, keyOf]: readonly [noun: string, keyOf: (item: unknown) => string],
+  ours: readonly unknown[],
+  theirs: readonly unknown[],
+): readonly unknown[] {
+  const own = new Set(ours.map(keyOf));
+  const kept = theirs.filter(
+    (item) => !own.has(keyOf(item)) && !isManagedByPgswarm(`${noun} ${keyOf(item)}`),
+  );
+  return [...ours, ...kept];
+}
+
+/**
+ * Removes the settings that came from the previous spec. The merge restores those that are still
+ * declared.
+ */
+function withoutPreviousSpecSettings(seen: DesiredServiceSpec): Fields {
+  const former = (seen.Labels[MANAGED_SETTINGS_LABEL] ?? '').split(' ');
+  const { TaskTemplate: template } = seen;
+  const { Resources, LogDriver, ...task } = template as Fields;
+  const { Ulimits, ...container } = template.ContainerSpec;
+  const limits = ((Ulimits ?? []) as readonly Fields[]).filter(
+    ({ Name }) => !former.includes(`ulimits.${String(Name)}`),
+  );
+  return {
+    ...seen,
+    TaskTemplate: {
+      ...task,
+      ...(Resources === undefined || former.includes('resources') ? {} : { Resources }),
+      ...(LogDriver === undefined || former.includes('logging') ? {} : { LogDriver }),
+      ContainerSpec: { ...container, ...(limits.length === 0 ? {} : { Ulimits: limits }) },
+    },
+  };
+}
+
+/**
+ * Enables log rotation unless a log driver is configured. By default, Docker's logs grow without
+ * limit on the same disk as the volumes. Apply this only to a service that is being created or
+ * updated anyway.
+ */
+export function withLogRotation(spec: DesiredServiceSpec): DesiredServiceSpec {
+  const { TaskTemplate: template } = spec;
+  if (template.LogDriver !== undefined) return spec;
+  return { ...spec, TaskTemplate: { ...template, LogDriver: DEFAULT_LOG_CONFIG } };
+}
+
+/** Limits each container's logs to 100 MB. */
+export const LOG_ROTATION_OPTIONS = { 'max-size': '20m', 'max-file': '5' } as const;
+export const ROTATING_LOG_DRIVER = 'json-file';
+const DEFAULT_LOG_CONFIG = { Name: ROTATING_LOG_DRIVER, Options: LOG_ROTATION_OPTIONS };
+
+const isFields = (value: unknown): value is Fields =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
+
+function field(name: string): (item: unknown) => string {
+  return (item) => String((item as Fields | undefined)?.[name]);
+}

@@ -1,0 +1,56 @@
+/** Resolves the user-supplied names of the servers and nodes whose loss is simulated. */
+import { findClosestMatch } from '../spec/suggestions';
+import { type ObservedNode } from '../observation';
+
+import { type ClusterView } from '../situation';
+
+export interface FailureTargets {
+  /** The sorted names of the lost servers, including those on lost nodes. */
+  readonly servers: readonly string[];
+  /** The IDs of the lost nodes. */
+  readonly nodes: readonly string[];
+}
+
+export type FailureTargetsResult =
+  | { readonly kind: 'lost'; readonly lost: FailureTargets }
+  | { readonly kind: 'problem'; readonly message: string };
+
+/** The prefixes `node:` and `server:` disambiguate a shared name. */
+const FORM = /^(?:(node|server):)?(.+)$/;
+
+/** Resolves each name to a server or node. Fails at the first unknown or ambiguous name. */
+export function resolveFailureTargets(
+  view: ClusterView,
+  names: readonly string[],
+): FailureTargetsResult {
+  const servers = new Set<string>();
+  const nodes = new Set<string>();
+  for (const given of names) {
+    const [, kind, name = given] = FORM.exec(given) ?? [];
+    const server = kind === 'node' ? undefined : view.servers.find((each) => each.name === name);
+    const node = kind === 'server' ? undefined : nodeOf(view, name);
+    if (server !== undefined && node !== undefined) {
+      return problem(`${name} is both a server and a node. Use server:${name} or node:${name}.`);
+    }
+    if (server !== undefined) servers.add(server.name);
+    else if (node !== undefined) nodes.add(node.id);
+    else return problem(unknownNameMessage(view, name));
+  }
+  for (const { name, nodeId } of view.servers) if (nodes.has(nodeId ?? '')) servers.add(name);
+  return { kind: 'lost', lost: { servers: [...servers].sort(), nodes: [...nodes].sort() } };
+}
+
+const nodeOf = ({ swarm }: ClusterView, name: string): ObservedNode | undefined =>
+  swarm?.nodes.find(({ id, hostname }) => id === name || hostname === name);
+
+const problem = (message: string): FailureTargetsResult => ({ kind: 'problem', message });
+
+function unknownNameMessage({ servers, swarm }: ClusterView, name: string): string {
+  const known = [
+    ...servers.map((each) => each.name),
+    ...(swarm?.nodes ?? []).map(({ hostname }) => hostname),
+  ];
+  const meant = findClosestMatch(name, known);
+  const question = meant === null ? '' : ` Did you mean ${meant}?`;
+  return `No server or node is named ${name}.${question} Valid names: ${known.join(', ')}.`;
+}

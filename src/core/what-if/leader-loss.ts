@@ -1,0 +1,81 @@
+/**
+ * Estimates write downtime from the protocol timings when the primary survives, but no operator can
+ * renew its lease and too few peers can promise to wait. The primary then fences itself, and
+ * resumes once another operator leads.
+ */
+import {
+  RAFT_ELECTION_DURATION,
+  PROMOTION_DURATION,
+  type DowntimeEstimate,
+  type DurationRange,
+} from '../spec/expectations';
+import { LEADERSHIP_TIMING } from '../failover/leadership';
+import { leaseTimes } from '../failover/lease';
+import { HEARTBEAT_MS } from '../protocol';
+import { type Spec } from '../spec/spec';
+
+const { leaseMs, driftMs, renewEveryMs, lookEveryMs } = LEADERSHIP_TIMING;
+
+/**
+ * The downtime after losing the leading operator or the Swarm leader. Without a Swarm leader, no
+ * other operator can take over.
+ */
+export function estimateLeaderLossDowntime(
+  leader: 'operatorLeader' | 'swarmLeader',
+  { failover }: Spec,
+): DowntimeEstimate {
+  return leader === 'operatorLeader'
+    ? { fault: leader, ...downtimeBetween(primaryStopTime(failover.ttlMs), OPERATOR_TAKEOVER_TIME) }
+    : { fault: leader, ...downtimeBetween(OPERATOR_STEP_DOWN_TIME, SWARM_ELECTION_TIME) };
+}
+
+/** The time from the loss to an event, in the best, typical and worst case. */
+interface TimeEstimate {
+  readonly bestMs: number;
+  readonly typicalMs: number;
+  readonly worstMs: number;
+}
+
+/**
+ * When the primary stops. Its lease was last renewed up to one heartbeat interval before the loss.
+ */
+function primaryStopTime(ttlMs: number): TimeEstimate {
+  const { stopAtMs } = leaseTimes(ttlMs);
+  return timeEstimate(stopAtMs, stopAtMs - HEARTBEAT_MS / 2, stopAtMs - HEARTBEAT_MS);
+}
+
+const OPERATOR_TAKEOVER_TIME = timeEstimate(
+  leaseMs + driftMs - renewEveryMs,
+  leaseMs + driftMs - renewEveryMs / 2 + lookEveryMs / 2,
+  leaseMs + driftMs + lookEveryMs,
+);
+
+/**
+ * A leading operator that cannot renew its own lease keeps granting leases until its own expires.
+ */
+const OPERATOR_STEP_DOWN_TIME = timeEstimate(
+  leaseMs,
+  leaseMs - renewEveryMs / 2,
+  leaseMs - renewEveryMs,
+);
+const SWARM_ELECTION_TIME = timeEstimate(
+  RAFT_ELECTION_DURATION.bestMs,
+  RAFT_ELECTION_DURATION.typicalMs + lookEveryMs / 2,
+  RAFT_ELECTION_DURATION.worstMs + lookEveryMs,
+);
+
+function timeEstimate(bestMs: number, typicalMs: number, worstMs: number): TimeEstimate {
+  return { bestMs, typicalMs, worstMs };
+}
+
+/**
+ * The time from the stop until PostgreSQL runs again, assuming that startup takes as long as a
+ * promotion.
+ */
+function downtimeBetween(stop: TimeEstimate, back: TimeEstimate): DurationRange {
+  return {
+    bestMs: Math.max(0, back.bestMs - stop.bestMs) + PROMOTION_DURATION.bestMs,
+    typicalMs: Math.max(0, back.typicalMs - stop.typicalMs) + PROMOTION_DURATION.typicalMs,
+    worstMs: Math.max(0, back.worstMs - stop.worstMs) + HEARTBEAT_MS + PROMOTION_DURATION.worstMs,
+  };
+}

@@ -1,0 +1,207 @@
+/**
+ * Simulates a cluster after a loss, using the operator's real `decide` and instance managers that
+ * follow their assignments. The surviving servers' reports keep their observed values, apart from
+ * role changes.
+ */
+import { buildAssignment } from '../assignment';
+import { decide, type Decision } from '../decide';
+import { simulateStep } from '../model';
+import { type Observation } from '../observation';
+import {
+  REPORT_AGE_MAX_MS,
+  type PostgresReport,
+  type PrimaryReport,
+  type Report,
+} from '../protocol';
+import {
+  buildClusterView,
+  type ServerView,
+  type ClusterSnapshot,
+  type ClusterView,
+} from '../situation';
+import { renderSyncNames } from '../replication/sync';
+import { describeStep } from '../steps';
+import { type FailureTargets } from './failure-targets';
+
+/** A decision that the operator would make. */
+export interface SimulatedDecision {
+  readonly rule: string;
+  readonly because: string;
+  readonly does: readonly string[];
+}
+
+export interface FailureSimulation {
+  readonly story: readonly SimulatedDecision[];
+  readonly end: ClusterSnapshot;
+  /** The last decision of the simulation. */
+  readonly decision: Decision;
+}
+
+const TICK_MS = 500;
+/**
+ * How long to simulate beyond the lease and failover delay before concluding that no failover
+ * occurs.
+ */
+const SIMULATION_MARGIN_MS = 12_000;
+
+export function simulateFailure(
+  situation: ClusterSnapshot,
+  lost: FailureTargets,
+): FailureSimulation {
+  const { ttlMs, delayMs } = situation.record.spec.failover;
+  const story: SimulatedDecision[] = [];
+  let now = withLoss(situation, lost);
+  const endMs = now.nowMs + ttlMs + delayMs + SIMULATION_MARGIN_MS;
+  for (;;) {
+    const decision = decide(now);
+    if (decision.steps.length > 0) {
+      const does = decision.steps.map(describeStep);
+      story.push({ rule: decision.rule, because: decision.because, does });
+    }
+    if (now.nowMs >= endMs || isOver(situation, now)) return { story, end: now, decision };
+    now = advanceTime(afterInstances(afterDecision(now, decision), lost), lost);
+  }
+}
+
+/** Whether a change of primary has completed. */
+const isOver = ({ state: before }: ClusterSnapshot, { state }: ClusterSnapshot): boolean =>
+  state !== null && state.term !== before?.term && state.change === null;
+
+// ── the loss ─────────────────────────────────────────────────────────────────────────────────
+
+/**
+ * Marks the lost servers' reports as stale, and assumes that the primary's lease was just renewed.
+ */
+function withLoss(situation: ClusterSnapshot, lost: FailureTargets): ClusterSnapshot {
+  const { observation, nowMs, state, record } = situation;
+  const primary = state?.primary ?? '';
+  const taskId = observation.reports[primary]?.report.taskId ?? null;
+  const ttlMs = state?.contract?.ttlMs ?? record.spec.failover.ttlMs;
+  const reports = Object.entries(observation.reports).map(([server, { report, seenAtMs }]) => {
+    if (!lost.servers.includes(server)) {
+      return [server, { report: disconnectLostServers(report, primary, lost), seenAtMs }];
+    }
+    const silentSinceMs = Math.min(seenAtMs, nowMs - REPORT_AGE_MAX_MS - 1);
+    return [server, { report, seenAtMs: silentSinceMs }];
+  });
+  return {
+    ...situation,
+    observation: {
+      ...observation,
+      grants: [{ endsAtMs: nowMs + ttlMs, taskId }],
+      reports: Object.fromEntries(reports) as Observation['reports'],
+      swarm: swarmWithout(situation, lost),
+    },
+  };
+}
+
+function disconnectLostServers(report: Report, primary: string, lost: FailureTargets): Report {
+  const { postgres } = report;
+  if (postgres.state === 'standby' && lost.servers.includes(report.follows ?? primary)) {
+    return { ...report, postgres: { ...postgres, receiver: null } };
+  }
+  if (postgres.state !== 'primary') return report;
+  const standbys = postgres.standbys.filter(({ server }) => !lost.servers.includes(server));
+  return { ...report, postgres: { ...postgres, standbys } };
+}
+
+/**
+ * Swarm reports the exit of a lost container. For a lost node, it reports only that the node is
+ * down.
+ */
+function swarmWithout(
+  { observation }: ClusterSnapshot,
+  lost: FailureTargets,
+): Observation['swarm'] {
+  const { swarm, reports } = observation;
+  if (swarm === null) return null;
+  const ended = lost.servers.flatMap((server) => reports[server]?.report.taskId ?? []);
+  const isGone = (id: string | null): boolean => id !== null && lost.nodes.includes(id);
+  return {
+    ...swarm,
+    nodes: swarm.nodes.map((node) => (isGone(node.id) ? { ...node, state: 'down' } : node)),
+    tasks: swarm.tasks.map((task) =>
+      ended.includes(task.id) && !isGone(task.nodeId) ? { ...task, state: 'failed' } : task,
+    ),
+  };
+}
+
+// ── time ─────────────────────────────────────────────────────────────────────────────────────
+
+function afterDecision(before: ClusterSnapshot, { steps }: Decision): ClusterSnapshot {
+  const after = steps.reduce(simulateStep, before);
+  const [then, now] = [before.state, after.state];
+  const phaseOf = (state: ClusterSnapshot['state']): string =>
+    `${state?.change?.id ?? ''} ${state?.change?.phase ?? ''}`;
+  if (phaseOf(then) === phaseOf(now)) return after;
+  return { ...after, observation: { ...after.observation, phaseSinceMs: after.nowMs } };
+}
+
+/** Advances one tick: surviving servers report again, and their promises count down. */
+function advanceTime(situation: ClusterSnapshot, lost: FailureTargets): ClusterSnapshot {
+  const { observation } = situation;
+  const nowMs = situation.nowMs + TICK_MS;
+  const reports = Object.entries(observation.reports).map(([server, seen]) => {
+    if (lost.servers.includes(server)) return [server, seen];
+    const { promiseLeftMs } = seen.report;
+    const leftMs = promiseLeftMs === null ? null : Math.max(0, promiseLeftMs - TICK_MS);
+    return [server, { report: { ...seen.report, promiseLeftMs: leftMs }, seenAtMs: nowMs }];
+  });
+  const { swarm } = observation;
+  return {
+    ...situation,
+    nowMs,
+    now: new Date(Date.parse(situation.now) + TICK_MS).toISOString(),
+    observation: {
+      ...observation,
+      reports: Object.fromEntries(reports) as Observation['reports'],
+      swarm: swarm === null ? null : { ...swarm, seenAtMs: nowMs },
+    },
+  };
+}
+
+// ── instances ────────────────────────────────────────────────────────────────────────────────
+
+function afterInstances(situation: ClusterSnapshot, lost: FailureTargets): ClusterSnapshot {
+  const { state, observation } = situation;
+  if (state === null) return situation;
+  const view = buildClusterView(situation, state);
+  const reports = { ...observation.reports };
+  for (const server of view.servers) {
+    const seen = reports[server.name];
+    if (server.report === null || seen === undefined) continue;
+    if (lost.servers.includes(server.name)) continue;
+    reports[server.name] = { ...seen, report: applyAssignment(view, server, seen.report) };
+  }
+  return { ...situation, observation: { ...observation, reports } };
+}
+
+/** Updates a report to acknowledge the assignment and reflect the assigned role. */
+function applyAssignment(view: ClusterView, server: ServerView, report: Report): Report {
+  const { task, term, leaderEpoch, rollCall } = buildAssignment(view, server);
+  const contract = task.kind === 'primary' ? task.contract : null;
+  const obeys = { term, leaderEpoch, task: task.kind, contract, rollCall };
+  if (task.kind !== 'primary') return { ...report, obeys };
+  return { ...report, obeys, postgres: asPrimary(view, report.postgres) };
+}
+
+function asPrimary({ state }: ClusterView, postgres: PostgresReport): PostgresReport {
+  if (postgres.state === 'primary') return { ...postgres, ...syncOf(state) };
+  if (postgres.state !== 'standby') return postgres;
+  return {
+    state: 'primary',
+    systemIdentifier: postgres.systemIdentifier,
+    timeline: postgres.timeline + 1,
+    lsn: postgres.receivedLsn ?? postgres.replayedLsn,
+    standbys: [],
+    ...syncOf(state),
+    pendingRestart: [],
+  };
+}
+
+const syncOf = (
+  state: NonNullable<ClusterSnapshot['state']>,
+): Pick<PrimaryReport, 'syncNames' | 'isSyncInForce'> => ({
+  syncNames: renderSyncNames(state.sync.wanted),
+  isSyncInForce: true,
+});

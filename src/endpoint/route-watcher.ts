@@ -1,0 +1,135 @@
+/** Long-polls one server for its route report, so that changes are seen immediately. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { queryDns } from '../adapters/control/dns';
+import { ROUTE_PATH, type EndpointRouteResponse } from '../adapters/control/peer-server';
+import { type SignedHttpClient } from '../adapters/control/signed-client';
+import { type RouteReport } from '../core/endpoint/route';
+import { errorMessage, OperatingError } from '../core/errors';
+import { ignoreAbort } from '../adapters/abort';
+
+export interface RouteWatcherOptions {
+  readonly server: string;
+  readonly exchange: SignedHttpClient;
+  readonly peerPort: number;
+  /** Unique id of this endpoint. */
+  readonly endpoint: string;
+  /** Whether this endpoint has no open transaction on the server and will not start one. */
+  readonly hasLeft: () => boolean;
+  /** If the request failed, `report` is null and `because` gives the cause. */
+  readonly onReport: (report: RouteReport | null, because: string) => void;
+}
+
+/** The server answers after a second even when nothing has changed. */
+const RESPONSE_TIMEOUT_MS = 2500;
+const DNS_TIMEOUT_MS = 1000;
+/** Maximum wait for open transactions before polling again. They normally finish much sooner. */
+const DRAIN_WAIT_MS = 300;
+const RETRY_MS = 50;
+const RETRY_MAX_MS = 1000;
+
+export class RouteWatcher {
+  readonly #options: RouteWatcherOptions;
+  readonly #ended = new AbortController();
+  #digest: string | null = null;
+  #pendingRequest: AbortController | null = null;
+  #retryMs = RETRY_MS;
+  #address: string | null = null;
+  /** The `isHeld` value sent in the pending request. */
+  #reportedDrained = false;
+  /** Ends the wait for open transactions to finish. */
+  #onDrained: (() => void) | null = null;
+
+  constructor(options: RouteWatcherOptions) {
+    this.#options = options;
+  }
+
+  /** Polls until `close` is called. */
+  async run(): Promise<void> {
+    while (!this.#ended.signal.aborted) {
+      try {
+        const { digest, report } = await this.#poll();
+        this.#retryMs = RETRY_MS;
+        if (digest === this.#digest) continue;
+        this.#digest = digest;
+        this.#options.onReport(report, '');
+        if (report.isEnding) await this.#waitUntilDrained();
+      } catch (error) {
+        if (this.#pendingRequest?.signal.aborted === true) continue;
+        await this.#handleFailure(errorMessage(error));
+      }
+    }
+  }
+
+  /** Sends a new request promptly so that the server learns of a change in `hasLeft`. */
+  restartPoll(): void {
+    if (this.#onDrained !== null) this.#onDrained();
+    else if (this.#reportedDrained !== this.#options.hasLeft()) this.#pendingRequest?.abort();
+  }
+
+  close(): void {
+    this.#ended.abort();
+    this.#onDrained?.();
+    this.#pendingRequest?.abort();
+  }
+
+  /**
+   * Delays the next request until it can report that no transaction is open, which the server
+   * awaits before stopping PostgreSQL. A request sent earlier would have to be aborted, losing its
+   * connection.
+   */
+  async #waitUntilDrained(): Promise<void> {
+    if (this.#options.hasLeft()) return;
+    await new Promise<void>((resolve) => {
+      const timer = setTimeout(resolve, DRAIN_WAIT_MS);
+      this.#onDrained = (): void => {
+        clearTimeout(timer);
+        resolve();
+      };
+    });
+    this.#onDrained = null;
+  }
+
+  async #poll(): Promise<EndpointRouteResponse> {
+    const { server, exchange, peerPort, endpoint, hasLeft } = this.#options;
+    this.#pendingRequest = new AbortController();
+    const { signal } = this.#pendingRequest;
+    this.#address ??= (await queryDns(server, DNS_TIMEOUT_MS))[0] ?? null;
+    if (this.#address === null) {
+      throw new OperatingError(
+        'transient',
+        'ServerUnknown',
+        `could not resolve host name ${server}: DNS returned no addresses`,
+      );
+    }
+    this.#reportedDrained = hasLeft();
+    const question = {
+      ...{ to: server, endpoint, known: this.#digest },
+      isHeld: this.#reportedDrained,
+    };
+    const answer = await exchange.ask(
+      { host: this.#address, port: peerPort },
+      { path: ROUTE_PATH, body: JSON.stringify(question), timeoutMs: RESPONSE_TIMEOUT_MS, signal },
+    );
+    if (answer.status === 200) return JSON.parse(answer.body) as EndpointRouteResponse;
+    throw new OperatingError(
+      'transient',
+      'NotAnswered',
+      `${server} returned an error: ${answer.body}`,
+    );
+  }
+
+  /**
+   * Reports the server as unreachable on the first failure. PgBouncer must not try to connect to a
+   * dead server, because after a failed attempt it rejects clients instead of queuing them. If only
+   * the connection broke, clients are merely paused briefly.
+   */
+  async #handleFailure(because: string): Promise<void> {
+    // The container may have been replaced, so resolve its address again.
+    this.#address = null;
+    this.#digest = null;
+    this.#options.onReport(null, because);
+    const { signal } = this.#ended;
+    await sleep(this.#retryMs, undefined, { signal }).catch(ignoreAbort);
+    this.#retryMs = Math.min(this.#retryMs * 2, RETRY_MAX_MS);
+  }
+}

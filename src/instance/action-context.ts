@@ -1,0 +1,30 @@
+/** The components available to actions. Each action declares those it needs with `ActionDependencies`. */
+import { type Log } from '../adapters/log';
+import { type ServerEnvironment } from '../core/postgres/settings';
+import { type Archive } from './archive/archive';
+import { type BackupManager } from './backup/backups';
+import { type ClusterKeys } from './cluster-keys';
+import { type InstanceEnvironment } from './environment';
+import { type LocalPostgres } from './postgres/local-postgres';
+import { type LocalState } from './local-state';
+import { type RestoreMonitor } from './restore/restore-monitor';
+import { type DiskSpaceMonitor } from './volume/disk-space-monitor';
+import { type WalConsistencyMonitor } from './postgres/wal-consistency-monitor';
+import { type WalSummarizerController } from './postgres/wal-summarizer';
+
+export interface ActionContext {
+  readonly environment: InstanceEnvironment;
+  readonly secrets: ClusterKeys;
+  readonly machine: ServerEnvironment;
+  readonly postgres: LocalPostgres;
+  readonly room: DiskSpaceMonitor;
+  readonly archive: Archive;
+  readonly backups: BackupManager;
+  readonly restoring: RestoreMonitor;
+  readonly summaries: WalSummarizerController;
+  readonly strays: Pick<WalConsistencyMonitor, 'begin'>;
+  readonly state: LocalState;
+  readonly log: Log;
+}
+
+export type ActionDependencies<Part extends keyof ActionContext> = Pick<ActionContext, Part>;

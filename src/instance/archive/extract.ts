@@ -1,0 +1,85 @@
+/** Decompresses an archived file and verifies its hash and size. */
+import { type FileHandle, open, rename, rm } from 'node:fs/promises';
+import { truncateFileHash, type StoredFile } from '../../core/archive/stored-files';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { copyAndHashOutput, type FileDigest } from './copy';
+import { availableCompressions, getDecompressCommand, isFilterExitError } from './filters';
+import { getErrno, isReadError } from './volume-errors';
+
+export interface WalExtractionOptions {
+  /** The file in its stored form, in the local archive or downloaded from a peer. */
+  readonly path: string;
+  readonly stored: StoredFile;
+  /** The output path. The file appears atomically once it is complete. */
+  readonly destination: string;
+  readonly segmentBytes: number;
+}
+
+/** Returns null on success, or a description of the corruption. */
+export async function extractWalFile(expansion: WalExtractionOptions): Promise<string | null> {
+  const { path, stored, destination } = expansion;
+  await assertDecompressorInstalled(expansion);
+  const temporary = `${destination}.new`;
+  const from = await open(path, 'r');
+  try {
+    const because = await decompressTo(temporary, from, expansion);
+    if (because === null) await rename(temporary, destination);
+    return because;
+  } catch (error) {
+    if (isFilterExitError(error))
+      return `${stored.compression} could not decompress the file: ${errorMessage(error)}`;
+    throw getErrno(error) === null || isReadError(error)
+      ? error
+      : extractionError(expansion, error);
+  } finally {
+    await from.close();
+    await rm(temporary, { force: true });
+  }
+}
+
+async function decompressTo(
+  temporary: string,
+  from: FileHandle,
+  { stored, segmentBytes }: WalExtractionOptions,
+): Promise<string | null> {
+  const to = await open(temporary, 'w+', 0o600);
+  try {
+    const filter = getDecompressCommand(stored.compression);
+    return describeCorruption(await copyAndHashOutput({ from, to, filter }), stored, segmentBytes);
+  } finally {
+    await to.close();
+  }
+}
+
+function describeCorruption(
+  { sha256, bytes }: FileDigest,
+  { file, hash }: StoredFile,
+  segmentBytes: number,
+): string | null {
+  if (truncateFileHash(sha256) !== hash) {
+    return `checksum mismatch: the SHA-256 prefix is ${truncateFileHash(sha256)}, expected ${hash}`;
+  }
+  const isWhole = file.kind !== 'segment' || bytes === segmentBytes;
+  return isWhole ? null : `invalid WAL segment size: ${bytes} bytes, expected ${segmentBytes}`;
+}
+
+/** Without this check, a missing decompressor would make an intact file appear corrupt. */
+export async function assertDecompressorInstalled({
+  stored,
+  path,
+}: Pick<WalExtractionOptions, 'stored' | 'path'>): Promise<void> {
+  if ((await availableCompressions()).includes(stored.compression)) return;
+  throw new OperatingError(
+    'refused',
+    'CompressionUnavailable',
+    `could not decompress ${path}: ${stored.compression} is not installed. Use an image that includes this program.`,
+  );
+}
+
+function extractionError(
+  { path, destination }: WalExtractionOptions,
+  error: unknown,
+): OperatingError {
+  const words = `could not extract ${path} to ${destination}: ${errorMessage(error)}. Check the free disk space at the destination and the kernel log.`;
+  return new OperatingError('transient', 'WalFileNotWritten', words, error);
+}

@@ -1,0 +1,28 @@
+/** `archive.json` records the format version of an archive. If it is absent, the version is 1. */
+import { join } from 'node:path';
+import { readText, writeDurably } from '../../adapters/postgres/durable-files';
+import { stripFormatVersion, withFormatVersion } from '../../core/format-version';
+
+const FILE = 'archive.json';
+
+/** Throws if a newer pgswarm wrote the archive in a format that this version would misread. */
+export async function assertSupportedArchiveFormat(archive: string): Promise<void> {
+  const text = await readText(join(archive, FILE));
+  if (text !== null) {
+    stripFormatVersion(JSON.parse(text) as object, `could not open archive ${archive}`);
+  }
+}
+
+/**
+ * Creates the file if it is missing. Ignores errors, so that a full or read-only volume still
+ * opens.
+ */
+export async function ensureArchiveFormatFile(archive: string): Promise<void> {
+  const path = join(archive, FILE);
+  try {
+    if ((await readText(path)) !== null) return;
+    await writeDurably(path, `${JSON.stringify(withFormatVersion({}))}\n`);
+  } catch {
+    return;
+  }
+}

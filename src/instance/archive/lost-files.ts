@@ -1,0 +1,43 @@
+/** Tracks archived files that were found damaged or deleted and have not been replaced yet. */
+import { readdir } from 'node:fs/promises';
+import { fallbackIfMissing } from '../../adapters/files/missing';
+import { buildInventory, type SegmentInventory } from '../../core/archive/inventory';
+import { parseStoredFile } from '../../core/archive/stored-files';
+import { parseSegment, renderWalFile, type WalFile } from '../../core/archive/wal-files';
+
+type Cause = 'damaged' | 'deleted';
+
+export class LostWalFiles {
+  readonly #causes = new Map<string, Cause>();
+  readonly #segmentBytes: number;
+
+  constructor(segmentBytes: number) {
+    this.#segmentBytes = segmentBytes;
+  }
+
+  /** Loads the files that were quarantined earlier. */
+  async read(quarantine: string, isReplaced: (file: WalFile) => boolean): Promise<void> {
+    for (const name of await readdir(quarantine).catch(fallbackIfMissing([]))) {
+      const file = parseStoredFile(name)?.file;
+      if (file !== undefined && !isReplaced(file)) this.add(file, 'damaged');
+    }
+  }
+
+  add(file: WalFile, cause: Cause): void {
+    const name = renderWalFile(file);
+    // Do not overwrite the cause `damaged`: a concurrent reader sees a quarantined file as deleted.
+    if (this.#causes.get(name) !== 'damaged') this.#causes.set(name, cause);
+  }
+
+  forget(file: WalFile): void {
+    this.#causes.delete(renderWalFile(file));
+  }
+
+  segments(only?: Cause): SegmentInventory {
+    return buildInventory(
+      [...this.#causes]
+        .filter(([, cause]) => only === undefined || cause === only)
+        .flatMap(([name]) => parseSegment(name, this.#segmentBytes) ?? []),
+    );
+  }
+}

@@ -1,0 +1,152 @@
+/** Keeps the archive current by copying the open segment up to the server's latest LSN. */
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import {
+  archiveLagMs,
+  updateUnarchivedSamples,
+  type WalEnd,
+  type WalPositionSample,
+} from '../../core/archive/archive-lag';
+import {
+  segmentFileEndLsn,
+  formatSegmentName,
+  parseWalFile,
+  segmentNumberBefore,
+} from '../../core/archive/wal-files';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { maxLsn, type Lsn } from '../../core/postgres/lsn';
+import { type ArchiveStore } from './archive-store';
+import { type Archiver, type ArchivingFailure } from './archiver';
+import { type TimelineHistoryCache } from './histories';
+import { OpenSegmentCopier, type OpenSegmentCopierOptions } from './open-segment';
+
+export interface OpenSegmentArchiverOptions extends OpenSegmentCopierOptions {
+  readonly store: Pick<ArchiveStore, 'directory' | 'has' | 'open' | 'put'>;
+  readonly archiver: Pick<Archiver, 'state' | 'isQuiet' | 'goAhead'>;
+  readonly histories: Pick<TimelineHistoryCache, 'learnIfPossible'>;
+}
+
+/** A WAL position and a time (ISO 8601) at which the server had reached it. */
+export interface TimestampedWalPosition extends WalEnd {
+  readonly at: string;
+}
+
+/** Assumed age of an observed LSN, which is polled once a second. */
+const OBSERVED_AGO_MS = 1500;
+
+export class OpenSegmentArchiver {
+  readonly #options: OpenSegmentArchiverOptions;
+  readonly #segment: OpenSegmentCopier;
+  /** The timeline whose history files are known to be archived. */
+  #archivedTimeline = 1;
+  #unarchived: readonly WalPositionSample[] = [];
+  #failure: ArchivingFailure | null = null;
+  #observed: TimestampedWalPosition | null = null;
+  #copied: TimestampedWalPosition | null = null;
+
+  constructor(options: OpenSegmentArchiverOptions) {
+    this.#options = options;
+    this.#segment = new OpenSegmentCopier(options);
+  }
+
+  /** The archived part of the open segment, or null if there is none. */
+  get segment(): OpenSegmentCopier['copied'] {
+    return this.#segment.copied;
+  }
+
+  /** The position up to which the open segment is archived. */
+  get copied(): TimestampedWalPosition | null {
+    return this.#copied;
+  }
+
+  get trouble(): ArchivingFailure | null {
+    return this.#failure;
+  }
+
+  /**
+   * Records the server's position and returns the age of the oldest unarchived WAL. It does no I/O,
+   * so the lag keeps growing while the archive volume hangs.
+   */
+  measureLagMs(end: WalEnd | null): number {
+    const nowMs = performance.now();
+    if (end !== null) this.#observe(end);
+    const archivedLsn = this.#observed === null ? null : this.#archivedLsn(this.#observed);
+    this.#unarchived = updateUnarchivedSamples(this.#unarchived, { end, archivedLsn, nowMs });
+    return Math.round(archiveLagMs(this.#unarchived, nowMs));
+  }
+
+  #observe(end: WalEnd): void {
+    if (end.timeline !== this.#observed?.timeline) {
+      // A restore or a rewind moves the position backward, and the abandoned WAL is never archived.
+      this.#unarchived = this.#unarchived.slice(0, 1).map(({ atMs }) => ({ lsn: end.lsn, atMs }));
+    } else if (end.lsn === this.#observed.lsn) return;
+    this.#observed = { ...end, at: new Date(Date.now() - OBSERVED_AGO_MS).toISOString() };
+  }
+
+  /** Forces a full copy of the open segment. Must be called before PostgreSQL starts. */
+  reset(): void {
+    this.#segment.reset();
+  }
+
+  /**
+   * Copies nothing during a role change, to leave disk I/O to PostgreSQL, or while archiving is
+   * paused for volume maintenance.
+   */
+  async follow(end: WalEnd | null): Promise<void> {
+    this.measureLagMs(end);
+    const { archiver } = this.#options;
+    const isPaused = archiver.state.pausedForMs !== null;
+    if (end !== null && !isPaused && !archiver.isQuiet) await this.#copy(end, this.#observed);
+  }
+
+  async #copy(end: WalEnd, seen: TimestampedWalPosition | null): Promise<void> {
+    try {
+      await this.#options.store.open();
+      await this.#archiveHistories(end.timeline);
+      await this.#segment.follow(end);
+      if (this.#segment.end?.lsn === end.lsn) this.#copied = seen;
+      // Do not wait for PostgreSQL's archiver, which sleeps for up to a minute after a failure.
+      else await this.#options.archiver.goAhead();
+      this.#failure = null;
+    } catch (error) {
+      const before = this.#failure;
+      const reason = error instanceof OperatingError ? error.code : 'ArchiveFailed';
+      const sinceMs = before?.sinceMs ?? Date.now();
+      this.#failure = { file: end.lsn, reason, message: errorMessage(error), sinceMs };
+      throw error;
+    }
+  }
+
+  /**
+   * PostgreSQL archives only the history files that it writes itself, not those that arrive with a
+   * clone, a rewind or a switchover. Without them, a restore cannot reach the current timeline.
+   */
+  async #archiveHistories(timeline: number): Promise<void> {
+    const { store, histories, walDirectory } = this.#options;
+    if (timeline === this.#archivedTimeline) return;
+    for (const name of await readdir(walDirectory)) {
+      const file = parseWalFile(name);
+      if (file?.kind !== 'history' || file.timeline > timeline || store.has(file)) continue;
+      await store.put(file, join(walDirectory, name));
+      await histories.learnIfPossible(file, join(walDirectory, name));
+    }
+    if (store.has({ kind: 'history', timeline })) this.#archivedTimeline = timeline;
+  }
+
+  /** Positions on other timelines are ignored: after a restore, they may be ahead of the server. */
+  #archivedLsn({ timeline, lsn }: WalEnd): Lsn | null {
+    const { archiver, store, segmentBytes } = this.#options;
+    const { lastArchived, failure } = archiver.state;
+    const segment = formatSegmentName(
+      { timeline, number: segmentNumberBefore(lsn, segmentBytes) },
+      segmentBytes,
+    );
+    if (failure === null && store.has({ kind: 'segment', timeline, segment })) return lsn;
+    const open = this.#segment.end;
+    const whole = lastArchived?.file ?? '';
+    return maxLsn([
+      open?.timeline === timeline ? open.lsn : null,
+      parseWalFile(whole)?.timeline === timeline ? segmentFileEndLsn(whole, segmentBytes) : null,
+    ]);
+  }
+}

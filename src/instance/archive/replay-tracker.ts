@@ -1,0 +1,44 @@
+/**
+ * Infers the replay position from PostgreSQL's restore requests. PostgreSQL reads slightly ahead of
+ * replay, but repeats a request for a missing segment only after replaying all earlier WAL
+ * (xlogrecovery.c, `WaitForWALToBecomeAvailable`).
+ */
+import {
+  parseSegment,
+  renderWalFile,
+  segmentStart,
+  type WalFile,
+} from '../../core/archive/wal-files';
+import { type Lsn } from '../../core/postgres/lsn';
+
+export class ArchiveReplayTracker {
+  /** The names requested for the current segment number, on any timeline. */
+  #asked: readonly string[] = [];
+  #awaited: string | null = null;
+
+  recordRequest(file: WalFile): void {
+    if (file.kind !== 'segment') return;
+    const name = renderWalFile(file);
+    if (this.#asked.includes(name)) this.#awaited = name;
+    else this.#asked = [...this.#asked.filter((each) => isSameSegmentNumber(each, name)), name];
+  }
+
+  /** Start of the segment that PostgreSQL last waited for, or null if it has not waited yet. */
+  lsn(segmentBytes: number | null): Lsn | null {
+    return startOf(this.#awaited, segmentBytes);
+  }
+
+  /** Start of the most recently requested segment, or null before the first request. */
+  askedLsn(segmentBytes: number | null): Lsn | null {
+    return startOf(this.#asked.at(-1) ?? null, segmentBytes);
+  }
+}
+
+function startOf(name: string | null, segmentBytes: number | null): Lsn | null {
+  if (name === null || segmentBytes === null) return null;
+  const segment = parseSegment(name, segmentBytes);
+  return segment === null ? null : segmentStart(segment.number, segmentBytes);
+}
+
+/** Compares segment names, ignoring the timeline in the first eight characters. */
+const isSameSegmentNumber = (a: string, b: string): boolean => a.slice(8) === b.slice(8);

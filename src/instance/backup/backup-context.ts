@@ -1,0 +1,44 @@
+/** Input and result types of the backup methods. */
+import { type LocalConnection } from '../../adapters/postgres/local-connection';
+import { type Backup, type BackupInstruction } from '../../core/backup/backup';
+import { type BackupProgress } from '../../core/backup/base-backup';
+import { type BackupFileEntry } from '../../core/backup/file-list';
+import { type ServerEnvironment } from '../../core/postgres/settings';
+import { type BackupCatalogue, type StoredBackup } from './catalogue';
+
+/** The server to back up, and the metadata recorded with the backup. */
+export interface BackupSource {
+  readonly cluster: string;
+  readonly machine: ServerEnvironment;
+  /** If empty, PostgreSQL's programs are looked up in PATH. */
+  readonly binDirectory: string;
+  readonly dataDirectory: string;
+  /** A dedicated connection, because pg_database_size can be slow. */
+  readonly connection: Pick<LocalConnection, 'query'>;
+  /** The cluster's spec document. */
+  readonly spec: unknown;
+}
+
+export interface TakeBackupOptions {
+  readonly order: BackupInstruction;
+  readonly source: BackupSource;
+  readonly catalogue: BackupCatalogue;
+  readonly signal: AbortSignal;
+  readonly onProgress: (progress: BackupProgress) => void;
+}
+
+/** The input of a backup method. */
+export interface BackupContext extends TakeBackupOptions {
+  /** The parent of an incremental backup, or null for a full backup. */
+  readonly parent: StoredBackup | null;
+  /** Prefix for error messages. */
+  readonly attempted: string;
+}
+
+/** Describes the files that a backup method has written and synced. */
+export interface BackupOutput extends Pick<Backup, 'wal' | 'format' | 'compression'> {
+  /** Files whose SHA-256 is already known, by path relative to the backup directory. */
+  readonly known: ReadonlyMap<string, BackupFileEntry>;
+  /** A caveat for users of the backup. */
+  readonly remark?: string;
+}

@@ -1,0 +1,77 @@
+/** Executes orders to load a dump on the primary. Each order runs once, even if it fails. */
+import { type Log } from '../../adapters/log';
+import { describeDamage } from '../../core/backup/damage';
+import { type DumpLoadInstruction, type DumpLoadProgress } from '../../core/backup/load';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { type ServerEnvironment } from '../../core/postgres/settings';
+import { truncate } from '../../core/truncate';
+import { type BackupCatalogue } from './catalogue';
+import { loadDump } from './load-dump';
+
+export interface DumpLoaderOptions {
+  readonly machine: ServerEnvironment;
+  readonly binDirectory: string;
+  readonly catalogue: () => Promise<BackupCatalogue>;
+  readonly ensureIntact: (id: string, signal: AbortSignal) => Promise<boolean>;
+  readonly log: Log;
+}
+
+export class DumpLoader {
+  readonly #options: DumpLoaderOptions;
+  readonly #closed = new AbortController();
+  #work: DumpLoadProgress | null = null;
+
+  constructor(options: DumpLoaderOptions) {
+    this.#options = options;
+  }
+
+  get work(): DumpLoadProgress | null {
+    return this.#work;
+  }
+
+  /** A new order never interrupts a running load, which would leave a partial database. */
+  applyOrder(order: DumpLoadInstruction | null): void {
+    if (order === null || order.id === this.#work?.id || this.#work?.state === 'running') return;
+    void this.#execute(order);
+  }
+
+  close(): void {
+    this.#closed.abort();
+  }
+
+  /** pg_restore would load altered rows from an uncompressed dump without an error. */
+  async #requireIntact(id: string): Promise<void> {
+    const { catalogue, ensureIntact } = this.#options;
+    if (await ensureIntact(id, this.#closed.signal)) return;
+    const damage = describeDamage([await (await catalogue()).get(id)]);
+    if (damage === null) return;
+    const message = `could not load the dump: ${damage}. Start a server that has an intact copy and retry, or load a different dump`;
+    throw new OperatingError('refused', 'BackupDamaged', message);
+  }
+
+  async #execute(order: DumpLoadInstruction): Promise<void> {
+    const { machine, binDirectory, catalogue, log } = this.#options;
+    const { id, backup, database } = order;
+    const setProgress = (state: DumpLoadProgress['state'], words: string): void => {
+      this.#work = { id, state, words: truncate(words) };
+    };
+    log.info('Loading a dump', { backup, database });
+    setProgress('running', 'starting');
+    try {
+      setProgress('running', 'verifying checksums');
+      await this.#requireIntact(backup);
+      await loadDump(order, {
+        catalogue: await catalogue(),
+        machine,
+        binDirectory,
+        signal: this.#closed.signal,
+        onProgress: (words) => setProgress('running', words),
+      });
+      setProgress('done', 'loaded');
+      log.info('Dump loaded', { backup, database });
+    } catch (error) {
+      setProgress('failed', errorMessage(error));
+      log.error('Could not load the dump', { backup, database, error: errorMessage(error) });
+    }
+  }
+}

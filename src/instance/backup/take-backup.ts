@@ -1,0 +1,153 @@
+/** The steps that all methods share when backing up the local server to its archive volume. */
+import { join } from 'node:path';
+import { writeDurably } from '../../adapters/postgres/durable-files';
+import { BACKUP_SOURCE_INFO_SQL } from '../../adapters/postgres/sql';
+import { rejectExternalTablespaces } from '../../adapters/postgres/tablespaces';
+import {
+  isPhysicalBackup,
+  type Backup,
+  type BackupMethod,
+  type CataloguedBackup,
+} from '../../core/backup/backup';
+import { estimateBackupBytes } from '../../core/backup/base-backup';
+import { totalFileBytes } from '../../core/backup/file-list';
+import { OperatingError } from '../../core/errors';
+import { writeBaseBackup } from './base-backup';
+import { UNVERIFIED_MARKER_FILE } from './catalogue';
+import { supportsReflinks } from './copy-files';
+import { writeDump } from './dump';
+import { explainBackupFailure } from './failures';
+import { listFiles } from './list-files';
+import { requireDiskSpace } from './disk-space';
+import { writeSnapshot } from './snapshot';
+import { type BackupOutput, type TakeBackupOptions, type BackupContext } from './backup-context';
+
+const FACTS_TIMEOUT_MS = 60_000;
+/** Used to probe for reflink support, because it is small and always exists. */
+const VERSION_FILE = 'PG_VERSION';
+
+type BackupWriter = (directory: string, context: BackupContext) => Promise<BackupOutput>;
+
+const BACKUP_WRITERS: Readonly<Record<BackupMethod, BackupWriter>> = {
+  base: writeBaseBackup,
+  dump: writeDump,
+  snapshot: writeSnapshot,
+};
+
+interface Facts {
+  readonly system_identifier: string;
+  readonly version: string;
+  readonly database_bytes: string;
+}
+
+/**
+ * The backup is durable on return, and a failure leaves nothing behind. An existing backup with the
+ * same ID is returned as is, because an order may be delivered twice.
+ */
+export async function takeBackup(options: TakeBackupOptions): Promise<CataloguedBackup> {
+  const { order, catalogue, signal } = options;
+  const existing = await catalogue.find(order.id);
+  if (existing !== null) return existing;
+  signal.throwIfAborted();
+  const lease = order.parent === null ? null : await catalogue.lease(order.parent);
+  try {
+    const facts = await prepare(options);
+    const context = {
+      ...options,
+      parent: lease?.chain[0] ?? null,
+      attempted: errorPrefix(options),
+    };
+    return await catalogue.withWorkDirectory(
+      'backup',
+      order.id,
+      async (directory) => await writeBackup(directory, facts, context),
+    );
+  } catch (error) {
+    signal.throwIfAborted();
+    throw explainBackupFailure(error, errorPrefix(options));
+  } finally {
+    lease?.release();
+  }
+}
+
+async function writeBackup(
+  directory: string,
+  facts: Facts,
+  context: BackupContext,
+): Promise<CataloguedBackup> {
+  const { order, source, catalogue, signal } = context;
+  const startedAt = new Date().toISOString();
+  const { known, remark, ...content } = await BACKUP_WRITERS[order.method](directory, context);
+  const list = await listFiles(directory, known, signal);
+  signal.throwIfAborted();
+  const backup: Backup = {
+    id: order.id,
+    method: order.method,
+    parent: order.parent,
+    ...content,
+    cluster: source.cluster,
+    server: source.machine.server,
+    systemIdentifier: facts.system_identifier,
+    postgresVersion: facts.version,
+    startedAt,
+    stoppedAt: new Date().toISOString(),
+    bytes: totalFileBytes(list.files),
+    because: remark === undefined ? order.because : `${order.because}; ${remark}`,
+    spec: source.spec,
+  };
+  await writeDurably(join(directory, UNVERIFIED_MARKER_FILE), '');
+  return await catalogue.commit(directory, backup, list);
+}
+
+/** Checks for predictable failures before anything is written. */
+async function prepare(options: TakeBackupOptions): Promise<Facts> {
+  const { order, source, catalogue } = options;
+  const [facts] = await source.connection.query<Facts>(BACKUP_SOURCE_INFO_SQL, {
+    timeoutMs: FACTS_TIMEOUT_MS,
+  });
+  const refuse = (code: string, because: string): never => {
+    throw new OperatingError('refused', code, `${errorPrefix(options)}: ${because}`);
+  };
+  if (facts === undefined)
+    return refuse('BackupFailed', 'PostgreSQL did not return its system identifier and version');
+  const { system_identifier: identifier } = facts;
+  if (identifier !== catalogue.systemIdentifier) {
+    const archive = `the archive belongs to database system ${catalogue.systemIdentifier}`;
+    refuse('OtherDatabase', `the server's system identifier is ${identifier}, but ${archive}`);
+  }
+  if (order.method !== 'base' && order.parent !== null) {
+    refuse('MethodUnsuitable', `the ${order.method} method does not support incremental backups`);
+  }
+  if (isPhysicalBackup(order.method)) {
+    await rejectExternalTablespaces(source.dataDirectory, errorPrefix(options));
+  }
+  await requireDiskSpace(catalogue.directory, {
+    what: errorPrefix(options),
+    where: `the archive volume of ${source.machine.server}`,
+    bytes: await bytesNeeded(options, Number(facts.database_bytes)),
+    advice: 'Nothing was written. Enlarge the volume, or retain fewer backups',
+  });
+  return facts;
+}
+
+/** A reflink copy needs no space until the original data changes. */
+async function bytesNeeded(
+  { order, source, catalogue }: TakeBackupOptions,
+  databaseBytes: number,
+): Promise<number> {
+  const isCloned =
+    order.method === 'snapshot' &&
+    (await catalogue.withWorkDirectory(
+      'backup',
+      order.id,
+      async (directory) =>
+        await supportsReflinks(join(source.dataDirectory, VERSION_FILE), directory),
+    ));
+  if (isCloned) return 0;
+  const { backups } = await catalogue.list();
+  const own = backups.filter(({ server }) => server === source.machine.server);
+  return estimateBackupBytes(order, databaseBytes, own);
+}
+
+const errorPrefix = ({ order, source }: TakeBackupOptions): string =>
+  `could not take backup ${order.id} of ${source.machine.server}`;

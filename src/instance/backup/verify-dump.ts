@@ -1,0 +1,231 @@
+/**
+ * Verifies a dump by restoring it into a temporary server, the same way as `load`. No other check
+ * is conclusive, because pg_dump can produce output that PostgreSQL rejects, e.g. if an index calls
+ * a function that depends on search_path. If disk space is short, only the schema is restored.
+ */
+import { mkdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { readText, writeDurably } from '../../adapters/postgres/durable-files';
+import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
+import { Postmaster } from '../../adapters/postgres/postmaster';
+import { runPostgresClient } from '../../adapters/postgres/clients';
+import { runProgram } from '../../adapters/postgres/programs';
+import { TOTAL_DATABASE_SIZE_SQL, RESTORE_PARAMETERS_SQL } from '../../adapters/postgres/sql';
+import { type BackupVerification } from '../../core/backup/backup';
+import { renderDumpVerificationSettings, withInPlaceTablespaces } from '../../core/backup/dump';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { MAIN_CONFIG_FILE, HBA_FILE, type ServerEnvironment } from '../../core/postgres/settings';
+import { renderScratchServerHba } from '../../core/restore/scratch-settings';
+import { BACKUP_DATA_DIRECTORY, type BackupCatalogue, type StoredBackup } from './catalogue';
+import { DATABASES_FILE, GLOBALS_FILE, type DumpedDatabase } from './dump';
+import { ERROR_SUMMARY_MAX_LENGTH, summarizeProgramErrors } from './failures';
+import { requireDiskSpace } from './disk-space';
+import { restoreDatabase } from './restore-database';
+
+export interface VerifyDumpOptions {
+  readonly catalogue: BackupCatalogue;
+  readonly binDirectory: string;
+  readonly machine: ServerEnvironment;
+  readonly signal: AbortSignal;
+}
+
+/** Any port works, because the socket directory is private. */
+const PORT = 5432;
+const TIMEOUT_MS = 60_000;
+/** Space for the temporary server's WAL and template databases. */
+const SERVER_OVERHEAD_BYTES = 512 * 1024 ** 2;
+/** Failures of the environment, which do not imply that the dump is bad. */
+const ENVIRONMENT_FAILURE =
+  /no space left|disk quota|connection to server|closed the connection|terminat/i;
+/** This error is harmless, because initdb creates the role. */
+const EXPECTED = /role "postgres" already exists/;
+
+interface ScratchRestore extends VerifyDumpOptions {
+  readonly address: LocalAddress;
+  /** The directory that contains the dump. */
+  readonly data: string;
+  readonly isWhole: boolean;
+}
+
+export async function verifyDump(
+  { backup, directory }: StoredBackup,
+  options: VerifyDumpOptions,
+): Promise<Omit<BackupVerification, 'at'>> {
+  const { catalogue, machine } = options;
+  const source = new LocalConnection(machine);
+  try {
+    const parameters = await parametersOf(source);
+    const lacking = await findSpaceShortage(source, options);
+    const socketDirectory = join(machine.socketDirectory, 'trial');
+    const address = { socketDirectory, port: PORT, database: 'template1' };
+    const scratchRestore = {
+      ...options,
+      address,
+      data: join(directory, BACKUP_DATA_DIRECTORY),
+      isWhole: lacking === null,
+    };
+    const problem = await catalogue.withWorkDirectory(
+      'verify',
+      backup.id,
+      async (into) => await withServer(join(into, 'pgdata'), scratchRestore, parameters),
+    );
+    return lacking === null ? { problem } : { problem, partly: lacking };
+  } finally {
+    source.close();
+  }
+}
+
+async function parametersOf(source: LocalConnection): Promise<Readonly<Record<string, string>>> {
+  const rows = await source.query<{ name: string; value: string }>(RESTORE_PARAMETERS_SQL, {
+    timeoutMs: TIMEOUT_MS,
+  });
+  return Object.fromEntries(rows.map(({ name, value }) => [name, value]));
+}
+
+async function findSpaceShortage(
+  source: LocalConnection,
+  { catalogue }: VerifyDumpOptions,
+): Promise<string | null> {
+  const [row] = await source.query<{ bytes: string }>(TOTAL_DATABASE_SIZE_SQL, {
+    timeoutMs: TIMEOUT_MS,
+  });
+  try {
+    await requireDiskSpace(catalogue.directory, {
+      what: 'only the schema was restored during verification',
+      where: 'the archive volume',
+      bytes: Number(row?.bytes) + SERVER_OVERHEAD_BYTES,
+      advice: '',
+    });
+    return null;
+  } catch (error) {
+    if (error instanceof OperatingError && error.code === 'NoRoom') return error.message.trim();
+    throw error;
+  }
+}
+
+async function withServer(
+  directory: string,
+  scratchRestore: ScratchRestore,
+  parameters: Readonly<Record<string, string>>,
+): Promise<string | null> {
+  const { binDirectory, signal, address } = scratchRestore;
+  const { socketDirectory } = address;
+  const making = ['--username=postgres', '--encoding=UTF8', '--locale=C.UTF-8', '--auth=peer'];
+  await runProgram('initdb', ['-D', directory, ...making, '--no-instructions', '--no-sync'], {
+    binDirectory,
+    signal,
+    isNice: true,
+  });
+  await writeDurably(
+    join(directory, MAIN_CONFIG_FILE),
+    renderDumpVerificationSettings(socketDirectory, parameters),
+  );
+  await writeDurably(join(directory, HBA_FILE), renderScratchServerHba([]));
+  await rm(socketDirectory, { recursive: true, force: true });
+  await mkdir(socketDirectory, { mode: 0o700 });
+  const words: string[] = [];
+  const postmaster = new Postmaster({
+    directory,
+    binDirectory,
+    isNice: true,
+    onLog: ({ message }) => words.push(message),
+  });
+  const end = (): void => void postmaster.kill();
+  signal.addEventListener('abort', end, { once: true });
+  try {
+    if ((await postmaster.ready()) === null) {
+      const message = `could not start a temporary server to verify the dump: ${words.slice(-3).join('; ')}`;
+      throw new OperatingError('transient', 'TrialFailed', message);
+    }
+    return await restoreAll(scratchRestore);
+  } finally {
+    signal.removeEventListener('abort', end);
+    await postmaster.kill();
+    await rm(socketDirectory, { recursive: true, force: true });
+  }
+}
+
+async function restoreAll(scratchRestore: ScratchRestore): Promise<string | null> {
+  const { data, address } = scratchRestore;
+  const text = (await readText(join(data, DATABASES_FILE))) ?? '[]';
+  const refused = await restoreGlobals(scratchRestore);
+  if (refused !== null) return `${GLOBALS_FILE}: ${refused}`;
+  const connection = new LocalConnection(address);
+  try {
+    await connection.query('drop database postgres', { timeoutMs: TIMEOUT_MS });
+  } finally {
+    connection.close();
+  }
+  // Restore template1 last, so that the other databases do not inherit its contents.
+  const databases = (JSON.parse(text) as readonly DumpedDatabase[]).toSorted(
+    (a, b) => Number(a.name === 'template1') - Number(b.name === 'template1'),
+  );
+  for (const database of databases) {
+    const problem = await restoreOne(database, scratchRestore);
+    if (problem !== null) return `could not restore database ${database.name}: ${problem}`;
+  }
+  return null;
+}
+
+/** Runs psql without ON_ERROR_STOP, as in a manual restore, because one role already exists. */
+async function restoreGlobals(scratchRestore: ScratchRestore): Promise<string | null> {
+  const { data, binDirectory, signal, address } = scratchRestore;
+  const file = join(address.socketDirectory, GLOBALS_FILE);
+  await writeDurably(
+    file,
+    withInPlaceTablespaces((await readText(join(data, GLOBALS_FILE))) ?? ''),
+  );
+  const complaints: string[] = [];
+  const onLine = (line: string): void => {
+    if (/ERROR:/.test(line) && !EXPECTED.test(line)) {
+      complaints.push(line.replace(/^.*ERROR: */, ''));
+    }
+  };
+  await runPostgresClient(
+    'psql',
+    [
+      '--no-psqlrc',
+      '--quiet',
+      '--dbname=template1',
+      `--file=${file}`,
+      ...connectionOf(scratchRestore),
+    ],
+    { binDirectory, signal, onLine },
+  );
+  return complaints.length === 0 ? null : complaints.join('; ').slice(0, ERROR_SUMMARY_MAX_LENGTH);
+}
+
+async function restoreOne(
+  { folder, name }: DumpedDatabase,
+  scratchRestore: ScratchRestore,
+): Promise<string | null> {
+  const { data, binDirectory, signal, isWhole } = scratchRestore;
+  const directory = join(data, folder);
+  try {
+    const programOptions = { binDirectory, signal, isNice: true };
+    const { socketDirectory, port } = scratchRestore.address;
+    await restoreDatabase(directory, {
+      address: { socketDirectory, port },
+      database: name,
+      isMade: name !== 'template1',
+      withRows: isWhole,
+      ...programOptions,
+    });
+    // At least check that the data is readable.
+    if (!isWhole) await runProgram('pg_restore', ['--file=/dev/null', directory], programOptions);
+    return null;
+  } catch (error) {
+    signal.throwIfAborted();
+    const words = errorMessage(error);
+    const isAnswer = error instanceof OperatingError && error.code === 'ProgramFailed';
+    if (!isAnswer || ENVIRONMENT_FAILURE.test(words)) throw error;
+    return summarizeProgramErrors(words);
+  }
+}
+
+const connectionOf = ({ address }: ScratchRestore): readonly string[] => [
+  `--host=${address.socketDirectory}`,
+  `--port=${address.port}`,
+  '--username=postgres',
+  '--no-password',
+];

@@ -1,0 +1,141 @@
+/** Adapts the background components to the `InstanceComponent` interface. */
+import {
+  HEARTBEAT_MS,
+  type Assignment,
+  type InstanceSettings,
+  type PostgresReport,
+} from '../core/protocol';
+import { type Archive } from './archive/archive';
+import { type ClusterKeys } from './cluster-keys';
+import { type EndpointCoordinator } from './endpoint-coordinator';
+import { type BackupManager } from './backup/backups';
+import { type LocalPostgres } from './postgres/local-postgres';
+import { isStreaming } from './postgres/stream-failures';
+import { type RetentionContext } from './retention/retention';
+import { type InstanceComponent } from './instance-component';
+import { type OffSiteUploader } from './remote/off-site-uploader';
+import { type ServerCertificate } from './server-certificate';
+import { type ScratchRestoreRunner } from './restore/scratch-restores';
+import { type RestoreMonitor } from './restore/restore-monitor';
+import { type SharedStorageMonitor } from './shared-storage/shared-storage-monitor';
+import { type DiskSpaceMonitor } from './volume/disk-space-monitor';
+import { type Supervisor } from './workers/supervisor';
+
+export interface BackgroundComponents {
+  readonly supervisor: Supervisor;
+  readonly keys: ClusterKeys;
+  readonly diskSpace: DiskSpaceMonitor;
+  readonly archive: Archive;
+  readonly backups: BackupManager;
+  readonly remote: OffSiteUploader;
+  readonly trials: ScratchRestoreRunner;
+  readonly restoring: RestoreMonitor;
+  readonly endpoints: EndpointCoordinator;
+  readonly certificate: ServerCertificate;
+  readonly postgres: Pick<LocalPostgres, 'rare'>;
+  /** Absent for node-local storage. */
+  readonly shared?: SharedStorageMonitor;
+}
+
+export const createInstanceComponents = (
+  components: BackgroundComponents,
+): readonly InstanceComponent[] => {
+  const { diskSpace, archive, backups, remote, trials, restoring, endpoints, certificate } =
+    components;
+  return [
+    ...(components.shared === undefined ? [] : [components.shared]),
+    {
+      report: () => {
+        const logicalSlots = components.postgres.rare?.logicalSlots ?? [];
+        return logicalSlots.length === 0 ? {} : { logicalSlots };
+      },
+    },
+    {
+      report: () => ({}),
+      follow: ({ assignment: { settings } }) => components.keys.use(settings.usesNextKey === true),
+    },
+    {
+      report: () => certificate.report(),
+      follow: ({ assignment: { names } }) => {
+        if (names !== undefined) certificate.follow(names);
+      },
+    },
+    { report: () => ({ workers: components.supervisor.report() }) },
+    { report: () => ({}), follow: () => endpoints.changed() },
+    { report: () => ({ dataVolume: diskSpace.report() }) },
+    {
+      report: () => ({ archive: archive.report() }),
+      follow: ({ assignment, archivePauseMs, postgres }) => {
+        archive.setPeers(assignment.others);
+        archive.pause(archivePauseMs);
+        deferArchiveWork(archive, assignment, postgres);
+      },
+    },
+    {
+      report: () => backups.report(),
+      follow: ({ assignment, leaderMs, postgres }) => {
+        const { others, settings, backup, load } = assignment;
+        backups.setPeers(others);
+        backups.setRetentionContext({ ...buildRetentionContext(settings, postgres), leaderMs });
+        backups.applyOrder(backup);
+        backups.load(load ?? null);
+      },
+    },
+    {
+      report: () => remote.report(),
+      follow: ({ assignment: { settings, copiesOffSite }, leaderMs, offSite, postgres }) => {
+        const spec = copiesOffSite === true ? (settings.archive.remote ?? null) : null;
+        const guidance = { ...buildRetentionContext(settings, postgres), leaderMs };
+        remote.follow({ spec, context: offSite, guidance, postgres });
+      },
+    },
+    {
+      report: () => trials.report(),
+      follow: ({ assignment: { rehearsal, settings } }) => trials.applyOrder(rehearsal, settings),
+      giveWay: (because) => trials.giveWay(because),
+    },
+    {
+      report: () => restoring.report(),
+      follow: ({ assignment }) => restoring.requestFeasibilityCheck(assignment.prospect),
+    },
+  ];
+};
+
+/**
+ * A standby's timeline is used only if it follows the cluster. One that is restoring a backup may
+ * be recovering to any timeline.
+ */
+function buildRetentionContext(
+  { retention, late }: InstanceSettings,
+  report: PostgresReport,
+): Omit<RetentionContext, 'leaderMs'> {
+  const standby = report.state === 'standby' ? report : null;
+  const isFollowing = standby?.receiver?.status === 'streaming' || late?.replication === 'archive';
+  return {
+    rules: retention,
+    timeline:
+      report.state === 'primary'
+        ? report.timeline
+        : isFollowing
+          ? (standby?.timeline ?? null)
+          : null,
+    replayedLsn: standby?.replayedLsn ?? null,
+  };
+}
+
+function deferArchiveWork(
+  archive: Archive,
+  assignment: Assignment,
+  postgres: PostgresReport,
+): void {
+  const { reportEveryMs, task, rollCall } = assignment;
+  const isTold = task.kind === 'standby' && task.isRoleChanging === true;
+  // Participants in a role change get a shorter report interval. Other standbys get
+  // `isRoleChanging`.
+  const isChanging = reportEveryMs < HEARTBEAT_MS || isTold;
+  archive.deferBackgroundWork(isChanging ? (rollCall === null ? 'preparing' : 'changing') : null);
+  if (!isTold) archive.resumeWalRestore();
+  else if (rollCall !== null && postgres.state === 'standby' && isStreaming(postgres)) {
+    archive.suspendWalRestore();
+  }
+}

@@ -1,0 +1,124 @@
+/**
+ * Tells the cluster's endpoints whether this server accepts reads or writes. Before PostgreSQL
+ * stops, the endpoints drain open transactions and queue new ones, so that clients see only a
+ * pause.
+ */
+import { createHash } from 'node:crypto';
+import {
+  type EndpointRouteResponse,
+  type EndpointRouteRequest,
+  type EndpointsPort,
+} from '../adapters/control/peer-server';
+import { type SigningKeys } from '../adapters/control/signing';
+import { type Log } from '../adapters/log';
+import { type RouteReport } from '../core/endpoint/route';
+import { OperatingError } from '../core/errors';
+
+/** Long-poll timeout. An endpoint hears from a live server at least this often. */
+const LONG_POLL_TIMEOUT_MS = 1000;
+/** An endpoint that has not polled for this long is considered gone. */
+const GONE_AFTER_MS = 3000;
+/** How long a stop waits for transactions. */
+const HOLD_MAX_MS = 1000;
+
+export class EndpointCoordinator implements EndpointsPort {
+  readonly key: SigningKeys;
+  readonly #log: Log;
+  /** The most recent request of each endpoint. */
+  readonly #lastRequests = new Map<string, { readonly atMs: number; readonly isHeld: boolean }>();
+  readonly #waiting = new Set<() => void>();
+  #report: () => RouteReport | null = () => null;
+  #digest = '';
+  #ending = 0;
+
+  constructor(key: SigningKeys, log: Log) {
+    this.key = key;
+    this.#log = log;
+  }
+
+  /** Sets the source of the routing report, which returns null until endpoints are configured. */
+  setReportSource(report: () => RouteReport | null): void {
+    this.#report = report;
+  }
+
+  async answer(
+    { endpoint, known, isHeld }: EndpointRouteRequest,
+    signal: AbortSignal,
+  ): Promise<EndpointRouteResponse> {
+    const isNews = isHeld && this.#lastRequests.get(endpoint)?.isHeld !== true;
+    this.#lastRequests.set(endpoint, { atMs: performance.now(), isHeld });
+    // Wake `hold`, which may be waiting for this endpoint to drain. Other requests wake no waiters.
+    if (isNews) this.#wake();
+    if (known === this.#snapshot().digest) await this.#waitForChange(signal);
+    const { report, digest } = this.#snapshot();
+    if (report !== null) return { report, digest };
+    const message = 'This server has not received the endpoint configuration yet.';
+    throw new OperatingError('transient', 'NoEndpoint', message);
+  }
+
+  /** Answers pending long polls if the report has changed. */
+  changed(): void {
+    const { digest } = this.#snapshot();
+    if (digest === this.#digest) return;
+    this.#digest = digest;
+    this.#wake();
+  }
+
+  /** Runs `stop` once all endpoints have drained their transactions, or after a timeout. */
+  async hold(stop: () => Promise<void>): Promise<void> {
+    this.#ending += 1;
+    try {
+      this.changed();
+      const sinceMs = performance.now();
+      const untilMs = sinceMs + HOLD_MAX_MS;
+      while (this.#isOpen() && performance.now() < untilMs) {
+        await this.#waitForChange(AbortSignal.timeout(Math.ceil(untilMs - performance.now())));
+      }
+      if (this.#lastRequests.size > 0) {
+        const ms = Math.round(performance.now() - sinceMs);
+        this.#log.info('Paused client traffic at the endpoints', {
+          ms,
+          isComplete: !this.#isOpen(),
+        });
+      }
+      await stop();
+    } finally {
+      this.#ending -= 1;
+      this.changed();
+    }
+  }
+
+  #snapshot(): { readonly report: RouteReport | null; readonly digest: string } {
+    const seen = this.#report();
+    const report = seen === null ? null : { ...seen, isEnding: seen.isEnding || this.#ending > 0 };
+    const digest = createHash('sha256').update(JSON.stringify(report)).digest('hex');
+    return { report, digest };
+  }
+
+  #isOpen(): boolean {
+    const nowMs = performance.now();
+    for (const [endpoint, { atMs }] of this.#lastRequests) {
+      if (nowMs - atMs > GONE_AFTER_MS) this.#lastRequests.delete(endpoint);
+    }
+    return [...this.#lastRequests.values()].some(({ isHeld }) => !isHeld);
+  }
+
+  /** Resolves on a change, on the long-poll timeout, or when `signal` is aborted. */
+  async #waitForChange(signal: AbortSignal): Promise<void> {
+    await new Promise<void>((resolve) => {
+      const done = (): void => {
+        clearTimeout(timer);
+        signal.removeEventListener('abort', done);
+        this.#waiting.delete(done);
+        resolve();
+      };
+      const timer = setTimeout(done, LONG_POLL_TIMEOUT_MS);
+      signal.addEventListener('abort', done, { once: true });
+      this.#waiting.add(done);
+    });
+  }
+
+  #wake(): void {
+    for (const wake of [...this.#waiting]) wake();
+  }
+}

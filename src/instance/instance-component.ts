@@ -1,0 +1,45 @@
+/** The interface between the instance and its background components. */
+import { type Assignment, type PostgresReport, type Report } from '../core/protocol';
+import { type UploadContext } from '../core/remote/report';
+
+/** A response from the leading operator, with PostgreSQL's state when it arrived. */
+export interface AssignmentUpdate {
+  readonly assignment: Assignment;
+  /** How long to pause WAL archiving, or null if it is not paused. */
+  readonly archivePauseMs: number | null;
+  /** The leading operator's wall-clock time, or null if the response omits it. */
+  readonly leaderMs: number | null;
+  readonly offSite?: UploadContext | undefined;
+  readonly postgres: PostgresReport;
+}
+
+/** The report fields that the parts contribute. */
+export type ComponentReportFields = Pick<
+  Report,
+  | 'dataVolume'
+  | 'archive'
+  | 'remote'
+  | 'backup'
+  | 'backups'
+  | 'load'
+  | 'rehearsal'
+  | 'prospect'
+  | 'restored'
+  | 'isEncrypted'
+  | 'certificateProblem'
+  | 'certificateExpiresAt'
+  | 'workers'
+  | 'logicalSlots'
+  | 'shared'
+>;
+
+/**
+ * A component that runs alongside PostgreSQL, e.g. for disk space, archiving, backups or restores.
+ */
+export interface InstanceComponent {
+  report(): Partial<ComponentReportFields>;
+  /** Called for every operator response, even an unchanged one, so it must be idempotent. */
+  follow?(told: AssignmentUpdate): void;
+  /** Aborts deferrable work immediately, because PostgreSQL needs the machine's resources. */
+  giveWay?(because: string): void;
+}

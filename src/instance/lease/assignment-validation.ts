@@ -1,0 +1,64 @@
+/** Pure functions that decide whether to accept an assignment. */
+import { invalidatesPromises } from '../../core/failover/promise';
+import { type Assignment, type Task } from '../../core/protocol';
+import { type InstanceIdentity } from '../local-state';
+
+/** Returns the reason for rejecting an assignment, or null if it is acceptable. */
+export function assignmentRejectionReason(
+  received: Assignment,
+  current: Assignment | null,
+  { cluster, server }: Pick<InstanceIdentity, 'cluster' | 'server'>,
+): string | null {
+  if (received.cluster !== cluster || received.server !== server) {
+    return `the assignment is for server ${received.server} of cluster ${received.cluster}`;
+  }
+  if (current === null) return null;
+  if (received.leaderEpoch < current.leaderEpoch) {
+    return `the assignment is from a former leading operator (epoch ${received.leaderEpoch}, current epoch ${current.leaderEpoch})`;
+  }
+  if (received.term < current.term) {
+    return `the assignment is for an outdated term (term ${received.term}, current term ${current.term})`;
+  }
+  return null;
+}
+
+const TASKS: Readonly<Record<Task['kind'], true>> = {
+  wait: true,
+  initialise: true,
+  clone: true,
+  primary: true,
+  standby: true,
+  restored: true,
+  stop: true,
+  idle: true,
+  'take-over': true,
+};
+
+/** Turns an unknown task from a newer operator into `wait`, which leaves PostgreSQL as it is. */
+export function replaceUnknownTask(received: Assignment): Assignment {
+  const { kind } = received.task;
+  if (kind in TASKS) return received;
+  const because = `a newer operator assigned the task "${kind}", which this version of the instance manager does not support`;
+  return { ...received, task: { kind: 'wait', because } };
+}
+
+/**
+ * An operator grants a shorter lease than this only if it is failing to renew its own leadership.
+ */
+const LEASE_MIN_MS = 3000;
+
+/**
+ * Whether to defer an assignment. A new contract voids the promises given under the old one, so it
+ * is accepted only with a lease long enough to ask the peers again. Until then, the previous
+ * assignment stays in effect.
+ */
+export function shouldDeferAssignment(
+  { task, term }: Assignment,
+  current: Assignment | null,
+  leaseMs: number | null,
+): boolean {
+  if (task.kind !== 'primary' || task.contract === null) return false;
+  if (leaseMs !== null && leaseMs >= Math.min(task.contract.ttlMs, LEASE_MIN_MS)) return false;
+  if (current?.task.kind !== 'primary' || current.term !== term) return false;
+  return invalidatesPromises(current.task.contract, task.contract);
+}

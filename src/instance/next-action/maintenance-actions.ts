@@ -1,0 +1,121 @@
+/** Maintenance actions for a running primary or standby, such as slots, settings and restarts. */
+import { type PhysicalSlotInfo } from '../../adapters/postgres/observe';
+import { planSlotChanges, findSlotsToAdvance } from '../../adapters/postgres/slots';
+import { type SyncSet, type Task } from '../../core/protocol';
+import { renderSyncNames } from '../../core/replication/sync';
+import { type InstanceAction } from './action';
+import { type LocalFacts } from './facts';
+
+/**
+ * Actions for an unresponsive server. They need no connection, and may restore pgswarm's access.
+ */
+export const planUnresponsiveServerActions = (
+  facts: LocalFacts,
+  task: { readonly restartFor: string | null },
+): readonly InstanceAction[] =>
+  facts.silence === null
+    ? []
+    : [...planReconfiguration(facts), ...planRestart(facts, task.restartFor)];
+
+export function planTermUpdate({ term, marks }: LocalFacts): readonly InstanceAction[] {
+  return term === null || term === marks.primaryTerm ? [] : [{ kind: 'note-term', term }];
+}
+
+export const planSwitchoverPreparation = (
+  { isReadyToChange }: LocalFacts,
+  isAboutToChange = false,
+): readonly InstanceAction[] =>
+  isAboutToChange === isReadyToChange ? [] : [{ kind: 'get-ready', isAboutToChange }];
+
+export function planSyncStandbyUpdate(
+  { syncApplied }: LocalFacts,
+  wanted: SyncSet | null,
+): readonly InstanceAction[] {
+  return syncApplied === renderSyncNames(wanted) ? [] : [{ kind: 'set-sync', sync: wanted }];
+}
+
+export function planRestart(
+  { restartedFor }: LocalFacts,
+  requestId: string | null,
+): readonly InstanceAction[] {
+  return requestId === null || requestId === restartedFor ? [] : [{ kind: 'restart', requestId }];
+}
+
+export function planSlotAdvance({
+  slots: seen,
+  positions,
+  postgres,
+}: LocalFacts): readonly InstanceAction[] {
+  if (seen === null || postgres.state !== 'standby') return [];
+  const to = findSlotsToAdvance(seen, positions, postgres.replayedLsn);
+  return Object.keys(to).length === 0 ? [] : [{ kind: 'advance-slots', to }];
+}
+
+/** Advances the primary's slots for cascaded standbys, which no walsender advances. */
+export function planIdleSlotAdvance(
+  { slots: seen, positions, postgres }: LocalFacts,
+  idle: readonly string[],
+): readonly InstanceAction[] {
+  if (seen === null || postgres.state !== 'primary') return [];
+  const unused = seen.filter(({ name }) => idle.includes(name));
+  const to = findSlotsToAdvance(unused, positions, postgres.lsn);
+  return Object.keys(to).length === 0 ? [] : [{ kind: 'advance-slots', to }];
+}
+
+/** `idle` lists the slots whose standbys are not expected to reconnect soon. */
+export function planSlotXminRelease(
+  { slots: seen }: LocalFacts,
+  idle: readonly string[] = [],
+): readonly InstanceAction[] {
+  const isKeeping = ({ name, keepsRows, hasRows }: PhysicalSlotInfo): boolean =>
+    keepsRows || (hasRows === true && idle.includes(name));
+  const keeping = seen?.filter(isKeeping).map(({ name }) => name) ?? [];
+  return keeping.length === 0 ? [] : [{ kind: 'release-rows', slots: keeping }];
+}
+
+export function planCheckpoint(
+  { checkpointedFor }: LocalFacts,
+  { checkpointFor: changeId, isAboutToStop }: Extract<Task, { kind: 'primary' }>,
+): readonly InstanceAction[] {
+  if (changeId === null || changeId === checkpointedFor) return [];
+  return [{ kind: 'checkpoint', changeId, ...(isAboutToStop === true ? { isAboutToStop } : {}) }];
+}
+
+export function planSlotAction(
+  { slots: seen }: LocalFacts,
+  wanted: readonly string[],
+): readonly InstanceAction[] {
+  if (seen === null) return [];
+  const { create, drop } = planSlotChanges(wanted, seen);
+  return create.length + drop.length === 0 ? [] : [{ kind: 'ensure-slots', slots: wanted }];
+}
+
+/**
+ * Omits missing slots: PostgreSQL would wait for them forever, and some versions reject their
+ * names.
+ */
+export function planSynchronizedSlotsUpdate(
+  { awaited: known, slots: seen, logicalSlots }: LocalFacts,
+  { subscribersAwait: wanted }: Pick<Extract<Task, { kind: 'primary' }>, 'subscribersAwait'>,
+): readonly InstanceAction[] {
+  // Keep the setting while failover slots exist. The operator may not know about them yet, and
+  // PostgreSQL must drop synchronized copies first.
+  const isEarly = wanted === undefined && logicalSlots.some(({ failover }) => failover);
+  if (seen === null || isEarly) return [];
+  const there = wanted?.filter((name) => seen.some((slot) => slot.name === name && !slot.lost));
+  const isKnown = JSON.stringify(there ?? null) === JSON.stringify(known);
+  return isKnown ? [] : [{ kind: 'set-awaited', slots: there ?? null }];
+}
+
+export function planOutdatedSlotRemoval(
+  { logicalSlots }: LocalFacts,
+  { outdatedSlots: outdated = [] }: Extract<Task, { kind: 'standby' }>,
+): readonly InstanceAction[] {
+  const found = logicalSlots
+    .filter(({ name, synced, active }) => !synced && !active && outdated.includes(name))
+    .map(({ name }) => name);
+  return found.length === 0 ? [] : [{ kind: 'drop-outdated-slots', slots: found }];
+}
+
+export const planReconfiguration = ({ hasSettings }: LocalFacts): readonly InstanceAction[] =>
+  hasSettings ? [] : [{ kind: 'reconfigure' }];

@@ -1,0 +1,59 @@
+/** Chooses the actions that start and maintain a primary. */
+import { type Task } from '../../core/protocol';
+import { type InstanceAction } from './action';
+import { isRunning, type LocalFacts } from './facts';
+import {
+  planIdleSlotAdvance,
+  planSynchronizedSlotsUpdate,
+  planCheckpoint,
+  planTermUpdate,
+  planSwitchoverPreparation,
+  planSlotXminRelease,
+  planRestart,
+  planReconfiguration,
+  planSlotAction,
+  planSyncStandbyUpdate,
+  planUnresponsiveServerActions,
+} from './maintenance-actions';
+
+export function planPrimaryActions(
+  facts: LocalFacts,
+  task: Extract<Task, { kind: 'primary' }>,
+): readonly InstanceAction[] {
+  const { postgres } = facts;
+  if (facts.isSecluded && isRunning(postgres)) return [{ kind: 'stop' }];
+  switch (postgres.state) {
+    case 'stopped':
+      if (postgres.standbySignal) return [{ kind: 'start-standby', upstream: null }];
+      return facts.mayBegin ? [{ kind: 'start-primary' }] : [];
+    case 'standby':
+      // A warm standby accepts no connections, so it can be neither promoted nor observed. Restart
+      // it as a hot standby.
+      if (postgres.isWarm === true) return [{ kind: 'stop' }];
+      if (!facts.mayPromote) return [];
+      // Set the synchronous standbys first, so that they apply to the first commit after promotion.
+      return [...planSyncStandbyUpdate(facts, task.sync), { kind: 'promote' }];
+    case 'primary':
+      return [
+        // Update the slots that logical subscribers wait for first. A standby must not become
+        // synchronous while subscribers can be ahead of it.
+        ...planSynchronizedSlotsUpdate(facts, task),
+        ...planSyncStandbyUpdate(facts, task.sync),
+        ...planSwitchoverPreparation(facts, task.isAboutToStop),
+        ...planCheckpoint(facts, task),
+        ...planRestart(facts, task.restartFor),
+        ...(facts.hasRoles ? [] : [{ kind: 'ensure-roles' } as const]),
+        ...planSlotAction(facts, task.slots),
+        ...planIdleSlotAdvance(facts, task.idleSlots ?? []),
+        ...planSlotXminRelease(facts, task.idleSlots),
+        ...planReconfiguration(facts),
+        ...planTermUpdate(facts),
+        ...(facts.marks.restored === null ? [] : [{ kind: 'keep-restored' } as const]),
+      ];
+    case 'unknown':
+      return planUnresponsiveServerActions(facts, task);
+    case 'starting':
+    case 'stopping':
+      return [];
+  }
+}

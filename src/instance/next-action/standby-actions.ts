@@ -1,0 +1,225 @@
+/**
+ * Chooses the actions that make a server a streaming standby, with a rewind or reclone if needed.
+ */
+import { streamingSource } from '../../core/postgres/settings';
+import { type Task, type Upstream } from '../../core/protocol';
+import { isStreaming } from '../postgres/stream-failures';
+import {
+  chooseRejoinMethod,
+  getRejoinState,
+  type UpstreamComparison,
+} from '../rejoin/rejoin-method';
+import { type InstanceAction } from './action';
+import { type LocalFacts } from './facts';
+import {
+  planSlotAdvance,
+  planSynchronizedSlotsUpdate,
+  planOutdatedSlotRemoval,
+  planSwitchoverPreparation,
+  planSlotXminRelease,
+  planRestart,
+  planReconfiguration,
+  planSlotAction,
+  planSyncStandbyUpdate,
+  planUnresponsiveServerActions,
+} from './maintenance-actions';
+
+export function planStandbyActions(
+  facts: LocalFacts,
+  task: Extract<Task, { kind: 'standby' }>,
+): readonly InstanceAction[] {
+  const { upstream: assigned } = task;
+  const upstream =
+    streamingSource(assigned).address === facts.misledBy ? byName(assigned) : assigned;
+  return [
+    ...planRequestedReclone(facts, task, upstream),
+    ...planForCurrentState(facts, task, upstream),
+  ];
+}
+
+/** A requested reclone applies in any state, even if PostgreSQL cannot start. */
+export function planRequestedReclone(
+  { marks, isToLeave }: LocalFacts,
+  { recloneFor: requestId }: Extract<Task, { kind: 'standby' }>,
+  upstream: Upstream,
+): readonly InstanceAction[] {
+  if (requestId === undefined || requestId === marks.reclonedFor || isToLeave) return [];
+  // The data to be replaced is currently set aside by a restore.
+  if (marks.restored !== null) return [];
+  return [{ kind: 'reclone', upstream, because: 'a user requested a reclone', requestId }];
+}
+
+function planForCurrentState(
+  facts: LocalFacts,
+  task: Extract<Task, { kind: 'standby' }>,
+  upstream: Upstream,
+): readonly InstanceAction[] {
+  switch (facts.postgres.state) {
+    case 'stopped':
+      return [
+        isAligned(facts, task) ? alignedStart(upstream) : chooseRejoinAction(facts, upstream),
+      ];
+    case 'primary':
+      return [{ kind: 'stop' }];
+    case 'standby':
+      if (facts.marks.strayLsn !== undefined && !facts.isToLeave)
+        return [chooseRejoinAction(facts, upstream)];
+      return [
+        // Switchover preparation is time-critical, so it comes first.
+        ...planSwitchoverPreparation(facts, task.isRoleChanging),
+        ...(facts.isToLeave
+          ? planDetach(facts)
+          : [...planUpstreamChange(facts, upstream), ...planDivergenceCheck(facts, upstream)]),
+        ...(facts.postgres.isWarm === true ? [] : planSqlActions(facts, task)),
+        ...planReconfiguration(facts),
+        ...planRestart(facts, task.restartFor),
+        ...planRejoinCleanup(facts, upstream),
+      ];
+    case 'starting':
+      return facts.isToLeave
+        ? []
+        : [...planUpstreamChange(facts, upstream), ...planDivergenceCheck(facts, upstream)];
+    case 'unknown':
+      return planUnresponsiveServerActions(facts, task);
+    case 'stopping':
+      return [];
+  }
+}
+
+/** Actions that need a database connection. */
+const planSqlActions = (
+  facts: LocalFacts,
+  task: Extract<Task, { kind: 'standby' }>,
+): readonly InstanceAction[] => [
+  ...planSyncStandbyUpdate(facts, task.sync),
+  ...planOutdatedSlotRemoval(facts, task),
+  ...planSynchronizedSlotsUpdate(facts, task),
+  ...planSlotAction(facts, task.slots),
+  ...planSlotAdvance(facts),
+  ...planSlotXminRelease(facts),
+];
+
+const planDetach = ({ hasLeft }: LocalFacts): readonly InstanceAction[] =>
+  hasLeft ? [] : [{ kind: 'leave-upstream' }];
+
+const alignedStart = (upstream: Upstream): InstanceAction => ({
+  kind: 'start-standby',
+  upstream,
+  isAligned: true,
+});
+
+/**
+ * Whether the upstream takes over exactly where this former primary stopped, so that no comparison
+ * is needed.
+ */
+const isAligned = (
+  { postgres, marks, rejoin }: LocalFacts,
+  { endsAt, upstream }: Extract<Task, { kind: 'standby' }>,
+): boolean =>
+  endsAt !== undefined &&
+  postgres.state === 'stopped' &&
+  postgres.control?.clusterState === 'shut down' &&
+  postgres.control.endLsn === endsAt &&
+  !marks.isHalfRewound &&
+  marks.strayLsn === undefined &&
+  getRejoinState(rejoin, upstream).suspicion === null;
+
+/**
+ * A standby starts directly, and any divergence shows up afterwards. A former primary is compared
+ * with the upstream first.
+ */
+function chooseRejoinAction(
+  { postgres, marks, rejoin, isToLeave }: LocalFacts,
+  upstream: Upstream,
+): InstanceAction {
+  const { strayLsn } = marks;
+  const { suspicion, failed, ...known } = getRejoinState(rejoin, upstream);
+  const standing: UpstreamComparison | null =
+    strayLsn === undefined ? known.standing : { kind: 'stray', fromLsn: strayLsn };
+  const isStandby = postgres.state === 'stopped' && postgres.standbySignal;
+  if (standing === null && !marks.isHalfRewound) {
+    if (isStandby && suspicion === null) {
+      // A restart must not reattach a standby that has to stay detached.
+      return { kind: 'start-standby', upstream: isToLeave ? null : upstream };
+    }
+    return { kind: 'compare', upstream, suspicion };
+  }
+  const { name, because } = chooseRejoinMethod({
+    upstream: upstream.server,
+    isHalfRewound: marks.isHalfRewound,
+    standing: standing ?? { kind: 'aligned' },
+    failed,
+  });
+  return name === 'start' ? { kind: 'start-standby', upstream } : { kind: name, upstream, because };
+}
+
+/** Streaming failures that do not resolve on their own. */
+export const PERMANENT_STREAMING_FAILURES: readonly string[] = [
+  'TimelineDiverged',
+  'WalRemoved',
+  'RecoveryImpossible',
+];
+
+/**
+ * Skips cascaded standbys: if their source cannot serve them, the operator points them to the
+ * primary.
+ */
+function planDivergenceCheck(
+  { streamProblem }: LocalFacts,
+  upstream: Upstream,
+): readonly InstanceAction[] {
+  if (upstream.through !== undefined) return [];
+  if (streamProblem === null || !PERMANENT_STREAMING_FAILURES.includes(streamProblem.reason))
+    return [];
+  return [{ kind: 'compare', upstream, suspicion: streamProblem.message }];
+}
+
+/**
+ * An archive-fed standby never streams. It has rejoined once it is running, and therefore
+ * consistent.
+ */
+function planRejoinCleanup(
+  { postgres, marks, rejoin, streamProblem }: LocalFacts,
+  { slot }: Upstream,
+): readonly InstanceAction[] {
+  if (postgres.state !== 'standby' || streamProblem !== null) return [];
+  return (isStreaming(postgres) || slot === null) && (marks.hasOldCopy || rejoin !== null)
+    ? [{ kind: 'settle' }]
+    : [];
+}
+
+function planUpstreamChange(
+  { upstream: known, isOutOfReach }: LocalFacts,
+  upstream: Upstream,
+): readonly InstanceAction[] {
+  if (known === null || !isSameUpstream(known, upstream)) return [{ kind: 'follow', upstream }];
+  const [from, to] = [streamingSource(known), streamingSource(upstream)];
+  if (isOutOfReach && from.address !== undefined && from.address === to.address) {
+    return [{ kind: 'follow', upstream: byName(upstream), misledBy: from.address }];
+  }
+  const isThere = to.address === undefined || to.address === from.address;
+  return isThere ? [] : [{ kind: 'follow', upstream }];
+}
+
+/**
+ * Also compares the primary's address, because a cascaded standby verifies its WAL against the
+ * primary.
+ */
+function isSameUpstream(known: Upstream, upstream: Upstream): boolean {
+  const [from, to] = [streamingSource(known), streamingSource(upstream)];
+  const isSource = from.host === to.host && from.port === to.port && known.slot === upstream.slot;
+  const isPrimary =
+    known.host === upstream.host &&
+    (upstream.through === undefined || (upstream.address ?? known.address) === known.address);
+  return isSource && isPrimary;
+}
+
+/** Drops the fixed address, so that the host name is resolved for each connection. */
+function byName(upstream: Upstream): Upstream {
+  if (upstream.through !== undefined) {
+    const { address: _, ...source } = upstream.through;
+    return { ...upstream, through: source };
+  }
+  const { address: _, ...primary } = upstream;
+  return primary;
+}

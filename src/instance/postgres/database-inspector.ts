@@ -1,0 +1,61 @@
+/**
+ * Inspects the databases periodically, after a role change, and after each start, which may use a
+ * different image.
+ */
+import { inspectDatabases } from '../../adapters/postgres/contents';
+import { type LocalAddress } from '../../adapters/postgres/local-connection';
+import { type PostgresReport } from '../../core/protocol';
+import { type LocalState } from '../local-state';
+import { type Worker, type WorkerRun } from '../workers/worker';
+
+const POLL_MS = 1000;
+/** Delay after a start or promotion, when other work has priority. */
+const SETTLES_MS = 5000;
+const CHECK_INTERVAL_MS = 60_000;
+/** Shorter interval while a collation problem exists, so that the user soon sees it resolved. */
+const PROBLEM_CHECK_INTERVAL_MS = 10_000;
+/** Limits inspection to about a tenth of the time, even with many databases or a busy machine. */
+const SHARE = 10;
+
+export interface DatabaseInspectorOptions {
+  readonly state: LocalState;
+  readonly postgres: { readonly report: PostgresReport };
+  readonly address: LocalAddress;
+}
+
+export class DatabaseInspector implements Worker {
+  readonly name = 'database-contents';
+  readonly intervalMs = POLL_MS;
+  readonly maxBackoffMs = CHECK_INTERVAL_MS;
+  readonly #options: DatabaseInspectorOptions;
+  #role: PostgresReport['state'] = 'stopped';
+  #dueAtMs = 0;
+
+  constructor(options: DatabaseInspectorOptions) {
+    this.#options = options;
+  }
+
+  isEnabled(): boolean {
+    const { report } = this.#options.postgres;
+    if (report.state !== this.#role) {
+      this.#role = report.state;
+      this.#dueAtMs = performance.now() + SETTLES_MS;
+    }
+    return report.state === 'primary' || (report.state === 'standby' && report.isWarm !== true);
+  }
+
+  isDue(): boolean {
+    return performance.now() >= this.#dueAtMs;
+  }
+
+  async run({ progress }: WorkerRun): Promise<void> {
+    const { state, address } = this.#options;
+    const [role, beganAtMs] = [this.#role, performance.now()];
+    const contents = await inspectDatabases(address, progress);
+    state.set({ contents });
+    if (role !== this.#role) return;
+    const nowMs = performance.now();
+    const everyMs = contents.collations.length > 0 ? PROBLEM_CHECK_INTERVAL_MS : CHECK_INTERVAL_MS;
+    this.#dueAtMs = nowMs + Math.max(everyMs, SHARE * (nowMs - beganAtMs));
+  }
+}

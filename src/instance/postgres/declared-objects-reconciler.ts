@@ -1,0 +1,111 @@
+/**
+ * Reconciles the spec's roles and databases on the primary, after spec changes and periodically to
+ * catch manual changes. It runs as a worker, because creating an extension can be slow.
+ */
+import { join } from 'node:path';
+import { performance } from 'node:perf_hooks';
+import { deriveRolePassword } from '../../adapters/keys';
+import { reconcileDeclaredObjects } from '../../adapters/postgres/declared-objects';
+import { ensureLogins } from '../../adapters/postgres/logins';
+import { readText } from '../../adapters/postgres/durable-files';
+import { type Log } from '../../adapters/log';
+import { type ServerEnvironment } from '../../core/postgres/settings';
+import { type InstanceSettings } from '../../core/protocol';
+import { passwordFile } from '../../core/names';
+import { type RoleSpec } from '../../core/spec/spec';
+import { type ServerSecrets } from '../cluster-keys';
+import { type LocalState } from '../local-state';
+import { type LocalPostgres } from './local-postgres';
+import { type Worker } from '../workers/worker';
+
+const POLL_INTERVAL_MS = 500;
+const RECONCILE_INTERVAL_MS = 20_000;
+
+export interface DeclaredObjectsReconcilerOptions {
+  readonly machine: ServerEnvironment;
+  readonly secrets: ServerSecrets;
+  readonly secretsDirectory: string;
+  readonly state: LocalState;
+  readonly postgres: LocalPostgres;
+  readonly log: Log;
+}
+
+/**
+ * Strips the trailing newline that editors and `echo` add, and normalizes as clients do (RFC 4013).
+ */
+export const normalizePasswordSecret = (secret: string): string =>
+  secret.replace(/\r?\n$/, '').normalize('NFKC');
+
+export class DeclaredObjectsReconciler implements Worker {
+  readonly name = 'declared-objects';
+  readonly intervalMs = POLL_INTERVAL_MS;
+  readonly maxBackoffMs = 5000;
+  /**
+   * The stall timeout is long because no progress is reported while a database or extension is
+   * created.
+   */
+  readonly stallAfterMs = 10 * 60_000;
+  readonly #options: DeclaredObjectsReconcilerOptions;
+  #dueAtMs = 0;
+
+  constructor(options: DeclaredObjectsReconcilerOptions) {
+    this.#options = options;
+  }
+
+  /** The owner role must exist first, because it may own declared databases. */
+  isEnabled(): boolean {
+    const { state, postgres } = this.#options;
+    return postgres.report.state === 'primary' && state.values.rolesEnsured !== null;
+  }
+
+  isDue(): boolean {
+    return !this.#options.state.areDeclaredMade || performance.now() >= this.#dueAtMs;
+  }
+
+  async run(): Promise<void> {
+    const settings = this.#options.state.values.assignment?.settings;
+    if (settings !== undefined) await this.#reconcile(settings);
+    this.#dueAtMs = performance.now() + RECONCILE_INTERVAL_MS;
+  }
+
+  async #reconcile(settings: InstanceSettings): Promise<void> {
+    const { machine, secrets, state, log } = this.#options;
+    const { roles = [], databases = [], logins = {} } = settings;
+    if (roles.length + databases.length + Object.keys(logins).length === 0) return;
+    const own = await this.#ownPasswords(roles);
+    const passwordOf = (role: string, number?: number): string =>
+      own.get(role) ?? deriveRolePassword(secrets.control, role, number);
+    const isLeftAlone = ({ name, passwordSecret }: RoleSpec): boolean =>
+      Object.hasOwn(logins, name) || (passwordSecret !== undefined && !own.has(name));
+    const { done, ...declared } = await reconcileDeclaredObjects(machine, {
+      // Skip passwords that `pgswarm password` has changed, and those whose secret will be mounted
+      // only in the next container.
+      roles: roles.map((role) => (isLeftAlone(role) ? { ...role, password: 'none' } : role)),
+      databases,
+      passwordOf,
+    });
+    const changed = await ensureLogins(machine, logins, passwordOf);
+    const problem = declared.problem ?? changed.problem;
+    const passwordsChanged = [...declared.passwordsChanged, ...changed.passwordsChanged];
+    if (done.length > 0)
+      log.info('Updated roles and databases to match the cluster file', { done });
+    if (problem !== null && problem !== state.values.declared?.problem) {
+      log.warn('Could not reconcile a role or database declared in the cluster file', { problem });
+    }
+    state.set({ declared: { of: settings, problem, passwordsChanged } });
+  }
+
+  /** Passwords by role name, omitting roles whose secret is not yet mounted. */
+  async #ownPasswords(roles: readonly RoleSpec[]): Promise<ReadonlyMap<string, string>> {
+    const { secretsDirectory } = this.#options;
+    const found = await Promise.all(
+      roles
+        .filter(({ passwordSecret }) => passwordSecret !== undefined)
+        .map(async ({ name }) => {
+          const text = (await readText(join(secretsDirectory, passwordFile(name)))) ?? '';
+          return [name, normalizePasswordSecret(text)] as const;
+        }),
+    );
+    return new Map(found.filter(([, password]) => password !== ''));
+  }
+}

@@ -1,0 +1,46 @@
+/**
+ * A standby cannot lower a limit parameter until it has replayed the primary's change. This worker
+ * detects that point and has the settings reapplied, after which the standby reports a pending
+ * restart.
+ */
+import { type ServerEnvironment, limitsRequiredByPrimary } from '../../core/postgres/settings';
+import { loadPrimaryLimits } from './configuration';
+import { type LocalState } from '../local-state';
+import { type Worker } from '../workers/worker';
+
+const CHECK_INTERVAL_MS = 1000;
+
+export interface ParameterLimitsMonitorOptions {
+  readonly state: LocalState;
+  readonly machine: ServerEnvironment;
+  /** The data directory. */
+  readonly directory: string;
+  readonly binDirectory: string;
+}
+
+export class ParameterLimitsMonitor implements Worker {
+  readonly name = 'parameter-limits';
+  readonly intervalMs = CHECK_INTERVAL_MS;
+  readonly #options: ParameterLimitsMonitorOptions;
+
+  constructor(options: ParameterLimitsMonitorOptions) {
+    this.#options = options;
+  }
+
+  isEnabled(): boolean {
+    return this.#options.state.values.heldBack.length > 0;
+  }
+
+  async run(): Promise<void> {
+    if (await this.#hasChanged()) this.#options.state.set({ settingsApplied: null });
+  }
+
+  async #hasChanged(): Promise<boolean> {
+    const { state, machine, directory, binDirectory } = this.#options;
+    const limits = await loadPrimaryLimits(directory, binDirectory);
+    const { heldBack, settingsApplied } = state.values;
+    if (settingsApplied === null) return false;
+    const names = Object.keys(limitsRequiredByPrimary(settingsApplied, machine, limits));
+    return names.join() !== heldBack.join();
+  }
+}

@@ -1,0 +1,182 @@
+/**
+ * Reconciles the spec's publications and subscriptions on the primary, once their databases exist.
+ * Runs after spec changes and periodically, because users can alter them and publishers can become
+ * unavailable.
+ */
+import { join } from 'node:path';
+import { performance } from 'node:perf_hooks';
+import { type Log } from '../../adapters/log';
+import { readText } from '../../adapters/postgres/durable-files';
+import { ensurePublications } from '../../adapters/postgres/publications';
+import {
+  ensureSubscriptions,
+  writeSubscriptionPassfiles,
+  type SubscriptionCheckResult,
+} from '../../adapters/postgres/subscriptions';
+import { subscriptionPasswordFile } from '../../core/names';
+import { type ServerEnvironment } from '../../core/postgres/settings';
+import { type LogicalReplicationReport, type LogicalSettings } from '../../core/protocol';
+import { type LocalState } from '../local-state';
+import { normalizePasswordSecret } from './declared-objects-reconciler';
+import { type LocalPostgres } from './local-postgres';
+import { type Worker } from '../workers/worker';
+import { LISTED_NAMES_MAX } from '../../core/postgres/contents';
+
+const POLL_INTERVAL_MS = 500;
+const RECONCILE_INTERVAL_MS = 10_000;
+/** Delay before rechecking after a pass that made changes. */
+const RECHECK_DELAY_MS = 1_000;
+/**
+ * Subscription errors are reported only after this delay, which exceeds the interruption caused by
+ * a change of primary on either side.
+ */
+const LASTING_MS = 15_000;
+
+export interface LogicalReplicationReconcilerOptions {
+  readonly cluster: string;
+  readonly machine: ServerEnvironment;
+  readonly binDirectory: string;
+  readonly secretsDirectory: string;
+  readonly state: LocalState;
+  readonly postgres: Pick<LocalPostgres, 'report' | 'subscriptionWords'>;
+  /** Whether a dump is being loaded. */
+  readonly isLoading: () => boolean;
+  readonly log: Log;
+}
+
+export class LogicalReplicationReconciler implements Worker {
+  readonly name = 'logical-replication';
+  readonly intervalMs = POLL_INTERVAL_MS;
+  readonly maxBackoffMs = RECONCILE_INTERVAL_MS;
+  /**
+   * The stall timeout is long because no progress is reported while table definitions are copied
+   * from a publisher.
+   */
+  readonly stallAfterMs = 10 * 60_000;
+  readonly #options: LogicalReplicationReconcilerOptions;
+  #dueAtMs = 0;
+  /** When each failing subscription was first seen failing. */
+  #failingSince: ReadonlyMap<string, number> = new Map();
+
+  constructor(options: LogicalReplicationReconcilerOptions) {
+    this.#options = options;
+  }
+
+  isEnabled(): boolean {
+    const { state, postgres } = this.#options;
+    const { assignment } = state.values;
+    const wanted = assignment?.settings.logical;
+    if (wanted === undefined) return false;
+    if (postgres.report.state === 'standby') return true;
+    // A restored copy that has not been accepted must not use the slots of the original.
+    if (postgres.report.state !== 'primary' || assignment?.task.kind !== 'primary') return false;
+    return state.areDeclaredMade && !(state.isLogicalMade && this.#dueAtMs === Infinity);
+  }
+
+  isDue(): boolean {
+    const { state, postgres } = this.#options;
+    const isOutdated =
+      postgres.report.state === 'standby' ? state.values.logical !== null : !state.isLogicalMade;
+    return isOutdated || performance.now() >= this.#dueAtMs;
+  }
+
+  async run(): Promise<void> {
+    const { report } = this.#options.postgres;
+    const wanted = this.#options.state.values.assignment?.settings.logical;
+    if (wanted === undefined) return;
+    let pauseMs = RECONCILE_INTERVAL_MS;
+    if (report.state === 'standby') await this.#prepare(wanted, report.systemIdentifier);
+    if (report.state === 'primary') {
+      const isChanged = await this.#reconcile(wanted, report.systemIdentifier);
+      if (isChanged) pauseMs = RECHECK_DELAY_MS;
+      else if (this.#isNothingLeft(wanted)) pauseMs = Infinity;
+    }
+    this.#dueAtMs = performance.now() + pauseMs;
+  }
+
+  /**
+   * Most clusters have no publications or subscriptions, and need no polling until the spec
+   * changes.
+   */
+  #isNothingLeft({ publications, subscriptions }: LogicalSettings): boolean {
+    const { logical } = this.#options.state.values;
+    return publications.length + subscriptions.length === 0 && logical?.problem === null;
+  }
+
+  /** Writes the subscription passwords on a standby, because it may be promoted at any time. */
+  async #prepare(wanted: LogicalSettings, systemIdentifier: string): Promise<void> {
+    const { cluster, machine, state } = this.#options;
+    // Results from an earlier term as primary would be stale after the next promotion.
+    if (state.values.logical !== null) state.set({ logical: null });
+    const passwords = await this.#passwords(wanted);
+    const passwordOf = (secret: string): string | null => passwords.get(secret) ?? null;
+    await writeSubscriptionPassfiles(
+      { cluster, passfile: machine.passfile, systemIdentifier },
+      { subscriptions: wanted.subscriptions, passwordOf },
+    );
+  }
+
+  /** Returns whether anything was changed. */
+  async #reconcile(wanted: LogicalSettings, systemIdentifier: string): Promise<boolean> {
+    const { machine, state, postgres, log } = this.#options;
+    // pg_restore creates publications last, and fails if they already exist.
+    const published =
+      wanted.publications.length > 0 && this.#options.isLoading()
+        ? {
+            done: [],
+            withoutIdentity: [],
+            problems: ['publications are not reconciled while a dump is being loaded'],
+          }
+        : await ensurePublications(machine, wanted.publications);
+    const passwords = await this.#passwords(wanted);
+    const subscribed = await ensureSubscriptions(
+      { ...this.#options, ...machine, address: machine, systemIdentifier },
+      {
+        subscriptions: wanted.subscriptions,
+        isSynchronous: wanted.isSynchronous === true,
+        passwordOf: (secret) => passwords.get(secret) ?? null,
+        wordsOf: (name) => postgres.subscriptionWords.of(name, performance.now()),
+      },
+    );
+    const done = [...published.done, ...subscribed.done];
+    if (done.length > 0)
+      log.info('Updated publications and subscriptions to match the cluster file', { done });
+    const [problem = null] = [...published.problems, ...subscribed.problems];
+    const subscriptions = this.#hideTransientProblems(subscribed.subscriptions);
+    const tables = published.withoutIdentity;
+    const withoutIdentity = { count: tables.length, names: tables.slice(0, LISTED_NAMES_MAX) };
+    state.set({ logical: { of: wanted, problem, subscriptions, withoutIdentity } });
+    return done.length > 0;
+  }
+
+  /** Hides transient problems until they have lasted for `LASTING_MS`. */
+  #hideTransientProblems(
+    found: readonly SubscriptionCheckResult[],
+  ): LogicalReplicationReport['subscriptions'] {
+    const nowMs = performance.now();
+    const keyOf = ({ database, name }: SubscriptionCheckResult): string =>
+      JSON.stringify([database, name]);
+    this.#failingSince = new Map(
+      found
+        .filter(({ problem }) => problem !== null)
+        .map((each) => [keyOf(each), this.#failingSince.get(keyOf(each)) ?? nowMs]),
+    );
+    return found.map(({ mayPass, ...each }) => {
+      const sinceMs = this.#failingSince.get(keyOf({ mayPass, ...each })) ?? nowMs;
+      return mayPass && nowMs - sinceMs < LASTING_MS ? { ...each, problem: null } : each;
+    });
+  }
+
+  /** Passwords by secret name, omitting secrets that are not yet mounted. */
+  async #passwords({ subscriptions }: LogicalSettings): Promise<ReadonlyMap<string, string>> {
+    const { secretsDirectory } = this.#options;
+    const secrets = new Set(subscriptions.map(({ from }) => from.passwordSecret));
+    const found = await Promise.all(
+      [...secrets].map(async (secret) => {
+        const path = join(secretsDirectory, subscriptionPasswordFile(secret));
+        return [secret, normalizePasswordSecret((await readText(path)) ?? '')] as const;
+      }),
+    );
+    return new Map(found.filter(([, password]) => password !== ''));
+  }
+}

@@ -1,0 +1,101 @@
+/** Creates a data directory, either from scratch or by cloning the upstream. */
+import { readControlData } from '../../adapters/postgres/control-data';
+import { explainFailure } from '../../adapters/postgres/failures';
+import {
+  cloneDirectory,
+  type NewDataDirectoryOptions,
+} from '../../adapters/postgres/new-data-directory';
+import { prepareUpstream, listUpstreamTablespaces } from '../../adapters/postgres/upstream-check';
+import { OperatingError } from '../../core/errors';
+import { renderSettings } from '../../core/postgres/settings';
+import {
+  loadPrimaryLimits,
+  renderAssignedHba,
+  getAssignedSettings,
+  validateAndWriteSettings,
+} from './configuration';
+import {
+  removeFallbackSettings,
+  writeHba,
+  writeStandbySignal,
+  writeUpstreamConfig,
+} from './data-directory';
+import { type ActionDependencies } from '../action-context';
+import { type DataDirectoryCommitter, type CloneRequest } from '../rejoin/reclone';
+import { createStagingDirectory, commitStagingDirectory, openVolume } from '../volume/volume';
+
+export async function cloneFromUpstream(
+  performer: ActionDependencies<'environment' | 'machine' | 'postgres' | 'secrets' | 'state'>,
+  { from, because = '', commit }: CloneRequest,
+  signal: AbortSignal,
+): Promise<void> {
+  const { machine, secrets, state } = performer;
+  const inspectUpstream = async (): Promise<readonly string[]> => {
+    await prepareUpstream(from, secrets.replication);
+    return await listUpstreamTablespaces(from, secrets.replication);
+  };
+  const tablespaces = await inspectUpstream().catch((error: unknown) => {
+    const attempted = `could not prepare to clone from ${from.server} (${from.host}:${from.port})`;
+    throw explainFailure(error, { attempted, otherwise: 'CloneFailed' });
+  });
+  const write = async (options: NewDataDirectoryOptions): Promise<void> => {
+    const onProgress = (words: string): void =>
+      options.onProgress(because === '' ? words : `${words}: ${because}`);
+    await cloneDirectory(from, tablespaces, { ...options, onProgress });
+    await writeUpstreamConfig(options.directory, from, machine);
+    await writeStandbySignal(options.directory);
+  };
+  await populateDataDirectory(performer, signal, write, commit);
+  state.set({ upstream: from });
+}
+
+/** Fails early, because data created with the wrong major version would have to be discarded. */
+function requireVersion(wanted: number | undefined, present: number): void {
+  if (wanted === undefined || wanted === present) return;
+  const text = `spec.postgres.version requires PostgreSQL ${wanted}, but this image contains PostgreSQL ${present}. Build a matching image (pgswarm image build --postgres ${wanted}) and set it in spec.image`;
+  throw new OperatingError('refused', 'VersionMismatch', text);
+}
+
+/** Populates a staging directory, which remains disposable until `commit`. */
+export async function populateDataDirectory(
+  performer: ActionDependencies<'environment' | 'machine' | 'postgres' | 'state'>,
+  signal: AbortSignal,
+  write: (options: NewDataDirectoryOptions) => Promise<void>,
+  commit: DataDirectoryCommitter,
+): Promise<void> {
+  const { environment, machine, postgres, state } = performer;
+  const { binDirectory, dataVolume, cluster, server } = environment;
+  const settings = getAssignedSettings(state);
+  requireVersion(settings.version, machine.majorVersion);
+  const onProgress = (busy: string): void => state.set({ busy });
+  try {
+    const directory = await createStagingDirectory(dataVolume);
+    await write({ directory, machine, binDirectory, signal, onProgress });
+    const limits = await loadPrimaryLimits(directory, binDirectory);
+    await validateAndWriteSettings(
+      { environment },
+      directory,
+      renderSettings(settings, machine, limits),
+    );
+    await removeFallbackSettings(directory);
+    await writeHba(
+      directory,
+      await renderAssignedHba(performer),
+      async () => await Promise.resolve(),
+    );
+    const { systemIdentifier } = await readControlData(directory, binDirectory);
+    signal.throwIfAborted();
+    await commit(systemIdentifier);
+    await postgres.inspect();
+    state.set({ volume: await openVolume(dataVolume, { cluster, server }) });
+  } finally {
+    state.set({ busy: null });
+  }
+}
+
+export const createVolumeCommitter =
+  ({ environment }: ActionDependencies<'environment'>, volumeId: string): DataDirectoryCommitter =>
+  async (systemIdentifier) => {
+    const { dataVolume, cluster, server } = environment;
+    await commitStagingDirectory(dataVolume, { cluster, server, systemIdentifier, volumeId });
+  };

@@ -1,0 +1,15 @@
+/** Restarts immediately after one crash, and with exponential backoff in a crash loop. */
+import { backoffMs } from '../../core/backoff';
+
+/** A crash after this much uptime is not part of a crash loop. */
+const STEADY_MS = 10_000;
+const DELAY_MS = 1000;
+const DELAY_MAX_MS = 30_000;
+
+/** The delay before the next start, given the number of consecutive crashes. */
+export const restartDelayMs = (crashes: number): number =>
+  backoffMs(crashes - 1, DELAY_MS, DELAY_MAX_MS);
+
+/** The new number of consecutive crashes after a crash at an uptime of `ranMs`. */
+export const countConsecutiveCrashes = (before: number, ranMs: number): number =>
+  ranMs >= STEADY_MS ? 1 : before + 1;

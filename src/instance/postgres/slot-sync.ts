@@ -1,0 +1,93 @@
+/**
+ * Speeds up the synchronization of logical slots to standbys. A copy becomes usable only after the
+ * primary logs its running transactions (every 15 s) and the standby polls again (up to 30 s
+ * later). The primary may change before then, so both steps are triggered every few seconds after a
+ * new slot or a new primary appears.
+ *
+ * The slot sync worker exits on a conflicting slot, such as one left on a former primary. The
+ * postmaster restarts it after 10 s, but only if another event wakes it, and otherwise a minute
+ * later.
+ */
+import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
+import { type ServerDetails, type RunningServerReport } from '../../adapters/postgres/observe';
+import { IS_STANDBY_SQL, LOG_STANDBY_SNAPSHOT_SQL } from '../../adapters/postgres/sql';
+
+/**
+ * How long to keep triggering slot synchronization. This exceeds the time it takes under a heavy
+ * write load.
+ */
+const ACCELERATION_PERIOD_MS = 60_000;
+const TIMEOUT_MS = 3000;
+
+export interface SlotSyncAcceleratorOptions {
+  /** Logs running transactions on the primary, so that standbys can complete their copies. */
+  readonly logSnapshot: () => Promise<void>;
+  /** Wakes a standby's postmaster, so that it restarts missing workers. */
+  readonly connect: () => Promise<void>;
+}
+
+export class SlotSyncAccelerator {
+  readonly #options: SlotSyncAcceleratorOptions;
+  #slots = '';
+  #untilMs = -Infinity;
+  #isAsking = false;
+
+  constructor(options: SlotSyncAcceleratorOptions) {
+    this.#options = options;
+  }
+
+  /** Runs its queries in the background, so that the observer is not delayed. */
+  accelerate(
+    running: RunningServerReport,
+    { logicalSlots, slotCopier, lacksSlotCopier }: ServerDetails,
+  ): void {
+    if (running.state === 'standby') {
+      this.#slots = '';
+      if (slotCopier != null) wake(slotCopier);
+      const hasUpstream = running.receiver?.status === 'streaming';
+      if (lacksSlotCopier === true && hasUpstream) this.#ask(this.#options.connect);
+      return;
+    }
+    const slots = logicalSlots.flatMap(({ name, failover }) => (failover ? [name] : [])).join(' ');
+    if (slots !== this.#slots) this.#untilMs = performance.now() + ACCELERATION_PERIOD_MS;
+    this.#slots = slots;
+    if (slots !== '' && performance.now() <= this.#untilMs) this.#ask(this.#options.logSnapshot);
+  }
+
+  #ask(what: () => Promise<void>): void {
+    if (this.#isAsking) return;
+    this.#isAsking = true;
+    void what().finally(() => (this.#isAsking = false));
+  }
+}
+
+/**
+ * Blocks if WAL cannot be written. A failure is harmless, because PostgreSQL also logs snapshots
+ * itself.
+ */
+export const logStandbySnapshot = async (address: LocalAddress): Promise<void> =>
+  await queryOnce(address, LOG_STANDBY_SNAPSHOT_SQL);
+
+export const wakePostmaster = async (address: LocalAddress): Promise<void> =>
+  await queryOnce(address, IS_STANDBY_SQL);
+
+/** Runs a query on a separate connection. After a failure, the next observation retries it. */
+async function queryOnce(address: LocalAddress, text: string): Promise<void> {
+  const connection = new LocalConnection(address);
+  try {
+    await connection.query(text, { timeoutMs: TIMEOUT_MS });
+  } catch {
+    // The observer reports an unresponsive server.
+  } finally {
+    connection.close();
+  }
+}
+
+/** SIGHUP interrupts a PostgreSQL process's sleep and only makes it reload its configuration. */
+function wake(pid: number): void {
+  try {
+    process.kill(pid, 'SIGHUP');
+  } catch {
+    // The process has already exited.
+  }
+}

@@ -1,0 +1,151 @@
+/**
+ * Verifies that a running standby has replayed only WAL that its upstream wrote. A standby that
+ * replayed stray WAL waits forever for a matching record, yet may report the highest LSN. The check
+ * runs when streaming starts, periodically, and more often while replay is stalled.
+ */
+import { join } from 'node:path';
+import { readControlFields } from '../../adapters/postgres/control-data';
+import { readText } from '../../adapters/postgres/durable-files';
+import { readLastWalPage, type WalSegmentSlice } from '../../adapters/postgres/wal-pages';
+import { type Log } from '../../adapters/log';
+import { errorMessage } from '../../core/errors';
+import { type Lsn } from '../../core/postgres/lsn';
+import { type StandbyReport } from '../../core/protocol';
+import { historyFile, parseTimelineHistory } from '../../core/replication/timelines';
+import { type ServerSecrets } from '../cluster-keys';
+import { type InstanceEnvironment } from '../environment';
+import { type LocalPostgres } from './local-postgres';
+import { type LocalState } from '../local-state';
+import {
+  loadUpstreamContext,
+  findWalMismatchBefore,
+  findWalMismatchInPage,
+  type UpstreamContext,
+  type StandbyWal,
+} from '../rejoin/stray-wal';
+import { isStreaming } from './stream-failures';
+import { dataDirectory, markStrayWal, readVolumeMarkers } from '../volume/volume';
+import { type Worker } from '../workers/worker';
+
+export interface WalConsistencyMonitorOptions {
+  readonly environment: Pick<InstanceEnvironment, 'dataVolume' | 'binDirectory'>;
+  readonly secrets: Pick<ServerSecrets, 'replication'>;
+  readonly postgres: Pick<LocalPostgres, 'report'>;
+  readonly state: Pick<LocalState, 'values' | 'set'>;
+  readonly log: Log;
+}
+
+/** The last WAL page of a standby that started while its upstream was unreachable. */
+interface UnverifiedPage {
+  readonly own: StandbyWal;
+  readonly page: WalSegmentSlice;
+  /** The replay position reached before streaming began, or null if not yet observed. */
+  readonly replayedLsn: Lsn | null;
+  readonly isStreamedOver: boolean;
+}
+
+const POLL_INTERVAL_MS = 1000;
+const COMPARE_EVERY_MS = 60_000;
+const COMPARE_STUCK_EVERY_MS = 5000;
+
+export class WalConsistencyMonitor implements Worker {
+  readonly name = 'wal-verification';
+  readonly intervalMs = POLL_INTERVAL_MS;
+  readonly maxBackoffMs = COMPARE_STUCK_EVERY_MS;
+  readonly #options: WalConsistencyMonitorOptions;
+  #comparedAtMs = -Infinity;
+  #before: { readonly replayedLsn: Lsn; readonly isStreaming: boolean } | null = null;
+  #unproven: UnverifiedPage | null = null;
+
+  constructor(options: WalConsistencyMonitorOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Saves the last WAL page for comparison with the upstream, because streaming will overwrite it.
+   */
+  async begin(own: StandbyWal | null): Promise<void> {
+    const page = own === null ? null : await readLastWalPage(own.wal, own.timeline, null);
+    this.#unproven =
+      own === null || page === null
+        ? null
+        : { own, page, replayedLsn: null, isStreamedOver: false };
+  }
+
+  /** Also tracks the replay position, which must continue while a comparison waits for the upstream. */
+  isEnabled(): boolean {
+    const { report } = this.#options.postgres;
+    if (report.state === 'standby') this.#noteReplay(report);
+    return report.state === 'standby' && report.isWarm !== true;
+  }
+
+  isDue(): boolean {
+    const { report } = this.#options.postgres;
+    return report.state === 'standby' && this.#isDue(report);
+  }
+
+  async run(): Promise<void> {
+    const { postgres, log } = this.#options;
+    const { report } = postgres;
+    if (report.state !== 'standby') return;
+    this.#comparedAtMs = performance.now();
+    try {
+      await this.#compare(report);
+    } catch (error) {
+      if (isStreaming(report)) throw error;
+      // The upstream is probably down, and `ServersReady` already reports the missing stream.
+      log.debug('Could not compare WAL with the upstream', { error: errorMessage(error) });
+    }
+  }
+
+  #noteReplay({ receiver, replayedLsn }: StandbyReport): void {
+    if (this.#unproven === null || this.#unproven.isStreamedOver) return;
+    this.#unproven =
+      receiver === null
+        ? { ...this.#unproven, replayedLsn }
+        : { ...this.#unproven, isStreamedOver: true };
+  }
+
+  #isDue(report: StandbyReport): boolean {
+    const { replayedLsn, receivedLsn } = report;
+    const [before, now] = [this.#before, { replayedLsn, isStreaming: isStreaming(report) }];
+    this.#before = now;
+    if (now.isStreaming && before?.isStreaming !== true) return true;
+    const isStuck = before?.replayedLsn === replayedLsn && receivedLsn !== replayedLsn;
+    const everyMs = isStuck || !now.isStreaming ? COMPARE_STUCK_EVERY_MS : COMPARE_EVERY_MS;
+    return performance.now() - this.#comparedAtMs >= everyMs;
+  }
+
+  async #compare({ replayedLsn, timeline }: StandbyReport): Promise<void> {
+    const { environment, secrets, state, log } = this.#options;
+    const { dataVolume, binDirectory } = environment;
+    const { upstream, marks } = state.values;
+    if (upstream === null || upstream.slot === null || marks.strayLsn !== undefined) return;
+    const directory = dataDirectory(dataVolume);
+    const path = join(directory, 'pg_wal');
+    const { segmentBytes } = await readControlFields(directory, binDirectory);
+    const history = parseTimelineHistory((await readText(join(path, historyFile(timeline)))) ?? '');
+    const own = { wal: { path, segmentBytes: Number(segmentBytes) }, timeline, history };
+    const followed = await loadUpstreamContext(upstream, secrets.replication);
+    const strayLsn =
+      (await this.#strayAtStart(followed)) ??
+      (await findWalMismatchBefore(replayedLsn, own, followed));
+    // The server may have been stopped or promoted during the comparison.
+    if (strayLsn === null || this.#options.postgres.report.state !== 'standby') return;
+    log.warn('This standby has replayed WAL that its upstream never wrote', {
+      upstream: upstream.server,
+      strayLsn,
+    });
+    await markStrayWal(dataVolume, strayLsn);
+    state.set({ marks: await readVolumeMarkers(dataVolume) });
+  }
+
+  async #strayAtStart(followed: UpstreamContext): Promise<Lsn | null> {
+    const unproven = this.#unproven;
+    if (unproven === null || unproven.replayedLsn === null) return null;
+    const { page, replayedLsn, own } = unproven;
+    const strayLsn = await findWalMismatchInPage(page, replayedLsn, own, followed);
+    this.#unproven = null;
+    return strayLsn;
+  }
+}

@@ -1,0 +1,158 @@
+/** Prevents the WAL summarizer from delaying a promotion or retaining WAL indefinitely. */
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { readText, writeDurably } from '../../adapters/postgres/durable-files';
+import { WAL_SUMMARIZER_STATE_SQL } from '../../adapters/postgres/sql';
+import { type Log } from '../../adapters/log';
+import { errorMessage } from '../../core/errors';
+import { renderWalSummaryConfig, WAL_SUMMARY_CONFIG_FILE } from '../../core/postgres/settings';
+import {
+  isSummarizerStuck,
+  isSummarizerCaughtUp,
+  canStartSummarizer,
+  type WalSummarizerState,
+} from '../../core/postgres/summaries';
+import { type LocalPostgres } from './local-postgres';
+import { type Worker } from '../workers/worker';
+
+export interface WalSummarizerControllerOptions {
+  readonly directory: string;
+  readonly majorVersion: number;
+  readonly postgres: Pick<LocalPostgres, 'connection' | 'report' | 'reload' | 'untilSetting'>;
+  readonly log: Log;
+}
+
+/** The first PostgreSQL version with WAL summaries. */
+const FIRST_VERSION = 17;
+const WATCH_EVERY_MS = 10_000;
+const QUERY_MAX_MS = 2000;
+/** How long a promotion may wait for the summarizer to catch up. */
+const CATCH_UP_MAX_MS = 100;
+const CATCH_UP_POLL_MS = 5;
+const WAKE_EVERY_MS = 20;
+const STAY_AWAKE_EVERY_MS = 100;
+/** The summarizer is signalled only for this long, because its PID could eventually be reused. */
+const STAY_AWAKE_MAX_MS = 10_000;
+
+export class WalSummarizerController implements Worker {
+  readonly name = 'wal-summaries';
+  readonly intervalMs = WATCH_EVERY_MS;
+  readonly #options: WalSummarizerControllerOptions;
+  #isPromoting = false;
+  #before: WalSummarizerState | null = null;
+  #staying: NodeJS.Timeout | null = null;
+
+  constructor(options: WalSummarizerControllerOptions) {
+    this.#options = options;
+  }
+
+  /** Keeps waking the summarizer before a possible promotion, so that its backlog stays small. */
+  async stayAwake(isWanted: boolean): Promise<void> {
+    this.#letSleep();
+    if (!isWanted || !this.#hasSummaries) return;
+    const { pid } = await this.#queryStatus();
+    const untilMs = performance.now() + STAY_AWAKE_MAX_MS;
+    this.#staying = setInterval(() => {
+      if (performance.now() < untilMs) wake(pid);
+      else this.#letSleep();
+    }, STAY_AWAKE_EVERY_MS).unref();
+  }
+
+  #letSleep(): void {
+    if (this.#staying !== null) clearInterval(this.#staying);
+    this.#staying = null;
+  }
+
+  /** Keeps waking the summarizer during a promotion, or disables it if it cannot catch up. */
+  async whilePromoting(promote: () => Promise<void>): Promise<void> {
+    this.#isPromoting = true;
+    this.#letSleep();
+    const pid = await this.#prepare().catch((error: unknown) => {
+      this.#options.log.warn('Could not query the WAL summarizer', { error: errorMessage(error) });
+      return null;
+    });
+    const waking = setInterval(() => wake(pid), WAKE_EVERY_MS);
+    try {
+      await promote();
+    } finally {
+      clearInterval(waking);
+      this.#isPromoting = false;
+    }
+  }
+
+  get #hasSummaries(): boolean {
+    return this.#options.majorVersion >= FIRST_VERSION;
+  }
+
+  /** Returns the PID to wake, or null if the promotion will not wait for a summarizer. */
+  async #prepare(): Promise<number | null> {
+    if (!this.#hasSummaries) return null;
+    const deadlineMs = performance.now() + CATCH_UP_MAX_MS;
+    for (;;) {
+      const summarizer = await this.#queryStatus();
+      if (!summarizer.isOn) return null;
+      if (isSummarizerCaughtUp(summarizer)) return summarizer.pid;
+      if (performance.now() > deadlineMs) break;
+      wake(summarizer.pid);
+      await sleep(CATCH_UP_POLL_MS);
+    }
+    await this.#disable('the WAL summarizer is lagging and would delay the promotion');
+    return null;
+  }
+
+  isEnabled(): boolean {
+    if (!this.#hasSummaries || this.#isPromoting) return false;
+    const { report } = this.#options.postgres;
+    return report.state === 'primary' || (report.state === 'standby' && report.isWarm !== true);
+  }
+
+  async run(): Promise<void> {
+    const [before, now] = [this.#before, await this.#queryStatus()];
+    wake(now.pid);
+    if (before !== null && isSummarizerStuck(before, now))
+      await this.#disable('the WAL summarizer has stalled');
+    else if (!now.isOn && canStartSummarizer(now)) await this.#enable();
+    this.#before = now;
+  }
+
+  async #queryStatus(): Promise<WalSummarizerState> {
+    const { connection } = this.#options.postgres;
+    const [row] = await connection.query<WalSummarizerState>(WAL_SUMMARIZER_STATE_SQL, {
+      timeoutMs: QUERY_MAX_MS,
+    });
+    if (row === undefined) throw new Error('the WAL summarizer status query returned no rows');
+    return row;
+  }
+
+  /**
+   * Disables summarization. Every process sees the new setting before it learns of the promotion.
+   */
+  async #disable(because: string): Promise<void> {
+    const { directory, log, postgres } = this.#options;
+    log.warn('WAL summarization is temporarily disabled; the next backup must be a full backup', {
+      because,
+    });
+    await writeDurably(join(directory, WAL_SUMMARY_CONFIG_FILE), renderWalSummaryConfig(true));
+    await postgres.reload();
+    await postgres.untilSetting('summarize_wal', 'off');
+  }
+
+  /** Re-enables summarization, even if an earlier instance manager disabled it. */
+  async #enable(): Promise<void> {
+    const { directory, log, postgres } = this.#options;
+    const path = join(directory, WAL_SUMMARY_CONFIG_FILE);
+    if ((await readText(path)) === renderWalSummaryConfig(false)) return;
+    await writeDurably(path, renderWalSummaryConfig(false));
+    await postgres.reload();
+    log.info('WAL summarization re-enabled');
+  }
+}
+
+/** Any handled signal wakes the summarizer. SIGHUP only makes it reload its configuration. */
+function wake(pid: number | null): void {
+  try {
+    if (pid !== null) process.kill(pid, 'SIGHUP');
+  } catch {
+    // The summarizer has exited, so it cannot delay anything.
+  }
+}

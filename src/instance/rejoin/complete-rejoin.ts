@@ -1,0 +1,21 @@
+/** Completes a rejoin once the server is streaming. */
+import { type InstanceAction } from '../next-action/action';
+import { type ActionDependencies } from '../action-context';
+import { readVolumeMarkers, removeOldDataDirectory } from '../volume/volume';
+
+/** Clears the rejoin state and deletes the copy that a reclone replaced. */
+export async function completeRejoin(
+  { environment, state }: ActionDependencies<'environment' | 'state'>,
+  _: Extract<InstanceAction, { kind: 'settle' }>,
+  signal: AbortSignal,
+): Promise<void> {
+  const { dataVolume } = environment;
+  state.set({ rejoin: null });
+  if (!state.values.marks.hasOldCopy) return;
+  state.set({ busy: 'removing the old data directory after a reclone' });
+  try {
+    await removeOldDataDirectory(dataVolume, signal);
+  } finally {
+    state.set({ marks: await readVolumeMarkers(dataVolume), busy: null });
+  }
+}

@@ -1,0 +1,157 @@
+/**
+ * Saves WAL that exists only on this server, with a summary of its contents, before a rewind or
+ * reclone destroys it. Layout on the data volume:
+ *
+ *     diverged/<time>-tl<timeline>-<position>/
+ *         <segments from the fork on>   readable by pg_waldump; the unused tail is sparse
+ *         <timeline>.history
+ *         loss.json
+ */
+import { createReadStream, createWriteStream } from 'node:fs';
+import { copyFile, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { fallbackIfMissing } from '../../adapters/files/missing';
+import {
+  summarizeDivergedWal,
+  type DivergedWalSummary,
+  type WalSource,
+} from '../../adapters/postgres/diverged-wal';
+import { readText, syncDirectory, writeDurably } from '../../adapters/postgres/durable-files';
+import { listSegmentFiles, type SegmentPart } from '../../core/archive/wal-files';
+import { rangesAfterFork, historyFile, type ForkPoint } from '../../core/replication/timelines';
+import {
+  unsupportedFormatReason,
+  stripFormatVersion,
+  withFormatVersion,
+} from '../../core/format-version';
+import { maxLsn, lagBytes } from '../../core/postgres/lsn';
+import { type Divergence } from '../../core/protocol';
+import { divergedWalDirectory } from '../volume/volume';
+import { type LocalWal } from './compare';
+import { requireDataVolumeSpace } from './disk-space';
+
+const LOSS = 'loss.json';
+const UNFINISHED = 'unfinished';
+
+export interface SaveDivergedWalOptions {
+  readonly volume: string;
+  readonly own: LocalWal;
+  readonly fork: ForkPoint;
+  readonly source: WalSource;
+  /** The term in which the diverged WAL was written, as far as this server knows. */
+  readonly term: number;
+  readonly now: Date;
+}
+
+/**
+ * Durably saves and measures the WAL after the fork. Returns null if it contains no committed or
+ * prepared transaction. WAL that has already been saved is not copied again.
+ */
+export async function saveDivergedWal(options: SaveDivergedWalOptions): Promise<Divergence | null> {
+  const { volume, own, fork, source, term, now } = options;
+  const beyond = await summarizeDivergedWal(rangesAfterFork(own, fork), source);
+  if (beyond.isWhole && beyond.commits + beyond.prepared === 0) return null;
+  const known = await readLatestDivergence(volume);
+  if (known !== null && isSame(known, fork, beyond)) return known;
+  const toLsn =
+    maxLsn([own.control.endLsn, ...beyond.ends.map(({ endLsn }) => endLsn)]) ?? fork.endLsn;
+  const name = `${stamp(now)}-tl${fork.timeline}-${fork.endLsn.replace('/', '-')}`;
+  const divergence: Divergence = {
+    term,
+    timeline: fork.timeline,
+    fromLsn: fork.endLsn,
+    toLsn,
+    bytes: lagBytes(toLsn, fork.endLsn),
+    transactions: beyond.commits,
+    firstCommitAt: beyond.firstCommitAt,
+    lastCommitAt: beyond.lastCommitAt,
+    keptIn: join('diverged', name),
+  };
+  await writeFolder(options, beyond, { name, divergence });
+  return divergence;
+}
+
+/** Reads the most recent `loss.json`, or returns null if there is none. */
+export async function readLatestDivergence(volume: string): Promise<Divergence | null> {
+  const folder = divergedWalDirectory(volume);
+  const names = await readdir(folder).catch(fallbackIfMissing([]));
+  const newest = names
+    .filter((name) => name !== UNFINISHED)
+    .toSorted()
+    .at(-1);
+  const text = newest === undefined ? null : await readText(join(folder, newest, LOSS));
+  if (text === null) return null;
+  const value = JSON.parse(text) as Divergence;
+  // The record is only informational, so a newer format is ignored rather than treated as an error.
+  return unsupportedFormatReason(value) === null ? stripFormatVersion(value, LOSS) : null;
+}
+
+async function writeFolder(
+  { volume, own, source }: SaveDivergedWalOptions,
+  { ends }: DivergedWalSummary,
+  { name, divergence }: { readonly name: string; readonly divergence: Divergence },
+): Promise<void> {
+  const parts = ends.flatMap((end) => listSegmentFiles(end, source.segmentBytes));
+  await requireDataVolumeSpace(volume, {
+    reason: 'NoRoomToKeepWal',
+    what: `could not save the diverged WAL that exists only on this server (${divergence.transactions} transactions)`,
+    bytes: parts.reduce((sum, { usedBytes }) => sum + usedBytes, 0),
+    advice: 'Free up disk space on the volume',
+  });
+  const folder = divergedWalDirectory(volume);
+  const unfinished = join(folder, UNFINISHED);
+  await rm(unfinished, { recursive: true, force: true });
+  await mkdir(unfinished, { recursive: true, mode: 0o700 });
+  await syncDirectory(volume);
+  for (const part of parts) {
+    source.signal.throwIfAborted();
+    await copySegment(part, own.walDirectory, unfinished, source.segmentBytes);
+  }
+  if (own.history.length > 0) {
+    const history = historyFile(own.timeline);
+    await copyFile(join(own.walDirectory, history), join(unfinished, history));
+    await syncFile(join(unfinished, history));
+  }
+  await writeDurably(
+    join(unfinished, LOSS),
+    `${JSON.stringify(withFormatVersion(divergence), null, 2)}\n`,
+  );
+  await rename(unfinished, join(folder, name));
+  await syncDirectory(folder);
+}
+
+/** Copies only the used part of a segment. The rest of the file is sparse and reads as zeros. */
+async function copySegment(
+  { name, usedBytes }: SegmentPart,
+  from: string,
+  to: string,
+  segmentBytes: number,
+): Promise<void> {
+  const target = join(to, name);
+  await pipeline(
+    createReadStream(join(from, name), { end: usedBytes - 1 }),
+    createWriteStream(target, { mode: 0o600 }),
+  );
+  await syncFile(target, segmentBytes);
+}
+
+async function syncFile(path: string, size?: number): Promise<void> {
+  const file = await open(path, 'r+');
+  try {
+    if (size !== undefined) await file.truncate(size);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+}
+
+const isSame = (
+  known: Divergence,
+  { timeline, endLsn }: ForkPoint,
+  { commits }: DivergedWalSummary,
+): boolean =>
+  known.timeline === timeline && known.fromLsn === endLsn && known.transactions === commits;
+
+/** A sortable timestamp that is safe in file names, e.g. `20261121T143000.123Z`. */
+const stamp = (now: Date): string => now.toISOString().replaceAll(/[-:]/g, '');

@@ -1,0 +1,100 @@
+/** Checks and cleans up a stopped server's WAL before PostgreSQL replays it. */
+import { clearStaleWalPages } from '../../adapters/postgres/wal-pages';
+import { createTimeoutSignal } from '../../adapters/timeout';
+import { errorMessage } from '../../core/errors';
+import { type Upstream } from '../../core/protocol';
+import { hasBackupLabel, readUpstreamConfig } from '../postgres/data-directory';
+import { type ActionDependencies } from '../action-context';
+import { dataDirectory } from '../volume/volume';
+import { readLocalWal, detectStrayWal, getWalDirectory } from './compare';
+import { clearMismatchedWalTail, loadUpstreamContext, type UpstreamContext } from './stray-wal';
+
+/**
+ * A reachable upstream responds within milliseconds, and a standby must be able to start without
+ * it.
+ */
+const UPSTREAM_MAX_MS = 2000;
+
+/** Clears old-timeline WAL from segments that were recycled under the new timeline's names. */
+export async function clearStaleTimelineWal(
+  performer: ActionDependencies<'archive' | 'environment' | 'log'>,
+): Promise<void> {
+  const segments = await clearStaleWalPages(await getWalDirectory(performer));
+  if (segments.length === 0) return;
+  performer.log.info('Cleared stale WAL left over from a previous timeline', { segments });
+}
+
+/**
+ * Clears stale records after the WAL that a standby received. Returns false if it has already
+ * replayed some of them, in which case it must not start as a follower. Does not wait for an
+ * unreachable upstream.
+ */
+export async function verifyWalBeforeStandbyStart(
+  performer: ActionDependencies<
+    'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state' | 'strays'
+  >,
+  upstream: Upstream | null,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { environment, log, postgres, secrets, state, strays } = performer;
+  const { report } = postgres;
+  if (report.state !== 'stopped' || report.control === null) return true;
+  const { systemIdentifier } = report.control;
+  const directory = dataDirectory(environment.dataVolume);
+  // An assignment without an upstream means that the server is detached or about to be promoted.
+  const isTold = upstream !== null || state.values.assignment !== null;
+  const place = isTold ? upstream : await readUpstreamConfig(directory, systemIdentifier);
+  if (place === null || place.slot === null) return true;
+  const looking = loadUpstreamContext(place, secrets.replication);
+  const followed = await resultOrError(looking, createTimeoutSignal(UPSTREAM_MAX_MS, signal));
+  signal.throwIfAborted();
+  if (followed instanceof Error) {
+    const fields = { upstream: place.server, error: errorMessage(followed) };
+    log.info('Could not query the upstream; postponing the WAL consistency check', fields);
+    const own = (await hasBackupLabel(directory)) ? null : await readLocalWal(performer);
+    await strays.begin(own === null ? null : { ...own, wal: await getWalDirectory(performer) });
+    return true;
+  }
+  await strays.begin(null);
+  return await verifyAgainstUpstream(performer, followed);
+}
+
+async function verifyAgainstUpstream(
+  performer: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'state'>,
+  followed: UpstreamContext,
+): Promise<boolean> {
+  const { log } = performer;
+  const { upstream } = followed;
+  const own = await readLocalWal(performer);
+  const strayLsn = await detectStrayWal(performer, own, followed);
+  if (strayLsn !== null) {
+    log.warn('This standby has replayed WAL that its upstream never wrote', {
+      upstream: upstream.server,
+      strayLsn,
+    });
+    return false;
+  }
+  try {
+    const isFresh = await hasBackupLabel(dataDirectory(performer.environment.dataVolume));
+    const replayedLsn = isFresh ? null : own.control.endLsn;
+    const wal = await getWalDirectory(performer);
+    const fromLsn = await clearMismatchedWalTail(replayedLsn, { ...own, wal }, followed);
+    if (fromLsn !== null) log.info('Cleared stale WAL that the upstream never wrote', { fromLsn });
+  } catch (error) {
+    log.warn('Could not compare the last WAL page with the upstream', {
+      error: errorMessage(error),
+    });
+  }
+  return true;
+}
+
+/** Returns the result, or an Error on failure or timeout. */
+async function resultOrError<T>(answer: Promise<T>, limit: AbortSignal): Promise<T | Error> {
+  const late = new Promise<Error>((resolve) => {
+    limit.addEventListener('abort', () => resolve(new Error('the request timed out')), {
+      once: true,
+    });
+  });
+  const failed = (error: unknown): Error => new Error(errorMessage(error), { cause: error });
+  return await Promise.race([answer.catch(failed), late]);
+}

@@ -1,0 +1,36 @@
+/** Saves and reports WAL that exists only on this server. */
+import { type ForkPoint } from '../../core/replication/timelines';
+import { type ActionDependencies } from '../action-context';
+import { readLocalWal, createWalDumpSource } from './compare';
+import { saveDivergedWal } from './diverged-wal';
+import { recordNoDataLoss } from './lossless';
+
+/** The data directory must not be overwritten until this returns and the saved WAL is durable. */
+export async function preserveDivergedWal(
+  performer: ActionDependencies<'environment' | 'postgres' | 'state'>,
+  fork: ForkPoint,
+  signal: AbortSignal,
+): Promise<void> {
+  const { environment, state } = performer;
+  const own = await readLocalWal(performer);
+  const divergence = await saveDivergedWal({
+    volume: environment.dataVolume,
+    own,
+    fork,
+    source: await createWalDumpSource(performer, own, signal),
+    term: termOf(performer),
+    now: new Date(),
+  });
+  if (divergence === null) await recordNoDataLoss(performer);
+  else state.set({ divergence });
+}
+
+/**
+ * The term of the diverged WAL: a former primary's own term, or the previous term for a standby.
+ */
+function termOf({ postgres, state }: ActionDependencies<'postgres' | 'state'>): number {
+  const { assignment, marks } = state.values;
+  const before = (assignment?.term ?? 1) - 1;
+  const wasPrimary = postgres.report.state === 'stopped' && !postgres.report.standbySignal;
+  return wasPrimary ? (marks.primaryTerm ?? before) : before;
+}

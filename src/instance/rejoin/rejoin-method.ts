@@ -1,0 +1,132 @@
+/**
+ * Pure functions that choose the cheapest safe method for a server to rejoin as a standby.
+ *
+ * The first method that applies and has not already failed is chosen. The reasons for rejecting
+ * cheaper methods are logged and shown to the user. A reclone always applies, because the old copy
+ * is deleted only after the new one is streaming.
+ */
+import { type Lsn } from '../../core/postgres/lsn';
+import { type Upstream } from '../../core/protocol';
+import { type ForkPoint } from '../../core/replication/timelines';
+
+/** The result of comparing a data directory with its upstream. */
+export type UpstreamComparison =
+  /** The upstream has all of the local WAL. */
+  | { readonly kind: 'aligned' }
+  /** The local WAL continues past the timeline fork. */
+  | { readonly kind: 'diverged'; readonly fork: ForkPoint }
+  /** The server replayed WAL on the common timeline that the upstream never wrote. */
+  | { readonly kind: 'stray'; readonly fromLsn: Lsn }
+  /** The server needs WAL that the upstream has already removed. */
+  | { readonly kind: 'outrun'; readonly segment: string };
+
+/** The state of an attempt to rejoin one upstream. */
+export interface RejoinState {
+  readonly upstream: Upstream;
+  /** Null if there is no current comparison result. */
+  readonly standing: UpstreamComparison | null;
+  /** The error that kept PostgreSQL from following the upstream, or null if there was none. */
+  readonly suspicion: string | null;
+  /** Whether an earlier comparison found no divergence even though replication had failed. */
+  readonly isAcquitted: boolean;
+  /** The error of each method that has failed. */
+  readonly failed: Readonly<Partial<Record<RejoinMethodName, string>>>;
+}
+
+export type RejoinMethodName = 'start' | 'rewind' | 'reclone';
+
+export interface RejoinMethod {
+  readonly name: RejoinMethodName;
+  /** Why the cheaper methods were rejected. */
+  readonly because: string;
+}
+
+export interface RejoinFacts {
+  readonly upstream: string;
+  readonly isHalfRewound: boolean;
+  readonly standing: UpstreamComparison;
+  readonly failed: RejoinState['failed'];
+}
+
+/**
+ * The rejoin methods, cheapest first. `obstacle` returns the reason why a method does not apply.
+ */
+const REJOIN_METHODS: readonly {
+  readonly name: RejoinMethodName;
+  readonly obstacle: (facts: RejoinFacts) => string | null;
+}[] = [
+  { name: 'start', obstacle: findStartObstacle },
+  { name: 'rewind', obstacle: findRewindObstacle },
+];
+
+export function chooseRejoinMethod(facts: RejoinFacts): RejoinMethod {
+  const reasons: string[] = [];
+  for (const { name, obstacle } of REJOIN_METHODS) {
+    const reason = obstacle(facts) ?? facts.failed[name] ?? null;
+    if (reason === null) return { name, because: reasons.join('; ') };
+    if (!reasons.includes(reason)) reasons.push(reason);
+  }
+  return { name: 'reclone', because: reasons.join('; ') };
+}
+
+/** Returns the rejoin state for this upstream, starting afresh if the upstream has changed. */
+export function getRejoinState(known: RejoinState | null, upstream: Upstream): RejoinState {
+  if (known !== null && isSameUpstream(known.upstream, upstream)) return known;
+  return { upstream, standing: null, suspicion: null, isAcquitted: false, failed: {} };
+}
+
+/** Clears earlier findings, because the start itself shows whether the server can follow. */
+export const clearComparisonResult = (known: RejoinState): RejoinState => ({
+  ...known,
+  standing: null,
+  suspicion: null,
+});
+
+/** Whether the state differs from the initial one, and so could affect a decision. */
+export const hasRejoinFindings = ({
+  standing,
+  suspicion,
+  isAcquitted,
+  failed,
+}: RejoinState): boolean =>
+  standing !== null || suspicion !== null || isAcquitted || Object.keys(failed).length > 0;
+
+/**
+ * Records a comparison result. If replication has failed twice although no divergence was found, a
+ * plain start is not attempted again.
+ */
+export function applyComparisonResult(
+  before: RejoinState,
+  standing: UpstreamComparison,
+): RejoinState {
+  const { suspicion } = before;
+  if (suspicion === null || standing.kind !== 'aligned') return { ...before, standing };
+  const failed = before.isAcquitted ? { ...before.failed, start: suspicion } : before.failed;
+  return { ...before, standing, suspicion: null, isAcquitted: true, failed };
+}
+
+function findStartObstacle({ upstream, isHalfRewound, standing }: RejoinFacts): string | null {
+  if (isHalfRewound) return 'an interrupted rewind left the data directory unusable';
+  switch (standing.kind) {
+    case 'aligned':
+      return null;
+    case 'diverged': {
+      const { timeline, endLsn } = standing.fork;
+      return `the local WAL extends past ${endLsn}, where ${upstream} forked from timeline ${timeline}`;
+    }
+    case 'stray':
+      return `this server has replayed WAL that ${upstream} never wrote, starting at ${standing.fromLsn}`;
+    case 'outrun':
+      return `${upstream} has already removed WAL segment ${standing.segment}`;
+  }
+}
+
+function findRewindObstacle({ isHalfRewound, standing }: RejoinFacts): string | null {
+  if (isHalfRewound) return 'an interrupted rewind cannot be retried';
+  return standing.kind === 'diverged' ? null : 'pg_rewind cannot fix this problem';
+}
+
+/** Ignores the slot, which belongs to this server and does not identify the upstream. */
+function isSameUpstream(a: Upstream, b: Upstream): boolean {
+  return a.server === b.server && a.host === b.host && a.port === b.port;
+}

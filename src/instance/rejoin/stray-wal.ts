@@ -1,0 +1,121 @@
+/**
+ * Detects stray WAL, which a standby has but its upstream never wrote. Servers on one timeline must
+ * have identical bytes at each LSN, and comparing positions alone cannot verify that.
+ */
+import {
+  zeroRestOfPage,
+  readLastWalPage,
+  type WalDirectory,
+  type WalSegmentSlice,
+} from '../../adapters/postgres/wal-pages';
+import {
+  inspectUpstream,
+  readUpstreamWal,
+  type UpstreamTimelineInfo,
+} from '../../adapters/postgres/upstream-check';
+import { formatSegmentName } from '../../core/archive/wal-files';
+import { compareLsn, formatLsn, lsnBytes, type Lsn } from '../../core/postgres/lsn';
+import { type Upstream } from '../../core/protocol';
+import { findForkPoint, type TimelineLineage } from '../../core/replication/timelines';
+import { findWalDivergence, type UpstreamWalBytes } from '../../core/postgres/wal-page';
+
+export interface UpstreamContext {
+  readonly upstream: Upstream;
+  readonly password: string;
+  readonly seen: UpstreamTimelineInfo;
+}
+
+/** A standby's local WAL and timeline history. */
+export interface StandbyWal extends TimelineLineage {
+  readonly wal: WalDirectory;
+}
+
+/**
+ * Returns where the WAL page replayed just before `lsn` first differs from the upstream's. Null if
+ * it matches or the upstream has no WAL to compare.
+ */
+export async function findWalMismatchBefore(
+  lsn: Lsn,
+  own: StandbyWal,
+  followed: UpstreamContext,
+): Promise<Lsn | null> {
+  const page = await readLastWalPage(own.wal, own.timeline, lsn);
+  return page === null ? null : await findWalMismatchInPage(page, lsn, own, followed);
+}
+
+/**
+ * Compares a saved copy of a replayed WAL page with the upstream, and returns the first LSN that
+ * differs.
+ */
+export async function findWalMismatchInPage(
+  page: WalSegmentSlice,
+  lsn: Lsn,
+  { wal, ...lineage }: StandbyWal,
+  followed: UpstreamContext,
+): Promise<Lsn | null> {
+  const startLsn = positionOf(page, wal);
+  const length = Math.max(0, Number(lsnBytes(lsn) - lsnBytes(startLsn)));
+  const bytes = page.bytes.subarray(0, Math.min(length, page.bytes.length));
+  const theirs = await readUpstreamPage(page, { wal, ...lineage }, followed);
+  const parting = theirs === null ? null : findWalDivergence({ startLsn, bytes }, theirs);
+  // A difference past the upstream's end of WAL is not stray, because the upstream may have lost
+  // WAL.
+  return parting !== null && theirs !== null && compareLsn(parting, theirs.endLsn) < 0
+    ? parting
+    : null;
+}
+
+/**
+ * Zeroes the part of a stopped standby's last WAL page that differs from the upstream's. The
+ * standby never received those bytes, but would replay them. WAL before `replayedLsn` is never
+ * changed. Returns the first cleared LSN, or null.
+ */
+export async function clearMismatchedWalTail(
+  replayedLsn: Lsn | null,
+  own: StandbyWal,
+  followed: UpstreamContext,
+): Promise<Lsn | null> {
+  const { wal, timeline } = own;
+  const page = await readLastWalPage(wal, timeline, null);
+  if (page === null) return null;
+  const startLsn = positionOf(page, wal);
+  const theirs = await readUpstreamPage(page, own, followed);
+  // Do not clear a page beyond the upstream's end of WAL. That case is reported as
+  // `AheadOfUpstream` for the user to resolve.
+  if (theirs === null || compareLsn(theirs.endLsn, startLsn) <= 0) return null;
+  const parting = findWalDivergence({ startLsn, bytes: page.bytes }, theirs);
+  if (parting === null) return null;
+  if (replayedLsn !== null && compareLsn(parting, replayedLsn) < 0) return null;
+  const offset = Number(lsnBytes(parting) - lsnBytes(startLsn));
+  await zeroRestOfPage(wal, page.segment, page.offset + offset);
+  return parting;
+}
+
+/** Queries the upstream, which must be a primary. */
+export async function loadUpstreamContext(
+  upstream: Upstream,
+  password: string,
+): Promise<UpstreamContext> {
+  return { upstream, password, seen: await inspectUpstream(upstream, password) };
+}
+
+/**
+ * Reads the upstream's version of a page. Null if it lacks the page or was never on that timeline.
+ */
+async function readUpstreamPage(
+  page: WalSegmentSlice,
+  { wal, timeline, history }: StandbyWal,
+  { upstream, password, seen }: UpstreamContext,
+): Promise<UpstreamWalBytes | null> {
+  const fork = findForkPoint({ timeline, history }, seen);
+  if (fork === 'unrelated') return null;
+  if (fork !== 'endless' && fork.timeline !== timeline) return null;
+  const segment = formatSegmentName(page.segment, wal.segmentBytes);
+  const { offset, bytes } = page;
+  const place = { segment, offset, length: bytes.length };
+  const theirs = await readUpstreamWal(upstream, password, place);
+  return theirs === null ? null : { ...theirs, leftAtLsn: fork === 'endless' ? null : fork.endLsn };
+}
+
+const positionOf = ({ segment, offset }: WalSegmentSlice, { segmentBytes }: WalDirectory): Lsn =>
+  formatLsn(BigInt(segment.number) * BigInt(segmentBytes) + BigInt(offset));

@@ -1,0 +1,170 @@
+/**
+ * Schedules the workers that maintain the off-site copy. One server of a cluster uploads at a time.
+ * Neither commits nor local archiving wait for it.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
+import { reportedWalEnd } from '../../core/archive/archive-lag';
+import { type PostgresReport, type OffSiteReport } from '../../core/protocol';
+import { type UploadContext } from '../../core/remote/report';
+import { type RemoteSpec } from '../../core/remote/spec';
+import { type RetentionContext } from '../retention/retention';
+import { type SupervisedWorker, type Supervisor } from '../workers/supervisor';
+import { type Worker, type WorkerRun } from '../workers/worker';
+import { OffSiteLocation } from './location';
+import { OffSiteSession, type ClusterFacts, type OffSiteSessionOptions } from './session';
+
+export interface OffSiteUploaderOptions extends OffSiteSessionOptions {
+  readonly cluster: string;
+  readonly supervisor: Pick<Supervisor, 'start'>;
+  readonly connect: (spec: RemoteSpec) => Promise<OffSiteRepository>;
+  /** The minimum interval between uploads of the open segment. */
+  readonly openEveryMs?: number;
+}
+
+export interface UploadAssignment {
+  /** Null if this server is not the uploader. */
+  readonly spec: RemoteSpec | null;
+  /** Undefined if the operator is older than 0.3.0. */
+  readonly context: UploadContext | undefined;
+  readonly guidance: RetentionContext;
+  readonly postgres: PostgresReport;
+}
+
+const POLL_MS = 1000;
+/**
+ * The open segment is uploaded at most this often, because some stores charge for every request.
+ */
+const OPEN_EVERY_MS = 5000;
+/** The stall timeout exceeds the longest possible request to the store. */
+const STALL_AFTER_MS = 5 * 60_000;
+
+export class OffSiteUploader {
+  readonly #options: OffSiteUploaderOptions;
+  readonly #workers: SupervisedWorker[] = [];
+  #order: { spec: RemoteSpec; facts: ClusterFacts } | null = null;
+  #target = '';
+  #session: OffSiteSession | null = null;
+  #openDueAtMs = 0;
+
+  constructor(options: OffSiteUploaderOptions) {
+    this.#options = options;
+    this.#start('listing', {
+      isEnabled: () => this.#order !== null && options.archive.database !== null,
+      isDue: () => this.#session?.isListingDue ?? true,
+      run: async (work) => await this.#list(work),
+    });
+    this.#start('ownership', {
+      isEnabled: () => this.#session?.location.listing != null,
+      run: async (work) => await this.#claim(work),
+    });
+    this.#start('wal', {
+      intervalMs: POLL_MS / 2,
+      maxBackoffMs: 2 * POLL_MS,
+      run: async (work) => await this.#session?.wal.run(work),
+    });
+    this.#start('open-segment', {
+      intervalMs: POLL_MS / 2,
+      maxBackoffMs: OPEN_EVERY_MS,
+      isDue: () => performance.now() >= this.#openDueAtMs,
+      run: async (work) => {
+        const dueAtMs = performance.now() + (options.openEveryMs ?? OPEN_EVERY_MS);
+        if ((await this.#session?.uploadOpenSegment(work)) === true) this.#openDueAtMs = dueAtMs;
+      },
+    });
+    for (const name of ['backups', 'reencryption', 'cleanup', 'retention'] as const) {
+      this.#start(name, {
+        intervalMs: name === 'cleanup' ? 10 * POLL_MS : 2 * POLL_MS,
+        maxBackoffMs: 10 * POLL_MS,
+        run: async (work) => await this.#session?.transfers[name].run(work),
+      });
+    }
+  }
+
+  /** Applies the upload assignment from each heartbeat response. */
+  follow({ spec, context, guidance, postgres }: UploadAssignment): void {
+    const { clusterUid = null, primary = null, drill } = context ?? {};
+    const end = primary ?? reportedWalEnd(postgres);
+    const facts = { clusterUid, primary, drill, end, guidance, receivedAtMs: performance.now() };
+    this.#order = spec === null ? null : { spec, facts };
+    const target = JSON.stringify([spec, this.#options.archive.database?.systemIdentifier]);
+    if (target === this.#target) {
+      this.#session?.follow(facts);
+      return;
+    }
+    this.#target = target;
+    this.#session?.close();
+    this.#session = null;
+    for (const worker of this.#workers) worker.restart();
+  }
+
+  close(): void {
+    this.#session?.close();
+    for (const worker of this.#workers) worker.stop();
+  }
+
+  report(): { readonly remote?: OffSiteReport } {
+    if (this.#order === null) return {};
+    const [problem = null] = this.#workers
+      .flatMap((worker) => worker.report()?.failure ?? [])
+      .toSorted((a, b) => b.forMs - a.forMs);
+    const contents = this.#session?.report() ?? { waiting: null, behindMs: null, backups: 0 };
+    return { remote: { ...contents, problem } };
+  }
+
+  #start(name: string, worker: Pick<Worker, 'run'> & Partial<Worker>): void {
+    this.#workers.push(
+      this.#options.supervisor.start({
+        name: `off-site-${name}`,
+        intervalMs: POLL_MS,
+        stallAfterMs: STALL_AFTER_MS,
+        isEnabled: () => this.#session?.isOwner === true,
+        ...worker,
+      }),
+    );
+  }
+
+  async #list(work: WorkerRun): Promise<void> {
+    const session = this.#session ?? (await this.#connect(work));
+    if (session === null) return;
+    await session.location.list(work, this.#order?.facts.drill);
+    if (!session.isOwner) this.#wakeAll();
+  }
+
+  async #claim(work: WorkerRun): Promise<void> {
+    const session = this.#session;
+    if (session === null) return;
+    const wasOwner = session.isOwner;
+    await session.claim(work);
+    if (session.isOwner !== wasOwner) this.#wakeAll();
+  }
+
+  #wakeAll(): void {
+    for (const worker of this.#workers) worker.wake();
+  }
+
+  async #connect({ signal }: WorkerRun): Promise<OffSiteSession | null> {
+    const { cluster, archive, connect } = this.#options;
+    const order = this.#order;
+    const stored = await archive.stored();
+    if (order === null || stored === null) return null;
+    const location = new OffSiteLocation({
+      remote: await connect(order.spec),
+      base: `${cluster}/${stored.systemIdentifier}`,
+      segmentBytes: stored.segmentBytes,
+      spoolDirectory: this.#options.spoolDirectory,
+      throttle: async (work) => await this.#awaitRoleChange(work),
+    });
+    signal.throwIfAborted();
+    this.#session = new OffSiteSession(this.#options, location, stored, order.facts);
+    return this.#session;
+  }
+
+  /** Leaves the CPU to PostgreSQL during a switchover or failover. */
+  async #awaitRoleChange({ signal, progress }: WorkerRun): Promise<void> {
+    while (this.#options.archive.isQuiet) {
+      progress();
+      await sleep(POLL_MS, undefined, { signal });
+    }
+  }
+}

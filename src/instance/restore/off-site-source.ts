@@ -1,0 +1,82 @@
+/**
+ * Uses the off-site store as the source of a drill or preview, as if all local archives were lost.
+ * The required files are downloaded to the scratch folder and deleted afterwards.
+ */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import {
+  openOffSiteRepository,
+  type OffSiteRepositoryOptions,
+} from '../../adapters/remote/off-site-repository';
+import { type Log } from '../../adapters/log';
+import { type WalEnd } from '../../core/archive/archive-lag';
+import { OperatingError } from '../../core/errors';
+import { type UploadPart } from '../../core/remote/parts';
+import { type RemoteSpec } from '../../core/remote/spec';
+import { type ScratchRestoreInstruction } from '../../core/restore/scratch-restore';
+import { type Archive } from '../archive/archive';
+import { fetchArchive, addDamageDetails } from '../remote/fetch-archive';
+import { assertPrimaryPositionReached, retryUntilCaughtUp } from './catch-up';
+import { scratchFolder } from './scratch-copy';
+import { restoreSourceError, SourceArchive } from './source-archive';
+
+export interface OffSiteSourceOptions extends Omit<OffSiteRepositoryOptions, 'spec'> {
+  readonly cluster: string;
+  /** The archive volume, which provides the disk space for the download. */
+  readonly room: string;
+  readonly archive: Pick<Archive, 'database'>;
+  readonly log: Log;
+}
+
+interface DownloadContext {
+  /** Undefined if the spec no longer has an off-site destination. */
+  readonly spec: RemoteSpec | undefined;
+  /** The position that the download must reach; null if there is no such requirement. */
+  readonly primary: WalEnd | null;
+  /** Receives the damaged objects by name. */
+  readonly damaged: Map<string, UploadPart>;
+  readonly signal: AbortSignal;
+  readonly onProgress: (words: string) => void;
+}
+
+/** Downloads the archive, runs `work` on it, and deletes it. */
+export async function withOffSiteSource<T>(
+  { target, backup }: Pick<ScratchRestoreInstruction, 'target' | 'backup'>,
+  options: OffSiteSourceOptions,
+  { spec, primary, damaged, signal, onProgress }: DownloadContext,
+  work: (source: SourceArchive) => Promise<T>,
+): Promise<T> {
+  const { cluster, room, archive, log, ...place } = options;
+  if (spec === undefined) {
+    const message = 'could not restore from the off-site store: spec.archive.remote is not set';
+    throw new OperatingError('refused', 'RemoteMissing', message);
+  }
+  const order = { volume: '', remoteOf: cluster, target, backup };
+  const directory = join(scratchFolder(room), 'fetched');
+  const spoolDirectory = join(scratchFolder(room), 'fetched-wal');
+  try {
+    const remote = await openOffSiteRepository({ ...place, spec });
+    await retryUntilCaughtUp(async () => {
+      const fetched = await fetchArchive(order, {
+        remote,
+        directory,
+        signal,
+        onProgress,
+        log,
+        damaged,
+      });
+      if (fetched.systemIdentifier !== archive.database?.systemIdentifier) {
+        const because = `the only usable backups belong to an earlier cluster with the same name (system identifier ${fetched.systemIdentifier}). Take a backup and wait until it is uploaded`;
+        throw restoreSourceError(order, 'SourceEmpty', because);
+      }
+      if (primary !== null) assertPrimaryPositionReached(fetched.end, primary, fetched.histories);
+    }, signal);
+    return await work(await SourceArchive.find(order, { directory, spoolDirectory, log }));
+  } catch (error) {
+    throw addDamageDetails(error, damaged);
+  } finally {
+    for (const each of [directory, spoolDirectory]) {
+      await rm(each, { recursive: true, force: true });
+    }
+  }
+}

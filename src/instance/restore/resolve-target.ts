@@ -1,0 +1,120 @@
+/** Translates the user's recovery target into the one that is passed to PostgreSQL. */
+import { type BackupChoice, type RestoreRequest } from '../../core/archive/choose-backup';
+import { type BaseBackup } from '../../core/archive/backups';
+import { describeSegmentRange } from '../../core/archive/inventory';
+import { segmentNumberBefore } from '../../core/archive/wal-files';
+import { describeTarget, type RestoreTarget } from '../../core/restore/target';
+import { type RecoveryStopPoint } from '../../core/restore/stop-point';
+import {
+  findUncommittedDestructiveOperation,
+  findRecoveryStopPoint,
+  type UncommittedDestructiveOperation,
+  type WalSearchRange,
+} from './stop-search';
+import { type WalReader } from './wal-records';
+
+export type TargetResolution =
+  | {
+      readonly kind: 'placed';
+      readonly request: RestoreRequest;
+      /** How the result differs from the request, or null if it does not. */
+      readonly caveat: string | null;
+      readonly isBehindAll?: true;
+    }
+  | { readonly kind: 'refused'; readonly because: string };
+
+interface ResolutionContext {
+  /** The backup and WAL chosen for the unmodified request. */
+  readonly choice: Extract<BackupChoice, { kind: 'chosen' }>;
+  readonly segmentBytes: number;
+  readonly records: WalReader;
+  readonly completeUntilMs: number | null;
+}
+
+export async function resolveRecoveryTarget(
+  request: RestoreRequest,
+  place: ResolutionContext,
+): Promise<TargetResolution> {
+  const { target } = request;
+  const { completeUntilMs: nowMs, choice, records } = place;
+  if (target.point.kind === 'latest' || target.point.kind === 'immediate') {
+    return { kind: 'placed', request, caveat: choice.caveat };
+  }
+  if (target.point.kind === 'time' && nowMs !== null && Date.parse(target.point.time) > nowMs) {
+    const now = new Date(nowMs).toISOString();
+    const because = `${describeTarget(target)} is in the future (the current server time is ${now})`;
+    return { kind: 'refused', because };
+  }
+  // The LSN of a transaction or named restore point is unknown, and may precede the newest backup.
+  const backups = [choice.backup, ...choice.older];
+  for (const [index, backup] of backups.entries()) {
+    const stretch = buildSearchRange(backup, backups[index - 1] ?? null, place);
+    const stop = await findRecoveryStopPoint(records, stretch, target);
+    if (stop === null) continue;
+    const halfDone = await findUncommittedDestructiveOperation(records, stretch, stop);
+    if (halfDone !== null) return justBefore(halfDone, request, stop);
+    return { kind: 'placed', request: { ...request, backup: backup.id }, caveat: null };
+  }
+  return resolveTargetPastEnd(request, place);
+}
+
+/** The WAL range to search: from the end of a backup to the end of the next newer one, if any. */
+function buildSearchRange(
+  { stopLsn: fromLsn }: BaseBackup,
+  next: BaseBackup | null,
+  { choice, segmentBytes }: ResolutionContext,
+): WalSearchRange {
+  const endLsn = next?.stopLsn ?? choice.reach.untilLsn;
+  const { segments } = choice;
+  return { fromLsn, last: segmentNumberBefore(endLsn, segmentBytes), segments, segmentBytes };
+}
+
+function justBefore(
+  { what, beforeLsn, commits }: UncommittedDestructiveOperation,
+  request: RestoreRequest,
+  stop: RecoveryStopPoint,
+): TargetResolution {
+  const target: RestoreTarget = {
+    ...request.target,
+    point: { kind: 'lsn', lsn: beforeLsn },
+    isExclusive: true,
+  };
+  const missing = {
+    0: 'no transactions were committed between these two positions',
+    1: '1 transaction committed between these two positions is not restored',
+  }[commits];
+  const caveat =
+    `a ${what} was in progress at the recovery target (LSN ${stop.lsn}) and had already destroyed data, ` +
+    `so recovery stops just before that operation, at ${beforeLsn}; ` +
+    (missing ?? `${commits} transactions committed between these two positions are not restored`);
+  return { kind: 'placed', request: { ...request, target }, caveat };
+}
+
+/** Handles a target for which the WAL contains no stopping point. */
+function resolveTargetPastEnd(request: RestoreRequest, place: ResolutionContext): TargetResolution {
+  const { target } = request;
+  const { choice, segmentBytes, completeUntilMs } = place;
+  const { untilLsn, hole } = choice.reach;
+  const asked = describeTarget(target);
+  if (target.point.kind === 'xid' || target.point.kind === 'name') {
+    const what = target.point.kind === 'xid' ? 'completed' : 'created';
+    const because = `${asked} was not found in the WAL: it was not ${what} between the oldest backup and ${untilLsn}`;
+    return { kind: 'refused', because };
+  }
+  if (hole !== null && target.point.kind === 'lsn') {
+    const caveat = `WAL after ${untilLsn} is not replayed`;
+    return { kind: 'placed', request, caveat, isBehindAll: true };
+  }
+  if (hole !== null) {
+    const because = `${asked} is unreachable: replay ends at ${untilLsn} because the archive is missing ${describeSegmentRange(hole, segmentBytes)}`;
+    return { kind: 'refused', because };
+  }
+  if (target.point.kind === 'time' && completeUntilMs === null) {
+    const because =
+      `the archive contains no commit after ${asked}, so earlier commits may also be missing. ` +
+      'Use the recovery target "latest" to replay all archived WAL';
+    return { kind: 'refused', because };
+  }
+  const caveat = 'no transactions were committed after the recovery target, so all WAL is replayed';
+  return { kind: 'placed', request, caveat, isBehindAll: true };
+}

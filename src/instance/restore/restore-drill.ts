@@ -1,0 +1,141 @@
+/**
+ * A restore drill restores a backup into a temporary server, checks it and deletes it. This proves
+ * that the backup is usable and measures the recovery time.
+ */
+import { explainFailure } from '../../adapters/postgres/failures';
+import { errorMessage, OperatingError } from '../../core/errors';
+import {
+  type RecoveryResult,
+  type RecoveryProblem,
+  type RecoveredPosition,
+} from '../../core/restore/recovery';
+import { ZERO_DURATIONS, type RestoreDurations } from '../../core/restore/scratch-restore';
+import { describeTarget } from '../../core/restore/target';
+import { measureDirectorySize } from '../rejoin/disk-space';
+import { checkQuery, checkTables, type CheckResult, type QueryCheck } from './checks';
+import { ScratchServer, type RecoveryRequest, type ScratchServerOptions } from './scratch-server';
+
+export interface DrillRequest extends RecoveryRequest {
+  /** Id of the backup. */
+  readonly backup: string;
+  readonly queries: readonly QueryCheck[];
+}
+
+export interface DrillOptions extends ScratchServerOptions {
+  /** Unpacks the backup at this path, ready for recovery. It need not be synced. */
+  readonly materialise: (dataDirectory: string, signal: AbortSignal) => Promise<void>;
+}
+
+export interface DrillReport {
+  /** The start time in ISO 8601 format. */
+  readonly startedAt: string;
+  readonly backup: string;
+  /** Human-readable description of the recovery target. */
+  readonly target: string;
+  /** The position that recovery reached, or null if recovery did not run. */
+  readonly restoredTo: RecoveredPosition | null;
+  /** Size of the data directory before replay. */
+  readonly bytes: number;
+  readonly durations: RestoreDurations;
+  readonly checks: readonly CheckResult[];
+  /** Null if the drill succeeded. */
+  readonly problem: RecoveryProblem | null;
+}
+
+/** Always removes the copy. An aborted drill throws instead of returning a report. */
+export async function runDrill(
+  order: DrillRequest,
+  options: DrillOptions,
+  signal: AbortSignal,
+): Promise<DrillReport> {
+  const throwaway = new ScratchServer(options);
+  const drill = new Drill(order);
+  try {
+    await drill.run(throwaway, options, signal);
+  } catch (error) {
+    signal.throwIfAborted();
+    drill.fail(problemOf(error));
+  } finally {
+    await throwaway.remove();
+  }
+  return drill.report;
+}
+
+/** Runs the steps of a drill and accumulates its report. */
+class Drill {
+  readonly #order: DrillRequest;
+  #report: DrillReport;
+
+  constructor(order: DrillRequest) {
+    this.#order = order;
+    this.#report = {
+      startedAt: new Date().toISOString(),
+      backup: order.backup,
+      target: describeTarget(order.target),
+      restoredTo: null,
+      bytes: 0,
+      durations: ZERO_DURATIONS,
+      checks: [],
+      problem: null,
+    };
+  }
+
+  get report(): DrillReport {
+    return this.#report;
+  }
+
+  /** Keeps only the first problem. */
+  fail(problem: RecoveryProblem | null): void {
+    this.#report = { ...this.#report, problem: this.#report.problem ?? problem };
+  }
+
+  async run(throwaway: ScratchServer, options: DrillOptions, signal: AbortSignal): Promise<void> {
+    const { dataDirectory } = options.scratch;
+    await this.#timed('unpackMs', async () => await options.materialise(dataDirectory, signal));
+    this.#report = { ...this.#report, bytes: await measureDirectorySize(dataDirectory) };
+    const recovery = await this.#timed('recoverMs', async () => {
+      return await throwaway.recover(this.#recoveryOrder(), signal);
+    });
+    this.#report = { ...this.#report, restoredTo: recovery.restoredTo };
+    this.fail(recovery.problem);
+    if (!isRunning(recovery)) return;
+    const server = { address: throwaway.address, binDirectory: options.binDirectory };
+    await this.#timed('checkMs', async () => {
+      for (const result of await checkTables(server, signal)) this.#note(result);
+      for (const query of this.#order.queries) this.#note(await checkQuery(server, query, signal));
+    });
+  }
+
+  /** Always promotes, because installing the amcheck extension requires a writable server. */
+  #recoveryOrder(): RecoveryRequest {
+    return { ...this.#order, target: { ...this.#order.target, action: 'promote' } };
+  }
+
+  #note(result: CheckResult): void {
+    this.#report = { ...this.#report, checks: [...this.#report.checks, result] };
+    const { name, detail, isGood } = result;
+    if (!isGood) this.fail({ reason: 'CheckFailed', message: `${name} failed: ${detail}` });
+  }
+
+  async #timed<T>(name: keyof DrillReport['durations'], work: () => Promise<T>): Promise<T> {
+    const fromMs = performance.now();
+    try {
+      return await work();
+    } finally {
+      const tookMs = Math.round(performance.now() - fromMs);
+      const durations = { ...this.#report.durations, [name]: tookMs };
+      this.#report = { ...this.#report, durations };
+    }
+  }
+}
+
+const isRunning = ({ end }: RecoveryResult): boolean => end === 'promoted' || end === 'paused';
+
+function problemOf(error: unknown): RecoveryProblem {
+  const explained = explainFailure(error, {
+    attempted: 'could not restore the backup into a temporary server',
+    otherwise: 'DrillFailed',
+  });
+  const reason = explained instanceof OperatingError ? explained.code : 'DrillFailed';
+  return { reason, message: errorMessage(explained) };
+}

@@ -1,0 +1,239 @@
+/**
+ * Reports on an in-place restore: whether the target is reachable, before anything is changed, and
+ * then the recovery progress of the restored copy.
+ */
+import { join } from 'node:path';
+import { type LocalConnection } from '../../adapters/postgres/local-connection';
+import { rejectExternalTablespaces } from '../../adapters/postgres/tablespaces';
+import { describeDamage } from '../../core/backup/damage';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { type PostgresReport, type Report } from '../../core/protocol';
+import { RESTORE_FILE_NAMES } from '../../core/restore/in-place';
+import { describeTarget } from '../../core/restore/target';
+import {
+  type InPlaceRestoreRequest,
+  type RestoreProgress,
+  type RestoreFeasibility,
+} from '../../core/restore/task';
+import { type Archive } from '../archive/archive';
+import { type BackupManager } from '../backup/backups';
+import { requireDiskSpace } from '../backup/disk-space';
+import { estimateBackupChainBytes } from '../backup/unpack';
+import { planRestore, type RestorePlan } from './plan';
+import { type WalSwitcher } from './wal-switcher';
+import { detectIncompleteReplay } from './replay-end';
+import { withWalReader } from './wal-records';
+import { readRestoreState } from './in-place';
+import { INVALID_DATABASES_SQL, RECOVERY_STATUS_SQL, type RecoveryStatusRow } from './recovery-sql';
+import { type Worker } from '../workers/worker';
+
+export interface RestoreMonitorOptions {
+  readonly archive: Pick<Archive, 'contents' | 'bring' | 'askedLsn' | 'damaged'>;
+  /** A scratch directory for the segments that are searched. */
+  readonly scratch: string;
+  readonly binDirectory: string;
+  readonly present: Pick<WalSwitcher, 'archive'>;
+  readonly backups: Pick<BackupManager, 'catalogue' | 'lookAfter' | 'ensureIntact'>;
+  /** The data volume. */
+  readonly volume: string;
+  readonly postgres: { readonly connection: LocalConnection; readonly report: PostgresReport };
+  /** ID of the restore whose copy has replaced the data directory, or null. */
+  readonly restored: () => string | null;
+  /** ID of a restore that reached the end of WAL before its target. */
+  readonly missed: () => string | null;
+  readonly onChange: () => void;
+}
+
+const WATCH_EVERY_MS = 500;
+const QUERY_MAX_MS = 2000;
+
+export class RestoreMonitor implements Worker {
+  readonly name = 'restore-progress';
+  readonly intervalMs = WATCH_EVERY_MS;
+  readonly maxBackoffMs = WATCH_EVERY_MS;
+  readonly #options: RestoreMonitorOptions;
+  #asked: string | null = null;
+  #checkAbort: AbortController | null = null;
+  /** The backup that passed its check, so that it is not read again during the downtime. */
+  #intact: { readonly id: string; readonly backup: string } | null = null;
+  #prospect: RestoreFeasibility | null = null;
+  #progress: RestoreProgress | null = null;
+  /**
+   * Caches the plan. A recovery target's position never changes, so the WAL is searched only once,
+   * while the primary is still running.
+   */
+  #found: { readonly id: string; readonly plan: RestorePlan } | null = null;
+
+  constructor(options: RestoreMonitorOptions) {
+    this.#options = options;
+  }
+
+  report(): Pick<Report, 'prospect' | 'restored'> {
+    return { prospect: this.#prospect, restored: this.#restored() };
+  }
+
+  #restored(): RestoreProgress | null {
+    const id = this.#options.restored();
+    const isRunning = this.#options.postgres.report.state === 'primary';
+    if (id === null) return null;
+    if (this.#progress?.id === id && isRunning) return this.#progress;
+    const state = this.#options.missed() === id ? 'ended' : 'replaying';
+    return { id, state, lsn: this.#options.archive.askedLsn, lastCommitAt: null };
+  }
+
+  requestFeasibilityCheck(order: InPlaceRestoreRequest | null): void {
+    if (order?.id === this.#asked) return;
+    this.#checkAbort?.abort();
+    this.#asked = order?.id ?? null;
+    if (order === null || order.id === this.#prospect?.id) return;
+    this.#checkAbort = new AbortController();
+    void this.#checkFeasibility(order, this.#checkAbort.signal);
+  }
+
+  /** Makes the next plan check its backup again, after a failure that damage could explain. */
+  recheck(): void {
+    this.#intact = null;
+  }
+
+  /**
+   * Plans a restore from a backup that matches its checksums. A damaged copy is repaired or, failing
+   * that, skipped. Throws if the target is unreachable.
+   */
+  async plan(order: InPlaceRestoreRequest, signal: AbortSignal): Promise<RestorePlan> {
+    const { id } = order;
+    for (;;) {
+      signal.throwIfAborted();
+      const plan = await this.#choose(order).catch(async (error: unknown) => {
+        throw await this.#withDamage(error);
+      });
+      const backup = plan.backups[0] ?? '';
+      if (this.#intact?.id === id && this.#intact.backup === backup) return plan;
+      if (await this.#options.backups.ensureIntact(backup, signal)) {
+        this.#intact = { id, backup };
+        return plan;
+      }
+      this.#found = null;
+    }
+  }
+
+  /**
+   * Mentions any damaged backup in a planning error, because the planner skips damaged backups
+   * silently.
+   */
+  async #withDamage(error: unknown): Promise<unknown> {
+    if (!(error instanceof OperatingError) || error.code !== 'TargetUnreachable') return error;
+    const catalogue = await this.#options.backups.catalogue();
+    const { backups } = await catalogue.list();
+    const damage = describeDamage(backups.filter(({ method }) => method !== 'dump'));
+    if (damage === null) return error;
+    // The cached plan may name the damaged backup.
+    this.#found = null;
+    const message = `${error.message}. Note that ${damage}. Start a server that has an intact copy and retry, or restore the off-site copy into a new cluster`;
+    return new OperatingError(error.kind, error.code, message, error);
+  }
+
+  async #choose({ id, target, backup }: InPlaceRestoreRequest): Promise<RestorePlan> {
+    const { archive, backups, volume, scratch, binDirectory } = this.#options;
+    for (const name of [RESTORE_FILE_NAMES.data, RESTORE_FILE_NAMES.before]) {
+      await rejectExternalTablespaces(
+        join(volume, name),
+        `could not restore to ${describeTarget(target)}`,
+      );
+    }
+    const catalogue = await backups.catalogue();
+    if (this.#found?.id === id) {
+      const { plan: found } = this.#found;
+      const request = { target: found.target, backup: found.backups[0] ?? backup };
+      return { ...(await planRestore(request, { archive, catalogue })), caveat: found.caveat };
+    }
+    // Any remaining WAL is archived before the data directory is set aside.
+    const completeUntilMs = Date.now();
+    const plan = await withWalReader(
+      { archive, scratch, binDirectory },
+      async (records) =>
+        await planRestore({ target, backup }, { archive, catalogue, records, completeUntilMs }),
+    );
+    // Do not cache a plan that depends on the end of WAL, which is still advancing.
+    if (plan.target.point.kind !== 'latest' && !plan.isBehindAll) this.#found = { id, plan };
+    return plan;
+  }
+
+  async #checkFeasibility(order: InPlaceRestoreRequest, signal: AbortSignal): Promise<void> {
+    const { id } = order;
+    try {
+      // A restored copy does not archive, and its own WAL is irrelevant.
+      if (this.#options.restored() === null) await this.#options.present.archive();
+      const { backups, target, caveat } = await this.plan(order, signal).catch(
+        async (error: unknown) => {
+          signal.throwIfAborted();
+          if (error instanceof OperatingError && error.code === 'TargetNotReached') throw error;
+          // The required backup may still have to be copied from a peer.
+          for (let looks = 0; looks < 2; looks += 1) await this.#options.backups.lookAfter();
+          return await this.plan(order, signal);
+        },
+      );
+      await this.#requireSpace(backups[0] ?? '');
+      signal.throwIfAborted();
+      const from = `from backup ${backups[0] ?? ''} on timeline ${target.timeline}`;
+      const words = caveat === null ? from : `${from}; ${caveat}`;
+      this.#prospect = { id, isPossible: true, words };
+    } catch (error) {
+      if (signal.aborted) return;
+      this.#prospect = { id, isPossible: false, words: errorMessage(error) };
+    }
+    this.#options.onChange();
+  }
+
+  /** Checks, before any server is stopped, that the copy fits next to the current data. */
+  async #requireSpace(backup: string): Promise<void> {
+    const catalogue = await this.#options.backups.catalogue();
+    const { chain, release } = await catalogue.leaseChain(backup);
+    try {
+      await requireDiskSpace(this.#options.volume, {
+        what: `could not restore backup ${backup}`,
+        where: 'the data volume',
+        bytes: await estimateBackupChainBytes(chain),
+        advice:
+          'Nothing was written. Free up disk space on the volume, or restore the backup into a new cluster',
+      });
+    } finally {
+      release();
+    }
+  }
+
+  /** Warnings that the user should see before accepting the restore. */
+  async #remark(): Promise<string> {
+    const { volume, postgres } = this.#options;
+    const caveat = (await readRestoreState(volume))?.caveat ?? null;
+    const invalid = await postgres.connection.query<{ database: string }>(INVALID_DATABASES_SQL, {
+      timeoutMs: QUERY_MAX_MS,
+    });
+    const names = invalid.map(({ database }) => database).join(', ');
+    const words = `an interrupted DROP DATABASE left these databases invalid and inaccessible: ${names}`;
+    return [...(caveat === null ? [] : [caveat]), ...(names === '' ? [] : [words])].join('; ');
+  }
+
+  isEnabled(): boolean {
+    const { postgres, restored } = this.#options;
+    const { report } = postgres;
+    if (restored() === null) return false;
+    return report.state === 'primary' || (report.state === 'standby' && report.isWarm !== true);
+  }
+
+  async run(): Promise<void> {
+    const { postgres, restored, onChange } = this.#options;
+    const id = restored();
+    if (id === null) return;
+    const query = { timeoutMs: QUERY_MAX_MS };
+    const [row] = await postgres.connection.query<RecoveryStatusRow>(RECOVERY_STATUS_SQL, query);
+    if (row === undefined || restored() !== id) return;
+    const before = JSON.stringify(this.#progress);
+    const state = row.is_recovering ? 'replaying' : 'reached';
+    const remark = state === 'reached' ? await this.#remark() : '';
+    const said = remark === '' ? {} : { remark };
+    const early =
+      state === 'reached' ? await detectIncompleteReplay(this.#options, row.timeline) : null;
+    this.#progress = { id, state, lsn: row.lsn, lastCommitAt: row.at, ...said, ...early };
+    if (JSON.stringify(this.#progress) !== before) onChange();
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * Builds a temporary point-in-time copy of the database from a backup and WAL, in a scratch folder
+ * on the archive volume that is always removed afterwards.
+ */
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { type Log } from '../../adapters/log';
+import { OperatingError } from '../../core/errors';
+import { type Archive } from '../archive/archive';
+import { type RecoverySource } from '../archive/recovery-source';
+import { type BackupLease } from '../backup/catalogue';
+import { createDataDirectoryFromBackup } from '../backup/unpack';
+import { compareWithManifest } from '../backup/verify';
+import { TablespaceWalRewriter } from './tablespace-wal-rewriter';
+import { type RestorePlan } from './plan';
+import { createScratchDirectory, type ScratchDirectory } from './scratch';
+import { type RecoveryRequest, type ScratchServerOptions } from './scratch-server';
+
+export interface ScratchCopyEnvironment {
+  /**
+   * Mount point of the archive volume. Using its space keeps the copy off the server's data volume.
+   */
+  readonly volume: string;
+  /** Must be a short path, because it holds Unix sockets. */
+  readonly runDirectory: string;
+  readonly walCommand: string;
+  readonly binDirectory: string;
+  readonly archive: Pick<Archive, 'recoverySource' | 'damaged'>;
+  readonly log: Log;
+}
+
+/** The inputs for recovering the copy. */
+export interface ScratchCopy {
+  readonly options: ScratchServerOptions;
+  readonly restoreCommand: string;
+  readonly inspectArchive: NonNullable<RecoveryRequest['inspectArchive']>;
+  /** Unpacks the backup into the data directory. */
+  readonly materialise: (signal: AbortSignal, say: (words: string) => void) => Promise<void>;
+}
+
+interface CopyOrder {
+  readonly plan: RestorePlan;
+  readonly lease: BackupLease;
+  /** Whether to check the backup against its manifest, as a restore into a new cluster does. */
+  readonly shouldVerify: boolean;
+}
+
+const NAME = 'copy';
+
+/** This folder is emptied when the instance manager starts. */
+export const scratchFolder = (volume: string): string => join(volume, 'scratch');
+
+/** Runs `work` with a scratch folder and a WAL source for restoring the backup. */
+export async function withScratchCopy<T>(
+  place: ScratchCopyEnvironment,
+  { plan, lease, shouldVerify }: CopyOrder,
+  work: (copy: ScratchCopy) => Promise<T>,
+): Promise<T> {
+  const { volume, runDirectory, walCommand, binDirectory, log } = place;
+  const scratch = await createScratchDirectory(scratchFolder(volume), NAME);
+  const socket = join(runDirectory, `${NAME}.wal`);
+  const copied = new TablespaceWalRewriter(scratch.dataDirectory);
+  const source: RecoverySource = await place.archive.recoverySource({
+    prepare: async (path, name) => await copied.prepare(path, name),
+    wal: plan.wal,
+    socket,
+    command: walCommand,
+    spoolDirectory: join(scratch.folder, 'spool'),
+  });
+  try {
+    const socketDirectory = join(runDirectory, NAME);
+    return await work({
+      options: { scratch, socketDirectory, binDirectory, log },
+      restoreCommand: source.restoreCommand,
+      inspectArchive: () => ({ histories: plan.wal.histories, damaged: place.archive.damaged() }),
+      materialise: async (signal, onProgress) => {
+        await createDataDirectoryFromBackup(lease.chain, scratch.dataDirectory, {
+          binDirectory,
+          signal,
+          onProgress,
+          scratch: await unpackingFolder(scratch),
+          isThrowaway: true,
+        });
+        const damage = shouldVerify
+          ? await compareWithManifest(scratch.dataDirectory, { binDirectory, signal })
+          : null;
+        if (damage !== null) {
+          const message = `could not verify the backup against its manifest: ${damage}. Take a new backup`;
+          throw new OperatingError('refused', 'BackupDamaged', message);
+        }
+        await copied.prepareAll();
+      },
+    });
+  } finally {
+    await source.close();
+  }
+}
+
+/** Creates the folder in which incremental backups are extracted before they are combined. */
+async function unpackingFolder({ folder }: ScratchDirectory): Promise<string> {
+  const path = join(folder, 'unpacked');
+  await mkdir(path, { mode: 0o700 });
+  return path;
+}

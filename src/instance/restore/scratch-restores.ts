@@ -1,0 +1,333 @@
+/**
+ * Runs the assigned restore drill or preview on a temporary copy, at a lower priority than the
+ * server. One that is interrupted by a restart starts over.
+ */
+import { type WalEnd } from '../../core/archive/archive-lag';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { type InstanceSettings, type Report } from '../../core/protocol';
+import { damageReport } from '../../core/remote/damage';
+import { type UploadPart } from '../../core/remote/parts';
+import { findDrillShortfall } from '../../core/restore/drill-position';
+import { type RecoveryProblem } from '../../core/restore/recovery';
+import {
+  DRILL_RECOVERY_TARGET,
+  ZERO_DURATIONS,
+  formatRestoreOutcome,
+  type ScratchRestoreInstruction,
+  type ScratchRestoreOutcome,
+  type ScratchRestoreProgress,
+} from '../../core/restore/scratch-restore';
+import { type Archive } from '../archive/archive';
+import { type BackupManager } from '../backup/backups';
+import { type BackupCatalogue, type BackupLease } from '../backup/catalogue';
+import { checkWalSpaceReserve } from '../backup/disk-space';
+import { assertPrimaryPositionReached, retryUntilCaughtUp } from './catch-up';
+import {
+  scratchFolder,
+  withScratchCopy,
+  type ScratchCopy,
+  type ScratchCopyEnvironment,
+} from './scratch-copy';
+import { runDrill } from './restore-drill';
+import { planRestore, type RestorePlan } from './plan';
+import { type WalSwitcher } from './wal-switcher';
+import { runPreview } from './preview';
+import { withOffSiteSource, type OffSiteSourceOptions } from './off-site-source';
+import { clearScratchDirectories } from './scratch';
+import { type RecoveryRequest } from './scratch-server';
+import { withWalReader } from './wal-records';
+
+export interface ScratchRestoreRunnerOptions extends ScratchCopyEnvironment {
+  readonly archive: Pick<Archive, 'contents' | 'bring' | 'recoverySource' | 'database' | 'damaged'>;
+  readonly backups: Pick<BackupManager, 'catalogue' | 'suspect'>;
+  readonly remote: Omit<OffSiteSourceOptions, 'room' | 'archive' | 'log'>;
+  /** The port on which a preview server listens. */
+  readonly previewPort: number;
+}
+
+interface ActiveRestore {
+  readonly order: ScratchRestoreInstruction;
+  readonly settings: InstanceSettings;
+  readonly abort: AbortController;
+  /** Damaged off-site objects by name. */
+  readonly damaged: Map<string, UploadPart>;
+}
+
+/** The backups and WAL to restore from, either local or downloaded from the off-site store. */
+interface Source {
+  readonly archive: Pick<Archive, 'contents' | 'bring' | 'recoverySource' | 'damaged'>;
+  readonly catalogue: BackupCatalogue;
+}
+
+interface Attempt {
+  readonly plan: RestorePlan;
+  /** Id of the backup. */
+  readonly backup: string;
+  readonly copy: ScratchCopy;
+}
+
+/** Interval between disk space checks, so that a growing copy cannot starve WAL archiving. */
+const SPACE_CHECK_INTERVAL_MS = 2000;
+/** The text that psql prints for the boolean value true. */
+const TRUE = 't';
+
+export class ScratchRestoreRunner {
+  readonly #options: ScratchRestoreRunnerOptions;
+  #active: ActiveRestore | null = null;
+  #present: WalSwitcher | null = null;
+  #work: ScratchRestoreProgress | null = null;
+  /** Serializes the restores, because they share one scratch folder. */
+  #last: Promise<void>;
+
+  constructor(options: ScratchRestoreRunnerOptions) {
+    this.#options = options;
+    // Delete the leftovers of an earlier process in the background, without delaying startup.
+    this.#last = clearScratchDirectories(scratchFolder(options.volume)).catch((error: unknown) => {
+      options.log.warn('Could not remove a leftover temporary database copy', {
+        error: errorMessage(error),
+      });
+    });
+  }
+
+  /** Previews and drills include everything that was committed before they started. */
+  setWalSwitcher(present: WalSwitcher): void {
+    this.#present = present;
+  }
+
+  report(): Pick<Report, 'rehearsal'> {
+    return { rehearsal: this.#work };
+  }
+
+  applyOrder(order: ScratchRestoreInstruction | null, settings: InstanceSettings): void {
+    if (order?.id === this.#active?.order.id) return;
+    this.giveWay('the request was cancelled');
+    if (order === null || this.#work?.id === order.id) return;
+    const active = {
+      order,
+      settings,
+      abort: new AbortController(),
+      damaged: new Map<string, UploadPart>(),
+    };
+    this.#active = active;
+    this.#setStatus(order, { state: 'running', words: 'starting' });
+    this.#last = this.#last.then(async () => await this.#execute(active));
+  }
+
+  giveWay(because: string): void {
+    if (this.#active === null) return;
+    const { order, abort } = this.#active;
+    this.#setStatus(order, { state: 'given up', words: because });
+    this.#active = null;
+    abort.abort();
+  }
+
+  /** Aborts the current restore and waits for its cleanup. */
+  async close(): Promise<void> {
+    this.giveWay('the instance manager is shutting down');
+    await this.#last;
+  }
+
+  async #execute(active: ActiveRestore): Promise<void> {
+    const { log } = this.#options;
+    const { order, abort } = active;
+    const { id, kind } = order;
+    log.info('Restore drill or preview started', { id, kind });
+    const outcome = await this.#outcomeOf(active).catch((error: unknown): ScratchRestoreOutcome => {
+      const problem = problemOf(abort.signal.aborted ? abort.signal.reason : error);
+      return { backup: null, restoredTo: null, durations: ZERO_DURATIONS, problem };
+    });
+    const words = outcome.problem?.message ?? `completed ${formatRestoreOutcome(outcome)}`;
+    log.info('Restore drill or preview finished', { id, kind, words });
+    const damage = active.damaged.size === 0 ? {} : { damage: damageReport(active.damaged) };
+    this.#setStatus(order, { state: 'ended', words, outcome: { ...outcome, ...damage } });
+    if (this.#active === active) this.#active = null;
+  }
+
+  async #outcomeOf(active: ActiveRestore): Promise<ScratchRestoreOutcome> {
+    const { archive, backups, volume, remote, log } = this.#options;
+    const { order, settings, abort } = active;
+    const watch = setInterval(() => void this.#checkDiskSpace(abort), SPACE_CHECK_INTERVAL_MS);
+    try {
+      const primary = await this.#primaryPosition(active);
+      if (order.isRemote !== true) {
+        const catalogue = await backups.catalogue();
+        return await this.#tryEach(active, { archive, catalogue }, primary);
+      }
+      return await withOffSiteSource(
+        order,
+        { ...remote, room: volume, archive, log },
+        {
+          spec: settings.archive.remote,
+          damaged: active.damaged,
+          primary,
+          signal: abort.signal,
+          onProgress: this.#progressReporter(order),
+        },
+        async (source) =>
+          await this.#tryEach(active, { archive: source, catalogue: source.catalogue }, primary),
+      );
+    } finally {
+      clearInterval(watch);
+    }
+  }
+
+  /** The position that a drill must reach; null for a preview. */
+  async #primaryPosition({ order, abort }: ActiveRestore): Promise<WalEnd | null> {
+    if (order.kind !== 'drill') return null;
+    const present = this.#present;
+    if (present === null)
+      throw new Error('could not start the restore drill: the server is still starting');
+    return await retryUntilCaughtUp(async () => await present.position(), abort.signal);
+  }
+
+  async #plan(
+    { order, abort }: ActiveRestore,
+    source: Source,
+    primary: WalEnd | null,
+  ): Promise<RestorePlan> {
+    if (primary !== null) {
+      this.#progressReporter(order)(`waiting for WAL up to ${primary.lsn} to be archived`);
+      return await retryUntilCaughtUp(async () => {
+        const plan = await planRestore(order, source);
+        const end = { timeline: plan.target.timeline, lsn: plan.reachableLsn };
+        assertPrimaryPositionReached(end, primary, plan.wal.histories);
+        return plan;
+      }, abort.signal);
+    }
+    const { volume, binDirectory } = this.#options;
+    const completeUntilMs = (await this.#present?.archive()) ?? null;
+    return await withWalReader(
+      { archive: source.archive, scratch: scratchFolder(volume), binDirectory },
+      async (records) => await planRestore(order, { ...source, records, completeUntilMs }),
+    );
+  }
+
+  /** Falls back to an older backup if the target may precede the newer one. */
+  async #tryEach(
+    active: ActiveRestore,
+    source: Source,
+    primary: WalEnd | null,
+  ): Promise<ScratchRestoreOutcome> {
+    const { archive, catalogue } = source;
+    const { order, abort } = active;
+    const plan = await this.#plan(active, source, primary);
+    const shouldVerify = order.kind === 'drill';
+    const place = { ...this.#options, archive };
+    let outcome: ScratchRestoreOutcome | null = null;
+    for (const backup of plan.backups) {
+      abort.signal.throwIfAborted();
+      const lease = await catalogue.leaseChain(backup);
+      outcome = null;
+      try {
+        outcome = await withScratchCopy(place, { plan, lease, shouldVerify }, async (copy) =>
+          primary !== null
+            ? await this.#drill(active, { plan, backup, copy }, primary)
+            : await this.#preview(active, { plan, backup, copy }),
+        );
+      } finally {
+        lease.release();
+        if (outcome?.problem !== null) this.#suspect(active, lease);
+      }
+      if (outcome.problem?.reason !== 'TargetNotReached') return outcome;
+    }
+    if (outcome !== null) return outcome;
+    throw new Error('the restore plan contains no backup');
+  }
+
+  /** Damage can surface at any stage, so every failure leads to a check of the local copies. */
+  #suspect({ order, abort }: ActiveRestore, { chain }: BackupLease): void {
+    if (order.isRemote === true || abort.signal.aborted) return;
+    for (const { backup } of chain) this.#options.backups.suspect(backup.id);
+  }
+
+  async #checkDiskSpace(abort: AbortController): Promise<void> {
+    const problem = await checkWalSpaceReserve(
+      this.#options.volume,
+      'could not restore a temporary database copy',
+    );
+    if (problem !== null) abort.abort(problem);
+  }
+
+  async #drill(
+    { order, settings, abort }: ActiveRestore,
+    { plan, backup, copy }: Attempt,
+    primary: WalEnd,
+  ): Promise<ScratchRestoreOutcome> {
+    const { signal } = abort;
+    const { timeline } = plan.target;
+    const query = { name: 'the validation query in the cluster file', database: settings.database };
+    const { restoredTo, durations, problem } = await runDrill(
+      {
+        ...this.#recoveryOf(order, { plan, copy }),
+        target: { ...DRILL_RECOVERY_TARGET, timeline },
+        backup,
+        queries:
+          order.query === null
+            ? []
+            : [{ ...query, role: settings.owner, query: order.query, expect: TRUE }],
+      },
+      {
+        ...copy.options,
+        materialise: async () => await copy.materialise(signal, this.#progressReporter(order)),
+      },
+      signal,
+    );
+    const end = { timeline, lsn: restoredTo?.lsn ?? '0/0' };
+    const shortfall = findDrillShortfall(end, primary, plan.wal.histories);
+    return { backup, restoredTo, durations, problem: problem ?? shortfall };
+  }
+
+  async #preview(
+    { order, settings, abort }: ActiveRestore,
+    { plan, backup, copy }: Attempt,
+  ): Promise<ScratchRestoreOutcome> {
+    const preview = {
+      copy,
+      backup,
+      recovery: this.#recoveryOf(order, { plan, copy }),
+      access: { port: this.#options.previewPort, hba: settings.hba },
+      say: this.#progressReporter(order),
+      onReady: (message: string, outcome: ScratchRestoreOutcome) => {
+        const words = plan.caveat === null ? message : `${message}; ${plan.caveat}`;
+        this.#setStatus(order, { state: 'ready', words, outcome });
+      },
+    };
+    return await runPreview(preview, abort.signal);
+  }
+
+  #recoveryOf(
+    order: ScratchRestoreInstruction,
+    { plan, copy }: Omit<Attempt, 'backup'>,
+  ): RecoveryRequest {
+    const say = this.#progressReporter(order);
+    const { target, walEndsAtLsn, openEndLsn, isBehindAll } = plan;
+    const { restoreCommand, inspectArchive } = copy;
+    const onProgress: RecoveryRequest['onProgress'] = ({ lsn }) => say(`replayed WAL up to ${lsn}`);
+    return {
+      target,
+      walEndsAtLsn,
+      openEndLsn,
+      isBehindAll,
+      restoreCommand,
+      inspectArchive,
+      onProgress,
+    };
+  }
+
+  #progressReporter(order: ScratchRestoreInstruction): (words: string) => void {
+    return (words) => this.#setStatus(order, { state: 'running', words });
+  }
+
+  /** Updates the reported status. Late updates from an earlier order are ignored. */
+  #setStatus(
+    { id }: ScratchRestoreInstruction,
+    said: Pick<ScratchRestoreProgress, 'state' | 'words'> & Partial<ScratchRestoreProgress>,
+  ): void {
+    if (this.#active?.order.id === id) this.#work = { id, outcome: null, ...said };
+  }
+}
+
+function problemOf(error: unknown): RecoveryProblem {
+  const reason = error instanceof OperatingError ? error.code : 'RestoreFailed';
+  return { reason, message: errorMessage(error) };
+}

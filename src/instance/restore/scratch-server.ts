@@ -1,0 +1,341 @@
+/**
+ * A temporary PostgreSQL server that recovers a copy to a target. It does not archive, has no
+ * upstream, and listens on the network only if `access` is set. The guard kills it when the
+ * instance manager exits for any reason.
+ */
+import { chmod, mkdir, readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fallbackIfMissing } from '../../adapters/files/missing';
+import { parseControlData, readControlFields } from '../../adapters/postgres/control-data';
+import { readText, writeDurably } from '../../adapters/postgres/durable-files';
+import { explainFailure } from '../../adapters/postgres/failures';
+import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
+import { type LogEntry } from '../../adapters/postgres/log-line';
+import { Postmaster } from '../../adapters/postgres/postmaster';
+import { runProgram } from '../../adapters/postgres/programs';
+import { type Log } from '../../adapters/log';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { lagBytes, type Lsn } from '../../core/postgres/lsn';
+import {
+  evaluateRecovery,
+  rejectTargetBeforeBackup,
+  type RecoveryResult,
+  type RecoveryObservation,
+  type RecoveredPosition,
+} from '../../core/restore/recovery';
+import {
+  EMPTY_RECOVERY_LOG,
+  readRecoveryLog,
+  type RecoveryLog,
+} from '../../core/restore/recovery-log';
+import { withLatestTarget, type RestoreTarget } from '../../core/restore/target';
+import {
+  parseMinimumSettings,
+  mergeMinimumSettings,
+  renderScratchServerHba,
+  renderScratchServerSettings,
+  type MinimumSettings,
+} from '../../core/restore/scratch-settings';
+import { MAIN_CONFIG_FILE, HBA_FILE } from '../../core/postgres/settings';
+import { startWatchdog, type Watchdog } from '../lease/guard';
+import { RECOVERY_STATUS_SQL, type RecoveryStatusRow } from './recovery-sql';
+import { assertNoExternalPaths, removeScratchDirectory, type ScratchDirectory } from './scratch';
+
+export interface ScratchServerOptions {
+  /** Holds a complete copy, ready for recovery. */
+  readonly scratch: ScratchDirectory;
+  /** Created and removed by this class. A socket path is limited to 107 bytes. */
+  readonly socketDirectory: string;
+  readonly binDirectory: string;
+  readonly log: Log;
+  /** Allows users to connect over the network. If absent, only the instance manager can connect. */
+  readonly access?: ScratchServerAccess;
+}
+
+export interface ScratchServerAccess {
+  readonly port: number;
+  /** Lines of `pg_hba.conf`. */
+  readonly hba: readonly string[];
+}
+
+export interface RecoveryRequest {
+  readonly target: RestoreTarget;
+  readonly restoreCommand: string;
+  /** Parameters required to read the data. The original server's other settings are not used. */
+  readonly parameters?: Readonly<Record<string, string>>;
+  /** Whether the data directory will be kept after a successful recovery. See `keep`. */
+  readonly isKept?: boolean;
+  /** The end of the archived WAL, which may contain gaps. Null if unknown. */
+  readonly walEndsAtLsn: Lsn | null;
+  /** The end of the WAL in a partially archived open segment. See `ReplayRange`. */
+  readonly openEndLsn?: Lsn | null;
+  /** Called after recovery, to explain why it ended early. */
+  readonly inspectArchive?: () => Pick<RecoveryObservation, 'histories' | 'damaged'>;
+  /** Whether the recovery target lies after the last WAL record. See `RestorePlan`. */
+  readonly isBehindAll?: boolean;
+  readonly onProgress?: (progress: RecoveryProgress) => void;
+}
+
+export interface RecoveryProgress {
+  readonly lsn: Lsn;
+  /** The completion time of the last replayed transaction, in ISO 8601 format. */
+  readonly at: string | null;
+  /** Average rate since replay began. */
+  readonly bytesPerSecond: number;
+}
+
+/** Any port works, because the socket directory is private. */
+const PORT = 5432;
+const POLL_MS = 100;
+const QUERY_MAX_MS = 10_000;
+const STOP_MAX_MS = 3000;
+/**
+ * The timeout is long because the shutdown checkpoint must write all buffers that replay has
+ * dirtied.
+ */
+const ORDERLY_STOP_MAX_MS = 10 * 60_000;
+/** Wait for log lines that are still in transit or are being held for their DETAIL line. */
+const LOG_SETTLES_MS = 50;
+/**
+ * Maximum number of starts. Recovery must restart whenever the WAL raises one of five limit
+ * parameters, and each may have been raised more than once.
+ */
+const STARTS_MAX = 20;
+const NOTHING_REPLAYED: RecoveredPosition = { lsn: null, at: null, timeline: null };
+/** Files that would change the startup mode or that belong to the original server. */
+const STALE_FILES: readonly string[] = ['standby.signal', 'postmaster.pid', 'postmaster.opts'];
+/** This file is emptied, because it is read last and would override the generated settings. */
+const AUTO_FILE = 'postgresql.auto.conf';
+
+export class ScratchServer {
+  /**
+   * The address for client programs such as psql. The instance manager itself uses `connection`.
+   */
+  readonly address: LocalAddress;
+  readonly connection: LocalConnection;
+  readonly #options: ScratchServerOptions;
+  readonly #guard: Watchdog;
+  #postmaster: Postmaster | null = null;
+  #log: RecoveryLog = EMPTY_RECOVERY_LOG;
+  #startedAtMs = 0;
+
+  constructor(options: ScratchServerOptions) {
+    const { scratch, socketDirectory, log } = options;
+    this.#options = options;
+    this.address = { socketDirectory, port: options.access?.port ?? PORT };
+    this.connection = new LocalConnection(this.address);
+    this.#guard = startWatchdog({ directory: scratch.dataDirectory, log, onEnd: () => undefined });
+  }
+
+  /**
+   * Replays up to the target, and returns when recovery has succeeded or failed. `end` shows
+   * whether the server is still running. Throws if recovery could not be attempted or was aborted.
+   */
+  async recover(asked: RecoveryRequest, signal: AbortSignal): Promise<RecoveryResult> {
+    let order = asked;
+    const { dataDirectory } = this.#options.scratch;
+    await assertNoExternalPaths(dataDirectory);
+    const label = (await readText(join(dataDirectory, 'backup_label'))) ?? '';
+    const refused = rejectTargetBeforeBackup(order.target, label);
+    if (refused !== null) return refused;
+    const control = await this.#readControl();
+    let { minimums } = control;
+    for (let starts = 1; ; starts += 1) {
+      await this.#prepare(order, minimums);
+      const seen = await this.#run(order, control.segmentBytes, signal);
+      const recovery = this.#conclude(seen);
+      const isTooLow = recovery.problem?.reason === 'ParameterTooLow';
+      const isMissed = recovery.problem?.reason === 'TargetNotReached';
+      const isAtEnd = isMissed && order.isBehindAll === true;
+      if (!(isTooLow || isAtEnd) || starts === STARTS_MAX) return recovery;
+      if (isAtEnd) order = { ...order, target: withLatestTarget(order.target), isBehindAll: false };
+      // These parameters were raised after the backup was taken. Replay resumes where it stopped.
+      minimums = mergeMinimumSettings(minimums, seen.log.tooLow);
+      await this.stop();
+    }
+  }
+
+  /** Waits for the server to exit. Throws if `signal` is aborted first. */
+  async ended(signal: AbortSignal): Promise<void> {
+    const postmaster = this.#postmaster;
+    while (postmaster !== null && !(await postmaster.exitsWithin(POLL_MS))) {
+      signal.throwIfAborted();
+    }
+  }
+
+  /**
+   * Uses an immediate shutdown, because the data is disposable. Waits for all processes to exit.
+   */
+  async stop(): Promise<void> {
+    this.connection.close();
+    const postmaster = this.#postmaster;
+    this.#postmaster = null;
+    if (postmaster === null) return;
+    postmaster.signal('SIGQUIT');
+    if (!(await postmaster.exitsWithin(STOP_MAX_MS))) await postmaster.kill();
+  }
+
+  /**
+   * Shuts down cleanly after a promotion. Once synced, the directory can serve as a server's data.
+   */
+  async keep(): Promise<void> {
+    const { scratch, socketDirectory, binDirectory } = this.#options;
+    this.connection.close();
+    this.#postmaster?.signal('SIGINT');
+    await this.#postmaster?.exitsWithin(ORDERLY_STOP_MAX_MS);
+    await this.stop();
+    this.#guard.close();
+    await rm(socketDirectory, { recursive: true, force: true });
+    const { clusterState } = await readControlFields(scratch.dataDirectory, binDirectory);
+    if (clusterState === 'shut down') return;
+    const message = `could not shut down the restored server cleanly: its database cluster state is "${clusterState}"`;
+    throw new OperatingError('transient', 'StopFailed', message);
+  }
+
+  /** Stops the server and deletes its files. */
+  async remove(): Promise<void> {
+    const { scratch, socketDirectory } = this.#options;
+    await this.stop();
+    this.#guard.close();
+    await removeScratchDirectory(scratch);
+    await rm(socketDirectory, { recursive: true, force: true });
+  }
+
+  async #readControl(): Promise<{
+    readonly minimums: MinimumSettings;
+    readonly segmentBytes: number;
+  }> {
+    const { scratch, binDirectory } = this.#options;
+    const text = await runProgram('pg_controldata', ['-D', scratch.dataDirectory], {
+      binDirectory,
+    });
+    const { segmentBytes } = parseControlData(text);
+    return { minimums: parseMinimumSettings(text), segmentBytes: Number(segmentBytes) };
+  }
+
+  async #prepare(order: RecoveryRequest, minimums: MinimumSettings): Promise<void> {
+    const { scratch, access } = this.#options;
+    const { dataDirectory } = scratch;
+    const { socketDirectory, port } = this.address;
+    const settings = renderScratchServerSettings({
+      socketDirectory,
+      port,
+      isOpen: access !== undefined,
+      restoreCommand: order.restoreCommand,
+      target: order.target,
+      minimums,
+      parameters: order.parameters ?? {},
+      isKept: order.isKept ?? false,
+    });
+    await rm(socketDirectory, { recursive: true, force: true });
+    await mkdir(socketDirectory, { recursive: true, mode: 0o700 });
+    await chmod(dataDirectory, 0o700);
+    for (const name of STALE_FILES) await rm(join(dataDirectory, name), { force: true });
+    await emptyDirectory(join(dataDirectory, 'pg_replslot'));
+    await writeDurably(join(dataDirectory, MAIN_CONFIG_FILE), settings);
+    await writeDurably(join(dataDirectory, AUTO_FILE), '');
+    await writeDurably(join(dataDirectory, HBA_FILE), renderScratchServerHba(access?.hba ?? []));
+    await writeDurably(join(dataDirectory, 'recovery.signal'), '');
+  }
+
+  async #run(
+    order: RecoveryRequest,
+    segmentBytes: number,
+    signal: AbortSignal,
+  ): Promise<RecoveryObservation> {
+    const { scratch, binDirectory } = this.#options;
+    signal.throwIfAborted();
+    this.#log = EMPTY_RECOVERY_LOG;
+    this.#startedAtMs = performance.now();
+    const onLog = (entry: LogEntry): void => this.#read(entry, order);
+    const directory = scratch.dataDirectory;
+    const postmaster = new Postmaster({ directory, binDirectory, onLog, isNice: true });
+    this.#postmaster = postmaster;
+    // Killing the postmaster is enough to abort, because every wait below also ends on its exit.
+    const onAbort = (): void => void postmaster.kill();
+    signal.addEventListener('abort', onAbort, { once: true });
+    try {
+      const { end, replayed } = await this.#watch(postmaster, order);
+      signal.throwIfAborted();
+      if (end !== 'exited') await sleep(LOG_SETTLES_MS);
+      const { target, walEndsAtLsn, openEndLsn = null } = order;
+      const wal = { walEndsAtLsn, openEndLsn, segmentBytes, ...order.inspectArchive?.() };
+      return { end, log: this.#log, target, replayed, ...wal };
+    } finally {
+      signal.removeEventListener('abort', onAbort);
+    }
+  }
+
+  async #watch(
+    postmaster: Postmaster,
+    order: RecoveryRequest,
+  ): Promise<Pick<RecoveryObservation, 'end' | 'replayed'>> {
+    let replayed = NOTHING_REPLAYED;
+    await postmaster.ready();
+    while (!postmaster.hasExited) {
+      const row = await this.#observe();
+      if (row !== null) {
+        replayed = { lsn: row.lsn, at: row.at, timeline: row.timeline };
+        this.#reportProgress(order, row.lsn, row.at);
+        if (!row.is_recovering) return { end: 'promoted', replayed };
+        if (row.pause === 'paused') return { end: 'paused', replayed };
+      }
+      await postmaster.exitsWithin(POLL_MS);
+    }
+    await postmaster.exited;
+    return { end: 'exited', replayed };
+  }
+
+  /** Returns null if the query fails, as it can during a promotion or shutdown. */
+  async #observe(): Promise<RecoveryStatusRow | null> {
+    try {
+      const query = { timeoutMs: QUERY_MAX_MS };
+      const [row] = await this.connection.query<RecoveryStatusRow>(RECOVERY_STATUS_SQL, query);
+      return row ?? null;
+    } catch (error) {
+      this.#options.log.debug('Could not query the temporary server', {
+        error: errorMessage(error),
+      });
+      return null;
+    }
+  }
+
+  #read(entry: LogEntry, order: RecoveryRequest): void {
+    const before = this.#log.progressLsn;
+    this.#log = readRecoveryLog(this.#log, entry);
+    const { progressLsn } = this.#log;
+    if (progressLsn !== before) this.#reportProgress(order, progressLsn, null);
+    const { log } = this.#options;
+    log.debug(entry.message, { postgres: entry.level, throwaway: true, ...entry.fields });
+  }
+
+  #reportProgress({ onProgress }: RecoveryRequest, lsn: Lsn | null, at: string | null): void {
+    const { redoFromLsn } = this.#log;
+    if (onProgress === undefined || lsn === null || redoFromLsn === null) return;
+    const seconds = (performance.now() - this.#startedAtMs) / 1000;
+    onProgress({ lsn, at, bytesPerSecond: Math.round(lagBytes(lsn, redoFromLsn) / seconds) });
+  }
+
+  /**
+   * Matches failures that `evaluateRecovery` does not recognize against the general PostgreSQL
+   * errors.
+   */
+  #conclude(seen: RecoveryObservation): RecoveryResult {
+    const recovery = evaluateRecovery(seen);
+    if (recovery.problem?.reason !== 'RecoveryFailed') return recovery;
+    const words = new OperatingError('transient', 'ProgramFailed', recovery.problem.message);
+    const explained = explainFailure(words, {
+      attempted: 'could not replay WAL on the restored copy',
+      otherwise: 'RecoveryFailed',
+    }) as OperatingError;
+    const { code: reason, message } = explained;
+    return { ...recovery, message, problem: { reason, message } };
+  }
+}
+
+async function emptyDirectory(path: string): Promise<void> {
+  for (const name of await readdir(path).catch(fallbackIfMissing([]))) {
+    await rm(join(path, name), { recursive: true });
+  }
+}

@@ -1,0 +1,58 @@
+/**
+ * Removes tablespace locations from the WAL that a copy replays, so that the copy does not use the
+ * original server's directories.
+ */
+import { open, readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { stripTablespaceLocations } from '../../adapters/postgres/tablespace-records';
+import { addTablespaceLocations } from '../../adapters/postgres/tablespaces';
+
+const SEGMENT = /^[0-9A-F]{24}$/;
+/** Header offsets of a page's WAL address and, on the first page, of the segment size. */
+const ADDRESS_AT = 8;
+const SEGMENT_BYTES_AT = 32;
+
+export class TablespaceWalRewriter {
+  readonly #dataDirectory: string;
+  /** The incomplete record at the end of each segment, by the start LSN of the next segment. */
+  readonly #unfinished = new Map<bigint, Buffer>();
+  #last: Promise<unknown> = Promise.resolve();
+
+  constructor(dataDirectory: string) {
+    this.#dataDirectory = dataDirectory;
+  }
+
+  /** Processes the segments that came with the backup. */
+  async prepareAll(): Promise<void> {
+    const folder = join(this.#dataDirectory, 'pg_wal');
+    for (const name of (await readdir(folder)).toSorted()) await this.prepare(join(folder, name));
+  }
+
+  /** Rewrites a segment before PostgreSQL reads it. Other files are left unchanged. */
+  async prepare(path: string, name = path.slice(path.lastIndexOf('/') + 1)): Promise<void> {
+    if (!SEGMENT.test(name)) return;
+    const mine = this.#last.then(async () => await this.#prepare(path));
+    this.#last = mine.catch(() => undefined);
+    await mine;
+  }
+
+  async #prepare(path: string): Promise<void> {
+    const file = await open(path, 'r+');
+    try {
+      const segment = await file.readFile();
+      if (segment.length < ADDRESS_AT + 8) return;
+      const start = segment.readBigUInt64LE(ADDRESS_AT);
+      const before = this.#unfinished.get(start) ?? null;
+      const { tablespaces, unfinished } = stripTablespaceLocations(segment, before);
+      if (unfinished !== null) {
+        this.#unfinished.set(start + BigInt(segment.readUInt32LE(SEGMENT_BYTES_AT)), unfinished);
+      }
+      if (tablespaces.length === 0) return;
+      await addTablespaceLocations(this.#dataDirectory, tablespaces);
+      await file.write(segment, 0, segment.length, 0);
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * Forces the open segment into the archive, because recovery targets are often only minutes old.
+ */
+import { type Log } from '../../adapters/log';
+import { type LocalConnection } from '../../adapters/postgres/local-connection';
+import { SWITCH_WAL_SQL, type WalSwitchRow } from '../../adapters/postgres/sql';
+import { switchUpstreamWal } from '../../adapters/postgres/upstream-check';
+import { type WalEnd } from '../../core/archive/archive-lag';
+import { parseSegment, SEGMENT_BYTES_DEFAULT, segmentEnd } from '../../core/archive/wal-files';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { type PostgresReport, type Upstream } from '../../core/protocol';
+import { type Archive } from '../archive/archive';
+
+export interface WalSwitcherOptions {
+  readonly archive: Pick<Archive, 'untilArchived' | 'database'>;
+  readonly postgres: { readonly connection: LocalConnection; readonly report: PostgresReport };
+  /** This standby's upstream, or null if unknown. */
+  readonly upstream: () => Upstream | null;
+  /** The replication role's password. */
+  readonly password: () => string;
+  readonly log: Log;
+}
+
+const QUERY_MAX_MS = 2000;
+/** A working archiver stores a closed segment within this time. */
+const ARCHIVED_MAX_MS = 20_000;
+
+export class WalSwitcher {
+  readonly #options: WalSwitcherOptions;
+
+  constructor(options: WalSwitcherOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Switches the primary to a new segment and waits until the old one is in the local archive.
+   * Returns the time up to which all commits can be restored. On failure, returns null, and a
+   * restore is limited to the WAL already archived.
+   */
+  async archive(): Promise<number | null> {
+    const { archive, log } = this.#options;
+    try {
+      const closed = await this.#closeSegment();
+      if (closed === null) return null;
+      const { file, atMs } = closed;
+      if (await archive.untilArchived(file, ARCHIVED_MAX_MS)) return atMs;
+      log.warn('Timed out waiting for the latest WAL segment to be archived', { file });
+    } catch (error) {
+      log.warn('Could not switch to a new WAL segment', { error: errorMessage(error) });
+    }
+    return null;
+  }
+
+  /** Switches the primary to a new segment, and returns a position after all of its commits so far. */
+  async position(): Promise<WalEnd> {
+    const segmentBytes = this.#options.archive.database?.segmentBytes ?? SEGMENT_BYTES_DEFAULT;
+    try {
+      const segment = parseSegment((await this.#closeSegment())?.file ?? '', segmentBytes);
+      if (segment === null) throw new Error('this server is not connected to a primary');
+      return { timeline: segment.timeline, lsn: segmentEnd(segment.number, segmentBytes) };
+    } catch (error) {
+      const message = `could not get the WAL position of the primary: ${errorMessage(error)}. Retry the restore drill when the primary is running`;
+      throw new OperatingError('transient', 'PositionUnknown', message, error);
+    }
+  }
+
+  async #closeSegment(): Promise<WalSwitchRow | null> {
+    const { postgres, upstream, password } = this.#options;
+    const query = { timeoutMs: QUERY_MAX_MS };
+    const { state } = postgres.report;
+    const from = upstream();
+    if (state === 'standby' && from !== null) return await switchUpstreamWal(from, password());
+    if (state !== 'primary') return null;
+    const [row] = await postgres.connection.query<WalSwitchRow>(SWITCH_WAL_SQL, query);
+    return row ?? null;
+  }
+}

@@ -1,0 +1,107 @@
+/** Reports an idle server's view of the active server's data on shared storage. */
+import { mkdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { readText } from '../../adapters/postgres/durable-files';
+import { OperatingError } from '../../core/errors';
+import { type SharedStorageReport, type Task } from '../../core/protocol';
+import { supportsReflinks } from '../backup/copy-files';
+import {
+  type InstanceComponent,
+  type ComponentReportFields,
+  type AssignmentUpdate,
+} from '../instance-component';
+import { dataDirectory, spoolFolder } from '../volume/volume';
+import { measureDataDirectorySize } from './copy-idle-directory';
+import { type SupervisedWorker, type Supervisor } from '../workers/supervisor';
+
+const CHECK_INTERVAL_MS = 5000;
+/** Measuring the size is slow with many files. */
+const MEASURE_EVERY_MS = 10 * 60_000;
+
+export interface SharedStorageMonitorOptions {
+  readonly sharedFolder: string;
+  readonly dataVolume: string;
+  readonly supervisor: Supervisor;
+  readonly onChange: () => void;
+}
+
+export class SharedStorageMonitor implements InstanceComponent {
+  readonly #options: SharedStorageMonitorOptions;
+  #seen: SharedStorageReport | null = null;
+  #holder: string | null = null;
+  #measuredMs = -Infinity;
+  readonly #worker: SupervisedWorker;
+
+  constructor(options: SharedStorageMonitorOptions) {
+    this.#options = options;
+    this.#worker = options.supervisor.start({
+      name: 'shared-storage',
+      intervalMs: CHECK_INTERVAL_MS,
+      maxBackoffMs: CHECK_INTERVAL_MS,
+      stallAfterMs: MEASURE_EVERY_MS,
+      isEnabled: () => this.#holder !== null,
+      run: () => this.#inspect(),
+    });
+  }
+
+  report(): Partial<ComponentReportFields> {
+    return this.#seen === null ? {} : { shared: this.#seen };
+  }
+
+  follow({ assignment: { task } }: AssignmentUpdate): void {
+    const holder = holderIn(task);
+    if (holder === this.#holder) return;
+    this.#holder = holder;
+    if (holder === null) this.#seen = null;
+    this.#worker.wake();
+  }
+
+  async #inspect(): Promise<void> {
+    const holder = this.#holder;
+    if (holder === null) return;
+    try {
+      this.#record(holder, await this.#observe(holder));
+    } catch (error) {
+      this.#measuredMs = -Infinity;
+      this.#record(holder, NOTHING);
+      throw error;
+    }
+  }
+
+  #record(holder: string, seen: SharedStorageReport): void {
+    if (holder !== this.#holder) return;
+    const isNew = JSON.stringify(seen) !== JSON.stringify(this.#seen);
+    this.#seen = seen;
+    if (isNew) this.#options.onChange();
+  }
+
+  async #observe(holder: string): Promise<SharedStorageReport> {
+    const { sharedFolder, dataVolume } = this.#options;
+    const volume = join(sharedFolder, holder);
+    const tag = join(volume, 'pgswarm.json');
+    const text = await readText(tag);
+    if (text === null) return NOTHING;
+    const { volumeId } = JSON.parse(text) as { readonly volumeId: string };
+    const isMeasured = performance.now() - this.#measuredMs < MEASURE_EVERY_MS;
+    if (this.#seen !== null && isMeasured) return { ...this.#seen, volumeId };
+    this.#measuredMs = performance.now();
+    // Use a subfolder, because other components keep files in the spool.
+    const probes = join(spoolFolder(dataVolume), 'probe');
+    await mkdir(probes, { recursive: true, mode: 0o700 });
+    const isAble = await supportsReflinks(tag, probes).finally(() =>
+      rm(probes, { recursive: true }),
+    );
+    const known = { volumeId, canClone: isAble };
+    try {
+      return { ...known, bytes: await measureDataDirectorySize(dataDirectory(volume)) };
+    } catch (error) {
+      // Other errors are expected, because the running server creates and deletes files.
+      const isRefused = error instanceof OperatingError && error.kind === 'refused';
+      return { ...known, bytes: 0, ...(isRefused ? { problem: error.message } : {}) };
+    }
+  }
+}
+
+const NOTHING: SharedStorageReport = { volumeId: null, canClone: false, bytes: 0 };
+
+const holderIn = (task: Task): string | null => (task.kind === 'idle' ? task.holder : null);

@@ -1,0 +1,169 @@
+/** Monitors and protects the free space on the data volume. The policy is in core/disk-space.ts. */
+import { type StatsFs } from 'node:fs';
+import { statfs } from 'node:fs/promises';
+import { join } from 'node:path';
+import { writeDurably } from '../../adapters/postgres/durable-files';
+import { type Log } from '../../adapters/log';
+import { freeSpaceThresholds, classifyVolumeSpace, type VolumeSpace } from '../../core/disk-space';
+import { errorMessage } from '../../core/errors';
+import { READ_ONLY_CONFIG_FILE, renderReadOnlyConfig } from '../../core/postgres/settings';
+import { GrowthRateEstimator } from './growth-rate';
+import { type LocalPostgres } from '../postgres/local-postgres';
+import { shrinkReserveFile, removeReserveFile, hasReserveFile, createReserveFile } from './reserve';
+import { dataDirectory, reserveFilePath } from './volume';
+import { type Worker } from '../workers/worker';
+
+export interface DiskSpaceMonitorOptions {
+  /** Where the data volume is mounted. */
+  readonly volume: string;
+  readonly postgres: Pick<LocalPostgres, 'report' | 'reload'>;
+  /**
+   * The rate at which unarchived WAL accumulates, in bytes per second. Null if none does or if
+   * unknown.
+   */
+  readonly walPilingUp: () => number | null;
+  readonly log: Log;
+  /** Called when the disk space stage changes. */
+  readonly onChange: () => void;
+}
+
+const CHECK_INTERVAL_MS = 1000;
+/** Minimum observation period, so that a checkpoint spike is not mistaken for sustained growth. */
+const GROWTH_KNOWN_AFTER_MS = 60_000;
+const RESERVE_BYTES = 64 * 1024 * 1024;
+/** Caps the reserve at this fraction of a small volume. */
+const RESERVE_SHARE = 1 / 8;
+/** Two WAL segments: with less, PostgreSQL cannot recover from a crash. */
+const NEEDED_TO_START_BYTES = 32 * 1024 * 1024;
+/** One WAL segment: with less, PostgreSQL cannot write its shutdown checkpoint. */
+const NEEDED_TO_END_BYTES = 16 * 1024 * 1024;
+/**
+ * The reserve file is written only after free space has been ample for this long, so that the write
+ * does not compete with a failover.
+ */
+const RESERVE_DELAY_MS = 15_000;
+
+export class DiskSpaceMonitor implements Worker {
+  readonly name = 'disk-space';
+  readonly intervalMs = CHECK_INTERVAL_MS;
+  /** Retries do not back off, because a volume can fill up quickly. */
+  readonly maxBackoffMs = CHECK_INTERVAL_MS;
+  readonly stallAfterMs = 60_000;
+  readonly #options: DiskSpaceMonitorOptions;
+  readonly #growth = new GrowthRateEstimator(GROWTH_KNOWN_AFTER_MS);
+  #space: VolumeSpace | null = null;
+  /** Whether the settings file makes transactions read-only by default. Null if unknown. */
+  #isReadOnly: boolean | null = null;
+  #calmSinceMs: number | null = null;
+  #hasReserve = false;
+
+  constructor(options: DiskSpaceMonitorOptions) {
+    this.#options = options;
+  }
+
+  /** Returns the latest measurement, or null if none has been taken yet. */
+  report(): VolumeSpace | null {
+    return this.#space;
+  }
+
+  /**
+   * Call before starting PostgreSQL. Releases the reserve if the start needs the space. On a full
+   * volume, transactions default to read-only, so that clients do not consume that space
+   * immediately.
+   */
+  async beforeStart(): Promise<void> {
+    const { volume, log } = this.#options;
+    // The data directory may have been replaced, and a clone has its source's settings.
+    this.#isReadOnly = null;
+    try {
+      await this.#measure();
+      if ((this.#space?.freeBytes ?? Infinity) < NEEDED_TO_START_BYTES) {
+        this.#hasReserve = false;
+        this.#calmSinceMs = null;
+        if (await removeReserveFile(reserveFilePath(volume))) {
+          log.warn('The data volume is full; released the reserved disk space to start PostgreSQL');
+        }
+        await this.#measure();
+      }
+      await this.#updateReadOnlyMode();
+    } catch (error) {
+      log.warn('Could not check or free disk space on the data volume', {
+        error: errorMessage(error),
+      });
+    }
+  }
+
+  async run(): Promise<void> {
+    await this.#measure();
+    if (!['primary', 'standby'].includes(this.#options.postgres.report.state)) return;
+    if (await this.#updateReadOnlyMode()) await this.#options.postgres.reload();
+    await this.#keepReserve();
+  }
+
+  async #measure(): Promise<void> {
+    const { volume, walPilingUp, onChange } = this.#options;
+    const found = await statfs(volume);
+    // Free some space before reporting a full volume, because the report may trigger a switchover.
+    const { blocks, bfree, bavail, bsize } = (await this.#releaseSpaceIfFull(found))
+      ? await statfs(volume)
+      : found;
+    const nowMs = performance.now();
+    this.#growth.addSample((blocks - bfree) * bsize, nowMs);
+    const rates = [walPilingUp(), this.#growth.bytesPerSecond(nowMs)];
+    const known = rates.filter((rate) => rate !== null);
+    const bytesPerSecond = known.length === 0 ? null : Math.max(...known);
+    const seen = { sizeBytes: blocks * bsize, freeBytes: bavail * bsize, bytesPerSecond };
+    const before = this.#space?.stage ?? 'ample';
+    this.#space = classifyVolumeSpace(seen, before);
+    if (this.#space.stage === before) return;
+    this.#options.log.warn('The disk space status of the data volume changed', {
+      before,
+      ...this.#space,
+    });
+    onChange();
+  }
+
+  /** Releases half the reserve if the running server is out of space. Returns whether it did. */
+  async #releaseSpaceIfFull({ blocks, bavail, bsize }: StatsFs): Promise<boolean> {
+    const { volume, postgres, log } = this.#options;
+    if (postgres.report.state === 'stopped' || bavail * bsize >= NEEDED_TO_END_BYTES) return false;
+    if (!(await shrinkReserveFile(reserveFilePath(volume), reserveBytes(blocks * bsize))))
+      return false;
+    this.#hasReserve = false;
+    log.warn('The data volume is full; released half of the reserved disk space');
+    return true;
+  }
+
+  /** Sets `default_transaction_read_only` on a full volume. Returns whether the file changed. */
+  async #updateReadOnlyMode(): Promise<boolean> {
+    const isRefused = this.#space?.stage === 'full';
+    if (isRefused === this.#isReadOnly) return false;
+    const directory = dataDirectory(this.#options.volume);
+    const isNew = await writeDurably(
+      join(directory, READ_ONLY_CONFIG_FILE),
+      renderReadOnlyConfig(isRefused),
+    );
+    this.#isReadOnly = isRefused;
+    return isNew;
+  }
+
+  async #keepReserve(): Promise<void> {
+    if (this.#hasReserve || this.#space === null) return;
+    const { sizeBytes, freeBytes } = this.#space;
+    const bytes = reserveBytes(sizeBytes);
+    const path = reserveFilePath(this.#options.volume);
+    this.#hasReserve = await hasReserveFile(path, bytes);
+    const isCalm = freeBytes - bytes > freeSpaceThresholds(sizeBytes).tight;
+    if (this.#hasReserve || !isCalm) this.#calmSinceMs = null;
+    else if (this.#calmSinceMs === null) this.#calmSinceMs = performance.now();
+    else if (performance.now() - this.#calmSinceMs >= RESERVE_DELAY_MS) {
+      // Try only once. Rewriting is pointless on a file system that does not allocate the blocks.
+      this.#hasReserve = true;
+      await createReserveFile(path, bytes);
+      this.#options.log.info('Reserved emergency disk space on the data volume', { bytes });
+    }
+  }
+}
+
+const reserveBytes = (volumeBytes: number): number =>
+  Math.floor(Math.min(RESERVE_BYTES, volumeBytes * RESERVE_SHARE));

@@ -1,0 +1,186 @@
+/** Responds to a cluster's instance managers with their assignments and the primary's lease. */
+import { createHash } from 'node:crypto';
+import { type WatchRequest } from '../../adapters/control/server';
+import { type Log } from '../../adapters/log';
+import { archivePauseRemainingMs } from '../../core/archive/pause';
+import { findAssignment, collectFlushLsns } from '../../core/assignment';
+import { assignedLeaseContract } from '../../core/failover/contract';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { type Clock } from '../../core/ports';
+import { type Assignment, type HeartbeatResponse, type Report } from '../../core/protocol';
+import { uploadContext } from '../../core/remote/uploader';
+import { type ClusterView } from '../../core/situation';
+import { type PendingMemoryUpdate, type ClusterMemory } from './memory';
+import { findReportError } from './usable-report';
+import { AssignmentWatchers } from './watchers';
+
+export interface HeartbeatHandlerPorts {
+  readonly cluster: string;
+  readonly memory: ClusterMemory;
+  readonly clock: Clock;
+  readonly log: Log;
+  /** True if no write by this operator is outstanding, so leases can rely on the cached state. */
+  readonly isCertain: () => boolean;
+  /** The guaranteed remaining time as leader. No lease may exceed it. */
+  readonly leadingLeftMs: () => number;
+  /** Called when a report requires a new decision. */
+  readonly onNews: () => void;
+  readonly onHangUp: (server: string) => void;
+}
+
+export class HeartbeatHandler {
+  readonly #ports: HeartbeatHandlerPorts;
+  readonly #watchers: AssignmentWatchers;
+
+  constructor(ports: HeartbeatHandlerPorts) {
+    this.#ports = ports;
+    this.#watchers = new AssignmentWatchers((bootIds) =>
+      ports.memory.note({ kind: 'connected', bootIds }),
+    );
+  }
+
+  /** Processes a report and returns the response, or null if the server is unknown. */
+  report(report: Report): HeartbeatResponse | null {
+    const { memory } = this.#ports;
+    const outcome = this.#storeReport(report);
+    const view = memory.view();
+    const assignment = findAssignment(view, report.server);
+    if (view === null || assignment === null) return null;
+    const leaseMs = outcome === 'repeated' ? null : this.#lease(view, report, assignment);
+    const isAwaited = outcome === 'same' && view.state.change !== null;
+    if (outcome === 'news' || isAwaited) {
+      this.wake();
+      this.#ports.onNews();
+    }
+    return this.#buildResponse(view, assignment, leaseMs);
+  }
+
+  /**
+   * Returns the new assignment after a long poll, or null if it is unchanged or the server must
+   * report first. A server that remains primary must report, because its lease is measured from the
+   * time it sends the report.
+   */
+  changedAssignment({ server, bootId, digest }: WatchRequest): HeartbeatResponse | null {
+    const view = this.#ports.memory.view();
+    const assignment = findAssignment(view, server);
+    const report = this.#ports.memory.now.reports.newest[server]?.report;
+    if (view === null || assignment === null || report === undefined) return null;
+    if (report.bootId !== bootId) return null;
+    if (report.obeys?.task === 'primary' && assignment.task.kind === 'primary') return null;
+    if (assignmentDigest(assignment) === digest) return null;
+    return this.#buildResponse(view, assignment, this.#lease(view, report, assignment));
+  }
+
+  #buildResponse(
+    view: ClusterView,
+    assignment: Assignment,
+    leaseMs: number | null,
+  ): HeartbeatResponse {
+    const { memory, clock } = this.#ports;
+    if (assignment.task.kind === 'stop') memory.note({ kind: 'stop-ordered' });
+    const { state, situation } = view;
+    const { server } = assignment;
+    const archivePauseMs = archivePauseRemainingMs(state.archivePauses, server, situation.now);
+    const now = clock.now().toISOString();
+    const atMs = clock.monotonicMs();
+    const offSite = assignment.copiesOffSite === true ? { offSite: uploadContext(view) } : {};
+    const positions = collectFlushLsns(view);
+    return { assignment, leaseMs, positions, archivePauseMs, now, atMs, ...offSite };
+  }
+
+  /**
+   * Stores and classifies a report. `repeated` means a duplicate or out-of-order report, which is
+   * discarded. `news` means that more than the WAL positions changed.
+   */
+  #storeReport(report: Report): 'repeated' | 'same' | 'news' {
+    const { memory } = this.#ports;
+    const { reports } = memory.now;
+    const candidate = this.#prepareUpdate(report);
+    const next = candidate.memory.reports;
+    if (next === reports) return 'repeated';
+    const isNews = next.news !== reports.news;
+    if (isNews) this.#validateReport(report, memory.view(candidate.memory));
+    memory.take(candidate);
+    return isNews ? 'news' : 'same';
+  }
+
+  #prepareUpdate(report: Report): PendingMemoryUpdate {
+    try {
+      return this.#ports.memory.after({ kind: 'report', report });
+    } catch (error) {
+      return this.#refuse(report, errorMessage(error));
+    }
+  }
+
+  /** Rejects a report that cannot be processed, so that it does not block the whole cluster. */
+  #validateReport(report: Report, view: ClusterView | null): void {
+    const problem = findReportError(view, report.server);
+    // If processing also fails without this report, the report is not the cause.
+    if (problem === null || findReportError(this.#ports.memory.view(), report.server) !== null)
+      return;
+    this.#refuse(report, problem);
+  }
+
+  #refuse(report: Report, problem: string): never {
+    const { server } = report;
+    const { memory, cluster, log } = this.#ports;
+    memory.note({ kind: 'report-refused', report });
+    const text = `Could not process the report from ${server} (${problem}): the server runs a pgswarm version that this operator does not support. Upgrade the operator and the server to the same version.`;
+    log.error(text, { cluster, server });
+    throw new OperatingError('refused', 'ReportNotUnderstood', text);
+  }
+
+  /**
+   * Grants the primary a lease and returns its duration, or null if none is granted. The lease is
+   * recorded before the response is sent. A primary that is stopping for a switchover or cluster
+   * deletion still gets renewals; one that is considered failed does not.
+   */
+  #lease(
+    view: ClusterView,
+    { server, taskId, postgres }: Report,
+    { task }: Assignment,
+  ): number | null {
+    // Never grant a lease while the contents of the state record are uncertain.
+    if (server !== view.state.primary || !this.#ports.isCertain()) return null;
+    const isDeleted = view.situation.record.deletion !== null;
+    const isStopping =
+      isDeleted || (view.state.change?.phase === 'stopping' && task.kind === 'stop');
+    const contract = task.kind === 'primary' || isStopping ? assignedLeaseContract(view) : null;
+    if (contract === null) return null;
+    const leaseMs = Math.floor(Math.min(contract.ttlMs, this.#ports.leadingLeftMs()));
+    if (leaseMs <= 0) return null;
+    const isPrimary = postgres.state === 'primary';
+    this.#ports.memory.note({ kind: 'lease', taskId, leaseMs, isPrimary });
+    return leaseMs;
+  }
+
+  /** Resolves when the server's assignment no longer matches the digest in the request. */
+  waitForChange(request: WatchRequest, signal: AbortSignal): Promise<void> {
+    const { server, bootId = '' } = request;
+    const watching = this.#watchers.wait(request, signal, () => {
+      this.#ports.memory.note({ kind: 'hung-up', bootId });
+      this.#ports.onHangUp(server);
+    });
+    this.wake();
+    return watching;
+  }
+
+  /** Completes the long polls of servers whose assignments have changed. */
+  wake(): void {
+    if (this.#watchers.isEmpty) return;
+    const view = this.#ports.memory.view();
+    this.#watchers.wake((server) => {
+      const assignment = findAssignment(view, server);
+      return assignment === null ? null : assignmentDigest(assignment);
+    });
+  }
+
+  /** Completes all long polls, so that the instance managers contact the next leader. */
+  release(): void {
+    this.#watchers.release();
+  }
+}
+
+/** Hashes an assignment. The operator and the instance manager must hash the same JSON text. */
+export const assignmentDigest = (assignment: Assignment): string =>
+  createHash('sha256').update(JSON.stringify(assignment)).digest('hex');

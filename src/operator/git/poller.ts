@@ -1,0 +1,146 @@
+/**
+ * Polls a Git branch while this operator is the leader. A webhook triggers an immediate poll, and
+ * failures are retried with exponential backoff.
+ */
+import { backoffMs } from '../../core/backoff';
+import { setTimeout as pause } from 'node:timers/promises';
+import { type Log } from '../../adapters/log';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { shortCommitId } from '../../core/git/source';
+import { type SourceProblem } from '../../core/status';
+import { type PrimaryAdoptionResult } from './adopt';
+import { type FileSyncOutcome, type GitSyncResult } from './sync';
+import { ignoreAbort } from '../../adapters/abort';
+
+export interface GitPollerPorts {
+  readonly log: Log;
+  readonly pollMs: number;
+  readonly look: (signal: AbortSignal) => Promise<GitSyncResult>;
+  readonly adopt: (round: GitSyncResult, signal: AbortSignal) => Promise<PrimaryAdoptionResult>;
+  /** Reports a problem with the repository, which affects all clusters defined in it. */
+  readonly troubled: (trouble: SourceProblem) => void;
+  /** Reports the per-cluster results of a successful poll. */
+  readonly seen: (round: GitSyncResult, adopted: PrimaryAdoptionResult) => void;
+  /** Publishes the outcome of a commit. Called only when the commit or its outcome changes. */
+  readonly report: (round: GitSyncResult) => void;
+}
+
+const BACKOFF_MAX_MS = 5 * 60_000;
+/** Returns the polling delay, which doubles with each consecutive failure up to five minutes. */
+export const pollDelayMs = (pollMs: number, failures: number): number =>
+  Math.max(pollMs, backoffMs(failures + 1, pollMs, BACKOFF_MAX_MS));
+
+/** Rate limit for polls triggered by webhooks, because a captured webhook can be replayed. */
+const MIN_POLL_INTERVAL_MS = 500;
+/** Maximum number of consecutive immediate retries after concurrent changes. */
+const RACES_MAX = 5;
+
+export class GitPoller {
+  readonly #ports: GitPollerPorts;
+  #stop: AbortController | null = null;
+  #wake: AbortController | null = null;
+  #isPollRequested = false;
+  #lastError: string | null = null;
+  #reported: string | null = null;
+
+  constructor(ports: GitPollerPorts) {
+    this.#ports = ports;
+  }
+
+  start(): void {
+    this.stop();
+    const stop = new AbortController();
+    this.#stop = stop;
+    this.#reported = null;
+    void this.#run(stop.signal);
+  }
+
+  stop(): void {
+    this.#stop?.abort();
+    this.#stop = null;
+  }
+
+  /** Requests an immediate poll after a push. */
+  look(): void {
+    this.#isPollRequested = true;
+    this.#wake?.abort();
+  }
+
+  async #run(signal: AbortSignal): Promise<void> {
+    let failures = 0;
+    let races = 0;
+    while (!signal.aborted) {
+      this.#isPollRequested = false;
+      const begunMs = performance.now();
+      const outcome = await this.#pollOnce(signal);
+      failures = outcome === 'failed' ? failures + 1 : 0;
+      races = outcome === 'moved' ? races + 1 : 0;
+      if (races > 0 && races <= RACES_MAX) continue;
+      await this.#waitForNextPoll(pollDelayMs(this.#ports.pollMs, failures), signal);
+      await sleep(begunMs + MIN_POLL_INTERVAL_MS - performance.now(), signal);
+    }
+  }
+
+  async #waitForNextPoll(ms: number, signal: AbortSignal): Promise<void> {
+    if (this.#isPollRequested) return;
+    const wake = new AbortController();
+    this.#wake = wake;
+    const either = AbortSignal.any([signal, wake.signal]);
+    await sleep(ms, either);
+    if (this.#wake === wake) this.#wake = null;
+  }
+
+  async #pollOnce(signal: AbortSignal): Promise<'done' | 'moved' | 'failed'> {
+    const { look, adopt, seen, troubled, log } = this.#ports;
+    try {
+      const round = await look(signal);
+      const adopted = await adopt(round, signal);
+      signal.throwIfAborted();
+      seen(round, adopted);
+      this.#reportOutcome(round);
+      if (this.#lastError !== null) log.info('Resumed syncing with the Git repository');
+      this.#lastError = null;
+      return adopted.isMoved ? 'moved' : 'done';
+    } catch (error) {
+      // A concurrent write needs a retry but does not count as a failure.
+      if (error instanceof OperatingError && error.kind === 'stale') return 'moved';
+      if (signal.aborted) return 'failed';
+      const message = errorMessage(error);
+      const reason = error instanceof OperatingError ? error.code : 'GitFailed';
+      if (message !== this.#lastError) {
+        log.warn('Could not sync with the Git repository; running clusters are not affected', {
+          reason,
+          message,
+        });
+      }
+      this.#lastError = message;
+      troubled({ reason, message });
+      return 'failed';
+    }
+  }
+
+  #reportOutcome(round: GitSyncResult): void {
+    const { commit, fates } = round;
+    const isNews = (fate: FileSyncOutcome): boolean => fate.outcome !== 'unchanged';
+    // Ignore `applied`, which becomes `unchanged` at the next poll and would be reported twice.
+    const verdict = fates.filter((fate) => isNews(fate) && fate.outcome !== 'applied');
+    const key = JSON.stringify([commit.id, verdict]);
+    if (key === this.#reported) return;
+    this.#reported = key;
+    for (const { cluster, path, outcome, generation, message } of fates.filter(isNews)) {
+      const fields = { cluster, path, commit: shortCommitId(commit.id), author: commit.author };
+      const level = outcome === 'applied' ? 'info' : 'warn';
+      this.#ports.log.log(level, `A cluster file from Git was ${outcome}`, {
+        ...fields,
+        generation,
+        reason: message,
+      });
+    }
+    this.#ports.report(round);
+  }
+}
+
+/** Sleeps for `ms`, or until `signal` is aborted. */
+async function sleep(ms: number, signal: AbortSignal): Promise<void> {
+  if (ms > 0) await pause(ms, undefined, { signal }).catch(ignoreAbort);
+}

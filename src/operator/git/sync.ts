@@ -1,0 +1,241 @@
+/**
+ * One poll of the branch: fetches it, reads the files, and performs the action that
+ * `core/git/follow` selects for each cluster. An invalid file does not block other clusters.
+ */
+import {
+  extractClusterName,
+  type GitFileCache,
+  type ParsedGitFile,
+} from '../../adapters/git/files';
+import { type GitRepository } from '../../adapters/git/repository';
+import { type ValidationResult } from '../../adapters/files/documents';
+import { OperatingError } from '../../core/errors';
+import { errorAt, formatFindings } from '../../core/spec/findings';
+import {
+  chooseGitSyncAction,
+  type BranchHead,
+  type ClusterGitState,
+  type GitSyncAction,
+} from '../../core/git/follow';
+import { type Commit, type AppliedGitRevision } from '../../core/git/source';
+import { type GitSettings } from '../../core/git/settings';
+import { type SpecRecord } from '../../core/spec/spec';
+import { type SourceProblem } from '../../core/status';
+import { type SpecSubmission, type AcceptSpecResult } from '../accept-spec';
+
+/** The outcome for one file or its cluster. */
+export interface FileSyncOutcome {
+  /** Null if the cluster could not be identified. */
+  readonly cluster: string | null;
+  readonly path: string;
+  readonly outcome: 'applied' | 'unchanged' | 'refused' | 'held' | 'deleted';
+  /** The spec's generation, if the file was accepted in this round. */
+  readonly generation: number | null;
+  /** An explanation for the user, or null if none is needed. */
+  readonly message: string | null;
+  /** A source problem to report in addition to, or instead of, a rejected spec. */
+  readonly trouble: SourceProblem | null;
+}
+
+export interface GitSyncResult {
+  readonly commit: Commit;
+  readonly fates: readonly FileSyncOutcome[];
+  readonly files: readonly ParsedGitFile[];
+  readonly records: readonly SpecRecord[];
+}
+
+export interface GitSyncPorts {
+  readonly settings: GitSettings;
+  readonly repository: GitRepository;
+  readonly files: GitFileCache;
+  readonly records: () => Promise<readonly SpecRecord[]>;
+  /** Validates a document, including the cross-cluster checks. */
+  readonly validate: (document: unknown) => Promise<ValidationResult>;
+  readonly accept: (offer: Omit<SpecSubmission, 'now' | 'digest'>) => Promise<AcceptSpecResult>;
+  /** Marks a cluster for deletion. Rejects with `stale` if its Git origin or policy has changed. */
+  readonly remove: (cluster: string, followed: AppliedGitRevision | null) => Promise<void>;
+  /** Adds an event to the cluster's history. */
+  readonly note: (cluster: string, rule: string, message: string) => Promise<void>;
+}
+
+/** Rejects when the repository cannot be read. */
+export async function syncRepository(
+  ports: GitSyncPorts,
+  signal: AbortSignal,
+): Promise<GitSyncResult> {
+  const { repository } = ports;
+  const commit = await repository.fetch(signal);
+  const records = await ports.records();
+  const ours = new Set(records.flatMap(({ followed }) => followed?.path ?? []));
+  const files = await ports.files.at(commit.id, ours, signal);
+  const { branch, path, repository: url } = ports.settings;
+  const head: BranchHead = { repository: url, branch, path, commit, files };
+  const fates: FileSyncOutcome[] = [];
+  const names = new Set([
+    ...files.flatMap(({ cluster }) => cluster ?? []),
+    ...records.map(({ spec }) => spec.cluster),
+  ]);
+  for (const cluster of [...names].toSorted()) {
+    const record = records.find(({ spec }) => spec.cluster === cluster);
+    // Skip a cluster until its deletion has finished.
+    if (record !== undefined && record.deletion !== null) continue;
+    const known =
+      record === undefined ? null : await loadKnownCluster(ports, record, { commit, signal });
+    const context = { ports, head, files, cluster, followed: record?.followed ?? null, signal };
+    fates.push(...(await act(context, chooseGitSyncAction(head, cluster, known))));
+  }
+  const handledPaths = new Set(fates.map(({ path }) => path));
+  const strays = files.filter(({ cluster, path }) => cluster === null && !handledPaths.has(path));
+  return { commit, records, files, fates: [...fates, ...strays.map(rejectUnnamedFile)] };
+}
+
+async function loadKnownCluster(
+  { repository }: GitSyncPorts,
+  { spec, followed }: SpecRecord,
+  { commit, signal }: { readonly commit: Commit; readonly signal: AbortSignal },
+): Promise<ClusterGitState> {
+  const before = followed?.head.id ?? commit.id;
+  const isDescendant =
+    before === commit.id || (await repository.descends(commit.id, before, signal));
+  const deletionPolicy = spec.deletionPolicy ?? 'retain';
+  return { cluster: spec.cluster, followed: followed ?? null, isDescendant, deletionPolicy };
+}
+
+interface SyncContext {
+  readonly ports: GitSyncPorts;
+  readonly head: BranchHead;
+  readonly files: readonly ParsedGitFile[];
+  readonly cluster: string;
+  readonly followed: AppliedGitRevision | null;
+  readonly signal: AbortSignal;
+}
+
+async function act(context: SyncContext, move: GitSyncAction): Promise<readonly FileSyncOutcome[]> {
+  const { ports, head, cluster, followed, signal } = context;
+  signal.throwIfAborted();
+  switch (move.kind) {
+    case 'settled':
+      return followed === null
+        ? []
+        : [fileOutcome(context, followed.path, { outcome: 'unchanged' })];
+    case 'take':
+      return [await applyFile(context, move)];
+    case 'refuse':
+      return [await refuse(context, move.path, move.because ?? findingsAt(context, move.path))];
+    case 'hold': {
+      const { reason, because: message } = move;
+      await ports.note(cluster, 'git-held', message);
+      const trouble = { reason, message };
+      return [fileOutcome(context, followed?.path ?? '', { outcome: 'held', message, trouble })];
+    }
+    case 'delete':
+      await ports.note(cluster, 'git-delete', `${move.because} (${describe(head.commit)})`);
+      signal.throwIfAborted();
+      await ports.remove(cluster, followed);
+      return [
+        fileOutcome(context, followed?.path ?? '', { outcome: 'deleted', message: move.because }),
+      ];
+  }
+}
+
+async function applyFile(
+  context: SyncContext,
+  move: GitSyncAction & { readonly kind: 'take' },
+): Promise<FileSyncOutcome> {
+  const { ports, head, files, cluster, followed, signal } = context;
+  const { path, blob } = move.file;
+  const file = files.find((each) => each.path === path);
+  if (file === undefined || file.findings.length > 0) {
+    return refuse(context, path, findingsAt(context, path));
+  }
+  const { spec, document, findings } = await ports.validate(file.document);
+  if (spec === null) return refuse(context, path, formatFindings(findings));
+  const commit = await ports.repository.lastChange(head.commit.id, path, signal);
+  const { repository, branch } = head;
+  const { id, at } = head.commit;
+  const from: AppliedGitRevision = { repository, branch, path, blob, head: { id, at }, commit };
+  signal.throwIfAborted();
+  const offer = { spec, document, source: { kind: 'git', path, commit } } as const;
+  let accepted: AcceptSpecResult;
+  try {
+    accepted = await ports.accept({ ...offer, commit: { from, after: followed } });
+  } catch (error) {
+    // A refusal, such as for an oversized spec, must not block the files of other clusters.
+    if (!(error instanceof OperatingError) || error.kind !== 'refused') throw error;
+    return refuse(context, path, error.message);
+  }
+  const { outcome, generation } = accepted;
+  if (move.remark !== null) await ports.note(cluster, 'git-rewritten', move.remark);
+  if (outcome !== 'unchanged') {
+    await ports.note(
+      cluster,
+      'git-commit',
+      `generation ${generation}: ${describe(commit)}, ${path}`,
+    );
+  }
+  const result = outcome === 'unchanged' ? 'unchanged' : 'applied';
+  return fileOutcome(context, path, { outcome: result, generation, message: move.remark });
+}
+
+async function refuse(
+  context: SyncContext,
+  path: string,
+  because: string,
+): Promise<FileSyncOutcome> {
+  const { ports, head, cluster, signal } = context;
+  const isThere = head.files.some((file) => file.path === path);
+  const commit = isThere
+    ? await ports.repository.lastChange(head.commit.id, path, signal)
+    : head.commit;
+  const message = `${path}, ${describe(commit)}: ${because}`;
+  await ports.note(cluster, 'git-refused', `refused: ${message.slice(0, NOTE_MAX)}`);
+  return fileOutcome(context, path, { outcome: 'refused', message });
+}
+
+/**
+ * Limits event length, since the state record holds 100 events. The condition has the full text.
+ */
+const NOTE_MAX = 1_000;
+
+/** Example: `commit 1a2b3c4 by Jane, 2026-01-01T00:00:00.000Z: Move the primary`. */
+const describe = ({ id, author, at, subject }: Commit): string =>
+  `commit ${id.slice(0, 7)} by ${author}, ${at}: ${subject}`;
+
+const findingsAt = ({ files }: SyncContext, path: string): string =>
+  formatFindings(files.find((file) => file.path === path)?.findings ?? []);
+
+const fileOutcome = (
+  { cluster }: SyncContext,
+  path: string,
+  what: Pick<FileSyncOutcome, 'outcome'> & Partial<FileSyncOutcome>,
+): FileSyncOutcome => ({ cluster, path, generation: null, message: null, trouble: null, ...what });
+
+/** Rejects an invalid cluster file that cannot be attributed to any cluster. */
+function rejectUnnamedFile({ path, findings, document }: ParsedGitFile): FileSyncOutcome {
+  const unnamed = errorAt(`${path}: metadata.name`, 'the cluster has no name', 'set metadata.name');
+  const found = findings.length > 0 || extractClusterName(document) !== null ? findings : [unnamed];
+  const message = formatFindings(found);
+  const trouble = { reason: 'FileRefused', message };
+  const outcome = 'refused' as const;
+  return { cluster: null, path, generation: null, outcome, message, trouble };
+}
+
+/** Maximum number of files listed in a condition. The rest appear once these are fixed. */
+const LISTED_FILES_MAX = 10;
+
+/** Summarizes rejected files that belong to no existing cluster, for display on all clusters. */
+export function summarizeUnmatchedFiles(
+  fates: readonly FileSyncOutcome[],
+  clusters: readonly string[],
+): SourceProblem | null {
+  const unmatched = fates.filter(
+    ({ cluster, outcome }) => outcome === 'refused' && !clusters.includes(cluster ?? ''),
+  );
+  if (unmatched.length === 0) return null;
+  const messages = unmatched
+    .slice(0, LISTED_FILES_MAX)
+    .map((fileOutcome) => fileOutcome.message ?? '');
+  const rest = unmatched.length - messages.length;
+  const message = [...messages, ...(rest > 0 ? [`and ${rest} more files`] : [])].join('; ');
+  return { reason: 'FileRefused', message };
+}

@@ -1,0 +1,36 @@
+/** Adds events from outside the control loop to a cluster's history. */
+import { OperatingError } from '../core/errors';
+import { stateRecordName } from '../core/names';
+import { type Store } from '../core/ports';
+import { type ClusterEvent, type ClusterState } from '../core/state';
+import { withEvent } from '../core/transitions/roles';
+
+/** Writes can conflict with the controller's, but rarely this many times in a row. */
+const TRIES_MAX = 5;
+
+/**
+ * Returns true if the event was written. An event already in the state record is skipped, so that a
+ * new leader does not repeat it.
+ */
+export async function recordClusterEvent(
+  store: Store,
+  cluster: string,
+  event: Omit<ClusterEvent, 'term'>,
+): Promise<boolean> {
+  for (let attempt = 1; ; attempt += 1) {
+    const present = await store.read<ClusterState>(stateRecordName(cluster));
+    if (present === null || isKnown(present.value, event)) return false;
+    try {
+      await store.update(present, withEvent(present.value, event));
+      return true;
+    } catch (error) {
+      const isStale = error instanceof OperatingError && error.kind === 'stale';
+      if (!isStale || attempt === TRIES_MAX) throw error;
+    }
+  }
+}
+
+const isKnown = (
+  { events }: ClusterState,
+  { rule, message }: Omit<ClusterEvent, 'term'>,
+): boolean => events.some((each) => each.rule === rule && each.message === message);

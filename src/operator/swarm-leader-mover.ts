@@ -1,0 +1,57 @@
+/** Moves the Swarm leadership away from nodes that run a primary, if the user has enabled this. */
+import { type Log } from '../adapters/log';
+import { errorMessage } from '../core/errors';
+import { planSwarmLeaderMove } from '../core/failover/swarm-lead';
+import { type ObservedNode } from '../core/observation';
+
+export interface SwarmLeaderMoverPorts {
+  /** Whether new moves may start. An interrupted move is completed regardless. */
+  readonly isWanted: boolean;
+  /** Demotes the Swarm leader to a worker, then promotes it to a manager again. */
+  readonly move: (nodeId: string) => Promise<void>;
+  /** Completes an interrupted move by promoting the node. */
+  readonly finish: (nodeId: string) => Promise<void>;
+  readonly log: Pick<Log, 'info' | 'warn'>;
+}
+
+export class SwarmLeaderMover {
+  readonly #ports: SwarmLeaderMoverPorts;
+  #isMoving = false;
+
+  constructor(ports: SwarmLeaderMoverPorts) {
+    this.#ports = ports;
+  }
+
+  /**
+   * Called periodically by the leading operator. `isQuiet` means that no change is in progress or
+   * has happened recently.
+   */
+  async consider(
+    nodes: readonly ObservedNode[],
+    primaryNodes: ReadonlySet<string>,
+    isQuiet: boolean,
+  ): Promise<void> {
+    if (this.#isMoving) return;
+    const mayBegin = isQuiet && this.#ports.isWanted;
+    const now = new Date().toISOString();
+    const move = planSwarmLeaderMove(nodes, primaryNodes, { mayBegin, now });
+    if (move === null) return;
+    this.#isMoving = true;
+    const { log } = this.#ports;
+    const { hostname: node, id } = move.node;
+    try {
+      if (move.kind === 'finish') await this.#ports.finish(id);
+      else {
+        log.info('Transferring the Swarm leadership away from a node that runs a primary', {
+          node,
+        });
+        await this.#ports.move(id);
+      }
+      log.info('Promoted the node back to Swarm manager', { node });
+    } catch (error) {
+      log.warn('Could not transfer the Swarm leadership', { node, message: errorMessage(error) });
+    } finally {
+      this.#isMoving = false;
+    }
+  }
+}

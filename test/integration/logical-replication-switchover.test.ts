@@ -1,0 +1,132 @@
+/**
+ * Replicates a table between two clusters with real instance managers. Both clusters switch over,
+ * and must end up with the same rows.
+ */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { passwordFile, subscriptionPasswordFile } from '../../src/core/names';
+import { type LogicalSettings, type Report } from '../../src/core/protocol';
+import { type RoleSpec } from '../../src/core/spec/spec';
+import { eventually } from '../support/eventually';
+import { findBinDirectory, runAs } from './support/instance-process';
+import { Pair } from './support/pair';
+import { settingsWith } from './support/assignments';
+
+const SECRET = 'shop-copy';
+const PASSWORD = 'only for the copy\n';
+const PATIENCE_MS = 60_000;
+const COPY: RoleSpec = {
+  ...{ name: 'copy', password: 'generated', passwordSecret: SECRET, replication: true },
+  ...{ memberOf: ['pg_read_all_data'], connectionLimit: -1, settings: {} },
+};
+const parameters = { shared_buffers: '32MB', max_connections: '40', wal_level: 'logical' };
+const ROWS = "select count(*) || ' ' || coalesce(sum(id), 0) from orders";
+const app = { database: 'app' };
+
+const servers = ['pg1', 'pg2'] as const;
+
+describe('logical replication between two clusters', function () {
+  this.timeout(300_000);
+
+  const pairs: Pair[] = [];
+  let publisher: Pair;
+  let subscriber: Pair;
+
+  const begin = async (
+    more: { readonly roles?: readonly RoleSpec[]; readonly logical: LogicalSettings },
+    file: string,
+  ): Promise<Pair> => {
+    const pair = new Pair(findBinDirectory() ?? '', settingsWith({ parameters, ...more }));
+    pairs.push(pair);
+    await pair.start();
+    // Make the secret world-readable, as Docker does, because the instance runs as a different
+    // user.
+    for (const name of servers) {
+      writeFileSync(join(pair.server(name).home, 'secrets', file), PASSWORD, { mode: 0o644 });
+    }
+    return pair;
+  };
+  const insert = async (from: number, to: number): Promise<void> => {
+    await publisher.primary.sql(`insert into orders select generate_series(${from}, ${to})`, app);
+  };
+  const haveSame = async (): Promise<void> => {
+    const rows = await publisher.primary.sql(ROWS, app);
+    expect(await subscriber.primary.sql(ROWS, app)).to.equal(rows);
+  };
+  const areSame = async (): Promise<void> => await eventually(haveSame);
+  const untilReported = async (what: (problem: string | null) => boolean): Promise<Report> => {
+    const isSo = ({ logical }: Report): boolean => {
+      const [sales] = logical?.subscriptions ?? [];
+      return logical?.isDone === true && sales !== undefined && what(sales.problem);
+    };
+    return (await subscriber.leader.until(subscriber.primaryName, isSo, PATIENCE_MS)).report;
+  };
+
+  before(async function () {
+    if (findBinDirectory() === null || runAs() === null) {
+      console.log('    skipped: needs PostgreSQL under /usr/lib/postgresql and the user postgres');
+      this.skip();
+    }
+    const publication = {
+      ...{ name: 'sales', database: 'app', tables: ['public.orders'], schemas: [] },
+      publish: ['insert', 'update', 'delete', 'truncate'] as const,
+    };
+    publisher = await begin(
+      { roles: [COPY], logical: { publications: [publication], subscriptions: [] } },
+      passwordFile(COPY.name),
+    );
+    const hosts = servers.map((name) => `127.0.0.1:${publisher.server(name).port}`);
+    const from = { hosts, database: 'app', user: COPY.name, passwordSecret: SECRET };
+    const subscription = {
+      ...{ name: 'sales', database: 'app', publications: ['sales'] },
+      from: { ...from, tls: 'offered' as const },
+    };
+    subscriber = await begin(
+      { logical: { publications: [], subscriptions: [subscription] } },
+      subscriptionPasswordFile(SECRET),
+    );
+    for (const { primary } of pairs) {
+      await eventually(async () => {
+        await primary.sql('create table orders (id int primary key)', app);
+      });
+    }
+    await insert(1, 1000);
+  });
+
+  after(async () => {
+    for (const pair of pairs) await pair.end();
+  });
+
+  it('copies the table once it is published, then replicates changes', async () => {
+    await untilReported((problem) => problem === null);
+    await insert(1001, 1100);
+    await areSame();
+  });
+
+  it('continues after a switchover of the subscriber', async () => {
+    await subscriber.switchover();
+    await insert(1101, 1200);
+    await areSame();
+    const { logical } = await untilReported((problem) => problem === null);
+    expect(logical?.subscriptions[0]).to.include({ tables: 1, copied: 1, errors: 0 });
+  });
+
+  it('continues after a switchover of the publisher, or reports how to resynchronize', async () => {
+    await publisher.switchover();
+    await insert(1201, 1300);
+    // Either the slot survived and replication continues, or the report shows that it is missing.
+    const problem = await eventually(async () => {
+      const { report } = await subscriber.leader.until(subscriber.primaryName, () => true);
+      const said = report.logical?.subscriptions[0]?.problem ?? null;
+      if (said?.includes(' no longer exists on the publisher') !== true) await haveSame();
+      return said ?? '';
+    });
+    const [, statements] = /TRUNCATE them first, then run: (.*)\. pgswarm/.exec(problem) ?? [];
+    if (statements !== undefined) {
+      await subscriber.primary.sql(`truncate orders; ${statements}`, app);
+    }
+    await areSame();
+    await untilReported((each) => each === null);
+  });
+});

@@ -1,0 +1,63 @@
+import { expect } from 'chai';
+import { checkAllowlists, parseAllowlists } from '../../src/core/spec/allowlists';
+import { type SpecDraft } from '../../src/core/spec/draft';
+
+const messages = (spec: SpecDraft, images?: string, sources?: string): readonly string[] =>
+  checkAllowlists(spec, parseAllowlists({ images, sources }, [7780])).map(
+    ({ path, hint }) => `${path} → ${hint}`,
+  );
+const restoredFrom = (volume: string): SpecDraft => ({ bootstrap: { restore: { volume } } });
+
+describe('allowlists for cluster files from a repository', () => {
+  it('allow any image and any pgswarm archive by default', () => {
+    expect(messages({ image: 'anything:1' })).to.deep.equal([]);
+    expect(messages(restoredFrom('pgswarm.orders.pg1.archive'))).to.deep.equal([]);
+    expect(messages(restoredFrom('pgswarm.orders.pg1.data'))).to.deep.equal([
+      'spec.bootstrap.restore.volume → use a name that matches pgswarm.*.*.archive, or allow this name with: pgswarm install --allow-sources',
+    ]);
+    expect(messages(restoredFrom('pgswarm.orders.pg1.data'), '', 'copies.*, x')).to.have.length(1);
+    expect(messages(restoredFrom('copies.1'), '', 'copies.*, x')).to.deep.equal([]);
+  });
+
+  it("reject secrets by default, and always reject pgswarm's own secrets", () => {
+    const ask = (secret: string, secrets?: string): number =>
+      checkAllowlists(
+        { tls: { secret }, roles: [{ name: 'web', passwordSecret: secret }] },
+        parseAllowlists({ secrets }, []),
+      ).length;
+    expect(ask('orders-tls')).to.equal(2);
+    expect(ask('orders-tls', 'orders-*')).to.equal(0);
+    for (const own of ['pgswarm.root-key', 'pgswarm-git-token']) {
+      expect(ask(own, '*'), own).to.equal(2);
+    }
+  });
+
+  it("reject the operators' ports", () => {
+    const spec = { servers: [{ port: 5432 }, { port: 7780 }], endpoint: { readOnlyPort: 7780 } };
+    expect(messages(spec)).to.deep.equal([
+      'spec.servers[1].port → use a different port',
+      'spec.endpoint.readOnlyPort → use a different port',
+    ]);
+  });
+
+  for (const [image, pattern, isAllowed] of [
+    ['r.example/pg:17', 'r.example/*', true],
+    ['r.example/pg:17', 'r.example/pg:17', true],
+    ['r.example.evil/pg:17', 'r.example/*', false],
+    ['r.example/pg:17', 'r.example/pg', false],
+    ['r.example/team/pg:17', '*/team/*:17', true],
+    ['r.example/team/pg:16', '*/team/*:17', false],
+    ['aba', 'ab*ba', false],
+    ['abba', 'ab*ba', true],
+  ] as const) {
+    it(`${isAllowed ? 'allow' : 'reject'} ${image} with the pattern ${pattern}`, () => {
+      expect(messages({ image }, `other, ${pattern}`)).to.have.length(isAllowed ? 0 : 1);
+    });
+  }
+
+  it('match patterns in linear time', () => {
+    const began = performance.now();
+    expect(messages({ image: 'a'.repeat(100_000) }, `${'a*'.repeat(5000)}b`)).to.have.length(1);
+    expect(performance.now() - began).to.be.lessThan(1000);
+  });
+});

@@ -1,0 +1,52 @@
+import { expect } from 'chai';
+import { createLogger } from 'winston';
+import { GitPoller, pollDelayMs } from '../../src/operator/git/poller';
+import { type GitSyncResult } from '../../src/operator/git/sync';
+
+const ROUND = { commit: { id: 'a'.repeat(40) }, fates: [], files: [], records: [] };
+
+describe('the Git poller', () => {
+  it('polls on request, subject to a rate limit', async () => {
+    let looks = 0;
+    let onLook = (): void => undefined;
+    const follower = new GitPoller({
+      log: createLogger({ silent: true }),
+      pollMs: 600_000,
+      look: () => {
+        looks += 1;
+        onLook();
+        return Promise.resolve(ROUND as unknown as GitSyncResult);
+      },
+      adopt: () => Promise.resolve({ isMoved: false, troubles: new Map() }),
+      troubled: () => undefined,
+      seen: () => undefined,
+      report: () => undefined,
+    });
+    const begunMs = performance.now();
+    follower.start();
+    try {
+      await new Promise<void>((resolve) => {
+        onLook = () => {
+          if (looks === 3) resolve();
+        };
+        const ask = (): void => {
+          follower.look();
+          if (looks < 3) setImmediate(ask);
+        };
+        ask();
+      });
+    } finally {
+      follower.stop();
+    }
+    expect(performance.now() - begunMs).to.be.above(950);
+  });
+
+  it('waits for the configured interval and backs off after failures', () => {
+    const minutes = (count: number): number => count * 60_000;
+    expect(pollDelayMs(30_000, 0)).to.equal(30_000);
+    expect(pollDelayMs(30_000, 2)).to.equal(minutes(2));
+    expect(pollDelayMs(30_000, 20)).to.equal(minutes(5));
+    expect(pollDelayMs(minutes(60), 0)).to.equal(minutes(60));
+    expect(pollDelayMs(minutes(60), 1)).to.equal(minutes(60));
+  });
+});

@@ -1,0 +1,86 @@
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import sinon from 'sinon';
+import { errorMessage } from '../../src/core/errors';
+import { ArchiveStore } from '../../src/instance/archive/archive-store';
+import { OpenSegmentArchiver } from '../../src/instance/archive/open-segment-archiver';
+import { listPartialSegments, openSegmentDirectory } from '../../src/instance/archive/open-segment';
+
+const segmentBytes = 1024 ** 2;
+const HISTORY = '1\t0/100100\tno recovery target specified\n';
+
+describe('open segment archiving', () => {
+  let root: string;
+  let store: ArchiveStore;
+  let following: OpenSegmentArchiver;
+  let clock: sinon.SinonFakeTimers;
+
+  beforeEach(() => {
+    root = mkdtempSync(join(tmpdir(), 'pgswarm-following-'));
+    const walDirectory = join(root, 'pg_wal');
+    mkdirSync(join(walDirectory, 'archive_status'), { recursive: true });
+    for (const name of ['000000010000000000000005', '000000020000000000000001']) {
+      writeFileSync(join(walDirectory, name), Buffer.alloc(segmentBytes, name));
+    }
+    for (const name of ['00000002.history', '00000003.history']) {
+      writeFileSync(join(walDirectory, name), HISTORY);
+    }
+    store = new ArchiveStore({
+      volume: root,
+      systemIdentifier: '7',
+      segmentBytes,
+      compression: 'none',
+      mayDiffer: () => false,
+      onCorrupt: () => expect.fail('a file is corrupt'),
+    });
+    const state = {
+      lastArchived: null,
+      failure: null,
+      waiting: 0,
+      pausedForMs: null,
+      bytesPerSecond: null,
+    };
+    const archiver = { state, isQuiet: false, goAhead: () => Promise.resolve() };
+    const histories = { learnIfPossible: () => Promise.resolve() };
+    following = new OpenSegmentArchiver({ store, archiver, histories, walDirectory, segmentBytes });
+    clock = sinon.useFakeTimers({ toFake: ['performance'] });
+  });
+
+  afterEach(() => {
+    clock.restore();
+    rmSync(root, { recursive: true });
+  });
+
+  it('stores the history of the current timeline even without a .ready file', async () => {
+    await following.follow({ timeline: 2, lsn: '0/100200' });
+    expect(await store.get({ kind: 'history', timeline: 2 }, join(root, 'copy'))).to.equal(true);
+    expect(readFileSync(join(root, 'copy'), 'utf8')).to.equal(HISTORY);
+    expect(store.has({ kind: 'history', timeline: 3 })).to.equal(false);
+  });
+
+  for (const [title, end] of [
+    ['reports a growing lag while the archive volume hangs', { timeline: 1, lsn: '0/500200' }],
+    ['reports the lag after a restore to an earlier position', { timeline: 2, lsn: '0/100200' }],
+  ] as const) {
+    it(title, async () => {
+      await following.follow({ timeline: 1, lsn: '0/500100' });
+      expect(following.measureLagMs(null)).to.equal(0);
+      const open = sinon.stub(store, 'open').returns(new Promise(() => undefined));
+      void following.follow(end);
+      clock.tick(90_000);
+      expect(following.measureLagMs(end)).to.equal(90_000);
+      open.restore();
+      await following.follow(end);
+      expect(following.measureLagMs(end)).to.equal(0);
+    });
+  }
+
+  it('does not mistake an unreadable directory of open segments for an empty one', async () => {
+    await store.open();
+    expect(await listPartialSegments(store)).to.deep.equal([]);
+    writeFileSync(openSegmentDirectory(store.directory), '');
+    expect(await listPartialSegments(store).catch(errorMessage)).to.include('ENOTDIR');
+  });
+});

@@ -1,0 +1,99 @@
+/**
+ * Swarm leadership moves away from primaries only when safe, and interrupted moves are completed.
+ */
+import { expect } from 'chai';
+import {
+  findSwarmLeaderOnPrimaryNode,
+  SWARM_LEADER_LABEL,
+  planSwarmLeaderMove,
+  formatMoveFinishedLabel,
+  formatMoveStartedLabel,
+} from '../../src/core/failover/swarm-lead';
+import { type Log } from '../../src/adapters/log';
+import { type ObservedNode } from '../../src/core/observation';
+import { SwarmLeaderMover } from '../../src/operator/swarm-leader-mover';
+
+const NOW = '2026-01-01T12:00:00.000Z';
+const EARLIER = '2026-01-01T11:55:00.000Z';
+const LONG_AGO = '2026-01-01T11:00:00.000Z';
+
+const node = (number: number, changes: Partial<ObservedNode> = {}): ObservedNode => ({
+  ...{ id: `id${number}`, hostname: `n${number}`, labels: {}, state: 'ready' },
+  ...{ availability: 'active', isManager: true, isSwarmLeader: number === 1 },
+  address: `192.0.2.${number}`,
+  ...changes,
+});
+const THREE = [node(1), node(2), node(3)];
+const on = (...numbers: readonly number[]): ReadonlySet<string> =>
+  new Set(numbers.map((number) => `id${number}`));
+/** Creates a logger that captures warnings. */
+const logger = (warned: (message: string) => void): Pick<Log, 'info' | 'warn'> => ({
+  info: (() => undefined) as unknown as Log['info'],
+  warn: ((message: string) => {
+    warned(message);
+  }) as unknown as Log['warn'],
+});
+const labelled = (text: string): Pick<ObservedNode, 'labels'> => ({
+  labels: { [SWARM_LEADER_LABEL]: text },
+});
+
+describe('Swarm leader placement', () => {
+  const places: readonly [string, readonly ObservedNode[], ReadonlySet<string>, string | null][] = [
+    ["on a primary's node", THREE, on(1), 'n1'],
+    ['on a node without a primary', THREE, on(2), null],
+    ['where every manager has a primary', THREE, on(1, 2, 3), null],
+    ['with only two managers', [node(1), node(2), node(3, { isManager: false })], on(1), null],
+    ['while a manager is down', [node(1), node(2), node(3, { state: 'down' })], on(1), null],
+  ];
+  for (const [name, nodes, primaries, expected] of places) {
+    it(`${name}: ${expected === null ? 'stays' : 'should move'}`, () => {
+      expect(findSwarmLeaderOnPrimaryNode(nodes, primaries)?.hostname ?? null).to.equal(expected);
+    });
+  }
+
+  const kindOf = (nodes: readonly ObservedNode[], mayBegin: boolean): string | null =>
+    planSwarmLeaderMove(nodes, on(1), { mayBegin, now: NOW })?.kind ?? null;
+
+  it('moves the leader only when allowed, and not twice within a few minutes', () => {
+    expect(kindOf(THREE, true)).to.equal('begin');
+    expect(kindOf(THREE, false)).to.equal(null);
+    expect(
+      kindOf([node(1), node(2, labelled(formatMoveFinishedLabel(EARLIER))), node(3)], true),
+    ).to.equal(null);
+    expect(
+      kindOf([node(1), node(2, labelled(formatMoveFinishedLabel(LONG_AGO))), node(3)], true),
+    ).to.equal('begin');
+  });
+
+  it('promotes a worker only if an interrupted move demoted it', () => {
+    const left = { isManager: false, ...labelled(formatMoveStartedLabel(LONG_AGO)) };
+    expect(kindOf([node(1), node(2, left), node(3)], false)).to.equal('finish');
+    const demoted = { isManager: false, ...labelled(formatMoveFinishedLabel(LONG_AGO)) };
+    expect(kindOf([node(1), node(2, demoted), node(3)], true)).to.equal(null);
+  });
+
+  it('runs one move at a time and resumes after an error', async () => {
+    const calls: string[] = [];
+    let fail: (error: Error) => void = () => undefined;
+    const lead = new SwarmLeaderMover({
+      isWanted: true,
+      move: async (id) => {
+        calls.push(`move ${id}`);
+        await new Promise<void>((_, reject) => (fail = reject));
+      },
+      finish: async (id) => {
+        calls.push(`finish ${id}`);
+        await Promise.resolve();
+      },
+      log: logger((message) => calls.push(message)),
+    });
+    const first = lead.consider(THREE, on(1), true);
+    await lead.consider(THREE, on(1), true);
+    expect(calls).to.deep.equal(['move id1']);
+    fail(new Error('the connection broke'));
+    await first;
+    const left = node(1, { isManager: false, ...labelled(formatMoveStartedLabel(NOW)) });
+    await lead.consider([left, node(2), node(3)], on(1), false);
+    expect(calls.slice(1)).to.deep.equal(['Could not transfer the Swarm leadership', 'finish id1']);
+  });
+});
