@@ -5,10 +5,12 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { extname, join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 
 export interface Asset {
   readonly type: string;
   readonly bytes: Buffer;
+  readonly gzipped: Buffer;
   readonly etag: string;
 }
 
@@ -45,5 +47,10 @@ export function readAssets(): ReadonlyMap<string, Asset> {
 function loadAsset(file: string): Asset {
   const bytes = readFileSync(file);
   const digest = createHash('sha256').update(bytes).digest('base64url').slice(0, 16);
-  return { type: TYPES[extname(file)] ?? '', bytes, etag: `"${digest}"` };
+  return {
+    type: TYPES[extname(file)] ?? '',
+    bytes,
+    gzipped: gzipSync(bytes),
+    etag: `W/"${digest}"`,
+  };
 }

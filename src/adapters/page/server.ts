@@ -105,7 +105,10 @@ class PageHandler {
     const asset = this.#assets.get(path);
     if (asset === undefined) sendText(response, 404, 'Page not found.');
     else if (request.headers['if-none-match'] === asset.etag) response.writeHead(304).end();
-    else response.writeHead(200, assetHeaders(asset)).end(asset.bytes);
+    else if (ACCEPTS_GZIP.test(request.headers['accept-encoding'] ?? '')) {
+      const headers = assetHeaders({ ...asset, bytes: asset.gzipped });
+      response.writeHead(200, { ...headers, 'content-encoding': 'gzip' }).end(asset.gzipped);
+    } else response.writeHead(200, assetHeaders(asset)).end(asset.bytes);
   }
 
   async #stream(response: ServerResponse, cluster: string): Promise<void> {
@@ -140,9 +143,13 @@ class PageHandler {
 
 const UNCACHED = { 'cache-control': 'no-store' };
 
+/** Browsers list gzip without a weight. Any other client gets the uncompressed file. */
+const ACCEPTS_GZIP = /(^|,)\s*gzip\s*(,|$)/;
+
 const assetHeaders = ({ type, bytes, etag }: Asset): Record<string, string | number> => ({
   'content-type': type,
   'content-length': bytes.length,
+  vary: 'accept-encoding',
   'cache-control': 'no-cache',
   etag,
 });
