@@ -1,4 +1,4 @@
-/** The primary's node fails right after a commit. "Nothing lost" must then be true. */
+/** The primary's node fails right after a commit. If the status reports "no data lost", that must be true. */
 import { claimsWritable } from '../checks/writable';
 import { Difference, type Life } from '../life';
 import { hasMark } from '../model/marks';
@@ -39,7 +39,7 @@ async function checkLossReported(life: Life): Promise<void> {
   const text = await life.statusText();
   const { term, losses } = life.place.status()!;
   const isListed = losses.some((loss) => loss.term === term - 1 && loss.isUnacknowledged !== true);
-  if (isListed && !/^last change:.*nothing lost/m.test(text)) return;
+  if (isListed && !/^last change:.*no data lost/m.test(text)) return;
   throw new Difference(`the status does not report the loss of an acknowledged commit:\n${text}`);
 }
 
