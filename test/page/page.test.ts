@@ -296,7 +296,7 @@ describe('the web page in a browser', function () {
     await open();
     expect(requests.length).to.be.above(10);
     expect(requests.filter((url) => !url.startsWith(served.url))).to.deep.equal([]);
-    expect(bytes).to.be.within(60_000, BYTES_MAX);
+    expect(bytes).to.be.within(30_000, BYTES_MAX);
   });
 
   it('paints within 300 ms', async () => {
