@@ -1,9 +1,12 @@
-/** PostgreSQL's own look at tables and indexes (manual: "pg_amcheck"). */
+/** Checks tables and indexes for corruption with pg_amcheck. */
 import { errorMessage } from '../../src/core/errors';
 import { type Random } from '../sim/kernel/random';
 import { Difference, type Life } from './life';
 
-/** On one server the catalogues, too: they take longer than everything else together. */
+/**
+ * Checks every server. The system catalogs take most of the time, so they are checked on only one
+ * server.
+ */
 export async function checkStructure(life: Life, random: Random): Promise<void> {
   const { place, wanted } = life;
   const thorough = random.pick(wanted.servers);
@@ -16,7 +19,7 @@ export async function checkStructure(life: Life, random: Random): Promise<void> 
     } catch (error) {
       const { stdout = '' } = error as { readonly stdout?: string };
       const found = stdout.trim() === '' ? errorMessage(error) : stdout.trim();
-      throw new Difference(`pg_amcheck finds on ${server}: ${found}`);
+      throw new Difference(`pg_amcheck failed on ${server}: ${found}`);
     }
   }
 }

@@ -1,6 +1,6 @@
 /**
- * A cluster that was stopped, in one file: its volumes, its records, and the model of what is in it. So
- * what one version has written is opened by every later one.
+ * Saves a stopped cluster's volumes, records and model in one file, so that later versions can be
+ * tested against data from an earlier one.
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -13,7 +13,10 @@ import { type Beginning } from './template';
 const run = promisify(execFile);
 const NOTE = 'beginning.json';
 const UNPACKED = resolve(__dirname, '../../.build/life/kept');
-/** All servers have much in common: the window must be longer than one of them. */
+/**
+ * The servers have nearly identical data, so the compression window must exceed the size of one
+ * server.
+ */
 const WINDOW = '--long=29';
 
 export async function keepPlace({ place, model, wanted }: Life, file: string): Promise<void> {
@@ -26,7 +29,7 @@ export async function keepPlace({ place, model, wanted }: Life, file: string): P
     model,
   };
   writeFileSync(join(folder, NOTE), JSON.stringify(beginning));
-  // What only takes room is made again.
+  // The disk space reserve contains no data and is recreated automatically.
   const tar = ['tar', '-cS', '--sort=name', '--exclude=reserve', '-C', quoted(folder), '.'];
   await shell(`${tar.join(' ')} | zstd -q -f -T0 -19 ${WINDOW} -o ${quoted(file)}`);
   rmSync(folder, { recursive: true });

@@ -1,4 +1,4 @@
-/** Lives of real clusters, as `npm run life` lives them. New ones are lived there. */
+/** Runs fixed lifecycle scenarios. Use `npm run life` for random scenarios. */
 import { execFile } from 'node:child_process';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -17,35 +17,35 @@ const ALL: readonly (readonly [name: string, options: readonly string[], turn?: 
     5,
   ],
   [
-    'a look back while nothing is written, a restore, accepted, and standbys that follow',
+    'a preview on an idle cluster, followed by an accepted restore and a restart',
     ['--steps', 'switch.9850 preview.1167 write.3 restore.11 accept.1 switch.1 restart.5 write.4'],
     4,
   ],
   [
-    'what the first release has left in the midst of a restore',
+    'data saved by the first release in the middle of a restore',
     [
       ...['--from', resolve(__dirname, 'versions/1.tar.zst')],
       ...['--steps', 'undo.1 write.7 switchover.1 backup.12 drill.1 restore.3 accept.1'],
     ],
   ],
   [
-    'a transaction that was prepared just after the time to which the cluster is restored',
+    'a transaction prepared just after the recovery target time',
     ['--steps', 'remember.7250 prepare.8930 restore.6344 accept.956 finish.1 write.5'],
     2,
   ],
   ...([1, 2, 3, 4, 5] as const).map(
-    (turn) => [`the one of seed ${turn + 2}`, ['--seed', String(turn + 2)], turn] as const,
+    (turn) => [`random steps from seed ${turn + 2}`, ['--seed', String(turn + 2)], turn] as const,
   ),
 ];
 const LIVES = ALL.filter(([, , turn]) => turn === undefined || isNow(turn));
 
-/** Begun when it is asked for, and not again. */
+/** Returns a function that runs `begin` on the first call and caches the promise. */
 function once<T>(begin: () => Promise<T>): () => Promise<T> {
   let begun: Promise<T> | undefined;
   return () => (begun ??= begin());
 }
 
-describe('the life of a cluster', function () {
+describe('cluster lifecycle', function () {
   this.timeout(900_000);
 
   const live = async (options: readonly string[]): Promise<string> => {
@@ -53,12 +53,12 @@ describe('the life of a cluster', function () {
     const { stdout } = await run.catch((error: unknown) => error as { readonly stdout: string });
     return stdout;
   };
-  /** The first one makes the cluster from which all begin; the others are beside each other. */
+  /** The first run creates the template cluster. The others then run concurrently. */
   const first = once(() => live(LIVES[0]![1]));
   const others = LIVES.slice(1).map(([, options]) => once(async () => await live(options)));
 
   for (const [index, [name]] of LIVES.entries()) {
-    it(`${name}: every server has exactly what was written`, async () => {
+    it(`${name}: every server has exactly the expected data`, async () => {
       const outcome = await first();
       const outcomes = index === 0 ? [] : others.map((begin) => begin());
       expect(await (outcomes[index - 1] ?? outcome)).to.match(/: 0 with a difference\n$/);

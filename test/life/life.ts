@@ -1,4 +1,6 @@
-/** One life: a cluster on this machine, and the model beside it. */
+/**
+ * One lifecycle test run, called a life: a local cluster and the model of its expected contents.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Status } from '../../src/core/status';
 import { BUCKET } from './place/bucket';
@@ -12,10 +14,10 @@ export const TIMEOUT_MS = 240_000;
 export const WAIT = ['--wait', String(TIMEOUT_MS / 1000)];
 const POLL_MS = 200;
 
-/** What a person would have reported. */
+/** A user-visible deviation from the expected data or behavior. */
 export class Difference extends Error {}
 
-/** As far as a life changes it. */
+/** The parts of the spec that steps can change. */
 export interface Wanted {
   readonly primary: string;
   readonly servers: readonly string[];
@@ -79,13 +81,16 @@ export class Life {
     return false;
   }
 
-  /** What must work. */
+  /** Runs a CLI command and throws if it fails. */
   async type(...words: readonly string[]): Promise<string> {
     this.say(`pgswarm ${words.join(' ')}`);
     return await this.#demand(words.join(' '), () => this.place.type(...words));
   }
 
-  /** After a failover the new primary is kept, as the cluster's status proposes. */
+  /**
+   * Applies changes to the spec. By default, it declares the current primary, as the status advises
+   * after a failover.
+   */
   async apply(changes: Partial<Wanted>): Promise<void> {
     this.wanted = { ...this.wanted, ...changes, primary: changes.primary ?? this.primary };
     this.say(`pgswarm apply: ${JSON.stringify(changes)}`);
@@ -96,7 +101,7 @@ export class Life {
   async #demand(words: string, act: () => Promise<Typed>): Promise<string> {
     const { code, text } = await act();
     if (code === 0) return text;
-    throw new Difference(`\`pgswarm ${words}\` has failed:\n${text}`);
+    throw new Difference(`\`pgswarm ${words}\` failed:\n${text}`);
   }
 
   async sql(database: string, text: string): Promise<readonly Readonly<Record<string, unknown>>[]> {

@@ -1,4 +1,4 @@
-/** Lives one life, step by step, and says how it ended. */
+/** Executes the steps of one run and returns its outcome. */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorMessage } from '../../src/core/errors';
@@ -13,29 +13,29 @@ import { settle } from './settle';
 import { nextStep, VERBS, type Step } from './steps/verbs';
 import { type Beginning } from './template';
 
-/** By its seed, or by its steps. */
+/** Defines a run by its seed or by an explicit list of steps. */
 export interface Course {
   readonly seed: number;
   readonly length: number;
-  /** null: they follow from the seed. */
+  /** If null, the steps are generated from the seed. */
   readonly steps: readonly Step[] | null;
 }
 
 export interface Outcome {
   readonly steps: readonly Step[];
-  /** What was different; null: nothing. */
+  /** The failure message, or null if the run passed. */
   readonly difference: string | null;
   readonly seconds: number;
-  /** Everything that was done, a line each. */
+  /** The trace, with one line per action. */
   readonly story: readonly string[];
 }
 
 export interface LifeOptions {
   readonly program: string;
   readonly beginning: Beginning;
-  /** A file for what is left at the end of a life without a difference; null: nothing is kept. */
+  /** The file in which to save the cluster at the end of the run, or null to discard it. */
   readonly keep: string | null;
-  /** Where the logs of a life go that has ended with a difference. */
+  /** The directory for the logs of a failed run. */
   readonly logs: string;
   readonly say: (text: string) => void;
 }
@@ -116,6 +116,9 @@ function* following({ seed, length, steps }: Course, life: Life): Generator<Step
   for (let count = 0; count < length; count += 1) yield nextStep(life.model, random);
 }
 
-/** PostgreSQL's own refusals count, too: what is asked of it is possible. */
+/**
+ * Formats an unexpected error. SQL errors also fail the run, because all generated statements are
+ * valid.
+ */
 const trouble = (error: unknown): string =>
   error instanceof Error ? (error.stack ?? errorMessage(error)) : errorMessage(error);

@@ -1,4 +1,4 @@
-/** `npm run life`: lives of real clusters, each from a seed. */
+/** Runs seeded lifecycle tests against real PostgreSQL clusters (`npm run life`). */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { loadavg } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -12,7 +12,7 @@ import { begin, type Beginning } from './template';
 
 const repository = resolve(__dirname, '../..');
 const FOLDER = join(repository, '.build/life');
-/** Each takes as long as a life. */
+/** Limits the attempts to minimize a failure, because each attempt is a complete run. */
 const ATTEMPTS = 15;
 const LOAD_POLL_MS = 30_000;
 
@@ -83,13 +83,13 @@ async function liveAndTell(course: Course, farm: Farm): Promise<Outcome> {
   if (difference === null) return outcome;
   mkdirSync(logs, { recursive: true });
   writeFileSync(join(logs, 'story'), story.join('\n'));
-  console.log(`${difference}\nStory and logs: ${logs}`);
+  console.log(`${difference}\nTrace and logs: ${logs}`);
   const few = farm.isShortened ? await shortened(course, steps, difference, farm) : steps;
-  console.log(`Again: npm run life -- --steps '${textOf(few)}'`);
+  console.log(`To reproduce: npm run life -- --steps '${textOf(few)}'`);
   return outcome;
 }
 
-/** Another difference is another story. */
+/** Minimizes the steps. A shorter sequence counts only if it causes the same kind of failure. */
 async function shortened(
   course: Course,
   steps: readonly Step[],
@@ -104,7 +104,9 @@ async function shortened(
   return await shorten(steps, fails, ATTEMPTS);
 }
 
-/** Its first line and what a command has said, without what differs from life to life. */
+/**
+ * Classifies a failure by its first line and CLI errors, ignoring values that vary between runs.
+ */
 const kindOf = (difference: string): string =>
   difference
     .split('\n')

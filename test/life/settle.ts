@@ -1,4 +1,4 @@
-/** Waits until a cluster says that it is well, and looks whether that is so. */
+/** Waits until the cluster reports that it is healthy, then compares its data with the model. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { isServing, type Status } from '../../src/core/status';
 import { errorMessage } from '../../src/core/errors';
@@ -13,7 +13,7 @@ import { repairSubscription } from './steps/subscription';
 
 const REPLAYED_WITHIN_MS = 60_000;
 const LOOK_EVERY_MS = 100;
-/** What was true before a step may still be said for so long. */
+/** How long the status may still describe the state before a step. */
 const HEARD_MS = 250;
 
 export async function settle(life: Life): Promise<void> {
@@ -29,7 +29,7 @@ export async function settle(life: Life): Promise<void> {
   await checkPasswords(life);
 }
 
-/** Every server must have spoken since now. */
+/** Waits for a healthy status and a new report from every server. */
 async function untilWell(life: Life): Promise<void> {
   const { place, wanted } = life;
   const sinceMs = performance.now();
@@ -44,13 +44,13 @@ async function untilWell(life: Life): Promise<void> {
         await place.type('status', CLUSTER),
         await place.type('why', CLUSTER),
       ];
-      throw new Difference(`the cluster does not become well:\n${said}\n${why}`);
+      throw new Difference(`timed out waiting for the cluster to become healthy:\n${said}\n${why}`);
     }
     await pause(LOOK_EVERY_MS);
   }
 }
 
-/** After a failover another one than declared is primary, until somebody decides: that is well, too. */
+/** A primary other than the declared one is normal after a failover, so it counts as healthy. */
 const isWell = (status: Status, servers: readonly string[]): boolean =>
   isServing({ ...status, conditions: status.conditions.filter(({ reason }) => reason !== KEPT) }) &&
   status.servers.length === servers.length &&
@@ -71,7 +71,7 @@ async function compare(life: Life): Promise<void> {
   const found = await read(life, primary);
   const complaints = differences(model.contents, found);
   if (complaints.length > 0) {
-    throw new Difference(`${primary}, the primary: ${complaints.join('\n')}`);
+    throw new Difference(`primary ${primary} differs from the model: ${complaints.join('\n')}`);
   }
   life.model = { ...model, contents: found };
   life.model = await comparePrepared(life);
@@ -81,7 +81,7 @@ async function compare(life: Life): Promise<void> {
     if (wrong.length === 0) continue;
     const { text } = await place.type('why', CLUSTER);
     throw new Difference(
-      `${standby} has replayed ${lsn} and has not what ${primary} has:\n${wrong.join('\n')}\nwhy says:\n${text}`,
+      `${standby} has replayed ${lsn} but differs from ${primary}:\n${wrong.join('\n')}\noutput of pgswarm why:\n${text}`,
     );
   }
 }
@@ -94,7 +94,7 @@ async function comparePrepared({ place, primary, model }: Life): Promise<Model> 
   if (known !== null) return known;
   const expected = Object.keys(model.prepared).toSorted().join();
   throw new Difference(
-    `${primary} has prepared transactions: ${found.join()}; there should be: ${expected}`,
+    `${primary} has prepared transactions [${found.join()}], expected [${expected}]`,
   );
 }
 
@@ -102,7 +102,7 @@ async function untilReplayed({ place }: Life, standby: string, lsn: string): Pro
   const sinceMs = performance.now();
   const question = `select pg_last_wal_replay_lsn() >= '${lsn}' as done, pg_last_wal_replay_lsn()::text as lsn`;
   for (;;) {
-    // It may have ended since it was said to stream.
+    // The standby may have exited since it was reported as streaming.
     const asked = place.sessions.query(standby, 'postgres', question);
     const [row] = await asked.catch((error: unknown) => [
       { done: false, lsn: errorMessage(error) },
@@ -111,24 +111,30 @@ async function untilReplayed({ place }: Life, standby: string, lsn: string): Pro
     if (performance.now() - sinceMs > REPLAYED_WITHIN_MS) {
       const { text } = await place.type('status', CLUSTER);
       throw new Difference(
-        `${standby} was said to stream, and has replayed ${String(row?.['lsn'])}, not ${lsn}:\n${text}`,
+        `${standby} was reported as streaming but did not replay ${lsn} (last result: ${String(row?.['lsn'])}):\n${text}`,
       );
     }
     await pause(LOOK_EVERY_MS);
   }
 }
 
-/** Recovery may be a little ahead with sequences; from then on they are where they are. */
+/**
+ * Checks the restored data. Sequences may be ahead of the recovery target, so the model adopts
+ * their values.
+ */
 async function lookAtRestored(life: Life): Promise<void> {
   const { model } = life;
   const primary = await untilShown(life);
   const found = await read(life, primary);
   const wrong = differences(model.contents, found, { mayHaveLaterSequences: true });
-  if (wrong.length > 0) throw new Difference(`what was restored: ${wrong.join('\n')}`);
+  if (wrong.length > 0)
+    throw new Difference(`the restored data differs from the model: ${wrong.join('\n')}`);
   life.model = { ...model, contents: found };
 }
 
-/** The server on which it is, once that says so anew. */
+/**
+ * Waits for a new report that the recovery target was reached, and returns the reporting server.
+ */
 async function untilShown({ place }: Life): Promise<string> {
   const sinceMs = performance.now();
   place.ask();
@@ -137,13 +143,16 @@ async function untilShown({ place }: Life): Promise<string> {
     if (shown !== undefined) return shown.server;
     if (performance.now() - sinceMs > TIMEOUT_MS) {
       const { text } = await place.type('status', CLUSTER);
-      throw new Difference(`what was restored is not there to be looked at:\n${text}`);
+      throw new Difference(`timed out waiting for the restored data to become available:\n${text}`);
     }
     await pause(LOOK_EVERY_MS);
   }
 }
 
-/** Sessions that have been cut off are opened again; a server that cannot be read is a difference. */
+/**
+ * Reads a server's contents. Retries once with new sessions, because a step may have terminated
+ * them.
+ */
 async function read({ place }: Life, server: string): Promise<Contents> {
   try {
     return await readContents(place.sessions, server);
@@ -153,6 +162,6 @@ async function read({ place }: Life, server: string): Promise<Contents> {
   try {
     return await readContents(place.sessions, server);
   } catch (error) {
-    throw new Difference(`${server} cannot be read: ${errorMessage(error)}`);
+    throw new Difference(`could not read the contents of ${server}: ${errorMessage(error)}`);
   }
 }

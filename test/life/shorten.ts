@@ -1,8 +1,9 @@
-/** The fewest steps that still show it. */
+/** Minimizes the sequence of steps that reproduces a failure. */
 
 /**
- * Leaves parts out, ever smaller ones, as long as it fails without them (delta debugging). `fails` is
- * dear: it is asked `attempts` times at most, and never about the same steps again.
+ * Removes progressively smaller groups of steps while the failure persists (delta debugging).
+ * `fails` is expensive, so it is called at most `attempts` times and never twice with the same
+ * steps.
  */
 export async function shorten<T>(
   steps: readonly T[],
@@ -16,7 +17,7 @@ export async function shorten<T>(
     size >= 1;
     size = size === 1 ? 0 : Math.ceil(size / 2)
   ) {
-    // From the end: what comes last is why it fails, and what came before it often is not.
+    // Iterate backward, so that a removal does not shift the groups that are still to be tried.
     for (let from = shortest.length - size; from > -size; from -= size) {
       const without = shortest.filter((_, index) => index < from || index >= from + size);
       const name = JSON.stringify(without);

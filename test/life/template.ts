@@ -1,4 +1,4 @@
-/** The first hour of every life is the same: it is lived once, and copied. */
+/** Creates the template cluster once. Every run starts from a copy of it. */
 import { createHash } from 'node:crypto';
 import {
   existsSync,
@@ -36,7 +36,7 @@ const WANTED: Wanted = {
   isSubscribed: true,
   parameters: {
     ...{ shared_buffers: '16MB', max_connections: 40, max_prepared_transactions: 4 },
-    // Nothing is committed but what a step commits: points in time lie exactly where they are meant to.
+    // Only steps may commit transactions, so that recovery targets are exact.
     autovacuum: 'off',
   },
 };
@@ -44,7 +44,7 @@ const WANTED: Wanted = {
 const KEPT = resolve(__dirname, '../../.build/life/beginning');
 const KEPT_FOR_MS = 60 * 60_000;
 
-/** The same program makes the same beginning: it is kept for the next runs. */
+/** Returns the template cluster, which is cached for each build. */
 export async function begin(program: string, say: (text: string) => void): Promise<Beginning> {
   const sources = [dirname(program), join(__dirname, 'place'), __filename];
   const folder = join(KEPT, digestOf(sources));
@@ -55,7 +55,7 @@ export async function begin(program: string, say: (text: string) => void): Promi
     mkdirSync(fresh, { recursive: true });
     const beginning = await liveFirstHour(program, join(fresh, 'volumes'), say);
     writeFileSync(join(fresh, 'beginning.json'), JSON.stringify(beginning));
-    // Somebody else may have been quicker.
+    // A concurrent run may have created the template already.
     if (!existsSync(folder)) renameSync(fresh, folder);
   }
   utimesSync(folder, new Date(), new Date());
@@ -72,7 +72,7 @@ function removeOld(): void {
   }
 }
 
-/** Of all programs in and below these. */
+/** Hashes these files and, recursively, the source files in these directories. */
 function digestOf(sources: readonly string[]): string {
   const hash = createHash('sha256');
   for (const source of sources) {
@@ -85,13 +85,15 @@ function digestOf(sources: readonly string[]): string {
   return hash.digest('hex').slice(0, 16);
 }
 
-/** A server that is to restore something has the backup by then. */
+/** Waits until every server has every backup, so that a restore can run on any server. */
 async function untilEverywhere(place: Place): Promise<void> {
   await eventually(() => {
     const missing = place
       .status()
       ?.backups.some(({ on }) => WANTED.servers.some((server) => !on.includes(server)));
-    return missing === false ? Promise.resolve() : Promise.reject(new Error('not copied yet'));
+    return missing === false
+      ? Promise.resolve()
+      : Promise.reject(new Error('the backups have not been copied to every server yet'));
   });
 }
 
@@ -103,7 +105,7 @@ async function liveFirstHour(
   const place = await Place.open(program);
   try {
     const { code, text } = await place.apply(document(WANTED));
-    if (code !== 0) throw new Error(`no cluster could be made: ${text}`);
+    if (code !== 0) throw new Error(`could not create the cluster: ${text}`);
     const model: Model = {
       ...{ fresh: 0, contents: {}, prepared: {} },
       ...{ points: [], restored: null, published: {} },

@@ -1,21 +1,21 @@
-/** Everything that a cluster holds, as plain data: what the model expects, and what a server was found to have. */
+/** Represents a cluster's contents as plain data, for comparing a server with the model. */
 
-/** By database. */
+/** The contents of each database, keyed by name. */
 export type Contents = Readonly<Record<string, DatabaseContents>>;
 
 export interface DatabaseContents {
   readonly tables: Readonly<Record<string, TableContents>>;
-  /** Last values. */
+  /** The last value of each sequence. */
   readonly sequences: Readonly<Record<string, number>>;
-  /** Texts, by the object's number. */
+  /** The text of each large object, keyed by OID. */
   readonly largeObjects: Readonly<Record<string, string>>;
 }
 
 export interface TableContents {
-  /** Value by key. */
+  /** The value of each row, keyed by primary key. */
   readonly rows: Readonly<Record<string, string>>;
   readonly tablespace: string | null;
-  /** Sorted. */
+  /** The index names, in sorted order. */
   readonly indexes: readonly string[];
   readonly isUnlogged: boolean;
 }
@@ -23,11 +23,13 @@ export interface TableContents {
 export const EMPTY: DatabaseContents = { tables: {}, sequences: {}, largeObjects: {} };
 
 export interface Leniency {
-  /** A change of a sequence is no part of a transaction: recovery may be a little ahead there. */
+  /**
+   * Sequences are not transactional, so they may be ahead of the recovery target after a restore.
+   */
   readonly mayHaveLaterSequences?: boolean;
 }
 
-/** In words, one for each difference; none when both are the same. */
+/** Returns one message for each difference. */
 export function differences(
   expected: Contents,
   found: Contents,
@@ -60,23 +62,23 @@ function inDatabase(
     ...sequences.flatMap(({ name, words, one, other }) => {
       if (one === undefined || other === undefined) return [words];
       const isRight = one === other || (leniency.mayHaveLaterSequences === true && other > one);
-      return isRight ? [] : [`the sequence ${database}.${name} is at ${other}, not at ${one}`];
+      return isRight ? [] : [`the sequence ${database}.${name} is at ${other}, expected ${one}`];
     }),
     ...objects.flatMap(({ words, one, other }) => (one === other ? [] : [words])),
   ];
 }
 
 function inTable(name: string, expected: TableContents, found: TableContents): readonly string[] {
-  // Unlogged tables are emptied by a crash and by a change of primary, and standbys do not show them.
+  // Unlogged tables are emptied by a crash or a change of primary, and cannot be read on standbys.
   const mayBeEmpty = expected.isUnlogged;
   const place = ({ tablespace }: TableContents): string => tablespace ?? 'the default tablespace';
   return [
     ...(place(expected) === place(found)
       ? []
-      : [`${name} is in ${place(found)}, not in ${place(expected)}`]),
+      : [`${name} is in ${place(found)}, expected ${place(expected)}`]),
     ...(expected.indexes.join() === found.indexes.join()
       ? []
-      : [`${name} has the indexes ${found.indexes.join()}, not ${expected.indexes.join()}`]),
+      : [`${name} has indexes [${found.indexes.join()}], expected [${expected.indexes.join()}]`]),
     ...(mayBeEmpty && isEmpty(found) ? [] : inRows(name, expected.rows, found.rows)),
   ];
 }
@@ -97,14 +99,16 @@ function inRows(
     .slice(0, SHOWN)
     .map((key) => `${key}: ${found[key] ?? 'missing'} instead of ${expected[key] ?? 'none'}`);
   const [have, want] = [Object.keys(found).length, Object.keys(expected).length];
-  return [`${name} has ${have} rows of ${want}, ${wrong.length} are wrong (${shown.join('; ')})`];
+  return [
+    `${name} has ${have} rows, expected ${want}; ${wrong.length} differ (${shown.join('; ')})`,
+  ];
 }
 
 interface Pair<T> {
   readonly name: string;
   readonly one: T | undefined;
   readonly other: T | undefined;
-  /** What is to be said when one of them is missing, or they are not the same. */
+  /** The message to report if either value is missing or the values differ. */
   readonly words: string;
 }
 
@@ -116,7 +120,7 @@ function compared<T>(
   const names = [...new Set([...Object.keys(expected), ...Object.keys(found)])].toSorted();
   return names.map((name) => {
     const [one, other] = [expected[name], found[name]];
-    const is = other === undefined ? 'missing' : one === undefined ? 'there again' : 'another one';
+    const is = other === undefined ? 'missing' : one === undefined ? 'unexpected' : 'different';
     return { name, one, other, words: `${what} ${name} is ${is}`.replace('. ', '.') };
   });
 }

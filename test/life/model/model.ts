@@ -1,13 +1,13 @@
-/** What is known of a life without asking it. */
+/** Models the expected state of the cluster. */
 import { type LoginRotation } from '../../../src/core/postgres/logins';
 import { type Contents, type TableContents } from './contents';
 
-/** What is there at a moment. */
+/** The data and prepared transactions at one point in time. */
 export interface Held {
   readonly contents: Contents;
-  /** Tables in `app` that appear when their transaction is committed; by its name. */
+  /** The prepared transactions, keyed by name. Each creates a table in `app` when it commits. */
   readonly prepared: Readonly<Record<string, Prepared>>;
-  /** All that were ever prepared, finished or not. */
+  /** All transactions prepared so far, including finished ones. */
   readonly everPrepared?: Readonly<Record<string, Prepared>>;
 }
 
@@ -22,28 +22,28 @@ export const FEED = 'feed';
 export interface Model extends Held {
   /** The owner's password; absent if never rotated. Deleting the cluster does not preserve it. */
   readonly login?: LoginRotation | 'unknown';
-  /** What `feed` has outside: it arrives here a little later. */
+  /** The rows of `feed` on the publisher. They reach the cluster asynchronously. */
   readonly published: TableContents['rows'];
-  /** Numbers up to here are in somebody's name. */
+  /** The last number used to generate a unique name. */
   readonly fresh: number;
-  /** Oldest first; all of them are on the way to the present one. */
+  /** The recovery targets in the current timeline's history, oldest first. */
   readonly points: readonly Point[];
-  /** A restored copy is in the place of the data. */
+  /** The restore that is waiting to be accepted or undone, if any. */
   readonly restored: Restored | null;
   /**
-   * Transactions that may be prepared again: recovery to a time ends before the next commit, and what was
-   * prepared in between is replayed.
+   * Transactions that may reappear as prepared. Recovery to a target time stops before the next
+   * commit, so it replays any PREPARE TRANSACTION between the target and that commit.
    */
   readonly mayBePrepared?: Readonly<Record<string, Prepared>>;
 }
 
-/** A moment to which the cluster can be restored, and what it held then. */
+/** A recovery target and the data expected there. */
 export interface Point {
   readonly name: string;
-  /** Its restore point is on the present timeline, too. */
+  /** Whether the named restore point is still in the current timeline's history. */
   readonly isNamed: boolean;
   readonly lsn: string;
-  /** Of the last transaction before it. */
+  /** The ID of the last transaction before the target. */
   readonly xid: string;
   /** ISO 8601, with microseconds. */
   readonly time: string;
@@ -51,7 +51,7 @@ export interface Point {
 }
 
 export interface Restored {
-  /** As it is known once this is accepted. */
+  /** The recovery target to record if the restore is accepted. */
   readonly point: Point;
   readonly preparedLater: Readonly<Record<string, Prepared>>;
   readonly before: Held;
@@ -61,7 +61,7 @@ export function rememberedPoint(model: Model, point: Point): Model {
   return { ...model, points: [...model.points, point] };
 }
 
-/** Nobody else sees it yet, and there is a way back. */
+/** Models a restore that has not been accepted yet and can still be undone. */
 export function restoredTo(model: Model, point: Point, isByTime: boolean): Model {
   const before = model.restored?.before ?? heldBy(model);
   const known = point.held.everPrepared ?? {};
@@ -76,20 +76,23 @@ export const heldBy = ({ contents, prepared, everPrepared = {} }: Model): Held =
 });
 
 export function undone(model: Model): Model {
-  if (model.restored === null) throw new Error('nothing was restored');
+  if (model.restored === null) throw new Error('there is no restore to undo');
   return { ...model, ...model.restored.before, restored: null };
 }
 
-/** What came after the point is on a timeline that was left. */
+/** Accepts the restore and discards later recovery targets, which are on the abandoned timeline. */
 export function accepted(model: Model): Model {
   const { restored, points } = model;
-  if (restored === null) throw new Error('nothing was restored');
+  if (restored === null) throw new Error('there is no restore to accept');
   const left = points.findIndex(({ name }) => name === restored.point.name);
   const kept = left < 0 ? points : [...points.slice(0, left), restored.point];
   return { ...model, points: kept, restored: null, mayBePrepared: restored.preparedLater };
 }
 
-/** As the server says, if that is possible. */
+/**
+ * Adopts the server's list of prepared transactions. Returns null if the list contradicts the
+ * model.
+ */
 export function withPrepared(model: Model, names: readonly string[]): Model | null {
   const { mayBePrepared = {}, ...rest } = model;
   const prepared = { ...model.prepared };
@@ -102,7 +105,7 @@ export function withPrepared(model: Model, names: readonly string[]): Model | nu
   return { ...rest, prepared, everPrepared: { ...model.everPrepared, ...prepared } };
 }
 
-/** All that was published has arrived. */
+/** Returns the model after all published rows have been replicated. */
 export function fed(model: Model): Model {
   const databases = Object.entries(model.contents).map(([name, database]) => {
     const feed = database.tables[FEED];

@@ -1,4 +1,7 @@
-/** What may be written: SQL, and what a database holds afterwards. Pure, and the same for the same numbers. */
+/**
+ * Generates SQL statements and the contents expected afterward. The result is deterministic for a
+ * given seed.
+ */
 import { type Random } from '../../sim/kernel/random';
 import { EMPTY, type Contents, type DatabaseContents, type TableContents } from './contents';
 import { FEED } from './model';
@@ -13,11 +16,14 @@ export interface Write {
   readonly after: Contents;
 }
 
-/** `fresh`: a number that no name has had yet. null: there is nothing to do that to. */
+/**
+ * Generates a write, or null if no suitable object exists. `fresh` is an unused number for new
+ * names.
+ */
 type Author = (contents: Contents, random: Random, fresh: number) => Write | null;
 
 const ROWS_MAX = 120;
-/** A row of table; its last column tells whether a page was damaged. */
+/** The columns of every test table. `pad` is a checksum that reveals corruption. */
 export const COLUMNS = 'n int primary key, v text not null, pad text not null';
 
 export const WRITES = {
@@ -132,10 +138,10 @@ export const WRITES = {
 
 export type WriteName = keyof typeof WRITES;
 
-/** The same text on both sides: the value and a pad that follows from it. */
+/** Returns the SQL expression for a row's checksum, used both to write and to verify it. */
 export const pad = (value: string): string => `repeat(md5(${value} || n), 3)`;
 
-/** Those that tables are in. */
+/** Lists the tablespaces that contain a table. */
 const tablespacesIn = (contents: Contents): readonly string[] => [
   ...new Set(
     Object.values(contents).flatMap(({ tables }) =>
@@ -163,7 +169,7 @@ function onTable(
   return places.length === 0 ? null : author(random.pick(places));
 }
 
-/** The table in which every remembered moment has its row. */
+/** The table of marker rows, which includes one row for each recovery target. */
 export const MARKS = 'marks';
 
 export function newRows(

@@ -24,7 +24,7 @@ export interface StoredObject {
   readonly modifiedAt: string;
 }
 
-/** By key, oldest first. */
+/** The stored objects by key, oldest first. */
 export type Objects = ReadonlyMap<string, StoredObject>;
 
 type Reply = readonly [status: number, body?: string | Buffer, etag?: string];

@@ -1,6 +1,6 @@
 /**
- * A container without Docker: the entrypoint of the image, in namespaces of its own for processes and
- * mounts, so that each server has its volumes at the same paths as in a Swarm.
+ * Simulates a container without Docker. The image's entrypoint runs in separate PID and mount
+ * namespaces, so that each server sees its volumes at the same paths as in a Swarm.
  */
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -25,14 +25,14 @@ const ALONE = ['--mount', '--pid', '--ipc', '--uts', '--fork', '--kill-child', '
 
 export interface ContainerOptions {
   readonly environment: Readonly<Record<string, string>>;
-  /** From a path in the container to a folder of this machine. */
+  /** Maps container paths to host directories. */
   readonly mounts: Readonly<Record<string, string>>;
   /** The paths among `mounts` that are read-only. */
   readonly readOnly: readonly string[];
-  /** `/etc/hosts`: libpq looks names up there. */
+  /** The file to mount as `/etc/hosts`, which libpq uses to resolve names. */
   readonly hosts: string;
   readonly log: string;
-  /** The built program that it runs. */
+  /** The path of the pgswarm build to run. */
   readonly program: string;
 }
 
@@ -47,7 +47,7 @@ export class Container {
     );
     const entrypoint = resolve(repository, 'manifests/image/entrypoint.sh');
     const start = ['exec', ...AS_POSTGRES, 'tini', '--', 'bash', `'${entrypoint}'`, 'instance'];
-    // Shared memory of its own, that goes with it.
+    // A private /dev/shm ensures that shared memory is freed when the container exits.
     const others = [`mount --bind '${hosts}' /etc/hosts`, 'mount -t tmpfs tmpfs /dev/shm'];
     const script = [...binds, ...others, start.join(' ')].join(' && ');
     this.#process = spawn('unshare', [...ALONE, 'bash', '-c', script], {
@@ -77,17 +77,17 @@ export class Container {
     return this.#process.exitCode === null && this.#process.signalCode === null;
   }
 
-  /** As Docker stops it. */
+  /** Requests a graceful shutdown, as `docker stop` does. */
   async terminate(): Promise<void> {
     await this.#signal('SIGTERM');
   }
 
-  /** Every process in it dies with the first one. */
+  /** Kills PID 1, which also kills every other process in the container. */
   async kill(): Promise<void> {
     await this.#signal('SIGKILL');
   }
 
-  /** A program in it, as the user postgres; what it prints. */
+  /** Runs a program in the container as the postgres user, and returns its output. */
   async run(program: string, ...options: readonly string[]): Promise<string> {
     if (!this.isRunning) throw new Error(`could not run ${program}: the container has exited`);
     const within = ['--target', String(await this.#first()), '--mount', '--pid', '--ipc', '--'];
@@ -108,7 +108,7 @@ export class Container {
     }
   }
 
-  /** The process that is number 1 in it, by its number out here. */
+  /** Returns the host PID of the container's init process. */
   async #first(): Promise<number> {
     const pid = this.#process.pid ?? 0;
     return await eventually(() => {

@@ -1,6 +1,6 @@
 /**
- * In a Swarm every PostgreSQL has an address of its own and the same port; here it is the other way
- * round. What an instance is told of its upstream is changed on the way, and nothing else.
+ * Rewrites the upstream address and port in assignments. In a Swarm, servers have different
+ * addresses and the same port. In these tests, they share an address and use different ports.
  */
 import {
   type HeartbeatResponse,
@@ -15,7 +15,7 @@ type Question = Parameters<Operator['waitForChange']>[1];
 export class Detour {
   readonly #operator: Operator;
   readonly #portOf: (server: string) => number;
-  /** The operator's own digests, by those of what the instances were told. */
+  /** Maps the digest of each rewritten assignment to the digest of the original. */
   readonly #digests = new Map<string, string>();
   readonly #waiting = new Set<AbortController>();
 
@@ -54,7 +54,7 @@ export class Detour {
     return news === null ? null : this.#changed(news);
   }
 
-  /** Who hears that something may have changed reports at once, and not with the next heartbeat. */
+  /** Ends all long polls, which causes the instance managers to report immediately. */
   ask(): void {
     for (const ended of this.#waiting) ended.abort(new DOMException('asked', 'TimeoutError'));
   }

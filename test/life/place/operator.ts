@@ -1,4 +1,4 @@
-/** The real operator in this process: its store in memory, its Swarm on this machine. */
+/** Runs the production operator in this process, with an in-memory store and a simulated Swarm. */
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createLogger, format, transports } from 'winston';
@@ -12,7 +12,7 @@ import { Operator } from '../../../src/operator/operator';
 import { MemoryStore } from '../../support/memory-store';
 import { Detour } from './detour';
 
-/** Lives are about data: a machine that is busy with other things is no reason for a change of primary. */
+/** A long leadership lease keeps an overloaded machine from causing unintended failovers. */
 const PATIENT = { ...LEADERSHIP_TIMING, leaseMs: 12_000 };
 
 const clock: Clock = { monotonicMs: () => performance.now(), now: () => new Date() };
@@ -24,19 +24,19 @@ export interface OperatorOptions {
   readonly cluster: string;
   readonly swarm: Swarm;
   readonly key: Buffer;
-  /** Where the instances report. */
+  /** The port that receives reports from the instance managers. */
   readonly port: number;
-  /** PostgreSQL's port of each server. */
+  /** Returns a server's PostgreSQL port. */
   readonly portOf: (server: string) => number;
   readonly log: string;
-  /** What an earlier operator has left in the store. */
+  /** The initial records in the store. */
   readonly records: readonly StoredRecord<unknown>[];
 }
 
 export interface LocalOperator {
   readonly store: Store;
   readonly operator: Operator;
-  /** Has every instance report now. */
+  /** Triggers an immediate report from every instance manager. */
   readonly ask: () => void;
   readonly stop: () => Promise<void>;
 }
@@ -92,7 +92,7 @@ export async function startOperator(options: OperatorOptions): Promise<LocalOper
   };
 }
 
-/** Swarm announces that a record was written; the operator takes up a cluster that is new. */
+/** Notifies the operator when the spec record is written, as a Swarm event would. */
 class AnnouncedStore extends MemoryStore {
   readonly #name: string;
   readonly #announce: () => void;
@@ -112,7 +112,8 @@ class AnnouncedStore extends MemoryStore {
   }
 
   #announced<T>(record: StoredRecord<T>): StoredRecord<T> {
-    // Before the operator leads there is nobody to hear it.
+    // Defer the notification, because the initial records are written before the operator is
+    // created.
     if (record.name === this.#name) setImmediate(this.#announce);
     return record;
   }

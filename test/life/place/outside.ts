@@ -1,4 +1,4 @@
-/** A PostgreSQL that is no part of the cluster, and publishes a table to it. */
+/** An external PostgreSQL server that publishes a table to the cluster. */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { chownSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -7,10 +7,10 @@ import { AS_POSTGRES } from './container';
 import { EXTERNAL } from './network';
 import { POSTGRES } from './swarm';
 
-/** Where the servers of the cluster find its socket. */
+/** The publisher's socket directory inside the cluster's containers. */
 export const OUTSIDE = '/run/outside';
 
-/** Nothing here survives this machine; its WAL is read by subscriptions. */
+/** The publisher needs logical decoding, but does not need to survive a host crash. */
 const SETTINGS = ['wal_level=logical', 'fsync=off', 'shared_buffers=16MB'];
 const HBA = 'local all all trust\nhost all all 127.0.0.0/8 scram-sha-256\n';
 
@@ -23,7 +23,7 @@ export class Outside {
     this.socket = join(run, '.s.PGSQL.5432');
   }
 
-  /** `data`: as it was left, or to be made. */
+  /** Starts the publisher, and initializes `data` first if it does not exist. */
   static start(data: string, run: string, address: string): Outside {
     mkdirSync(run, { recursive: true });
     chownSync(run, POSTGRES, POSTGRES);

@@ -1,4 +1,4 @@
-/** One cluster on this machine, as its user has it: what is typed, and what PostgreSQL answers. */
+/** The environment of one local cluster, which tests access through the CLI and SQL. */
 import { execFile } from 'node:child_process';
 import {
   cpSync,
@@ -33,9 +33,9 @@ import { Sessions } from './sessions';
 import { LocalSwarm, type SwarmObjects } from './swarm';
 
 export const CLUSTER = 'life';
-/** Those that a life may have; each has its ports from the beginning. */
+/** All servers that a run may use. Their ports are reserved in advance. */
 export const SERVERS = ['pg1', 'pg2', 'pg3', 'pg4'];
-/** A command looks twice a second; here nobody waits for a person's eyes. */
+/** The factor by which the CLI's polling is accelerated. */
 const HASTE = 2;
 
 /** Short enough for a step to wait until expired objects are noticed. */
@@ -43,7 +43,7 @@ const LIST_BUCKET_EVERY_MS = 10_000;
 const BUCKET_FILE = 'volumes/bucket';
 const INVALID_PASSWORD = '28P01';
 
-/** What runs in a container, and what it waits for. */
+/** Lists a container's processes and their kernel wait channels. */
 const PROCESSES =
   'for p in /proc/[0-9]*; do echo "$p $(cat $p/wchan) $(tr "\\0" " " < $p/cmdline)"; done 2>&1';
 
@@ -52,11 +52,11 @@ export interface Typed {
   readonly text: string;
 }
 
-/** A cluster at rest. */
+/** A snapshot of a stopped cluster. */
 export interface Template {
-  /** Folder with all volumes; its name is `volumes`. */
+  /** The directory that contains all volumes. It must be named `volumes`. */
   readonly volumes: string;
-  /** The first of the ports that it had. */
+  /** The first port that the cluster used when it was saved. */
   readonly port: number;
   readonly records: readonly StoredRecord<unknown>[];
   readonly objects: SwarmObjects;
@@ -79,7 +79,7 @@ interface Rest {
   readonly outside: Outside | null;
   readonly local: LocalOperator;
   readonly block: PortBlock;
-  /** The operator's; those of the servers follow. */
+  /** The operator's port. The servers use the subsequent ports. */
   readonly port: number;
   readonly ports: Ports;
 }
@@ -167,7 +167,7 @@ export class Place {
     return new Place(root, swarm, { build: program, bucket, outside, local, block, port, ports });
   }
 
-  /** `pgswarm …`, as a person types it. */
+  /** Runs a CLI command and returns its exit code and output. */
   async type(...words: readonly string[]): Promise<Typed> {
     const output = recordingOutput();
     const code = await runCli(words, this.#cliPorts(output));
@@ -189,12 +189,12 @@ export class Place {
     }
   }
 
-  /** Every server that can be heard reports now. */
+  /** Triggers an immediate report from every connected server. */
   ask(): void {
     this.#local.ask();
   }
 
-  /** Of the servers that have said something since then (monotonic). */
+  /** Returns the latest report of each server that has reported since this monotonic time. */
   reportsSince(sinceMs: number): readonly Report[] {
     const { operator } = this.#local;
     if (!operator.clusters().includes(CLUSTER)) return [];
@@ -204,7 +204,7 @@ export class Place {
     );
   }
 
-  /** Stops everything in order, and gives what another place can begin with. */
+  /** Shuts the cluster down cleanly and saves it as a template. */
   async freeze(volumes: string): Promise<Template> {
     await this.sessions.close();
     const records = await this.#local.store.list();
@@ -212,14 +212,17 @@ export class Place {
     await this.swarm.end('SIGTERM');
     await this.outside?.stop('SIGINT');
     this.bucket.save(join(this.root, BUCKET_FILE));
-    // Most of the WAL is empty: what takes no room is copied at once.
+    // WAL segments are mostly zeros, and sparse files are much faster to copy.
     const options = ['-a', '--sparse=always'];
     await promisify(execFile)('cp', [...options, join(this.root, 'volumes'), volumes]);
     const { objects } = this.swarm;
     return { volumes, port: this.#port, records: records.filter(isOfCluster), objects };
   }
 
-  /** A program of PostgreSQL's in a server's container, as its superuser; what it prints. */
+  /**
+   * Runs a PostgreSQL client program as the superuser in a server's container, and returns its
+   * output.
+   */
   async program(server: string, name: string, ...options: readonly string[]): Promise<string> {
     const port = String(portsOf(this.#ports, server).postgres);
     const at = ['-h', '/run/pgswarm', '-p', port];
@@ -248,7 +251,7 @@ export class Place {
     }
   }
 
-  /** Where a preview on this server listens; null: there is none. */
+  /** Returns the socket path of the server's preview, or null if there is none. */
   previewOn(server: string): string | null {
     const name = `.s.PGSQL.${portsOf(this.#ports, server).preview}`;
     const folder = this.swarm.runFolder(server);
@@ -257,7 +260,7 @@ export class Place {
     return path === undefined ? null : join(folder, path);
   }
 
-  /** What everybody has said last, and what PostgreSQL itself says to whoever asks now. */
+  /** Collects diagnostics: sessions, processes, the latest reports and the keys in the bucket. */
   async examine(): Promise<string> {
     const { operator } = this.#local;
     const seen = await Promise.resolve()
@@ -278,7 +281,7 @@ export class Place {
     );
   }
 
-  /** Nothing is left of it but its logs, where they are wanted. */
+  /** Stops and deletes the cluster. Saves its logs first if `logs` names a directory. */
   async close(logs: string | null): Promise<void> {
     await this.sessions.end();
     await this.probes.end();
@@ -294,7 +297,7 @@ export class Place {
   #cliPorts(output: CliPorts['output']): CliPorts {
     const { store, operator } = this.#local;
     const noDocker = (): never => {
-      throw new Error('there is no Docker here');
+      throw new Error('Docker is not available in lifecycle tests');
     };
     const never = (): Promise<never> => Promise.resolve().then(noDocker);
     return {
@@ -337,7 +340,10 @@ export class Place {
   }
 }
 
-/** A server begins with the configuration that it had, before it is told anything. */
+/**
+ * Rewrites the ports in the saved configuration files, which servers use until their first
+ * assignment.
+ */
 function movePorts(volumes: string, by: number): void {
   for (const volume of readdirSync(volumes)) {
     const data = join(volumes, volume, 'pgdata');
@@ -347,7 +353,7 @@ function movePorts(volumes: string, by: number): void {
       const moved = text.replace(/\bport( = '|=)(\d+)/g, (_, between: string, port: string) =>
         ['port', between, Number(port) + by].join(''),
       );
-      // Not another file: it keeps its owner.
+      // Overwrite the file in place to preserve its owner.
       writeFileSync(join(data, file), moved);
     }
   }

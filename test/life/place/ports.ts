@@ -1,8 +1,8 @@
-/** Ports of this machine for one life. */
+/** Reserves a block of local ports for one run. */
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
 
-/** Below those that the kernel gives to connections, and above those of other tests. */
+/** This range is below the kernel's ephemeral ports and above the ports of other tests. */
 const FIRST = 32_000;
 const LAST = 32_760;
 const BLOCK = 20;
@@ -12,7 +12,7 @@ export interface PortBlock {
   readonly release: () => void;
 }
 
-/** Whoever listens on the first one has the whole block: lives beside each other never meet. */
+/** Reserves a block by listening on its first port, so that concurrent runs cannot collide. */
 export async function takePorts(): Promise<PortBlock> {
   for (let first = FIRST; first < LAST; first += BLOCK) {
     const holder = await listenOn(first);

@@ -1,4 +1,4 @@
-/** What a server holds, read row by row. */
+/** Reads the complete contents of a server. */
 import { type Contents, type DatabaseContents, type TableContents } from '../model/contents';
 import { pad } from '../model/writes';
 import { type Sessions } from './sessions';
@@ -57,7 +57,7 @@ async function readDatabase(
   };
 }
 
-/** Through the table itself, not an index. */
+/** Builds a query that reads all rows from the heap and verifies their checksums. */
 const rowsOf = (table: string): string =>
   `select n::text as name, case pad when ${pad('v')} then v else v || ', damaged' end as value from ${table}`;
 

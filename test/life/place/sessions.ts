@@ -1,6 +1,6 @@
 /**
- * Superuser sessions on the servers. PostgreSQL knows its superuser by who has opened the socket
- * (`peer`), so that they are passed on by a process of the user postgres.
+ * Manages superuser sessions. The superuser requires peer authentication, so connections pass
+ * through a relay process that runs as the postgres user.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync } from 'node:fs';
@@ -11,10 +11,10 @@ import { AS_POSTGRES } from './container';
 
 const RELAY_ATTEMPTS = 100;
 const RETRY_MS = 10;
-/** A preview gets the processor time that nobody else wants, and beside other lives there is little. */
+/** Previews run at a low CPU priority, so connecting can be slow during concurrent runs. */
 const CONNECT_TIMEOUT_MS = 60_000;
 const STATEMENT_TIMEOUT_MS = 60_000;
-/** The path of a socket has 107 bytes. */
+/** Unix socket paths are limited to 107 bytes. */
 const NAME_MAX = 40;
 const PORT = 5432;
 const SOCKET = `.s.PGSQL.${PORT}`;
@@ -28,22 +28,22 @@ export class Sessions {
   readonly #clients = new Map<string, Client>();
 
   /**
-   * `socketOf`: where a server's PostgreSQL listens, whichever container it is in. Instead of a server
-   * a socket may be named.
+   * `socketOf` returns the socket path of a server's current container. Methods also accept a
+   * socket path in place of a server name.
    */
   constructor(folder: string, socketOf: (server: string) => string) {
     this.#folder = folder;
     this.#socketOf = socketOf;
   }
 
-  /** Rows of one statement; the session is kept for the next one. */
+  /** Runs a statement and returns its rows. The session stays open for reuse. */
   async query(server: string, database: string, text: string): Promise<readonly Row[]> {
     const client = await this.#open(server, database);
     const { rows } = await client.query<Row>(text);
     return rows;
   }
 
-  /** Sessions hold up a stop, and a database that is to be dropped. */
+  /** Closes all sessions, which would otherwise delay a shutdown or DROP DATABASE. */
   async close(): Promise<void> {
     const clients = [...this.#clients.values()];
     this.#clients.clear();
@@ -85,7 +85,7 @@ export class Sessions {
         await client.connect();
         return client;
       } catch (error) {
-        // The relay has its socket a moment before it listens.
+        // The relay creates its socket shortly before it starts listening.
         const isEarly = (error as NodeJS.ErrnoException).code === 'ECONNREFUSED';
         if (!isEarly || attempt === RELAY_ATTEMPTS) throw error;
       }
@@ -93,7 +93,7 @@ export class Sessions {
     }
   }
 
-  /** The folder with the socket that leads to the server. */
+  /** Starts the server's relay if necessary, and returns its socket directory. */
   async #relay(server: string): Promise<string> {
     const folder = join(this.#folder, server.replaceAll('/', '_').slice(-NAME_MAX));
     const socket = join(folder, SOCKET);

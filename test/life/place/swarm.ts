@@ -1,6 +1,6 @@
 /**
- * A stand-in for Swarm: what its services say runs on this machine, each task in a container, with
- * volumes that outlive it. A container that has ended is followed by another one, as Swarm does it.
+ * Simulates Swarm by running each task in a local container with persistent volumes. As in Swarm, a
+ * container that exits is replaced.
  */
 import { chownSync, existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,24 +17,24 @@ import { Container } from './container';
 import { type Network } from './network';
 import { secretValue } from './secrets';
 
-/** User and group `postgres` of the image. */
+/** The UID and GID of `postgres` in the image. */
 export const POSTGRES = 999;
-/** Swarm waits for 2 s (`RestartPolicy.Delay`); lives are short. */
+/** This is shorter than the real `RestartPolicy.Delay` of 2 s, to speed up the tests. */
 const RESTART_DELAY_MS = 300;
-/** It remembers the last five. */
+/** Swarm's default task history limit. */
 const TASKS_KEPT = 5;
 
 export interface SwarmOptions {
   readonly root: string;
   readonly program: string;
   readonly network: Network;
-  /** Folders that every container has besides its own; by their path in it. */
+  /** The host directories to mount in every container, keyed by container path. */
   readonly mounts: Readonly<Record<string, string>>;
-  /** What a server's container is told besides what its service says. */
+  /** Returns the environment variables to add to those in a server's service spec. */
   readonly environmentOf: (server: string) => Readonly<Record<string, string>>;
 }
 
-/** What is declared there, without what runs. */
+/** The Swarm's object definitions, without tasks. */
 export interface SwarmObjects extends Pick<ObservedSwarm, 'networks' | 'secrets'> {
   readonly services: readonly DesiredService[];
 }
@@ -48,7 +48,7 @@ interface Service {
   desired: DesiredService;
   version: number;
   tasks: Task[];
-  /** +1 whenever its tasks are to be others: what an earlier turn has begun ends then. */
+  /** Incremented whenever the tasks must be replaced, which cancels any pending restart. */
   turn: number;
 }
 
@@ -107,12 +107,12 @@ export class LocalSwarm implements Swarm {
     return Promise.resolve();
   }
 
-  /** The container of a server that runs now, or did last. */
+  /** Returns a server's most recent container, even if it has exited. */
   container(server: string): Container {
     return this.#task(server).container;
   }
 
-  /** `/run/pgswarm` of a server's container, always of the newest one. */
+  /** Returns the host path of `/run/pgswarm` in a server's most recent container. */
   runFolder(server: string): string {
     return join(this.#options.root, 'run', server);
   }
@@ -121,14 +121,14 @@ export class LocalSwarm implements Swarm {
     return join(this.#options.root, 'volumes', name);
   }
 
-  /** As `docker service update --force` does it, or a node that is restarted: stopped in order first. */
+  /** Stops a container gracefully and replaces it, like `docker service update --force`. */
   restart(server: string): void {
     const service = this.#serviceOf(server);
     service.turn += 1;
     this.#do(this.#replace(service, service.turn));
   }
 
-  /** The server's volumes are empty at its next start, as after the loss of its disk. */
+  /** Simulates a disk loss by restarting the server with empty volumes. */
   async loseVolumes(server: string): Promise<void> {
     const restart = await this.takeDown(server);
     for (const { Source: name } of volumesOf(this.#serviceOf(server).desired)) {
@@ -147,7 +147,7 @@ export class LocalSwarm implements Swarm {
     return () => this.#start(service, turn);
   }
 
-  /** Services that were made by another one of these: their tasks begin. */
+  /** Restores saved Swarm objects and starts their services. */
   adopt({ networks, secrets, services }: SwarmObjects): void {
     [this.#networks, this.#secrets] = [networks, secrets];
     for (const desired of services) this.#apply({ kind: 'create-service', service: desired });
@@ -158,7 +158,7 @@ export class LocalSwarm implements Swarm {
     return { networks: this.#networks, secrets: this.#secrets, services };
   }
 
-  /** Nothing that it has started is left; `SIGTERM` gives them the time to stop in order. */
+  /** Stops all containers and waits for them to exit. `SIGTERM` allows a clean shutdown. */
   async end(signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): Promise<void> {
     this.#isOver = true;
     const all = [...this.#services.values()].flatMap(({ tasks }) => tasks);
@@ -194,7 +194,7 @@ export class LocalSwarm implements Swarm {
       }
       case 'update-service': {
         const service = this.#services.get(step.id);
-        if (service === undefined) throw new Error(`there is no service ${step.id}`);
+        if (service === undefined) throw new Error(`service ${step.id} does not exist`);
         service.desired = step.service;
         service.version += 1;
         service.turn += 1;
@@ -307,7 +307,7 @@ export class LocalSwarm implements Swarm {
     return { seen, container };
   }
 
-  /** A folder that belongs to the user postgres, as the image makes them. */
+  /** Creates a directory owned by the postgres user, as in the image. */
   #folder(name: string): string {
     const path = join(this.#options.root, name);
     if (existsSync(path)) return path;
@@ -324,7 +324,7 @@ export class LocalSwarm implements Swarm {
 
   #serviceOf(server: string): Service {
     const found = [...this.#services.values()].find(({ desired }) => desired.server === server);
-    if (found === undefined) throw new Error(`there is no service of ${server}`);
+    if (found === undefined) throw new Error(`server ${server} has no service`);
     return found;
   }
 }

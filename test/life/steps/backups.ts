@@ -1,4 +1,4 @@
-/** Backups of every method, and restores on a copy, which leave the cluster alone. */
+/** Steps for backups, restore drills and previews. None of them changes the cluster's data. */
 import { type Random } from '../../sim/kernel/random';
 import { Difference, WAIT, type Life } from '../life';
 import { differences } from '../model/contents';
@@ -25,7 +25,7 @@ async function drill(life: Life): Promise<void> {
   await life.type('drill', CLUSTER, ...WAIT);
 }
 
-/** The copy has what there was at the point; it is thrown away again. */
+/** Starts a preview, compares it with the model at the recovery target, and removes it. */
 async function preview(life: Life, random: Random): Promise<void> {
   const point = random.pick(life.model.points);
   const server = random.pick(life.wanted.servers);
@@ -36,7 +36,10 @@ async function preview(life: Life, random: Random): Promise<void> {
   if (socket === null) throw new Difference(`there is no preview on ${server}`);
   const found = await readContents(life.place.sessions, socket);
   const wrong = differences(point.held.contents, found, { mayHaveLaterSequences: true });
-  if (wrong.length > 0) throw new Difference(`the preview of ${point.name}: ${wrong.join('\n')}`);
+  if (wrong.length > 0)
+    throw new Difference(
+      `the preview of ${point.name} differs from the model: ${wrong.join('\n')}`,
+    );
   await life.place.sessions.close();
   await life.type('restore', CLUSTER, '--end-preview');
 }

@@ -10,7 +10,7 @@ async function failover(life: Life, { isLagging }: { readonly isLagging: boolean
   const { place, primary } = life;
   if (isLagging) await suspendWalSenders(life);
   const last = await mark(life);
-  life.say(`the node of ${primary} fails`);
+  life.say(`taking down the node of ${primary}`);
   const restart = await place.swarm.takeDown(primary);
   await place.sessions.close();
   await life.until(

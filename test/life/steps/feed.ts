@@ -1,6 +1,6 @@
 /**
- * A table that is published by a PostgreSQL outside, and subscribed to here. The publisher forgets what
- * a subscriber has confirmed: it must have been confirmed by the cluster itself, not by a copy of it.
+ * The cluster subscribes to a table on an external PostgreSQL server. The publisher never resends
+ * confirmed changes, so rows go missing if a restored copy confirms them instead of the cluster.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
@@ -18,7 +18,7 @@ const LOOK_EVERY_MS = 50;
 const SUBSCRIBE = `create subscription ${FEED} connection 'host=${OUTSIDE} user=postgres dbname=postgres'
   publication ${FEED} with (synchronous_commit = on)`;
 
-/** In the first hour of a life. */
+/** Creates the publication, the tables and the manual subscription for the template cluster. */
 export async function beginFeed(life: Life): Promise<void> {
   await outside(life, `create table ${FEED} (${COLUMNS})`);
   await outside(life, `create publication ${FEED} for table ${FEED}`);
@@ -36,7 +36,7 @@ async function publish(life: Life, random: Random): Promise<void> {
   life.model = { ...model, fresh, published: rows };
 }
 
-/** What was published has arrived, whatever has happened to the subscriber meanwhile. */
+/** Waits until all published rows have reached the subscribers. */
 export async function untilFed(life: Life): Promise<void> {
   await untilArrived(life, 'app');
   const { contents, published } = life.model;
@@ -62,14 +62,14 @@ async function untilArrived(life: Life, database: string): Promise<void> {
     if (row?.['count'] === wanted) return;
     if (performance.now() - sinceMs > ARRIVES_WITHIN_MS) {
       throw new Difference(
-        `the subscription in ${database} has ${String(row?.['count'])} rows of ${wanted}: the publisher does not send the others again`,
+        `timed out waiting for the subscription in ${database}: found ${String(row?.['count'])} rows, expected ${wanted}`,
       );
     }
     await pause(LOOK_EVERY_MS);
   }
 }
 
-/** After a restore a subscriber is behind what it has confirmed: its user begins again. */
+/** Recreates the subscription, because a restore discards changes that it has already confirmed. */
 export async function subscribeAnew(life: Life): Promise<void> {
   for (const text of [
     `alter subscription ${FEED} disable`,
@@ -87,7 +87,7 @@ export async function subscribeAnew(life: Life): Promise<void> {
 
 async function outside(life: Life, text: string): Promise<void> {
   const { place } = life;
-  life.say(`outside: ${text}`);
+  life.say(`publisher: ${text}`);
   await place.sessions.query(place.outside!.socket, 'postgres', text);
 }
 

@@ -1,4 +1,4 @@
-/** Faults of the bucket, and changes of the encryption key. */
+/** Steps that inject bucket faults and rotate the encryption key. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Random } from '../../sim/kernel/random';
 import { bucketCopy, checkCopies, restoreCopy } from '../checks/copies';

@@ -1,4 +1,4 @@
-/** Back to a remembered moment, in place. */
+/** Steps that restore the cluster in place to a recorded recovery target. */
 import { type Random } from '../../sim/kernel/random';
 import { eventually } from '../../support/eventually';
 import { WAIT, type Life } from '../life';
@@ -20,8 +20,8 @@ export function wayTo(point: Point, random: Random): readonly string[] {
 }
 
 /**
- * A server that has lost its disk, or is new, restores nothing before it has the others' backups. Those
- * that all the others have are on their way to it.
+ * Waits until a server has the backups that all other servers have. A new or recloned server cannot
+ * run a restore before then.
  */
 export async function untilCopied({ place, wanted }: Life, server: string): Promise<void> {
   await eventually(() => {
@@ -30,20 +30,21 @@ export async function untilCopied({ place, wanted }: Life, server: string): Prom
       ?.backups.find(({ on }) => !on.includes(server) && on.length >= wanted.servers.length - 1);
     return missing === undefined
       ? Promise.resolve()
-      : Promise.reject(new Error(`${server} does not get the backup ${missing.id}`));
+      : Promise.reject(new Error(`backup ${missing.id} has not been copied to ${server}`));
   });
 }
 
 async function restore(life: Life, random: Random): Promise<void> {
   const { points } = life.model;
   if (points.length === 0) return;
-  // The newest more often: there is nothing, or little, behind it.
+  // Favor the latest target, to cover the case where little or no WAL follows it.
   const point = random.chance(0.4) ? points.at(-1)! : random.pick(points);
   const way = wayTo(point, random);
   if (life.model.restored === null) await untilCopied(life, life.primary);
   await life.place.sessions.close();
   await life.type('restore', CLUSTER, ...way, '--yes', ...WAIT);
-  // Its transaction comes before its name, which is then on the timeline that is left.
+  // The transaction precedes the named restore point, so --xid leaves that point on the abandoned
+  // timeline.
   const isNamed = point.isNamed && way[0] !== '--xid';
   life.model = restoredTo(life.model, { ...point, isNamed }, way[0] === '--time');
 }

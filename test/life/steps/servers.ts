@@ -1,4 +1,4 @@
-/** What happens to servers: crashes, restarts, and another primary. */
+/** Steps that affect servers, such as crashes, restarts and switchovers. */
 import { type Random } from '../../sim/kernel/random';
 import { eventually } from '../../support/eventually';
 import { WAIT, type Life, type Wanted } from '../life';
@@ -10,30 +10,30 @@ const anyServer = (life: Life, random: Random): string => random.pick(life.wante
 
 async function crash(life: Life, random: Random): Promise<void> {
   const server = anyServer(life, random);
-  life.say(`the postmaster of ${server} is killed`);
+  life.say(`killing the postmaster of ${server}`);
   await life.place.sessions.close();
-  // There is none where PostgreSQL is kept stopped.
+  // The lock file does not exist while PostgreSQL is stopped.
   const lock = '/var/lib/pgswarm/data/pgdata/postmaster.pid';
-  // Its process is there until the instance manager has heard that it has ended.
+  // The process remains in /proc until the instance manager has reaped it.
   const kill = `[ ! -e ${lock} ] || { p=$(head -1 ${lock}); kill -9 $p; while [ -e /proc/$p ]; do sleep 0.05; done; }`;
   await life.place.swarm.container(server).run('sh', '-c', kill);
 }
 
 async function kill(life: Life, random: Random): Promise<void> {
   const server = anyServer(life, random);
-  life.say(`the container of ${server} is killed`);
+  life.say(`killing the container of ${server}`);
   await life.place.sessions.close();
   await life.place.swarm.container(server).kill();
 }
 
-/** As when its node is restarted: told to end, and back. */
+/** Stops a container gracefully and replaces it, as a node reboot does. */
 async function replace(life: Life, random: Random): Promise<void> {
   const server = anyServer(life, random);
-  life.say(`Swarm replaces the container of ${server}`);
+  life.say(`replacing the container of ${server}`);
   await life.place.sessions.close();
   const { ended } = life.place.swarm.container(server);
   life.place.swarm.restart(server);
-  // A primary waits until another server may take over.
+  // A primary delays its exit until another server can take over.
   await ended;
 }
 
@@ -53,7 +53,7 @@ async function switchover(life: Life, random: Random): Promise<void> {
   }
 }
 
-/** Kept stopped for a while, in which others go on. */
+/** Fences a standby temporarily while the primary continues to write. */
 async function fence(life: Life, random: Random): Promise<void> {
   const server = random.pick(life.standbys);
   await life.type('fence', CLUSTER, server, '--yes');
@@ -63,20 +63,22 @@ async function fence(life: Life, random: Random): Promise<void> {
   await life.type('unfence', CLUSTER, server);
 }
 
-/** The disk of a standby is gone, and a person says so. */
+/** Deletes a standby's volumes and confirms the loss with `pgswarm reclone`. */
 async function lose(life: Life, random: Random): Promise<void> {
   const server = random.pick(life.standbys);
-  life.say(`the volumes of ${server} are lost`);
+  life.say(`deleting the volumes of ${server}`);
   await life.place.swarm.loseVolumes(server);
   await eventually(() => {
     const conditions = life.place.status()?.conditions ?? [];
     const isSeen = conditions.some(({ reason }) => reason === 'VolumeMissing');
-    return isSeen ? Promise.resolve() : Promise.reject(new Error(`nobody misses ${server}’s data`));
+    return isSeen
+      ? Promise.resolve()
+      : Promise.reject(new Error(`the status does not report the missing volume of ${server}`));
   });
   await life.type('reclone', CLUSTER, server, '--yes');
 }
 
-/** A new copy takes the place of what a standby has. */
+/** Replaces a standby's existing data with a new clone. */
 async function renew(life: Life, random: Random): Promise<void> {
   const server = random.pick(life.standbys);
   const copy = (): string | undefined =>
@@ -85,11 +87,13 @@ async function renew(life: Life, random: Random): Promise<void> {
   await life.place.sessions.close();
   await life.type('reclone', CLUSTER, server, '--replace-data', '--yes');
   await eventually(() =>
-    copy() === before ? Promise.reject(new Error(`${server} keeps its data`)) : Promise.resolve(),
+    copy() === before
+      ? Promise.reject(new Error(`${server} has not been recloned`))
+      : Promise.resolve(),
   );
 }
 
-/** A fourth server comes, or one goes; its volumes stay, as they do. */
+/** Adds or removes a server. A removed server keeps its volumes. */
 async function scale(life: Life, random: Random): Promise<void> {
   const { servers } = life.wanted;
   const absent = SERVERS.filter((server) => !servers.includes(server));
@@ -103,7 +107,7 @@ async function scale(life: Life, random: Random): Promise<void> {
   }
 }
 
-/** Some take effect at once, some with a restart, some must be the same on all servers first. */
+/** Covers parameters that need a reload, a restart, or restarts in a particular order. */
 const SETTINGS: Readonly<Record<string, readonly (string | number)[]>> = {
   max_connections: [30, 40, 60],
   work_mem: ['1MB', '8MB'],

@@ -2,15 +2,15 @@ import { type Random } from '../../sim/kernel/random';
 import { type Life } from '../life';
 import { type Model } from '../model/model';
 
-/** Something that happens in a life. */
+/** A type of step. */
 export interface Verb {
-  /** How often it happens, beside the others that are possible. */
+  /** The relative probability of this step, or 0 if it is currently impossible. */
   readonly weight: (model: Model) => number;
-  /** Everything that is left open is decided by these numbers, and by what is there. */
+  /** Performs the step. All choices depend only on `random` and the current state. */
   readonly act: (life: Life, random: Random) => Promise<void>;
 }
 
-/** While the data is in its place, and everybody may write. */
+/** Enables a step only while no restore is waiting to be accepted or undone. */
 export const ordinarily =
   (weight: number) =>
   ({ restored }: Model): number =>

@@ -1,4 +1,4 @@
-/** Everything that can happen, and what happens next. */
+/** Lists all step types and selects the next step. */
 import { type Random } from '../../sim/kernel/random';
 import { type Model } from '../model/model';
 import { BACKING } from './backups';
@@ -22,10 +22,10 @@ export const VERBS: Readonly<Record<string, Verb>> = {
   ...PASSWORDS,
 };
 
-/** Written as `restore.4711`. */
+/** A step, written as `restore.4711` on the command line. */
 export interface Step {
   readonly verb: string;
-  /** For what the step leaves open. */
+  /** Seeds the random choices within the step. */
   readonly seed: number;
 }
 
@@ -49,7 +49,7 @@ export function parseSteps(text: string): readonly Step[] {
       const [verb = '', seed = ''] = each.split('.');
       if (VERBS[verb] === undefined || !/^\d+$/.test(seed)) {
         throw new Error(
-          `${each} is no step; known are ${Object.keys(VERBS).join(', ')}, each with a number: write.17`,
+          `invalid step "${each}": expected NAME.SEED, such as write.17. Valid names: ${Object.keys(VERBS).join(', ')}`,
         );
       }
       return { verb, seed: Number(seed) };

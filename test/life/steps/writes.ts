@@ -1,4 +1,4 @@
-/** Ordinary use, and moments to come back to. */
+/** Steps that write data and record recovery targets. */
 import { type Random } from '../../sim/kernel/random';
 import { type Life } from '../life';
 import { type TableContents } from '../model/contents';
@@ -24,7 +24,7 @@ async function write(life: Life, name: WriteName, random: Random): Promise<void>
   life.model = { ...model, fresh, contents: planned.after };
 }
 
-/** A few in a row: each alone would be followed by a look at everything. */
+/** Performs several writes, because the full comparison after each step is expensive. */
 async function writes(life: Life, random: Random): Promise<void> {
   for (let count = random.integer(2, 6); count > 0; count -= 1) {
     await write(life, random.pick(Object.keys(WRITES) as WriteName[]), random);
@@ -61,7 +61,10 @@ const emptyTable = (name: string, tablespace: string | null = null): TableConten
   ...{ rows: {}, tablespace, indexes: [`${name}_pkey`], isUnlogged: false },
 });
 
-/** Its directory is a person's to make: on the primary alone, or on every server. */
+/**
+ * Creates a tablespace. Users may create its directory on every server or only on the primary, so
+ * both cases are covered.
+ */
 async function tablespace(life: Life, random: Random): Promise<void> {
   const { model, place, primary, wanted } = life;
   const fresh = model.fresh + 1;
@@ -107,9 +110,9 @@ async function finish(life: Life, random: Random): Promise<void> {
   life.model = { ...model, prepared, contents: after };
 }
 
-/** What an idle server writes every 15 s, when something was written since. */
+/** Writes the WAL record that an idle server logs within 15 s of its last activity. */
 const IDLE = 'select pg_log_standby_snapshot()';
-/** `max_prepared_transactions` are a few more. */
+/** This limit must stay below `max_prepared_transactions`. */
 const PREPARED_MAX = 3;
 const FILL_BYTES = 1_000_000;
 
@@ -139,7 +142,7 @@ export const WRITING: Readonly<Record<string, Verb>> = {
       await life.sql('app', 'checkpoint');
     },
   },
-  /** WAL of which nothing is left to see. */
+  /** Generates WAL without changing any data. */
   fill: {
     weight: ordinarily(1),
     act: async (life, random) => {
