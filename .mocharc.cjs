@@ -1,4 +1,5 @@
-// The fast suites, unless files are named. Those that need real servers are named by test/run.sh.
+// Runs the fast suites unless files are specified. test/run.sh runs the suites that need real
+// servers.
 const isNamed = process.argv.some((argument) => argument.endsWith('.test.ts'));
 
 module.exports = {
@@ -6,7 +7,7 @@ module.exports = {
   extension: ['ts'],
   spec: isNamed ? [] : ['test/{unit,golden,tidy}/**/*.test.ts'],
   reporter: 'test/support/reporter.cjs',
-  // A limit for what hangs; how fast something is, benchmarks say.
+  // This timeout only detects hangs. The benchmarks measure performance.
   timeout: 120_000,
   forbidOnly: Boolean(process.env.CI),
 };

@@ -4,9 +4,9 @@ import tseslint from 'typescript-eslint';
 
 const SENTENCES = '/^(reason|because|message|problem)$/';
 const READING = '/^(startsWith|endsWith|includes|match|search)$/';
-const pure = 'core is pure: effects belong to adapters, operator, instance or cli';
+const pure = 'src/core must be pure. Move side effects to adapters, operator, instance or cli.';
 
-// Rules that need types are in .oxlintrc.json: ESLint takes twenty times as long for them.
+// Type-aware rules are in .oxlintrc.json, because ESLint takes twenty times as long to run them.
 export default defineConfig(
   { ignores: ['dist', '.build', 'node_modules'] },
   js.configs.recommended,
@@ -63,7 +63,7 @@ export default defineConfig(
         { selector: "NewExpression[callee.name='Date'][arguments.length=0]", message: pure },
         ...['name', 'property.name'].map((name) => ({
           selector: `CallExpression[callee.property.name=${READING}][callee.object.${name}=${SENTENCES}]`,
-          message: 'sentences are for people: decide by a code, and make the sentence from it',
+          message: 'Do not branch on message text. Use a code, and derive the message from it.',
         })),
       ],
     },
@@ -95,7 +95,8 @@ export default defineConfig(
         {
           selector:
             "NewExpression[callee.name='Client']:not(:has(Property[key.name='types'][value.name='COLUMN_TYPES']))",
-          message: "A column's value must not depend on PostgreSQL's release: types: COLUMN_TYPES.",
+          message:
+            'Pass `types: COLUMN_TYPES`, so that values do not depend on the PostgreSQL version.',
         },
       ],
     },
@@ -133,7 +134,7 @@ export default defineConfig(
     },
   },
   {
-    // Served as it is: types are in comments, and `tsc -p src/page` checks them.
+    // These files are served without compilation. `tsc -p src/page` checks their JSDoc types.
     files: ['src/page/**'],
     rules: {
       'no-undef': 'off',

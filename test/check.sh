@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# `npm run check`: format, lint, types, the fast tests and a few simulations, within a minute.
+# `npm run check` checks formatting, lint rules and types, and runs the fast tests and a few
+# simulations.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 mkdir -p .build
 bin=node_modules/.bin
 
-# The tests crash programs, never the machine: their files are in memory where there is room for them and
-# programs may be started there. A disk that is busy elsewhere made some of them wait for 30 s.
+# Keep temporary files in memory if /dev/shm has enough space and allows execution. The tests crash
+# only processes, so they need no durable storage, and a busy disk can stall them for 30 s.
 memory=$(mktemp -d -p /dev/shm 2> /dev/null || true)
 if [ -n "$memory" ]; then
   trap 'rm -rf "$memory"' EXIT
@@ -15,7 +16,7 @@ if [ -n "$memory" ]; then
   if [ "$free" -gt 2000000 ] && "$memory/try" 2> /dev/null; then export TMPDIR=$memory; fi
 fi
 
-# Beside the fast tests, so that all processors are busy to the end.
+# Run these checks concurrently with the fast tests to keep all CPUs busy.
 (
   status=0
   $bin/prettier --check --log-level warn --cache --cache-location .build/prettier . || status=1

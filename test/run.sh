@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# `npm test`: the tests, the real Swarm included, on a machine that has nothing but Node and root. Long ones
-# that vary what others show take turns, by the commit; `npm run test:all` has all of them.
-# The last line says `N passed, N failed`.
+# `npm test` runs every suite, including those on a real Swarm, and requires only Node.js and root.
+# Long test variants are divided into groups, called turns, and the commit hash selects one turn.
+# `npm run test:all` runs all turns. The last line of output is `N passed, N failed`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . test/bootstrap.sh
@@ -11,14 +11,15 @@ commit=$(git rev-parse --short=7 HEAD 2> /dev/null || echo 0)
 export PGSWARM_TURN=${PGSWARM_TURN:-$((16#$commit % TURNS + 1))}
 echo "Long tests: turn $PGSWARM_TURN (PGSWARM_TURN=1 to $TURNS, or all)"
 
-# The web page is tried in a real browser; the archives' commands speak through socat.
+# The web page tests need a browser, and the WAL archive commands need socat.
 if ! { command -v chromium && command -v socat && command -v git && command -v mkfs.xfs; } > /dev/null &&
   [ "$(id -u)" = 0 ] && command -v apt-get > /dev/null; then
   apt-get update -qq || true
   apt-get install -y -qq --no-install-recommends chromium socat git xfsprogs > /dev/null || true
 fi
 
-# Prometheus checks the alerts and asks for the metrics. Unpacked, not installed: no service is started.
+# Prometheus tests the alert rules and scrapes the metrics. Unpack the package instead of installing
+# it, so that no service is started.
 prometheus=.build/prometheus
 if ! command -v prometheus > /dev/null && [ ! -x $prometheus/usr/bin/promtool ] && command -v apt-get > /dev/null; then
   mkdir -p $prometheus
@@ -33,7 +34,7 @@ fi
 bash test/object-stores.sh
 
 status=0
-# Nothing that an earlier run has found is taken for true.
+# Discard the results and caches of earlier runs.
 rm -rf .build/{summaries,failures,failed-files,unsteady,logs,prettier,eslint,tsc-page}
 mkdir -p .build/logs
 now=$SECONDS
@@ -42,11 +43,11 @@ took() { # WHAT
   now=$SECONDS
 }
 
-# `npm ci` has built it already.
+# `npm ci` also builds the program, so rebuild only if the build is missing or outdated.
 if [ ! -e dist/main.js ] || [ -n "$(find src tsconfig*.json -newer dist/main.js -print -quit)" ]; then
   npm run --silent build
 fi
-# Each of them is a Swarm of three nodes. The images of the first come over the network, beside the first tests.
+# Each lab is a three-node Swarm. The first lab downloads its images while the fast tests run.
 labs=(test test2)
 npm run --silent lab -- up --name "${labs[0]}" > .build/logs/labs 2>&1 &
 building=$!
@@ -62,10 +63,10 @@ export -f suite
 
 suite page 'test/page/*.test.ts' || status=1
 wait $building || { cat .build/logs/labs && exit 1; }
-took 'the page, and a lab'
+took 'web page tests and startup of the first lab'
 
-# The simulation only computes: it gets the processor time that the real servers leave over. What
-# `nice` says counts within a session only, and a session has a priority of its own (sched(7)).
+# The simulation is CPU-bound, so run it at the lowest priority. A nice value applies only within a
+# session, so the priority of the autogroup must be lowered too (see sched(7)).
 seeds=100
 export PGSWARM_SIM_FROM=$(((${PGSWARM_TURN/all/1} - 1) * seeds + 1))
 PGSWARM_SIM_SEEDS=$seeds TS_NODE_PROJECT=test/sim/tsconfig.json setsid bash -c '
@@ -75,25 +76,25 @@ PGSWARM_SIM_SEEDS=$seeds TS_NODE_PROJECT=test/sim/tsconfig.json setsid bash -c '
 simulation=$!
 trap 'kill -- -$simulation 2> /dev/null || true' EXIT
 
-# The adapters are tried against a lab's Swarm.
+# The adapter tests use the first lab's Swarm.
 (
   eval "$(npm run --silent lab -- env --name test)"
   PGSWARM_SUITE=integration bash test/integration.sh
 ) || status=1
 took 'real PostgreSQL'
-# The others are idle until the end, and yet take their share of the machine.
+# Start the remaining labs as late as possible, because even idle labs consume resources.
 for lab in "${labs[@]:1}"; do npm run --silent lab -- up --name "$lab" --image existing; done >> .build/logs/labs 2>&1 &
 building=$!
-# A number that no file above had: it says which ports are taken.
+# The worker ID determines the port range, so use an ID that no earlier suite has used.
 MOCHA_WORKER_ID=7 PGSWARM_DIST=dist suite life 'test/life/*.test.ts' || status=1
 wait $building || { cat .build/logs/labs && exit 1; }
-took 'lives, and the other labs'
+took 'lifecycle tests and startup of the other labs'
 
 end_to_end() { # LAB FILE [again]
   PGSWARM_TEST_LAB=$1 PGSWARM_TEST_IMAGE=existing suite "e2e-$(basename "$2" .test.ts)${3:+-$3}" "$2"
 }
 export -f end_to_end
-# The longest first, each in the lab that is free next.
+# Run the longest files first, each in the next available lab.
 {
   ls test/e2e/{documented-,tutorial}*.test.ts
   ls -S test/e2e/*.test.ts | grep -vE '/(documented-|tutorial)'
@@ -107,9 +108,9 @@ wait $simulation || status=1
 cat .build/logs/simulation
 took 'the rest of the simulation'
 
-# Several Swarms on one machine take time from each other, and a cluster that gets none is not available. A file
-# with a failure runs once more, from its start, with the machine to itself. If it passes then, the run is
-# green, and its last lines say what was unsteady.
+# Concurrent Swarms compete for CPU time, which can make a cluster unavailable. Retry each failed
+# file once with no other lab running. If the retry passes, the run succeeds and the summary lists
+# the file as flaky.
 if [ -e .build/logs/failed ]; then
   mkdir -p .build/unsteady
   for lab in "${labs[@]:1}"; do npm run --silent lab -- down --name "$lab"; done
@@ -123,10 +124,10 @@ if [ -e .build/logs/failed ]; then
     fi
     mv ".build/summaries/e2e-$name-again" ".build/summaries/e2e-$name" || status=1
   done 3< .build/logs/failed
-  took 'what had failed, once more'
+  took 'retries of failed files'
 fi
 
-# What the tests started is stopped again; a kept lab is for looking at a failure.
+# Stop the labs, unless PGSWARM_KEEP_LAB is set to investigate a failure.
 if [ -z "${PGSWARM_KEEP_LAB:-}" ]; then
   for lab in "${labs[@]}"; do npm run --silent lab -- down --name "$lab"; done
 fi
@@ -136,7 +137,7 @@ fi
   cat logs/times
   cat failures/*
   for each in unsteady/*; do
-    [ ! -f "$each" ] || { echo "Unsteady: failed once, then passed (.build/$each*):" && cat "$each"; }
+    [ ! -f "$each" ] || { echo "Flaky: failed once, then passed (.build/$each*):" && cat "$each"; }
   done
 )
 awk '{ passed += $1; failed += $3; skipped += $5 }

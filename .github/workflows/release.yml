@@ -1,5 +1,6 @@
-# A tag like v0.2.0 publishes the image for each version of PostgreSQL, and then the package.
-# npm needs a token in the secret NPM_TOKEN and its registry in the variable NPM_REGISTRY; images take GitHub's own.
+# Pushing a tag such as v0.2.0 publishes an image for each PostgreSQL version, then the npm package.
+# Publishing the package requires the secret NPM_TOKEN and the variable NPM_REGISTRY. Images are
+# pushed with GITHUB_TOKEN.
 name: release
 
 on:
