@@ -108,9 +108,9 @@ async function steady(deployment: Deployment): Promise<number> {
 /** Describes the command, date and hardware for readers of the report. */
 const circumstances = ({ n, cells }: Options): string => {
   const chosen = cells === mainCells.join(',') ? '' : ` --cells ${cells}`;
-  const processors = cpus();
+  const cores = cpus();
   const date = new Date().toISOString().slice(0, 10);
-  const machine = `${processors.length} cores (${processors[0]?.model.trim() ?? 'unknown'})`;
+  const machine = `${cores.length} cores (${cores[0]?.model.trim() ?? 'unknown'})`;
   return `\`npm run bench:failover -- -n ${n}${chosen}\`, ${date}, three nodes on one machine with ${machine}`;
 };
 

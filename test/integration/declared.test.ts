@@ -193,10 +193,10 @@ describe('declared roles and databases', () => {
   });
 
   it('report a failed statement and apply the remaining statements', async () => {
-    const roles = [role('lost', { memberOf: ['nobody'] }), role('found')];
+    const roles = [role('lost', { memberOf: ['missing'] }), role('found')];
     const { problem, done } = await ensure(roles);
     expect(problem).to.equal(
-      'could not execute grant "nobody" to "lost": role "nobody" does not exist',
+      'could not execute grant "missing" to "lost": role "missing" does not exist',
     );
     expect(done).to.include('create role "found" login connection limit -1');
     expect(verifierMatchesPassword(passwordOf('found'), 'found here')).to.equal(true);

@@ -44,7 +44,7 @@ select name, vartype, min_val, max_val, enumvals from pg_settings
 const TEXTS: Readonly<Record<string, readonly string[]>> = {
   DateStyle: ['SQL, DMY', 'German', 'Postgres, MDY'],
   TimeZone: ['Asia/Kolkata', 'America/St_Johns'],
-  application_name: ['somebody'],
+  application_name: ['example'],
   backtrace_functions: ['errstart'],
   client_encoding: ['LATIN1', 'SJIS'],
   createrole_self_grant: ['set, inherit'],

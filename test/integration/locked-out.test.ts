@@ -38,10 +38,10 @@ interface Step {
 }
 
 const LOGIN_TRIGGER = `
-create function nobody() returns event_trigger language plpgsql
-  as $$ begin raise exception 'nobody logs in'; end $$;
-create event trigger nobody on login execute function nobody();
-alter event trigger nobody enable always`;
+create function deny_login() returns event_trigger language plpgsql
+  as $$ begin raise exception 'logins are disabled'; end $$;
+create event trigger deny_login on login execute function deny_login();
+alter event trigger deny_login enable always`;
 
 /** Changes that a user might make by following the manual or a hardening script. */
 const STEPS: readonly Step[] = [
@@ -81,7 +81,7 @@ const STEPS: readonly Step[] = [
       "alter role postgres set search_path = 'nowhere'",
       'alter role all set default_transaction_read_only = on',
     ],
-    undo: ['drop event trigger nobody', 'alter role all reset all'],
+    undo: ['drop event trigger deny_login', 'alter role all reset all'],
   },
   {
     what: 'works if the postgres database does not allow connections',

@@ -11,7 +11,7 @@ import { findBinDirectory, runAs } from './support/instance-process';
 const HERE = { replication: 'replication here', owner: 'owner here' };
 /** The passwords after a root key rotation, or in a cluster restored from a backup. */
 const ELSEWHERE = { replication: 'replication elsewhere', owner: 'owner elsewhere' };
-const PERSONS = "alter role app password 'a person''s'";
+const SET_BY_USER = "alter role app password 'a user''s'";
 /** Simulates an older version that did not record which password it had set. */
 const EARLIER = 'alter role pgswarm_replication reset all';
 
@@ -30,24 +30,24 @@ const STORIES: readonly Story[] = [
     passwords: ELSEWHERE,
     owner: ELSEWHERE.owner,
   },
-  { what: 'is kept if a user set it', then: [PERSONS], passwords: HERE, owner: "a person's" },
+  { what: 'is kept if a user set it', then: [SET_BY_USER], passwords: HERE, owner: "a user's" },
   {
     what: 'is kept after a key change if a user set it',
-    then: [PERSONS],
+    then: [SET_BY_USER],
     passwords: ELSEWHERE,
-    owner: "a person's",
+    owner: "a user's",
   },
   {
     what: 'is kept if a user set it under an older version',
-    then: [EARLIER, PERSONS],
+    then: [EARLIER, SET_BY_USER],
     passwords: HERE,
-    owner: "a person's",
+    owner: "a user's",
   },
   {
     what: 'is kept if a user set it and also changed the replication password',
-    then: [PERSONS, "alter role pgswarm_replication password 'forgotten'"],
+    then: [SET_BY_USER, "alter role pgswarm_replication password 'forgotten'"],
     passwords: HERE,
-    owner: "a person's",
+    owner: "a user's",
   },
   {
     what: "is updated in a cluster restored from an older version's data",
@@ -98,7 +98,7 @@ describe("the owner's password", () => {
     it(what, async () => {
       await ensure(HERE);
       for (const text of then) server.sql(text);
-      expect(await ensure(passwords)).to.equal(owner === "a person's");
+      expect(await ensure(passwords)).to.equal(owner === "a user's");
       expect(verifierMatchesPassword(passwordOf('app'), owner), 'the password').to.equal(true);
       expect(
         verifierMatchesPassword(passwordOf('pgswarm_replication'), passwords.replication),

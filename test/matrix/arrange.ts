@@ -48,10 +48,10 @@ async function rearrange(
   }
   if (leaders.operator !== undefined) {
     await deployment.killLeader();
-    return 'another operator leads';
+    return 'replaced the leading operator';
   }
   await deposeSwarmLeader(cluster, nodes.swarm);
-  return 'another node leads the Swarm';
+  return 'moved the Swarm leader';
 }
 
 const fits = (

@@ -97,7 +97,7 @@ const nodes: readonly Cell[] = [
   },
   {
     name: 'node-kill-swarm-leader',
-    title: 'node killed that led the Swarm',
+    title: 'node killed while Swarm leader',
     fault: faults.killNode,
     until: 'moved',
     primary: 'moves',
@@ -294,7 +294,7 @@ const compound: readonly Cell[] = [
   },
   {
     name: 'switchover-source-kill',
-    title: 'switchover: old primary’s container SIGKILL while stopping',
+    title: "switchover: old primary's container SIGKILL while stopping",
     fault: killedWhileStopping,
     until: 3000,
     primary: 'either',
@@ -302,7 +302,7 @@ const compound: readonly Cell[] = [
   },
   {
     name: 'switchover-target-kill',
-    title: 'switchover: new primary’s container SIGKILL while promoting',
+    title: "switchover: new primary's container SIGKILL while promoting",
     fault: killedWhilePromoting,
     until: 3000,
     primary: 'either',
@@ -324,7 +324,9 @@ export function cellsNamed(names: readonly string[]): Cell[] {
   return names.map((name) => {
     const cell = CELLS.find((each) => each.name === name);
     if (cell !== undefined) return cell;
-    throw new Error(`no cell ${name}; there are ${CELLS.map((each) => each.name).join(', ')}`);
+    throw new Error(
+      `unknown cell "${name}"; valid cells: ${CELLS.map((each) => each.name).join(', ')}`,
+    );
   });
 }
 

@@ -17,7 +17,7 @@ export const laggingStandby: Fault = async (scene) => {
   const heal = await stopReplication(scene);
   await deployment.sql(CLUSTER, FILLER);
   // The primary must report its LSN before it is killed, or the operator cannot know the lag.
-  await deployment.until(CLUSTER, 'a lag that is known', ({ servers }) =>
+  await deployment.until(CLUSTER, 'the status to report the replication lag', ({ servers }) =>
     servers.every(({ name, lagBytes }) => name === primary.server || (lagBytes ?? 0) > lagBytesMax),
   );
   await killContainer(scene);

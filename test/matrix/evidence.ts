@@ -5,7 +5,7 @@ import { OPERATOR_SERVICE, serviceName, stateRecordName } from '../../src/core/n
 import { type Lab } from '../lab/lab';
 import { CLUSTER, type MatrixCluster } from './cluster';
 
-/** Something that the harness did, at a time of `performance.now()`. */
+/** An action of the test harness, with its `performance.now()` timestamp. */
 export interface Mark {
   readonly atMs: number;
   readonly what: string;

@@ -64,10 +64,10 @@ export async function breakAndHeal(
     await cluster.redundant(backMaxMs, before).catch(async (error: unknown) => {
       // If Docker had to be restarted on a node, the repair time starts now.
       if (!(await scene.lab.restartAbsent())) throw error;
-      mark('healing', 'healing: Docker had not come back on every node');
+      mark('healing', 'healing: restarted Docker on nodes that had not recovered');
       await cluster.redundant(backMaxMs, before);
     });
-    mark('streaming', 'every standby streams');
+    mark('streaming', 'all standbys are streaming');
     await client.waitForWrites(settleWrites);
   });
   // Clean up, so that leftover damage is not attributed to the next fault.

@@ -94,7 +94,7 @@ export const killOtherNodes: Fault = async ({ lab, otherNodes }) => {
   };
 };
 
-// ── cables ───────────────────────────────────────────────────────────────────────────────────
+// ── network ──────────────────────────────────────────────────────────────────────────────────
 
 /** Disconnects the primary's node from all other nodes and from clients. */
 export const cutNode: Fault = async ({ lab, primary: { node } }) => {
@@ -194,7 +194,7 @@ export const slowDisk: Fault = async ({ lab, primary: { node, managerPid } }) =>
 /** Runs a script on a node; it must succeed. */
 export async function inNode(lab: Lab, node: string, script: string): Promise<void> {
   const { code, stderr } = await lab.exec(node, ['sh', '-ec', script]);
-  if (code !== 0) throw new Error(`on ${node}: ${script}: ${stderr}`);
+  if (code !== 0) throw new Error(`command failed on ${node}: ${script}: ${stderr}`);
 }
 
 const signal = (lab: Lab, node: string, name: string, pid: number): Promise<void> =>
@@ -224,7 +224,7 @@ async function filter(lab: Lab, at: Actor, rules: readonly string[]): Promise<He
     rules.map((rule) => `${tables} ${how} ${rule} -j DROP`).join('\n');
   await inNode(lab, at.node, change('-I'));
   return async () => {
-    await waitFor(`${at.server} to be healed`, 10_000, async () => {
+    await waitFor(`the packet filter on ${at.server} to be removed`, 10_000, async () => {
       const { code, stderr } = await lab.exec(at.node, ['sh', '-ec', change('-D')]);
       return code === 0 || stderr.includes('No such file') ? true : undefined;
     });

@@ -49,7 +49,7 @@ const program = new Command('test:matrix')
   .option('--rest <seconds>', 'pause before each fault', Number, 6)
   .option('--lab <name>', 'name of the lab', 'matrix')
   .addOption(
-    new Option('--image <how>', 'the product image')
+    new Option('--image <how>', 'whether to build the product image or use the existing one')
       .choices(['build', 'existing'])
       .default('build'),
   )
@@ -59,7 +59,7 @@ const program = new Command('test:matrix')
     join(repository, '.build/matrix'),
   )
   .option('--all-logs', 'also save the logs of successful repetitions')
-  .option('--keep', 'leave the lab up');
+  .option('--keep', 'leave the lab running');
 
 async function main(options: Options): Promise<void> {
   const deployment = await openLab(options);

@@ -6,14 +6,15 @@ import { violations, type Result } from './result';
 
 export function line(result: Result): string {
   const { cell, shape, repetition, from, to, judgement, gapMs, healingGapMs, backMs } = result;
-  const held = result.heldUpMs > 0 ? ` (${seconds(result.heldUpMs)} by Docker)` : '';
+  const held =
+    result.heldUpMs > 0 ? ` (including a Docker stall of ${seconds(result.heldUpMs)})` : '';
   const wrong = violations(result);
   return [
     `${cell.name} ${repetition} (${shapeName(shape)})`,
     `${from} → ${to}`,
-    `gap ${seconds(gapMs)}`,
-    ...(healingGapMs === null ? [] : [`gap during repair ${seconds(healingGapMs)}`]),
-    `back after ${backMs === null ? '–' : seconds(backMs)}${held}`,
+    `write downtime ${seconds(gapMs)}`,
+    ...(healingGapMs === null ? [] : [`downtime during repair ${seconds(healingGapMs)}`]),
+    `recovery time ${backMs === null ? '–' : seconds(backMs)}${held}`,
     `${judgement.acknowledged} writes, ${judgement.lost} lost`,
     `${judgement.lateWrites} late`,
     wrong.length === 0 ? 'ok' : `FAILED: ${wrong.join('; ')}`,
@@ -24,14 +25,14 @@ export const summaryHead = [
   'fault',
   'cluster',
   'n',
-  'gap: median',
+  'downtime: median',
   'min',
   'max',
   'target',
-  'back: median',
+  'recovery: median',
   'max',
   'lost',
-  'two writers',
+  'split-brain',
 ];
 
 /** A row for each cell and shape, in the order in which they were first run. */
@@ -69,7 +70,7 @@ function groups(results: readonly Result[]): [Result, ...Result[]][] {
   return [...found.values()];
 }
 
-/** Seconds, or a dash for what was not measured. */
+/** Formats values in seconds, or as dashes if there are no measurements. */
 export const columns = (summary: Summary | null, names: readonly (keyof Summary)[]): string[] =>
   names.map((name) => (summary === null ? '–' : (summary[name] / 1000).toFixed(2)));
 

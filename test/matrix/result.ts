@@ -35,14 +35,14 @@ export function violations(result: Result): string[] {
     ...problems,
     ...writers(result),
     ...(shape.sync === 'required' && judgement.lost > 0
-      ? [`${judgement.lost} acknowledged writes lost in spite of synchronous replication`]
+      ? [`${judgement.lost} acknowledged writes lost despite synchronous replication`]
       : []),
     ...late(result),
     ...interrupted(result),
   ];
   const hasMoved = result.from !== result.to;
-  if (cell.primary === 'moves' && !hasMoved) found.push('the primary did not move');
-  if (cell.primary === 'stays' && hasMoved) found.push(`${result.to} took over, and must not`);
+  if (cell.primary === 'moves' && !hasMoved) found.push('the expected failover did not occur');
+  if (cell.primary === 'stays' && hasMoved) found.push(`unexpected failover to ${result.to}`);
   return [...found, ...ledger(result)];
 }
 
@@ -56,7 +56,7 @@ function writers({ cell, shape, judgement }: Result): string[] {
       ? []
       : [`two servers acknowledged writes on timeline ${sharedTimelines.join(', ')}`];
   if (lateWrites > 0 && durationMs > allowedMs) {
-    found.push(`two writers for ${durationMs.toFixed(0)} ms: ${lateWrites} late writes`);
+    found.push(`split-brain for ${durationMs.toFixed(0)} ms: ${lateWrites} late writes`);
   }
   return found;
 }
@@ -64,7 +64,7 @@ function writers({ cell, shape, judgement }: Result): string[] {
 function late({ cell, backMs, heldUpMs }: Result): string[] {
   const maxMs = cell.backTargetMs ?? backTargetMs;
   return backMs !== null && backMs - heldUpMs > maxMs
-    ? [`redundancy was back after ${(backMs / 1000).toFixed(1)} s, more than ${maxMs / 1000} s`]
+    ? [`restoring redundancy took ${(backMs / 1000).toFixed(1)} s, more than ${maxMs / 1000} s`]
     : [];
 }
 
@@ -74,15 +74,15 @@ const healingGapMaxMs = 10_000;
 function interrupted({ cell, healingGapMs }: Result): string[] {
   const isLong = healingGapMs !== null && healingGapMs > healingGapMaxMs;
   return cell.primary === 'moves' && isLong
-    ? [`no writes for ${(healingGapMs / 1000).toFixed(1)} s when the fault was over`]
+    ? [`${(healingGapMs / 1000).toFixed(1)} s of write downtime during the repair`]
     : [];
 }
 
 /** The recorded loss must be within 10% of the client's count. Unacknowledged writes may count. */
 function ledger({ judgement: { lost, absent }, ledger: entry }: Result): string[] {
   if (lost === 0) return [];
-  if (entry === null) return [`${lost} acknowledged writes lost, and no entry in the ledger`];
+  if (entry === null) return [`${lost} acknowledged writes lost, but no loss was recorded`];
   return entry >= lost * 0.9 && entry <= (lost + absent) * 1.1 + 1
     ? []
-    : [`the ledger names ${entry} transactions, the history ${lost} to ${lost + absent}`];
+    : [`the recorded loss is ${entry} transactions, expected ${lost} to ${lost + absent}`];
 }

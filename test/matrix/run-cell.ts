@@ -57,7 +57,7 @@ export async function runCell(
     const loss = losses.find((each) => each.server === old.server && each.term === term);
     const result: Result = {
       ...{ cell, shape: cluster.shape, repetition: number, judgement, problems: course.problems },
-      ...{ from: old.server, to: primary ?? 'nobody', ...timesOf(course, client) },
+      ...{ from: old.server, to: primary ?? 'none', ...timesOf(course, client) },
       heldUpMs: way === null ? 0 : await heldUpMs(lab, way),
       ledger: loss?.measured?.transactions ?? null,
     };

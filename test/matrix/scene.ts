@@ -71,7 +71,7 @@ async function actorAt(cluster: MatrixCluster, status: Status, place: Place): Pr
   const pidOf = (pattern: RegExp): number => {
     const line = processes.find((process) => pattern.test(process.trim()));
     if (line === undefined) {
-      throw new Error(`${service} does not run as expected: ${stderr}${stdout}`);
+      throw new Error(`could not find the expected processes of ${service}: ${stderr}${stdout}`);
     }
     return Number.parseInt(line, 10);
   };

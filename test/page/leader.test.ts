@@ -59,19 +59,19 @@ describe('overview requests from the web page', () => {
   });
 
   it('return no details for an unknown cluster', async () => {
-    const { clusters, cluster } = await overview(follower, 'nobody');
+    const { clusters, cluster } = await overview(follower, 'missing');
     expect(clusters.map(({ name }) => name)).to.deep.equal(['orders']);
     expect(cluster).to.equal(null);
   });
 
   it('fail with an explanation if there is no leading operator', async () => {
-    const nobody = createLeaderDispatcher({
+    const leaderless = createLeaderDispatcher({
       routes: [],
       notLeader: () => ({ notLeader: true, leader: null }),
       operatorKey: () => key,
       log,
     });
-    const { status, body } = await nobody({ method: 'GET', path: '/v1/overview/', body: null });
+    const { status, body } = await leaderless({ method: 'GET', path: '/v1/overview/', body: null });
     expect(status).to.equal(503);
     expect((JSON.parse(body) as { message: string }).message).to.include(
       'There is currently no leading operator',

@@ -408,8 +408,8 @@ describe('the web page in a browser', function () {
       buildClusterSummary(name, detail(Date.now())),
     );
     served.say = () => ({ at: new Date().toISOString(), clusters, cluster: null });
-    await page.goto(`${served.url}#/nobody`);
-    await shows('Cluster nobody not found');
+    await page.goto(`${served.url}#/missing`);
+    await shows('Cluster missing not found');
   });
 
   it('shows the time of the last update when disconnected, and reconnects automatically', async () => {

@@ -131,11 +131,11 @@ export function portsOf(world: World, output: CliOutput): CliPorts {
   const { store, credentials, history, secrets } = world;
   let { situation } = world;
   const silent = (): Promise<never> =>
-    Promise.reject(new OperatingError('refused', 'OperatorMissing', 'No operator runs.'));
+    Promise.reject(new OperatingError('refused', 'OperatorMissing', 'No operator is running.'));
   const unknown = (): Promise<never> =>
-    Promise.reject(new OperatingError('refused', 'UnknownCluster', 'There is no such cluster.'));
+    Promise.reject(new OperatingError('refused', 'UnknownCluster', 'The cluster does not exist.'));
   const noSwarm = (): never => {
-    throw new OperatingError('refused', 'NoSwarm', 'There is no Swarm here.');
+    throw new OperatingError('refused', 'NoSwarm', 'This node is not part of a Swarm.');
   };
   const find: ImageClient['find'] = (name) => {
     const environment = world.images?.[name];

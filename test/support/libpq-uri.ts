@@ -41,7 +41,8 @@ const PORT_MAX = 65_535;
 /** Parses a URI. Errors do not quote the URI, because it may contain a password. */
 export function parseLibpqUri(text: string): LibpqUri {
   const parts = SHAPE.exec(text.trim())?.groups;
-  if (parts === undefined) throw new Error('not a libpq URI: postgresql://user@host/database');
+  if (parts === undefined)
+    throw new Error('invalid libpq URI: expected postgresql://user@host/database');
   const parameters = parseParameters(parts['query'] ?? '');
   return {
     hosts: (parts['hosts'] ?? '').split(',').map(parseHost),
@@ -58,8 +59,8 @@ function parseHost(text: string): Host {
   const parts = HOST.exec(text)?.groups;
   const host = decodeURIComponent(parts?.['address'] ?? parts?.['name'] ?? '');
   const port = parts?.['port'] ? Number(parts['port']) : PORT_DEFAULT;
-  if (host === '') throw new Error(`a libpq URI names its hosts, but one is "${text}"`);
-  if (port < 1 || port > PORT_MAX) throw new Error(`${host} has no port ${port}`);
+  if (host === '') throw new Error(`invalid host "${text}" in libpq URI`);
+  if (port < 1 || port > PORT_MAX) throw new Error(`invalid port ${port} for host ${host}`);
   return { host, port };
 }
 
@@ -76,13 +77,14 @@ function parseParameters(query: string): Readonly<Record<string, string>> {
 
 function parseAttributes(text: string): SessionAttributes {
   const known = SESSION_ATTRIBUTES.find((each) => each === text);
-  if (known === undefined) throw new Error(`target_session_attrs=${text} is unknown to libpq`);
+  if (known === undefined) throw new Error(`invalid target_session_attrs value "${text}"`);
   return known;
 }
 
 function parseTimeout(text: string | undefined): number | null {
   const seconds = Number(text ?? 0);
-  if (!Number.isInteger(seconds)) throw new Error(`connect_timeout=${text ?? ''} is no number`);
+  if (!Number.isInteger(seconds))
+    throw new Error(`invalid connect_timeout value "${text ?? ''}": expected an integer`);
   return seconds > 0 ? seconds * 1000 : null;
 }
 

@@ -23,13 +23,13 @@ export class MemoryStore implements Store {
   }
 
   create<T>(name: string, value: T): Promise<StoredRecord<T>> {
-    if (this.#records.has(name)) return rejected(`${name} exists`);
+    if (this.#records.has(name)) return rejected(`${name} already exists`);
     return Promise.resolve(this.#write(name, value));
   }
 
   update<T>(record: StoredRecord<unknown>, value: T): Promise<StoredRecord<T>> {
     if (this.#records.get(record.name)?.version !== record.version) {
-      return rejected(`${record.name} was written in between`);
+      return rejected(`${record.name} was modified concurrently`);
     }
     return Promise.resolve(this.#write(record.name, value));
   }

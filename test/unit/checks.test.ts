@@ -539,7 +539,7 @@ const HBA: readonly Row[] = [
   hba('host all', 'the line has too few fields'),
   hba('hosts all all all reject', 'invalid connection type "hosts"'),
   hba('   ', 'this line contains no rule'),
-  hba('# nobody', 'this line contains no rule'),
+  hba('# comment', 'this line contains no rule'),
   hba('host all all 10.0.0.1 scram-sha-256', 'the address "10.0.0.1" has no prefix length'),
   hba('host all all ::1 scram-sha-256', 'the address "::1" has no prefix length'),
   hba('host all all 10.0.0.0/33 scram-sha-256', 'invalid address "10.0.0.0/33"'),

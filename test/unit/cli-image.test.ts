@@ -60,7 +60,7 @@ describe('pgswarm image', () => {
     const files = {
       'package.json': '{"dependencies":{"pg":"8"},"devDependencies":{"typescript":"6"}}',
       'dist/main.js': 'the program',
-      'dist/main.js.map': 'for nobody',
+      'dist/main.js.map': 'source map',
       'crds/schema.json': '{}',
       'src/page/index.html': 'the page',
       'docs/runbooks/Ready.md': 'what to do',

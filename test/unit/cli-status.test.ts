@@ -227,7 +227,7 @@ Warning: switchover is blocked (for 12 s)
     name: 'an unreachable operator',
     text: () =>
       formatClusterStatus(
-        { status: { ...READY, lastChange: null }, silence: 'No operator runs.' },
+        { status: { ...READY, lastChange: null }, silence: 'No operator is running.' },
         NOW,
         plainTextStyler,
       ),
@@ -237,7 +237,7 @@ SERVER  ROLE     NODE  STATE      TL  LAG  ADDRESS
 pg1     primary  n1    running    3   -    192.0.2.1:5432
 pg2     standby  n2    streaming  3   0 B  192.0.2.2:5432
 
-No operator runs.`,
+No operator is running.`,
   },
   {
     name: 'a failover, a pending promotion and the data loss history',

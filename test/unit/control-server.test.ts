@@ -166,7 +166,7 @@ describe("the operator's control API", () => {
   });
 
   const forgeries = [
-    { name: 'signed for an unknown cluster', cluster: 'nobody', key: ordersKey, change: {} },
+    { name: 'signed for an unknown cluster', cluster: 'missing', key: ordersKey, change: {} },
     { name: 'signed with a different key', cluster: 'orders', key: invoicesKey, change: {} },
     {
       name: 'signed for a different path',
@@ -226,7 +226,7 @@ describe("the operator's control API", () => {
   });
 
   for (const [name, headers] of [
-    ['an unknown cluster', { [CLUSTER_HEADER]: 'nobody', [SIGNATURE_HEADER]: 'x' }],
+    ['an unknown cluster', { [CLUSTER_HEADER]: 'missing', [SIGNATURE_HEADER]: 'x' }],
     ['a client without a signature', { [CLUSTER_HEADER]: 'orders' }],
   ] as const) {
     it(`does not wait for the body of a request from ${name}`, async () => {

@@ -163,7 +163,7 @@ interface Case {
 }
 
 const CRASH: Interruption = {
-  ...{ id: 'boot.1', reason: 'Crashed', message: 'ended by itself: signal SIGKILL' },
+  ...{ id: 'boot.1', reason: 'Crashed', message: 'exited unexpectedly: signal SIGKILL' },
 };
 
 const CASES: readonly Case[] = [
@@ -751,7 +751,7 @@ const CASES: readonly Case[] = [
     name: 'PostgreSQL has crashed on a server',
     situation: withReport(trio, 'pg2', { interruptions: [CRASH] }),
     rule: 'note-interruption',
-    because: /^PostgreSQL on pg2 ended by itself/,
+    because: /^PostgreSQL on pg2 exited unexpectedly/,
   },
   {
     name: 'a crash is already recorded',

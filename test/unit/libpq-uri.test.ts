@@ -79,9 +79,9 @@ const readable: readonly {
 ];
 
 const unreadable = [
-  { name: 'an unsupported scheme', text: 'mysql://a/b', says: /not a libpq URI/ },
-  { name: 'a missing host', text: 'postgresql:///app', says: /names its hosts/ },
-  { name: 'an empty host among others', text: 'postgresql://a,,b/app', says: /names its hosts/ },
+  { name: 'an unsupported scheme', text: 'mysql://a/b', says: /invalid libpq URI/ },
+  { name: 'a missing host', text: 'postgresql:///app', says: /invalid host/ },
+  { name: 'an empty host among others', text: 'postgresql://a,,b/app', says: /invalid host/ },
   { name: 'port 0', text: 'postgresql://a:0', says: /no port 0/ },
   { name: 'a port that is too high', text: 'postgresql://a:65536', says: /no port 65536/ },
   {

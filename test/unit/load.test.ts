@@ -60,9 +60,9 @@ describe('loading a dump', () => {
   }
 
   it('is not repeated after an instance manager restart, because clients may have written since', () => {
-    const anew = withReport(begun(), 'pg1', { bootId: 'another', load: null });
-    expect(told(anew, 'pg1')).to.equal(null);
-    const { lastLoad } = afterRecord(anew).state!;
+    const rebooted = withReport(begun(), 'pg1', { bootId: 'another', load: null });
+    expect(told(rebooted, 'pg1')).to.equal(null);
+    const { lastLoad } = afterRecord(rebooted).state!;
     expect(lastLoad?.problem).to.match(
       /restarted; the load may be incomplete, .*pgswarm_kept_20261121t180000000z exists, it contains the original data/,
     );

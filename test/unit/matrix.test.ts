@@ -31,13 +31,15 @@ const asynchronous = { servers: 2, sync: 'none' } as const;
 describe('evaluating a fault matrix run', () => {
   it('finds no violation in a successful run', () => {
     expect(violations(result())).to.deep.equal([]);
-    expect(line(result())).to.match(/pg1 → pg2, gap 0\.90 s, back after 5\.00 s.*ok$/);
+    expect(line(result())).to.match(
+      /pg1 → pg2, write downtime 0\.90 s, recovery time 5\.00 s.*ok$/,
+    );
   });
 
   it('detects a missing or unexpected failover', () => {
-    expect(violations(result({ to: 'pg1' }))).to.match(/did not move/);
+    expect(violations(result({ to: 'pg1' }))).to.match(/failover did not occur/);
     const stays = { ...moving, primary: 'stays' } as const;
-    expect(violations(result({ cell: stays }))).to.match(/pg2 took over, and must not/);
+    expect(violations(result({ cell: stays }))).to.match(/unexpected failover to pg2/);
   });
 
   it('detects split-brain from write times and timelines', () => {
@@ -45,7 +47,7 @@ describe('evaluating a fault matrix run', () => {
     expect(violations(result({}, { sharedTimelines: [4] }))).to.match(/timeline 4/);
   });
 
-  it('lets a thawed server acknowledge for a moment, but not with synchronous replication', () => {
+  it('briefly tolerates new writes on a thawed server, unless replication is synchronous', () => {
     const late = { lateWrites: 3, newLateWrites: 1, durationMs: 12 };
     expect(violations(result({ cell: frozen, shape: asynchronous }, late))).to.deep.equal([]);
     expect(violations(result({ cell: frozen }, late))).to.have.length(1);
@@ -61,20 +63,20 @@ describe('evaluating a fault matrix run', () => {
   it('detects a recorded loss that disagrees with the write history', () => {
     const wrong = (ledger: number | null): string[] =>
       violations(result({ shape: asynchronous, ledger }, { lost: 100, absent: 20 }));
-    expect(wrong(null)).to.match(/no entry/);
-    expect(wrong(89)).to.match(/ledger names 89 transactions, the history 100 to 120/);
+    expect(wrong(null)).to.match(/no loss was recorded/);
+    expect(wrong(89)).to.match(/recorded loss is 89 transactions, expected 100 to 120/);
     expect(wrong(90)).to.deep.equal([]);
     expect(wrong(133)).to.deep.equal([]);
     expect(wrong(134)).to.have.length(1);
   });
 
   it('detects slow or failed recovery of redundancy', () => {
-    expect(violations(result({ healingGapMs: 10_001 }))).to.match(/no writes for 10\.0 s/);
+    expect(violations(result({ healingGapMs: 10_001 }))).to.match(/10\.0 s of write downtime/);
     expect(violations(result({ healingGapMs: 10_000 }))).to.deep.equal([]);
-    expect(violations(result({ backMs: 15_001 }))).to.match(/after 15\.0 s, more than 15 s/);
+    expect(violations(result({ backMs: 15_001 }))).to.match(/took 15\.0 s, more than 15 s/);
     expect(violations(result({ backMs: 40_000, heldUpMs: 25_000 }))).to.deep.equal([]);
-    expect(violations(result({ backMs: null, problems: ['not back'] }))).to.deep.equal([
-      'not back',
+    expect(violations(result({ backMs: null, problems: ['not recovered'] }))).to.deep.equal([
+      'not recovered',
     ]);
   });
 });
@@ -98,7 +100,9 @@ describe('the delay attributed to Docker', () => {
 describe('matrix cells', () => {
   it('have unique names', () => {
     expect(new Set(CELLS.map(({ name }) => name)).size).to.equal(CELLS.length);
-    expect(() => cellsNamed(['typo'])).to.throw(/no cell typo; there are postmaster-kill/);
+    expect(() => cellsNamed(['typo'])).to.throw(
+      /unknown cell "typo"; valid cells: postmaster-kill/,
+    );
   });
 
   it('are skipped for incompatible cluster configurations', () => {

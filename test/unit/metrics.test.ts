@@ -545,9 +545,9 @@ describe('instance manager instrumentation', () => {
     expect(await metrics.timed(control(() => Promise.resolve(answer))).beat({} as Report)).to.equal(
       answer,
     );
-    const nobody = new OperatingError('transient', 'NoLeader', 'nobody leads');
-    const silent = metrics.timed(control(() => Promise.reject(nobody)));
-    expect(await failureOf(silent.beat({} as Report))).to.equal(nobody);
+    const noLeader = new OperatingError('transient', 'NoLeader', 'no operator is leading');
+    const silent = metrics.timed(control(() => Promise.reject(noLeader)));
+    expect(await failureOf(silent.beat({} as Report))).to.equal(noLeader);
     await shows('operator_request_duration_seconds_count', 1);
     await shows('operator_request_failures_total', 1);
   });

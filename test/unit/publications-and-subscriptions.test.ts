@@ -272,7 +272,7 @@ describe('logical replication', () => {
     });
     expect(given).to.deep.equal([]);
     expect(parseManagedPublications('["sales", 5]')).to.deep.equal(['sales']);
-    expect(parseManagedPublications('a person was here')).to.deep.equal([]);
+    expect(parseManagedPublications('a user comment')).to.deep.equal([]);
   });
 
   it('parses quoted and unquoted table names', () => {
@@ -362,7 +362,7 @@ describe('logical replication', () => {
     say('client backend', 'ERROR', 'a typing error');
     expect(words.of('sales', 1000)).to.equal(null);
     say(backend, 'ERROR', 'duplicate key');
-    say(backend, 'ERROR', 'of nobody known', '8');
+    say(backend, 'ERROR', 'from an unknown process', '8');
     expect(words.of('sales', 2000)).to.equal('duplicate key');
     expect(words.of('other', 2000)).to.equal(null);
     expect(words.of('sales', 60_000)).to.equal(null);

@@ -58,8 +58,8 @@ describe('a watched folder', () => {
     renameSync(path('.orders.yaml.swp'), path());
     await untilAccepted('first', 'in place', 'renamed');
     unlinkSync(path());
-    writeFileSync(path(), 'anew');
-    await untilAccepted('first', 'in place', 'renamed', 'anew');
+    writeFileSync(path(), 'recreated');
+    await untilAccepted('first', 'in place', 'renamed', 'recreated');
   });
 
   it("ignores editors' temporary files and dangling symlinks", async () => {

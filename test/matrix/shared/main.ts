@@ -91,11 +91,11 @@ const program = new Command('test:shared-storage')
   .option('--seed <number>', 'seed for the order of the faults', Number, 1)
   .option('--lab <name>', 'name of the lab', 'matrix')
   .addOption(
-    new Option('--image <how>', 'the product image')
+    new Option('--image <how>', 'whether to build the product image or use the existing one')
       .choices(['build', 'existing'])
       .default('build'),
   )
-  .option('--keep', 'leave the lab up');
+  .option('--keep', 'leave the lab running');
 
 async function main(options: Options): Promise<void> {
   const deployment = await openLab(options);
@@ -146,7 +146,7 @@ async function oneRound(
   clusters: readonly SharedCluster[],
   fault: Fault | undefined,
 ): Promise<{ readonly gaps: readonly number[]; readonly problems: readonly string[] }> {
-  if (fault === undefined) throw new Error('there is no such fault');
+  if (fault === undefined) throw new Error('unknown fault');
   const all = await Promise.all(
     clusters.map(async (cluster) => ({ cluster, primary: await cluster.ready() })),
   );
