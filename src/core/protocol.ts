@@ -222,7 +222,7 @@ export interface Interruption {
 export type InterruptionReason =
   /** Neither the leading operator nor enough peers renewed the lease in time. */
   | 'LeaseEnded'
-  /** The guard process, which kills PostgreSQL when the lease expires, had exited. */
+  /** The watchdog process, which kills PostgreSQL when the lease expires, had exited. */
   | 'GuardGone'
   /** The instance manager was unresponsive when the lease expired. */
   | 'ManagerHung'

@@ -101,11 +101,11 @@ export class Instance {
       ownAddress: options.ownAddress,
     });
     this.#parts = options.assemble(this.#state, () => this.#changed());
-    const { postgres, guard } = this.#parts;
+    const { postgres, watchdog } = this.#parts;
     this.#lease = new LeaseKeeper({
       identity,
       postgres,
-      guard,
+      watchdog,
       peers,
       log,
       onChange: () => this.#changed(),

@@ -21,7 +21,7 @@ import { parseEnvironment, type InstanceEnvironment } from './environment';
 import { EndpointCoordinator } from './endpoint-coordinator';
 import { buildRouteReport } from './endpoint-report';
 import { DatabaseInspector } from './postgres/database-inspector';
-import { startWatchdog } from './lease/guard';
+import { startWatchdog } from './lease/watchdog';
 import { serveHealth } from './health-server';
 import { Instance } from './instance';
 import { InstanceMetrics } from './instance-metrics';
@@ -220,7 +220,7 @@ async function runUntilShutdown(
   process.off('SIGTERM', terminate).off('SIGINT', terminate);
 }
 
-/** Wires up PostgreSQL, its guard, the workers and the action handlers. */
+/** Wires up PostgreSQL, its watchdog, the workers and the action handlers. */
 function assemble(
   dependencies: Dependencies,
   state: LocalState,
@@ -336,7 +336,7 @@ function assemble(
       certificate,
       postgres,
     }),
-    guard: startWatchdog({
+    watchdog: startWatchdog({
       directory,
       log,
       onEnd: onChange,

@@ -5,7 +5,7 @@ import { type InterruptionReason, type PromiseRequest, type VolumeReport } from 
 import { type LocalPostgres } from './postgres/local-postgres';
 import { type InstanceIdentity, type LocalState, type PersistedVolumeState } from './local-state';
 import { type InstanceComponent } from './instance-component';
-import { type Watchdog } from './lease/guard';
+import { type Watchdog } from './lease/watchdog';
 import { type InstanceAction } from './next-action/action';
 
 /** The subset of `LocalPostgres` needed to observe, stop and fence the server. */
@@ -46,7 +46,7 @@ export interface PeersPort {
 export interface InstanceRuntime {
   readonly postgres: PostgresPort;
   readonly others: readonly InstanceComponent[];
-  readonly guard: Watchdog;
+  readonly watchdog: Watchdog;
   /** Runs an action. Rejects with an AbortError if `signal` is aborted before it completes. */
   readonly perform: (action: InstanceAction, signal: AbortSignal) => Promise<void>;
 }

@@ -49,14 +49,14 @@ const WAYS: Readonly<Record<string, (scene: Scene) => Promise<number>>> = {
     await killServerProcesses(server.directory);
     return performance.now() - beganAtMs;
   },
-  'the guard, from its deadline': async ({ server, manager }) => {
+  'the watchdog, from its deadline': async ({ server, manager }) => {
     const deadlineMs = performance.now() + HOLD_MS;
     await manager.call({ kind: 'hold', inMs: HOLD_MS });
     return (await server.gone()) - deadlineMs;
   },
-  'the guard, resumed after its deadline': async ({ server, manager }) => {
+  'the watchdog, resumed after its deadline': async ({ server, manager }) => {
     await manager.call({ kind: 'hold', inMs: HOLD_MS });
-    const frozen = [manager.pid, manager.guardPid, ...server.processes];
+    const frozen = [manager.pid, manager.watchdogPid, ...server.processes];
     for (const pid of frozen) signal(pid, 'SIGSTOP');
     await sleep(FROZEN_MS);
     const thawedAtMs = performance.now();

@@ -23,16 +23,16 @@ export const killPostmaster: Fault = async ({ lab, primary }) => {
   return null;
 };
 
-/** Kills only the instance manager, not PostgreSQL or the guard. */
+/** Kills only the instance manager, not PostgreSQL or the watchdog. */
 export const killManager: Fault = async ({ lab, primary }) => {
   await signal(lab, primary.node, 'KILL', primary.managerPid);
   return null;
 };
 
-/** Suspends the instance manager while PostgreSQL and the guard keep running. */
+/** Suspends the instance manager while PostgreSQL and the watchdog keep running. */
 export const freezeManager: Fault = async ({ lab, primary: { node, managerPid } }) => {
   await signal(lab, node, 'STOP', managerPid);
-  // Ignore a failure, because the guard may already have killed the process.
+  // Ignore a failure, because the watchdog may already have killed the process.
   return async () => {
     await lab.exec(node, ['kill', '-CONT', String(managerPid)]);
   };

@@ -326,8 +326,8 @@ export const FAULTS: readonly Fault[] = [
     nodeOfServer(world, random).container?.terminate();
     return NOTHING;
   }),
-  fault('guard killed', 1, (world, random) => {
-    nodeOfServer(world, random).container?.killGuard();
+  fault('watchdog killed', 1, (world, random) => {
+    nodeOfServer(world, random).container?.killWatchdog();
     return NOTHING;
   }),
   fault('instance manager frozen', 3, (world, random) => {

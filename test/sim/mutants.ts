@@ -28,7 +28,7 @@ import { type ServerView, type ClusterView } from '../../src/core/situation';
 import { LeaderElection } from '../../src/operator/leadership';
 import { LeaseKeeper } from '../../src/instance/lease/lease-keeper';
 import { MachineClock } from './kernel/process';
-import { SimGuard } from './world/guard';
+import { SimWatchdog } from './world/watchdog';
 import * as walModule from './world/wal';
 import { type Branch, type Position } from './world/wal';
 
@@ -136,16 +136,16 @@ export const MUTANTS: readonly Mutant[] = [
     install: () =>
       together(
         replaced(LeaseKeeper.prototype, { refresh: () => undefined }),
-        replaced(SimGuard.prototype, { hold: () => undefined }),
+        replaced(SimWatchdog.prototype, { hold: () => undefined }),
       ),
   },
   {
-    name: 'there is no guard outside of the instance manager',
+    name: 'there is no watchdog outside of the instance manager',
     invariant: 'S1',
     faults: ['instance manager frozen'],
     servers: null,
     seedsMax: 40,
-    install: () => replaced(SimGuard.prototype, { hold: () => undefined }),
+    install: () => replaced(SimWatchdog.prototype, { hold: () => undefined }),
   },
   {
     name: 'the operator grants leases that outlast its leadership',

@@ -59,7 +59,7 @@ describe('an instance', () => {
       },
       assemble: (state, onChange) => ({
         postgres,
-        guard: { hold() {}, release() {}, isAlive: true, close() {} },
+        watchdog: { hold() {}, release() {}, isAlive: true, close() {} },
         // This component signals a change synchronously when it receives an assignment.
         others: [{ report: () => ({}), follow: onChange }],
         perform: async ({ kind }, signal) => {

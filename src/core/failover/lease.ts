@@ -14,7 +14,7 @@
  *   SIGQUIT until all have exited            54    35    84
  *   SIGKILL until it is sent to all          52    17    86
  *   SIGKILL until all have exited            62    43   177
- *   the guard, from its deadline             72    52   107
+ *   the watchdog, from its deadline          72    52   107
  *
  * Most of this time is spent waiting for a CPU. A process cannot acknowledge commits after SIGKILL
  * has been sent; the kernel only has to release its memory.

@@ -2,7 +2,7 @@
  * Tracks the primary's lease and fences PostgreSQL when it expires. Leases from the leading
  * operator and promises from peers extend the same deadline, measured from when the request was
  * sent. While PostgreSQL can accept writes, the deadline is enforced twice: here, by an escalating
- * shutdown, and by the guard, which does not depend on this process.
+ * shutdown, and by the watchdog, which does not depend on this process.
  */
 import { elapsedMs, totalSuspendedMs } from '../../adapters/clock';
 import { type Log } from '../../adapters/log';
@@ -11,14 +11,14 @@ import { skippablePeerCount } from '../../core/failover/contract';
 import { leaseTimes } from '../../core/failover/lease';
 import { invalidatesPromises } from '../../core/failover/promise';
 import { type LeaseContract, type HeartbeatResponse } from '../../core/protocol';
-import { type Watchdog } from './guard';
+import { type Watchdog } from './watchdog';
 import { type InstanceIdentity } from '../local-state';
 import { type PeersPort, type PostgresPort } from '../ports';
 
 export interface LeaseKeeperPorts {
   readonly identity: InstanceIdentity;
   readonly postgres: Pick<PostgresPort, 'mayWrite' | 'fence'>;
-  readonly guard: Watchdog;
+  readonly watchdog: Watchdog;
   readonly peers: PeersPort;
   readonly log: Log;
   /** Called when the permission to start or promote may have changed. */
@@ -36,10 +36,14 @@ const SILENCE_MS = 1500;
 const ASK_BEFORE_MS = 1500;
 /** Retry soon after a refusal, because a peer may only have been restarting. */
 const ASK_AGAIN_MS = 300;
-/** The guard's deadline is slightly later, so that it acts only if the instance manager hangs. */
-const GUARD_AFTER_MS = 50;
-/** How long a primary may run without a guard. A guard that exits is restarted immediately. */
-const GUARDLESS_MS = 2000;
+/**
+ * The watchdog's deadline is slightly later, so that it acts only if the instance manager hangs.
+ */
+const WATCHDOG_DELAY_MS = 50;
+/**
+ * How long a primary may run without a watchdog. A watchdog that exits is restarted immediately.
+ */
+const WATCHDOG_GRACE_MS = 2000;
 /** Minimum time left before fencing for a start or promotion to be allowed. */
 const START_MARGIN_MS = 500;
 
@@ -58,7 +62,7 @@ export class LeaseKeeper {
   #isAsking = false;
   /** Whether the last extension came from peer promises. */
   #isFailsafe = false;
-  #guardLostAtMs: number | null = null;
+  #watchdogLostAtMs: number | null = null;
   #isFencing = false;
   #outlook: LeaseStatus = 'over';
 
@@ -85,7 +89,7 @@ export class LeaseKeeper {
   get mayBegin(): boolean {
     if (!this.#isPrimary || this.#told === null || this.#isFencing) return false;
     if (this.#told.contract === null) return true;
-    if (!this.#ports.guard.isAlive) return false;
+    if (!this.#ports.watchdog.isAlive) return false;
     return elapsedMs() + START_MARGIN_MS < this.#fenceAtMs(this.#told.contract);
   }
 
@@ -102,15 +106,15 @@ export class LeaseKeeper {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
     const contract = this.#contract;
-    const { postgres, guard } = this.#ports;
-    if (contract === null || !postgres.mayWrite) guard.release();
+    const { postgres, watchdog } = this.#ports;
+    if (contract === null || !postgres.mayWrite) watchdog.release();
     else this.#watch(contract);
     this.#noteOutlook();
   }
 
   close(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#ports.guard.close();
+    this.#ports.watchdog.close();
   }
 
   #tell(term: number, contract: LeaseContract | null): void {
@@ -142,14 +146,14 @@ export class LeaseKeeper {
   }
 
   #watch(contract: LeaseContract): void {
-    const { guard } = this.#ports;
+    const { watchdog } = this.#ports;
     const { killAtMs } = this.#times(contract);
-    guard.hold(killAtMs + GUARD_AFTER_MS);
+    watchdog.hold(killAtMs + WATCHDOG_DELAY_MS);
     const nowMs = elapsedMs();
-    this.#guardLostAtMs = guard.isAlive ? null : (this.#guardLostAtMs ?? nowMs);
-    const guardlessMs =
-      this.#guardLostAtMs === null ? Infinity : this.#guardLostAtMs + GUARDLESS_MS;
-    const fenceAtMs = Math.min(this.#fenceAtMs(contract), guardlessMs);
+    this.#watchdogLostAtMs = watchdog.isAlive ? null : (this.#watchdogLostAtMs ?? nowMs);
+    const graceEndsAtMs =
+      this.#watchdogLostAtMs === null ? Infinity : this.#watchdogLostAtMs + WATCHDOG_GRACE_MS;
+    const fenceAtMs = Math.min(this.#fenceAtMs(contract), graceEndsAtMs);
     if (nowMs >= fenceAtMs) {
       this.#fence(contract);
       return;
@@ -184,12 +188,12 @@ export class LeaseKeeper {
   #fence(contract: LeaseContract): void {
     if (this.#isFencing) return;
     this.#isFencing = true;
-    const { log, postgres, guard, onChange, onFence } = this.#ports;
-    const because = guard.isAlive
+    const { log, postgres, watchdog, onChange, onFence } = this.#ports;
+    const because = watchdog.isAlive
       ? 'neither the leading operator nor enough standbys renewed the lease in time'
       : 'the watchdog process is not running';
     const message = `was stopped after losing its lease as primary: ${because}`;
-    onFence(guard.isAlive ? 'LeaseEnded' : 'GuardGone', message);
+    onFence(watchdog.isAlive ? 'LeaseEnded' : 'GuardGone', message);
     log.warn('The primary lost its lease; stopping PostgreSQL', { because });
     const { quitAtMs, killAtMs } = this.#times(contract);
     const lostMs = totalSuspendedMs();
@@ -201,7 +205,7 @@ export class LeaseKeeper {
         onChange();
       },
       (error: unknown) => {
-        // The guard is the only remaining fallback.
+        // The watchdog is the only remaining fallback.
         log.error('Could not fence PostgreSQL', { error: String(error) });
         this.#isFencing = false;
       },

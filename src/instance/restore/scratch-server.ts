@@ -1,6 +1,6 @@
 /**
  * A temporary PostgreSQL server that recovers a copy to a target. It does not archive, has no
- * upstream, and listens on the network only if `access` is set. The guard kills it when the
+ * upstream, and listens on the network only if `access` is set. The watchdog kills it when the
  * instance manager exits for any reason.
  */
 import { chmod, mkdir, readdir, rm } from 'node:fs/promises';
@@ -38,7 +38,7 @@ import {
   type MinimumSettings,
 } from '../../core/restore/scratch-settings';
 import { MAIN_CONFIG_FILE, HBA_FILE } from '../../core/postgres/settings';
-import { startWatchdog, type Watchdog } from '../lease/guard';
+import { startWatchdog, type Watchdog } from '../lease/watchdog';
 import { RECOVERY_STATUS_SQL, type RecoveryStatusRow } from './recovery-sql';
 import { assertNoExternalPaths, removeScratchDirectory, type ScratchDirectory } from './scratch';
 
@@ -115,7 +115,7 @@ export class ScratchServer {
   readonly address: LocalAddress;
   readonly connection: LocalConnection;
   readonly #options: ScratchServerOptions;
-  readonly #guard: Watchdog;
+  readonly #watchdog: Watchdog;
   #postmaster: Postmaster | null = null;
   #log: RecoveryLog = EMPTY_RECOVERY_LOG;
   #startedAtMs = 0;
@@ -125,7 +125,11 @@ export class ScratchServer {
     this.#options = options;
     this.address = { socketDirectory, port: options.access?.port ?? PORT };
     this.connection = new LocalConnection(this.address);
-    this.#guard = startWatchdog({ directory: scratch.dataDirectory, log, onEnd: () => undefined });
+    this.#watchdog = startWatchdog({
+      directory: scratch.dataDirectory,
+      log,
+      onEnd: () => undefined,
+    });
   }
 
   /**
@@ -185,7 +189,7 @@ export class ScratchServer {
     this.#postmaster?.signal('SIGINT');
     await this.#postmaster?.exitsWithin(ORDERLY_STOP_MAX_MS);
     await this.stop();
-    this.#guard.close();
+    this.#watchdog.close();
     await rm(socketDirectory, { recursive: true, force: true });
     const { clusterState } = await readControlFields(scratch.dataDirectory, binDirectory);
     if (clusterState === 'shut down') return;
@@ -197,7 +201,7 @@ export class ScratchServer {
   async remove(): Promise<void> {
     const { scratch, socketDirectory } = this.#options;
     await this.stop();
-    this.#guard.close();
+    this.#watchdog.close();
     await removeScratchDirectory(scratch);
     await rm(socketDirectory, { recursive: true, force: true });
   }

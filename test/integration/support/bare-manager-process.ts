@@ -4,7 +4,7 @@
  */
 import { errorMessage, OperatingError } from '../../../src/core/errors';
 import { createLog } from '../../../src/adapters/log';
-import { startWatchdog } from '../../../src/instance/lease/guard';
+import { startWatchdog } from '../../../src/instance/lease/watchdog';
 import { LocalPostgres } from '../../../src/instance/postgres/local-postgres';
 import { type Call, type ManagerState } from './bare-manager';
 
@@ -21,10 +21,10 @@ const postgres = new LocalPostgres({
   onChange: () => tell(),
 });
 const inspected = postgres.inspect();
-const guard = startWatchdog({ directory, log, onEnd: tell, onReady: tell });
+const watchdog = startWatchdog({ directory, log, onEnd: tell, onReady: tell });
 
 function seen(): ManagerState {
-  return { report: postgres.report, mayWrite: postgres.mayWrite, isGuarded: guard.isAlive };
+  return { report: postgres.report, mayWrite: postgres.mayWrite, hasWatchdog: watchdog.isAlive };
 }
 
 async function obey(call: Call): Promise<void> {
@@ -46,13 +46,13 @@ async function obey(call: Call): Promise<void> {
       break;
     }
     case 'hold':
-      guard.hold(nowMs + call.inMs);
+      watchdog.hold(nowMs + call.inMs);
       break;
     case 'release':
-      guard.release();
+      watchdog.release();
       break;
     case 'leave':
-      guard.close();
+      watchdog.close();
   }
 }
 

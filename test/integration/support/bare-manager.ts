@@ -17,7 +17,7 @@ export type Call =
 export interface ManagerState {
   readonly report: PostgresReport;
   readonly mayWrite: boolean;
-  readonly isGuarded: boolean;
+  readonly hasWatchdog: boolean;
 }
 
 interface Failure {
@@ -41,7 +41,7 @@ export class BareManager {
   /** Starts the process and waits until the watchdog is active. */
   static async begin(directory: string, binDirectory: string, port: number): Promise<BareManager> {
     const manager = new BareManager(directory, binDirectory, port);
-    await manager.until(({ isGuarded }) => isGuarded);
+    await manager.until(({ hasWatchdog }) => hasWatchdog);
     return manager;
   }
 
@@ -68,17 +68,17 @@ export class BareManager {
   }
 
   /** Finds the watchdog among the child processes by its command line. */
-  get guardPid(): number {
-    const isGuard = (pid: string): boolean => {
+  get watchdogPid(): number {
+    const isWatchdog = (pid: string): boolean => {
       try {
         const parent = /^PPid:\s+(\d+)$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
         const command = readFileSync(`/proc/${pid}/cmdline`, 'utf8');
-        return Number(parent) === this.pid && command.includes('guard-process');
+        return Number(parent) === this.pid && command.includes('watchdog-process');
       } catch {
         return false;
       }
     };
-    return Number(readdirSync('/proc').find((pid) => /^\d+$/.test(pid) && isGuard(pid)) ?? 0);
+    return Number(readdirSync('/proc').find((pid) => /^\d+$/.test(pid) && isWatchdog(pid)) ?? 0);
   }
 
   get log(): string {

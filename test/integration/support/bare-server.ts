@@ -143,7 +143,7 @@ export class BareServer {
   /** Kills the instance manager, its watchdog and PostgreSQL, even if they are frozen. */
   async end(manager: BareManager): Promise<void> {
     await this.quiet();
-    const left = [manager.guardPid, manager.pid, ...this.processes];
+    const left = [manager.watchdogPid, manager.pid, ...this.processes];
     for (const name of ['SIGKILL', 'SIGCONT'] as const) left.forEach((pid) => signal(pid, name));
     await this.gone();
   }

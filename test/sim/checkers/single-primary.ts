@@ -2,7 +2,9 @@
 import { type WorldEvent, type ServerTruth } from '../world/journal';
 import { type Checker, type Truth } from './checker';
 
-/** The time that the guard needs to kill PostgreSQL after a frozen or suspended machine resumes. */
+/**
+ * The time that the watchdog needs to kill PostgreSQL after a frozen or suspended machine resumes.
+ */
 export const THAW_MS = 60;
 
 export class SinglePrimary implements Checker {

@@ -1,5 +1,5 @@
 /**
- * Simulates a container with the production instance manager, its guard and PostgreSQL. All
+ * Simulates a container with the production instance manager, its watchdog and PostgreSQL. All
  * processes exit when the instance manager does.
  */
 import { ControlClient } from '../../../src/adapters/control/client';
@@ -15,7 +15,7 @@ import { type SimProcess } from '../kernel/process';
 import { type Random } from '../kernel/random';
 import { type Scheduler } from '../kernel/scheduler';
 import { type Exchange } from './exchange';
-import { SimGuard } from './guard';
+import { SimWatchdog } from './watchdog';
 import { SimLocalPostgres } from './local-postgres';
 import { perform } from './perform';
 import { type Data, type Postgres, type PostgresWorld } from './postgres';
@@ -59,8 +59,8 @@ export class Container {
   readonly taskId: string;
   readonly manager: SimProcess;
   readonly #options: ContainerOptions;
-  readonly #guardProcess: SimProcess;
-  #guard: SimGuard | null = null;
+  readonly #watchdogProcess: SimProcess;
+  #watchdog: SimWatchdog | null = null;
   #instance: Instance | null = null;
   #isRunning = true;
   #isTold = false;
@@ -72,7 +72,7 @@ export class Container {
     this.taskId = taskId;
     const { server } = volume.postgres;
     this.manager = newProcess(`instance@${server}`, true);
-    this.#guardProcess = newProcess(`guard@${server}`, false);
+    this.#watchdogProcess = newProcess(`watchdog@${server}`, false);
     this.manager.after(random.between(BOOT_MS.min, BOOT_MS.max), () => void this.#run());
   }
 
@@ -105,7 +105,7 @@ export class Container {
     if (!this.#isRunning) return;
     this.#isRunning = false;
     this.manager.kill();
-    this.#guardProcess.kill();
+    this.#watchdogProcess.kill();
     this.#options.volume.postgres.vanish();
     this.#options.onExit();
   }
@@ -116,8 +116,8 @@ export class Container {
     this.manager.after(STOP_GRACE_MS, () => this.kill());
   }
 
-  killGuard(): void {
-    this.#guard?.killed();
+  killWatchdog(): void {
+    this.#watchdog?.killed();
   }
 
   /** Freezes all processes in the container, including PostgreSQL. */
@@ -133,7 +133,7 @@ export class Container {
 
   #processes(): readonly SimProcess[] {
     const { process } = this.#options.volume.postgres;
-    return [this.manager, this.#guardProcess, ...(process === null ? [] : [process])];
+    return [this.manager, this.#watchdogProcess, ...(process === null ? [] : [process])];
   }
 
   // ── life ─────────────────────────────────────────────────────────────────────────────────
@@ -183,7 +183,7 @@ export class Container {
       newProcess: () => newProcess(`postgres@${model.server}`, false),
       onChange,
     });
-    this.#guard = new SimGuard(this.#guardProcess, this.manager, model, onChange);
+    this.#watchdog = new SimWatchdog(this.#watchdogProcess, this.manager, model, onChange);
     const performer = {
       world,
       random,
@@ -196,7 +196,7 @@ export class Container {
     };
     return {
       postgres,
-      guard: this.#guard,
+      watchdog: this.#watchdog,
       others: [sharedData(model, world, state)],
       perform: (action, signal) => perform(performer, action, signal),
     };

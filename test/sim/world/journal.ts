@@ -59,6 +59,6 @@ export interface ServerTruth {
   readonly end: Position | null;
   /** Whether the server's processes are frozen. */
   readonly isFrozen: boolean;
-  /** When the guard noticed the last thaw. */
+  /** When the watchdog noticed the last thaw. */
   readonly thawedAtMs: number;
 }

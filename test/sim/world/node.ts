@@ -4,7 +4,7 @@ import { type DesiredService } from '../../../src/core/steps';
 import { EMPTY_VOLUME_MARKERS } from '../../../src/instance/volume/volume';
 import { MachineClock, SimProcess } from '../kernel/process';
 import { Container, type Volume } from './container';
-import { TICK_MS } from './guard';
+import { TICK_MS } from './watchdog';
 import { startOperator, type RunningOperator } from './operator';
 import { Postgres } from './postgres';
 import { type World } from './world';
@@ -106,7 +106,7 @@ export class SimNode {
     this.#world.raft.reconsider();
   }
 
-  /** `noticedInMs` is the delay before the guard notices that time has passed. */
+  /** `noticedInMs` is the delay before the watchdog notices that time has passed. */
   thaw(noticedInMs = 0): void {
     this.#freezes -= 1;
     this.#note('is thawed');

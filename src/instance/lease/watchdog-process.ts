@@ -1,5 +1,5 @@
 /**
- * The guard process. It kills all PostgreSQL processes when its deadline passes or the instance
+ * The watchdog process. It kills all PostgreSQL processes when its deadline passes or the instance
  * manager exits. It depends only on the pipe from the manager and does almost nothing else, so that
  * it stays small and meets its deadline.
  *
@@ -32,7 +32,7 @@ const HUNG_TURN_MS = 100;
  */
 const TIMER_MAX_MS = 50;
 
-class GuardProcess {
+class WatchdogProcess {
   readonly #directory: string;
   readonly #managerPid: number;
   #deadlineNs: bigint | null = null;
@@ -123,6 +123,7 @@ function reply(line: string): void {
 /** Logs an error in the instance manager's log format. */
 function logError(message: string): void {
   const timestamp = new Date().toISOString();
+  // The component keeps its released name, because log filters may depend on it.
   write(2, JSON.stringify({ component: 'guard', level: 'error', message, timestamp }));
 }
 
@@ -145,7 +146,7 @@ function raisePriority(): void {
 
 function main(): void {
   const [directory = '', managerPid] = process.argv.slice(2);
-  const guard = new GuardProcess(directory, Number(managerPid));
+  const watchdog = new WatchdogProcess(directory, Number(managerPid));
   raisePriority();
   // Warm up: the first process scan is the slowest, and must not happen at the deadline.
   findServerProcesses(directory);
@@ -153,9 +154,9 @@ function main(): void {
   const read = (part: string): void => {
     const lines = (rest + part).split('\n');
     rest = lines.pop() ?? '';
-    for (const line of lines) guard.handleCommand(line);
+    for (const line of lines) watchdog.handleCommand(line);
   };
-  const end = (): void => void guard.orphaned();
+  const end = (): void => void watchdog.orphaned();
   process.stdin.setEncoding('utf8').on('data', read).on('end', end).on('error', end);
   reply('ready');
 }

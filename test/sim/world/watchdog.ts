@@ -1,15 +1,15 @@
-/** Models the guard, a separate process in the instance manager's container. */
-import { type Watchdog } from '../../../src/instance/lease/guard';
+/** Models the watchdog, a separate process in the instance manager's container. */
+import { type Watchdog } from '../../../src/instance/lease/watchdog';
 import { type SimProcess } from '../kernel/process';
 import { type SimEvent } from '../kernel/scheduler';
 import { type Postgres } from './postgres';
 
-/** The guard's polling interval, which bounds its reaction time after a suspension. */
+/** The watchdog's polling interval, which bounds its reaction time after a suspension. */
 export const TICK_MS = 50;
 /** The startup time of Node.js. */
 const BOOT_MS = 120;
 
-export class SimGuard implements Watchdog {
+export class SimWatchdog implements Watchdog {
   readonly #process: SimProcess;
   readonly #manager: SimProcess;
   readonly #postgres: Postgres;
@@ -50,7 +50,7 @@ export class SimGuard implements Watchdog {
     this.#disarm();
   }
 
-  /** Kills the guard. The instance manager then restarts it. */
+  /** Kills the watchdog. The instance manager then restarts it. */
   killed(): void {
     if (!this.#isReady) return;
     this.close();
@@ -73,7 +73,7 @@ export class SimGuard implements Watchdog {
     if (this.#deadlineMs === Infinity || !this.#isReady) return;
     const { clock } = this.#process;
     const leftMs = clock.trueMs(this.#deadlineMs - clock.boottimeMs());
-    this.#event = this.#process.after(leftMs, () => this.#postgres.kill('killed by the guard'));
+    this.#event = this.#process.after(leftMs, () => this.#postgres.kill('killed by the watchdog'));
   }
 
   #disarm(): void {

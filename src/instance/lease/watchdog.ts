@@ -1,5 +1,5 @@
 /**
- * Controls the guard, a small watchdog process that kills PostgreSQL at the latest deadline it
+ * Controls the watchdog, a small process that kills PostgreSQL at the latest deadline it
  * received, even if the instance manager hangs.
  */
 import { spawn, type ChildProcessByStdio } from 'node:child_process';
@@ -15,9 +15,9 @@ export interface Watchdog {
    * process's `elapsedMs` clock.
    */
   hold(deadlineMs: number): void;
-  /** Clears the deadline when there are no writes to guard against. */
+  /** Clears the deadline when PostgreSQL cannot accept writes. */
   release(): void;
-  /** False if the guard has exited or failed to start. A primary must not run without it. */
+  /** False if the watchdog has exited or failed to start. A primary must not run without it. */
   readonly isAlive: boolean;
   close(): void;
 }
@@ -27,13 +27,14 @@ export interface WatchdogOptions {
   readonly directory: string;
   readonly log: Log;
   /**
-   * Called when the guard exits. It is restarted automatically, and `isAlive` is false until then.
+   * Called when the watchdog exits. It is restarted automatically, and `isAlive` is false until
+   * then.
    */
   readonly onEnd: () => void;
   /** Called when `isAlive` becomes true. */
   readonly onReady?: () => void;
   /**
-   * Called when the guard killed PostgreSQL because it was not stopped before the lease expired.
+   * Called when the watchdog killed PostgreSQL because it was not stopped before the lease expired.
    */
   readonly onKill?: () => void;
 }
@@ -45,18 +46,19 @@ export function startWatchdog(options: WatchdogOptions): Watchdog {
 type Child = ChildProcessByStdio<Writable, Readable, null>;
 
 /**
- * With these options the guard was measured at 6 to 10 MB of private memory, the baseline for Node.
+ * With these options the watchdog was measured at 6 to 10 MB of private memory, the baseline for
+ * Node.
  */
 const NODE_OPTIONS = ['--max-semi-space-size=1', '--always-sparkplug', '--v8-pool-size=0'];
-const PROGRAM = join(__dirname, `guard-process${extname(__filename)}`);
-/** When running from TypeScript sources, the guard needs a loader too. */
+const PROGRAM = join(__dirname, `watchdog-process${extname(__filename)}`);
+/** When running from TypeScript sources, the watchdog needs a loader too. */
 const LOADER = PROGRAM.endsWith('.ts') ? loaderOfSources(process.execArgv) : [];
 /** Reuses this process's Node options, if it has any. */
 function loaderOfSources(own: readonly string[]): readonly string[] {
   return own.length > 0 ? own : ['--require', 'ts-node/register/transpile-only'];
 }
 
-/** Backoff for restarting a guard that exits during startup. */
+/** Backoff for restarting a watchdog that exits during startup. */
 const RETRY_MS = 50;
 const RETRY_MAX_MS = 5000;
 const NS_PER_MS = 1_000_000;
@@ -68,7 +70,7 @@ class SupervisedWatchdog implements Watchdog {
   #isClosed = false;
   #retryMs = RETRY_MS;
   #retry: NodeJS.Timeout | undefined;
-  /** The latest deadline, or `Infinity` after a release. It is resent to a restarted guard. */
+  /** The latest deadline, or `Infinity` after a release. It is resent to a restarted watchdog. */
   #deadlineMs: number | null = null;
 
   constructor(options: WatchdogOptions) {
@@ -112,7 +114,7 @@ class SupervisedWatchdog implements Watchdog {
     const programArguments = [...NODE_OPTIONS, ...LOADER, PROGRAM, directory, String(process.pid)];
     const child = spawn(process.execPath, programArguments, {
       cwd: __dirname,
-      // Keep a terminal's Ctrl-C from reaching the guard.
+      // Keep a terminal's Ctrl-C from reaching the watchdog.
       detached: true,
       stdio: ['pipe', 'pipe', 'inherit'],
       // Inherit no variables that affect Node. One malloc arena is enough for one thread.
@@ -120,7 +122,7 @@ class SupervisedWatchdog implements Watchdog {
     });
     this.#child = child;
     createInterface(child.stdout).on('line', (line) => this.#handleMessage(line));
-    // A broken pipe means that the guard exited, which is handled below.
+    // A broken pipe means that the watchdog exited, which is handled below.
     child.stdin.on('error', () => undefined);
     child.once('error', (error) => this.#ended({ error: error.message }));
     child.once('exit', (code, signal) => this.#ended({ code, signal }));
@@ -136,7 +138,7 @@ class SupervisedWatchdog implements Watchdog {
       this.#options.onReady?.();
     }
     if (word === 'killed') {
-      // The guard has cleared its deadline, and kills the manager unless it responds.
+      // The watchdog has cleared its deadline, and kills the manager unless it responds.
       this.#deadlineMs = null;
       this.#child?.stdin.write('here\n');
       this.#options.onKill?.();

@@ -9,21 +9,21 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { totalSuspendedMs } from '../../src/adapters/clock';
-import { startWatchdog, type Watchdog } from '../../src/instance/lease/guard';
+import { startWatchdog, type Watchdog } from '../../src/instance/lease/watchdog';
 import { LOADER } from '../support/loader';
 
 const log = createLogger({ silent: true });
 
-describe('guard', () => {
+describe('watchdog', () => {
   const started: ChildProcess[] = [];
   // Each test has its own directory, because the previous watchdog may still be scanning for
   // processes.
   let directory: string;
-  let guard: Watchdog;
+  let watchdog: Watchdog;
   let onReady: () => void = () => undefined;
 
   const ready = async (): Promise<void> => {
-    if (!guard.isAlive) await new Promise<void>((resolve) => (onReady = resolve));
+    if (!watchdog.isAlive) await new Promise<void>((resolve) => (onReady = resolve));
   };
 
   function start(cwd: string): ChildProcess {
@@ -40,15 +40,15 @@ describe('guard', () => {
   }
 
   beforeEach(async () => {
-    directory = mkdtempSync(join(tmpdir(), 'pgswarm-guard-'));
-    guard = startWatchdog({ directory, log, onEnd: () => undefined, onReady: () => onReady() });
-    expect(guard.isAlive).to.equal(false);
+    directory = mkdtempSync(join(tmpdir(), 'pgswarm-watchdog-'));
+    watchdog = startWatchdog({ directory, log, onEnd: () => undefined, onReady: () => onReady() });
+    expect(watchdog.isAlive).to.equal(false);
     await ready();
   });
 
   afterEach(() => {
-    guard.close();
-    expect(guard.isAlive).to.equal(false);
+    watchdog.close();
+    expect(watchdog.isAlive).to.equal(false);
     for (const child of started.splice(0)) child.kill('SIGKILL');
     rmSync(directory, { recursive: true });
   });
@@ -56,33 +56,33 @@ describe('guard', () => {
   it('kills only processes in the data directory, at the most recent deadline', async () => {
     const [inside, elsewhere] = [start(directory), start(tmpdir())];
     const deadlineMs = performance.now() + 400;
-    guard.hold(performance.now() + 100);
-    guard.hold(deadlineMs);
+    watchdog.hold(performance.now() + 100);
+    watchdog.hold(deadlineMs);
     expect(await killed(inside)).to.be.at.least(deadlineMs);
     expect(elsewhere.signalCode).to.equal(null);
   });
 
   it('cancels the deadline on release', async () => {
     const child = start(directory);
-    guard.hold(performance.now() + 100);
-    guard.release();
+    watchdog.hold(performance.now() + 100);
+    watchdog.release();
     const deadlineMs = performance.now() + 400;
     // Commands are processed in order, so the first deadline no longer applies.
-    setTimeout(() => guard.hold(deadlineMs), 200);
+    setTimeout(() => watchdog.hold(deadlineMs), 200);
     expect(await killed(child)).to.be.at.least(deadlineMs);
   });
 
   it('ignores an infinite deadline', async () => {
     const child = start(directory);
-    guard.hold(Infinity);
+    watchdog.hold(Infinity);
     const deadlineMs = performance.now() + 200;
-    setTimeout(() => guard.hold(deadlineMs), 100);
+    setTimeout(() => watchdog.hold(deadlineMs), 100);
     expect(await killed(child)).to.be.at.least(deadlineMs);
   });
 
   it('counts time during which the machine was suspended', async () => {
     const child = start(directory);
-    const program = require.resolve('../../src/instance/lease/guard-process');
+    const program = require.resolve('../../src/instance/lease/watchdog-process');
     const own = spawn(process.execPath, [...LOADER, program, directory, String(process.pid)], {
       stdio: ['pipe', 'ignore', 'inherit'],
     });
@@ -96,9 +96,9 @@ describe('guard', () => {
   it('kills immediately each time it receives an expired deadline', async () => {
     for (const deadlineMs of [0, 0, -Infinity]) {
       const child = start(directory);
-      guard.hold(deadlineMs);
+      watchdog.hold(deadlineMs);
       await killed(child);
-      guard.release();
+      watchdog.release();
     }
   });
 });

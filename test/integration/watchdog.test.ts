@@ -63,12 +63,12 @@ describe('watchdog and fence', () => {
         await manager.call({ kind: 'start' });
         await bare().write(SESSIONS);
         const deadlineMs = await held(300);
-        const guardPid = manager.guardPid;
+        const watchdogPid = manager.watchdogPid;
         manager.signal('SIGSTOP');
         const goneAtMs = await bare().gone();
         expect(await manager.ended()).to.equal('SIGKILL');
         note('deadline until the manager was gone', performance.now() - deadlineMs);
-        await until(() => !existsSync(`/proc/${guardPid}`));
+        await until(() => !existsSync(`/proc/${watchdogPid}`));
         expect(manager.log).to.include('the instance manager was unresponsive');
         return goneAtMs - deadlineMs;
       });
@@ -110,12 +110,12 @@ describe('watchdog and fence', () => {
     it('honours a deadline that was moved just before a freeze', async () => {
       await expectOnTime('deadline until the last process was gone', async () => {
         await manager.call({ kind: 'start' });
-        const guardPid = manager.guardPid;
+        const watchdogPid = manager.watchdogPid;
         await held(300);
-        process.kill(guardPid, 'SIGSTOP');
+        process.kill(watchdogPid, 'SIGSTOP');
         await held(2000);
         await sleep(300 + MARGIN_MS);
-        process.kill(guardPid, 'SIGCONT');
+        process.kill(watchdogPid, 'SIGCONT');
         await sleep(MARGIN_MS);
         expect(bare().processes).not.to.be.empty;
         const deadlineMs = await held(100);
@@ -129,7 +129,7 @@ describe('watchdog and fence', () => {
           await manager.call({ kind: 'start' });
           await bare().write(SESSIONS);
           await held(300);
-          const frozen = [manager.pid, manager.guardPid, ...bare().processes];
+          const frozen = [manager.pid, manager.watchdogPid, ...bare().processes];
           for (const pid of frozen) signal(pid, 'SIGSTOP');
           await sleep(2000);
           const thawedAtMs = performance.now();
@@ -144,20 +144,20 @@ describe('watchdog and fence', () => {
     it('kills PostgreSQL and exits when the instance manager dies', async () => {
       await manager.call({ kind: 'start' });
       await bare().write(SESSIONS);
-      const guardPid = manager.guardPid;
+      const watchdogPid = manager.watchdogPid;
       const diedAtMs = performance.now();
       manager.signal('SIGKILL');
       note('death until the last process was gone', (await bare().gone()) - diedAtMs);
-      await until(() => !existsSync(`/proc/${guardPid}`));
+      await until(() => !existsSync(`/proc/${watchdogPid}`));
     });
 
     it('keeps the deadline after being restarted', async () => {
       await expectOnTime('deadline until the last process was gone', async () => {
         await manager.call({ kind: 'start' });
         const deadlineMs = await held(10_000);
-        process.kill(manager.guardPid, 'SIGKILL');
-        await manager.until(({ isGuarded }) => !isGuarded);
-        await manager.until(({ isGuarded }) => isGuarded);
+        process.kill(manager.watchdogPid, 'SIGKILL');
+        await manager.until(({ hasWatchdog }) => !hasWatchdog);
+        await manager.until(({ hasWatchdog }) => hasWatchdog);
         expect(bare().processes).not.to.be.empty;
         return (await bare().gone()) - deadlineMs;
       });
@@ -165,10 +165,10 @@ describe('watchdog and fence', () => {
 
     it('exits on request without killing PostgreSQL', async () => {
       await manager.call({ kind: 'start' });
-      const guardPid = manager.guardPid;
+      const watchdogPid = manager.watchdogPid;
       await held(200);
       await manager.call({ kind: 'leave' });
-      await until(() => !existsSync(`/proc/${guardPid}`));
+      await until(() => !existsSync(`/proc/${watchdogPid}`));
       await sleep(200);
       const left = bare().processes;
       expect(left).not.to.be.empty;
