@@ -58,7 +58,7 @@ export function stripTablespaceLocations(
     if (bytes < RECORD.bytes) break;
     const { pieces, end, state } = collect(segment, { at, left: bytes, pageBytes });
     const isSmall = bytes <= SMALL_BYTES;
-    if (state === 'goes on') {
+    if (state === 'continued') {
       return { tablespaces, unfinished: isSmall ? Buffer.from(joinPieces(segment, pieces)) : null };
     }
     if (state === 'whole' && isSmall) {
@@ -105,10 +105,10 @@ interface RecordExtent {
   readonly pieces: readonly Piece[];
   readonly end: number;
   /**
-   * `goes on`: the record continues in the next segment. `aborted`: a crash truncated it, and the
+   * `continued`: the record continues in the next segment. `aborted`: a crash truncated it, and the
    * next page starts with a new record.
    */
-  readonly state: 'whole' | 'goes on' | 'aborted';
+  readonly state: 'whole' | 'continued' | 'aborted';
 }
 
 /** Returns the byte ranges of a record, one per page. */
@@ -123,7 +123,7 @@ function collect(
     wanted -= bytes;
     position += bytes;
     if (wanted === 0) return { pieces, end: position, state: 'whole' };
-    if (position >= segment.length) return { pieces, end: position, state: 'goes on' };
+    if (position >= segment.length) return { pieces, end: position, state: 'continued' };
     const header = headerAt(segment, position);
     if (header.left !== wanted) return { pieces, end: position, state: 'aborted' };
     position = header.position;

@@ -124,7 +124,7 @@ async function updateService(
 const fallbackAuth = (before: string, after: string): string | null =>
   imageRegistry(before) === imageRegistry(after) ? null : NO_CREDENTIALS;
 
-/** Service label changes do not replace the container, except for changes to FROM_SPEC_LABEL. */
+/** MANAGED_SETTINGS_LABEL is the only service label whose change replaces the container. */
 const replacesContainer = (difference: string): boolean =>
   !difference.startsWith('label ') || difference.includes(MANAGED_SETTINGS_LABEL);
 

@@ -113,7 +113,7 @@ export class StoreIndex {
     return new Set(this.runs(entry).filter(isComplete).map(uploadContentHash));
   }
 
-  /** The names below `BACKUPS_PREFIX`, `BACKUP_METADATA_PREFIX` or `OWNER`, sorted. */
+  /** The names below `BACKUPS_PREFIX`, `BACKUP_METADATA_PREFIX` or `OWNER_MARKER_PREFIX`, sorted. */
   listIds(folder: string): readonly string[] {
     return [...this.metadata]
       .filter((entry) => entry.startsWith(folder))

@@ -1,7 +1,7 @@
 /**
  * Finds archived files that were deleted or damaged. A stat pass notices missing and modified files,
  * and a slow checksum pass notices silent corruption. Every run does a bounded part of each. The
- * store quarantines damaged files, and `Repair` then replaces them.
+ * store quarantines damaged files, and `ArchiveRepairer` then replaces them.
  */
 import { randomInt } from 'node:crypto';
 import { stat } from 'node:fs/promises';
