@@ -14,7 +14,7 @@ export function line(result: Result): string {
     `${from} → ${to}`,
     `write downtime ${seconds(gapMs)}`,
     ...(healingGapMs === null ? [] : [`downtime during repair ${seconds(healingGapMs)}`]),
-    `recovery time ${backMs === null ? '–' : seconds(backMs)}${held}`,
+    `rejoin time ${backMs === null ? '–' : seconds(backMs)}${held}`,
     `${judgement.acknowledged} writes, ${judgement.lost} lost`,
     `${judgement.lateWrites} late`,
     wrong.length === 0 ? 'ok' : `FAILED: ${wrong.join('; ')}`,
@@ -29,10 +29,10 @@ export const summaryHead = [
   'min',
   'max',
   'target',
-  'recovery: median',
+  'rejoin: median',
   'max',
   'lost',
-  'split-brain',
+  'two writers',
 ];
 
 /** A row for each cell and shape, in the order in which they were first run. */

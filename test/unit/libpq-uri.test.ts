@@ -82,12 +82,12 @@ const unreadable = [
   { name: 'an unsupported scheme', text: 'mysql://a/b', says: /invalid libpq URI/ },
   { name: 'a missing host', text: 'postgresql:///app', says: /invalid host/ },
   { name: 'an empty host among others', text: 'postgresql://a,,b/app', says: /invalid host/ },
-  { name: 'port 0', text: 'postgresql://a:0', says: /no port 0/ },
-  { name: 'a port that is too high', text: 'postgresql://a:65536', says: /no port 65536/ },
+  { name: 'port 0', text: 'postgresql://a:0', says: /invalid port 0/ },
+  { name: 'a port that is too high', text: 'postgresql://a:65536', says: /invalid port 65536/ },
   {
     name: 'an unknown target',
     text: 'postgresql://a?target_session_attrs=writable',
-    says: /target_session_attrs=writable/,
+    says: /target_session_attrs value "writable"/,
   },
   { name: 'a non-numeric timeout', text: 'postgresql://a?connect_timeout=soon', says: /soon/ },
 ];

@@ -31,9 +31,7 @@ const asynchronous = { servers: 2, sync: 'none' } as const;
 describe('evaluating a fault matrix run', () => {
   it('finds no violation in a successful run', () => {
     expect(violations(result())).to.deep.equal([]);
-    expect(line(result())).to.match(
-      /pg1 → pg2, write downtime 0\.90 s, recovery time 5\.00 s.*ok$/,
-    );
+    expect(line(result())).to.match(/pg1 → pg2, write downtime 0\.90 s, rejoin time 5\.00 s.*ok$/);
   });
 
   it('detects a missing or unexpected failover', () => {
