@@ -78,7 +78,7 @@ describe('a Git sync', () => {
     expect(summarizeUnmatchedFiles([stray(1)], [])?.message).to.equal('junk 1');
     const many = Array.from({ length: 10_000 }, (_, index) => stray(index));
     expect(summarizeUnmatchedFiles(many, [])?.message).to.match(
-      /^junk 0; .*; junk 9; and 9990 more files$/,
+      /^junk 0\n(junk \d\n){8}junk 9\nand 9990 more files$/,
     );
     expect(summarizeUnmatchedFiles([{ ...stray(1), cluster: 'orders' }], ['orders'])).to.equal(
       null,

@@ -111,6 +111,8 @@ describe('an operator with multiple clusters', () => {
         .status()
         ?.conditions.find(({ type }) => type === 'SpecValid');
     operator.refuseSpec('orders', 'invalid port', 'folder');
+    operator.refuseSpec('orders', 'invalid name', 'git');
+    expect(specValid()).to.include({ message: 'invalid port\ninvalid name' });
     operator.refuseSpec('orders', null, 'git');
     expect(specValid()).to.include({ status: 'False', message: 'invalid port' });
     operator.refuseSpec('orders', null, 'folder');

@@ -266,7 +266,7 @@ export class ClusterController implements ClusterLoop {
   refuseSpec(message: string | null, source: 'git' | 'folder'): void {
     if (message === null) this.#refusals.delete(source);
     else this.#refusals.set(source, message);
-    const specRefusal = this.#refusals.size === 0 ? null : [...this.#refusals.values()].join('; ');
+    const specRefusal = this.#refusals.size === 0 ? null : [...this.#refusals.values()].join('\n');
     this.#problems = { ...this.#problems, specRefusal };
   }
 

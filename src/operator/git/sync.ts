@@ -236,6 +236,6 @@ export function summarizeUnmatchedFiles(
     .slice(0, LISTED_FILES_MAX)
     .map((fileOutcome) => fileOutcome.message ?? '');
   const rest = unmatched.length - messages.length;
-  const message = [...messages, ...(rest > 0 ? [`and ${rest} more files`] : [])].join('; ');
+  const message = [...messages, ...(rest > 0 ? [`and ${rest} more files`] : [])].join('\n');
   return { reason: 'FileRefused', message };
 }
