@@ -13,9 +13,12 @@ export interface HistoryEntry extends ClusterEvent {
   readonly durationMs?: number;
 }
 
-/** The deduplication key. A decision can appear in both the state record and a journal. */
-export const historyEntryKey = ({ at, rule, message }: ClusterEvent): string =>
-  `${at} ${rule} ${message}`;
+/**
+ * The deduplication key. A decision can appear in both the state record and a journal. Every new
+ * leader recreates the `apply` entry, so its key must not depend on a release's wording.
+ */
+export const historyEntryKey = ({ at, rule, message, generation }: ClusterEvent): string =>
+  `${at} ${rule} ${rule === 'apply' ? (generation ?? message) : message}`;
 
 /** Merges histories, oldest entry first. For duplicates, the earlier list takes precedence. */
 export function mergeHistories(

@@ -65,6 +65,19 @@ describe("the operator's event journal", () => {
   const read = (since = ''): Promise<readonly HistoryEntry[]> =>
     new FileJournal(folder, log).read('orders', since);
 
+  it('does not repeat a spec generation that an earlier release worded differently', async () => {
+    const old = {
+      ...entry(1, 'generation 1 of the spec is in force, applied by test'),
+      rule: 'apply',
+      generation: 1,
+    };
+    writeFileSync(join(folder, 'orders.jsonl'), `${JSON.stringify(old)}\n`);
+    const next = { ...old, generation: 2, message: 'spec generation 2 was applied by test' };
+    const journal = new FileJournal(folder, log);
+    journal.add('orders', [{ ...old, message: 'spec generation 1 was applied by test' }, next]);
+    expect(await journal.read('orders', '')).to.deep.equal([old, next]);
+  });
+
   it('retains events dropped from the state record, without duplicates', async () => {
     const first = new FileJournal(folder, log);
     first.add('orders', [entry(1), entry(2)]);
@@ -188,7 +201,7 @@ describe('history recorded by the leading operator', () => {
     history.recordEvents(state, record);
     history.recordEvents(state, record);
     expect(kept.slice(0, -1)).to.deep.equal(state?.events);
-    expect(kept.at(-1)?.message).to.equal('generation 1 of the spec is in force, applied by test');
+    expect(kept.at(-1)?.message).to.equal('spec generation 1 was applied by test');
     history.recordEvents(state, { ...record, generation: 2 });
     expect(kept.at(-1)?.generation).to.equal(2);
   });

@@ -58,8 +58,7 @@ const specAppliedEntry = (
   at: appliedAt,
   term,
   rule: 'apply',
-  // The journal deduplicates by message, so rewording this would repeat the entry after an upgrade.
-  message: `generation ${generation} of the spec is in force, applied by ${describeSpecSource(source)}`,
+  message: `spec generation ${generation} was applied by ${describeSpecSource(source)}`,
   generation,
   appliedBy: describeSpecSource(source),
 });
