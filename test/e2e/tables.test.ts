@@ -165,7 +165,8 @@ ${more}`;
     );
     expect(await deployment.sql(SUBSCRIBER, lost)).to.equal('0');
     const message = conditions.find(({ type }) => type === 'DatabasesReady')?.message ?? '';
-    const words = /in database app: (ALTER .*); TRUNCATE them first, then run: (DROP .*?)\. /;
+    const words =
+      /database app, run `(ALTER .*?)`, truncate the tables, and then run `(DROP .*?)`\. /;
     const [, before = '', after = ''] = words.exec(message) ?? [];
     for (const statement of [before, 'truncate orders', after]) {
       await deployment.inside(`pgswarm-${SUBSCRIBER}-pg1`, [

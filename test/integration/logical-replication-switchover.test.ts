@@ -122,7 +122,7 @@ describe('logical replication between two clusters', function () {
       if (said?.includes(' no longer exists on the publisher') !== true) await haveSame();
       return said ?? '';
     });
-    const [, statements] = /TRUNCATE them first, then run: (.*)\. pgswarm/.exec(problem) ?? [];
+    const [, statements] = /truncate the tables, and then run `(.*)`\. pgswarm/.exec(problem) ?? [];
     if (statements !== undefined) {
       await subscriber.primary.sql(`truncate orders; ${statements}`, app);
     }

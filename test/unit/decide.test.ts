@@ -1417,7 +1417,7 @@ const CASES: readonly Case[] = [
     ),
     rule: 'replication-of-tables',
     because:
-      /^subscription sales may be missing changes: pg2 may have confirmed .* unknown until pg2 rejoins.* in database app: ALTER SUBSCRIPTION "sales" DISABLE; TRUNCATE them first, then run: DROP SUBSCRIPTION "sales"\./,
+      /^subscription sales may be missing changes: pg2 may have confirmed .* unknown until pg2 rejoins.* connect to database app, run `ALTER SUBSCRIPTION "sales" DISABLE`, truncate the tables, and then run `DROP SUBSCRIPTION "sales"`\./,
   },
   {
     name: 'the tables of a subscription were copied again after a loss',

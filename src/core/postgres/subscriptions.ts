@@ -244,7 +244,7 @@ export function detectSubscriptionStall(
     const way =
       slot === null ? withoutSlot(seen.name) : `DROP SUBSCRIPTION ${quoteSqlIdentifier(seen.name)}`;
     return permanentStall(
-      `${what}, so the subscriber has missed changes. To copy the tables again, ${formatResyncHint(way)}`,
+      `${what}, so the subscriber has missed changes. To resynchronize it, ${formatResyncHint(way)}`,
     );
   }
   if (slot.isActive && seen.hasWorker && words === null) return null;
@@ -257,7 +257,7 @@ export function detectSubscriptionStall(
  * afterward could delete newly copied rows.
  */
 export const formatResyncHint = (statements: string): string =>
-  `TRUNCATE them first, then run: ${statements}. pgswarm will recreate the subscription`;
+  `truncate the tables, and then run \`${statements}\`. pgswarm will recreate the subscription`;
 
 const NO_WORKER =
   'no apply worker is running. You might need to increase `max_logical_replication_workers` or `max_worker_processes`';

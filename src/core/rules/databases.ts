@@ -96,7 +96,7 @@ function describeMissingChanges(
     measured === null
       ? `${server} may have confirmed changes to the publisher that were lost at ${at}; the loss is unknown until ${server} rejoins`
       : `${server} confirmed changes to the publisher that were lost at ${at}`;
-  return `subscription ${name} may be missing changes: ${cause}. To copy its tables again, run in database ${database}: ALTER ${subscription} DISABLE; ${way}`;
+  return `subscription ${name} may be missing changes: ${cause}. To resynchronize it, connect to database ${database}, run \`ALTER ${subscription} DISABLE\`, ${way}`;
 }
 
 export const databaseRules: readonly Rule[] = [
