@@ -25,7 +25,7 @@ import {
 import { describeReplicationMode, isDelayed } from './replication/delayed';
 import { switchoverObstacle } from './failover/switchover-obstacle';
 import { type AppliedGitRevision } from './git/source';
-import { lagBytes } from './postgres/lsn';
+import { replayLagBytes } from './replication/replay-lag';
 import { type Connections } from './protocol';
 import { type Decision } from './decide';
 import { offSiteStatus, type OffSiteStatus } from './remote/status';
@@ -171,6 +171,7 @@ export interface ServerStatus {
   readonly timeline: number | null;
   readonly receivedLsn: string | null;
   readonly replayedLsn: string | null;
+  /** Null if unknown, for example because the standby may have diverged from the primary. */
   readonly lagBytes: number | null;
   /**
    * The replication status reported by the upstream; absent if the server is not connected to one.
@@ -351,8 +352,9 @@ function roleOf({ asPrimary, asStandby }: ServerView): ServerStatus['role'] {
 
 function positionsOf(
   view: ClusterView,
-  { asPrimary, asStandby }: ServerView,
+  server: ServerView,
 ): Pick<ServerStatus, 'timeline' | 'receivedLsn' | 'replayedLsn' | 'lagBytes'> {
+  const { asPrimary, asStandby } = server;
   if (asPrimary !== null) {
     const { timeline, lsn } = asPrimary;
     return { timeline, receivedLsn: lsn, replayedLsn: lsn, lagBytes: null };
@@ -361,9 +363,7 @@ function positionsOf(
     return { timeline: null, receivedLsn: null, replayedLsn: null, lagBytes: null };
   }
   const { timeline, receivedLsn, replayedLsn } = asStandby;
-  const current = view.primary?.asPrimary?.lsn ?? null;
-  const lag = current === null ? null : lagBytes(current, replayedLsn);
-  return { timeline, receivedLsn, replayedLsn, lagBytes: lag };
+  return { timeline, receivedLsn, replayedLsn, lagBytes: replayLagBytes(server, view) };
 }
 
 function replicationOf(
@@ -411,8 +411,9 @@ export function switchoverEligibility(
   view: ClusterView,
   server: ServerView,
 ): { readonly eligible: boolean; readonly because: string } {
-  if (server.name === view.state.primary)
+  if (server.name === view.state.primary) {
     return { eligible: false, because: 'the server is already the primary' };
+  }
   const because = volumeObstacle(server, view) ?? switchoverObstacle(view, server)?.because ?? null;
   return because === null
     ? {

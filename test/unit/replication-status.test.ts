@@ -98,3 +98,22 @@ describe('replication in the status', () => {
     ]);
   });
 });
+
+describe('replay lag', () => {
+  const rows: readonly [string, Partial<StandbyReport>, number | null][] = [
+    ['behind the primary', { replayedLsn: '0/3000000' }, 256],
+    ['ahead of the primary', { replayedLsn: '0/4000000' }, null],
+    ['on another timeline', { timeline: 4, replayedLsn: '0/3000000' }, null],
+    ['of another database system', { systemIdentifier: '1', replayedLsn: '0/3000100' }, null],
+  ];
+  for (const [name, standby, expected] of rows) {
+    it(`is ${expected ?? 'unknown'} for a disconnected standby ${name}`, () => {
+      const { servers } = statusWith({ server: 'pg9' }, { ...standby, receiver: null });
+      expect(servers[1]?.lagBytes).to.equal(expected);
+    });
+  }
+
+  it("is zero for a streaming standby whose report is newer than the primary's", () => {
+    expect(statusWith({}, { replayedLsn: '0/4000000' }).servers[1]?.lagBytes).to.equal(0);
+  });
+});

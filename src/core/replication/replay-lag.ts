@@ -1,0 +1,20 @@
+/** The replay lag shown in the status, the metrics and the web page. */
+import { compareLsn, lagBytes } from '../postgres/lsn';
+import { type ClusterView, type ServerView } from '../situation';
+import { isReceivingPrimaryData } from './cascade';
+
+/**
+ * Returns null if the standby may have diverged from the primary, because LSNs are comparable only
+ * within one history. A streaming standby can appear to be ahead merely because its report is newer.
+ */
+export function replayLagBytes(server: ServerView, view: ClusterView): number | null {
+  const { asStandby: standby } = server;
+  const primary = view.primary?.asPrimary ?? null;
+  if (primary === null || standby === null) return null;
+  const mayHaveDiverged =
+    standby.systemIdentifier !== primary.systemIdentifier ||
+    standby.timeline !== primary.timeline ||
+    compareLsn(standby.replayedLsn, primary.lsn) > 0;
+  if (mayHaveDiverged && !isReceivingPrimaryData(server, view)) return null;
+  return lagBytes(primary.lsn, standby.replayedLsn);
+}
