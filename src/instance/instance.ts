@@ -179,17 +179,19 @@ export class Instance {
       task: assignment?.task.kind ?? null,
       rollCall: assignment?.rollCall ?? null,
     });
-    if (!answer.promised)
+    if (!answer.promised) {
       log.warn("Rejected a peer's request to extend its lease as primary", {
         from: request.from,
         ...answer,
       });
+    }
     if (answer.promised) {
       const isFirst = this.#promisedUntilMs === null || this.#promisedUntilMs < performance.now();
-      if (isFirst)
+      if (isFirst) {
         log.info("Extended the primary's lease; this standby cannot be promoted until it expires", {
           from: request.from,
         });
+      }
       this.#promisedUntilMs = extendPromiseDeadline(
         this.#promisedUntilMs,
         performance.now(),

@@ -127,8 +127,9 @@ async function lookAtRestored(life: Life): Promise<void> {
   const primary = await untilShown(life);
   const found = await read(life, primary);
   const wrong = differences(model.contents, found, { mayHaveLaterSequences: true });
-  if (wrong.length > 0)
+  if (wrong.length > 0) {
     throw new Difference(`the restored data differs from the model: ${wrong.join('\n')}`);
+  }
   life.model = { ...model, contents: found };
 }
 

@@ -130,8 +130,9 @@ export class MatrixCluster {
 
   /** Polls over a single session, and fails if that session ends. */
   async #streamed(client: Client, before: string | null, signal: AbortSignal): Promise<number> {
-    if ((await incarnationOf(client)) === before)
+    if ((await incarnationOf(client)) === before) {
       throw new Error('the primary has not restarted or changed yet');
+    }
     const { rows } = await client.query<{ lsn: string }>('select pg_current_wal_flush_lsn() lsn');
     const question = `select from pg_stat_replication
       where state = 'streaming' and replay_lsn >= $1 and application_name like 'pg_'`;

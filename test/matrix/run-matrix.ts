@@ -108,8 +108,9 @@ class ShapeCourse {
       // The last fault may have left the cluster without a leader for a moment.
       const count = `select count(*) from ${table}`;
       const now = await eventually(async () => Number(await this.#deployment.sql(CLUSTER, count)));
-      if (now !== rows)
+      if (now !== rows) {
         wrong.push(`${table} has ${now} rows at the end of the run, expected ${rows}`);
+      }
     }
     await MatrixCluster.remove(this.#deployment);
     return wrong;

@@ -41,8 +41,9 @@ const PORT_MAX = 65_535;
 /** Parses a URI. Errors do not quote the URI, because it may contain a password. */
 export function parseLibpqUri(text: string): LibpqUri {
   const parts = SHAPE.exec(text.trim())?.groups;
-  if (parts === undefined)
+  if (parts === undefined) {
     throw new Error('invalid libpq URI: expected postgresql://user@host/database');
+  }
   const parameters = parseParameters(parts['query'] ?? '');
   return {
     hosts: (parts['hosts'] ?? '').split(',').map(parseHost),
@@ -83,8 +84,9 @@ function parseAttributes(text: string): SessionAttributes {
 
 function parseTimeout(text: string | undefined): number | null {
   const seconds = Number(text ?? 0);
-  if (!Number.isInteger(seconds))
+  if (!Number.isInteger(seconds)) {
     throw new Error(`invalid connect_timeout value "${text ?? ''}": expected an integer`);
+  }
   return seconds > 0 ? seconds * 1000 : null;
 }
 

@@ -23,8 +23,9 @@ function findDifference({ spec, primary }: ClusterView): Difference | null {
     return { reason: 'ServersTooOld', sentence };
   }
   const { isDone = false, problem = null } = report.declared ?? {};
-  if (!isDone)
+  if (!isDone) {
     return { reason: 'BeingMade', sentence: `${name} is reconciling roles and databases` };
+  }
   return problem === null
     ? null
     : { reason: 'StatementRefused', sentence: `reconciliation failed on ${name}: ${problem}` };

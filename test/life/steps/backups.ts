@@ -36,10 +36,11 @@ async function preview(life: Life, random: Random): Promise<void> {
   if (socket === null) throw new Difference(`there is no preview on ${server}`);
   const found = await readContents(life.place.sessions, socket);
   const wrong = differences(point.held.contents, found, { mayHaveLaterSequences: true });
-  if (wrong.length > 0)
+  if (wrong.length > 0) {
     throw new Difference(
       `the preview of ${point.name} differs from the model: ${wrong.join('\n')}`,
     );
+  }
   await life.place.sessions.close();
   await life.type('restore', CLUSTER, '--end-preview');
 }

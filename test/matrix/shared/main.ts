@@ -173,8 +173,9 @@ async function oneRound(
   for (const { cluster } of all) {
     await cluster.ready();
     const [late, missing] = [lateWrites(cluster.acknowledged).length, await cluster.missing()];
-    if (late > 0)
+    if (late > 0) {
       problems.push(`\n   FAILED: ${cluster.name}: split-brain affected ${late} writes`);
+    }
     if (missing > 0) problems.push(`\n   FAILED: ${cluster.name}: ${missing} rows are missing`);
   }
   return { gaps, problems };
