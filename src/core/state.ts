@@ -294,7 +294,10 @@ export interface LastChange {
   readonly isUnguarded?: true;
   /** The amount of WAL lost. This is only a lower bound while `loss` is `unknown`. */
   readonly lostBytes: number;
-  /** Set for failovers since 0.3.0. */
+  /**
+   * Set for failovers and restores since 0.3.0. A restore is always `unknown`, because a positive
+   * `lostBytes` would raise the data loss alert. Any measurement is in the list of losses.
+   */
   readonly loss?: LossVerdict;
   /** The terms that a failover ended: more than one if a chosen standby failed during promotion. */
   readonly terms?: readonly number[];

@@ -2,6 +2,7 @@
 import { expect } from 'chai';
 import { formatDataLossHistory } from '../../src/cli/text/data-loss-text';
 import { lastKnownPrimaryLsn } from '../../src/core/failover/candidates';
+import { findDisprovenLoss } from '../../src/core/failover/loss-proof';
 import { decide } from '../../src/core/decide';
 import { type Divergence } from '../../src/core/protocol';
 import { type RestoreTask, type InPlaceRestoreRequest } from '../../src/core/restore/task';
@@ -75,6 +76,24 @@ describe('an in-place restore', () => {
     expect(after.state?.lastChange).to.include({ kind: 'restore', writeGapMs: 600_000 });
   });
 
+  it('reports an unknown amount of discarded data until a standby measures it', () => {
+    const next = { contract: null, sync: state.sync };
+    const accepted = promoteRestoredServer({ ...state, restore: task }, next, wish.at);
+    const obeys = { ...pair.observation.reports['pg1']!.report.obeys!, term: accepted.term };
+    const after = afterRecord(
+      withReport(withState(pair, accepted), 'pg1', { obeys, losslessTerm: state.term }),
+    );
+    const view = buildClusterView(after, after.state!);
+    const status = buildClusterStatus(view, decide(after));
+    expect(formatDataLossHistory(status, new Date(wish.at)).join()).to.match(
+      /^data discarded by a restore .*\(amount unknown\)$/,
+    );
+    expect(findDisprovenLoss(view)).to.equal(null);
+    // The data loss alert is derived from these two fields.
+    expect(status.losses).to.deep.equal([]);
+    expect(status.lastChange).to.include({ loss: 'unknown', lostBytes: 0 });
+  });
+
   it('reports discarded WAL separately from failover losses', () => {
     const next = { contract: null, sync: state.sync };
     const accepted = promoteRestoredServer({ ...state, restore: task }, next, wish.at);
@@ -93,6 +112,7 @@ describe('an in-place restore', () => {
     const view = buildClusterView(pair, lost);
     const { losses, givenUp } = buildClusterStatus(view, decide(pair));
     expect(givenUp.map(({ term }) => term)).to.deep.equal([state.term]);
+    expect(givenUp[0]?.server).to.equal('pg2');
     expect(losses.map(({ term }) => term)).to.deep.equal([accepted.term]);
     const lines = formatDataLossHistory({ cluster: 'orders', losses, givenUp }, new Date(wish.at));
     expect(lines[0]).to.match(/^data discarded by a restore in term \d+, .* ago: 3 transactions/);

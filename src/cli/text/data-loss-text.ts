@@ -31,6 +31,9 @@ function formatLoss(loss: DataLoss, now: Date): string {
   const { term, server, at, estimatedBytes, measured } = loss;
   const when = `${lossHeading(loss)} in term ${term}, ${formatAge(at, now)} ago`;
   if (measured !== null) return `${when}: ${formatMeasuredLoss(server, measured)}`;
+  if (loss.isGivenUp === true) {
+    return `${when}: any changes after the recovery target (amount unknown)`;
+  }
   const size = estimatedBytes === null ? '' : `at least ${formatByteCount(estimatedBytes)}, `;
   return `${when}: ${size}not yet measured on ${server}`;
 }

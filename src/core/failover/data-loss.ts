@@ -3,7 +3,7 @@ import { type LastChange, type DataLoss, type LossVerdict } from '../state';
 
 /** Versions before 0.3.0 report no verdict, and zero bytes if the loss is unknown. */
 export const lossVerdict = ({ kind, loss }: LastChange): LossVerdict =>
-  loss ?? (kind === 'failover' ? 'unknown' : 'none');
+  loss ?? (kind === 'failover' || kind === 'restore' ? 'unknown' : 'none');
 
 /** Whether the entry describes acknowledged commits that a failover lost or may have lost. */
 export const isDataLoss = ({ isGivenUp, isUnacknowledged }: DataLoss): boolean =>

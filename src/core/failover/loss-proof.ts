@@ -39,7 +39,7 @@ export function findDisprovenLoss({ state, servers, spec }: ClusterView): DataLo
     const report = servers.find(({ name }) => name === server)?.report;
     return measured === null && report?.losslessTerm === term && (report.obeys?.term ?? 0) > term;
   };
-  const loss = state.losses.find(isDisproven);
+  const loss = state.losses.find((each) => each.isGivenUp !== true && isDisproven(each));
   // A commit that was acknowledged but never flushed leaves no trace in the old primary's WAL.
   return loss === undefined || hasUnflushedCommits(spec) ? null : loss;
 }

@@ -82,7 +82,9 @@ export function recordMeasuredLoss(
 ): ClusterState {
   const { term } = measured;
   const isPending = (loss: DataLoss): boolean =>
-    loss.term === term && loss.server === server && loss.measured === null;
+    loss.term === term &&
+    (loss.server === server || loss.isGivenUp === true) &&
+    loss.measured === null;
   const known: DataLoss = state.losses.find(isPending) ?? {
     term,
     server,
@@ -94,6 +96,7 @@ export function recordMeasuredLoss(
   const isLost = measured.transactions > 0 && lacking.length > 0;
   const loss: DataLoss = {
     ...entry,
+    server,
     measured,
     ...(isLost ? { subscriptions: lacking } : {}),
     ...(state.restoredTerms?.includes(term) === true ? { isGivenUp: true } : {}),

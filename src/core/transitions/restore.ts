@@ -1,7 +1,7 @@
 /** State transitions for an in-place restore. */
 import { type InPlaceRestoreRequest, type RestoreResult } from '../restore/task';
 import { type LeaseContract } from '../protocol';
-import { LOSSES_MAX, type ClusterState, type SyncState } from '../state';
+import { LOSSES_MAX, type ClusterState, type DataLoss, type SyncState } from '../state';
 import { createRoleChange, recordNewPrimary } from './roles';
 
 /**
@@ -11,8 +11,9 @@ export function recordRestoreRequest(
   state: ClusterState,
   order: Omit<InPlaceRestoreRequest, 'id'>,
 ): ClusterState {
-  if (state.primary === null)
+  if (state.primary === null) {
     throw new Error('could not request an in-place restore: the cluster has no primary');
+  }
   const before = state.restore ?? { server: state.primary, current: null };
   const wanted = { ...order, id: `r${state.changes + 1}` };
   const restore = { ...before, wanted, decision: null };
@@ -82,6 +83,15 @@ export function promoteRestoredServer(
     startedAt: at,
     reason: 'a restore was accepted',
   });
+  // Only a rejoining standby can measure the discarded WAL, and the cluster may have none.
+  const discarded: DataLoss = {
+    term: state.term,
+    server,
+    at,
+    estimatedBytes: null,
+    measured: null,
+    isGivenUp: true,
+  };
   return {
     ...recordNewPrimary(state, change, {
       primary: server,
@@ -89,6 +99,7 @@ export function promoteRestoredServer(
       override: state.override,
     }),
     changes: state.changes + 1,
+    losses: [...state.losses, discarded].slice(-LOSSES_MAX),
     restoredTerms: [...(state.restoredTerms ?? []), state.term].slice(-LOSSES_MAX),
     timeline: null,
     restore: { ...restore, decision: 'accepted' },

@@ -108,8 +108,9 @@ export function beginSwitchover(
     readonly at: string;
   } & Pick<RoleChange, 'reason' | 'cause'>,
 ): ClusterState {
-  if (state.primary === null)
+  if (state.primary === null) {
     throw new Error('could not start a switchover: the cluster has no primary');
+  }
   const { at: startedAt, ...rest } = request;
   const change = createRoleChange(state, {
     kind: 'switchover',
@@ -139,8 +140,9 @@ export function beginFailover(
     readonly at: string;
   } & Pick<RoleChange, 'reason' | 'cause' | 'harmless' | 'knownLsn'>,
 ): ClusterState {
-  if (state.primary === null)
+  if (state.primary === null) {
     throw new Error('could not start a failover: the cluster has no recorded primary');
+  }
   const { at: startedAt, ...rest } = request;
   const isInterrupting = state.change?.phase === 'promoting';
   const change = createRoleChange(state, {
@@ -260,7 +262,7 @@ export function finishRoleChange(
   const loss =
     kind === 'failover'
       ? { terms, ...summarizeLossForTerms(state.losses, terms) }
-      : { lostBytes: 0 };
+      : { lostBytes: 0, ...(kind === 'restore' ? { loss: 'unknown' as const } : {}) };
   return {
     ...state,
     timeline,
