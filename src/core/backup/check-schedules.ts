@@ -1,4 +1,5 @@
 /** Semantic validation of the schedules for backups, restore drills and updates. */
+import { userParameters } from '../postgres/settings';
 import { type ScheduleDraft, type SpecDraft } from '../spec/draft';
 import { errorAt, quoteForMessage, warningAt, type Finding } from '../spec/findings';
 import { isTimeZone, validateCronExpression } from './schedule';
@@ -6,7 +7,7 @@ import { isTimeZone, validateCronExpression } from './schedule';
 export function checkSchedules(spec: SpecDraft): Finding[] {
   const { backup, servers, postgres, update, archive } = spec;
   const names = new Set((servers ?? []).map((server) => server?.name));
-  const parameters = postgres?.parameters ?? {};
+  const parameters = userParameters({ parameters: postgres?.parameters ?? {} });
   const isSummarized = ['on', 'true', 'yes', '1'].includes(
     String(parameters['summarize_wal']).toLowerCase(),
   );

@@ -1,4 +1,5 @@
 /** Derives the settings for servers and endpoints from `spec.endpoint`. */
+import { userParameters } from '../postgres/settings';
 import { type EndpointSpec, type Spec } from '../spec/spec';
 import { translateHba } from './hba';
 import { type EndpointSettings } from './route';
@@ -9,8 +10,8 @@ const CONNECTIONS = 100;
 const RESERVED_CONNECTIONS = 15;
 
 export function endpointSettings(spec: Spec, endpoint: EndpointSpec): EndpointSettings {
-  const { parameters, hba } = spec.postgres;
-  const all = Number(parameters['max_connections'] ?? CONNECTIONS);
+  const { hba } = spec.postgres;
+  const all = Number(userParameters(spec.postgres)['max_connections'] ?? CONNECTIONS);
   const kept = Math.min(RESERVED_CONNECTIONS, Math.floor(all / 2));
   const share = Math.floor((all - kept) / maxEndpointCount(spec));
   const rules = clientHbaRules(hba);

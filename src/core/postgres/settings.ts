@@ -286,7 +286,11 @@ const limitsIn = (text: string): Parameters =>
   );
 
 /** Lowercases the names, which are case-insensitive in PostgreSQL. */
-export const userParameters = ({ parameters }: Pick<InstanceSettings, 'parameters'>): Parameters =>
+export const userParameters = <Value>({
+  parameters,
+}: {
+  readonly parameters: Readonly<Record<string, Value>>;
+}): Readonly<Record<string, Value>> =>
   Object.fromEntries(
     Object.entries(parameters).map(([name, value]) => [name.toLowerCase(), value]),
   );
@@ -319,8 +323,9 @@ export function renderUpstreamConfig(
   // Slot synchronization needs a database name (manual: "Replication Slot Synchronization").
   // Streaming ignores it.
   const database = copiesSlots ? ' dbname=postgres' : '';
-  if (upstream === null)
+  if (upstream === null) {
     return joinConfigLines([GENERATED_FILE_HEADER, ...renderParameterLines(isolated)]);
+  }
   // PostgreSQL synchronizes slots only from a primary, not from an upstream standby.
   const isCascaded = upstream.through !== undefined;
   const streaming = { ...machine, passfile: streamPassfile(machine) };

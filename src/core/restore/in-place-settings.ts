@@ -5,6 +5,7 @@ import {
   GENERATED_FILE_HEADER,
   restoreCommand,
   type ServerEnvironment,
+  userParameters,
 } from '../postgres/settings';
 import { targetParameters, type RestoreTarget } from './target';
 
@@ -69,10 +70,11 @@ export const extractLimitSettings = (text: string): string =>
     .map((line) => `${line}\n`)
     .join('');
 
-function raisedLimits({ parameters, limits }: RestoreSettings): Readonly<Record<string, string>> {
+function raisedLimits(settings: RestoreSettings): Readonly<Record<string, string>> {
+  const parameters = userParameters(settings);
   const slots = Number(parameters['max_replication_slots'] ?? 0);
   const places = LIMIT_PARAMETERS.flatMap((name) => {
-    const [wanted, needed] = [effectiveLimit(parameters, name), limits[name]];
+    const [wanted, needed] = [effectiveLimit(parameters, name), settings.limits[name]];
     const isLow = wanted !== null && needed !== undefined && wanted < needed;
     return isLow ? [[name, String(needed)] as const] : [];
   });

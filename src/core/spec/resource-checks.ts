@@ -50,8 +50,9 @@ type Parameters = Readonly<Record<string, string | number | boolean | undefined>
  * unset or too large.
  */
 function checkBuffers(limit: number, parameters: Parameters): Finding[] {
-  const given = parameters['shared_buffers'];
-  const at = fieldPath('spec.postgres.parameters', 'shared_buffers');
+  const [name = 'shared_buffers', given] =
+    Object.entries(parameters).find(([each]) => each.toLowerCase() === 'shared_buffers') ?? [];
+  const at = fieldPath('spec.postgres.parameters', name);
   const usual = `typical values for this limit are \`shared_buffers: ${share(limit, 0.25)}\` and \`effective_cache_size: ${share(limit, 0.75)}\``;
   if (given === undefined) {
     const message =

@@ -19,6 +19,7 @@ import {
   WAL_SUMMARY_CONFIG_FILE,
   SYNC_FILE,
   UPSTREAM_FILE,
+  userParameters,
 } from '../../core/postgres/settings';
 import { BACKUP_MANIFEST_FILE } from '../backup/catalogue';
 import { unpackBackupChain } from '../backup/unpack';
@@ -66,7 +67,7 @@ export function createRestoreInitializer(
   order: BootstrapRestore,
 ): (options: NewDataDirectoryOptions) => Promise<void> {
   const { parameters = {} } = state.values.assignment?.settings ?? {};
-  const libraries = parameters['shared_preload_libraries'];
+  const libraries = userParameters({ parameters })['shared_preload_libraries'];
   return async (options) => {
     const common = {
       ...options,
@@ -79,8 +80,9 @@ export function createRestoreInitializer(
       await restoreDirectory(order, { ...common, source: environment.sourceVolume });
     } else {
       const { remote: spec } = state.values.assignment?.settings.archive ?? {};
-      if (spec === undefined)
+      if (spec === undefined) {
         throw restoreSourceError(order, 'RemoteMissing', 'spec.archive.remote is not set');
+      }
       const { secretsDirectory, remoteVolume: volume } = environment;
       const remote = await openOffSiteRepository({ spec, secretsDirectory, volume });
       const { end, damaged } = await fetchArchive(order, { ...options, remote, directory, log });
