@@ -4,6 +4,7 @@ import { expect } from 'chai';
 import { computeClusterEstimates, type Fault } from '../../src/core/spec/expectations';
 import { type ServerSpec, type Spec } from '../../src/core/spec/spec';
 import { spec } from '../support/world';
+import { estimateLeaderLossDowntime } from '../../src/core/what-if/leader-loss';
 
 const GIGABYTE = 1024 ** 3;
 
@@ -74,7 +75,7 @@ describe('estimates compared with measurements', () => {
     ['container SIGKILL', 'container'],
     ['node killed, both', 'node'],
     ['node frozen', 'node'],
-    ['node killed that led', 'swarmLeader'],
+    ['node killed while Swarm leader', 'swarmLeader'],
   ];
   for (const [start, fault] of faults) {
     it(start, () => {
@@ -143,5 +144,26 @@ describe('estimated disk space for WAL', () => {
     const unlimited = withParameters({ max_slot_wal_keep_size: '-1' });
     expect(wal(unlimited)).to.equal(null);
     expect(computeClusterEstimates(unlimited).wal.because).to.match(/unlimited/);
+  });
+});
+
+describe('limits of the estimates', () => {
+  it('does not promise zero data loss on shared storage', () => {
+    const { loss } = computeClusterEstimates(automatic({ sharedStorage: { path: '/mnt/data' } }));
+    expect(loss.bytesMax).to.equal(null);
+    expect(loss.because).to.include('paused');
+  });
+
+  it("limits a long lease to the operator's leadership, less the fencing margin", () => {
+    const long = automatic({}, { ttlMs: 30_000 });
+    expect(estimateLeaderLossDowntime('operatorLeader', long).worstMs).to.equal(
+      estimateLeaderLossDowntime('operatorLeader', automatic()).worstMs,
+    );
+    expect(estimateLeaderLossDowntime('swarmLeader', long).bestMs).to.equal(5000);
+  });
+
+  it('ignores the case of parameter names', () => {
+    const mixed = withParameters({ Max_WAL_Size: '8GB', Max_Slot_WAL_Keep_Size: '2GB' });
+    expect(computeClusterEstimates(mixed).wal.bytesMax).to.equal(8 * GIGABYTE);
   });
 });

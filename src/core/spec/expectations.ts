@@ -11,9 +11,9 @@ import { HEARTBEAT_MS } from '../protocol';
 import { formatDuration, formatSize, parseSize } from './quantities';
 import { STRAGGLER_TIMEOUT_MS } from '../failover/timing';
 import { LEADER_DISCOVERY_MS } from '../failover/timing';
-import { SLOT_WAL_VOLUME_FRACTION, slotWalMegabytes } from '../postgres/settings';
+import { SLOT_WAL_VOLUME_FRACTION, slotWalMegabytes, userParameters } from '../postgres/settings';
 import { type ServerSpec, type Spec } from './spec';
-import { describeUnprotectedCommits } from './unprotected-commits';
+import { describeUnprotectedCommits, hasUnflushedCommits } from './unprotected-commits';
 
 export interface ClusterEstimates {
   /** Write downtime per fault. Empty without automatic failover. */
@@ -169,8 +169,8 @@ function operatorLeaderLost({ failover }: Spec): DurationRange {
 }
 
 /**
- * The store is unwritable until Raft elects a leader. All leases are assumed to have expired by
- * then.
+ * The store is unwritable until Raft elects a leader. All leases have expired by then, regardless
+ * of `failover.ttl`, because a lease never outlasts the leadership of the operator that granted it.
  */
 function swarmLeaderLost({ failover }: Spec): DurationRange {
   const laterMs = LEADER_DISCOVERY_MS + failover.delayMs;
@@ -199,9 +199,17 @@ function caveatOf(spec: Spec, successors: readonly ServerSpec[], isApart: boolea
 
 // ── loss ─────────────────────────────────────────────────────────────────────────────────────
 
+/** A primary that is not fenced in time keeps writing to its obsolete copy of the data. */
+export function describeSharedStorageLoss(spec: Spec): string {
+  const usual = hasUnflushedCommits(spec)
+    ? 'recent commits made with synchronous_commit = off'
+    : 'normally none (shared storage)';
+  return `${usual}; if the primary's machine is paused or its storage hangs for longer than the lease, commits that it acknowledges on resuming are lost without being reported`;
+}
+
 function estimateLoss(spec: Spec, isAutomatic: boolean): DataLossEstimate {
   if (spec.sharedStorage !== undefined) {
-    return { bytesMax: 0, because: 'all servers use the same data on shared storage' };
+    return { bytesMax: null, because: describeSharedStorageLoss(spec) };
   }
   const { synchronous } = spec.replication;
   const alone = lossOfAsynchronous(spec, isAutomatic);
@@ -238,10 +246,8 @@ function lossOfAsynchronous({ failover }: Spec, isAutomatic: boolean): DataLossE
 // ── disk space ───────────────────────────────────────────────────────────────────────────────
 
 /** The larger of `max_wal_size` and the WAL that slots may retain for absent standbys. */
-function estimateWalSpace(
-  { postgres: { parameters } }: Spec,
-  volumeBytes: number | null,
-): DiskSpaceEstimate {
+function estimateWalSpace({ postgres }: Spec, volumeBytes: number | null): DiskSpaceEstimate {
+  const parameters = userParameters(postgres);
   const own = parameters['max_wal_size'] ?? '1GB';
   const slots = parameters['max_slot_wal_keep_size'];
   const usual = `${own} (max_wal_size); while a standby is disconnected,`;

@@ -24,9 +24,12 @@ export function estimateLeaderLossDowntime(
   leader: 'operatorLeader' | 'swarmLeader',
   { failover }: Spec,
 ): DowntimeEstimate {
-  return leader === 'operatorLeader'
-    ? { fault: leader, ...downtimeBetween(primaryStopTime(failover.ttlMs), OPERATOR_TAKEOVER_TIME) }
-    : { fault: leader, ...downtimeBetween(OPERATOR_STEP_DOWN_TIME, SWARM_ELECTION_TIME) };
+  const { ttlMs } = failover;
+  const [expiry, takeover] =
+    leader === 'operatorLeader'
+      ? [lastLeaseExpiry(ttlMs), OPERATOR_TAKEOVER_TIME]
+      : [OPERATOR_STEP_DOWN_TIME, SWARM_ELECTION_TIME];
+  return { fault: leader, ...downtimeBetween(primaryStopTime(expiry, ttlMs), takeover) };
 }
 
 /** The time from the loss to an event, in the best, typical and worst case. */
@@ -37,11 +40,25 @@ interface TimeEstimate {
 }
 
 /**
- * When the primary stops. Its lease was last renewed up to one heartbeat interval before the loss.
+ * The last lease was granted up to one heartbeat interval before the loss, for no longer than the
+ * operator's remaining leadership.
  */
-function primaryStopTime(ttlMs: number): TimeEstimate {
-  const { stopAtMs } = leaseTimes(ttlMs);
-  return timeEstimate(stopAtMs, stopAtMs - HEARTBEAT_MS / 2, stopAtMs - HEARTBEAT_MS);
+function lastLeaseExpiry(ttlMs: number): TimeEstimate {
+  const { bestMs, typicalMs, worstMs } = OPERATOR_STEP_DOWN_TIME;
+  return timeEstimate(
+    Math.min(ttlMs, bestMs),
+    Math.min(ttlMs, typicalMs) - HEARTBEAT_MS / 2,
+    Math.min(ttlMs, worstMs) - HEARTBEAT_MS,
+  );
+}
+
+/** The primary stops early enough for fencing to finish before its lease expires. */
+function primaryStopTime(
+  { bestMs, typicalMs, worstMs }: TimeEstimate,
+  ttlMs: number,
+): TimeEstimate {
+  const marginMs = ttlMs - leaseTimes(ttlMs).stopAtMs;
+  return timeEstimate(bestMs - marginMs, typicalMs - marginMs, worstMs - marginMs);
 }
 
 const OPERATOR_TAKEOVER_TIME = timeEstimate(

@@ -3,7 +3,12 @@
  * observation. The surviving nodes and servers are assumed to remain in their current state.
  */
 import { evaluateCandidates, type CandidateEvaluation } from '../failover/candidates';
-import { estimateDowntime, type Fault, type DowntimeEstimate } from '../spec/expectations';
+import {
+  describeSharedStorageLoss,
+  estimateDowntime,
+  type Fault,
+  type DowntimeEstimate,
+} from '../spec/expectations';
 import { skippablePeerCount } from '../failover/contract';
 import { leaseTimes } from '../failover/lease';
 import { describeUnprotectedCommits } from '../spec/unprotected-commits';
@@ -141,6 +146,9 @@ function predictFailover(
 
 function predictDataLoss({ sync }: ClusterState, { state, spec }: ClusterView): PredictedDataLoss {
   const knownBytes = state.lastChange?.lostBytes ?? 0;
+  if (spec.sharedStorage !== undefined) {
+    return { knownBytes, because: describeSharedStorageLoss(spec) };
+  }
   if (sync.guaranteed !== null) {
     const place = describeSyncSet(sync.guaranteed);
     const uncovered = describeUnprotectedCommits(spec);
