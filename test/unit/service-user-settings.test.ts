@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { validateDocument } from '../../src/adapters/files/documents';
-import { desiredObjects, type DesiredObjects } from '../../src/core/swarm/desired';
+import { desiredObjects, secretMount, type DesiredObjects } from '../../src/core/swarm/desired';
 import { diffServiceSpec } from '../../src/core/swarm/diff';
 import { mergeUserSettings, withLogRotation } from '../../src/core/swarm/user-settings';
 import { type Spec } from '../../src/core/spec/spec';
@@ -31,8 +31,9 @@ describe('a cluster created by an earlier version', () => {
 
     it(`keeps running without a restart: ${file}`, () => {
       expect(desiredObjects(stored, around)).to.deep.equal(objects);
-      for (const { spec } of objects.services)
+      for (const { spec } of objects.services) {
         expect(diffServiceSpec(spec, spec)).to.deep.equal([]);
+      }
     });
 
     it(`has the same spec when its file is applied again: ${file}`, () => {
@@ -157,4 +158,26 @@ describe('container logs', () => {
     const chosen = edited(serviceSpec());
     expect(withLogRotation(chosen)).to.equal(chosen);
   });
+});
+
+describe('secrets that the spec no longer uses', () => {
+  const withSecrets = (...files: string[]): DesiredServiceSpec => {
+    const { spec } = Object.values(RELEASED)[0]!.objects.services[0]!;
+    const Secrets = ['control', ...files].map((file) => secretMount(file, file));
+    return {
+      ...spec,
+      TaskTemplate: {
+        ...spec.TaskTemplate,
+        ContainerSpec: { ...spec.TaskTemplate.ContainerSpec, Secrets },
+      },
+    };
+  };
+  const differences = { remote: 1, tls: 1, 'password.app': 0, 'publisher.legacy': 0 };
+  for (const [file, count] of Object.entries(differences)) {
+    it(`unmounts ${file} ${count > 0 ? 'immediately' : 'at the next update'}`, () => {
+      const seen = withSecrets(file, 'added-by-user');
+      expect(diffServiceSpec(withSecrets(), seen)).to.have.length(count);
+      expect(mergeUserSettings(withSecrets(), seen)).to.deep.equal(withSecrets('added-by-user'));
+    });
+  }
 });

@@ -16,9 +16,16 @@ export const MANAGED_SETTINGS_LABEL = 'dev.pgswarm.from-spec';
  * regardless of other constraints.
  */
 export const isManagedByPgswarm = (item: string): boolean =>
-  /^(container )?label dev\.pgswarm\.|^mount \/var\/lib\/pgswarm\/|^secret next$|^constraint node\.id ?==/.test(
+  /^(container )?label dev\.pgswarm\.|^mount \/var\/lib\/pgswarm\/|^secret (next|remote|tls)$|^constraint node\.id ?==/.test(
     item,
   );
+
+/**
+ * An unused password of a role or publisher does not justify a restart, so it is not a difference.
+ * The next update of the service removes it.
+ */
+const isRemovedOnUpdate = (item: string): boolean =>
+  isManagedByPgswarm(item) || /^secret (password|publisher)\./.test(item);
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -68,7 +75,7 @@ function withItems(
 ): readonly unknown[] {
   const own = new Set(ours.map(keyOf));
   const kept = theirs.filter(
-    (item) => !own.has(keyOf(item)) && !isManagedByPgswarm(`${noun} ${keyOf(item)}`),
+    (item) => !own.has(keyOf(item)) && !isRemovedOnUpdate(`${noun} ${keyOf(item)}`),
   );
   return [...ours, ...kept];
 }
