@@ -115,6 +115,7 @@ export class Uploader {
   clusterUid = 'first';
   drill: DrillDamagedParts | undefined;
   repairedAtMs = 0;
+  confirmEveryMs = Infinity;
   keep: number | null = null;
   primary: TimedPosition = { timeline: 1, lsn: lsnAt(1), at: new Date(0).toISOString() };
   #histories: TimelineHistories = {};
@@ -170,6 +171,7 @@ export class Uploader {
       spoolDirectory: this.directory,
       listEveryMs,
       openEveryMs: 0,
+      confirmEveryMs: this.confirmEveryMs,
       log,
     });
   }

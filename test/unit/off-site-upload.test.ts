@@ -247,6 +247,29 @@ describe('off-site uploads', () => {
   });
 
   describe('store failures', () => {
+    for (const part of [0, 1, 2]) {
+      it(`replaces deleted part ${part} of the open segment without a full listing`, async () => {
+        server.stop();
+        store.expire(/\/open\//);
+        server.confirmEveryMs = 20;
+        server.start(store, [KEY], HOUR_MS);
+        await server.untilCurrent();
+        for (const content of ['two', 'three']) {
+          server.append(2, content);
+          await server.untilCurrent();
+        }
+        const listings = store.count('list', WHOLE_LOCATION);
+        store.refuse('put');
+        store.objects.delete(store.names(/\/open\//)[part]!);
+        await server.until((report) => report.store?.restorableUntil !== server.primary.at);
+        store.heal();
+        await server.untilCurrent();
+        await server.until(() => store.names(/\/open\//).length === 1);
+        expect(openWal()).to.equal('onetwothree');
+        expect(store.count('list', WHOLE_LOCATION)).to.equal(listings);
+      });
+    }
+
     it('reports refused writes continuously, without listing the store again', async () => {
       server.start(store, [KEY], HOUR_MS);
       await server.untilCurrent();

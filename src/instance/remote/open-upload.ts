@@ -28,6 +28,8 @@ type OpenSegment = NonNullable<Archive['segmentInUse']>;
 /** After this many parts the segment is uploaded as one part again, to keep restores fast. */
 const PARTS_MAX = 50;
 
+const CONFIRM_EVERY_MS = 30_000;
+
 const compress = promisify(gzip);
 const expand = promisify(gunzip);
 
@@ -39,8 +41,11 @@ export class OpenSegmentUploader {
   #current: { item: string; id: string; inode: number } | null = null;
   /** A failed PUT may still have created the object, so it is retried with the same content. */
   #unconfirmed: { part: UploadPart; content: Buffer; sinceMs: number } | null = null;
+  readonly #confirmEveryMs: number;
+  #confirmedAtMs = performance.now();
 
-  constructor(location: OffSiteLocation) {
+  constructor(location: OffSiteLocation, confirmEveryMs = CONFIRM_EVERY_MS) {
+    this.#confirmEveryMs = confirmEveryMs;
     this.#location = location;
   }
 
@@ -71,6 +76,18 @@ export class OpenSegmentUploader {
     const hasGrown = await this.#prepare(segment).catch(fallbackIfMissing(false));
     await this.#flush(work);
     return hasGrown;
+  }
+
+  /**
+   * Lists the parts of the current upload, because one deleted part makes all later parts useless.
+   * Missing parts are removed from the index, so the next pass uploads the segment again.
+   */
+  async confirmIfDue(work: WorkerRun): Promise<void> {
+    const { own } = this;
+    const nowMs = performance.now();
+    if (own === undefined || nowMs - this.#confirmedAtMs < this.#confirmEveryMs) return;
+    await this.#location.confirm(own, work);
+    this.#confirmedAtMs = nowMs;
   }
 
   /** Downloads a run and records its length. Returns null if it is unreadable or has been deleted. */

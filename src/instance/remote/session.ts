@@ -51,6 +51,8 @@ export interface OffSiteSessionOptions {
   readonly spoolDirectory: string;
   /** The interval between listings of a small store. */
   readonly listEveryMs: number;
+  /** The interval between listings of the open segment's current upload. */
+  readonly confirmEveryMs?: number;
   readonly log: Log;
 }
 
@@ -112,7 +114,7 @@ export class OffSiteSession {
       archive: async () => await this.#currentArchive(),
       firstUrgentSegment: () => this.#firstUrgentSegment(),
     });
-    this.#open = new OpenSegmentUploader(location);
+    this.#open = new OpenSegmentUploader(location, options.confirmEveryMs);
     this.#openRepair = new OpenSegmentRepairer(location, this.#open);
     this.#backups = new BackupUploader({ ...options, location, localIds: () => this.#localIds });
     const isPermitted = (): boolean =>
@@ -193,6 +195,8 @@ export class OffSiteSession {
     const archive = await this.#currentArchive();
     const hasGrown = await this.#open.run(this.#options.archive.segmentInUse, archive, work);
     await this.#openRepair.run(this.#facts.primary, work);
+    // Confirm last, so that a failed listing does not prevent the upload.
+    await this.#open.confirmIfDue(work);
     return hasGrown;
   }
 
