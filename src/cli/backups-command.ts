@@ -14,7 +14,9 @@ export function backupsCommand(ports: CliPorts, finished: (code: ExitCode) => vo
     .option('--key-file <FILE>', 'list the off-site store, using this copy of its secret')
     .option('-f, --file <FILE>', 'with --key-file: the cluster file that names the bucket')
     .option('--directory <PATH>', 'with --key-file: where the off-site volume is mounted')
-    .option('--verify', 'with --key-file: read every object that a restore needs')
+    .option('--verify', 'with --key-file: read all dumps and every object that a restore needs')
+    .option('--download <DUMP>', 'with --key-file: download and decrypt this dump')
+    .option('--to <PATH>', 'with --download: the directory to create')
     .action(async (cluster: string, options: StoreBackupsOptions) => {
       const isStore = Object.keys(options).some((name) => name !== 'output');
       const list = isStore ? lazyCommands.storeBackups().run : lazyCommands.backup().runBackups;

@@ -26,6 +26,7 @@ export const NON_REASONS: readonly string[] = [
   'ForeignCluster NotSigned Unreadable WebhookFailed UnknownPath NotPosted WrongSignature',
   'MetricsUnreadable NoEndpoint ReportNotUnderstood',
   // Errors that are returned to the CLI.
+  'DestinationUnusable',
   'DockerConfigBroken CredentialHelperFailed DockerAddressUnknown DockerContextMissing',
   'GenerationChanged PageOff UnknownRole OwnCertificate NoCredentials HistoryUnreadable',
   'TakingOver UnknownCluster NoSuperuserLogin PreviewEnded',

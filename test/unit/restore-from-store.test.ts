@@ -38,6 +38,7 @@ interface Upload {
   /** Index of a part that is not stored. */
   readonly omit?: number;
   readonly content?: string;
+  readonly isDump?: true;
 }
 
 describe('reading an off-site store', () => {
@@ -87,6 +88,7 @@ describe('reading an off-site store', () => {
       ...{ server: 'pg1', systemIdentifier: upload.database ?? '7', postgresVersion: '17.6' },
       ...{ startedAt: at, stoppedAt: at, bytes: DATA.length, because: '', spec: null },
       wal: { timeline, startLsn: position(number), stopLsn: position(number + 0.25) },
+      ...(upload.isDump && { method: 'dump', wal: null }),
     };
     await put(`about/${id}`, Buffer.from(JSON.stringify(description)), upload);
     const tar = pack();
@@ -314,6 +316,27 @@ describe('reading an off-site store', () => {
       expect(text).to.match(/b2 +base .* 2026-11-21T09:00:00Z +1 +complete/);
       expect(text).to.match(/b1 .* unreadable/);
       expect(text).to.include('A restore from backup b2 reaches 0/4000300 on timeline 1.');
+    });
+
+    it('finds a corrupt dump with --verify, and does not download it', async () => {
+      await backup(1, 3, { isDump: true });
+      expect((await list('--verify')).code).to.equal(0);
+      const path = join(root, 'store/a/7/backups/b3', 'a'.repeat(16), '000001.end');
+      writeFileSync(path, readFileSync(path).fill(0, 100, 120));
+      const { code, text } = await list('--verify');
+      expect(code).to.equal(1);
+      expect(text).to.match(/b3 +dump .* unreadable/);
+      expect((await list('--download', 'b3', '--to', join(root, 'out'))).code).to.equal(1);
+      expect(readdirSync(root)).to.have.members(['key', 'store']);
+    });
+
+    it('downloads a dump, but never into an existing directory', async () => {
+      await backup(1, 3, { isDump: true });
+      const download = (id: string) => list('--download', id, '--to', join(root, 'out'));
+      expect((await download('b2')).text).to.include('no dump with this ID');
+      expect((await download('b3')).code).to.equal(0);
+      expect((await download('b3')).text).to.include('already exists');
+      expect(readFileSync(join(root, 'out/data')).equals(DATA)).to.equal(true);
     });
 
     it('finds an unreadable segment with --verify', async () => {

@@ -9,6 +9,7 @@ import { errorMessage } from '../../core/errors';
 import { type DatabaseListing, type StoreListing } from '../../core/remote/listing';
 import { parseOffSiteSecret } from '../../core/remote/secret';
 import { type S3Location } from '../../core/remote/spec';
+import { downloadDump } from '../../instance/restore/download-dump';
 import { listStore } from '../../instance/restore/list-store';
 import { validateClusterFile, printFindings } from '../documents';
 import { EXIT_SUCCESS, EXIT_FAILURE, commandError, EXIT_USAGE, type ExitCode } from '../exit';
@@ -28,6 +29,8 @@ export interface StoreBackupsOptions {
   readonly file?: string;
   readonly directory?: string;
   readonly verify?: boolean;
+  readonly download?: string;
+  readonly to?: string;
 }
 
 const UNREADABLE_SHOWN = 10;
@@ -37,9 +40,13 @@ export async function run(
   cluster: string,
   options: StoreBackupsOptions,
 ): Promise<ExitCode> {
-  const { keyFile, file, verify = false } = options;
+  const { keyFile, file, download, to } = options;
   if (keyFile === undefined || (file === undefined) === (options.directory === undefined)) {
     output.note('To list an off-site store, specify --key-file and either --file or --directory.');
+    return EXIT_USAGE;
+  }
+  if ((download === undefined) !== (to === undefined)) {
+    output.note('To download a dump, specify both --download and --to.');
     return EXIT_USAGE;
   }
   const secret = await readFile(keyFile, 'utf8').catch((error: unknown) => {
@@ -53,16 +60,29 @@ export async function run(
   const remote = new OffSiteRepository(store, keys.encryption);
   const directory = await mkdtemp(join(tmpdir(), 'pgswarm-backups-'));
   try {
-    const listing = await listStore({ remote, cluster, directory, signal }, verify);
-    output.print(
-      options.output === undefined
-        ? formatListing(listing)
-        : serializeOutput(listing, options.output),
-    );
-    return listing.problem === null ? EXIT_SUCCESS : EXIT_FAILURE;
+    const location = { remote, cluster, directory, signal };
+    if (download === undefined || to === undefined) {
+      return printListing(
+        await listStore(location, options.verify === true),
+        output,
+        options.output,
+      );
+    }
+    await downloadDump(location, download, to);
+    output.note(`Downloaded dump ${download} to ${to}.`);
+    return EXIT_SUCCESS;
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
+}
+
+function printListing(listing: StoreListing, output: CliOutput, format?: OutputFormat): ExitCode {
+  output.print(format === undefined ? formatListing(listing) : serializeOutput(listing, format));
+  const unreadableDumps = listing.databases
+    .flatMap(({ backups }) => backups)
+    .filter(({ method, state }) => method === 'dump' && state === 'unreadable');
+  for (const { id } of unreadableDumps) output.note(`Dump ${id} is unreadable.`);
+  return listing.problem === null && unreadableDumps.length === 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
 function readBucketSettings(file: string, output: CliOutput): S3Location {

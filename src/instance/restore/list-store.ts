@@ -2,6 +2,7 @@
 import { rm } from 'node:fs/promises';
 import { planDownload } from '../../core/remote/choose';
 import { LATEST_RESTORE_REQUEST, storeListing, type StoreListing } from '../../core/remote/listing';
+import { isItemAvailable } from '../../core/remote/stored-database';
 import { forEachConcurrently } from './concurrently';
 import { listItemParts, StoreReader, type StoreLocation } from './store-reader';
 
@@ -13,8 +14,23 @@ export async function listStore(
   for (const reader of readers) {
     await reader.readWalMetadata();
     await probe(reader, shouldVerify);
+    if (shouldVerify) await verifyDumps(reader);
   }
   return storeListing(location.cluster, readers, shouldVerify);
+}
+
+/** Dumps are checked separately, because no restore plan includes them. */
+async function verifyDumps(reader: StoreReader): Promise<void> {
+  for (const { id, method } of reader.backups) {
+    const item = `backups/${id}`;
+    if (method !== 'dump' || !isItemAvailable(reader, item)) continue;
+    await reader.withRun(item, async (run) => {
+      await forEachConcurrently(
+        listItemParts(item, run),
+        async (part) => await reader.readPart(part),
+      );
+    });
+  }
 }
 
 /**

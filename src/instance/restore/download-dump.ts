@@ -1,0 +1,41 @@
+/** Downloads and decrypts an off-site dump, for use with pg_restore. */
+import { existsSync } from 'node:fs';
+import { mkdtemp, rename, rm } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import { errorMessage, OperatingError } from '../../core/errors';
+import { unpackBackupStream } from '../remote/packed-backup';
+import { StoreReader, type StoreLocation } from './store-reader';
+
+/** Creates `destination` only when the download is complete. */
+export async function downloadDump(
+  location: StoreLocation,
+  id: string,
+  destination: string,
+): Promise<void> {
+  const refuse = (code: string, cause: string): never => {
+    throw new OperatingError('refused', code, `could not download dump ${id}: ${cause}`);
+  };
+  if (existsSync(destination)) refuse('DestinationUnusable', `${destination} already exists`);
+  const reader =
+    (await StoreReader.openAll(location)).find(({ backups }) =>
+      backups.some((each) => each.id === id && each.method === 'dump'),
+    ) ??
+    refuse(
+      'BackupUnknown',
+      'the store has no dump with this ID, or its description is unreadable. Omit --download and --to to list the store',
+    );
+  const item = `backups/${id}`;
+  await reader.withRun(item, async (run) => {
+    const partial = await mkdtemp(`${resolve(destination)}.partial-`).catch((error: unknown) =>
+      refuse('DestinationUnusable', errorMessage(error)),
+    );
+    try {
+      await unpackBackupStream(reader.read(item, run), partial);
+      await rename(partial, destination);
+    } finally {
+      await rm(partial, { recursive: true, force: true, maxRetries: 3 });
+    }
+  });
+  const problem = reader.unreadable.get(item);
+  if (problem !== undefined) refuse('RemoteDamaged', problem);
+}
