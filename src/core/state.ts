@@ -1,7 +1,7 @@
 import { type LoginRotations } from './postgres/logins';
 import type { ArchivePauses } from './archive/pause';
 import type { LoadResult, LoadTask } from './backup/load';
-import type { BackupResult, BackupTask } from './backup/task';
+import type { BackupResult, BackupTask, ScheduleFailure } from './backup/task';
 import type { Lsn } from './postgres/lsn';
 import type { DrillFinding } from './remote/drill-finding';
 import type { ScratchRestoreResult, ScratchRestoreTask } from './restore/scratch-restore';
@@ -76,6 +76,8 @@ export interface ClusterState {
   readonly lastBackup: BackupResult | null;
   /** The active backup schedules, keyed by name. */
   readonly schedules: Readonly<Record<string, ScheduleState>>;
+  /** At most one entry per schedule. Unlike `schedules`, this includes suspended schedules. */
+  readonly scheduleFailures?: readonly ScheduleFailure[];
   /** The requested or running restore drill or preview. */
   readonly rehearsal: ScratchRestoreTask | null;
   readonly lastDrill: ScratchRestoreResult | null;

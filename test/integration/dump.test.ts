@@ -75,9 +75,9 @@ describeInTurn(1, 'dumps', function () {
     rmSync(root, { recursive: true, force: true });
   });
 
-  async function dump(): Promise<CataloguedBackup> {
+  async function dump(source = backups): Promise<CataloguedBackup> {
     dumps += 1;
-    return await backups.run<CataloguedBackup>({
+    return await source.run<CataloguedBackup>({
       kind: 'take',
       order: {
         id: `20261121T19${String(dumps).padStart(4, '0')}Z`,
@@ -224,6 +224,39 @@ describeInTurn(1, 'dumps', function () {
     }
     const kept = "select count(*) from pg_database where datname like 'pgswarm%'";
     expect(server.sql(kept)).to.equal('0');
+  });
+
+  it('contain unlogged rows on the primary, and record their omission on a standby', async () => {
+    server.sql('create database cache');
+    server.sql(
+      'create unlogged table u (n serial); insert into u select from generate_series(1, 100)',
+      'cache',
+    );
+    const standby = await BackupServer.create(root, 'pg2', binDirectory!);
+    standby.cloneFrom(server);
+    const { archive, systemIdentifier, machine, data: dataDirectory } = standby;
+    const source = await BackupProcess.begin({
+      archive,
+      systemIdentifier,
+      machine,
+      dataDirectory,
+      binDirectory: binDirectory!,
+    });
+    try {
+      const { because, omittedUnlogged } = await dump(source);
+      expect(because).to.match(/taken on a standby.*unlogged.*cache \(public.u, public.u_n_seq\)/);
+      expect(omittedUnlogged).to.deep.equal([
+        { database: 'cache', count: 2, names: ['public.u', 'public.u_n_seq'] },
+      ]);
+    } finally {
+      await source.end();
+      standby.stop('immediate');
+    }
+    const { id, omittedUnlogged } = await dump();
+    expect(omittedUnlogged).to.deep.equal([]);
+    await backups.run({ kind: 'load', id, database: 'cache', replace: true });
+    expect(server.sql('select count(*), sum(n) from u', 'cache')).to.equal('100|5050');
+    server.sql('drop database cache');
   });
 
   it('skip and report databases that are invalid or do not allow connections', async () => {

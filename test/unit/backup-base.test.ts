@@ -128,6 +128,7 @@ describe('pg_dump invocation', () => {
       '--format=directory',
       '--file=/in/16384',
       '--jobs=2',
+      '--lock-wait-timeout=300000',
       '--compress=zstd:1',
     ]);
     expect(asked.at(-1)).to.match(/^--dbname=dbname='it\\'s' options='-c .*'$/);
@@ -337,7 +338,7 @@ describe('a backup failure', () => {
       '  1/20 kB (5%), 0/1 tablespace\npg_basebackup: error: could not read COPY data: oh\n' +
       'pg_basebackup: removing data directory "/x"';
     expect(explain(words).message).to.equal(
-      'taking backup 1 of pg2: could not read COPY data: oh; removing data directory "/x" (PostgreSQL stopped or crashed during the operation; the partial result was discarded, and the operation will be retried)',
+      'taking backup 1 of pg2: could not read COPY data: oh; removing data directory "/x" (PostgreSQL stopped or crashed during the operation; check the server with pgswarm status before you retry)',
     );
   });
 });

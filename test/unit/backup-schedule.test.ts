@@ -1,5 +1,7 @@
 /** Tests schedule evaluation across time zones, and the rules that request scheduled backups. */
 import { expect } from 'chai';
+import { plainTextStyler } from '../../src/cli/text/output';
+import { formatClusterStatus } from '../../src/cli/text/status-text';
 import {
   OCCURRENCES_MAX,
   countDueOccurrences,
@@ -8,6 +10,8 @@ import {
   validateCronExpression,
 } from '../../src/core/backup/schedule';
 import { decide } from '../../src/core/decide';
+import { collectClusterSamples } from '../../src/core/metrics/cluster';
+import { recordBackupResult } from '../../src/core/transitions/backups';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { type ScheduleSpec } from '../../src/core/spec/spec';
 import { type ClusterState } from '../../src/core/state';
@@ -189,6 +193,7 @@ describe('scheduled backups', () => {
       bytesPerSecondMax: null,
       server: null,
       by: 'schedule nightly',
+      schedule: 'nightly',
       at: '2026-11-21T02:00:00.500Z',
     });
     expect(lastEvent(due)).to.contain('due at 2026-11-21T02:00:00.000Z');
@@ -205,6 +210,107 @@ describe('scheduled backups', () => {
         lastBegunAt: '2026-11-21T02:00:00.500Z',
       },
     ]);
+  });
+
+  const dueWith = (...schedules: readonly ScheduleSpec[]): ClusterSnapshot =>
+    at(
+      afterRecord(at(following(...schedules), '2026-11-20T12:00:00.000Z')),
+      '2026-11-21T02:00:00.000Z',
+    );
+
+  it('take dumps on the primary unless a server is named', () => {
+    const servers = [DUMP, { ...DUMP, server: 'pg2' }, NIGHTLY].map(
+      (each) => stateOf(afterRecord(afterRecord(dueWith(each)))).backup?.begun?.server,
+    );
+    expect(servers).to.deep.equal(['pg1', 'pg2', 'pg2']);
+  });
+
+  it('appear in the status while they run', () => {
+    const started = afterRecord(afterRecord(dueWith(DUMP)));
+    const status = buildClusterStatus(buildClusterView(started, stateOf(started)), decide(started));
+    const text = formatClusterStatus(
+      { status, silence: null },
+      new Date(started.now),
+      plainTextStyler,
+    );
+    expect(text).to.match(/pg1 is taking backup .*requested\s+at\s+2026-11-21T02:00/s);
+  });
+
+  describe('after one schedule fails and another succeeds', () => {
+    const FULL = { ...NIGHTLY, name: 'full', incremental: false };
+    const finish = (
+      snapshot: ClusterSnapshot,
+      problem: string | null,
+      extra = {},
+    ): ClusterSnapshot =>
+      withState(
+        snapshot,
+        recordBackupResult(stateOf(snapshot), {
+          id: 'b',
+          server: 'pg1',
+          at: snapshot.now,
+          problem,
+          ...extra,
+        }),
+      );
+    const failing = (schedule: ScheduleSpec): ClusterSnapshot =>
+      finish(afterRecord(finish(afterRecord(dueWith(schedule, NIGHTLY)), 'disk full')), null);
+    const declare = (
+      snapshot: ClusterSnapshot,
+      ...schedules: readonly ScheduleSpec[]
+    ): ClusterSnapshot =>
+      afterRecord(
+        withSpec(snapshot, { backup: { retention: { keep: null, maxAgeMs: null }, schedules } }),
+      );
+    const expectFailed = (snapshot: ClusterSnapshot, isFailed: boolean): void => {
+      const status = buildClusterStatus(
+        buildClusterView(snapshot, stateOf(snapshot)),
+        decide(snapshot),
+      );
+      const condition = status.conditions.find(({ type }) => type === 'BackupRecent');
+      const metric = collectClusterSamples(status).find(
+        ({ name }) => name === 'pgswarm_cluster_backup_last_failed',
+      );
+      expect([condition?.reason === 'BackupFailed', metric?.value]).to.deep.equal([
+        isFailed,
+        Number(isFailed),
+      ]);
+    };
+
+    it('report the failure until the same schedule succeeds', () => {
+      for (const schedule of [DUMP, FULL]) {
+        expectFailed(failing(schedule), true);
+        const next = afterRecord(at(failing(schedule), '2026-11-22T02:00:00.000Z'));
+        expectFailed(finish(next, 'cancelled', { isCalledOff: true }), true);
+        expectFailed(finish(next, null), false);
+      }
+    });
+
+    it('accept only a manual backup of the same kind as a substitute', () => {
+      for (const kind of [DUMP, NIGHTLY, FULL]) {
+        const { method, incremental } = kind;
+        const request = {
+          method,
+          incremental,
+          format: 'tar',
+          bytesPerSecondMax: null,
+          server: null,
+          by: 'ann',
+          at: followed.now,
+        } as const;
+        expectFailed(
+          finish(withState(failing(FULL), { backup: { request, begun: null } }), null),
+          kind !== FULL,
+        );
+      }
+    });
+
+    it('forget the failure when the schedule is removed, but not when it is suspended', () => {
+      const suspended = declare(failing(DUMP), { ...DUMP, suspend: true }, NIGHTLY);
+      expectFailed(suspended, true);
+      expectFailed(declare(declare(suspended, NIGHTLY), DUMP, NIGHTLY), false);
+      expectFailed(declare(finish(afterRecord(dueWith(DUMP)), 'disk full')), false);
+    });
   });
 
   it('run once after an outage and record the missed runs', () => {

@@ -562,6 +562,12 @@ describe('commands', () => {
       expect(ran.text).to.include('Backup b1 completed on pg2 and passed verification.');
     });
 
+    it('shows that a dump omits unlogged data', async () => {
+      const backups = [{ ...DUMP, id: 'b1', because: 'requested by ada; omitted unlogged data' }];
+      const ran = await type('backup orders', withReport(pair, 'pg2', { backups }), ended(null));
+      expect(ran.text).to.include('b1: omitted unlogged data');
+    });
+
     it('passes the options in the request', async () => {
       const ran = await type('backup orders --incremental --plain --max-rate 50MB --wait 1');
       expect(ran.state.backup?.request).to.include({
@@ -607,6 +613,19 @@ describe('commands', () => {
       expect([ran.code, lastEvent(ran)]).to.deep.equal([0, 'load']);
       expect(ran.text).to.include('all changes made since the dump will be lost');
       expect(ran.text).to.include(`Loaded database app from backup ${id} on pg1.`);
+    });
+
+    it('warns about omitted unlogged data, even with --yes', async () => {
+      const load = async (dump: Partial<BackupSummary>): Promise<string> => {
+        const snapshot = withReport(pair, 'pg1', { backups: [{ ...DUMP, id, ...dump }] });
+        return (await type(`load orders ${id} --replace --yes`, snapshot, ended(null))).text;
+      };
+      const omitted = { database: 'app', count: 1, names: ['public.u'] };
+      expect(await load({ omittedUnlogged: [omitted] })).to.match(/public\.u.*will be lost/s);
+      expect(await load({})).to.include('If it was taken on a standby');
+      expect(await load({ omittedUnlogged: [{ ...omitted, database: 'other' }] })).not.to.include(
+        'unlogged',
+      );
     });
 
     it('does nothing unless the name of the database is typed', async () => {

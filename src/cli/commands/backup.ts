@@ -1,5 +1,7 @@
 /** `pgswarm backup` requests a backup, and `pgswarm backups` lists the existing ones. */
 import { type BackupMethod } from '../../core/backup/backup';
+import { describeScheduleFailure } from '../../core/backup/health';
+import { buildBackupStatuses } from '../../core/backup/status';
 import { type BackupRequest, type BackupResult } from '../../core/backup/task';
 import { type BackupStatus, type ScheduleStatus, type Status } from '../../core/status';
 import { type ClusterState } from '../../core/state';
@@ -58,6 +60,7 @@ export async function runBackup(
     throw commandError('BackupFailed', `Backup ${result.id} failed: ${result.problem}`);
   }
   ports.output.print(`Backup ${result.id} completed on ${result.server} and passed verification.`);
+  for (const remark of result.remarks) ports.output.note(remark);
   ports.output.print(`See: pgswarm backups ${cluster}`);
   return EXIT_SUCCESS;
 }
@@ -107,7 +110,7 @@ async function waitForBackup(
   cluster: string,
   { at }: BackupRequest,
   seconds: number,
-): Promise<BackupResult> {
+): Promise<BackupResult & { readonly remarks: readonly string[] }> {
   try {
     const { view } = await waitForCluster(ports, {
       cluster,
@@ -117,7 +120,10 @@ async function waitForBackup(
       refused: () => null,
     });
     const { lastBackup } = view.state;
-    if (lastBackup !== null) return lastBackup;
+    if (lastBackup !== null) {
+      const taken = buildBackupStatuses(view).filter(({ id }) => id === lastBackup.id);
+      return { ...lastBackup, remarks: taken.flatMap(backupRemarks) };
+    }
     throw commandError(
       'BackupUnknown',
       'Could not find the result of the backup in the cluster state.',
@@ -195,7 +201,10 @@ function formatSchedules(schedules: readonly ScheduleStatus[]): string {
     suspended ? 'suspended' : (times.nextDueAt ?? 'not yet known'),
     times.lastBegunAt ?? 'never',
   ]);
-  return formatTable(['SCHEDULE', 'WHEN', 'NEXT', 'LAST'], rows);
+  const failures = schedules.flatMap(({ failure }) =>
+    failure === undefined ? [] : wrapText(describeScheduleFailure(failure), 2),
+  );
+  return [formatTable(['SCHEDULE', 'WHEN', 'NEXT', 'LAST'], rows), ...failures].join('\n');
 }
 
 function formatVerification({ problem, verifiedAt }: BackupStatus, now: Date): string {

@@ -2,12 +2,13 @@
 import {
   describeDumpLoad,
   describeReplicationConflict,
+  describeUnloggedLoss,
   type LoadRequest,
   type LoadResult,
 } from '../../core/backup/load';
 import { isBackupId } from '../../core/backup/names';
 import { type Spec } from '../../core/spec/spec';
-import { type Status } from '../../core/status';
+import { type BackupStatus, type Status } from '../../core/status';
 import { type ClusterState } from '../../core/state';
 import { recordLoadRequest } from '../../core/transitions/backups';
 import { loadCluster, readSpec } from '../cluster';
@@ -34,9 +35,11 @@ export async function run(
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
   const database = options.database ?? spec.postgres.database;
   const { status } = await loadCluster(ports, cluster);
-  assertDumpAvailable(status, backup, database);
+  const dump = requireDump(status, backup, database);
   assertNoSubscriptions(spec, database);
   const replace = options.replace ?? false;
+  const unloggedLoss = describeUnloggedLoss(dump, { database, replace });
+  if (unloggedLoss !== null) ports.output.note(`Warning: ${unloggedLoss}`);
   if (options.yes !== true) {
     const loss = replace
       ? ' The existing database will be replaced, its sessions will be terminated, and all changes made since the dump will be lost.'
@@ -60,22 +63,23 @@ export async function run(
   return EXIT_SUCCESS;
 }
 
-function assertDumpAvailable(
+function requireDump(
   { cluster, backups, primary }: Status,
   id: string,
   database: string,
-): void {
+): BackupStatus {
   const see = isBackupId(id)
     ? `See: pgswarm backups ${cluster}`
     : loadFileHint(cluster, id, database);
   const found = backups.find((each) => each.id === id);
-  if (found === undefined)
+  if (found === undefined) {
     throw commandError('BackupUnknown', `Backup ${id} does not exist. ${see}`);
+  }
   if (found.method !== 'dump') {
     const sentence = `Cannot load ${id}: it is a ${found.method} backup of the whole server, not a dump. Use pgswarm restore, or take a dump with: pgswarm backup ${cluster} --method dump`;
     throw commandError('MethodUnsuitable', sentence);
   }
-  if (primary === null || found.on.includes(primary)) return;
+  if (primary === null || found.on.includes(primary)) return found;
   const hint =
     found.problem === null && found.isUnverified !== true
       ? `Verified dumps are copied automatically. Retry later, and check for copy failures with: pgswarm status ${cluster}`

@@ -103,7 +103,7 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   backup: {
-    does: 'Takes a backup, on a standby if possible, and verifies it. The backup is then copied to the other servers. If you press Ctrl-C, the backup continues in the background.',
+    does: 'Takes a backup and verifies it. By default, dumps run on the primary, and other backups on a standby if possible. The backup is then copied to the other servers. If you press Ctrl-C, the backup continues in the background.',
     summary: 'take a backup',
     examples: [
       'pgswarm backup orders',

@@ -79,6 +79,7 @@ function remarks(status: Status, now: Date): readonly string[] {
       ({ name, missingOn }) =>
         `slot ${name}: not safe for failover, not synchronized to ${missingOn.join(', ')}`,
     ),
+    ...(status.backupUnderWay === null ? [] : [status.backupUnderWay]),
     ...(rehearsalUnderWay === null ? [] : [rehearsalUnderWay]),
     ...(lastDrill === null ? [] : [drillText(lastDrill, now)]),
   ];

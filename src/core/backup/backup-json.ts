@@ -3,7 +3,12 @@
  */
 import { unsupportedFormatReason, stripFormatVersion } from '../format-version';
 import { lsnBytes } from '../postgres/lsn';
-import { type Backup, type BackupWalRange, type BackupVerification } from './backup';
+import {
+  type Backup,
+  type BackupWalRange,
+  type BackupVerification,
+  type OmittedRelations,
+} from './backup';
 
 type Check = (value: unknown) => boolean;
 type Raw<T> = Readonly<Partial<Record<keyof T, unknown>>>;
@@ -33,6 +38,8 @@ const CHECKS: Readonly<Record<keyof Backup, Check>> = {
   bytes: isCount,
   because: (value) => typeof value === 'string',
   spec: () => true,
+  omittedUnlogged: (value) =>
+    value === undefined || (Array.isArray(value) && value.every(isOmission)),
 };
 
 /** Returns the backup, or an error message. */
@@ -59,6 +66,11 @@ export function parseVerification(text: string): BackupVerification | null {
 function isWal(value: unknown): boolean {
   const { timeline, startLsn, stopLsn } = (value ?? {}) as Raw<BackupWalRange>;
   return isCount(timeline) && isLsn(startLsn) && isLsn(stopLsn);
+}
+
+function isOmission(value: unknown): boolean {
+  const { database, count, names } = (value ?? {}) as Raw<OmittedRelations>;
+  return isText(database) && isCount(count) && Array.isArray(names) && names.every(isText);
 }
 
 function isLsn(value: unknown): boolean {

@@ -2,6 +2,7 @@
  * A backup is a directory `backups/<id>` on an archive volume, described by its `backup.json`. That
  * file is written last, so a directory without it is not a backup.
  */
+import { type TruncatedNameList } from '../postgres/contents';
 import { type Lsn } from '../postgres/lsn';
 import { type Compression } from '../spec/spec';
 
@@ -61,6 +62,13 @@ export interface Backup {
   readonly because: string;
   /** The cluster definition as the user wrote it. */
   readonly spec: unknown;
+  /** Empty if a dump omits no unlogged data. Absent for physical backups and dumps before 0.3.0. */
+  readonly omittedUnlogged?: readonly OmittedRelations[];
+}
+
+/** The unlogged tables and sequences of one database, whose data a standby cannot read. */
+export interface OmittedRelations extends TruncatedNameList {
+  readonly database: string;
 }
 
 /** The WAL range needed to make the copied files consistent. */

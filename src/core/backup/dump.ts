@@ -38,10 +38,14 @@ const connectionArgument = (database: string): string =>
 export const dumpCompression = (wanted: Compression, majorVersion: number): Compression =>
   majorVersion >= METHODS_SINCE || wanted === 'none' ? wanted : 'gzip';
 
+/** A dump that waits for a lock keeps its other locks, and prevents all other backups. */
+const LOCK_WAIT_TIMEOUT_MS = 5 * 60_000;
+
 export const dumpArguments = (plan: DumpPlan): readonly string[] => [
   '--format=directory',
   `--file=${plan.directory}`,
   `--jobs=${plan.jobs}`,
+  `--lock-wait-timeout=${LOCK_WAIT_TIMEOUT_MS}`,
   `--compress=${compressionOf(plan)}`,
   connectionArgument(plan.database),
 ];

@@ -1,5 +1,5 @@
 /** Detects failed and overdue backups. */
-import { type BackupResult } from './task';
+import { type BackupRequest, type BackupResult, type ScheduleFailure } from './task';
 
 export interface BackupProblem {
   /** The stable reason code of the condition. */
@@ -19,7 +19,7 @@ export function findBackupProblem(
   dueAt: readonly string[],
   now: string,
 ): BackupProblem | null {
-  if (last !== null && last.problem !== null && last.isCalledOff !== true) {
+  if (last?.problem != null && isManualBackupFailure(last)) {
     const message = `the last backup (${last.id} on ${last.server}) failed at ${last.at}: ${last.problem}`;
     return { reason: 'BackupFailed', message };
   }
@@ -27,3 +27,49 @@ export function findBackupProblem(
   if (first === undefined || Date.parse(now) - Date.parse(first) < OVERDUE_AFTER_MS) return null;
   return { reason: 'BackupOverdue', message: `the backup scheduled for ${first} is overdue` };
 }
+
+/** Returns null if no backup has finished yet. */
+export const hasBackupFailure = ({
+  lastBackup,
+  schedules,
+}: {
+  readonly lastBackup: BackupResult | null;
+  readonly schedules: readonly { readonly failure?: ScheduleFailure }[];
+}): boolean | null =>
+  lastBackup === null
+    ? null
+    : isManualBackupFailure(lastBackup) || schedules.some(({ failure }) => failure !== undefined);
+
+/** Failures of scheduled backups are tracked separately, by `updateScheduleFailures`. */
+const isManualBackupFailure = ({ problem, isCalledOff, schedule }: BackupResult): boolean =>
+  problem !== null && isCalledOff !== true && schedule === undefined;
+
+/**
+ * A failure is cleared by a success of the same schedule, or by a manual backup of the same method.
+ * An incremental backup does not replace a full backup.
+ */
+export function updateScheduleFailures(
+  failures: readonly ScheduleFailure[],
+  { schedule, method, incremental }: BackupRequest,
+  result: BackupResult,
+): readonly ScheduleFailure[] {
+  const { problem, isCalledOff } = result;
+  if (isCalledOff === true) return failures;
+  if (schedule !== undefined) {
+    const others = failures.filter((each) => each.schedule !== schedule);
+    return problem === null
+      ? others
+      : [...others, { ...result, problem, schedule, method, incremental }];
+  }
+  if (problem !== null) return failures;
+  return failures.filter((each) => each.method !== method || (incremental && !each.incremental));
+}
+
+export const describeScheduleFailure = ({
+  schedule,
+  id,
+  server,
+  at,
+  problem,
+}: ScheduleFailure): string =>
+  `the last backup of schedule ${schedule} (${id} on ${server}) failed at ${at}: ${problem}`;

@@ -3,8 +3,9 @@
  * be retried if its outcome is unknown, because clients may already have written to the loaded
  * database.
  */
+import { formatNameList } from '../postgres/contents';
 import { quoteSqlIdentifier } from '../postgres/declared';
-import { type BackupTaskProgress } from './task';
+import { type BackupSummary, type BackupTaskProgress } from './task';
 
 export interface LoadRequest {
   /** The ID of the dump. */
@@ -61,6 +62,21 @@ export const describeDumpLoad = ({
   backup,
 }: Pick<LoadRequest, 'database' | 'backup'>): string =>
   `database ${database} from backup ${backup}`;
+
+/** A warning about unlogged data that a load does not restore; null if the dump omits none. */
+export function describeUnloggedLoss(
+  { id, omittedUnlogged }: Pick<BackupSummary, 'id' | 'omittedUnlogged'>,
+  { database, replace }: Pick<LoadRequest, 'database' | 'replace'>,
+): string | null {
+  const effect = replace ? 'their current contents will be lost' : 'they will be empty';
+  if (omittedUnlogged === undefined) {
+    return `Dump ${id} does not record whether it contains unlogged data. If it was taken on a standby, it has no rows for unlogged tables, and ${effect}.`;
+  }
+  const omitted = omittedUnlogged.find((each) => each.database === database);
+  return omitted === undefined
+    ? null
+    : `Dump ${id} was taken on a standby and has no data for unlogged relations (${formatNameList(omitted)}), so ${effect}. Materialized views that read them are also affected.`;
+}
 
 /** Why logical replication prevents loading a database, with a hint; null if it does not. */
 export function describeReplicationConflict(

@@ -1,7 +1,7 @@
 /** Backups and their schedules as they appear in the cluster status. */
 import { backupListStaleness } from '../conditions/evidence';
 import { type ClusterView } from '../situation';
-import { type BackupSummary } from './task';
+import { type BackupSummary, type ScheduleFailure } from './task';
 
 export interface BackupStatus extends Omit<BackupSummary, 'verification'> {
   /** The servers whose archive volumes hold the backup, sorted by name. */
@@ -32,6 +32,8 @@ export interface ScheduleStatus {
   /** The scheduled time of the last requested backup. `lastBegunAt` is when it was requested. */
   readonly lastDueAt: string | null;
   readonly lastBegunAt: string | null;
+  /** Absent unless the schedule has an unresolved failure. */
+  readonly failure?: ScheduleFailure;
 }
 
 export function buildBackupStatuses({ servers }: ClusterView): readonly BackupStatus[] {
@@ -73,6 +75,7 @@ export function buildBackupStatuses({ servers }: ClusterView): readonly BackupSt
 export const buildScheduleStatuses = ({ spec, state }: ClusterView): readonly ScheduleStatus[] =>
   spec.backup.schedules.map(({ name, schedule, timeZone, suspend }) => {
     const followed = state.schedules[name];
+    const failure = state.scheduleFailures?.find((each) => each.schedule === name);
     return {
       name,
       schedule,
@@ -81,5 +84,6 @@ export const buildScheduleStatuses = ({ spec, state }: ClusterView): readonly Sc
       nextDueAt: followed?.nextDueAt ?? null,
       lastDueAt: followed?.last?.dueAt ?? null,
       lastBegunAt: followed?.last?.at ?? null,
+      ...(failure && { failure }),
     };
   });

@@ -11,9 +11,11 @@ export interface BackupRequest {
   readonly incremental: boolean;
   readonly format: BackupInstruction['format'];
   readonly bytesPerSecondMax: number | null;
-  /** If null, a standby is preferred. */
+  /** If null, a dump runs on the primary, and other methods prefer a standby. */
   readonly server: string | null;
   readonly by: string;
+  /** The name of the requesting schedule. Absent for manual backups and before 0.3.0. */
+  readonly schedule?: string;
   /** When the backup was requested, in ISO 8601. */
   readonly at: string;
 }
@@ -35,6 +37,15 @@ export interface BackupResult {
   readonly problem: string | null;
   /** Set if a user cancelled the backup. */
   readonly isCalledOff?: true;
+  /** Copied from the request. */
+  readonly schedule?: string;
+}
+
+/** A failed scheduled backup that no later backup has replaced. */
+export interface ScheduleFailure
+  extends BackupResult, Pick<BackupRequest, 'method' | 'incremental'> {
+  readonly schedule: string;
+  readonly problem: string;
 }
 
 /** An instance manager's progress on a backup order. */
@@ -50,6 +61,7 @@ export interface BackupSummary extends Pick<
   CataloguedBackup,
   | ('id' | 'method' | 'parent' | 'format' | 'compression' | 'server' | 'wal')
   | ('startedAt' | 'stoppedAt' | 'bytes' | 'because' | 'verification' | 'isUnverified')
+  | 'omittedUnlogged'
 > {
   /** The retention decision as text, or null if not yet evaluated. */
   readonly retention: string | null;
@@ -72,5 +84,6 @@ export const summarizeBackup = (
   bytes: backup.bytes,
   because: backup.because,
   verification: backup.verification,
+  ...(backup.omittedUnlogged && { omittedUnlogged: backup.omittedUnlogged }),
   ...(backup.isUnverified === true ? { isUnverified: true } : {}),
 });

@@ -2,6 +2,7 @@
  * Exposes the cluster status as metrics, without evaluating anything beyond `pgswarm status`. Label
  * values are names from the spec or fixed identifiers, so cardinality is bounded.
  */
+import { hasBackupFailure } from '../backup/health';
 import { type BackupStatus, type ServerStatus, type Status } from '../status';
 import { serverMetricFamilies, collectServerSamples } from './server';
 import {
@@ -103,7 +104,10 @@ export const clusterMetricFamilies = {
     'cluster',
     'method',
   ),
-  pgswarm_cluster_backup_last_failed: gauge('1 if the last backup failed.', 'cluster'),
+  pgswarm_cluster_backup_last_failed: gauge(
+    '1 if the last backup failed, or a schedule has an unresolved failure.',
+    'cluster',
+  ),
   pgswarm_cluster_backup_next_due_timestamp_seconds: gauge(
     'Time of the next scheduled backup.',
     'cluster',
@@ -251,13 +255,8 @@ function changeSamples({ cluster, lastChange, losses }: Status): readonly Cluste
   ];
 }
 
-function backupSamples({
-  cluster,
-  backups,
-  lastBackup,
-  schedules,
-  servers,
-}: Status): readonly ClusterSample[] {
+function backupSamples(status: Status): readonly ClusterSample[] {
+  const { cluster, backups, schedules, servers } = status;
   const confirmed = backups.filter(
     ({ on, unconfirmedOn = [] }) => unconfirmedOn.length < on.length,
   );
@@ -277,10 +276,7 @@ function backupSamples({
       { cluster },
       {
         pgswarm_cluster_backups_broken: count(backups.filter(({ problem }) => problem !== null)),
-        pgswarm_cluster_backup_last_failed:
-          lastBackup === null
-            ? null
-            : lastBackup.problem !== null && lastBackup.isCalledOff !== true,
+        pgswarm_cluster_backup_last_failed: hasBackupFailure(status),
         pgswarm_cluster_backup_next_due_timestamp_seconds: toUnixSeconds(due[0] ?? null),
       },
     ),

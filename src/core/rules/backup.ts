@@ -1,13 +1,16 @@
 /** Rules that assign a requested backup to a server and record its result. */
 import { type BackupInstruction } from '../backup/backup';
 import { nextBackupId } from '../backup/names';
-import { findBackupProblem, type BackupProblem } from '../backup/health';
+import { describeScheduleFailure, findBackupProblem, type BackupProblem } from '../backup/health';
 import { type BackupRequest, type BackupResult, type BackupTask } from '../backup/task';
 import { isDelayed } from '../replication/delayed';
 import { type ServerView, type ClusterView } from '../situation';
 import { recordBackupStart, recordBackupResult } from '../transitions/backups';
 import { stateUpdateSteps, rule, type Rule } from './rule';
 import { isReplicatingAsDeclared } from '../servers/following';
+
+/** Drills and previews have no method. */
+type ServerRequest = Pick<BackupRequest, 'server'> & Partial<Pick<BackupRequest, 'method'>>;
 
 interface Choice {
   readonly server: ServerView;
@@ -42,7 +45,8 @@ export const backupRules: readonly Rule[] = [
   rule<Choice>({
     id: 'backup-begin',
     section: 'backup',
-    about: 'Starts a requested backup, preferably on a standby, once no restart is in progress.',
+    about:
+      'Starts a requested backup once no restart is in progress. By default, dumps run on the primary and other backups on a standby.',
     when: (view) => {
       const { backup, change, restart } = view.state;
       if (backup === null || backup.begun !== null) return null;
@@ -66,19 +70,30 @@ export const backupRules: readonly Rule[] = [
       if (begun === null) return `a backup is waiting for ${describeBackupBlocker(view, request)}`;
       const work = view.servers.find(({ name }) => name === begun.server)?.report?.backup ?? null;
       const words = work?.id === begun.order.id ? work.words : 'not started yet';
-      return `${begun.server} is taking backup ${begun.order.id}: ${words}`;
+      return `${begun.server} is taking backup ${begun.order.id}: ${words} (requested at ${request.at})`;
     },
   }),
   rule<BackupProblem>({
     id: 'backup-not-recent',
     section: 'backup',
-    about: 'The last backup failed, or a scheduled backup is overdue.',
+    about:
+      'The last backup failed, a schedule has an unresolved failure, or a scheduled backup is overdue.',
     when: ({ state, situation }) => {
+      const failures = state.scheduleFailures ?? [];
+      if (failures.length > 0) {
+        return {
+          reason: 'BackupFailed',
+          message: failures.map(describeScheduleFailure).join('; '),
+        };
+      }
       const dueAt = Object.values(state.schedules).flatMap(({ nextDueAt }) => nextDueAt ?? []);
       return findBackupProblem(state.lastBackup, dueAt, situation.now);
     },
-    because: ({ message }, { spec }) =>
-      `${message}; to take a backup, run: pgswarm backup ${spec.cluster}`,
+    because: ({ message }, { spec, state }) => {
+      const method = state.scheduleFailures?.[0]?.method ?? 'base';
+      const option = method === 'base' ? '' : ` --method ${method}`;
+      return `${message}; to take a backup, run: pgswarm backup ${spec.cluster}${option}`;
+    },
     condition: ({ reason }) => ({ type: 'BackupRecent', reason }),
   }),
 ];
@@ -86,17 +101,19 @@ export const backupRules: readonly Rule[] = [
 /**
  * Chooses a server, unless the request names one. Servers that satisfy `isPreferred` are
  * preferred. Among them, the first streaming standby that is not delayed is used, to keep the load
- * off the primary.
+ * off the primary. Dumps run on the primary, because a standby cannot read unlogged tables and may
+ * lag, and WAL cannot be replayed on a dump.
  */
 export function chooseBackupServer(
   view: ClusterView,
-  wanted: Pick<BackupRequest, 'server'>,
+  wanted: ServerRequest,
   isPreferred: (server: ServerView) => boolean = () => true,
 ): ServerView | null {
   if (wanted.server !== null) {
     const named = view.servers.find(({ name }) => name === wanted.server);
     return named !== undefined && canTakeBackup(named, view) ? named : null;
   }
+  if (wanted.method === 'dump') return view.primary?.asPrimary == null ? null : view.primary;
   const all = view.servers.filter(
     (server) => canTakeBackup(server, view) && !isDelayed(server.spec),
   );
@@ -108,11 +125,11 @@ export function chooseBackupServer(
 /** Describes what a pending backup is waiting for. */
 export const describeBackupBlocker = (
   { state: { restart } }: ClusterView,
-  { server }: Pick<BackupRequest, 'server'>,
-): string =>
-  restart === null
-    ? (server ?? 'a running server')
-    : `the restart of ${restart.servers.join(', ')} to finish`;
+  { server, method }: ServerRequest,
+): string => {
+  if (restart !== null) return `the restart of ${restart.servers.join(', ')} to finish`;
+  return server ?? (method === 'dump' ? 'the primary' : 'a running server');
+};
 
 /** PostgreSQL must accept connections. On shared storage, it runs only on the primary. */
 const canTakeBackup = (server: ServerView, view: ClusterView): boolean =>

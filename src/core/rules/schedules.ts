@@ -3,10 +3,15 @@
  * not skipped if no operator was leading at that time. One backup replaces all missed runs.
  */
 import { countDueOccurrences, nextOccurrence, type DueOccurrences } from '../backup/schedule';
+import { type ScheduleFailure } from '../backup/task';
 import { type ClusterView } from '../situation';
 import { type ScheduleSpec } from '../spec/spec';
 import { type ClusterState, type ScheduleState } from '../state';
-import { recordScheduledBackupRequest, setBackupSchedules } from '../transitions/backups';
+import {
+  recordScheduledBackupRequest,
+  setBackupSchedules,
+  setScheduleFailures,
+} from '../transitions/backups';
 import { describeBackupBlocker, chooseBackupServer } from './backup';
 import { stateUpdateSteps, rule, type Rule } from './rule';
 
@@ -31,16 +36,23 @@ export const scheduleRules: readonly Rule[] = [
       const { schedules } = state;
       const declared = view.spec.backup.schedules.filter(({ suspend }) => !suspend);
       const isFollowed =
+        declaredScheduleFailures(view).length === (state.scheduleFailures?.length ?? 0) &&
         declared.length === Object.keys(schedules).length &&
         declared.every((each) => isSame(each, schedules[each.name]));
       return isFollowed ? null : desiredSchedules(declared, view);
     },
     because: (schedules) => `the backup schedules have changed: ${describe(schedules)}`,
     steps: (schedules, view) =>
-      stateUpdateSteps(setBackupSchedules(view.state, schedules), {
-        summary: 'update the backup schedules',
-        message: `backup schedules updated: ${describe(schedules)}`,
-      }),
+      stateUpdateSteps(
+        setScheduleFailures(
+          setBackupSchedules(view.state, schedules),
+          declaredScheduleFailures(view),
+        ),
+        {
+          summary: 'update the backup schedules',
+          message: `backup schedules updated: ${describe(schedules)}`,
+        },
+      ),
   }),
   rule<DueSchedule>({
     id: 'schedule-due',
@@ -85,6 +97,12 @@ export const scheduleRules: readonly Rule[] = [
   }),
 ];
 
+/** Omits the failures of schedules that were removed from the spec. */
+const declaredScheduleFailures = ({ spec, state }: ClusterView): readonly ScheduleFailure[] =>
+  (state.scheduleFailures ?? []).filter(({ schedule }) =>
+    spec.backup.schedules.some(({ name }) => name === schedule),
+  );
+
 /** The schedules that are due, in spec order. */
 function findDueSchedules({ spec, state, situation }: ClusterView): readonly DueSchedule[] {
   const nowMs = Date.parse(situation.now);
@@ -124,6 +142,7 @@ const requestOf = (
   bytesPerSecondMax: null,
   server,
   by: `schedule ${name}`,
+  schedule: name,
   at,
 });
 

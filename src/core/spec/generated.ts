@@ -758,7 +758,7 @@ export interface Schedule {
    */
   incremental?: boolean;
   /**
-   * Server that takes the backup. By default, a standby is preferred.
+   * Server that takes the backup. By default, dumps run on the primary, and other backups prefer a standby.
    */
   server?: string;
   /**

@@ -1,7 +1,13 @@
 /** State transitions for backups, dump loads, schedules, restore drills and previews. */
 import { updateDrillFinding } from '../remote/drill-finding';
+import { updateScheduleFailures } from '../backup/health';
 import { type LoadRequest, type LoadResult, type LoadTask } from '../backup/load';
-import { type BackupRequest, type BackupResult, type BackupTask } from '../backup/task';
+import {
+  type BackupRequest,
+  type BackupResult,
+  type BackupTask,
+  type ScheduleFailure,
+} from '../backup/task';
 import {
   type ScratchRestoreRequest,
   type ScratchRestoreResult,
@@ -20,14 +26,27 @@ export function recordBackupStart(
   return state.backup === null ? state : { ...state, backup: { ...state.backup, begun } };
 }
 
-export const recordBackupResult = (
+export function recordBackupResult(state: ClusterState, result: BackupResult): ClusterState {
+  if (state.backup === null) return { ...state, lastBackup: result };
+  const { request } = state.backup;
+  const { schedule } = request;
+  return setScheduleFailures(
+    {
+      ...state,
+      backup: null,
+      lastBackup: schedule === undefined ? result : { ...result, schedule },
+    },
+    updateScheduleFailures(state.scheduleFailures ?? [], request, result),
+  );
+}
+
+export const setScheduleFailures = (
   state: ClusterState,
-  lastBackup: BackupResult,
-): ClusterState => ({
-  ...state,
-  backup: null,
-  lastBackup,
-});
+  scheduleFailures: readonly ScheduleFailure[],
+): ClusterState =>
+  scheduleFailures.length === 0 && state.scheduleFailures === undefined
+    ? state
+    : { ...state, scheduleFailures };
 
 export const recordLoadRequest = (state: ClusterState, request: LoadRequest): ClusterState => ({
   ...state,

@@ -36,7 +36,10 @@ export interface BackupContext extends TakeBackupOptions {
 }
 
 /** Describes the files that a backup method has written and synced. */
-export interface BackupOutput extends Pick<Backup, 'wal' | 'format' | 'compression'> {
+export interface BackupOutput extends Pick<
+  Backup,
+  'wal' | 'format' | 'compression' | 'omittedUnlogged'
+> {
   /** Files whose SHA-256 is already known, by path relative to the backup directory. */
   readonly known: ReadonlyMap<string, BackupFileEntry>;
   /** A caveat for users of the backup. */

@@ -11,10 +11,13 @@ import { join } from 'node:path';
 import { syncDirectory, writeDurably } from '../../adapters/postgres/durable-files';
 import { runPostgresClient } from '../../adapters/postgres/clients';
 import { DATABASES_TO_DUMP_SQL } from '../../adapters/postgres/sql';
+import { type OmittedRelations } from '../../core/backup/backup';
 import { dumpArguments, dumpCompression, PARALLEL_JOBS } from '../../core/backup/dump';
+import { formatNameList } from '../../core/postgres/contents';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 import { BACKUP_DATA_DIRECTORY } from './catalogue';
 import { type BackupOutput, type BackupContext } from './backup-context';
+import { describeStandbyPosition, findUnloggedRelations } from './standby-dump';
 
 export const GLOBALS_FILE = 'globals.sql';
 export const DATABASES_FILE = 'databases.json';
@@ -48,6 +51,8 @@ export async function writeDump(directory: string, taking: BackupContext): Promi
   const { majorVersion } = machine;
   const compression = dumpCompression(order.compression, majorVersion);
   const dumped: DumpedDatabase[] = [];
+  const standby = await describeStandbyPosition(source);
+  const omittedUnlogged: OmittedRelations[] = [];
   for (const [index, { folder, name, lacking }] of seen.entries()) {
     signal.throwIfAborted();
     if (lacking !== null) continue;
@@ -63,6 +68,7 @@ export async function writeDump(directory: string, taking: BackupContext): Promi
         binDirectory,
         signal,
       });
+      if (standby !== null) omittedUnlogged.push(...(await findUnloggedRelations(source, name)));
       dumped.push({ folder, name });
     } catch (error) {
       signal.throwIfAborted();
@@ -75,11 +81,27 @@ export async function writeDump(directory: string, taking: BackupContext): Promi
   }
   await writeDurably(join(data, DATABASES_FILE), `${JSON.stringify(dumped, null, 2)}\n`);
   await syncDirectory(data);
+  const remark = describeOmissions(seen, standby, omittedUnlogged);
+  return { wal: null, format: 'plain', compression, known: new Map(), omittedUnlogged, ...remark };
+}
+
+function describeOmissions(
+  seen: readonly DatabaseRow[],
+  standby: string | null,
+  unlogged: readonly OmittedRelations[],
+): Pick<BackupOutput, 'remark'> {
   const without = seen.flatMap(({ name, lacking }) =>
     lacking === null ? [] : [`${name} (${lacking})`],
   );
-  const remark = without.length === 0 ? {} : { remark: `skipped databases: ${without.join(', ')}` };
-  return { wal: null, format: 'plain', compression, known: new Map(), ...remark };
+  const relations = unlogged.map((each) => `${each.database} (${formatNameList(each)})`);
+  const remarks = [
+    ...(standby === null ? [] : [standby]),
+    ...(relations.length === 0
+      ? []
+      : [`omitted the data of unlogged relations in ${relations.join(', ')}`]),
+    ...(without.length === 0 ? [] : [`skipped databases: ${without.join(', ')}`]),
+  ];
+  return remarks.length === 0 ? {} : { remark: remarks.join('; ') };
 }
 
 const isSame = (seen: DatabaseRow, { folder, name }: DumpedDatabase): boolean =>

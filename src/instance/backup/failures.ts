@@ -122,7 +122,7 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
     kind: 'transient',
     reason: 'ConnectionLost',
     advice:
-      'PostgreSQL stopped or crashed during the operation; the partial result was discarded, and the operation will be retried',
+      'PostgreSQL stopped or crashed during the operation; check the server with pgswarm status before you retry',
   },
 ];
 

@@ -1,0 +1,48 @@
+/** Determines what a dump taken on a standby lacks: recent commits and unlogged data. */
+import { LocalConnection } from '../../adapters/postgres/local-connection';
+import { type OmittedRelations } from '../../core/backup/backup';
+import { LISTED_NAMES_MAX, type TruncatedNameList } from '../../core/postgres/contents';
+import { type BackupSource } from './backup-context';
+
+const TIMEOUT_MS = 30_000;
+
+const REPLAY_POSITION_SQL = `
+select pg_last_wal_replay_lsn()::text as lsn,
+  to_char(pg_last_xact_replay_timestamp() at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"') as at
+ where pg_is_in_recovery()`;
+
+const UNLOGGED_RELATIONS_SQL = `
+select count(*)::int as count, to_json((array_agg(name order by name))[1:$1]) as names
+  from (select format('%I.%I', nspname, relname) as name
+          from pg_class join pg_namespace on pg_namespace.oid = relnamespace
+         where relkind in ('r', 'S') and relpersistence = 'u') relations
+having count(*) > 0`;
+
+/** Describes how recent the data of a standby is. Returns null on a primary. */
+export async function describeStandbyPosition({
+  connection,
+}: BackupSource): Promise<string | null> {
+  const [row] = await connection.query<{ lsn: string; at: string | null }>(REPLAY_POSITION_SQL, {
+    timeoutMs: TIMEOUT_MS,
+  });
+  if (row === undefined) return null;
+  const time = row.at === null ? '' : ` (last transaction at ${row.at})`;
+  return `taken on a standby that had replayed up to ${row.lsn}${time}`;
+}
+
+/** On a standby, pg_dump skips the data of these relations without a warning. */
+export async function findUnloggedRelations(
+  { machine: { socketDirectory, port } }: BackupSource,
+  database: string,
+): Promise<readonly OmittedRelations[]> {
+  const connection = new LocalConnection({ socketDirectory, port, database });
+  try {
+    const rows = await connection.query<TruncatedNameList>(UNLOGGED_RELATIONS_SQL, {
+      values: [LISTED_NAMES_MAX],
+      timeoutMs: TIMEOUT_MS,
+    });
+    return rows.map((row) => ({ database, ...row }));
+  } finally {
+    connection.close();
+  }
+}
