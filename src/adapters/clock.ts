@@ -1,16 +1,19 @@
 /**
  * A monotonic clock that includes time spent suspended. `performance.now()` uses CLOCK_MONOTONIC,
- * which stops during suspend (clock_gettime(2)), so it cannot measure a deadline after which
- * another machine may act. Node does not expose CLOCK_BOOTTIME, but `/proc/uptime` reports it with
- * a resolution of 10 ms.
+ * which stops while the machine is suspended (see clock_gettime(2)). That makes it unsafe for
+ * deadlines that other machines rely on, because their clocks keep running. Node does not expose
+ * CLOCK_BOOTTIME, but `/proc/uptime` reports that clock with a resolution of 10 ms.
  */
 import { openSync, readSync } from 'node:fs';
 
-/** Smaller differences come from the resolution of `/proc/uptime`, not from a suspend. */
+/**
+ * The shortest suspension that is detected. Smaller differences between the two clocks are
+ * attributed to the limited resolution of `/proc/uptime`.
+ */
 const SUSPENDED_MIN_MS = 50;
 /**
- * A delay between reading the two clocks can only lower the result, so take the maximum of several
- * samples.
+ * The first measurement takes the maximum of this many samples, because a delay between reading the
+ * two clocks makes a sample too low.
  */
 const INITIAL_SAMPLES = 5;
 const NS_PER_MS = 1_000_000;

@@ -109,8 +109,8 @@ export function fingerprints(
 }
 
 /**
- * Serializes the next set of secrets into one file for the servers. The endpoint key is omitted
- * because it can be derived from the control key.
+ * Serializes the secrets that servers will use after a key rotation into a single file. The
+ * endpoint key is omitted because it can be derived from the control key.
  */
 export const serializeNextSecrets = ({ control, replication, owner }: ClusterSecrets): string =>
   JSON.stringify({ control, replication, owner });

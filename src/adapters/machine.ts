@@ -1,4 +1,4 @@
-/** Reads the MTU and disk space of a node, which are only available locally. */
+/** Reads a node's MTU and disk usage, which can only be measured on the node itself. */
 import { readFile, statfs } from 'node:fs/promises';
 import { hostname, networkInterfaces } from 'node:os';
 import { type HostDiagnostics } from '../core/doctor/diagnostics';
@@ -12,8 +12,8 @@ export interface NodeToInspect {
 }
 
 /**
- * Returns null unless this process runs directly on `node`, outside a container. Otherwise the
- * local interfaces and directories would not be the node's.
+ * Inspects the local machine. Returns null if this process runs in a container or on a machine
+ * other than `node`, because it cannot see the node's interfaces and directories from there.
  */
 export async function inspectLocalMachine(node: NodeToInspect): Promise<HostDiagnostics | null> {
   const name = findInterface(node.address);
@@ -45,7 +45,7 @@ async function readDiskUsage(folder: string): Promise<HostDiagnostics['disk']> {
     const { blocks, bavail, bsize } = await statfs(folder);
     return { folder, sizeBytes: blocks * bsize, freeBytes: bavail * bsize };
   } catch {
-    // The folder may be inaccessible to this user; null means unknown.
+    // The directory may be inaccessible to this user, so report the disk usage as unknown.
     return null;
   }
 }

@@ -1,8 +1,8 @@
 /**
- * Finds the user's registry credentials as the `docker` command does: from a credential helper if
- * `~/.docker/config.json` names one, otherwise from the file itself. They are sent in the
- * X-Registry-Auth header. Swarm managers store them with a service so that every node can pull its
- * image.
+ * Finds the user's registry credentials in the same way as the `docker` command: from a credential
+ * helper if `~/.docker/config.json` specifies a helper, and otherwise from the file itself. The
+ * credentials are sent in the X-Registry-Auth header, and Swarm stores them with the service so
+ * that every node can pull the image.
  */
 import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
@@ -109,7 +109,7 @@ export function findStoredCredentials(
     ...(identitytoken === undefined ? {} : { identitytoken }),
     ...(registrytoken === undefined ? {} : { registrytoken }),
   };
-  // After a login with a helper, the entry in the file is empty.
+  // The entry is empty if `docker login` stored the credentials in a credential helper.
   return Object.keys(found).length === 0 ? null : { ...found, serveraddress: server };
 }
 

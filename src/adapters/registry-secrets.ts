@@ -1,7 +1,8 @@
 /**
- * Registry credentials stored in Docker secrets. `pgswarm install` creates the secrets, and
- * operators send the credentials with cluster services. Secrets are needed because Docker never
- * reveals the credentials it stores with a service.
+ * Stores registry credentials in Docker secrets. `pgswarm install` creates the secrets, and the
+ * operators pass the credentials to Docker when they create or update a cluster's services. The
+ * operators cannot reuse their own service's credentials, because the Docker API never returns
+ * them.
  */
 import { scryptSync } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -35,7 +36,8 @@ export function buildRegistrySecret({
   const { username, password = '', ...tokens } = login;
   const basic = username === undefined ? {} : { auth: base64(`${username}:${password}`) };
   const text = JSON.stringify({ auths: { [server]: { ...basic, ...tokens } } });
-  // The name is visible, so use a slow hash to resist password guessing.
+  // The fingerprint appears in the secret's name, which is not confidential, so use a slow hash to
+  // resist password guessing.
   const fingerprint = scryptSync(text, REGISTRY_FILE, FINGERPRINT_BYTES).toString('hex');
   return { name: registrySecretName(fingerprint), text };
 }

@@ -5,14 +5,16 @@
 
 /** Runs `act` after the input that has already arrived has been read and handled. */
 export function runAfterPendingIo(act: () => void): void {
-  // Immediates run after I/O polling, but the first may fire before a response is fully read.
+  // `setImmediate` callbacks run after I/O polling. Wait for two event loop iterations, because a
+  // response may not be fully read after the first.
   setImmediate(() => setImmediate(act));
 }
 
 /**
- * Returns a signal that aborts with any of `signals`, or on timeout like `AbortSignal.timeout`. The
- * timer keeps a strong reference to the timeout signal. `AbortSignal.any` holds it only weakly, so
- * without a listener it could be garbage-collected before firing (Node 20).
+ * Returns a signal that aborts when the timeout expires or any of `signals` aborts. Unlike
+ * `AbortSignal.timeout`, this implementation holds a strong reference to the timeout signal. On
+ * Node 20, `AbortSignal.any` references its sources only weakly, so the signal could otherwise be
+ * garbage-collected before it fires.
  */
 export function createTimeoutSignal(
   milliseconds: number,

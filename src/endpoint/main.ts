@@ -1,4 +1,7 @@
-/** The endpoint process, which runs PgBouncer and routes it to the appropriate servers. */
+/**
+ * The endpoint process, which runs PgBouncer and configures it to route clients to the appropriate
+ * servers.
+ */
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { endpointIdentity } from '../adapters/control/peer-server';
@@ -14,7 +17,10 @@ import { parseEnvironment, readEndpointKey, type EndpointEnvironment } from './e
 import { RouteWatcher } from './route-watcher';
 import { Pooler } from './pooler';
 
-/** Certificates are valid for a year, but Node's timers are limited to about 24 days. */
+/**
+ * The certificate renewal interval. It is much shorter than the one-year validity period because
+ * Node's timers cannot exceed about 24 days.
+ */
 const RENEW_EVERY_MS = 20 * 24 * 60 * 60_000;
 
 /** Runs until SIGTERM, SIGINT or the exit of PgBouncer. Returns the process exit code. */

@@ -29,7 +29,10 @@ export interface PoolerOptions {
   /** Credentials of the role that looks up other roles' passwords. */
   readonly login: EndpointLogin;
   readonly log: Log;
-  /** Called when `hasLeft` may have become true for a server. */
+  /**
+   * Called when a server may have been drained, meaning that this endpoint no longer has any open
+   * transactions on it.
+   */
   readonly onLeft: () => void;
 }
 
@@ -111,7 +114,10 @@ export class Pooler {
     void this.#apply();
   }
 
-  /** Whether no transaction is open on the server and none will start. */
+  /**
+   * Whether the server is drained: this endpoint has no open transactions on it and will not start
+   * any.
+   */
   hasLeft(server: string): boolean {
     if (this.#isDrained) return true;
     const route = this.#applied;
@@ -128,7 +134,10 @@ export class Pooler {
     await this.#console.query('RELOAD');
   }
 
-  /** Stops PgBouncer and waits for it to exit, giving open transactions END_MAX_MS to finish. */
+  /**
+   * Stops PgBouncer and waits for it to exit. Open transactions get a grace period in which to
+   * finish.
+   */
   async end(): Promise<void> {
     this.#child.kill('SIGINT');
     const isGone = await Promise.race([
@@ -167,24 +176,26 @@ export class Pooler {
     void pausing.query('PAUSE').then(
       () => this.#markDrained(pausing),
       (error: unknown) => {
-        // Expected if the connection was replaced because the pause was cancelled.
+        // Ignore the error if the pause was cancelled, because that closes and replaces this
+        // connection.
         if (pausing !== this.#pauseConnection) return;
         this.#options.log.warn('Could not pause PgBouncer', { error: errorMessage(error) });
       },
     );
-    // With session pooling, a client holds its server connection until it disconnects. Close those
-    // that are not in a transaction.
+    // With session pooling, a client holds its server connection until it disconnects, which would
+    // block the pause. Close the server connections that are not in a transaction.
     await this.#console.query('RECONNECT');
     void this.#waitUntilDrained();
   }
 
   /**
-   * Wakes PgBouncer repeatedly. When idle, it checks whether a pause is complete only three times
-   * per second.
+   * Waits for the pause to complete, and keeps waking PgBouncer to speed this up. An idle PgBouncer
+   * checks for completion only three times per second.
    */
   async #waitUntilDrained(): Promise<void> {
     while (this.#isPaused && !this.#isDrained && !this.#hasEnded) {
-      // Only a wake-up call. If the console is broken, the next route change logs the error.
+      // This query serves only to wake PgBouncer, so errors are ignored. If the console connection
+      // is broken, the next route change logs the error.
       await this.#console.query('SHOW VERSION').catch(() => undefined);
       await sleep(HELD_POLL_MS);
     }
@@ -222,8 +233,8 @@ export class Pooler {
   }
 
   /**
-   * Disconnects clients of servers that are no longer in the route. If a server is down, they would
-   * otherwise hang until TCP times out.
+   * Disconnects clients from servers that are no longer in the route. If such a server is down, its
+   * clients would otherwise hang until their TCP connections time out.
    */
   async #closeStaleSessions(addresses: readonly string[]): Promise<void> {
     const { rows: servers } = await this.#console.query<ServerRow>('SHOW SERVERS');

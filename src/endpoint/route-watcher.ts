@@ -13,13 +13,19 @@ export interface RouteWatcherOptions {
   readonly peerPort: number;
   /** Unique id of this endpoint. */
   readonly endpoint: string;
-  /** Whether this endpoint has no open transaction on the server and will not start one. */
+  /**
+   * Whether the server is drained: this endpoint has no open transactions on it and will not start
+   * any.
+   */
   readonly hasLeft: () => boolean;
   /** If the request failed, `report` is null and `because` gives the cause. */
   readonly onReport: (report: RouteReport | null, because: string) => void;
 }
 
-/** The server answers after a second even when nothing has changed. */
+/**
+ * The timeout can be short because the server responds after one second even if nothing has
+ * changed.
+ */
 const RESPONSE_TIMEOUT_MS = 2500;
 const DNS_TIMEOUT_MS = 1000;
 /** Maximum wait for open transactions before polling again. They normally finish much sooner. */
@@ -34,7 +40,7 @@ export class RouteWatcher {
   #pendingRequest: AbortController | null = null;
   #retryMs = RETRY_MS;
   #address: string | null = null;
-  /** The `isHeld` value sent in the pending request. */
+  /** Whether the pending request told the server that it is drained. */
   #reportedDrained = false;
   /** Ends the wait for open transactions to finish. */
   #onDrained: (() => void) | null = null;
@@ -60,7 +66,10 @@ export class RouteWatcher {
     }
   }
 
-  /** Sends a new request promptly so that the server learns of a change in `hasLeft`. */
+  /**
+   * Sends a new request immediately if the server's drained status has changed, so that the server
+   * does not have to wait for the next poll.
+   */
   restartPoll(): void {
     if (this.#onDrained !== null) this.#onDrained();
     else if (this.#reportedDrained !== this.#options.hasLeft()) this.#pendingRequest?.abort();
@@ -73,9 +82,9 @@ export class RouteWatcher {
   }
 
   /**
-   * Delays the next request until it can report that no transaction is open, which the server
-   * awaits before stopping PostgreSQL. A request sent earlier would have to be aborted, losing its
-   * connection.
+   * Delays the next request until this endpoint's transactions on the server have finished. The
+   * server waits for this confirmation before it stops PostgreSQL. A request sent any earlier would
+   * have to be aborted and resent, which requires a new connection.
    */
   async #waitUntilDrained(): Promise<void> {
     if (this.#options.hasLeft()) return;
@@ -119,9 +128,9 @@ export class RouteWatcher {
   }
 
   /**
-   * Reports the server as unreachable on the first failure. PgBouncer must not try to connect to a
-   * dead server, because after a failed attempt it rejects clients instead of queuing them. If only
-   * the connection broke, clients are merely paused briefly.
+   * Reports the server as unreachable after a single failed request. PgBouncer must not try to
+   * connect to a server that is down, because after a failed attempt it rejects clients instead of
+   * queuing them. A false alarm only pauses clients briefly.
    */
   async #handleFailure(because: string): Promise<void> {
     // The container may have been replaced, so resolve its address again.

@@ -1,4 +1,7 @@
-/** The single path by which specs from `pgswarm apply`, watched files and Git enter the store. */
+/**
+ * Writes specs to the store. All specs pass through this module, whether they come from `pgswarm
+ * apply`, a watched file or Git.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { isSameSpec } from '../core/spec/compare';
 import { type ExistingCluster } from '../core/spec/existing-clusters';
@@ -16,15 +19,18 @@ export interface SpecSubmission {
   /** Digest of the watched file, or null for other sources. */
   readonly digest: string | null;
   /**
-   * For a spec from Git, `from` is its origin and `after` is the previously recorded origin. The
-   * commit order was checked against `after`, so the offer is valid only while the record still
-   * contains it.
+   * Set only for a spec from Git. `from` is the revision being applied, and `after` is the
+   * previously applied revision. The commit order was checked against `after`, so the submission is
+   * rejected if the spec record now names a different revision.
    */
   readonly commit?: {
     readonly from: AppliedGitRevision;
     readonly after: AppliedGitRevision | null;
   };
-  /** The expected current generation, or 0 for a new cluster. If absent, any is accepted. */
+  /**
+   * The generation that the stored spec must have, or 0 if the cluster must not exist yet. If
+   * absent, the generation is not checked.
+   */
   readonly replaces?: number;
   readonly now: string;
 }
@@ -36,12 +42,12 @@ export interface AcceptSpecResult {
 
 /** Number of applied file digests to remember per cluster. */
 const DIGESTS_MAX = 50;
-/** Concurrent writes can conflict, but rarely this many times in a row. */
+/** The maximum number of attempts if a write conflicts with a concurrent write. */
 const TRIES_MAX = 5;
 
 /**
- * Stores the offered spec as the next generation if it differs from the current spec. Throws a
- * `refused` OperatingError while the cluster is being deleted.
+ * Stores the submitted spec as the next generation if it differs from the current spec. Throws a
+ * `refused` OperatingError if the cluster is being deleted.
  */
 export async function acceptSpec(store: Store, offer: SpecSubmission): Promise<AcceptSpecResult> {
   for (let attempt = 1; ; attempt += 1) {
@@ -78,7 +84,7 @@ async function trySubmit(store: Store, offer: SpecSubmission): Promise<AcceptSpe
   return { outcome: 'changed', generation: generation + 1 };
 }
 
-/** Detects that another leading operator has applied a commit since the offer was prepared. */
+/** Throws if another operator has applied a commit since this submission was prepared. */
 function requireOrder({ commit }: SpecSubmission, present: SpecRecord | null): void {
   if (commit === undefined || isDeepStrictEqual(commit.after, present?.followed ?? null)) return;
   const message = 'another commit was applied concurrently; retrying';

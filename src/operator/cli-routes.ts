@@ -105,7 +105,10 @@ export const gitPushRoute = (look: () => void): ApiRoute => ({
   answer: look,
 });
 
-/** Returns the credentials of a role declared in the spec, with the first database it owns. */
+/**
+ * Returns the credentials for a role declared in the spec. The database is the first that the role
+ * owns, or else the cluster's initial database.
+ */
 function credentialsOfRole(
   operator: Operator,
   keyring: Keyring,
@@ -134,7 +137,7 @@ function credentialsOfRole(
   };
 }
 
-/** Has the primary create a superuser login for this request. It expires within minutes. */
+/** Asks the primary to create a temporary superuser login, which expires after a few minutes. */
 async function credentialsOfSuperuser(
   operator: Operator,
   keyring: Keyring,

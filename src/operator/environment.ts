@@ -22,7 +22,7 @@ export interface OperatorEnvironment {
   readonly page: PageSettings | null;
   /** Whether to move the Swarm leadership away from nodes that run a primary. */
   readonly movesSwarmLead: boolean;
-  /** Restrictions on cluster files from the watched folder and Git. */
+  /** Restrictions on cluster files that come from the watched directory or from Git. */
   readonly allowed: SpecAllowlists;
 }
 

@@ -28,12 +28,21 @@ const FILE_BYTES_MAX = 4 * 1024 * 1024;
 /** Limits the size of a response to the CLI. */
 const ENTRIES_READ_MAX = 5_000;
 
-/** Deduplication window. Each new leader adds all events from the state record again. */
+/**
+ * The number of recent entries remembered for deduplication, which is needed because each new
+ * leader adds all events from the state record again.
+ */
 const KEYS_MAX = 1_000;
 
-/** Shorter than the CLI's request timeout, so it can fall back to the state record's events. */
+/**
+ * The read timeout. It is shorter than the CLI's request timeout, so that the CLI can fall back to
+ * the events in the state record.
+ */
 const READ_MS = 2_000;
-/** Queue limit for a hung volume. Further entries are dropped; the store keeps recent events. */
+/**
+ * The maximum number of queued operations, in case the volume hangs. Further entries are dropped,
+ * but recent events remain available in the state record.
+ */
 const WAITING_MAX = 100;
 
 const DAY_MS = 86_400_000;

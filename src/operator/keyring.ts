@@ -82,8 +82,9 @@ export class Keyring {
   }
 
   /**
-   * Returns the secrets in use. They derive from the next root key if `key` (`ClusterState.key`)
-   * shows that the cluster has switched to it.
+   * Returns the cluster's active secrets. They are derived from the next root key if `key` (see
+   * `ClusterState.key`) shows that the cluster has already switched keys, and otherwise from the
+   * current root key.
    */
   secrets(cluster: string, uid: string, key?: string): ClusterSecrets | null {
     const known = this.#cachedSecrets(cluster, uid);
@@ -91,7 +92,10 @@ export class Keyring {
     return key !== undefined && key === known.fingerprints.next ? known.next : known.secrets;
   }
 
-  /** Returns the CA secret for each root key that may be in use, so that clients trust both. */
+  /**
+   * Returns the secrets from which the cluster's CA keys are derived. During a root key rotation
+   * there are two, and clients must trust both CAs.
+   */
   authorities(cluster: string, uid: string): readonly Buffer[] {
     const known = this.#cachedSecrets(cluster, uid);
     return [known?.secrets, known?.next].flatMap((secrets) =>
@@ -99,7 +103,10 @@ export class Keyring {
     );
   }
 
-  /** Returns the contents of a secret, or null if the root key that it needs does not exist. */
+  /**
+   * Returns the contents of a secret, or null if the root key from which it is derived is not
+   * available.
+   */
   valueOf(cluster: string, uid: string, purpose: SecretPurpose): string | null {
     const known = this.#cachedSecrets(cluster, uid);
     if (purpose !== 'next') return known?.secrets[purpose] ?? null;

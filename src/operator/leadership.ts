@@ -27,7 +27,9 @@ export interface LeaderElectionPorts {
   readonly store: Store;
   readonly clock: Clock;
   readonly log: Log;
-  /** The holder ID is unique per process, so a restarted operator counts as a different one. */
+  /**
+   * The holder ID is unique to each process, so a restarted operator is treated as a new candidate.
+   */
   readonly self: OperatorIdentity;
   readonly onLead: (epoch: number, areLeasesOver: boolean) => void;
   /** The operator must have stopped acting as leader by the time this returns. */
@@ -74,7 +76,10 @@ export class LeaderElection {
     return this.leftMs() > 0;
   }
 
-  /** Returns the remaining time as leader if all further renewals fail. No lease may exceed it. */
+  /**
+   * Returns how long this operator will remain the leader if all further renewals fail. No lease
+   * may last longer than that.
+   */
   leftMs(): number {
     if (this.#leadership === null) return 0;
     return Math.max(0, remainingLeadershipMs(this.#leadership, this.#nowMs(), this.#timing));
@@ -101,7 +106,8 @@ export class LeaderElection {
   }
 
   /**
-   * Hands leadership to the operator on `node` in the next iteration, if `isStillFit` holds then.
+   * Schedules a leadership handover to the operator on `node` for the next iteration. The handover
+   * is cancelled if `isStillFit` returns false at that time.
    */
   handOver(node: string, isStillFit: () => boolean): void {
     this.#handTo = { node, isStillFit };
@@ -139,7 +145,7 @@ export class LeaderElection {
     try {
       await this.#handOverIfRequested();
       if (this.#stop.signal.aborted) return;
-      // The leader already has the current record. Skipping the read makes its renewal earlier.
+      // The leader already has the current record, so it skips the read and renews sooner.
       if (this.#seen === null || this.#leadership === null) await this.#readRecord();
       await this.#move();
       this.#lastError = null;
@@ -148,7 +154,8 @@ export class LeaderElection {
         this.#report(error);
         return;
       }
-      // The conflicting write was another operator's, or our own whose response was lost.
+      // The write conflicted either with another operator's write or with an earlier write by this
+      // operator whose response was lost. Read the record again.
       this.#seen = null;
       this.#lastError = null;
     }
@@ -185,8 +192,9 @@ export class LeaderElection {
   }
 
   /**
-   * Performs a requested handover, unless the store is failing. The release could not be written
-   * then, which would leave no operator leading.
+   * Performs a requested handover. The handover is skipped while the store is failing, because this
+   * operator could not release the leader record, and there would be no leader until the record
+   * expired.
    */
   async #handOverIfRequested(): Promise<void> {
     const asked = this.#handTo;
@@ -230,8 +238,9 @@ export class LeaderElection {
   ): Promise<void> {
     const { store, self, onLead, log } = this.#ports;
     const startedMs = this.#nowMs();
-    // Record the outstanding leases before writing. If the response is lost, this operator later
-    // finds its own record and must still wait for them.
+    // Before writing, note when the previous leader's leases expire at the latest. If the write
+    // succeeds but its response is lost, this operator will later find itself named in the record,
+    // and must still wait for those leases to expire.
     if (!areLeasesOver) {
       this.#leasesEndMs = Math.max(this.#leasesEndMs, startedMs + this.#timing.leaseMs);
     }

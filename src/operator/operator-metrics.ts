@@ -20,7 +20,7 @@ export type WriteOutcome = 'done' | 'stale' | 'failed';
 
 /** Values that are read at scrape time. */
 export interface OperatorGaugeSources {
-  /** The guaranteed remaining time as leader. */
+  /** Returns how long this operator is guaranteed to remain the leader. */
   readonly leadingLeftMs: () => number;
   /** Names of the clusters that this operator manages. */
   readonly clusters: () => readonly string[];

@@ -50,7 +50,7 @@ export interface OperatorPorts extends Omit<
 export interface ClusterStatusResponse {
   readonly status: Status | null;
   readonly observation: Observation;
-  /** The leader's monotonic clock at the time of the answer. */
+  /** The leader's monotonic clock reading when the response was created. */
   readonly nowMs: number;
   /** The cluster's key fingerprints, or null if it has no keys yet. Older operators omit this. */
   readonly fingerprints?: Fingerprints | null;
@@ -63,7 +63,10 @@ export class Operator {
   readonly #controllers = new Map<string, ClusterController>();
   #epoch: number | null = null;
   #areLeasesOver = false;
-  /** The last listing of the store's clusters. Null until the first one after becoming leader. */
+  /**
+   * The cluster names from the latest listing of the store, or null if the store has not been
+   * listed since this operator became the leader.
+   */
   #listed: Set<string> | null = null;
   #stablePeriod: TopologyStability | null = null;
   #settledAfterMs = SETTLED_AFTER_MS;
@@ -73,7 +76,10 @@ export class Operator {
     this.#ports = ports;
   }
 
-  /** Takes over all clusters, each with a write that fences off the previous leader's writes. */
+  /**
+   * Takes over all clusters. Each state record is rewritten with the new epoch, so that any delayed
+   * write from the previous leader fails.
+   */
   async lead(epoch: number, areLeasesOver: boolean): Promise<void> {
     this.#epoch = epoch;
     this.#areLeasesOver = areLeasesOver;
@@ -156,7 +162,7 @@ export class Operator {
     );
   }
 
-  /** Names of the clusters that this operator leads, sorted. */
+  /** Returns the sorted names of the clusters that this operator manages. */
   clusters(): readonly string[] {
     return [...this.#controllers.keys()].toSorted();
   }
@@ -166,7 +172,7 @@ export class Operator {
     if (cluster !== null) this.#controllers.get(cluster)?.refuseSpec(message, source);
   }
 
-  /** Records a problem with a cluster's Git source, or clears it with null. */
+  /** Records a problem with a cluster's Git source. Passing null clears the problem. */
   troubleSource(cluster: string, trouble: SourceProblem | null): void {
     this.#controllers.get(cluster)?.setSourceProblem(trouble);
   }
@@ -192,7 +198,10 @@ export class Operator {
     };
   }
 
-  /** Returns the data for the web page. An empty name selects the cluster if there is only one. */
+  /**
+   * Returns the data for the web page. If the name is empty and only one cluster exists, that
+   * cluster is selected.
+   */
   overview(cluster: string): Overview {
     const names = this.clusters();
     const [only, ...others] = names;
@@ -229,9 +238,10 @@ export class Operator {
   }
 
   /**
-   * Moves leadership to a better node, but only after a period of stability. No decisions are made
-   * during a handover, and this gap can last seconds if Raft holds an election, as it may after a
-   * node or network recovers.
+   * Hands leadership over to an operator on a more suitable node, but only after the clusters have
+   * been stable for a while. No operator makes decisions during a handover. This gap can last
+   * several seconds if it coincides with a Raft election, which may happen just after a node or the
+   * network recovers.
    */
   #considerHandover(): void {
     const { clock, node, leadership } = this.#ports;
@@ -293,7 +303,8 @@ export class Operator {
       await controller.start();
       this.#ports.log.info('Started managing a cluster', { cluster, leaderEpoch: epoch });
     } catch (error) {
-      // Leadership may have been lost and regained meanwhile, with a new controller.
+      // Remove only this controller. If leadership was lost and regained in the meantime, a new
+      // controller may have replaced it.
       if (this.#controllers.get(cluster) === controller) this.#controllers.delete(cluster);
       this.#ports.log.warn('Could not take over a cluster; retrying', {
         cluster,

@@ -5,7 +5,7 @@ import { type Store } from '../core/ports';
 import { type ClusterEvent, type ClusterState } from '../core/state';
 import { withEvent } from '../core/transitions/roles';
 
-/** Writes can conflict with the controller's, but rarely this many times in a row. */
+/** The maximum number of attempts if a write conflicts with one of the controller's writes. */
 const TRIES_MAX = 5;
 
 /**

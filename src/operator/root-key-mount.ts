@@ -1,7 +1,7 @@
 /**
- * A leading operator without the root key adds the secret to its service and waits for Swarm to
- * restart it. A concurrent stack deployment can remove the secret again, in which case no task is
- * replaced. The operator therefore keeps checking until it is stopped.
+ * If the leading operator has no root key, it adds the secret to the operator service and waits to
+ * be restarted by Swarm. A concurrent stack deployment can remove the secret again, in which case
+ * no restart happens. The operator therefore keeps checking the service until it is stopped.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Log } from '../adapters/log';

@@ -37,7 +37,7 @@ export async function findControlAddress(): Promise<string> {
   throw new OperatingError('transient', 'NoControlAddress', message);
 }
 
-/** Returns the default server image: `given`, or else the operator's own image. */
+/** Returns the configured default server image, falling back to the operator's own image. */
 export async function instanceImage(docker: Docker, given: string | null): Promise<string> {
   const image = given ?? (await findOwnServiceImage(docker));
   if (image !== null) return image;

@@ -5,11 +5,11 @@ import { planSwarmLeaderMove } from '../core/failover/swarm-lead';
 import { type ObservedNode } from '../core/observation';
 
 export interface SwarmLeaderMoverPorts {
-  /** Whether new moves may start. An interrupted move is completed regardless. */
+  /** Whether new leadership transfers may start. An interrupted transfer is always completed. */
   readonly isWanted: boolean;
   /** Demotes the Swarm leader to a worker, then promotes it to a manager again. */
   readonly move: (nodeId: string) => Promise<void>;
-  /** Completes an interrupted move by promoting the node. */
+  /** Completes an interrupted transfer by promoting the node back to manager. */
   readonly finish: (nodeId: string) => Promise<void>;
   readonly log: Pick<Log, 'info' | 'warn'>;
 }

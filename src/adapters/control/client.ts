@@ -41,8 +41,9 @@ export interface ControlPort {
   /** Sends a heartbeat. Rejects if no leading operator responds. */
   beat(report: Report): Promise<ControlResponse>;
   /**
-   * Resolves when the assignment may have changed, either with the new assignment or with null, in
-   * which case the caller must send a report to obtain it. Rejects if the leader cannot be watched.
+   * Resolves when the assignment may have changed. The result is the new assignment, or null if the
+   * caller must send a heartbeat to fetch the assignment. Rejects if the leader is unknown or the
+   * request fails.
    */
   watch(request: AssignmentWatchRequest, signal: AbortSignal): Promise<ControlResponse | null>;
   close(): void;
@@ -146,7 +147,8 @@ export class ControlClient implements ControlPort {
   }
 
   /**
-   * Races the other operators against the pending request to the leader, which may just be slow.
+   * Sends the request to the other operators and returns the first successful response. The pending
+   * request to the leader stays open, because the leader may just be slow.
    */
   async #askOthers(
     request: SignedRequestOptions,
@@ -158,7 +160,7 @@ export class ControlClient implements ControlPort {
     const left = { ...request, timeoutMs: allMs - othersMs };
     const late = asked.then((answer) => {
       if (answer.status !== OK) throw responseError(leader, answer);
-      // An operator that responded in the meantime is the more recent leader.
+      // If another operator has responded as the leader in the meantime, keep its address.
       this.#leader ??= leader;
       return answer.body;
     });
@@ -170,8 +172,8 @@ export class ControlClient implements ControlPort {
   }
 
   /**
-   * Returns the first successful response. Sending to all is safe because only the leader acts on a
-   * request.
+   * Sends the request to all operators not yet tried and returns the first successful response.
+   * Broadcasting is safe because only the leader acts on a request.
    */
   async #askAll(request: SignedRequestOptions, tried: readonly HostPort[]): Promise<string> {
     const all = await this.#directory.endpoints();
@@ -185,7 +187,10 @@ export class ControlClient implements ControlPort {
     return await firstSuccessful(asked.map((endpoint) => this.#askOne(endpoint, request)));
   }
 
-  /** Follows one redirect, except to `awaited`, which already has a pending request. */
+  /**
+   * Sends the request to one operator and follows at most one redirect. A redirect to `awaited` is
+   * not followed, because a request to that address is already pending.
+   */
   async #askOne(
     endpoint: HostPort,
     request: SignedRequestOptions,
@@ -235,7 +240,8 @@ async function awaitResponse(
   const late = new Promise<'late'>((resolve) => {
     timer = setTimeout(() => runAfterPendingIo(() => resolve('late')), milliseconds);
   });
-  // After a failure the caller tries all operators, and reports an error if none responds.
+  // The error can be discarded here, because the caller then tries all operators and reports an
+  // error if none responds.
   return await Promise.race([asked.catch(() => null), late]).finally(() => clearTimeout(timer));
 }
 

@@ -1,6 +1,6 @@
 /**
- * Limits that keep unauthenticated clients from exhausting a server's connections or memory, or
- * from sending a request indefinitely slowly.
+ * Limits that prevent unauthenticated clients from exhausting a server's connections or memory, or
+ * from holding a connection open by sending a request very slowly.
  */
 import { type Server } from 'node:http';
 

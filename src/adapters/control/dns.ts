@@ -4,10 +4,10 @@ import { Resolver } from 'node:dns/promises';
 export type HostResolver = (host: string) => Promise<readonly string[]>;
 
 /**
- * Queries DNS directly, and rejects if the name is unknown. The system resolver (`lookup`) blocks a
- * pool thread while it waits, so a few hanging lookups would stall all file I/O. Each call creates
- * a new resolver because a long-lived one can stop responding permanently. Callers should still
- * apply their own timeout.
+ * Queries DNS directly, and rejects if the name is unknown. The system resolver (`lookup`) is
+ * avoided because it blocks a thread in libuv's pool, so a few hanging lookups would stall all file
+ * I/O. Each call creates a new resolver because a long-lived resolver can stop responding
+ * permanently. Callers should still apply their own timeout.
  */
 export async function queryDns(host: string, timeoutMs: number): Promise<readonly string[]> {
   return await new Resolver({ timeout: timeoutMs, tries: 1 }).resolve4(host);

@@ -56,7 +56,7 @@ export function enablePskTls(server: Server, keysOf: (name: string) => SigningKe
   server.on('connection', (socket) => {
     const end = (): void => void socket.destroy();
     socket.setTimeout(FIRST_BYTE_MS, end);
-    // A connection that fails before its first byte carries no request to report on.
+    // Errors before the first byte are not logged, because no request has been received yet.
     socket.once('error', end);
     socket.once('readable', () => {
       socket.setTimeout(0).off('timeout', end).off('error', end);

@@ -69,7 +69,8 @@ export function withErrorHandling(
           path,
           message: errorMessage(error),
         });
-      // If the response has started, drop the connection so that the client sees it is truncated.
+      // If the headers were already sent, drop the connection so that the client can detect the
+      // truncated response.
       if (response.headersSent) response.destroy();
       // Close the connection rather than wait for the rest of the request body.
       else sendJson(response, toResponse(error), { connection: 'close' });

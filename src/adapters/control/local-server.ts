@@ -1,6 +1,7 @@
 /**
- * The operator's API for the CLI, served on a Unix socket in its container. Any user who can run
- * `docker exec` there has access. Operators that do not lead forward requests to the leader.
+ * The operator's API for the CLI, served on a Unix socket in the operator's container. Any user who
+ * can run `docker exec` in that container has access. Non-leading operators forward requests to the
+ * leader.
  */
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
@@ -61,7 +62,10 @@ export function openLocalServer(
   });
 }
 
-/** Handles a request locally if this operator leads, and forwards it otherwise. Never rejects. */
+/**
+ * Creates a function that handles a request locally if this operator is the leader, and otherwise
+ * forwards it to the leader. The function never rejects.
+ */
 export const createLeaderDispatcher =
   (ports: LocalServerPorts) =>
   async (question: ApiRequest): Promise<JsonResponse> => {

@@ -1,4 +1,4 @@
-/** Resolves the addresses of all operators. The operators themselves report which one leads. */
+/** Resolves the addresses of all operators. The client finds the leader by contacting them. */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { queryDns, type HostResolver } from './dns';
@@ -58,7 +58,8 @@ export class OperatorDirectory {
 /** Tries DNS first. The system resolver blocks a thread and is only a fallback for /etc/hosts. */
 async function resolveName(host: string): Promise<readonly string[]> {
   return queryDns(host, RESOLVE_TIMEOUT_MS).catch(async () => {
-    // The name does not resolve while no operator runs. The client reports an empty list.
+    // The name does not resolve if no operator is running. Return an empty list, which the control
+    // client reports as an error.
     const found = await lookup(host, { all: true, family: 4 }).catch(() => []);
     return found.map(({ address }) => address);
   });

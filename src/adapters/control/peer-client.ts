@@ -1,8 +1,9 @@
 /**
- * The instance manager's client for its peers. A primary requests promises when no leading operator
- * responds, which is also when nodes tend to be down and DNS hangs. The client therefore contacts a
- * peer's cached address immediately. It resolves the name in parallel, because the container may
- * have been replaced, and uses the peer's first signed response from either address.
+ * The instance manager's client for its peers. When a primary cannot reach the leading operator, it
+ * asks its peers to promise not to be promoted. At such times, nodes are often down and DNS lookups
+ * may hang, so the client contacts each peer's cached address immediately. It also resolves the
+ * peer's name in parallel, in case the container has been replaced, and uses the first signed
+ * response from either address.
  */
 import { type Readable } from 'node:stream';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -27,7 +28,8 @@ import { SignedHttpClient, type SignedResponse } from './signed-client';
 import { type SigningKeys } from './signing';
 
 /**
- * Why a peer gave no promise: the reason it returned, or the error that the request failed with.
+ * Why a promise request was unsuccessful: either the peer's reason for refusing, or the request
+ * error.
  */
 export interface PeerRefusal {
   readonly peer: string;
@@ -37,7 +39,7 @@ export interface PeerRefusal {
 export interface PromiseRoundResult {
   /** Whether enough peers promised not to be promoted. */
   readonly isPromised: boolean;
-  /** The refusals received by the time the round was decided. */
+  /** The refusals that had been received when the outcome was determined. */
   readonly refusals: readonly PeerRefusal[];
 }
 
@@ -63,7 +65,10 @@ const NOT_FOUND = 404;
 const FILE_TIMEOUT_MS = 60_000;
 /** The timeout allows for transferring a 1 TB compressed backup over a slow link. */
 const BACKUP_FILE_TIMEOUT_MS = 24 * 60 * 60_000;
-/** Peers before version 0.3.0 list all files of a backup in one response, at 120 bytes each. */
+/**
+ * The size limit for list responses. Peers older than version 0.3.0 list all files of a backup in
+ * one response, which takes about 120 bytes per file.
+ */
 const LIST_BYTES_MAX = 32 * 1024 ** 2;
 
 export interface ArchivedFile {
@@ -120,7 +125,10 @@ export class PeerClient {
     });
   }
 
-  /** Caches the peers' addresses while DNS works. Cheap enough to call on every heartbeat. */
+  /**
+   * Resolves and caches the peers' addresses in advance, in case DNS fails later. This method is
+   * cheap enough to call on every heartbeat.
+   */
   prepare(peers: readonly string[]): void {
     const nowMs = performance.now();
     for (const peer of peers) {
@@ -134,7 +142,10 @@ export class PeerClient {
     }
   }
 
-  /** The contents of a peer's archive, or null if it has none yet. Throws if the peer does not answer. */
+  /**
+   * Lists the contents of a peer's archive, or returns null if the peer has no archive yet. Throws
+   * if the peer does not respond.
+   */
   async listArchive(peer: string): Promise<ArchivedWalInventory | null> {
     const body = JSON.stringify({ to: peer });
     const question = { path: ARCHIVE_PATH, body, timeoutMs: PEER_TIMEOUT_MS };
@@ -163,7 +174,8 @@ export class PeerClient {
   ): Promise<ArchivedFile | 'absent' | 'unreachable'> {
     const body = JSON.stringify({ ...wanted, to: peer });
     const question = { path: ARCHIVED_FILE_PATH, body, timeoutMs: FILE_TIMEOUT_MS, signal };
-    // The caller only needs to know that it must try elsewhere; `listArchive` reports the cause.
+    // Errors are discarded because the caller only needs to know that it must try another source.
+    // `listArchive` reports why a peer is unreachable.
     for (const host of await this.#resolveAddresses(peer).catch(() => [])) {
       const answer = await this.#exchange
         .askForFile({ host, port: this.#port }, question)
@@ -175,7 +187,10 @@ export class PeerClient {
     return 'unreachable';
   }
 
-  /** Ids of a peer's backups of this database, oldest first. Throws if the peer does not answer. */
+  /**
+   * Returns the IDs of a peer's backups that have the given system identifier, oldest first. Throws
+   * if the peer does not respond.
+   */
   async listBackups(
     peer: string,
     systemIdentifier: string,
@@ -190,7 +205,10 @@ export class PeerClient {
     );
   }
 
-  /** An unvalidated list that includes the metadata files of a peer's backup. */
+  /**
+   * Lists the metadata files of a peer's backup. Older peers list all of the backup's files. The
+   * caller must validate the result.
+   */
   async listBackupFiles(peer: string, id: string, signal: AbortSignal): Promise<unknown> {
     const answer = await this.#askOne(peer, BACKUP_FILES_PATH, { id, scope: 'metadata' }, signal);
     if (answer.status === OK) return JSON.parse(answer.body);
@@ -241,9 +259,9 @@ export class PeerClient {
   }
 
   /**
-   * Resolves a peer's name for a transfer. A replaced container has a new address, and only a
-   * primary keeps the long-lived address cache up to date. Throws `PeerUnknown` if the peer has no
-   * running container.
+   * Resolves a peer's name for a file transfer. `#cachedAddresses` is not used here, because it is
+   * refreshed only on the primary and could hold the address of a replaced container. Throws
+   * `PeerUnknown` if the peer has no running container.
    */
   async #resolveAddresses(peer: string): Promise<readonly string[]> {
     const cached = this.#resolved.get(peer);
@@ -334,9 +352,7 @@ function unlessAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
   });
 }
 
-/**
- * Collects the errors of all attempts. Attempts that follow a lookup are nested one level deeper.
- */
+/** Collects the error messages of all attempts, flattening nested AggregateErrors. */
 const collectErrorMessages = (error: unknown): readonly string[] =>
   error instanceof AggregateError
     ? error.errors.flatMap(collectErrorMessages)

@@ -1,12 +1,13 @@
 /**
- * The instance manager's API for its peers. It grants promises to a primary that cannot reach the
- * leading operator, and serves WAL archive and backup files.
+ * The instance manager's API for its peers. It serves WAL archive and backup files. It also lets a
+ * primary that cannot reach the leading operator extend its lease, by obtaining this server's
+ * promise not to be promoted.
  *
- * Replayed requests are accepted, because the signature proves the sender but not the time. A
- * replay can delay a failover by at most one lease: a server that answers a roll call gives no
- * promises, and no server promises to a primary of an earlier term. A replay cannot extend a
- * primary's lease either, because each response is signed over one request's nonce and is timed
- * from when that request was sent.
+ * Replayed requests are accepted, because a signature proves who sent a request but not when. A
+ * replay can delay a failover by at most one lease duration, because a server refuses promise
+ * requests once it has answered a roll call, and always refuses those from an earlier term. A
+ * replay cannot extend a primary's lease either: each response signature covers the request's
+ * nonce, and the primary measures the extension from the time it sent that request.
  */
 import { type Server } from 'node:http';
 import { type Readable } from 'node:stream';
@@ -48,8 +49,8 @@ export interface PeerServerPorts {
   /** The cluster's control key. */
   readonly key: SigningKeys;
   /**
-   * Must decide and record the promise in a single event loop turn, so that nothing the promise
-   * forbids can happen in between.
+   * Handles a promise request. The handler must make and record its decision synchronously, so that
+   * the server cannot be promoted between the two steps.
    */
   readonly onPromise: (request: PromiseRequest) => PromiseResponse;
   readonly archive: ArchivePort;
@@ -70,7 +71,10 @@ export interface EndpointsPort {
 export interface EndpointRouteRequest {
   /** Unique id of the endpoint. */
   readonly endpoint: string;
-  /** The `digest` of the last response. The server responds when it changes, or after a timeout. */
+  /**
+   * The `digest` of the last response that the endpoint received. The server waits to respond until
+   * its own digest differs or a timeout expires.
+   */
   readonly known: string | null;
   /** Whether the endpoint has no open transaction on this server and will not start one. */
   readonly isHeld: boolean;
@@ -98,7 +102,8 @@ export interface BackupsPort {
 /** Serves the local archive to peers for archive repair and restores. */
 export interface ArchivePort {
   /**
-   * Returns null if there is no archive: no data directory exists yet, or the volume is unusable.
+   * Lists the archived WAL. Returns null if there is no archive, because the data directory does
+   * not exist yet or the volume is unusable.
    */
   holdings(): ArchivedWalInventory | null;
   /** Returns null if the archive has no such file for the given system identifier. */

@@ -24,7 +24,9 @@ import { dispatchRequest, type ApiRoute } from './routes';
 import { type SigningKeys } from './signing';
 import { createSignedServer, type AuthenticatedRequest } from './signed-server';
 
-/** Replaces the cluster name when one operator forwards a CLI request to another. */
+/**
+ * The identity used in place of a cluster name when one operator forwards a CLI request to another.
+ */
 export const OPERATOR_IDENTITY = '*';
 /** Path prefix of forwarded requests. */
 export const FORWARDED_PATH_PREFIX = '/v1/cli';

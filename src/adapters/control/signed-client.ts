@@ -35,9 +35,12 @@ export interface SignedRequestOptions {
 
 const NONCE_BYTES = 16;
 const SIGNATURE_INVALID = 'SignatureInvalid';
-/** Retry TLS this long after falling back to plaintext. The server may have the key by then. */
+/**
+ * How long to wait after falling back to plaintext before trying TLS again. The server may have
+ * received the key in the meantime.
+ */
 const TLS_RETRY_MS = 10_000;
-/** Do not fall back to plaintext for this long after an encrypted response. */
+/** How long the plaintext fallback stays disabled after an encrypted response is received. */
 const TLS_ONLY_MS = 10_000;
 
 /** A combination of key and transport (TLS or plaintext) to try. */
@@ -169,9 +172,10 @@ export class SignedHttpClient {
   }
 
   /**
-   * Orders the keys and transports to try. TLS is preferred, with plaintext as a fallback for older
-   * versions. The last transport is reused only briefly, because the server may be upgraded or its
-   * address reassigned.
+   * Returns the keys and transports in the order in which to try them. TLS is preferred, with
+   * plaintext as a fallback for older versions. The transport that last succeeded is used
+   * exclusively, but only for a short time, because the server may be upgraded or its address
+   * reassigned.
    */
   #orderTransports(name: string): readonly Transport[] {
     const last = this.#lastTransports.get(name);

@@ -44,7 +44,10 @@ export interface SignedServerPorts {
   readonly keyOf: (cluster: string) => Promise<SigningKeys | null>;
   /** Synchronous variant of `keyOf`. Also returns null if the key would require a lookup. */
   readonly knownKeyOf: (cluster: string) => SigningKeys | null;
-  /** The message of a thrown OperatingError is sent to the client. Other errors are only logged. */
+  /**
+   * Handles an authenticated request. If the handler throws an OperatingError, its message is sent
+   * to the client. Other errors are only logged.
+   */
   readonly answer: (
     request: AuthenticatedRequest,
   ) => JsonResponse | FileResponse | Promise<JsonResponse | FileResponse>;

@@ -1,7 +1,8 @@
 /**
  * Requests between instance managers and operators are signed with the cluster's control key.
- * Responses are signed with the same key over the request's nonce. Neither can be forged, and a
- * response cannot be replayed. (Overlay network encryption is not available on every kernel.)
+ * Responses are signed with the same key, and their signature covers the request's nonce. This
+ * prevents forged messages and replayed responses without relying on overlay network encryption,
+ * which some kernels do not support.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
 

@@ -16,7 +16,7 @@ interface Schema {
   readonly 'x-form'?: string;
 }
 
-/** A finding, and the key path of the value that it invalidates. */
+/** A finding, together with the key path of the invalid value. */
 export interface SchemaFinding {
   readonly finding: Finding;
   readonly place: readonly string[];

@@ -7,9 +7,12 @@ import { diagnoseYamlError } from './yaml-errors';
 /** Size limit for a cluster file. The Swarm store could not hold a larger one. */
 export const FILE_BYTES_MAX = 1024 * 1024;
 const DEPTH_MAX = 50;
-/** Each alias can add up to DEPTH_MAX further levels of nesting. */
+/** Aliases are limited because each can add up to DEPTH_MAX further levels of nesting. */
 const ALIASES_MAX = 100;
-/** Limit on the number of values plus characters after alias expansion. */
+/**
+ * The maximum document size after alias expansion. Each value and each character counts as one
+ * unit.
+ */
 const EXPANDED_MAX = 1_000_000;
 
 const BOUNDS = { maxDepth: DEPTH_MAX, maxAliases: ALIASES_MAX };

@@ -45,7 +45,8 @@ export class BlobReader {
     const blob = this.#blob;
     if (blob === null) return part;
     const taken = part.subarray(0, blob.left);
-    // This is a view of the stream's chunk. `concat` copies it once the blob is complete.
+    // `taken` shares memory with the stream's chunk. The data is not copied until the blob is
+    // complete.
     blob.parts?.push(taken);
     blob.left -= taken.length;
     if (blob.left === 0) {

@@ -18,8 +18,8 @@ export interface CommitStatus {
 const TIMEOUT_MS = 10_000;
 
 /**
- * Throws if the status is not accepted. Cluster operation does not wait for or depend on the
- * result.
+ * Posts the commit status, and throws if the request fails. A slow or failed request does not
+ * affect any cluster.
  */
 export async function postCommitStatus(
   url: string,

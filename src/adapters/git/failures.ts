@@ -54,9 +54,9 @@ export function classifyGitError(command: string, stderr: string): OperatingErro
 }
 
 /**
- * Whether the local clone may be corrupt and should be recreated. Not valid for push errors.
- * Fetches never run concurrently, so a ref lock failure means that a killed fetch left a stale
- * lock.
+ * Whether the error suggests that the local clone is corrupt and should be recreated. Do not use
+ * this for push errors. Failures to lock a ref count as corruption: fetches never run concurrently,
+ * so the lock must have been left by a fetch that was killed.
  */
 export const suggestsCorruptClone = (error: unknown): boolean =>
   error instanceof OperatingError && ['GitFailed', 'GitOutrun'].includes(error.code);

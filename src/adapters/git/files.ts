@@ -101,8 +101,8 @@ function sizeLimitError(): OperatingError {
 }
 
 /**
- * The cache key includes the path, which appears in findings, and membership in `ours`, which
- * affects whether the file is parsed.
+ * The cache key includes the path, because findings quote it. It also records whether the path is
+ * in `ours`, because those files are parsed even without a marker string.
  */
 const cacheKey = ({ path, blob }: TreeEntry, ours: ReadonlySet<string>): string =>
   `${blob} ${ours.has(path) ? 'ours' : ''} ${path}`;

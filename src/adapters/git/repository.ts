@@ -131,8 +131,8 @@ export class GitRepository {
     if (await this.#runPredicate(['cat-file', '-e', ancestor], signal)) {
       return this.#runPredicate(['merge-base', '--is-ancestor', ancestor, head], signal);
     }
-    // A missing commit is not an ancestor, provided the clone is intact. rev-list fails if it is
-    // not.
+    // A commit that is missing from an intact clone cannot be an ancestor. Run rev-list first,
+    // because it fails if the clone is corrupt.
     await this.#git(['rev-list', '--quiet', head], signal);
     return false;
   }
@@ -225,7 +225,8 @@ export class GitRepository {
       GIT_TERMINAL_PROMPT: '0',
       GIT_ASKPASS: 'true',
       GIT_LITERAL_PATHSPECS: '1',
-      // Omitted blobs are too large to be cluster files, so never fetch them on demand.
+      // The blobs omitted from the partial clone are too large to be cluster files, so never fetch
+      // them on demand.
       GIT_NO_LAZY_FETCH: '1',
       GIT_ALLOW_PROTOCOL: 'file:git:http:https:ssh',
       GIT_SSH_COMMAND: await this.#sshCommand(),
@@ -247,7 +248,10 @@ export class GitRepository {
     return { [`http.${origin}/.extraHeader`]: `Authorization: Basic ${basic}` };
   }
 
-  /** Copies the key, because ssh rejects keys that others can read or that lack a final newline. */
+  /**
+   * Builds the ssh command. The command uses a private copy of the key, because ssh rejects a key
+   * file that other users can read or that lacks a final newline.
+   */
   async #sshCommand(): Promise<string> {
     const { repository, sshKeyFile, knownHostsFile } = this.#settings;
     if (!isSshRepository(repository) || sshKeyFile === null || knownHostsFile === null)

@@ -19,7 +19,8 @@ export interface ProgramLayout {
 }
 
 /**
- * Describes the package in `folder` (by default the running one) and its installed dependencies.
+ * Locates the compiled code and installed dependencies of the package in `folder`, which defaults
+ * to the running package.
  */
 export function locateInstalledProgram(folder = PACKAGE_FOLDER): ProgramLayout {
   const compiled = join(folder, 'dist');

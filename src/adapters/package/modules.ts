@@ -8,8 +8,8 @@ export const installedPackages = (program: string): readonly PackagePlacement[] 
   layOutPackages(readPackage(realpathSync(program)), findPackage);
 
 /**
- * Optional dependencies are omitted, because they are built for this machine and their dependents
- * work without them.
+ * Reads a package's dependencies. Optional dependencies are omitted, because they are built for
+ * this machine's platform and the package works without them.
  */
 function readPackage(folder: string): Package {
   const text = readFileSync(join(folder, 'package.json'), 'utf8');

@@ -1,6 +1,6 @@
 /**
- * Static files of the web page: the unmodified contents of `src/page`, and the runbooks for its
- * conditions. They are loaded once, and no other files are served.
+ * The web page's static files: the unmodified contents of `src/page`, and the runbooks for the
+ * conditions shown on the page. These files are loaded once, and no others are served.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';

@@ -6,8 +6,9 @@ export type ApiRequestHandler = (question: ApiRequest) => Promise<JsonResponse>;
 
 const CACHE_MIN_MS = 400;
 /**
- * A response is cached for this multiple of the time it took, up to the maximum below. This limits
- * the viewers of one cluster to a tenth of the leader's time, regardless of the number of clusters.
+ * A response is cached for this multiple of the request's duration, up to CACHE_MAX_MS. As a
+ * result, the leader spends about a tenth of its time at most on the viewers of one cluster, even
+ * if a large installation makes each request slow.
  */
 const CACHE_FACTOR = 9;
 const CACHE_MAX_MS = 2_000;

@@ -10,7 +10,9 @@ import { streamOverview } from './stream';
 
 export interface PageServerPorts {
   readonly token: string;
-  /** Sends a request to the leading operator, which may be this one. */
+  /**
+   * Sends a request to the leading operator, or handles it locally if this operator is the leader.
+   */
   readonly ask: ApiRequestHandler;
   readonly log: Log;
   /** Wall clock, used for session expiry. */
@@ -143,7 +145,10 @@ class PageHandler {
 
 const UNCACHED = { 'cache-control': 'no-store' };
 
-/** Browsers list gzip without a weight. Any other client gets the uncompressed file. */
+/**
+ * Matches `gzip` without a quality value, which is how browsers list it in Accept-Encoding. Clients
+ * that do not match receive the uncompressed file.
+ */
 const ACCEPTS_GZIP = /(^|,)\s*gzip\s*(,|$)/;
 
 const assetHeaders = ({ type, bytes, etag }: Asset): Record<string, string | number> => ({

@@ -10,7 +10,10 @@ import { ignoreAbort } from '../abort';
 
 export interface StreamOptions {
   readonly ask: ApiRequestHandler;
-  /** An empty string selects the cluster if there is exactly one. */
+  /**
+   * The name of the cluster to show. If the name is empty and only one cluster exists, that cluster
+   * is shown.
+   */
   readonly cluster: string;
   readonly signal: AbortSignal;
   readonly everyMs?: number;
@@ -27,7 +30,8 @@ export async function streamOverview(
   let sent: Overview | null = null;
   while (!signal.aborted) {
     const { status, body } = await ask({ method: 'GET', path, body: null });
-    // Skip updates for a slow client. Its next update will include all changes since the last one.
+    // Skip this update if the client is reading too slowly. The next update will include the
+    // skipped changes.
     if (!response.writableNeedDrain) {
       const known = status === 200 ? (JSON.parse(body) as Overview) : null;
       response.write(

@@ -68,8 +68,8 @@ export async function checkSettings(
 
 /**
  * Returns the per-session preload libraries as a `shared_preload_libraries` value, or null if there
- * are none. They need checking because a missing one lets the server start but makes every login
- * fail.
+ * are none. They must be checked separately, because if such a library is missing, the server
+ * starts but every login fails.
  */
 async function sessionLibraries(
   text: string,

@@ -30,7 +30,8 @@ select slot_name as name, active,
  order by slot_name`;
 
 /**
- * Checks only collations used by an index, since others do not matter and checking all versions is
+ * Finds changed collation versions and unlogged tables. Only collations used by an index are
+ * checked, because a version change does not matter for the others and checking all of them is
  * slow. The version of the default collation (OID 100) is stored in pg_database.
  */
 const DATABASE_CONTENTS = `

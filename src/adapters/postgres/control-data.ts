@@ -25,7 +25,9 @@ const LABELS = {
 
 export type ControlFields = Readonly<Record<keyof typeof LABELS, string>>;
 
-/** The fields of pg_controldata's output (run with English messages) that pgswarm needs. */
+/**
+ * Extracts the fields that pgswarm needs from pg_controldata's output, which must be in English.
+ */
 export function parseControlData(text: string): ControlFields {
   const values = new Map(
     text.split('\n').map((line) => {
@@ -96,7 +98,10 @@ export async function isControlFileValid(
   return !/CRC checksum/.test(`${text}\n${stderrLines.join('\n')}`);
 }
 
-/** Returns the primary's limits (`max_connections` and others) as of the last WAL replayed here. */
+/**
+ * Returns the primary's limits, such as `max_connections`, according to the WAL that this server
+ * has replayed so far.
+ */
 export async function readPrimaryLimits(
   dataDirectory: string,
   binDirectory: string,

@@ -28,7 +28,10 @@ export interface DeclaredObjects {
 }
 
 export interface DeclaredObjectsResult {
-  /** The first failed operation with PostgreSQL's error, or null if everything matches the spec. */
+  /**
+   * A description of the first failure, including PostgreSQL's error message, or null if everything
+   * matches the spec.
+   */
   readonly problem: string | null;
   /** Roles whose password was changed by a user. */
   readonly passwordsChanged: readonly string[];
@@ -122,9 +125,9 @@ function isOurs(verifier: string | null, password: string): boolean {
 }
 
 /**
- * Sets the role's password, unless a user has changed or removed it, in which case it returns true.
- * A password that pgswarm derived from different keys, for example before a restore into a
- * different cluster, is replaced.
+ * Sets the role's password. If a user has changed or removed the password, leaves it unchanged and
+ * returns true. A password that pgswarm derived from other keys is replaced; this happens, for
+ * example, when the data was restored from a different cluster.
  */
 async function ensurePassword(
   changes: StatementRunner,

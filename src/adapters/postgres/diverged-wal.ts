@@ -23,7 +23,10 @@ export interface DivergedWalSummary {
   readonly ends: readonly TimelineEnd[];
   /** Number of committed transactions, including COMMIT PREPARED. */
   readonly commits: number;
-  /** Number of prepared transactions, which were also promised to clients as durable. */
+  /**
+   * The number of prepared transactions. Like commits, they were acknowledged to clients as
+   * durable.
+   */
   readonly prepared: number;
   /** The time of the first commit, in ISO 8601 format. */
   readonly firstCommitAt: string | null;
@@ -64,7 +67,10 @@ const COMMIT =
   /desc: COMMIT(?:_PREPARED)? (?:\d+: )?(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d(?:\.\d+)?) UTC/;
 const PREPARE = /desc: PREPARE /;
 
-/** Streams the records of the given ranges, which may amount to gigabytes. */
+/**
+ * Summarizes the WAL records in the given ranges. The records are processed as a stream because
+ * they may amount to gigabytes.
+ */
 export async function summarizeDivergedWal(
   stretches: readonly TimelineRange[],
   source: WalSource,
@@ -159,8 +165,9 @@ function firstReadable(
 }
 
 /**
- * The first and last segments must be named. Otherwise pg_waldump reads the segment size from an
- * arbitrary file in the directory, and fails if that is a preallocated segment.
+ * Builds the arguments for pg_waldump. The first and last segments are specified explicitly.
+ * Otherwise pg_waldump reads the segment size from an arbitrary file in the directory, and fails if
+ * that file is a preallocated segment.
  */
 function waldumpArguments(
   { timeline, fromLsn, endLsn }: TimelineRange,

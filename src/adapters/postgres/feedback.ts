@@ -1,8 +1,9 @@
 /**
- * Clears a physical slot's `xmin` on behalf of a disconnected standby. The slot retains the last
- * `hot_standby_feedback` value; no SQL function can reset it, and copying the slot preserves it.
- * Sending feedback over the replication protocol does reset it, and leaves the slot's position and
- * retained WAL intact even if interrupted (manual: "Streaming Replication Protocol").
+ * Clears a physical slot's `xmin` on behalf of a disconnected standby. A slot keeps the `xmin` from
+ * its standby's last feedback message. No SQL function can reset this value, and a copy of the slot
+ * inherits it. This module therefore sends an empty feedback message over the replication protocol
+ * (manual: "Streaming Replication Protocol"). The slot's position and retained WAL are unaffected,
+ * even if the operation is interrupted.
  */
 import { Client, type Connection } from 'pg';
 import { COLUMN_TYPE_PARSERS } from './column-types';
@@ -21,7 +22,10 @@ function buildEmptyFeedback(nowMs: number): Buffer {
   return message;
 }
 
-/** The slots must be inactive. Each is acquired briefly. */
+/**
+ * Clears the `xmin` of the given slots. They must be inactive, because this function briefly
+ * acquires each slot.
+ */
 export async function clearSlotXmins(
   address: LocalAddress,
   slots: readonly string[],

@@ -1,8 +1,8 @@
 /**
- * Reads the shutdown checkpoint of a stopping primary directly from pg_control. It is polled every
- * few milliseconds, and running pg_controldata would take longer than the rest of the shutdown. The
- * offsets come from `ControlFileData` (catalog/pg_control.h) and are identical in the listed
- * versions.
+ * Reads the shutdown checkpoint directly from pg_control while a primary shuts down. The file is
+ * polled every few milliseconds, and running pg_controldata would take longer than the rest of the
+ * shutdown. The offsets come from `ControlFileData` (catalog/pg_control.h) and are identical in all
+ * versions listed below.
  */
 import { open } from 'node:fs/promises';
 import { endianness } from 'node:os';

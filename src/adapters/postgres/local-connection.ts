@@ -13,7 +13,10 @@ export interface LocalAddress {
 }
 
 const CONNECT_MAX_MS = 60_000;
-/** Keeps the socket so that it can be destroyed without waiting for a hung server. */
+/**
+ * A session keeps a reference to its socket, so that the connection can be closed without waiting
+ * for a hung server.
+ */
 interface Session {
   readonly client: Client;
   readonly socket: Socket;

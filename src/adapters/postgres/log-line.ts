@@ -22,7 +22,10 @@ export type LogLine =
   | { readonly kind: 'continuation'; readonly text: string };
 
 const PREFIX = /^\[\d+\.\d+\|(\d+)\|(\w{5})\|([^\]]*)\] (?:<([^>]*)> )?/;
-/** Before the configuration is read PostgreSQL uses its own prefix: time, zone, process id. */
+/**
+ * Until it has read its configuration, PostgreSQL uses the default prefix: timestamp, time zone and
+ * process ID.
+ */
 const EARLY_PREFIX = /^(?:[\d-]+ [\d:.]+ \S+ \[(\d+)\] |postgres: )?/;
 const PART = /^(DETAIL|HINT|QUERY|CONTEXT|LOCATION|STATEMENT): {1,2}(.*)$/s;
 const MESSAGE = /^([A-Z]+[1-5]?): {1,2}(.*)$/s;
@@ -42,7 +45,7 @@ const SEVERITIES: Readonly<Record<string, Severity>> = {
 };
 
 export function parseLogLine(line: string): LogLine {
-  // PostgreSQL puts a tab in front of every line of a message but its first.
+  // PostgreSQL indents the continuation lines of a message with a tab.
   if (line.startsWith('\t')) return { kind: 'continuation', text: line.slice(1) };
   const match = PREFIX.exec(line);
   const rest = line.slice(match?.[0].length ?? 0);

@@ -4,8 +4,8 @@ import { type Readable } from 'node:stream';
 import { parseLogLine, type LogEntry, type LogLine } from './log-line';
 
 /**
- * How long to wait for parts such as DETAIL and HINT, which are written together with their
- * message.
+ * How long to wait for additional lines such as DETAIL and HINT. The wait can be short because
+ * PostgreSQL writes them together with the main message.
  */
 const PARTS_WAIT_MS = 20;
 /** Log text is truncated to this length, because a statement can be megabytes long. */

@@ -9,7 +9,10 @@ import { explainFailure } from './failures';
 import { CLONE_APPLICATION_NAME } from './sql';
 import { isInVolume, mapTablespaces } from './tablespaces';
 
-/** The builtin locale provider's sort order does not depend on the C library. */
+/**
+ * The first PostgreSQL version with the builtin locale provider, which is preferred because its
+ * sort order does not depend on the C library.
+ */
 const BUILTIN_LOCALE_SINCE = 17;
 
 export interface NewDataDirectoryOptions {
@@ -42,7 +45,8 @@ export async function initialiseDirectory(options: NewDataDirectoryOptions): Pro
 
 /**
  * Clones the upstream with pg_basebackup, which syncs the result to disk. `tablespaces` lists the
- * upstream's tablespace locations. Those in the data volume are stored inside the new directory.
+ * upstream's tablespace locations. Tablespaces located on the data volume are copied into the new
+ * directory.
  */
 export async function cloneDirectory(
   from: Upstream,

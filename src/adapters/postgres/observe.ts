@@ -94,8 +94,8 @@ export async function observeServer(
 }
 
 /**
- * Commits never wait for a cascading standby, although PostgreSQL reports the state it would have
- * if this server were the primary.
+ * Marks a cascading standby as asynchronous, because commits never wait for it. PostgreSQL reports
+ * the sync state that the standby would have if this server were the primary.
  */
 const asAsyncStandby = (standby: StreamingStandby): StreamingStandby => ({
   ...standby,

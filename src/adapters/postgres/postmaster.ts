@@ -50,7 +50,8 @@ export class Postmaster {
     const path = programPath(binDirectory, 'postgres');
     const [program, ...rest] = isNice ? lowPriorityCommand(path) : [path];
     this.#child = spawn(program, [...rest, '-D', directory], {
-      // Processes are identified by working directory, so set it before PostgreSQL does.
+      // pgswarm finds the server's processes by their working directory, so set the directory from
+      // the start instead of waiting for PostgreSQL to change to it.
       cwd: directory,
       // Ctrl-C must reach only the instance manager, which then shuts down PostgreSQL.
       detached: true,
@@ -82,8 +83,8 @@ export class Postmaster {
     for (let pollMs = READY_POLL_MS; !this.hasExited;) {
       const status = await this.#status();
       if (status === 'ready') return 'ready';
-      // The status is also `standby` before consistency, and during a recovery that will end
-      // automatically.
+      // The `standby` status alone is not enough. PostgreSQL also reports it before reaching a
+      // consistent state, and during a recovery that will end automatically.
       if (isStandby && status === 'standby' && this.#isConsistent) return 'warm';
       await sleep(pollMs);
       pollMs = Math.min(pollMs * READY_POLL_GROWTH, READY_POLL_MAX_MS);
@@ -93,7 +94,8 @@ export class Postmaster {
 
   /** Reloads the configuration, waiting first if the postmaster has only just started. */
   async reload(): Promise<void> {
-    // Until the lock file is written, there may be no SIGHUP handler and the signal would be fatal.
+    // Wait for the postmaster to write its lock file. Before then it may have no SIGHUP handler,
+    // and the signal would terminate it.
     while (!this.hasExited && (await this.#lockFile())[0] !== String(this.#child.pid)) {
       await sleep(READY_POLL_MS);
     }

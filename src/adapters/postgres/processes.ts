@@ -1,20 +1,25 @@
 /**
  * Finds and kills all processes of one PostgreSQL server. Neither the parent PID nor the process
  * group identifies them: backends outlive a killed postmaster as orphans, and each starts its own
- * session (miscinit.c, `InitPostmasterChild`). However, they and their children all have the data
- * directory as their working directory (postmaster.c, `ChangeToDataDir`).
+ * session (miscinit.c, `InitPostmasterChild`). Instead, the processes and their children are
+ * identified by their working directory, which is the data directory (postmaster.c,
+ * `ChangeToDataDir`).
  */
 import { readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const ROUND_MS = 2;
-/** A process in uninterruptible sleep (a hung disk) dies only when its system call returns. */
+/**
+ * The maximum interval between scans. Killing can take a long time, because a process in
+ * uninterruptible sleep (on a hung disk, for example) exits only when its system call returns.
+ */
 const ROUND_MAX_MS = 500;
 const ROUND_GROWTH = 1.1;
 /**
- * Index among the fields of `/proc/<pid>/stat` that follow the command name, which may contain any
- * character: state, parent, group, session, terminal.
+ * The index of the terminal field in `/proc/<pid>/stat`. Fields are counted from the end of the
+ * command name, because the name may contain spaces. The order is: state, parent, group, session,
+ * terminal.
  */
 const TERMINAL_FIELD = 4;
 const NO_TERMINAL = '0';
@@ -36,8 +41,8 @@ export function findWalReceivers(dataDirectory: string): readonly number[] {
 }
 
 /**
- * Yields lazily, so that each process can be killed immediately and stops competing with the scan
- * for CPU.
+ * Yields the server's PIDs as they are found. The caller can then kill each process immediately, so
+ * that it no longer competes with the scan for CPU time.
  */
 function* scanProcesses(path: string): Generator<number> {
   for (const name of readdirSync('/proc')) {
@@ -68,15 +73,18 @@ export async function killServerProcesses(dataDirectory: string): Promise<void> 
   }
 }
 
-/** Verifies the PID from the lock file first, because it may have been reused. */
+/**
+ * Kills the process named in the lock file. The PID may have been reused, so first check that it
+ * belongs to this server.
+ */
 function killPostmaster(path: string): void {
   const pid = Number.parseInt(tryReadFile(join(path, 'postmaster.pid')) ?? '', 10);
   if (pid > 0 && pid !== process.pid && isServerProcess(pid, path)) kill(pid);
 }
 
 /**
- * Call immediately before signalling, so that the PID has no time to be reused. A user's
- * interactive shell in the data directory is excluded.
+ * Whether the process belongs to the server. A user's interactive shell in the data directory does
+ * not count. Call this immediately before sending a signal, to minimize the risk of PID reuse.
  */
 function isServerProcess(pid: number, path: string): boolean {
   const entry = `/proc/${String(pid)}`;
@@ -92,7 +100,10 @@ function hasTerminal(entry: string): boolean {
   return fields[TERMINAL_FIELD] !== NO_TERMINAL;
 }
 
-/** A user may have started the server, or single-user mode, from a terminal. */
+/**
+ * Whether the process runs the `postgres` executable. This detects a server or single-user backend
+ * that a user started from a terminal.
+ */
 function isPostgres(entry: string): boolean {
   return basename(tryReadLink(`${entry}/exe`) ?? '').startsWith('postgres');
 }

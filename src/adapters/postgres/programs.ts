@@ -20,7 +20,10 @@ export interface ProgramOptions {
 
 /** Maximum number of output lines in an error message. */
 const LINES_KEPT = 20;
-/** A long statement that is quoted after an error must not displace the error and its hint. */
+/**
+ * Matches error and hint lines. They are kept when the output is truncated, so that a long
+ * statement quoted after them cannot push them out.
+ */
 const DIAGNOSIS = /\bERROR: |^HINT: /;
 
 export const programPath = (binDirectory: string, name: string): string =>

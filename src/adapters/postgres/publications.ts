@@ -32,7 +32,10 @@ select pubname as name, puballtables as "hasAllTables",
     case when pubdelete then 'delete' end, case when pubtruncate then 'truncate' end], null)) as publish
   from pg_publication p`;
 
-/** Tables on which the publications in $1 make UPDATE or DELETE fail. Each partition needs its own identity. */
+/**
+ * Lists the tables on which UPDATE or DELETE would fail because they belong to a publication in $1
+ * but have no replica identity. Each partition needs its own replica identity.
+ */
 const WITHOUT_IDENTITY = `
 with published as (
   select t.relid from pg_publication, pg_get_publication_tables(pubname::text) t

@@ -1,6 +1,7 @@
 /**
- * Queries a subscription's publisher. Using psql means that host resolution, and protection of the
- * password against an impostor, work exactly as they do for the subscription.
+ * Queries a subscription's publisher. The query uses psql so that it connects exactly as the
+ * subscription does, with the same host name resolution and the same protection against disclosing
+ * the password to a spoofed server.
  */
 import { OperatingError } from '../../core/errors';
 import { quoteSqlLiteral } from '../../core/postgres/declared';

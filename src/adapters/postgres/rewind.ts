@@ -39,8 +39,9 @@ const NOTHING_TO_DO = /no rewind required/;
 const SINGLE_USER_OPTIONS = ['-c', 'session_preload_libraries=', '-c', 'local_preload_libraries='];
 
 /**
- * Runs crash recovery in single-user mode. pg_rewind would do this with fsync off (`postgres
- * --single -F`). Doing it durably keeps the directory usable until the rewind modifies it.
+ * Runs crash recovery in single-user mode. pg_rewind can do this itself, but it disables fsync
+ * (`postgres --single -F`). Recovering with fsync enabled keeps the data directory crash-safe until
+ * the rewind modifies it.
  */
 export async function recoverInSingleUserMode(
   directory: string,

@@ -1,7 +1,7 @@
 /**
- * Manages a cluster's initial roles and database. The replication role belongs to pgswarm and is
- * always reset to what standbys need. The owner role belongs to the user: pgswarm sets its initial
- * password but preserves one that a user sets later.
+ * Manages a cluster's initial roles and database. The replication role belongs to pgswarm, which
+ * always restores the attributes that standbys need. The owner role belongs to the user: pgswarm
+ * sets its initial password, but does not overwrite a password that a user sets later.
  */
 import { createHash } from 'node:crypto';
 import { ENDPOINT_ROLE, REPLICATION_ROLE } from '../../core/names';
@@ -27,7 +27,10 @@ export interface DesiredRoles {
   readonly database: string;
   readonly passwords: {
     readonly replication: string;
-    /** null leaves the owner role alone, because `pgswarm password` manages its password. */
+    /**
+     * The owner's password, or null to leave the role unchanged because `pgswarm password` manages
+     * it.
+     */
     readonly owner: string | null;
   };
   /** If absent, endpoint roles are left unchanged. */
@@ -50,10 +53,10 @@ interface RoleRow {
 }
 
 /**
- * Setting that stores a digest of the verifier pgswarm set for the owner. It is attached to the
- * replication role so that it travels with the data to standbys, backups and other clusters. After
- * a root key rotation or a restore into a new cluster, it distinguishes an old pgswarm password
- * from one set by a user.
+ * A role setting that stores a digest of the password verifier that pgswarm set for the owner. The
+ * setting is attached to the replication role, so it is copied with the data to standbys, backups
+ * and other clusters. After a root key rotation or a restore into a new cluster, the digest shows
+ * whether the existing password was set by pgswarm or by a user.
  */
 const OWNER_VERIFIER_SETTING = 'pgswarm.owner_verifier';
 const NONE = 'none';
@@ -74,8 +77,8 @@ export async function ensureRoles(
 ): Promise<EnsureRolesResult> {
   const replication = await find(connection, REPLICATION_ROLE);
   const isOurs = verifierMatchesPassword(replication?.rolpassword ?? null, passwords.replication);
-  // Older versions stored no digest, but always set the owner's password together with the
-  // replication role's.
+  // Older versions stored no digest, but always set both passwords together. If the replication
+  // password is current, any unexpected owner password must therefore have been set by a user.
   const given = getRoleSetting(replication, OWNER_VERIFIER_SETTING) ?? (isOurs ? NONE : null);
   const verifier =
     passwords.owner === null
@@ -166,7 +169,7 @@ async function ensureSettings(
   }
 }
 
-/** Creates the database if it is missing. The ownership of an existing one is left to the user. */
+/** Creates the database if it is missing. The owner of an existing database is not changed. */
 async function ensureDatabase(
   connection: LocalConnection,
   database: string,

@@ -31,8 +31,9 @@ const UNKNOWN_PARAMETER = /unrecognized configuration parameter/;
 const DATABASE_UNAVAILABLE_CODES: readonly unknown[] = ['3D000', '55000', '42501'];
 
 /**
- * All servers of a cluster have the same version. It is cached because each rejected attempt adds a
- * line to the server log.
+ * The assumed server version, which is lowered if a server rejects a newer session parameter. It is
+ * cached because each rejected attempt adds a line to the server log. One value is enough, since
+ * all servers in a cluster run the same version.
  */
 let version = VERSION_MAX;
 

@@ -1,4 +1,6 @@
-/** Replication slots: physical ones, one per standby, and the logical ones of subscribers. */
+/**
+ * Manages replication slots: a physical slot for each standby, and the subscribers' logical slots.
+ */
 import { compareLsn, lagBytes, type Lsn } from '../../core/postgres/lsn';
 import { slotName } from '../../core/names';
 import { type LocalConnection } from './local-connection';
@@ -14,7 +16,10 @@ import {
 const TIMEOUT_MS = 10_000;
 /** Kept short because clients are waiting during the shutdown. */
 const END_TIMEOUT_MS = 500;
-/** A mirrored slot is advanced once it needlessly retains this much WAL (one segment). */
+/**
+ * A slot mirrored on a standby is advanced once it is this many bytes (one WAL segment) behind its
+ * target position.
+ */
 const BEHIND_BYTES = 16 * 1024 * 1024;
 
 /**

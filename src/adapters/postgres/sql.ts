@@ -5,8 +5,8 @@ import { ENDPOINT_ROLE, REPLICATION_ROLE } from '../../core/names';
 export const CLONE_APPLICATION_NAME = 'pgswarm clone';
 
 /**
- * CASE guards the functions that apply only to a primary or only to a standby, which could
- * otherwise raise an error.
+ * Queries the server's role and replication status. Some functions raise an error unless they run
+ * on a primary, or on a standby, so their calls are wrapped in CASE.
  */
 export const SERVER_STATUS_SQL = `
 with role as materialized (
@@ -78,8 +78,8 @@ select
 from role`;
 
 /**
- * How long an inactive slot holds back VACUUM. If its standby is disconnected for longer, queries
- * there may be cancelled when it reconnects.
+ * How long an inactive slot may hold back VACUUM. If a standby is disconnected for longer, its
+ * queries may be cancelled when it reconnects.
  */
 const SLOT_XMIN_RETENTION = '5 min';
 
@@ -151,9 +151,9 @@ select count(pg_logical_emit_message(false, 'pgswarm', repeat(' ', 262144))), co
       from (select setting::int as bytes from pg_settings where name = 'wal_segment_size') as segment))
  where not exists (select from pg_replication_slots where slot_type = 'logical')`;
 /**
- * Switches to a new WAL segment and returns the name of the completed one, or of the previous one
- * if the open segment is empty. Everything committed by `atMs` is in that segment or an earlier
- * one.
+ * Switches to a new WAL segment and returns the name of the last completed segment. If the open
+ * segment is empty, no switch occurs. Every transaction committed by `atMs` is in the returned
+ * segment or an earlier segment.
  */
 export const SWITCH_WAL_SQL = `
 select
@@ -248,9 +248,9 @@ export const TERMINATE_SESSIONS_SQL = `
 select pg_terminate_backend(pid)
   from pg_stat_activity where datname = $1 and pid <> pg_backend_pid()`;
 /**
- * Functions needed by pg_rewind on its source (manual: "pg_rewind", Notes), by previews of the
- * current state, and by upstream checks. All but the first few are granted to PUBLIC by default,
- * but users may revoke that.
+ * The functions that the replication role needs for pg_rewind (manual: "pg_rewind", Notes), for
+ * previews of the current data, and for upstream checks. Most are executable by PUBLIC by default,
+ * but are listed because users may revoke that privilege.
  */
 const REPLICATION_FUNCTIONS = [
   'pg_switch_wal()',
@@ -302,7 +302,9 @@ export const OBSOLETE_ENDPOINT_LOGINS_SQL = `
 select rolname::text as name from pg_roles
  where starts_with(rolname, '${ENDPOINT_ROLE}_') and rolname <> all ($1::text[])`;
 
-/** The identity, version and size of this server, for a base backup. */
+/**
+ * Returns the system identifier, version and size of the server from which a base backup is taken.
+ */
 export const BACKUP_SOURCE_INFO_SQL = `
 select
   (select system_identifier::text from pg_control_system()) as system_identifier,
@@ -339,7 +341,10 @@ select translate(
   join pg_roles on pg_roles.oid = relowner
   join pg_namespace on pg_namespace.oid = relnamespace
  where relkind in ('r', 'S') and rolsuper and nspname not in ('pg_catalog', 'information_schema', 'pg_toast')`;
-/** Detects a partly dropped database, which can only be dropped (manual: "DROP DATABASE"). */
+/**
+ * Detects a database left invalid by an interrupted DROP DATABASE. Such a database is unusable and
+ * must be dropped again (manual: "DROP DATABASE").
+ */
 export const IS_INVALID_DATABASE_SQL = `
 select from pg_database where datname = $1 and datconnlimit = -2`;
 /**

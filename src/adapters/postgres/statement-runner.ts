@@ -5,7 +5,8 @@ import { type LocalConnection } from './local-connection';
 const TIMEOUT_MS = 60_000;
 
 /**
- * A failed statement is recorded in `problems` and does not prevent independent ones from running.
+ * Records failed statements in `problems` instead of throwing, so that unrelated statements still
+ * run.
  */
 export class StatementRunner {
   readonly #connection: LocalConnection;
@@ -30,8 +31,8 @@ export class StatementRunner {
   }
 
   /**
-   * Runs the statements in one transaction and returns whether it succeeded. `shown` replaces them
-   * in the log.
+   * Runs the statements in one transaction and returns whether it succeeded. `shown` is logged in
+   * place of the statements, for example to hide a password.
    */
   async runInTransaction(statements: readonly string[], shown = statements): Promise<boolean> {
     if (statements.length === 0) return true;

@@ -83,12 +83,12 @@ export interface DesiredSubscriptions {
   readonly isSynchronous: boolean;
   /** Returns the password in a Docker secret, or null if the secret is not mounted yet. */
   readonly passwordOf: (secret: string) => string | null;
-  /** Returns a recent error of the subscription's workers, if any. */
+  /** Returns a recent error logged by the subscription's workers, or null if there is none. */
   readonly wordsOf: (subscription: string) => string | null;
 }
 
 export interface SubscriptionCheckResult extends SubscriptionReport {
-  /** The problem may be transient and only counts if it persists. */
+  /** Whether the problem may be transient and should be reported only if it persists. */
   readonly mayPass: boolean;
 }
 
@@ -137,9 +137,9 @@ const SLOT_WORDS_MAX = 40;
 const SLOT_DIGITS = 12;
 
 /**
- * Returns a slot name that the publisher's administrators can recognize. A digest distinguishes it
- * from the slots of a different cluster with the same name, or of one restored from this cluster's
- * data.
+ * Returns a slot name that the publisher's administrators can recognize. The name ends in a digest,
+ * so that it cannot collide with the slot of another cluster that has the same name or was restored
+ * from this cluster's data.
  */
 export function subscriptionSlotName(
   { cluster, systemIdentifier }: Pick<SubscriberContext, 'cluster' | 'systemIdentifier'>,
@@ -239,7 +239,8 @@ async function reconcileSubscription(
       words: wordsOf(name),
     });
   } catch (error) {
-    // An unavailable publisher has no changes to apply and may return shortly.
+    // For an existing subscription, treat the error as possibly transient, because the publisher
+    // may be only briefly unavailable.
     return { problem: errorMessage(error), mayPass: seen !== undefined };
   }
 }
@@ -293,8 +294,9 @@ async function runStatements(
 }
 
 /**
- * Drops a subscription and its slot. The publisher must be reachable, or the slot would keep
- * retaining WAL there. Returns null on success, or a message telling the user what to do.
+ * Drops a subscription and its slot. This requires a reachable publisher, because an orphaned slot
+ * would keep retaining the publisher's WAL. Returns null on success, or a message telling the user
+ * what to do.
  */
 async function drop(
   place: SubscriberContext,

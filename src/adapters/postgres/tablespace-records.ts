@@ -1,8 +1,8 @@
 /**
- * Removes tablespace locations from WAL that a copy will replay alongside the original server. A
- * CREATE TABLESPACE record contains an absolute path, which holds the original's files. With an
- * empty path, PostgreSQL creates the tablespace inside the data directory (tablespace.c,
- * `create_tablespace_directories`).
+ * Removes tablespace locations from WAL before it is replayed by a temporary copy that runs
+ * alongside the original server. A CREATE TABLESPACE record contains an absolute path, and the
+ * original server's files are already at that path. If the path is empty, PostgreSQL creates the
+ * tablespace inside the data directory instead (tablespace.c, `create_tablespace_directories`).
  *
  * The format is defined in access/xlogrecord.h and access/xlog_internal.h. Each page has a header,
  * records can span pages, and a record's CRC-32C covers everything except the checksum field.
@@ -35,8 +35,9 @@ interface Piece {
 }
 
 /**
- * Modifies a segment in place. `before` is the `unfinished` result of the previous segment. Throws
- * if a CREATE TABLESPACE record spans both, because its first part may already have been read.
+ * Clears the tablespace locations in a segment, in place. `before` is the `unfinished` result for
+ * the previous segment. Throws if a CREATE TABLESPACE record spans both segments, because
+ * PostgreSQL may already have read the first part of the record.
  */
 export function stripTablespaceLocations(
   segment: Buffer,

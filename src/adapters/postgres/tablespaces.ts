@@ -30,7 +30,10 @@ export interface Tablespace {
   readonly location: string;
 }
 
-/** Other entries in a tablespace location do not belong to PostgreSQL. */
+/**
+ * Whether an entry in a tablespace location is PostgreSQL's version-specific subdirectory. Other
+ * entries do not belong to PostgreSQL.
+ */
 export const isTablespaceFolder = (name: string): boolean => FILES.test(name);
 
 /** Lists the tablespaces stored outside the data directory. */
@@ -80,8 +83,9 @@ export async function moveTablespacesToLocations(dataDirectory: string): Promise
 }
 
 /**
- * Returns pg_basebackup options that put each tablespace under the new data directory, so that it
- * cannot collide with the existing one. Call `settle` afterward to move them into `pg_tblspc`.
+ * Returns pg_basebackup options that copy each tablespace into the new data directory, so that the
+ * copy cannot collide with the existing tablespace. Call `settle` afterward to move the copies into
+ * `pg_tblspc`.
  */
 export function mapTablespaces(
   dataDirectory: string,
@@ -228,8 +232,8 @@ async function moveOut(dataDirectory: string, { oid, location }: Tablespace): Pr
 }
 
 /**
- * Moves a tablespace's files. A directory already at the target is orphaned, but is renamed rather
- * than deleted.
+ * Moves a tablespace's files. If the target directory already exists, it is an unused leftover, but
+ * it is renamed rather than deleted.
  */
 async function moveFiles(from: string, to: string): Promise<void> {
   const names = (await readdir(from).catch(fallbackIfMissing([]))).filter(isTablespaceFolder);
@@ -256,8 +260,8 @@ async function entryKind(path: string): Promise<'link' | 'directory' | null> {
 }
 
 /**
- * Throws if a tablespace is outside the data volume. It cannot move with the data directory, so a
- * copy would either lack it or share it with the original.
+ * Throws if a tablespace is outside the data volume. Such a tablespace cannot be moved with the
+ * data directory, so it would either be missing from a copy or be shared with the original.
  */
 export async function rejectExternalTablespaces(
   dataDirectory: string,

@@ -23,9 +23,12 @@ import {
 } from './upstream-sql';
 
 const TIMEOUT_MS = 5000;
-/** Allows for size queries, which stat every file. */
+/** The timeout for size queries, which are slow because they stat every file. */
 const SLOW_TIMEOUT_MS = 60_000;
-/** Longer than the checkpoint after a promotion may take (`checkpoint_timeout`, 5 minutes). */
+/**
+ * How long to wait for the first checkpoint after a promotion, which can take up to
+ * `checkpoint_timeout` (5 minutes).
+ */
 const CHECKPOINT_MAX_MS = 6 * 60_000;
 const PROMOTED_MAX_MS = 3000;
 const PROMOTED_POLL_MS = 20;
@@ -49,8 +52,9 @@ export interface UpstreamSize {
 }
 
 /**
- * Verifies the upstream's system identifier and creates this server's slot there, if it uses one,
- * so that WAL is retained from the start of the clone (manual: "Streaming Replication Protocol").
+ * Verifies the upstream's system identifier. If this server uses a replication slot, also creates
+ * the slot on the upstream, so that WAL is retained from the start of the clone (manual: "Streaming
+ * Replication Protocol").
  */
 export async function prepareUpstream(upstream: Upstream, password: string): Promise<void> {
   const deadlineMs = performance.now() + ROLES_MAX_MS;
@@ -125,7 +129,7 @@ export async function findConnectableDatabase(
   });
 }
 
-/** Bytes in the upstream's databases and in its WAL. */
+/** Returns the size in bytes of the upstream's databases and of its WAL. */
 export async function queryUpstreamSize(
   upstream: Upstream,
   password: string,
@@ -164,7 +168,8 @@ export async function upstreamHasSegment(
 /** Part of a WAL segment read from the upstream. */
 export interface UpstreamWal {
   /**
-   * The segment that was read. It may be on a later timeline, which supersedes the requested one.
+   * The name of the segment that was read. If the upstream has the same segment on a later
+   * timeline, that version is read instead of the requested version.
    */
   readonly segment: string;
   readonly bytes: Buffer;
@@ -172,7 +177,10 @@ export interface UpstreamWal {
   readonly endLsn: Lsn;
 }
 
-/** Returns null if the upstream does not have the segment. Throws if it is not a primary. */
+/**
+ * Reads part of a WAL segment from the upstream, or returns null if the segment is missing. Throws
+ * if the upstream is not a primary.
+ */
 export async function readUpstreamWal(
   upstream: Upstream,
   password: string,

@@ -2,7 +2,10 @@
 
 export const UPSTREAM_APPLICATION_NAME = 'pgswarm rejoin';
 
-/** Uses only `REPLICATION_FUNCTIONS`, as pg_rewind does, so it needs no additional privileges. */
+/**
+ * Measures the upstream's data and WAL. The query calls only the functions in
+ * `REPLICATION_FUNCTIONS`, so the replication role needs no additional privileges.
+ */
 export const UPSTREAM_SIZE_SQL = `
 select
   (select coalesce(sum(file.size), 0)

@@ -1,7 +1,8 @@
 /**
- * Measures the WAL after an LSN by binary search over page headers. Each page stores the address at
- * which it was written (`XLogPageHeaderData.xlp_pageaddr` in access/xlog_internal.h), so unused
- * pages of a recycled segment are recognizable by their old address.
+ * Measures how much WAL follows an LSN, using a binary search over page headers. Each page stores
+ * the address at which it was written (`XLogPageHeaderData.xlp_pageaddr` in
+ * access/xlog_internal.h), so unused pages of a recycled segment can be recognized by their
+ * outdated address.
  */
 import { open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -19,8 +20,8 @@ interface Segments {
 }
 
 /**
- * Returns the bytes from `start` to the end of the last written page, or null if the WAL is
- * missing.
+ * Returns the number of bytes from `start` to the end of the last written page, or null if the WAL
+ * is missing.
  */
 export async function measureWalAfterLsn(walDirectory: string, start: Lsn): Promise<number | null> {
   const segments = await listSegments(walDirectory);

@@ -29,9 +29,10 @@ export interface WalSegmentSlice {
 }
 
 /**
- * Clears pages of earlier timelines that remain in segments recycled into a later timeline. No
- * server wrote those pages under the segment's current name. Safe to repeat after an interruption.
- * Returns the names of the changed segments.
+ * Clears stale pages from recycled WAL segments. A segment that was recycled for a later timeline
+ * can still contain pages from an earlier timeline, although they were never part of the later
+ * timeline's WAL. The operation is safe to repeat after an interruption. Returns the names of the
+ * modified segments.
  */
 export async function clearStaleWalPages(wal: WalDirectory): Promise<readonly string[]> {
   const cleared: string[] = [];
@@ -83,8 +84,8 @@ export async function readLastWalPage(
 }
 
 /**
- * Durably zeroes from `offset` to the end of its page. Later pages do not belong to the timeline
- * anyway.
+ * Overwrites the rest of the page with zeros, starting at `offset`, and syncs the file. Later pages
+ * need no clearing because they do not belong to the timeline.
  */
 export async function zeroRestOfPage(
   wal: WalDirectory,
@@ -102,7 +103,7 @@ export async function zeroRestOfPage(
 const segmentStartBytes = ({ number }: Segment, segmentBytes: number): bigint =>
   BigInt(number) * BigInt(segmentBytes);
 
-/** Counts how many of the first `pages` pages start before the offset `bytes`. */
+/** Returns the number of pages that start before the offset `bytes`, capped at `pages`. */
 const pagesBefore = (bytes: bigint, pages: number): number =>
   Math.min(pages, Number((bytes + BigInt(PAGE_BYTES) - 1n) / BigInt(PAGE_BYTES)));
 
@@ -141,8 +142,8 @@ interface TimelineDirectory extends WalDirectory {
 }
 
 /**
- * Uses binary search: WAL is written sequentially, so the timeline's pages form a prefix of the
- * segment.
+ * Counts the pages that belong to the segment's timeline. WAL is written sequentially, so these
+ * pages are all at the start of the segment and a binary search can find the last of them.
  */
 async function countOwnPages(
   file: FileHandle,

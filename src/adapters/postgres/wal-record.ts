@@ -47,7 +47,7 @@ export async function readRecordEndLsn(
   }
 }
 
-/** End of a record of `length` bytes that starts at `start`. */
+/** Returns the end LSN of a record that starts at `start` and is `length` bytes long. */
 export function computeRecordEndLsn(start: Lsn, length: number, segmentBytes: number): Lsn {
   let position = lsnBytes(start);
   let left = BigInt(length);

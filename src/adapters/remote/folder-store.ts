@@ -18,16 +18,22 @@ import { syncDirectory } from '../postgres/durable-files';
 import { collectPages, type ListedObject, type ObjectStore } from './object-store';
 
 const TEMPORARY = /\.new-[0-9a-f-]+$/;
-/** A temporary file of this age was left by a crash. */
+/** A temporary file older than this is assumed to have been left behind by a crash. */
 const ABANDONED_AFTER_MS = 24 * 3_600_000;
 const ENTRIES_PER_PAGE = 1000;
-/** Hides network latency without occupying many I/O threads if the mount hangs. */
+/**
+ * Concurrent reads offset network latency. The limit is low so that a hung mount cannot block many
+ * I/O threads.
+ */
 const CONCURRENT_READS = 4;
 const WRITE_ATTEMPTS = 5;
 
 export class FolderStore implements ObjectStore {
   readonly #root: string;
-  /** Found by listings and cleaned up by `remove`, so that a reader never modifies the store. */
+  /**
+   * Temporary files found while listing. They are cleaned up only by `remove`, so that read
+   * operations never modify the store.
+   */
   readonly #temporaryFiles = new Set<string>();
 
   constructor(directory: string) {
@@ -72,7 +78,8 @@ export class FolderStore implements ObjectStore {
           if (codeOf(error) !== 'ENOENT' || attempt === WRITE_ATTEMPTS) throw error;
         }
       }
-      // Any ancestor may be new, or may have been created by a writer that crashed before syncing.
+      // Sync every parent directory. Each may have just been created, either by this call or by a
+      // writer that crashed before syncing it.
       for (const parent of [...parentsOf(name), '']) await syncDirectory(this.#path(parent));
     });
   }
@@ -110,10 +117,14 @@ export class FolderStore implements ObjectStore {
     return page;
   }
 
-  /** Also prunes empty directories, which would otherwise slow down every later listing. */
+  /**
+   * Deletes a file and any parent directories that become empty, since empty directories slow down
+   * listings.
+   */
   async #delete(name: string): Promise<void> {
     await unlink(this.#path(name)).catch(fallbackIfMissing(undefined));
-    // Callers rely on the order of deletions, even across a crash.
+    // Make each deletion durable before returning, because callers rely on the order of deletions
+    // even after a crash.
     await syncDirectory(dirname(this.#path(name))).catch(fallbackIfMissing(undefined));
     for (const parent of parentsOf(name)) {
       try {
@@ -133,7 +144,10 @@ export class FolderStore implements ObjectStore {
     }
   }
 
-  /** A missing volume must not look like an empty store. The slash requires a directory. */
+  /**
+   * Throws if the root directory is missing, so that a missing volume is not mistaken for an empty
+   * store. The trailing slash makes `stat` fail unless the path is a directory.
+   */
   async #requireRoot(): Promise<void> {
     await stat(`${this.#root}/`);
   }
@@ -158,7 +172,10 @@ export class FolderStore implements ObjectStore {
   }
 }
 
-/** The directory is in use, is a mount point or symbolic link, or belongs to an administrator. */
+/**
+ * Errors from `rmdir` that simply stop the pruning: the directory is not empty, is a mount point or
+ * symbolic link, or is protected by its permissions.
+ */
 const NOT_PRUNABLE = ['ENOTEMPTY', 'EEXIST', 'EBUSY', 'ENOTDIR', 'EACCES', 'EPERM'];
 
 const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
@@ -178,8 +195,9 @@ function parentsOf(name: string): readonly string[] {
 }
 
 /**
- * Returns null for a file, and no children for a deleted entry. Avoids the `recursive` and
- * `withFileTypes` options, with which ENOENT can also mean that a single descendant was deleted.
+ * Lists a directory's entries. Returns null for a file, and an empty list if the path no longer
+ * exists. The `recursive` and `withFileTypes` options are avoided because they can also cause
+ * ENOENT when just one entry is deleted during the call.
  */
 async function childrenOf(path: string): Promise<readonly string[] | null> {
   try {
@@ -204,13 +222,17 @@ async function createFile(path: string, content: Buffer): Promise<void> {
     await publish(temporary, path);
   } finally {
     await unlink(temporary).catch((error: unknown) => {
-      // A volume that forbids deletion must still accept uploads. Listings skip the leftover name.
+      // Uploads must succeed even on a volume that forbids deletion. Listings ignore the leftover
+      // temporary file.
       if (!['ENOENT', 'EACCES', 'EPERM'].includes(codeOf(error))) throw error;
     });
   }
 }
 
-/** Unlike a rename, a hard link never replaces a file, but some network file systems lack links. */
+/**
+ * Gives the temporary file its final name. A hard link is preferred because it never replaces an
+ * existing file. Renaming is the fallback for network file systems that do not support hard links.
+ */
 async function publish(temporary: string, path: string): Promise<void> {
   try {
     await link(temporary, path);

@@ -4,7 +4,10 @@ export interface ListedObject {
   readonly bytes: number | undefined;
 }
 
-/** Off-site storage. Every method throws an OperatingError on failure, or the signal's reason. */
+/**
+ * Off-site storage. Every method throws an OperatingError if it fails, or the abort reason if its
+ * signal is aborted.
+ */
 export interface ObjectStore {
   /** Returns all names with this prefix, in any order. Never returns a partial listing. */
   list(prefix: string, signal: AbortSignal): Promise<readonly string[]>;
@@ -14,7 +17,10 @@ export interface ObjectStore {
   get(name: string, signal: AbortSignal): Promise<Buffer>;
   /** Returns when the object is durable. An existing object is left unchanged. */
   put(name: string, content: Buffer, signal: AbortSignal): Promise<void>;
-  /** Succeeds if the object does not exist. Fails with `RemoteDenied` if it is protected. */
+  /**
+   * Deletes an object. A missing object is not an error. Throws `RemoteDenied` if the object is
+   * protected against deletion.
+   */
   remove(name: string, signal: AbortSignal): Promise<void>;
 }
 

@@ -34,7 +34,10 @@ export interface OffSiteRepositoryOptions {
   readonly volume: string;
 }
 
-/** A run id consists of this many digits of the key id, followed by as many random digits. */
+/**
+ * An upload's run ID consists of this many digits of the encryption key's ID, followed by the same
+ * number of random digits.
+ */
 const KEY_TAG_DIGITS = 8;
 
 export class OffSiteRepository {
@@ -66,7 +69,9 @@ export class OffSiteRepository {
     return position === 0 ? 'current' : 'old';
   }
 
-  /** Downloads the part. Throws if it cannot be decrypted. */
+  /**
+   * Downloads a part to determine which key encrypted it. Throws if the part cannot be decrypted.
+   */
   async keyOfPart(base: string, part: UploadPart, signal: AbortSignal): Promise<KeyState> {
     const name = `${base}/${formatPartName(part)}`;
     const sealed = await this.#store.get(name, signal);
@@ -74,7 +79,10 @@ export class OffSiteRepository {
     return this.keyOfRun(readEncryptionKeyId(sealed)) ?? 'unreadable';
   }
 
-  /** Lists the parts whose names below `base` start with `prefix`, page by page. */
+  /**
+   * Lists the parts whose names, relative to `base`, start with `prefix`. Yields one page at a
+   * time.
+   */
   async *parts(
     base: string,
     prefix: string,

@@ -25,7 +25,7 @@ export function createAgents(
   };
 }
 
-/** Adds a timeout for CONNECT, and verification of the store's certificate, to HttpsProxyAgent. */
+/** Extends HttpsProxyAgent with a CONNECT timeout and verification of the store's certificate. */
 class TunnelAgent extends HttpsProxyAgent<string> {
   readonly #connectMs: number;
 
@@ -44,12 +44,15 @@ class TunnelAgent extends HttpsProxyAgent<string> {
     request.once('proxyConnect', ({ statusCode }: { statusCode: number }) => (status = statusCode));
     const verified = {
       ...options,
-      // For an IP address, the base class would compare the certificate with the proxy's name.
+      // If the store is addressed by IP, the base class would wrongly check its certificate against
+      // the proxy's host name.
       checkServerIdentity: (_: string, certificate: PeerCertificate) =>
         checkServerIdentity(options.host ?? '', certificate),
     };
     const socket = await runWithTimeout(this.#connectMs, [], async (signal) => {
-      // Read synchronously by `connect`. Aborting the request does not close a pending tunnel.
+      // Aborting the request does not close a pending tunnel, so pass the signal through
+      // `connectOpts`. Changing this shared object is safe because `connect` reads it
+      // synchronously.
       Object.assign(this.connectOpts, { signal });
       return await super.connect(request, verified);
     });

@@ -6,8 +6,8 @@ import { s3Endpoint, type S3Location } from '../../core/remote/spec';
 import { InvalidResponseError, StatusError } from './s3-errors';
 import { S3Transport, type Timeouts } from './s3-transport';
 
-// The SDK is pinned to a version that supports Node 20. Its notice about later versions would
-// put plain text into the JSON log.
+// The SDK is pinned to a version that supports Node 20. Suppress its warning that future versions
+// will not, which would appear as plain text in the JSON log.
 process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
 
 export function createClient(place: S3Location, keys: OffSiteCredentials, timeouts: Timeouts): S3 {
@@ -31,7 +31,8 @@ export function createClient(place: S3Location, keys: OffSiteCredentials, timeou
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
     expectContinueHeader: false,
-    // S3Store retries, because it also has to cover invalid responses and conflicting writes.
+    // Disable the SDK's retries. S3Store has its own retry loop, which also handles invalid
+    // responses and conflicting writes.
     retryMode: 'standard',
     maxAttempts: 1,
     requestHandler: new S3Transport(keys, timeouts),

@@ -47,7 +47,10 @@ const REGION: Diagnosis = [
 const ENDPOINT_HINT =
   'Check that `archive.remote.s3.endpoint` is the S3 API of the store, and check `addressing`';
 const UNSUPPORTED: Diagnosis = ['refused', 'RemoteMisconfigured', ENDPOINT_HINT];
-/** Transient, because a load balancer may serve a maintenance page. */
+/**
+ * Invalid responses are treated as transient, because a load balancer may be serving a temporary
+ * maintenance page.
+ */
 const INVALID: Diagnosis = ['transient', 'RemoteMisconfigured', ENDPOINT_HINT];
 const UNREACHABLE: Diagnosis = [
   'transient',

@@ -11,9 +11,10 @@ import type * as Client from './s3-client';
 export const loadS3Client = (): typeof Client => require('./s3-client') as typeof Client;
 
 /**
- * Loading blocks the event loop, for seconds under a tight CPU limit, so an instance manager loads
- * the SDK before it can hold a lease. The spec is not known yet at that point, but S3 requires
- * credentials in the secret, and the secrets of a running container never change.
+ * Loads the SDK at startup if the off-site secret contains S3 credentials. Loading blocks the event
+ * loop, possibly for seconds under a tight CPU limit, so it must finish before the instance manager
+ * holds a lease. The spec is not available that early, but the secret is a reliable indicator: S3
+ * cannot be used without credentials, and a running container's secrets never change.
  */
 export async function preloadS3Client(
   secretsDirectory: string,

@@ -28,7 +28,10 @@ export const S3_TIMING: S3Timing = {
   backoffMs: 250,
 };
 const MAX_ATTEMPTS = 5;
-/** Stalled attempts are slow, so fewer are allowed before the failure is reported. */
+/**
+ * Each stalled attempt lasts until the idle timeout, so stalls have a lower retry limit than other
+ * failures.
+ */
 const MAX_STALLS = 2;
 const PAGE_SIZE = 1000;
 
@@ -168,7 +171,10 @@ const hasStatus = (error: unknown, status: number): boolean =>
 /** Copies a substring, which would otherwise keep the whole XML page in memory. */
 const detach = (text: string): string => Buffer.from(text).toString();
 
-/** Only `IsTruncated: false` ends a listing. Without a token, it continues after the last key. */
+/**
+ * Returns the cursor for the next page, or null if the store explicitly reports `IsTruncated:
+ * false`. If the store sends no continuation token, the listing resumes after the last key.
+ */
 function nextCursor(page: ListObjectsV2Output, visited: Set<string>): Cursor | null {
   if (page.IsTruncated === false) return null;
   const token = page.NextContinuationToken ?? '';

@@ -1,4 +1,6 @@
-/** HTTP transport for the AWS SDK that reads whole responses and times out on lack of progress. */
+/**
+ * An HTTP transport for the AWS SDK that buffers each response and times out if a transfer stalls.
+ */
 import { Readable } from 'node:stream';
 import { NodeHttpHandler } from '@smithy/node-http-handler';
 import { type OffSiteCredentials } from '../../core/remote/secret';
@@ -19,7 +21,7 @@ type Request = Parameters<Handle>[0];
 type Response = Awaited<ReturnType<Handle>>['response'];
 
 const CHUNK_BYTES = 64 * 1024;
-/** Far above any part or listing page. Limits memory use if the endpoint is wrong. */
+/** Limits memory use if the endpoint is misconfigured. Valid responses are much smaller. */
 const RESPONSE_MAX_BYTES = 32 * 1024 * 1024;
 
 export class S3Transport extends NodeHttpHandler {
@@ -49,7 +51,8 @@ export class S3Transport extends NodeHttpHandler {
       const body = await readBody(response.body as Readable, progress);
       controller.signal.throwIfAborted();
       if (response.statusCode < 300) checkSuccess(request, response, body);
-      // A store can reject an upload without reading it, which would leave the connection open.
+      // Close the connection, which would stay open if the store rejected the upload without
+      // reading its body.
       else if (request.method === 'PUT') controller.abort();
       response.body = Readable.from([body]);
       return { response };
@@ -106,7 +109,10 @@ async function readBody(body: AsyncIterable<Buffer>, progress: () => void): Prom
   return Buffer.concat(received);
 }
 
-/** The SDK accepts almost any 2xx response, including a login page. */
+/**
+ * Checks that a 2xx response really comes from S3. The SDK accepts almost any such response, even
+ * an HTML login page.
+ */
 function checkSuccess(request: Request, { headers }: Response, body: Buffer): void {
   if (isListing(request)) {
     if (body.includes('</ListBucketResult>')) return;

@@ -4,7 +4,8 @@ import { OperatingError } from '../../core/errors';
 import { isLaterVersion } from '../../core/versions';
 
 /**
- * The version this code targets. Engine 20.10 and later support it, unless their minimum is higher.
+ * The API version that this code targets. Docker Engine supports it from 20.10 onward, except for
+ * releases that have raised their minimum API version.
  */
 const TARGET_API_VERSION = '1.41';
 

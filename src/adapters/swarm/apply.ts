@@ -77,7 +77,8 @@ async function createSecret(
   { name, cluster, purpose }: DesiredSecret,
   value: string | null,
 ): Promise<void> {
-  // The name contains the value's fingerprint. A mismatch could never be detected after creation.
+  // Check that the value matches the fingerprint in the name. Docker never returns a secret's
+  // value, so a mismatch could not be detected later.
   if (value === null || name !== secretName(cluster, purpose, secretFingerprint(purpose, value))) {
     const text = `Could not create the secret ${name}: the cluster's key changed after this step was planned.`;
     throw new OperatingError('stale', 'StaleSecret', text);
@@ -118,8 +119,9 @@ async function updateService(
 }
 
 /**
- * Returning null omits the header, so Swarm keeps the service's credentials. They are cleared if
- * the registry changes. Changing credentials does not replace running containers.
+ * Chooses the X-Registry-Auth header when the operator has no credentials for the new image. If the
+ * registry is unchanged, the header is omitted (null) so that Swarm keeps the stored credentials.
+ * Otherwise the credentials are cleared. Changing credentials does not replace running containers.
  */
 const fallbackAuth = (before: string, after: string): string | null =>
   imageRegistry(before) === imageRegistry(after) ? null : NO_CREDENTIALS;
@@ -129,8 +131,8 @@ const replacesContainer = (difference: string): boolean =>
   !difference.startsWith('label ') || difference.includes(MANAGED_SETTINGS_LABEL);
 
 /**
- * Adds log rotation, unless the daemon is configured with a different log driver, which is then
- * respected.
+ * Adds log rotation if the daemon's default log driver is ROTATING_LOG_DRIVER. Any other driver is
+ * left as the administrator configured it.
  */
 async function withRotation(docker: Docker, spec: DesiredServiceSpec): Promise<DesiredServiceSpec> {
   const { LoggingDriver: usual } = (await docker.get('/info')) as {

@@ -1,7 +1,7 @@
 /**
- * Batches Swarm observations. Clusters that request one in the same event loop turn, for example
- * after a node change or a reconnection, share one observation of all clusters. A lone request
- * observes only its own cluster.
+ * Batches queries for the Swarm's state. If several clusters request an observation in the same
+ * event loop turn, for example after a node change or a reconnection, they share a single query for
+ * all clusters. If only one cluster makes a request, only that cluster is queried.
  */
 import { type ObservedSwarm } from '../../core/observation';
 
@@ -28,8 +28,8 @@ export class BatchedSwarmObserver {
   }
 
   /**
-   * Returns data read after this call. With `sinceMs`, reuses a full observation that started at or
-   * after that time.
+   * Returns an observation that starts after this call. If `sinceMs` is given, an existing
+   * observation of all clusters is reused, provided that it started at or after that time.
    */
   async observe(cluster: string, sinceMs?: number): Promise<ObservedSwarm> {
     const sight = sinceMs === undefined ? this.#enqueue(cluster) : this.#recent(sinceMs);

@@ -27,7 +27,10 @@ import {
   type DockerNodeResponse,
 } from './observe';
 
-/** The data from Docker and its host. The rest comes from the store and the operators. */
+/**
+ * The diagnostics collected from Docker and its host. The remaining diagnostics come from the store
+ * and the operators.
+ */
 export type SwarmDiagnostics = Omit<DiagnosticResults, 'clusters' | 'operator'>;
 
 /** Restricts this module to read-only calls. */
@@ -135,8 +138,9 @@ const emptyToNull = (text: string | undefined): string | null =>
   text === undefined || text === '' ? null : text;
 
 /**
- * Returns how far the daemon's clock is ahead. It was read between request and response, so only a
- * time outside that interval counts as skew.
+ * Returns how many milliseconds the daemon's clock is ahead of the local clock. The daemon took its
+ * timestamp at some point between the request and the response, so only a timestamp outside that
+ * interval indicates skew.
  */
 export function estimateClockSkewMs(
   theirsMs: number,
@@ -217,7 +221,7 @@ function toNodeDiagnostics(node: NodeDetails): NodeDiagnostics {
   const kind = [platform?.OS, platform?.Architecture].filter(Boolean).join('/');
   return {
     ...seen,
-    // A node has no hostname until it first reports.
+    // A node has no hostname until it has reported to a manager.
     hostname: emptyToNull(seen.hostname) ?? seen.id,
     reachability: seen.isManager ? (node.ManagerStatus?.Reachability ?? 'unknown') : null,
     engineVersion: emptyToNull(engine?.EngineVersion),

@@ -6,7 +6,7 @@
 import { createRequire, Module } from 'node:module';
 import type Dockerode from 'dockerode';
 
-/** Pairs of importing package and unused dependency. */
+/** Each entry names a package and one of its dependencies that pgswarm does not use. */
 const UNUSED = [
   ['dockerode', '@grpc/grpc-js'],
   ['dockerode', '@grpc/proto-loader'],
@@ -40,7 +40,7 @@ function fileOf([parent, name]: (typeof UNUSED)[number]): string | null {
     const dockerode = createRequire(require.resolve('dockerode'));
     return createRequire(dockerode.resolve(parent)).resolve(name);
   } catch {
-    // Skipping this module is only an optimization.
+    // The error can be ignored, because stubbing the module is only an optimization.
     return null;
   }
 }

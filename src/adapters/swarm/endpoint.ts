@@ -12,7 +12,7 @@ import { errorMessage, OperatingError } from '../../core/errors';
 export interface DockerEndpoint {
   /** A URL such as `unix:///var/run/docker.sock`, `tcp://host:2375` or `ssh://user@host`. */
   readonly address: string;
-  /** Folder with `ca.pem`, `cert.pem` and `key.pem`; null without TLS. */
+  /** The directory that contains `ca.pem`, `cert.pem` and `key.pem`, or null if TLS is not used. */
   readonly certificates: string | null;
 }
 
@@ -72,7 +72,10 @@ function readJson(file: string): unknown {
   }
 }
 
-/** Docker Desktop and rootless Docker keep the socket in the user's own folders. */
+/**
+ * Prefers a socket in the user's home directory, where Docker Desktop and rootless Docker may place
+ * it.
+ */
 function defaultSocket(): string {
   const own = join(homedir(), '.docker', 'run', 'docker.sock');
   return existsSync(own) ? `unix://${own}` : DEFAULT_SOCKET;

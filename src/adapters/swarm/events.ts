@@ -1,6 +1,7 @@
 /**
- * Watches Docker events, which are only hints to observe Swarm again. Events may be lost, so after
- * every reconnection the caller is told to refresh everything.
+ * Watches Docker events, which serve only to trigger a new observation of the Swarm. Events are
+ * lost while the connection is down, so the caller is told to refresh everything after each
+ * reconnection.
  */
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -9,7 +10,8 @@ import { ignoreAbort } from '../abort';
 
 export interface SwarmChangeEvent {
   /**
-   * `service`, `node`, `network`, `secret` or `config`; `connection` if anything may have changed.
+   * The type of the changed object: `service`, `node`, `network`, `secret` or `config`. The special
+   * type `connection` is emitted after connecting, when any object may have changed.
    */
   readonly type: string;
   readonly name: string;

@@ -7,8 +7,8 @@ import { dockerError, hasErrorCode } from './errors';
 
 export interface ImageInfo {
   /**
-   * Creation time. Together with the layers it identifies an image, as ids differ between image
-   * stores.
+   * The creation time. Images are compared by creation time and layers, because the same image can
+   * have different IDs in different image stores.
    */
   readonly createdAt: string;
   readonly layers: readonly string[];

@@ -1,4 +1,4 @@
-/** Transfers Swarm's Raft leadership. See ``. */
+/** Transfers Swarm's Raft leadership. See `planSwarmLeaderMove` for when this happens. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { OperatingError } from '../../core/errors';
 import {
@@ -19,10 +19,13 @@ interface NodeResponse {
 }
 
 const RETRY_MS = 200;
-/** Must outlast a Raft election, during which all writes fail. */
+/** The retry period must be longer than a Raft election, during which all writes fail. */
 const FINISH_MAX_MS = 120_000;
 
-/** Throws unless all managers are reachable and `id` is the current Raft leader. */
+/**
+ * Transfers Raft leadership away from node `id` by demoting the node and promoting it again. Throws
+ * unless all managers are reachable and the node is the current leader.
+ */
 export async function transferSwarmLeadership(docker: Docker, id: string): Promise<void> {
   const nodes = (await docker.get('/nodes')) as readonly NodeResponse[];
   const managers = nodes.filter(({ Spec: { Role } }) => Role === 'manager');

@@ -20,7 +20,7 @@ export async function observeSwarm(
   return buildSnapshot(await querySwarm(docker, `${CLUSTER_LABEL}=${cluster}`, nowMs));
 }
 
-/** Whether the task's node has reported that it exited. */
+/** Whether the task has exited, as reported by its node. */
 export async function hasTaskExited(docker: Docker, taskId: string): Promise<boolean> {
   const task = (await docker.get(`/tasks/${encodeURIComponent(taskId)}`)) as TaskResponse;
   return isTerminalTaskState(task.Status.State);

@@ -1,11 +1,13 @@
 /**
- * Mounts the root key in the operator containers. `pgswarm install` normally creates it as a Docker
- * secret along with the service. If it is missing, the leading operator creates it and adds it to
- * its own service, which restarts the operators once. This also repairs the service after `docker
- * stack deploy`, which unmounts the secret because the stack file does not list it.
+ * Mounts the root key in the operator containers. `pgswarm install` normally creates the key as a
+ * Docker secret along with the operator service. If the secret is missing, the leading operator
+ * creates it and adds it to the service, which restarts the operators once. This also repairs the
+ * service after `docker stack deploy`, which unmounts the secret because the stack file does not
+ * list it.
  *
- * For rotation, the new key is created as a second secret and replaces the old key at the user's
- * request. It is then stored under the original name, where every version expects it.
+ * During a rotation, the new key is first created as a second secret, and replaces the old key at
+ * the user's request. The new key is then stored under the original secret name, where every
+ * pgswarm version expects it.
  */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
@@ -24,7 +26,10 @@ import { hasErrorCode } from './errors';
 
 const KEY_BYTES = 32;
 const ATTEMPTS_MAX = 5;
-/** Label that identifies the key in a secret without reading it. */
+/**
+ * The label that holds the key's fingerprint, so that the key can be identified without reading the
+ * secret.
+ */
 const FINGERPRINT_LABEL = 'dev.pgswarm.fingerprint';
 
 export type RootKeyMountResult = 'mounted' | 'was mounted already';
@@ -41,7 +46,9 @@ export async function mountRootKey(
     await findSecret(docker, ROOT_KEY_SECRET),
     await findSecret(docker, NEXT_ROOT_KEY_SECRET),
   ];
-  // While the secret is being renamed, only the next key exists. It must never be lost.
+  // At the end of a rotation, the root key secret is deleted and recreated. In between, the
+  // next-key secret holds the only copy of the key, so mount that secret instead of generating a
+  // new key.
   const only = present === null && next !== null ? { id: next.id, name: next.name } : null;
   const id = present?.id ?? (only === null ? await ensureRootKey(docker) : '');
   return await changeService(docker, containerId, (spec) => {

@@ -12,7 +12,10 @@ import { type Store, type StoredRecord } from '../../core/ports';
 import { type Docker } from './docker';
 import { hasErrorCode } from './errors';
 
-/** Swarm accepts labels of 900 kB. No normal record comes close to that size. */
+/**
+ * The size limit for a record, safely below the 900 kB that Swarm accepts in a label. Normal
+ * records are far smaller.
+ */
 const PAYLOAD_BYTES_MAX = 800_000;
 /** A config must have data, so use a note for users who inspect it. */
 const DATA = Buffer.from(`This pgswarm record is stored in the label ${PAYLOAD_LABEL}.\n`).toString(
@@ -21,12 +24,15 @@ const DATA = Buffer.from(`This pgswarm record is stored in the label ${PAYLOAD_L
 
 type Labels = Readonly<Record<string, string>>;
 
-/** Retains the other labels, because an update replaces all of them. */
+/**
+ * A record with all labels of its config object. They must be sent with each update, because an
+ * update replaces all labels.
+ */
 interface LabelledRecord<T> extends StoredRecord<T> {
   readonly labels: Labels;
 }
 
-/** The parts of Docker's `Config` that are read. */
+/** The fields of Docker's `Config` object that this module uses. */
 interface ConfigResponse {
   readonly ID: string;
   readonly Version: { readonly Index: number };
@@ -83,8 +89,8 @@ export function createStore(docker: Docker): Store {
   }
 
   /**
-   * Reads the new version, which Docker omits from write responses. The payload is compared so that
-   * the version of a later write is not mistaken for that of this one.
+   * Reads a record back to obtain its new version, which Docker omits from write responses. Throws
+   * if the payload differs, because the version then belongs to a later write.
    */
   async function readBack<T>(id: string, written: Labels): Promise<StoredRecord<T>> {
     const config = (await docker.get(`/configs/${id}`)) as ConfigResponse;
@@ -110,7 +116,8 @@ function encodePayload(name: string, value: unknown): Labels {
 }
 
 /**
- * An unreadable record must not break the listing. Its value is null, and `read` reports the error.
+ * Parses a record for a listing. An unreadable record gets a null value, so that the other records
+ * can still be listed. `read` reports the parse error.
  */
 function parseRecordOrPlaceholder(config: ConfigResponse): StoredRecord<unknown> {
   try {

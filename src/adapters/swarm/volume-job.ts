@@ -1,6 +1,7 @@
 /**
- * Standalone program that removes the volumes named in its arguments from the local Docker daemon.
- * It retries because a recently removed container may still hold them briefly.
+ * A standalone program that removes volumes from the local Docker daemon. The volume names are
+ * passed as arguments. Removal is retried because a volume can remain in use briefly after its
+ * container is removed.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { errorMessage } from '../../core/errors';

@@ -35,7 +35,10 @@ export async function loadCustomCertificate(
   return { ...files, expiresAt: earliestExpiry(chain) };
 }
 
-/** Bundles often contain an expired cross-signed root that clients ignore, so those are skipped. */
+/**
+ * Returns the earliest expiry time in the chain. CA certificates that have already expired are
+ * skipped, because bundles often contain an expired cross-signed root that clients ignore.
+ */
 function earliestExpiry(chain: string): string {
   const endsMs = [...chain.matchAll(BLOCK)]
     .map(([block]) => Date.parse(new X509Certificate(block).validTo))

@@ -19,7 +19,10 @@ export interface ClusterLoop {
   failed(error: unknown, inARow: number): ErrorKind;
 }
 
-/** Promise actors return an explicit value, so that `undefined` cannot pass for a result. */
+/**
+ * Promise actors return an explicit value, so that an accidental `undefined` is not mistaken for a
+ * result.
+ */
 export type LoopStepResult = 'done';
 
 /** Interval between iterations when no event arrives. */

@@ -42,12 +42,15 @@ import { PrimaryExitPoller } from './primary-exit-poller';
 import { SwarmView } from './swarm-view';
 
 /**
- * Maximum wait for Swarm, which can stall during a leader election. After that, decisions use the
- * previous observation.
+ * How long to wait for Swarm, which can stall during a leader election. If Swarm does not respond
+ * in time, the decision uses the previous observation.
  */
 const SWARM_WAIT_MS = 1_500;
 
-/** For this long into a phase with write downtime, Docker events do not trigger record reloads. */
+/**
+ * At the start of a switchover or failover phase in which no server accepts writes, reloads
+ * triggered by Docker events are deferred for this long to keep the downtime short.
+ */
 const RELOAD_DEFERRAL_MS = 1_000;
 
 /** The control loop evaluates conditions at most this often. */
@@ -64,7 +67,10 @@ export interface ControllerPorts {
   readonly fingerprints: (cluster: string, uid: string) => ClusterSnapshot['fingerprints'];
   /** Checked before every write, so that a leader that was frozen cannot act on stale state. */
   readonly isLeading: () => boolean;
-  /** The guaranteed remaining time as leader. No lease may exceed it. */
+  /**
+   * Returns how long this operator is guaranteed to remain the leader. No lease may last longer
+   * than that.
+   */
   readonly leadingLeftMs: () => number;
   /** Long-term event history. If absent, only the events in the state record are kept. */
   readonly journal?: Journal;
@@ -90,7 +96,10 @@ export class ClusterController implements ClusterLoop {
   #hasTakenOver = false;
   #decision: Decision | null = null;
   #problems: OperatorProblems = NO_OPERATOR_PROBLEMS;
-  /** Kept by source, so that a successful Git poll does not hide a rejected file in the folder. */
+  /**
+   * The reasons why cluster files were rejected. They are tracked per source, so that a successful
+   * Git poll does not clear an error from the watched directory.
+   */
   readonly #refusals = new Map<string, string>();
   #conditions: readonly TrackedCondition[] = [];
   #trackedAtMs = -Infinity;
@@ -199,8 +208,9 @@ export class ClusterController implements ClusterLoop {
   }
 
   /**
-   * The primary and its standbys, as a string for detecting changes. Null if there is no running
-   * primary, the primary is changing, or an unfenced standby is not replicating.
+   * The names of the primary and its standbys, joined into a string that callers compare to detect
+   * topology changes. The value is null if no primary is running, a switchover or failover is in
+   * progress, or an unfenced standby is not replicating.
    */
   get formation(): string | null {
     const view = this.#memory.view();
@@ -218,12 +228,12 @@ export class ClusterController implements ClusterLoop {
     return this.#memory.view()?.primary?.nodeId ?? null;
   }
 
-  /** True if the owner's password differs from the derived one. */
+  /** Whether the owner role's password differs from the password that pgswarm generated. */
   get isPasswordChanged(): boolean {
     return this.#memory.view()?.primary?.report?.isPasswordChanged === true;
   }
 
-  /** The declared database roles whose passwords differ from the derived ones. */
+  /** The declared database roles whose passwords differ from those that pgswarm generated. */
   get passwordsChanged(): readonly string[] {
     return this.#memory.view()?.primary?.report?.declared?.passwordsChanged ?? [];
   }
@@ -255,13 +265,17 @@ export class ClusterController implements ClusterLoop {
     return this.#instances.waitForChange(question, signal);
   }
 
-  /** Returns the new assignment after a long poll, or null if the server must report to get it. */
+  /**
+   * Returns the new assignment after a long poll, or null if the server must send a heartbeat to
+   * fetch it.
+   */
   changedAssignment(question: WatchRequest): HeartbeatResponse | null {
     return this.#hasTakenOver ? this.#instances.changedAssignment(question) : null;
   }
 
   /**
-   * Records why a file was rejected, or clears that with null. The last valid spec still applies.
+   * Records why a cluster file was rejected. A null message clears the error. The last valid spec
+   * remains in effect.
    */
   refuseSpec(message: string | null, source: 'git' | 'folder'): void {
     if (message === null) this.#refusals.delete(source);
@@ -270,7 +284,7 @@ export class ClusterController implements ClusterLoop {
     this.#problems = { ...this.#problems, specRefusal };
   }
 
-  /** Records a problem with the Git source, or clears it with null. */
+  /** Records a problem with the Git source. Passing null clears the problem. */
   setSourceProblem(source: SourceProblem | null): void {
     this.#problems = { ...this.#problems, source };
   }
@@ -376,7 +390,7 @@ export class ClusterController implements ClusterLoop {
     return kind;
   }
 
-  /** Records the latest failure, or clears it with null. */
+  /** Records the latest failure. Passing null clears the failure. */
   #fail(failure: string | null): void {
     this.#problems = { ...this.#problems, failure };
   }
@@ -386,7 +400,8 @@ export class ClusterController implements ClusterLoop {
    * status requests.
    */
   #trackIfDue(): void {
-    // The first second of each phase of a role change is reserved for the change itself.
+    // Skip the evaluation during the first second of each switchover or failover phase, so that it
+    // does not delay the role change.
     const lastMs = Math.max(this.#trackedAtMs, this.#memory.now.phase?.sinceMs ?? -Infinity);
     if (this.#ports.clock.monotonicMs() - lastMs < TRACK_EVERY_MS) return;
     const view = this.#memory.view();

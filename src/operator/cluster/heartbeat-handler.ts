@@ -19,9 +19,15 @@ export interface HeartbeatHandlerPorts {
   readonly memory: ClusterMemory;
   readonly clock: Clock;
   readonly log: Log;
-  /** True if no write by this operator is outstanding, so leases can rely on the cached state. */
+  /**
+   * Whether the outcome of all this operator's writes is known. Only then is it safe to grant a
+   * lease based on the cached state record.
+   */
   readonly isCertain: () => boolean;
-  /** The guaranteed remaining time as leader. No lease may exceed it. */
+  /**
+   * Returns how long this operator is guaranteed to remain the leader. No lease may last longer
+   * than that.
+   */
   readonly leadingLeftMs: () => number;
   /** Called when a report requires a new decision. */
   readonly onNews: () => void;
@@ -56,9 +62,9 @@ export class HeartbeatHandler {
   }
 
   /**
-   * Returns the new assignment after a long poll, or null if it is unchanged or the server must
-   * report first. A server that remains primary must report, because its lease is measured from the
-   * time it sends the report.
+   * Returns the new assignment after a long poll, or null if the assignment is unchanged or the
+   * server must send a heartbeat first. A server that remains the primary always has to send a
+   * heartbeat, because it measures its lease from the time of sending.
    */
   changedAssignment({ server, bootId, digest }: WatchRequest): HeartbeatResponse | null {
     const view = this.#ports.memory.view();
@@ -90,7 +96,8 @@ export class HeartbeatHandler {
 
   /**
    * Stores and classifies a report. `repeated` means a duplicate or out-of-order report, which is
-   * discarded. `news` means that more than the WAL positions changed.
+   * discarded. `same` means that at most the WAL positions changed, and `news` means that something
+   * else changed.
    */
   #storeReport(report: Report): 'repeated' | 'same' | 'news' {
     const { memory } = this.#ports;

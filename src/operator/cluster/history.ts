@@ -18,7 +18,10 @@ export class ClusterHistory {
     this.#journal = journal;
   }
 
-  /** Journals new spec generations and events, including those from users and previous leaders. */
+  /**
+   * Adds new spec generations and events to the journal, including events recorded by the CLI or by
+   * previous leaders.
+   */
   recordEvents(state: ClusterState | null, spec: SpecRecord | null): void {
     if (this.#journal === null || state === null) return;
     if (state.events !== this.#events) {
@@ -30,7 +33,7 @@ export class ClusterHistory {
     this.#journal.add(this.#cluster, [specAppliedEntry(spec, state)]);
   }
 
-  /** Journals a decision after its steps have been applied. */
+  /** Adds a decision to the journal after its steps have been applied. */
   recordDecision({ rule, because, steps }: Decision, view: ClusterView, durationMs: number): void {
     const { record, now } = view.situation;
     const known = new Set(view.state.events);

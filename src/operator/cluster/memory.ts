@@ -22,7 +22,10 @@ export interface ClusterMemoryPorts {
   readonly image: string;
   readonly fingerprints: (uid: string) => ClusterSnapshot['fingerprints'];
   readonly leaderEpoch: number;
-  /** Called when the last lease expires, because no other event may trigger a decision then. */
+  /**
+   * Called when the last lease expires, so that a decision is made promptly even if no other event
+   * arrives.
+   */
   readonly onLeasesOver: () => void;
   readonly recorder: DecisionRecorder;
 }

@@ -1,7 +1,8 @@
 /**
- * Polls Swarm for the primary's container after the primary disconnects. The node reports a
- * container exit to Swarm, but Swarm emits no event for it. Polling stops when the primary reports
- * again or is replaced, or after `POLL_DURATION_MS`, when lease expiry takes over.
+ * After the primary disconnects, polls Swarm to find out whether its container has exited. Polling
+ * is necessary because Swarm emits no event when a node reports a container exit. It stops when the
+ * primary reports again or is replaced, or after `POLL_DURATION_MS`. From then on, a failure is
+ * detected by the expiry of the lease.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Clock } from '../../core/ports';
@@ -11,7 +12,10 @@ const POLL_DURATION_MS = 6_000;
 /** Poll rapidly at first, because any delay in detection adds to the write downtime. */
 const POLL_MS = 20;
 const POLL_GROWTH = 1.1;
-/** Slower interval once the exit is known. The control loop then reads Swarm and decides. */
+/**
+ * The polling interval after Swarm has confirmed the exit. It can be longer because the control
+ * loop has already been notified.
+ */
 const POLL_AFTER_EXIT_MS = 500;
 
 export interface PrimaryExitPollerPorts {

@@ -1,7 +1,7 @@
 /**
- * Records the events and decisions around each change to a cluster, compressed and in memory.
- * Periods without changes are discarded, because a recording needs only the memory at the last
- * decision as its starting point.
+ * Records the events and decisions surrounding each change to a cluster, and keeps the compressed
+ * recordings in memory. Periods without changes are discarded. They are not needed for replay,
+ * because each recording starts with a snapshot of the leader's in-memory state.
  */
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';

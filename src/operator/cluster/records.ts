@@ -10,7 +10,10 @@ import { type Store, type StoredRecord } from '../../core/ports';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 
-/** Timeout for store calls. Raft may be holding an election, and another operator may take over. */
+/**
+ * The timeout for store calls, which can hang during a Raft election. Another operator may take
+ * over in the meantime.
+ */
 const CALL_MAX_MS = 4_000;
 
 export interface ClusterRecordsPorts {
@@ -45,7 +48,10 @@ export class ClusterRecords {
     return this.#state?.value ?? null;
   }
 
-  /** True if no write by this operator is outstanding, so leases can rely on the cached state. */
+  /**
+   * Whether the outcome of all this operator's writes is known. Only then is it safe to grant a
+   * lease based on the cached state record.
+   */
   get isCertain(): boolean {
     return this.#isCertain;
   }
@@ -55,14 +61,18 @@ export class ClusterRecords {
     this.#isStale = true;
   }
 
-  /** Requests a deferrable reload after a Docker event. This operator's writes cause events too. */
+  /**
+   * Requests a reload after a Docker event. The reload may be deferred, because the event may have
+   * been caused by this operator's own write.
+   */
   markPossiblyStale(): void {
     this.#mayBeStale = true;
   }
 
   /**
-   * Reloads the records if needed. `isHurried` defers reloads that only a Docker event requested.
-   * This cannot lose another writer's update, because every write uses compare-and-set.
+   * Reloads the records if needed. In a time-critical phase, a reload requested only by a Docker
+   * event is deferred. Deferring cannot cause another writer's update to be overwritten, because
+   * every write uses compare-and-set.
    */
   async refresh(isHurried = false): Promise<void> {
     if (!this.#isStale && (isHurried || !this.#mayBeStale)) return;

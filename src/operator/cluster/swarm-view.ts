@@ -5,7 +5,10 @@ import { type Clock, type Swarm } from '../../core/ports';
 
 /** Refresh interval when Docker reports no changes. */
 const REFRESH_MS = 15_000;
-/** A periodic refresh may reuse another cluster's query up to this age. */
+/**
+ * A periodic refresh may reuse a result fetched for another cluster if the result is no older than
+ * this.
+ */
 const SHARED_MS = 2_000;
 
 export interface SwarmViewPorts {

@@ -6,15 +6,17 @@ import { type ClusterView } from '../../core/situation';
 import { buildClusterStatus } from '../../core/status';
 
 /**
- * Computes the decision, status and assignments with the report of `server`, and returns the
- * resulting error message, or null on success. The status is skipped for the primary: a rejected
- * report gets no lease, and an error that affects only the status must not stop writes.
+ * Tests a server's report by using it to compute the decision, status and assignments. Returns the
+ * error message if any of these throws, and null otherwise. The status is not computed for the
+ * primary's report: rejecting that report would withhold the lease and stop writes, which an error
+ * in the status alone does not justify.
  */
 export function findReportError(view: ClusterView | null, server: string): string | null {
   if (view === null) return null;
   try {
     const decision = decide(view.situation);
-    // Conditions handle their own errors, so they stay off the path of a heartbeat.
+    // Conditions are not evaluated here. They handle their own errors, and evaluating them would
+    // slow down the heartbeat.
     if (server !== view.state.primary) buildClusterStatus(view, decision, []);
     for (const { name } of view.spec.servers) findAssignment(view, name);
     collectFlushLsns(view);

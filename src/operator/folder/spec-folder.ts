@@ -1,7 +1,8 @@
 /**
- * Watches a folder of cluster files. A file is applied if its contents change while this operator
- * is the leader, or if those contents were never applied before. This keeps a new leader with an
- * outdated copy of the folder from switching the primary back. Deleting a file has no effect.
+ * Watches a directory of cluster files. A file is applied if its contents change while this
+ * operator is the leader, or if those contents have never been applied. This prevents a new leader
+ * with an outdated copy of the directory from reverting a change, such as a switchover. Deleting a
+ * file has no effect.
  */
 import { createHash } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
@@ -14,12 +15,15 @@ import { type Log } from '../../adapters/log';
 
 /** Polling is needed because editors replace files and network file systems send no events. */
 const POLL_MS = 1_000;
-/** A modified file may be partly written, so it must stay unchanged for this long. */
+/**
+ * How long a modified file must remain unchanged before it is read, in case it is still being
+ * written.
+ */
 const SETTLE_MS = 200;
 
 export interface SpecFolderPorts {
   readonly log: Log;
-  /** Reads and checks one file, cross-cluster checks included. */
+  /** Reads and validates one file, including checks against the other clusters. */
   readonly validate: (
     path: string,
   ) => Promise<{ spec: Spec | null; document: unknown; findings: readonly Finding[] }>;
@@ -42,9 +46,9 @@ const isClusterFile = (name: string): boolean => /^[^.].*\.ya?ml$/.test(name);
 export class SpecFolderWatcher {
   readonly #folder: string;
   readonly #ports: SpecFolderPorts;
-  /** Last content seen, by path. */
+  /** The file stamp and content digest of each file when it was last processed, keyed by path. */
   readonly #seen = new Map<string, { readonly stamp: string; readonly digest: string }>();
-  /** Stamps of modified files that have not settled yet, by path. */
+  /** The stamps of modified files that are waiting for SETTLE_MS to pass, keyed by path. */
   readonly #unsettled = new Map<string, string>();
   #timer: NodeJS.Timeout | null = null;
   #isStopped = true;

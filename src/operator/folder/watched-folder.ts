@@ -1,4 +1,4 @@
-/** Stores valid specs from the watched folder and reports invalid ones. */
+/** Stores valid specs from the watched directory and reports invalid files. */
 import { validateDocument, readDocument } from '../../adapters/files/documents';
 import { type Log } from '../../adapters/log';
 import { NO_CLUSTER, specRecordName } from '../../core/names';
@@ -18,7 +18,7 @@ interface FolderDependencies {
   readonly allowed: SpecAllowlists;
 }
 
-/** Returns null if no folder is configured. */
+/** Creates the watcher, or returns null if no directory is configured. */
 export function watchFolder(
   folder: string | null,
   { store, swarm, operator, log, clock, allowed }: FolderDependencies,

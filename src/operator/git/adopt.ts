@@ -1,4 +1,7 @@
-/** `failback: adopt`: pushes a commit that declares the current primary in the cluster file. */
+/**
+ * Implements `failback: adopt` by pushing a commit that declares the current primary in the cluster
+ * file.
+ */
 import { type ParsedGitFile } from '../../adapters/git/files';
 import { editDeclaredPrimary } from '../../adapters/files/edit-primary';
 import { type GitRepository } from '../../adapters/git/repository';
@@ -22,7 +25,10 @@ export interface PrimaryAdoptionResult {
   readonly troubles: ReadonlyMap<string, SourceProblem>;
 }
 
-/** Edits a file only if its version at the branch head is exactly the one that was applied. */
+/**
+ * Updates cluster files to declare their current primaries. A file is edited only if it has not
+ * changed since it was last applied.
+ */
 export async function adoptCurrentPrimaries(
   ports: PrimaryAdoptionPorts,
   { commit, fates, files, records }: GitSyncResult,
@@ -38,7 +44,8 @@ export async function adoptCurrentPrimaries(
     const file = files.find((each) => each.cluster === cluster);
     if (adoption === null || file === undefined || !isApplied(file, record)) continue;
     try {
-      // Push only one commit per round, because the next must be based on the new head.
+      // Push only one commit per poll, because any further commit must be based on the new branch
+      // head.
       await adopt(ports, adoption, { file, head: commit.id }, signal);
       return { isMoved: true, troubles };
     } catch (error) {

@@ -122,7 +122,8 @@ export class GitPoller {
   #reportOutcome(round: GitSyncResult): void {
     const { commit, fates } = round;
     const isNews = (fate: FileSyncOutcome): boolean => fate.outcome !== 'unchanged';
-    // Ignore `applied`, which becomes `unchanged` at the next poll and would be reported twice.
+    // Leave `applied` outcomes out of the deduplication key. They become `unchanged` at the next
+    // poll, which would change the key and report the same commit again.
     const verdict = fates.filter((fate) => isNews(fate) && fate.outcome !== 'applied');
     const key = JSON.stringify([commit.id, verdict]);
     if (key === this.#reported) return;

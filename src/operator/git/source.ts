@@ -119,7 +119,10 @@ async function specRecords(store: Store): Promise<readonly SpecRecord[]> {
   );
 }
 
-/** Always keeps the volumes, so that reverting the commit brings the cluster back. */
+/**
+ * Marks a cluster for deletion. Its volumes are always kept, so that reverting the commit restores
+ * the cluster.
+ */
 async function markDeleted(
   store: Store,
   cluster: string,
@@ -137,7 +140,10 @@ async function markDeleted(
 
 // ── cluster conditions ───────────────────────────────────────────────────────────────────────
 
-/** Reports a problem on the clusters defined in Git, or on all clusters if there are none. */
+/**
+ * Reports a problem in the status of every cluster defined in Git. If no cluster is defined in Git,
+ * the problem is reported for all clusters.
+ */
 function reportSourceProblem({ operator }: GitSourceDependencies, trouble: SourceProblem): void {
   const all = operator.clusters();
   const followed = all.filter((cluster) => operator.specRecord(cluster)?.followed !== undefined);

@@ -1,5 +1,5 @@
 /**
- * One poll of the branch: fetches it, reads the files, and performs the action that
+ * Performs one poll: fetches the branch, reads the cluster files, and carries out the action that
  * `core/git/follow` selects for each cluster. An invalid file does not block other clusters.
  */
 import {
@@ -33,7 +33,10 @@ export interface FileSyncOutcome {
   readonly generation: number | null;
   /** An explanation for the user, or null if none is needed. */
   readonly message: string | null;
-  /** A source problem to report in addition to, or instead of, a rejected spec. */
+  /**
+   * A problem with the Git source to report in the cluster's status, or null. It is reported
+   * separately from a rejected spec.
+   */
   readonly trouble: SourceProblem | null;
 }
 
@@ -193,7 +196,8 @@ async function refuse(
 }
 
 /**
- * Limits event length, since the state record holds 100 events. The condition has the full text.
+ * The maximum length of an event message, because the state record must hold up to 100 events. The
+ * full message is available in the cluster's conditions.
  */
 const NOTE_MAX = 1_000;
 
