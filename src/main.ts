@@ -6,7 +6,8 @@ import type * as Endpoint from './endpoint/main';
 import type * as InstanceManager from './instance/main';
 import type * as Operator from './operator/main';
 
-// `pg` uses `navigator` to detect its runtime. Its fallback loads Node's entire HTTP client.
+// Define `navigator`, which `pg` uses to detect its runtime. Without it, `pg` falls back to a check
+// that loads Node's entire HTTP client.
 if (!('navigator' in globalThis)) {
   Object.assign(globalThis, { navigator: { userAgent: 'Node.js' } });
 }

@@ -46,14 +46,17 @@ import { type DelayedStandbySpec, type ServerSpec, type Spec } from './spec/spec
 import { type ClusterState } from './state';
 
 /**
- * During write downtime, the switchover target polls its LSN and reports every change immediately.
- * A shorter interval would only take CPU time from the switchover.
+ * While the old primary is stopping, the switchover target polls its LSN and reports every change
+ * immediately. More frequent periodic reports would only take CPU time away from the switchover.
  */
 const REPORT_WHILE_STOPPING_MS = 100;
 const REPORT_WHILE_CHECKPOINTING_MS = 250;
 const REPORT_WHILE_ELECTING_MS = 250;
 
-/** Whether servers should use the next key. A server that no longer has one uses its only key. */
+/**
+ * Whether servers should use the next key of a key rotation. A server with no next key falls back
+ * to its current key.
+ */
 const usesNextKey = ({ state, situation: { fingerprints } }: ClusterView): boolean =>
   state.key !== undefined && (fingerprints?.next === undefined || fingerprints.next === state.key);
 
@@ -74,8 +77,8 @@ export function buildAssignment(view: ClusterView, server: ServerView): Assignme
       ...(runsRestoredCopy(state, server.name) ? { isIsolated: true } : {}),
     },
     generation: view.generation,
-    // A restarted instance manager has forgotten its promises, so it must wait for the longest
-    // lease that could apply.
+    // After a restart, an instance manager no longer knows which lease extensions it granted. It
+    // must therefore wait out the longest lease that could be in effect before it can be promoted.
     ttlMs: Math.max(spec.failover.ttlMs, state.contract?.ttlMs ?? 0),
     rollCall: activeRollCall(state),
     ...(isFinalRollCall(state) ? { leaveUpstream: true } : {}),
@@ -104,8 +107,9 @@ function checkpointForBackup({ state, servers }: ClusterView): string | null {
 }
 
 /**
- * The backup order is withheld until PostgreSQL is running and any required checkpoint is done.
- * Once the backup has started, the order stays in the assignment.
+ * Returns the server's backup instruction, which is withheld until PostgreSQL is running and any
+ * required checkpoint has completed. Once the backup has started, the instruction stays in the
+ * assignment.
  */
 function backupOrder(
   view: ClusterView,
@@ -121,8 +125,8 @@ function backupOrder(
 }
 
 /**
- * A restore drill or preview starts only on a running server. The order is withdrawn if the server
- * is changing role or is fenced, and during an in-place restore.
+ * A restore drill or preview starts only on a running server. The instruction is withdrawn if the
+ * server is changing role, the server is fenced, or an in-place restore is in progress.
  */
 function scratchRestoreOrder(
   { state }: ClusterView,
@@ -140,7 +144,10 @@ const hasHigherPriorityWork = (
   server: string,
 ): boolean => restore !== null || [change?.from, change?.to, ...fenced].includes(server);
 
-/** A load order is valid only for the boot in which it began, so a load never starts twice. */
+/**
+ * The instruction to load a dump is withdrawn if the instance manager restarts, so that the same
+ * dump is never loaded twice.
+ */
 function loadOrder(
   { state: { load, primary } }: ClusterView,
   server: ServerView,
@@ -184,8 +191,8 @@ export function collectFlushLsns(view: ClusterView): Readonly<Record<string, Lsn
 }
 
 /**
- * Callers must omit `late` for the primary, because a promoted delayed standby must accept
- * connections.
+ * `late` holds the settings of a delayed standby. Callers must omit it for the primary, because a
+ * delayed standby that has been promoted must accept connections.
  */
 function buildInstanceSettings(spec: Spec, late: DelayedStandbySpec | undefined): InstanceSettings {
   const { version, parameters, hba, database, owner } = spec.postgres;
@@ -376,13 +383,13 @@ function standbyTask(view: ClusterView, server: ServerView): Task {
       };
 }
 
-/** Standbys are told of a role change only once the new primary has been chosen. */
+/** Standbys are notified of a role change only after the new primary has been chosen. */
 const isRoleChanging = ({ change, lastChange }: ClusterState): boolean =>
   change === null ? lastChange?.areCommitsWaiting === true : change.phase !== 'electing';
 
 /**
- * The shutdown LSN of the old primary of a switchover. The new primary received all WAL up to this
- * LSN and started its timeline there.
+ * Returns the LSN at which the old primary shut down during a switchover. The new primary received
+ * all WAL up to this LSN and started its timeline there.
  */
 function endOfOldPrimary(
   { change, lastChange, primary }: ClusterState,

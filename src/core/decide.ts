@@ -75,12 +75,12 @@ export const RULES: readonly Rule[] = [
 ];
 
 export interface Decision {
-  /** Id of the rule that decided; `steady` when none matched. */
+  /** The ID of the rule that made the decision, or `steady` if no rule matched. */
   readonly rule: string;
   readonly because: string;
   /** The steps to apply, in order; empty if the decision is to wait. */
   readonly steps: readonly Step[];
-  /** The rules that matched without acting before evaluation stopped, in table order. */
+  /** The findings of the evaluated rules that matched but took no action, in table order. */
   readonly findings: readonly RuleFinding[];
 }
 
@@ -90,7 +90,9 @@ export interface RuleFinding {
   readonly condition: RaisedCondition | null;
 }
 
-/** Decides the next action. The function is pure: equal situations give equal decisions. */
+/**
+ * Decides the next action. The function is pure: the same snapshot always yields the same decision.
+ */
 export function decide(situation: ClusterSnapshot): Decision {
   const { state } = situation;
   return state === null ? registerCluster(situation) : decideOn(buildClusterView(situation, state));
@@ -161,7 +163,8 @@ export function diagnose(view: ClusterView, decision: Decision | null): readonly
   const wasReached = (id: string): boolean =>
     decision?.findings.some(({ rule }) => rule === id) === true;
   return (isDeleting ? deletionRules : RULES).flatMap((rule) => {
-    // These rules assume that the preceding ones did not match, as in "no server can take over".
+    // Deletion and failover rules assume that the preceding rules did not match. A finding such as
+    // "no server can take over" is therefore valid only if `decide` reached that rule.
     const isOrdered = isDeleting || failoverRules.includes(rule);
     if (!rule.raisesCondition || (isOrdered && !wasReached(rule.id))) return [];
     const outcome = rule.evaluate(view);

@@ -38,7 +38,7 @@ const STAGES = ['full', 'short', 'tight'] as const;
  * settings do not flap.
  */
 const HYSTERESIS_FACTOR = 1.5;
-/** Time allowed for the response to a stage to take effect. */
+/** How long a protective measure may need to take effect after a volume enters a new stage. */
 const REACTION_MS = 5000;
 /** Warn if the volume is forecast to fill up within this time. */
 const FORECAST_WARNING_MS = 60 * 60_000;
@@ -60,7 +60,7 @@ export function freeSpaceThresholds(
   };
 }
 
-/** Computes the current stage, applying hysteresis to the previous stage `before`. */
+/** Classifies a volume's free space. The previous stage is needed to apply hysteresis. */
 export function classifyVolumeSpace(seen: VolumeMeasurement, before: DiskSpaceLevel): VolumeSpace {
   const { sizeBytes, freeBytes, bytesPerSecond } = seen;
   const growth = bytesPerSecond ?? 0;

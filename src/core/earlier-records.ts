@@ -12,8 +12,8 @@ import { decodeStoredContract, encodeStoredContract } from './stored-contract';
 import { withLosses } from './transitions/losses';
 
 /**
- * Infers a missing `cause` from the reason. Versions that know the field always set it when it
- * applies, so a change without it may come from any version.
+ * Infers a missing `cause` from the text of the reason. Current versions also omit `cause` when
+ * none applies, so its absence does not imply that an earlier version wrote the record.
  */
 function withCause(change: RoleChange): RoleChange {
   if (change.cause !== undefined) return change;
@@ -29,8 +29,9 @@ const withCancelledFlag = (result: BackupResult): BackupResult =>
     : result;
 
 /**
- * Versions before 0.3.0 stored zero for an unknown loss, kept no proof, and did not update
- * `lastChange` when they measured a loss.
+ * Marks the data loss of an old failover as unknown unless it was measured. Versions before 0.3.0
+ * stored an unknown loss as zero bytes, did not record whether loss had been ruled out, and did not
+ * update `lastChange` after measuring a loss.
  */
 function withLossVerdict(state: ClusterState): ClusterState {
   const { lastChange, losses, events, change } = state;

@@ -20,7 +20,7 @@ export interface Forecast {
 }
 
 export interface ForecastLine {
-  /** The deciding rule; null for an action that an instance manager takes as a result. */
+  /** The rule that produced this step; null for an action taken by an instance manager. */
   readonly rule: string | null;
   readonly text: string;
 }
@@ -28,7 +28,10 @@ export interface ForecastLine {
 /** A plan that needs more rounds is assumed to be looping. */
 const ROUNDS_MAX = 200;
 
-/** Measured in the lab. Used unless the cluster's last role change was a measured switchover. */
+/**
+ * The downtime measured in benchmarks. It is shown unless the cluster's last role change was a
+ * switchover with a measured downtime.
+ */
 const SWITCHOVER_GAP = 'about 0.4 s (measured: 0.3 to 1.8 s; no transaction is lost)';
 const IN_PLACE_GAP = 'as long as PostgreSQL takes to restart';
 const RESTART_GAP = "about 10 s (Swarm replaces the primary's container)";
@@ -67,8 +70,9 @@ const includesSwitchover = (lines: readonly ForecastLine[]): boolean =>
   lines.some(({ rule }) => rule === 'switchover-stop');
 
 /**
- * What the successor will lack. If the primary switches over only to restart and then takes the
- * role back, another server's current state is used.
+ * Describes what will be missing on the new primary after the planned switchover. If the plan ends
+ * with the same primary, because it switches over only to restart, another server is examined
+ * instead.
  */
 function describeMissingObjects(
   situation: ClusterSnapshot,

@@ -1,6 +1,7 @@
 /**
- * The decision history: each decision's rule, evidence, duration and spec. The state record holds
- * the latest entries, and journals on the operators' volumes keep a longer history.
+ * The decision history, which records the rule, evidence, duration and spec behind each decision.
+ * The state record holds the latest entries, and journals on the operators' volumes keep a longer
+ * history.
  */
 import { describeCommit } from './git/source';
 import { lagBytes } from './postgres/lsn';

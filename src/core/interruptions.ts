@@ -1,7 +1,8 @@
 /**
- * An interruption is an unrequested exit of PostgreSQL or termination of all its sessions. Every
- * report lists the server's latest interruptions, and the cluster history records each one once.
- * Repeats are merged into one event with a count, so that they do not displace other events.
+ * An interruption occurs when PostgreSQL exits unexpectedly or terminates all of its sessions.
+ * Every report lists the server's latest interruptions, and each is recorded once in the cluster
+ * history. Repeated interruptions are merged into one event with a count, so that they do not
+ * displace other events.
  */
 import { type Interruption } from './protocol';
 import { type ClusterState } from './state';

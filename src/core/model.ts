@@ -1,7 +1,8 @@
 /**
- * A small model of Swarm and of healthy instance managers. It computes the situation after a step
- * is applied and after every instance has carried out its assignment. `plan` runs the operator's
- * `decide` against the model; the tests do so from every intermediate state.
+ * A small model of Swarm and of healthy instance managers. It computes the cluster's state after a
+ * step has been applied and every instance has carried out its assignment. `pgswarm plan` runs
+ * `decide` against this model, and the tests use it to check convergence from every intermediate
+ * state.
  */
 import { buildAssignment } from './assignment';
 import { mergeUserSettings } from './swarm/user-settings';
@@ -33,7 +34,7 @@ const NEW_SYSTEM_IDENTIFIER = '7000000000000000001';
 /** The initial LSN of every modelled cluster. The model never writes WAL. */
 const FIRST_LSN: Lsn = '0/3000000';
 
-/** The situation after `step` has been applied. */
+/** Returns the cluster snapshot that results from applying `step`. */
 export function simulateStep(situation: ClusterSnapshot, step: Step): ClusterSnapshot {
   if (step.kind === 'record') {
     const fingerprints = situation.fingerprints ?? NO_FINGERPRINTS;
@@ -58,7 +59,7 @@ export function simulateStep(situation: ClusterSnapshot, step: Step): ClusterSna
   }
 }
 
-/** Keys that do not exist yet have no fingerprint. */
+/** Placeholder fingerprints for keys that have not been derived yet. */
 const NO_FINGERPRINTS = { control: 'new', replication: 'new', owner: 'new', endpoint: 'new' };
 
 function swarmAfter(swarm: ObservedSwarm, step: Exclude<Step, { kind: 'record' }>): ObservedSwarm {
@@ -169,7 +170,10 @@ function withoutReport(situation: ClusterSnapshot, service: string): ClusterSnap
   return { ...situation, observation: { ...situation.observation, reports } };
 }
 
-/** Standbys stop deferring their lowered limits once the primary has restarted with them. */
+/**
+ * A standby defers a lowered limit, such as `max_connections`, only until the primary has restarted
+ * with the new value.
+ */
 function withLimitsReplayed(situation: ClusterSnapshot, { postgres }: Report): ClusterSnapshot {
   if (postgres.state !== 'primary' || postgres.pendingRestart.length > 0) return situation;
   return Object.entries(situation.observation.reports).reduce(
@@ -313,8 +317,8 @@ function requestsDone(
 }
 
 /**
- * Models `pendingRestart`. A start applies the pending parameters, except those that a standby
- * holds back until the primary has restarted.
+ * Models `pendingRestart`. Starting PostgreSQL applies all pending parameters, except those that a
+ * standby defers until the primary has restarted.
  */
 function withPendingRestart(
   done: Outcome | null,

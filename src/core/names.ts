@@ -6,8 +6,8 @@
 /** Label on every object of a cluster; its value is the cluster's name. */
 export const CLUSTER_LABEL = 'dev.pgswarm.cluster';
 /**
- * An invalid cluster name, used to observe Swarm's nodes and networks without any cluster's
- * objects.
+ * A name that no cluster can have. Observing it returns Swarm's nodes and networks, but no
+ * cluster-specific objects.
  */
 export const NO_CLUSTER = '-';
 /** Label on objects of one server; its value is the server's name. */
@@ -19,17 +19,23 @@ export const PAYLOAD_LABEL = 'dev.pgswarm.payload';
 export const CONTROL_NETWORK = 'pgswarm_control';
 /** The operator's stack name in `docker stack`. */
 export const OPERATOR_STACK = 'pgswarm';
-/** The operator's service; its tasks are found as `tasks.<name>` by Swarm's DNS. */
+/**
+ * The name of the operator service. Swarm DNS resolves `tasks.<name>` to the addresses of its
+ * tasks.
+ */
 export const OPERATOR_SERVICE = 'pgswarm_operator';
 /** Port of the operators' API on the control network. */
 export const OPERATOR_PORT = 7700;
 /** Port of every instance manager's health API. */
 export const INSTANCE_PORT = 7701;
-/** Port of an operator's metrics on the control network. Instance managers use the same port. */
+/**
+ * The port on which operators serve metrics on the control network. Instance managers use the same
+ * port.
+ */
 export const METRICS_PORT = INSTANCE_PORT;
 /** Default port of the web page. */
 export const PAGE_PORT = 7780;
-/** Port on which an instance manager receives promise requests from its peers. */
+/** The port on which an instance manager receives the primary's requests for a lease extension. */
 export const PEER_PORT = 7702;
 /** PostgreSQL's port inside every instance's container. */
 export const POSTGRES_PORT = 5432;
@@ -62,7 +68,7 @@ export const endpointAlias = (cluster: string, kind: 'rw' | 'ro'): string =>
 export const applicationNetworkName = (cluster: string): string => `${networkName(cluster)}_apps`;
 export const dataVolumeName = (cluster: string, server: string): string =>
   `pgswarm.${cluster}.${server}.data`;
-/** The volume of this name refers to the same storage on every node. */
+/** The shared volume, which refers to the same storage on every node. */
 export const sharedVolumeName = (cluster: string): string => `pgswarm.${cluster}.shared`;
 export const archiveVolumeName = (cluster: string, server: string): string =>
   `pgswarm.${cluster}.${server}.archive`;
@@ -80,7 +86,10 @@ export const NEXT_ROOT_KEY_FILE = `${ROOT_KEY_FILE}.next`;
  * have the registry appended.
  */
 export const REGISTRY_FILE = 'pgswarm.registry';
-/** As with keys, the fingerprint gives changed credentials a new secret name. */
+/**
+ * Swarm secrets are immutable, so the name includes a fingerprint that changes with the
+ * credentials.
+ */
 export const registrySecretName = (fingerprint: string): string =>
   `${REGISTRY_FILE}.${fingerprint}`;
 
@@ -98,7 +107,10 @@ export const CERTIFICATE_FILE = 'tls';
 export const REMOTE_SECRET_FILE = 'remote';
 /** The secret file that holds a declared role's password. */
 export const passwordFile = (role: string): string => `password.${role}`;
-/** The secret file that holds the password for a publisher, named after its secret. */
+/**
+ * The file that holds the password for connecting to a publisher. It is named after the Swarm
+ * secret that provides it.
+ */
 export const subscriptionPasswordFile = (secret: string): string => `publisher.${secret}`;
 /** The path of a secret inside an instance's container. */
 export const secretFile = (purpose: SecretPurpose): string => `/run/secrets/${purpose}`;

@@ -14,34 +14,47 @@ export interface Observation {
   /** When this leader first saw the current phase of the role change. */
   readonly phaseSinceMs: number | null;
   /**
-   * Write downtime from the old primary's stop until commits were acknowledged again or, while they
-   * still wait, until the new primary accepted writes. Null if not observed.
+   * The write downtime, measured from when the old primary stopped until commits were acknowledged
+   * again. While commits are still waiting for a synchronous standby, it is measured until the new
+   * primary began to accept writes. Null if it was not observed.
    */
   readonly writeGapMs: number | null;
   /** The leases that this term's primary may hold. Expired leases may be omitted. */
   readonly grants: readonly LeaseGrant[];
-  /** When the primary last reported accepting writes to this leader; null if never in this term. */
+  /**
+   * When this operator last received a report that the primary accepts writes; null if it has
+   * received none in this term.
+   */
   readonly acceptedAtMs: number | null;
-  /** Since when the primary has continuously reported the `primary` task; null if it does not. */
+  /**
+   * When the server began to report continuously that it is assigned the primary role; null if it
+   * reports a different task.
+   */
   readonly obeyingSinceMs: number | null;
-  /** Since when this leader has seen each standby streaming without interruption. */
+  /**
+   * The start of each standby's current period of uninterrupted streaming, as observed by this
+   * operator.
+   */
   readonly streamingSinceMs: Readonly<Record<string, number>>;
   /** Each standby's upstream; absent in recordings from earlier versions. */
   readonly feeds?: UpstreamConnections;
   /** When each standby's current replay goal was set (`memory/archive-goals.ts`). */
   readonly lateSinceMs: Readonly<Record<string, number>>;
-  /** Service updates by this leader, with the boot id reported at the time; absent if none. */
+  /**
+   * This operator's latest update of each server's service, with the server's boot ID at that time;
+   * absent if there were no updates.
+   */
   readonly updates?: Readonly<Record<string, ServiceUpdateRecord>>;
   /**
-   * When this leader learned that the user declared each server's data lost; absent if none. Volume
-   * information in earlier reports from that server is invalid.
+   * For each server whose data a user has declared lost, when this operator learned of the
+   * declaration. The volume information in that server's earlier reports is invalid.
    */
   readonly volumesForgottenAtMs?: Readonly<Record<string, number>>;
   /** Servers whose volumes this leader has removed, while the cluster is being deleted. */
   readonly volumesRemoved: readonly string[];
   /**
-   * When this operator became leader. Shortly afterwards, healthy servers may not have reported
-   * yet.
+   * When this operator became leader. For a short time afterwards, even healthy servers may not
+   * have reported to it.
    */
   readonly leadingSinceMs: number;
 }
@@ -54,7 +67,10 @@ export interface ServiceUpdateRecord {
 
 /** A lease as recorded by the operator that granted it. */
 export interface LeaseGrant {
-  /** On the leader's clock, never earlier than the primary's own deadline. */
+  /**
+   * When the lease expires, on the leading operator's clock. This is never earlier than the
+   * primary's own deadline.
+   */
   readonly endsAtMs: number;
   /** The Swarm task that holds the lease; null if unknown, as for a previous leader's grants. */
   readonly taskId: string | null;
@@ -89,7 +105,7 @@ export interface ObservedNode {
   readonly state: string;
   /** `active`, `pause`, `drain`. */
   readonly availability: string;
-  /** Operators run on managers. */
+  /** Whether the node is a Swarm manager and can therefore run an operator. */
   readonly isManager: boolean;
   /** Whether the node is Swarm's Raft leader; absent if unknown. */
   readonly isSwarmLeader?: boolean;
@@ -100,7 +116,7 @@ export interface ObservedNode {
 export interface ObservedService {
   readonly id: string;
   readonly name: string;
-  /** Swarm's version index, the precondition of an update. */
+  /** Swarm's version index. An update succeeds only if this version is still current. */
   readonly version: number;
   /** Docker's `Spec` object, unmodified. */
   readonly spec: unknown;

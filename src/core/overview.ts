@@ -1,4 +1,6 @@
-/** The data for the web page: a summary of every cluster and the details of one. */
+/**
+ * The data for the web page: a summary of every cluster and the details of the selected cluster.
+ */
 import { conditionHeadline } from './conditions/headlines';
 import { type Decision, type RuleFinding } from './decide';
 import { offSiteSummary } from './remote/summary';
@@ -41,7 +43,7 @@ export interface ClusterDetail extends Status {
   readonly offSiteSummary: string | null;
   /** Descriptions of the current decision's steps, in order. */
   readonly steps: readonly string[];
-  /** The findings of rules other than the deciding one. */
+  /** The findings of all rules except the one that made the decision. */
   readonly findings: readonly Pick<RuleFinding, 'rule' | 'because'>[];
 }
 
@@ -100,7 +102,7 @@ export interface OverviewChange {
   readonly clusters?: readonly ClusterSummary[];
   /** Replaces the cluster details entirely; null if the cluster no longer exists. */
   readonly cluster?: ClusterDetail | null;
-  /** The changed fields, if the selected cluster is the same. */
+  /** The fields that changed, if the same cluster is still selected. */
   readonly parts?: Partial<ClusterDetail>;
 }
 

@@ -1,4 +1,7 @@
-/** The effects that the operator needs, as interfaces: adapters implement them, tests fake them. */
+/**
+ * Interfaces for the operator's side effects. They are implemented by the adapters and faked in
+ * tests.
+ */
 import { type ObservedSwarm } from './observation';
 import { type SwarmStep } from './steps';
 
@@ -6,7 +9,7 @@ import { type SwarmStep } from './steps';
 export interface StoredRecord<T> {
   readonly name: string;
   readonly id: string;
-  /** Raft's version index: the precondition of the next write. */
+  /** Raft's version index. A write succeeds only if this version is still current. */
   readonly version: number;
   readonly value: T;
 }
@@ -16,7 +19,7 @@ export interface Store {
   /** Lists all records. An unreadable record has the value null. */
   list(): Promise<readonly StoredRecord<unknown>[]>;
   read<T>(name: string): Promise<StoredRecord<T> | null>;
-  /** Throws OperatingError `stale` when the record exists already. */
+  /** Throws an `OperatingError` of kind `stale` if the record already exists. */
   create<T>(
     name: string,
     value: T,
@@ -29,8 +32,8 @@ export interface Store {
 
 export interface Swarm {
   /**
-   * Returns an observation at least as recent as the call. If `sinceMs` (monotonic) is given, an
-   * observation of all clusters made since then may be reused.
+   * Reads the current state of the Swarm. If `sinceMs` is given, a cached observation made after
+   * that time (on the monotonic clock) may be returned instead.
    */
   observe(cluster: string, sinceMs?: number): Promise<ObservedSwarm>;
   /** Whether a task's container has exited. This query is very cheap. */

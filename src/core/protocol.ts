@@ -61,8 +61,8 @@ export const MIN_PROTOCOL_RESTORE_ROLLBACK = 3;
 /** First version that announces the primary to endpoints and lets them look up passwords. */
 export const MIN_PROTOCOL_ENDPOINTS = 4;
 /**
- * First version that can be promoted despite active promises if the old primary has shut down for
- * the switchover.
+ * First version that can be promoted without waiting for its lease extensions to expire, provided
+ * that the old primary has shut down for the switchover.
  */
 export const MIN_PROTOCOL_HANDOVER = 5;
 /** First version that holds two sets of keys during a rotation. */
@@ -88,9 +88,12 @@ export const HEARTBEAT_MS = 1000;
 export const REPORT_AGE_MAX_MS = 3500;
 /** How long an instance manager waits for a response before also trying the other operators. */
 export const HEARTBEAT_TIMEOUT_MS = 1500;
-/** How long a late response is still accepted. The remainder of its lease is valid. */
+/**
+ * The maximum time after a heartbeat for which its response is still accepted. A lease in a late
+ * response is valid only for its remaining time.
+ */
 export const HEARTBEAT_RESPONSE_MAX_AGE_MS = 3500;
-/** A watch is answered after this long even when nothing changed. */
+/** A long poll is answered after this time even if the assignment has not changed. */
 export const WATCH_TIMEOUT_MS = 20_000;
 
 // ── instance → leader ────────────────────────────────────────────────────────────────────────
@@ -102,7 +105,10 @@ export interface Report {
   readonly bootId: string;
   /** The instance manager's `PROTOCOL_VERSION`; absent means 1. */
   readonly protocol?: number;
-  /** Incremented for each report of a boot. Duplicate and out-of-order reports are ignored. */
+  /**
+   * Incremented for each report since the instance manager started. Duplicate and out-of-order
+   * reports are ignored.
+   */
   readonly sequence: number;
   /**
    * The assignment that this instance is acting on; null until the first one. The task is included
@@ -113,14 +119,20 @@ export interface Report {
     readonly leaderEpoch: number;
     readonly term: number;
     readonly task: Task['kind'];
-    /** The contract that the primary has adopted. */
+    /** The lease contract that the primary is currently applying. */
     readonly contract: LeaseContract | null;
-    /** The LSNs and state in this report were observed after this roll call was received. */
+    /**
+     * The ID of the roll call that this report answers. The reported LSNs and state were observed
+     * after the roll call was received.
+     */
     readonly rollCall: string | null;
   } | null;
   /** The Swarm task id of this container; null outside Swarm. */
   readonly taskId: string | null;
-  /** How much longer the server refuses promotion, because of a promise or a recent start. */
+  /**
+   * The time until the server can be promoted. It must wait after extending the primary's lease and
+   * after starting up.
+   */
   readonly promiseLeftMs: number | null;
   /** Swarm is stopping the container. A primary requests a switchover before it stops. */
   readonly isLeaving: boolean;
@@ -130,15 +142,21 @@ export interface Report {
   readonly reclonedFor?: string;
   /** Primary only: whether a user has changed the owner's password; absent until checked. */
   readonly isPasswordChanged?: boolean;
-  /** Primary only: the declared roles and databases; absent if none, or if unsupported. */
+  /**
+   * The status of the declared roles and databases, reported only by the primary. Absent if none
+   * are declared, and in earlier versions.
+   */
   readonly declared?: DeclaredObjectsReport;
-  /** Primary only: the publications and subscriptions; absent if none, or if unsupported. */
+  /**
+   * The status of the publications and subscriptions, reported only by the primary. Absent if there
+   * are none, and in earlier versions.
+   */
   readonly logical?: LogicalReplicationReport;
   /** The WAL that this server had and the new primary lacks, measured when it rejoined. */
   readonly divergence: Divergence | null;
   /**
-   * A term in which this server was primary, and for which it has verified that the new primary has
-   * all of its commits.
+   * A term in which this server was primary and lost no data: the server has verified that the new
+   * primary has every commit from that term.
    */
   readonly losslessTerm?: number;
   /**
@@ -159,7 +177,7 @@ export interface Report {
   readonly busy: string | null;
   /** Why the instance cannot carry out its assignment. It keeps retrying with backoff. */
   readonly problem: Problem | null;
-  /** The last change for which a CHECKPOINT has been completed. */
+  /** The ID of the last role change or backup for which a CHECKPOINT was completed. */
   readonly checkpointedFor: string | null;
   /** The server's address on the cluster network; absent while unknown. */
   readonly address?: string;
@@ -167,21 +185,30 @@ export interface Report {
    * PostgreSQL accepts TLS connections. Absent in earlier versions and in images without OpenSSL.
    */
   readonly isEncrypted?: true;
-  /** Why the certificate in the spec is not in use; absent if it is, or if none is configured. */
+  /**
+   * Why the certificate from the spec cannot be used; absent if it is in use or no certificate is
+   * configured.
+   */
   readonly certificateProblem?: string;
-  /** When the certificate of `tls.secret` expires (ISO 8601); absent if none is in use. */
+  /**
+   * When the certificate in `tls.secret` expires (ISO 8601); absent if no such certificate is in
+   * use.
+   */
   readonly certificateExpiresAt?: string;
   /** The enabled background workers; absent in reports of versions before 0.3.0. */
   readonly workers?: readonly WorkerReport[];
-  /** Disk space of the data volume, even if PostgreSQL is stopped; null until measured. */
+  /** Disk space on the data volume, reported even if PostgreSQL is stopped; null until measured. */
   readonly dataVolume: VolumeSpace | null;
   /** Absent unless this server uploads the off-site copy. */
   readonly remote?: OffSiteReport;
   /** Null until there is something to archive. */
   readonly archive: ArchiveReport | null;
-  /** The state of the current or most recent backup order. */
+  /** The progress of the current or most recent backup. */
   readonly backup: BackupTaskProgress | null;
-  /** The state of the most recent dump load; absent if none, or if unsupported. */
+  /**
+   * The progress of the most recent dump load. Absent if there has been none, and in earlier
+   * versions.
+   */
   readonly load?: DumpLoadProgress | null;
   /** The backups in the archive volume, oldest first. */
   readonly backups: readonly BackupSummary[];
@@ -189,11 +216,14 @@ export interface Report {
   readonly rehearsal: ScratchRestoreProgress | null;
   /** The result of checking the current or most recent recovery target. */
   readonly prospect: RestoreFeasibility | null;
-  /** Set while a restored copy replaces the server's data and the original is kept beside it. */
+  /**
+   * The progress of an in-place restore. Set while the server uses a restored copy and still keeps
+   * its original data directory.
+   */
   readonly restored: RestoreProgress | null;
   /**
-   * This server's view of the data in another server's shared-storage folder; absent if not checked
-   * yet or not applicable.
+   * What this server can read in another server's directory on shared storage. Absent until the
+   * first check, or if not applicable.
    */
   readonly shared?: SharedStorageReport;
   /** Absent until the databases have been inspected, and in earlier versions. */
@@ -201,16 +231,18 @@ export interface Report {
   /** Absent if there are no logical slots, before the first check, and in earlier versions. */
   readonly logicalSlots?: readonly LogicalSlotReport[];
   /**
-   * The standby slots that logical subscribers wait for, now or after promotion; absent if none.
+   * The slots of the standbys that must receive a change before logical subscribers do. On a
+   * standby, the list takes effect after promotion. Absent if there are none.
    */
   readonly subscribersAwait?: readonly string[];
   /**
-   * Recent interruptions, oldest first. Absent if none since this boot, and in earlier versions.
+   * Recent interruptions, oldest first. Absent if there have been none since the instance manager
+   * started, and in earlier versions.
    */
   readonly interruptions?: readonly Interruption[];
 }
 
-/** An unrequested exit of PostgreSQL, or termination of all its sessions. */
+/** An event in which PostgreSQL exited unexpectedly or terminated all of its sessions. */
 export interface Interruption {
   /** A unique id. */
   readonly id: string;
@@ -240,7 +272,10 @@ export interface DeclaredObjectsReport {
   readonly problem: string | null;
   /** The roles whose password a user has changed. */
   readonly passwordsChanged: readonly string[];
-  /** The logins that were applied, as JSON; absent if none. */
+  /**
+   * The password rotations (`settings.logins`) that have been applied, as JSON; absent if there are
+   * none.
+   */
   readonly loginsDone?: string;
 }
 
@@ -262,9 +297,12 @@ export interface LogicalReplicationReport {
     readonly copied: number;
     /** Bytes transferred by the table copies in progress. */
     readonly copiedBytes: number;
-    /** Publisher WAL not yet received; null if unknown. */
+    /** The amount of WAL on the publisher that has not been received yet; null if unknown. */
     readonly lagBytes: number | null;
-    /** The number of apply and table copy errors. Both are retried. */
+    /**
+     * The number of errors while applying changes or copying tables. PostgreSQL retries both
+     * operations.
+     */
     readonly errors: number;
     /** Why changes are not being replicated; null if replication works. */
     readonly problem: string | null;
@@ -273,7 +311,8 @@ export interface LogicalReplicationReport {
 
 export interface SettingsReport {
   /**
-   * Lowered limits that a standby applies at its next restart, once the primary has applied them.
+   * Parameters, such as `max_connections`, whose lower value a standby must defer. They take effect
+   * when the standby restarts after the primary has applied them.
    */
   readonly heldBack: readonly string[];
   /** PostgreSQL failed to start with the new settings and is running with the previous ones. */
@@ -299,13 +338,13 @@ export interface ArchiveReport {
   readonly waiting: number;
   /** The remaining time of a user-requested archiving pause. */
   readonly pausedLeftMs: number | null;
-  /** Disk space of the archive volume; null if it could not be measured. */
+  /** Disk space on the archive volume; null if it could not be measured. */
   readonly room: VolumeSpace | null;
   /** The recovery window; null until it has been computed. */
   readonly window: RecoveryWindowReport | null;
   /** How long the server has had unarchived WAL; 0 if it has none. Absent in earlier versions. */
   readonly behindMs?: number;
-  /** The first WAL file of a gap that repair has failed to close; absent if there is none. */
+  /** The first WAL file in a gap that could not be repaired; absent if there is no such gap. */
   readonly missingFile?: string;
 }
 
@@ -396,7 +435,10 @@ export interface PrimaryReport {
   /** `pg_current_wal_flush_lsn()`. */
   readonly lsn: Lsn;
   readonly standbys: readonly StreamingStandby[];
-  /** `synchronous_standby_names`; null for a second after a start or a reload. */
+  /**
+   * The value of `synchronous_standby_names`; null during the first second after PostgreSQL starts
+   * or reloads its configuration.
+   */
   readonly syncNames: string | null;
   /**
    * All PostgreSQL processes are known to have applied `syncNames`. This cannot be confirmed during
@@ -406,7 +448,7 @@ export interface PrimaryReport {
   /** Whether the declared database and its owner exist; absent if not checked. */
   readonly isProvided?: boolean;
   readonly pendingRestart: readonly string[];
-  /** Free space in the data volume; absent if it could not be measured. */
+  /** Free space on the data volume; absent if it could not be measured. */
   readonly freeBytes?: number;
   /** Absent in earlier versions. */
   readonly connections?: Connections;
@@ -418,7 +460,7 @@ export interface Connections {
   readonly allowed: number;
 }
 
-/** A row of `pg_stat_replication`, by the standby's server name. */
+/** A row of `pg_stat_replication`, identified by the standby's server name. */
 export interface StreamingStandby {
   readonly server: string;
   readonly state: 'startup' | 'catchup' | 'streaming' | 'backup' | 'stopping';
@@ -455,7 +497,7 @@ export interface StandbyReport {
   /** The standbys that stream from this one. Absent if none, and in earlier versions. */
   readonly standbys?: readonly StreamingStandby[];
   readonly pendingRestart: readonly string[];
-  /** Free space in the data volume; absent if it could not be measured. */
+  /** Free space on the data volume; absent if it could not be measured. */
   readonly freeBytes?: number;
   /** Absent in earlier versions. */
   readonly connections?: Connections;
@@ -470,7 +512,7 @@ export interface Problem {
 
 /** WAL of an old primary beyond the point where the new timeline begins. */
 export interface Divergence {
-  /** The term in which the server was primary, as far as it knew. */
+  /** The last term in which this server knew itself to be the primary. */
   readonly term: number;
   readonly timeline: number;
   readonly fromLsn: Lsn;
@@ -504,34 +546,38 @@ export interface Assignment {
   readonly term: number;
   readonly task: Task;
   readonly settings: InstanceSettings;
-  /** The spec generation from which the settings derive; absent from earlier operators. */
+  /** The spec generation from which the settings were derived. Older operators omit this field. */
   readonly generation?: number;
   /** The cluster's lease duration. An instance refuses promotion for this long after startup. */
   readonly ttlMs: number;
   /**
-   * Asks the instance to observe its state again and report it with this id. Until the roll call is
-   * withdrawn, the instance gives the primary no promises, so that the operator can rely on the
-   * answer.
+   * The ID of a roll call, which asks the instance to check its state again and report it with this
+   * ID. Until the roll call is withdrawn, the instance must not extend the primary's lease, so that
+   * the operator can rely on the answer.
    */
   readonly rollCall: string | null;
   /**
-   * The standby must stop receiving WAL from any source before it answers the roll call, until this
-   * flag is withdrawn. Its reported LSN is then final, and it acknowledges no commits even if the
-   * old primary is still running. If absent, replication continues. Earlier versions ignore the
-   * flag.
+   * The standby must stop receiving WAL from any source before it answers the roll call, and stay
+   * disconnected while this flag is set. Its reported LSN is then final, and it acknowledges no
+   * commits even if the old primary is still running. Earlier versions ignore the flag.
    */
   readonly leaveUpstream?: true;
   /** The host names and addresses that clients use to connect to this server; absent if unknown. */
   readonly names?: readonly string[];
   /** The other servers in the spec. Servers fill gaps in their archives from one another. */
   readonly others: readonly string[];
-  /** A backup to take once. */
+  /** A backup to take. Repeating the instruction does not start another backup. */
   readonly backup: BackupInstruction | null;
-  /** A restore drill or preview to run once. A preview is kept while the order is present. */
+  /**
+   * A restore drill or preview to run once. A preview is kept for as long as the assignment
+   * contains this instruction.
+   */
   readonly rehearsal: ScratchRestoreInstruction | null;
-  /** A recovery target whose reachability the server should check against its archive. */
+  /**
+   * A planned restore. The server should check whether its archive can reach the recovery target.
+   */
   readonly prospect: InPlaceRestoreRequest | null;
-  /** A dump to load once. */
+  /** A dump to load. Repeating the instruction does not load it again. */
   readonly load?: DumpLoadInstruction | null;
   /** The report interval, which is shorter while a role change is waiting for this instance. */
   readonly reportEveryMs: number;
@@ -560,7 +606,7 @@ export type Task =
       readonly idleSlots?: readonly string[];
       /** Run one CHECKPOINT for this id and report its completion. */
       readonly checkpointFor: string | null;
-      /** Set if PostgreSQL will be stopped after that CHECKPOINT. */
+      /** Set if PostgreSQL will be stopped after the CHECKPOINT requested by `checkpointFor`. */
       readonly isAboutToStop?: true;
       /** The lease settings, or null if no lease is required (`failover.mode: manual`). */
       readonly contract: LeaseContract | null;
@@ -568,8 +614,9 @@ export type Task =
       /** Restart PostgreSQL once for this request and report its completion. */
       readonly restartFor: string | null;
       /**
-       * Set only if the old primary is known to have shut down for this switchover and to stay
-       * down. Promises given to it then do not delay the promotion.
+       * Set only if the old primary has confirmed that it shut down for this switchover and will
+       * stay down. The new primary then need not wait for the lease extensions that it granted to
+       * expire.
        */
       readonly isHandedOver?: true;
       /**
@@ -578,8 +625,8 @@ export type Task =
        */
       readonly subscribersAwait?: readonly string[] | null;
       /**
-       * The id of the accepted restore, whose copy becomes the server's data. Any other restored
-       * copy is replaced by the original data.
+       * The ID of the accepted restore. The copy created by that restore permanently replaces the
+       * server's data. A copy from any other restore is rolled back.
        */
       readonly accepted?: string;
     }
@@ -592,13 +639,13 @@ export type Task =
       /** The synchronous set that applies from the first commit after this standby is promoted. */
       readonly sync: SyncSet | null;
       /**
-       * The slots that logical subscribers wait for after this standby is promoted. A list also
-       * enables synchronization of the primary's logical slots.
+       * The slots that logical subscribers will wait for if this standby is promoted. Any non-null
+       * value also makes the standby synchronize the primary's logical slots.
        */
       readonly subscribersAwait?: readonly string[] | null;
       /**
-       * Logical slots left from this server's time as primary that block slot synchronization;
-       * absent if none.
+       * Logical slots that remain from when this server was primary and now block slot
+       * synchronization; absent if there are none.
        */
       readonly outdatedSlots?: readonly string[];
       readonly restartFor: string | null;
@@ -623,7 +670,8 @@ export type Task =
    */
   | { readonly kind: 'idle'; readonly holder: string; readonly isOutdated?: true }
   /**
-   * Shared storage: copy the data from the folder of `from` and tag it. Do not start PostgreSQL.
+   * Shared storage: copy the data from the directory of the server `from`, and tag the copy. Do not
+   * start PostgreSQL.
    */
   | { readonly kind: 'take-over'; readonly from: string; readonly volumeId: string }
   /** Shut down cleanly, stay stopped, and report the end of WAL. */
@@ -638,11 +686,16 @@ export interface LeaseContract {
    * operator responds.
    */
   readonly peers: readonly string[];
-  /** The number of peers whose promise is not required; absent means 0. */
+  /**
+   * How many peers may be unreachable when the primary asks for a lease extension; absent means 0.
+   */
   readonly maySkip?: number;
 }
 
-/** A commit is acknowledged when `number` of these servers have it; names sorted. */
+/**
+ * A commit is acknowledged once it has been replicated to `number` of the servers in `names`. The
+ * names are sorted.
+ */
 export interface SyncSet {
   readonly number: number;
   readonly names: readonly string[];
@@ -662,8 +715,8 @@ export interface HeartbeatResponse {
   /** The leading operator's wall-clock time (ISO 8601); absent in earlier versions. */
   readonly now?: string;
   /**
-   * When the response was created, on the leading operator's monotonic clock, because responses can
-   * arrive out of order. Absent in earlier versions, which respond only to reports.
+   * When the response was created, on the leading operator's monotonic clock. Used to detect
+   * responses that arrive out of order. Absent in earlier versions, which respond only to reports.
    */
   readonly atMs?: number;
 }
@@ -691,7 +744,7 @@ export interface Upstream extends ServerLocation {
 
 /** The part of the spec from which an instance renders its configuration. */
 export interface InstanceSettings {
-  /** The PostgreSQL major version in the spec; absent from earlier operators. */
+  /** The PostgreSQL major version in the spec. Older operators omit this field. */
   readonly version?: number;
   readonly parameters: Readonly<Record<string, string>>;
   readonly hba: readonly string[];
@@ -712,7 +765,7 @@ export interface InstanceSettings {
   /** The declared roles and databases other than the owner and its database; absent if none. */
   readonly roles?: readonly RoleSpec[];
   readonly databases?: readonly DatabaseSpec[];
-  /** Absent from earlier operators, in which case no publication or subscription is dropped. */
+  /** Older operators omit this field, in which case no publication or subscription is dropped. */
   readonly logical?: LogicalSettings;
   /** Roles whose password was changed by `pgswarm password`; absent if none. */
   readonly logins?: LoginRotations;

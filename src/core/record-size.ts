@@ -1,18 +1,30 @@
 /**
- * Keeps the state record within Swarm's size limit. A record that cannot be written blocks backups
- * and role changes, so every write passes through here, including that of an already large record.
+ * Keeps the state record within Swarm's size limit, because a record that cannot be written would
+ * block backups and role changes. The limit is enforced on every write, even if the stored record
+ * is already too large.
  */
 import { type ClusterEvent, type ClusterState } from './state';
 import { truncate } from './truncate';
 
-/** Half of the store's limit. The rest is left for earlier versions, which do not truncate. */
+/**
+ * Half of the store's size limit. This leaves headroom for earlier versions, which do not truncate
+ * the record.
+ */
 const TARGET_BYTES = 400_000;
-/** These events are kept even if the other fields exceed the target. */
+/**
+ * The space reserved for recent events, even if the other fields already exceed the target size.
+ */
 const EVENTS_MIN_BYTES = 50_000;
-/** Fields copied from the spec must not be altered. The limit on the spec record bounds them. */
+/**
+ * These fields are copied from the spec and must not be truncated. Their size is already bounded by
+ * the size limit of the spec record.
+ */
 const VERBATIM: readonly string[] = ['.backup.begun.order.spec', '.rehearsal.begun.order.query'];
 
-/** Names, ids and LSNs are far too short to be truncated, so no decision is affected. */
+/**
+ * Truncates long strings and drops old events. Decisions are not affected, because names, IDs and
+ * LSNs are far too short to be truncated.
+ */
 export function truncateToSizeLimit(state: ClusterState): ClusterState {
   const truncated = truncateStrings(state, '') as ClusterState;
   if (jsonByteLength(truncated) <= TARGET_BYTES) return truncated;
@@ -32,7 +44,10 @@ function truncateStrings(value: unknown, path: string): unknown {
   );
 }
 
-/** The spec is stored with a backup for information only. */
+/**
+ * Drops the copy of the spec from the backup instruction. This is safe because the copy is purely
+ * informational.
+ */
 function withoutSpecCopy(state: ClusterState): ClusterState {
   const { backup } = state;
   if (backup?.begun == null) return state;

@@ -28,7 +28,7 @@ import { type ClusterState } from './state';
 /** All inputs of `decide`, including the time, ids and key fingerprints. */
 export interface ClusterSnapshot {
   readonly record: SpecRecord;
-  /** null until the cluster's first record is written. */
+  /** Null until the cluster's state record exists. */
   readonly state: ClusterState | null;
   readonly observation: Observation;
   /** The observer's monotonic clock. */
@@ -36,11 +36,13 @@ export interface ClusterSnapshot {
   /** The wall-clock time, in ISO 8601. */
   readonly now: string;
   readonly leaderEpoch: number;
-  /** A fresh random id, used only for the first record. */
+  /** A new random ID, used only when the state record is first created. */
   readonly newUid: string;
   /** The operator's own image, which new clusters use. */
   readonly image: string;
-  /** Fingerprints of the cluster's derived keys; null while there is no record to derive from. */
+  /**
+   * The fingerprints of the cluster's derived keys; null until the cluster's state record exists.
+   */
   readonly fingerprints: Fingerprints | null;
 }
 
@@ -123,7 +125,8 @@ function desiredFor(
   servers: readonly ServerView[],
 ): DesiredSwarmState | null {
   const { fingerprints } = situation;
-  // Without the key that the servers use, this operator would derive the wrong objects.
+  // If this operator does not have the root key that the servers use, it cannot compute the correct
+  // secrets and services.
   const isKnown =
     state.key === undefined || [fingerprints?.control, fingerprints?.next].includes(state.key);
   if (fingerprints === null || !isKnown) return null;
@@ -183,8 +186,8 @@ function reportFields(
   const isFresh = seen !== undefined && nowMs - seen.seenAtMs <= REPORT_AGE_MAX_MS;
   const report = isFresh ? seen.report : null;
   const forgottenAtMs = observation.volumesForgottenAtMs?.[server] ?? -Infinity;
-  // A server on a restored copy counts as neither primary nor standby. The copy is isolated until
-  // it is accepted, and the server regains its role only when no data is set aside any more.
+  // A server that is running on a restored copy counts as neither primary nor standby, because the
+  // copy is isolated. The server regains its role once the restore has been accepted or undone.
   const postgres = report?.restored == null ? report?.postgres : undefined;
   return {
     report,
@@ -225,7 +228,7 @@ function newest(tasks: readonly ObservedTask[]): ObservedTask | null {
   return tasks.toSorted((a, b) => a.createdAt.localeCompare(b.createdAt)).at(-1) ?? null;
 }
 
-/** The error of the newest task, or of the one before it while the newest has not run yet. */
+/** Returns the most recent task error, or null if the newest task is running. */
 function taskErrorOf(tasks: readonly ObservedTask[]): string | null {
   const latest = newest(tasks);
   if (latest === null || latest.state === 'running') return null;
@@ -250,8 +253,8 @@ export function unlistedPrimary({ primary, state, situation }: ClusterView): Ser
 }
 
 /**
- * The server being initialised. Null if it was removed from the spec, so that another can be
- * chosen.
+ * The server that is being initialized. Returns null if that server has been removed from the spec,
+ * so that a different server can be chosen.
  */
 export const serverBeingInitialized = ({
   state: { initialising },
@@ -259,7 +262,10 @@ export const serverBeingInitialized = ({
 }: Pick<ClusterView, 'state' | 'servers'>): string | null =>
   servers.some(({ name }) => name === initialising) ? initialising : null;
 
-/** Whether this operator has led long enough for a missing report to be meaningful. */
+/**
+ * Whether this operator has been the leader long enough for every healthy server to have reported
+ * to it.
+ */
 export function hasReportGraceElapsed(view: ClusterView): boolean {
   return view.nowMs - view.situation.observation.leadingSinceMs > INITIAL_REPORT_GRACE_MS;
 }

@@ -9,12 +9,16 @@ import type { RestoreResult, RestoreTask } from './restore/task';
 import type { LeaseContract, Divergence, SyncSet } from './protocol';
 
 /**
- * The cluster's state record. It holds everything that must survive an operator and cannot be
- * observed again. The leading operator and CLI commands update it by compare-and-set.
+ * The cluster's state record. It holds everything that must survive an operator restart and cannot
+ * be rediscovered by observing the cluster. The leading operator and CLI commands update it by
+ * compare-and-set.
  */
 export interface ClusterState {
   readonly cluster: string;
-  /** Generated at the first apply. Keys and passwords are derived from it. */
+  /**
+   * A unique ID, generated when the cluster is first applied. It is used to derive the cluster's
+   * keys and passwords.
+   */
   readonly uid: string;
   /** Increases whenever an operator takes over the leadership, so the old leader's writes fail. */
   readonly leaderEpoch: number;
@@ -24,16 +28,19 @@ export interface ClusterState {
   readonly primary: string | null;
   /** PostgreSQL's system identifier, once a first primary has been initialised or adopted. */
   readonly systemIdentifier: string | null;
-  /** The server on which the cluster is being initialised; null before and after. */
+  /**
+   * The server on which the cluster is being initialized; null unless initialization is in
+   * progress.
+   */
   readonly initialising: string | null;
   /** The expected data volume of each server; no entry until the volume is first populated. */
   readonly volumes: Readonly<Record<string, KnownVolume>>;
   /** The timeline of this term's primary; null until it has been reported. */
   readonly timeline: number | null;
   /**
-   * The contract that this term's primary is known to observe. The primary always knows at least
-   * these peers. If null, it may be running without a lease, so missing heartbeats do not prove
-   * that it has stopped.
+   * The lease contract that the current primary is known to follow. The primary knows at least the
+   * peers listed here. If the contract is null, the primary may be running without a lease, so
+   * missing heartbeats do not prove that it has stopped.
    */
   readonly contract: LeaseContract | null;
   readonly sync: SyncState;
@@ -43,7 +50,10 @@ export interface ClusterState {
    * image.
    */
   readonly image?: string;
-  /** The last `leaderEpoch` whose operator respected `image`. */
+  /**
+   * The epoch of the last leading operator that supported the `image` field. Used to detect that an
+   * older operator has been the leader since.
+   */
   readonly imageEpoch?: number;
   /** Keeps the operator from reverting a failover or manual promotion to match the spec. */
   readonly override: PrimaryOverride | null;
@@ -81,7 +91,10 @@ export interface ClusterState {
   /** The requested or running restore drill or preview. */
   readonly rehearsal: ScratchRestoreTask | null;
   readonly lastDrill: ScratchRestoreResult | null;
-  /** The finding of the last conclusive off-site drill. Local drills do not replace it. */
+  /**
+   * The result of the last off-site restore drill that was conclusive. Drills from a local archive
+   * do not overwrite it.
+   */
   readonly offSiteFinding?: DrillFinding;
   /** The active restore drill schedule. */
   readonly drillSchedule: ScheduleState | null;
@@ -91,7 +104,10 @@ export interface ClusterState {
   readonly lastRestore: RestoreResult | null;
   /** The terms ended by an accepted restore, newest last; absent if none is known. */
   readonly restoredTerms?: readonly number[];
-  /** Terms that ended in a failover covered by synchronous replication; at most LOSSES_MAX. */
+  /**
+   * The terms that ended in a failover in which synchronous replication protected all acknowledged
+   * commits. Limited to `LOSSES_MAX` entries.
+   */
   readonly synchronousTerms?: readonly number[];
   /** The recorded data losses, newest last and limited to `LOSSES_MAX` entries. */
   readonly losses: readonly DataLoss[];
@@ -118,12 +134,13 @@ export interface KnownVolume {
  * up.
  */
 export interface SyncState {
-  /** The set assigned to the primary. */
+  /** The synchronous standbys that the primary is instructed to wait for. */
   readonly wanted: SyncSet | null;
-  /** Every acknowledged commit is on at least `number` servers of this set. */
+  /** Every acknowledged commit has been replicated to at least `number` servers in this set. */
   readonly guaranteed: SyncSet | null;
   /**
-   * Set once `wanted` is in effect. It becomes guaranteed when its standbys have flushed this LSN.
+   * The primary's LSN when `wanted` took effect. Once enough of the wanted standbys have flushed
+   * this LSN, `wanted` becomes the guaranteed set.
    */
   readonly barrier: Lsn | null;
 }
@@ -132,7 +149,8 @@ export interface PrimaryOverride {
   /** The number of consecutive overrides. */
   readonly number: number;
   /**
-   * The primary that the spec declared at the time. Declaring a different one ends the override.
+   * The primary that the spec declared when the override was created. Declaring a different primary
+   * ends the override.
    */
   readonly declared: string;
   readonly from: string;
@@ -170,7 +188,10 @@ export interface RecloneRequest {
   readonly by: string;
 }
 
-/** A rolling restart that the operator starts automatically for changes that require one. */
+/**
+ * A rolling restart that the operator starts automatically to apply a configuration or service
+ * change.
+ */
 export interface Rollout {
   /** The reason as a clause, such as `max_connections changed`. */
   readonly because: string;
@@ -203,8 +224,8 @@ export interface ScheduleState {
 }
 
 /**
- * A known or possible data loss. It is unknown while `measured` is null. When the old primary
- * rejoins, the entry is completed, or removed if no commit is missing.
+ * A known or possible data loss. Its extent is unknown while `measured` is null. When the old
+ * primary rejoins, the loss is measured, or the entry is removed if no commits were lost.
  */
 export interface DataLoss {
   /** The term that ended with this loss. */
@@ -214,7 +235,10 @@ export interface DataLoss {
   /** The bytes of WAL that the old primary was known to have and the new primary lacked. */
   readonly estimatedBytes: number | null;
   readonly measured: Divergence | null;
-  /** The user discarded the data by accepting a restore. If absent, a failover lost it. */
+  /**
+   * Set if the user discarded the data by accepting a restore. Otherwise, the data was lost in a
+   * failover.
+   */
   readonly isGivenUp?: true;
   /** These commits were never confirmed by the synchronous standbys. */
   readonly isUnacknowledged?: true;
@@ -228,7 +252,7 @@ export type ChangePhase = 'electing' | 'checkpointing' | 'stopping' | 'promoting
 export type ChangeCause =
   /** The primary is reporting but cannot accept writes. */
   | 'unusable'
-  /** The primary hands over so that it can be restarted. */
+  /** A switchover is needed so that the primary can be restarted. */
   | 'turn';
 
 export interface RoleChange {
@@ -244,9 +268,9 @@ export interface RoleChange {
   /** Absent if the cause does not affect any decision. */
   readonly cause?: ChangeCause;
   /**
-   * The evidence that a failover's old primary can no longer write; null while it still might. It
-   * was established before the roll call with this id began, so the answers to that roll call are
-   * final.
+   * In a failover, the evidence that the old primary can no longer write; null while it may still
+   * be writing. The evidence always predates the current roll call, so the LSNs reported in that
+   * roll call are final.
    */
   readonly harmless: string | null;
   /** The old primary's last known LSN. */
@@ -261,7 +285,8 @@ export interface RoleChange {
    */
   readonly shutdownLsn: Lsn | null;
   /**
-   * The new primary may lack acknowledged commits. Absent if it has them all or this is unknown.
+   * Set if the new primary may be missing acknowledged commits. Absent if it has all of them, or if
+   * the risk is unknown.
    */
   readonly isUnguarded?: true;
   /** The term whose loss was assessed when the new primary was chosen; absent before 0.3.0. */
@@ -290,7 +315,7 @@ export interface LastChange {
   readonly writeGapMs: number | null;
   /** The new primary accepts writes, but downtime continues because commits wait for a standby. */
   readonly areCommitsWaiting?: true;
-  /** The old primary's end of WAL; set only after the clean shutdown of a switchover. */
+  /** The old primary's final LSN; set only if it shut down cleanly during a switchover. */
   readonly endsAt?: Lsn;
   /** Copied from `RoleChange.isUnguarded`. */
   readonly isUnguarded?: true;
@@ -310,7 +335,7 @@ export interface ClusterEvent {
   /** The time of the event on the leading operator's wall clock (ISO 8601). */
   readonly at: string;
   readonly term: number;
-  /** The id of the deciding rule, or the command name for a user's action. */
+  /** The ID of the rule that caused the event or, for a user's action, the name of the command. */
   readonly rule: string;
   readonly message: string;
   /** The spec generation in effect; absent in events from earlier versions. */

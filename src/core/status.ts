@@ -56,7 +56,7 @@ export type { SourceProblem } from './conditions/verdict';
 export interface Status {
   readonly cluster: string;
   readonly generation: number;
-  /** The servers' image; absent from earlier operators. */
+  /** The servers' image. Older operators omit this field. */
   readonly image?: string;
   /**
    * The operator's image, to which the servers can be upgraded. Absent if they already use it or
@@ -135,7 +135,7 @@ export type Phase =
 
 /** The synchronous sets as text, such as `1 of pg2, pg3`. */
 export interface SynchronousStatus {
-  /** The set assigned to the primary; null if commits wait for no standby. */
+  /** The standbys that commits wait for; null if commits do not wait for any standby. */
   readonly wanted: string | null;
   /** The set known to hold every acknowledged commit; null if there is no guarantee. */
   readonly guaranteed: string | null;
@@ -146,9 +146,11 @@ export interface Lease {
   readonly ttlMs: number;
   /** Time until the latest granted lease expires; null if none is known. */
   readonly leftMs: number | null;
-  /** The servers that the primary asks for promises when no operator responds. */
+  /** The servers that the primary asks to extend its lease when no operator responds. */
   readonly peers: readonly string[];
-  /** The number of peers whose promise is not required; absent means 0. */
+  /**
+   * How many peers may be unreachable when the primary asks for a lease extension; absent means 0.
+   */
   readonly maySkip?: number;
 }
 
@@ -181,7 +183,7 @@ export interface ServerStatus {
   readonly replayHeldBy?: string;
   /** The client connection counts; null if unknown. */
   readonly connections: Connections | null;
-  /** Disk space of the data volume; null if unknown. */
+  /** Disk space on the data volume; null if unknown. */
   readonly dataVolume: VolumeSpace | null;
   /** The status of the WAL archive; null if unknown. */
   readonly archive: ArchiveStatus | null;
@@ -194,7 +196,11 @@ export interface ServerStatus {
   readonly because: string;
 }
 
-/** The leader passes its tracked conditions, which include the grace period and `since`. */
+/**
+ * Builds the cluster status. The leading operator passes in the conditions that it tracks over
+ * time, which reflect the grace period and include `since`. Otherwise, the conditions are evaluated
+ * from the current view.
+ */
 export function buildClusterStatus(
   view: ClusterView,
   decision: Decision,
@@ -404,9 +410,7 @@ function standbyState(server: ServerView, view: ClusterView): string {
     : 'behind the archive';
 }
 
-/**
- * Whether a switchover to this server could begin now and, if not, the reason that the rule gives.
- */
+/** Whether a switchover to this server could begin now, together with an explanation. */
 export function switchoverEligibility(
   view: ClusterView,
   server: ServerView,

@@ -1,7 +1,7 @@
 /**
- * The operator's actions. Each step is idempotent and fully determined before it is applied. It
- * carries the version on which it was decided; if that has changed, the adapter fails with `stale`
- * and the controller observes the cluster again.
+ * The operator's actions. Each step is idempotent and fully determined before it is applied. An
+ * update is tied to the version of the object that the decision was based on. If the object has
+ * changed since, the adapter fails with `stale` and the controller observes the cluster again.
  */
 import type { SecretPurpose } from './names';
 import type { ClusterState } from './state';
@@ -78,7 +78,9 @@ export interface DesiredService {
   readonly spec: DesiredServiceSpec;
 }
 
-/** The part of Docker's ServiceSpec that pgswarm decides (Docker API v1.41, `ServiceCreate`). */
+/**
+ * The fields of Docker's `ServiceSpec` that pgswarm manages (Docker API v1.41, `ServiceCreate`).
+ */
 export interface DesiredServiceSpec {
   readonly Name: string;
   readonly Labels: Readonly<Record<string, string>>;

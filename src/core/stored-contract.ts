@@ -1,8 +1,9 @@
 /**
- * Stores a contract with `maySkip` so that earlier operators remain safe. They would ignore the
- * field and promote after one roll call answer where two are required. The contract is therefore
- * stored in a separate field, with `contract` set to null. An earlier operator then assumes that
- * the primary may have no lease, and has it confirm a new contract before relying on one.
+ * Stores a lease contract that has `maySkip` in a way that is safe for older operators. An older
+ * operator would ignore `maySkip` and promote a standby after one roll call answer when two are
+ * required. Such a contract is therefore stored in a separate field, with `contract` set to null.
+ * An older operator then assumes that the primary may have no lease, and waits for the primary to
+ * confirm a new contract.
  */
 import { skippablePeerCount } from './failover/contract';
 import { type LeaseContract } from './protocol';
@@ -10,8 +11,8 @@ import { type ClusterState } from './state';
 
 interface StoredClusterState extends ClusterState {
   /**
-   * Valid only in the leader epoch in which it was written. A different epoch means that an
-   * operator that ignores this field has led since.
+   * Valid only in the leader epoch in which it was written. If the epoch differs, an older operator
+   * that ignores this field has been the leader in the meantime.
    */
   readonly contractSkipping?: LeaseContract & { readonly leaderEpoch: number };
 }

@@ -4,7 +4,10 @@
 export interface WorkerReport {
   /** Stable name in kebab case, used as a metric label. */
   readonly name: string;
-  /** Time since the last successful run; null if no run has succeeded since the manager started. */
+  /**
+   * Time since the last successful run; null if no run has succeeded since the instance manager
+   * started.
+   */
   readonly lastSuccessAgeMs: number | null;
   readonly failure: WorkerFailure | null;
 }

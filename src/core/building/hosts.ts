@@ -1,8 +1,8 @@
 /** Resolves the address of another node's Docker daemon. */
 
 /**
- * `n2` and `ada@n2` become SSH addresses, with the user defaulting to the one in `own`. A full URL
- * such as `tcp://n2:2376` is returned unchanged.
+ * Converts `n2` or `ada@n2` to an SSH URL. The user name defaults to that of the current Docker
+ * host. A full URL such as `tcp://n2:2376` is returned unchanged.
  */
 export function resolveDockerHost(host: string, own: string): string {
   if (host.includes('://')) return host;

@@ -15,7 +15,10 @@ export interface PackagePlacement {
   readonly folder: string;
 }
 
-/** `find` resolves a package name from a directory as Node would. */
+/**
+ * Computes the path of each dependency in the image. The `find` callback must resolve a package
+ * name from a given directory in the same way as Node.
+ */
 export function layOutPackages(
   program: Package,
   find: (name: string, from: string) => Package,

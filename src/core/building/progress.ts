@@ -1,6 +1,6 @@
 /** Formats Docker's progress messages for image builds, pulls, pushes and loads. */
 
-/** Docker API, `BuildInfo`, `CreateImageInfo` and `PushImageInfo`. */
+/** A progress message (`BuildInfo`, `CreateImageInfo` or `PushImageInfo` in the Docker API). */
 export interface DockerMessage {
   /** Build output. */
   readonly stream?: string;

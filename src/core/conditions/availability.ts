@@ -1,4 +1,4 @@
-/** Conditions on the primary and on replication. */
+/** Condition checks for the primary and for replication. */
 import { describeSyncSet } from '../replication/sync';
 import { isReplicatingAsDeclared } from '../servers/following';
 import { usesSharedStorage } from '../shared-storage/shared-storage';

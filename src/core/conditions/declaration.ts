@@ -100,7 +100,9 @@ export const checkUpToDate: ConditionCheck = (view) => {
     : passedVerdict('every running server has the declared settings and image');
 };
 
-/** A spec is validated before it is stored, so the record itself is the evidence. */
+/**
+ * Specs are validated before they are stored, so a stored spec does not need to be checked again.
+ */
 export const checkSpecValid: ConditionCheck = (_, { specRefusal, objection }) =>
   specRefusal === null
     ? (objection('SpecValid') ?? passedVerdict('the spec is valid'))
@@ -110,7 +112,8 @@ export const checkGitSync: ConditionCheck = ({ situation: { record } }, { source
   if (source != null) return failedVerdict(source.reason, source.message);
   if (record.followed === undefined)
     return notConfiguredVerdict('the cluster is not managed from Git');
-  // The record still names a commit after Git has been disabled in the operator.
+  // The spec record keeps its Git commit even after Git sync is disabled, so the commit does not
+  // prove that the operator is polling the repository.
   return source === undefined
     ? inactiveVerdict('AwaitingFirstRun', 'this operator has not polled a Git repository')
     : passedVerdict('the last poll of the Git repository succeeded');

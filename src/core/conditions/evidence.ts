@@ -1,6 +1,6 @@
 /**
- * Whether a server's measurements are recent. A fresh report is not sufficient: an instance manager
- * keeps reporting its last measurement while the worker that takes it fails or hangs.
+ * Checks whether a server's measurements are recent. A recent report does not prove this: if a
+ * worker fails or hangs, the instance manager keeps reporting that worker's last measurement.
  */
 import { type Report } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
@@ -56,7 +56,10 @@ export const NO_PRIMARY_VERDICT = unknownVerdict(
   'no running primary is reporting',
 );
 
-/** Versions before 0.3.0 cannot supply all evidence, which must not degrade their cluster. */
+/**
+ * Servers older than 0.3.0 do not report every measurement. Their missing values must not make a
+ * condition false.
+ */
 export const missingEvidenceVerdict = ({ server, workers }: Report, what: string): Verdict =>
   workers === undefined
     ? inactiveVerdict(
@@ -72,7 +75,10 @@ export function workerFailure({ server, workers }: Report, worker: string): Verd
   return { ...unknownVerdict('EvidenceStale', message), forMs: failure.forMs };
 }
 
-/** Why a measurement cannot be trusted; null if it is recent or the server predates workers. */
+/**
+ * Returns a verdict if the measurement is stale. Returns null if it is recent, or if the server's
+ * version is too old to report on its workers.
+ */
 export function checkStaleness(
   report: Report,
   { what, worker, maxAgeMs }: Measurement,
@@ -121,7 +127,10 @@ export const checkServers = (servers: readonly ServerView[], check: ServerCheck)
 const isRunning = ({ asPrimary, asStandby }: ServerView): boolean =>
   (asPrimary ?? asStandby) !== null;
 
-/** Skips servers that report that PostgreSQL is stopped, but requires at least one running server. */
+/**
+ * Checks only the servers on which PostgreSQL is running. The verdict is unknown if any server is
+ * not reporting or no server is running.
+ */
 export const checkRunningServers = ({ servers }: ClusterView, check: ServerCheck): Verdict | null =>
   checkServers(servers, (report, server) => (isRunning(server) ? check(report, server) : null)) ??
   (servers.some(isRunning) ? null : NO_PRIMARY_VERDICT);

@@ -4,7 +4,7 @@ import { type ConditionType } from '../rules/rule';
 interface Headlines {
   /** What the condition checks, as a noun phrase. */
   readonly subject: string;
-  /** Used for unlisted reasons, including those of a newer operator. */
+  /** The headline for any reason not listed in `reasons`, such as one added by a newer operator. */
   readonly fallback: string;
   readonly reasons?: Readonly<Record<string, string>>;
 }
@@ -206,7 +206,7 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
   },
 };
 
-/** These reasons mean the same for every condition type. */
+/** Headlines for reasons that have the same meaning for every condition type. */
 const SHARED_HEADLINES: Readonly<Record<string, string>> = {
   CertificateUnusable: 'certificate cannot be used',
   Creating: 'cluster is being created',

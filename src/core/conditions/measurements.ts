@@ -1,4 +1,7 @@
-/** A server's measurements for display. A stale figure is withheld unless it shows a problem. */
+/**
+ * Prepares a server's measurements for display. Stale values are hidden unless they indicate a
+ * problem.
+ */
 import { archiveStatus, type ArchiveStatus } from '../archive/status';
 import { type VolumeSpace } from '../disk-space';
 import { type Report } from '../protocol';

@@ -1,4 +1,4 @@
-/** Conditions on backups and on the ability to restore them. */
+/** Condition checks for backups and recoverability. */
 import { selectBestRecoveryWindow, type RecoveryWindowReport } from '../archive/window-report';
 import { OVERDUE_AFTER_MS } from '../backup/health';
 import { type BackupSummary } from '../backup/task';
@@ -23,7 +23,7 @@ import {
   type Verdict,
 } from './verdict';
 
-/** Reports of servers that have recently read their archive volume. */
+/** Returns the reports from servers that have recently read their archive volume. */
 const readableArchives = ({ servers }: ClusterView): readonly Report[] =>
   servers
     .flatMap(({ report }) => report ?? [])
@@ -95,7 +95,8 @@ function evaluateWindow({ primary, state }: ClusterView, window: RecoveryWindowR
   const { isDisturbed, because } = window;
   const gap = `the recovery window is incomplete: ${because ?? 'WAL is missing'}`;
   if (isDisturbed) return failedVerdict('WalMissing', gap);
-  // WAL that is missing only at the end may be about to be archived.
+  // WAL that is missing only from the end of the recovery window may simply not have been archived
+  // yet.
   if (because !== null) return unknownVerdict('WalMissing', gap);
   const timeline = primary?.asPrimary?.timeline ?? state.timeline;
   return timeline !== null && window.timeline < timeline

@@ -1,5 +1,6 @@
 /**
- * Conditions on each server's volumes and data. Unhealthy measurements are reported by the rules.
+ * Condition checks for each server's volumes and data. These mainly verify that measurements are
+ * recent; the rules report problems such as low disk space.
  */
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import {
@@ -14,7 +15,7 @@ import {
 } from './evidence';
 import { failedVerdict, passedVerdict, type ConditionCheck } from './verdict';
 
-/** A hanging archive volume produces no error, only a growing lag. */
+/** An unresponsive archive volume raises no error, so it is detected by the growing archive lag. */
 const ARCHIVE_LAG_MAX_MS = 60_000;
 
 export const checkWalArchived: ConditionCheck = (view) =>

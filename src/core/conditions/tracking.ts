@@ -8,15 +8,17 @@ export interface Condition {
   readonly status: 'True' | 'False';
   readonly reason: string;
   readonly message: string;
-  /** When the leading operator saw `status` change (ISO 8601); absent if no operator answers. */
+  /**
+   * When the leading operator saw `status` change (ISO 8601); absent if no operator is reachable.
+   */
   readonly since?: string;
 }
 
 export interface TrackedCondition {
   readonly condition: Condition;
   /**
-   * When evidence went missing, on the leading operator's monotonic clock; null while it is
-   * available.
+   * When the verdict became `unknown`, on the leading operator's monotonic clock; null for any
+   * other verdict.
    */
   readonly unknownSinceMs: number | null;
 }
@@ -40,7 +42,10 @@ export const verdictToCondition = ({
   message,
 });
 
-/** The grace period only extends True, so losing evidence never clears a False condition. */
+/**
+ * Updates the conditions from new verdicts. If evidence is missing, a True condition stays True for
+ * a grace period, and a False condition stays False.
+ */
 export function trackConditions(
   before: readonly TrackedCondition[],
   verdicts: readonly ConditionVerdict[],
@@ -68,6 +73,9 @@ const unknownSince = (
   nowMs: number,
 ): number | null => (kind === 'unknown' ? Math.min(earlierMs, nowMs - forMs) : null);
 
-/** A new cluster also needs time for its first measurements. */
+/**
+ * The grace period also applies to a newly created cluster, which needs time to take its first
+ * measurements.
+ */
 const allowsGracePeriod = (previous: Condition | undefined): boolean =>
   previous?.status === 'True' || previous?.reason === 'Creating';

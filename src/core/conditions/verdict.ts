@@ -12,7 +12,7 @@ export interface Verdict {
   readonly kind: 'met' | 'failed' | 'unknown' | 'inactive';
   readonly reason: string;
   readonly message: string;
-  /** For `unknown`: how long evidence is already known to have been missing. */
+  /** For an `unknown` verdict, the minimum time for which the evidence has been missing. */
   readonly forMs?: number;
 }
 
@@ -43,8 +43,8 @@ export interface CheckContext extends OperatorProblems {
 export type ConditionCheck = (view: ClusterView, context: CheckContext) => Verdict;
 
 /**
- * The reason of a verified condition. Any other reason on a True condition means that it was not
- * verified.
+ * The reason reported when a condition has been verified. A True condition with any other reason
+ * has not been verified.
  */
 export const VERIFIED_REASON = 'AsDeclared';
 
@@ -65,11 +65,14 @@ export const notConfiguredVerdict = (message: string): Verdict =>
 
 export const SERVER_UNAVAILABLE = 'ServerUnavailable';
 
-/** Alerts ignore `ServerUnavailable`, so it must not hide a problem on a different server. */
+/**
+ * Alerts ignore `ServerUnavailable`. It therefore ranks below other unknown verdicts, so that it
+ * cannot mask a problem on a different server.
+ */
 const severity = ({ kind, reason }: Verdict): number =>
   ({ met: 0, inactive: 1, unknown: reason === SERVER_UNAVAILABLE ? 2 : 3, failed: 4 })[kind];
 
-/** The most severe verdict, with the messages of all that are equally severe. */
+/** Returns the most severe verdict. If several are equally severe, their messages are combined. */
 export function worstVerdict(verdicts: readonly (Verdict | null)[]): Verdict | null {
   const sorted = verdicts
     .filter((each) => each !== null)

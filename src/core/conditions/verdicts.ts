@@ -38,13 +38,16 @@ import { checkWorkersHealthy } from './workers';
 
 interface Definition {
   readonly check: ConditionCheck;
-  /** Replaces the check until the cluster has been initialized. */
+  /** The verdict to use, instead of running the check, until the cluster has been initialized. */
   readonly whileCreating?: Verdict;
   /**
    * Runs the check even if a rule reports a failure. By default, that failure becomes the verdict.
    */
   readonly overridesRules?: true;
-  /** The cluster serves clients as declared even if the condition is False. */
+  /**
+   * Marks a condition that can be False while the cluster still serves clients normally. Commands
+   * such as `apply --wait` do not wait for it.
+   */
   readonly isPrecaution?: true;
 }
 
@@ -113,7 +116,8 @@ export function evaluateConditions(
     try {
       return { type, ...evaluateCondition(type, view, context) };
     } catch (error) {
-      // A malformed report must not interrupt the control loop, which also tracks conditions.
+      // Conditions are evaluated inside the reconciliation loop, which a malformed report must not
+      // interrupt.
       return {
         type,
         ...failedVerdict(

@@ -19,7 +19,8 @@ export const checkWorkersHealthy: ConditionCheck = ({ servers }) =>
   ) ?? passedVerdict('no background worker has been failing for more than a minute');
 
 function evaluateWorker(server: string, { name, failure }: WorkerReport): Verdict | null {
-  // `OffSiteCopy` covers the off-site workers: one outage should raise one alert.
+  // Skip the off-site workers. The `OffSiteCopy` condition already covers them, and a single outage
+  // should not raise two alerts.
   if (name.startsWith('off-site-')) return null;
   if (failure === null || failure.forMs < FAILING_AFTER_MS) return null;
   const isStalled = failure.reason === WORKER_STALLED;

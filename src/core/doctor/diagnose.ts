@@ -26,7 +26,10 @@ import { checkPortConflicts } from './ports';
 import { checkSubnetOverlaps } from './subnets';
 
 interface DoctorCheck {
-  /** The subject reported as unknown if an input is missing, such as `the number of managers`. */
+  /**
+   * What the check examines, such as `the number of managers`. Shown if the check has to be
+   * skipped.
+   */
   readonly about: string;
   readonly look: (examined: DiagnosticResults) => CheckResult;
 }
@@ -111,7 +114,10 @@ export function runDoctorChecks(examined: DiagnosticResults): readonly DoctorFin
   );
 }
 
-/** This is an error because the operators and the CLI depend on the same Docker requests. */
+/**
+ * Skipped checks are reported as an error, because the operators and the CLI rely on the same
+ * Docker requests that failed here.
+ */
 const skippedChecksFinding = (because: string, abouts: readonly string[]): DoctorFinding => ({
   severity: 'error',
   code: 'NotAnswered',

@@ -6,8 +6,8 @@ import { type ObservedNetwork, type ObservedNode } from '../observation';
 import { type Spec } from '../spec/spec';
 
 /**
- * A query's result or error. A null error means it was skipped because of a failure that is already
- * reported.
+ * The result of a query, or its error message. The message is null if the query was skipped because
+ * of a failure that has already been reported.
  */
 export type DiagnosticResult<T> = { readonly value: T } | { readonly unknown: string | null };
 
@@ -51,7 +51,7 @@ export interface EngineDiagnostics {
 }
 
 export interface NodeDiagnostics extends ObservedNode {
-  /** A manager is `reachable`, `unreachable` or `unknown`. Null for a worker. */
+  /** For a manager, `reachable`, `unreachable` or `unknown`; null for a worker. */
   readonly reachability: string | null;
   readonly engineVersion: string | null;
   /** The operating system and architecture, such as `linux/x86_64`. */
@@ -105,7 +105,10 @@ export interface ContainerDiagnostics {
   readonly service: string | null;
   /** The TCP ports published on the node. */
   readonly ports: readonly number[];
-  /** Null for containers outside pgswarm, which are not inspected. */
+  /**
+   * The logging configuration; null if the container does not belong to pgswarm and so was not
+   * inspected.
+   */
   readonly log: ContainerLogConfig | null;
 }
 

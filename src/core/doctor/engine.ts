@@ -5,7 +5,7 @@ import { joinWithAnd, type DoctorFinding } from './finding';
 /** The first release that supports Docker API 1.41. */
 export const ENGINE_VERSION_MIN = '20.10';
 
-/** The only finding if the initial request to Docker fails. */
+/** If the initial request to Docker fails, this is the only finding that is reported. */
 export const dockerUnreachableFinding = (because: string): DoctorFinding => ({
   severity: 'error',
   code: 'DockerSilent',
@@ -108,8 +108,9 @@ interface SecurityCheckInputs {
 const SOCKET = '/var/run/docker.sock';
 
 /**
- * A responding operator on this node proves that the Docker socket is accessible despite any
- * confinement.
+ * Checks for Docker security options that prevent pgswarm from running. If the operator on this
+ * node responds, it can evidently access the Docker socket, so SELinux and user namespace remapping
+ * are not reported.
  */
 export function checkSecurityOptions({ engine, operator }: SecurityCheckInputs): DoctorFinding[] {
   const { hostname } = engine;

@@ -51,7 +51,7 @@ const singleManagerFinding = (seen: Nodes, managers: readonly string[]): DoctorF
   remedy: `To tolerate a manager failure, add two more managers${promotionHint(seen, 2)}.`,
 });
 
-/** Suggests a command to promote workers, or to join new nodes if there are too few. */
+/** Suggests a command that promotes workers or, if there are too few workers, adds new managers. */
 function promotionHint({ nodes }: Nodes, wanted: number): string {
   const able = nodes.filter(({ isManager, state }) => !isManager && state === 'ready');
   return able.length < wanted

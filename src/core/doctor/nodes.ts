@@ -83,7 +83,7 @@ export function checkServerPlacement({
         ];
       }
       const node = nodes.find(({ id }) => id === found.nodeId);
-      // A node that is down has its own finding.
+      // Nodes that are down are reported by a separate check.
       if (node === undefined || !isReady(node) || node.availability === 'active') return [];
       return [inactiveNodeFinding(`${name} of ${cluster}`, node)];
     }),
@@ -121,7 +121,6 @@ function describeDifferences(
     .join(', ');
 }
 
-/** Only differences in the major version count. */
 const haveMixedMajorVersions = (nodes: readonly NodeDiagnostics[]): boolean =>
   new Set(nodes.flatMap(({ engineVersion }) => engineVersion?.split('.')[0] ?? [])).size > 1;
 

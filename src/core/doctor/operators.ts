@@ -129,8 +129,8 @@ function missingImageHint(image: string): string {
 }
 
 /**
- * The state of the newest task on a node, with the latest error. Null if that task is running or
- * there is none.
+ * Describes the state of the service's newest task on a node, including the most recent error.
+ * Returns null if that task is running or the node has no task.
  */
 function describeTaskProblem(
   tasks: readonly TaskDiagnostics[],

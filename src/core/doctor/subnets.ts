@@ -19,7 +19,6 @@ interface SubnetCheckInputs {
 }
 
 interface ManagedNetwork {
-  /** The network name. */
   readonly name: string;
   /** Null for the operators' network. */
   readonly cluster: string | null;
@@ -51,7 +50,8 @@ export function checkSubnetOverlaps(seen: SubnetCheckInputs): DoctorFinding[] {
   const free = findFreeSubnet(listOccupiedSubnets(ours, { nodes, networks }), { nodes });
   return ours.flatMap((own, index) => {
     const names = ours.slice(index).map(({ name }) => name);
-    // Report an overlap between two pgswarm networks only for the later one, which should be moved.
+    // If two pgswarm networks overlap, report only the one listed later, so that the user changes
+    // just one subnet.
     const others = networks.filter(({ name }) => !names.includes(name));
     const rivals = listOccupiedSubnets(ours.slice(0, index), { nodes, networks: others });
     return [
@@ -88,7 +88,10 @@ const overlap = (own: ManagedNetwork, rival: UsedSubnet, free: string): DoctorFi
     : subnetChangeHint(own, free),
 });
 
-/** Packets from a container to a node address inside the subnet never leave the overlay network. */
+/**
+ * Reports nodes whose address lies inside the overlay subnet. Containers cannot reach such a node,
+ * because their packets never leave the overlay network.
+ */
 function nodesWithin(
   own: ManagedNetwork,
   nodes: readonly NodeDiagnostics[],

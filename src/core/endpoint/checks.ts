@@ -19,7 +19,8 @@ export function checkEndpoint(
     servers.map((server) => [server?.port ?? DEFAULTS.servers.port, server?.name ?? 'a server']),
   );
   const taken = (path: string, wanted: number | undefined): Finding[] => {
-    // With explicit `endpoint.nodes`, the port may be free on those nodes.
+    // If `endpoint.nodes` is set, the endpoints may run on different nodes from the servers, so
+    // using the same port is not necessarily a conflict.
     const owner =
       wanted === undefined || endpoint.nodes !== undefined ? undefined : ports.get(wanted);
     if (owner === undefined) return [];

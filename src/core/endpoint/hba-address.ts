@@ -1,6 +1,7 @@
 /**
- * Rewrites a `pg_hba.conf` address range for PgBouncer. PostgreSQL ignores host bits and reads
- * leading zeros in IPv4 as octal. In PgBouncer, neither form ever matches.
+ * Normalizes a `pg_hba.conf` address range for PgBouncer. PostgreSQL ignores host bits and reads
+ * IPv4 octets with leading zeros as octal, whereas PgBouncer never matches a range written in
+ * either way.
  */
 
 /** Accepts `ADDRESS/PREFIX`, or an address and a netmask. Returns null for anything else. */

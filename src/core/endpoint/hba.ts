@@ -6,9 +6,14 @@
 import { normalizeAddressRange } from './hba-address';
 
 export interface HbaTranslation {
-  /** These never admit a client that PostgreSQL would reject, even if the line is unsupported. */
+  /**
+   * The PgBouncer rules. They never admit a client that PostgreSQL would reject, even if the line
+   * is unsupported.
+   */
   readonly rules: readonly string[];
-  /** The feature of the line that PgBouncer lacks; null if the rules are equivalent to the line. */
+  /**
+   * A feature that the line uses but PgBouncer does not support; null if the translation is exact.
+   */
   readonly unsupported: string | null;
 }
 
@@ -26,7 +31,7 @@ interface Column {
 
 const PASSWORD = 'scram-sha-256';
 const DATABASE_KEYWORDS = ['all', 'sameuser', 'replication'];
-/** PgBouncer supports the address `all` only since 1.23. */
+/** PgBouncer versions before 1.23 do not support the address keyword `all`. */
 const ALL_ADDRESSES = ['0.0.0.0/0', '::/0'];
 
 export function translateHba(line: string): HbaTranslation {
@@ -43,7 +48,7 @@ export function translateHba(line: string): HbaTranslation {
   const unsupported =
     database.unsupported ?? user.unsupported ?? address.unsupported ?? unsupportedMethod(method);
   if (unsupported === null) return { rules: rulesWith(method), unsupported };
-  // Validation rejects such a line, but an earlier version may have stored it. Fail closed.
+  // Validation rejects unsupported lines, but an earlier version may have stored one. Fail closed.
   return { rules: method === PASSWORD ? [] : rulesWith('reject'), unsupported };
 }
 
@@ -87,7 +92,7 @@ function nameColumn(tokens: readonly Token[], keywords: readonly string[]): Colu
   return { text: names.join(',') };
 }
 
-/** `method` includes its options. */
+/** Parses the address and the authentication method. The returned method includes any options. */
 function addressAndMethod(fields: readonly (readonly Token[])[]): {
   readonly address: Column;
   readonly method: string;

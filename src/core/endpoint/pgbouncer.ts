@@ -2,7 +2,7 @@
 import { type RouteReport } from './route';
 
 export interface PoolerFiles {
-  /** Also holds the admin console's socket. */
+  /** PgBouncer's directory, which also contains the admin console's socket. */
   readonly directory: string;
   readonly users: string;
   readonly hba: string;
@@ -66,7 +66,8 @@ export function renderPgBouncerConfig(
     // Retry almost immediately, since failed servers are removed from the configuration.
     server_login_retry: 0.05,
     server_connect_timeout: 3,
-    // Sessions outside a transaction must not delay a change of primary.
+    // Close idle server connections immediately, so that they do not delay the switch to a new
+    // primary.
     server_fast_close: 1,
     query_wait_timeout: 120,
     // Do not set tcp_user_timeout: it also expires while a live peer is not reading, and a large
@@ -95,8 +96,8 @@ function tlsSettings({ tls }: PoolerFiles, isRequired: boolean): Readonly<Record
     client_tls_sslmode: isRequired ? 'require' : 'prefer',
     client_tls_cert_file: tls.certificate,
     client_tls_key_file: tls.key,
-    // Not used for verification. If unset, PgBouncer reads all system CAs on every RELOAD, which
-    // takes 20 ms.
+    // The CA file is not used for verification. It is set only because PgBouncer would otherwise
+    // spend 20 ms reading all system CAs on every RELOAD.
     client_tls_ca_file: tls.certificate,
   };
 }

@@ -15,7 +15,7 @@ export interface EndpointSettings {
   readonly connectionsMax: number;
   /** Absent if TLS is optional. */
   readonly isTlsRequired?: true;
-  /** The `pg_hba.conf` lines applied to clients. Absent if any address may log in. */
+  /** The `pg_hba.conf` lines applied to clients. Absent if clients may log in from any address. */
   readonly hba?: readonly string[];
 }
 
@@ -29,7 +29,7 @@ export interface RouteReport {
   readonly isEnding: boolean;
   readonly address: string;
   readonly port: number;
-  /** All servers of the cluster. */
+  /** The names of all servers in the cluster. */
   readonly servers: readonly string[];
   /** The database used for password lookups. */
   readonly database: string;

@@ -24,7 +24,10 @@ export function endpointSettings(spec: Spec, endpoint: EndpointSpec): EndpointSe
   };
 }
 
-/** There is one endpoint per node. This is an upper bound because servers may share a node. */
+/**
+ * Returns an upper bound on the number of endpoints. There is one endpoint per node, so there are
+ * fewer if servers share a node.
+ */
 const maxEndpointCount = ({ servers, endpoint }: Spec): number =>
   endpoint?.nodes?.length ?? servers.length;
 

@@ -71,8 +71,8 @@ export function evaluateCandidates(view: ClusterView): CandidateEvaluation {
 }
 
 /**
- * On shared storage, any server that can read the data has all of it. The server whose own folder
- * holds the data ranks first, because it needs no copy.
+ * With shared storage, every server that can read the data is equally up to date. The server whose
+ * directory already holds the data ranks first, because it does not need to copy anything.
  */
 function evaluateOnSharedStorage(view: ClusterView, knownLsn: Lsn | null): CandidateEvaluation {
   const fit: FailoverCandidate[] = [];
@@ -113,7 +113,8 @@ const byRank =
 export function lastKnownPrimaryLsn(view: ClusterView): Lsn | null {
   const { state, primary } = view;
   const last = primary?.lastReport;
-  // The LSN of a restored copy does not apply to the original data, which was set aside.
+  // Ignore a report about a restored copy, because its LSN is unrelated to the original data
+  // directory.
   const isOwn = last?.obeys?.term === state.term && last.restored === null;
   const reportedLsn = isOwn ? reportedEndLsn(last.postgres) : null;
   const upstreamLsns = view.servers.map(({ asStandby }) => asStandby?.upstreamLsn ?? null);
@@ -126,8 +127,8 @@ function reportedEndLsn(postgres: NonNullable<ServerView['report']>['postgres'])
 }
 
 /**
- * The old primary's end of WAL, if it reported a clean shutdown in answer to the current roll call;
- * otherwise null.
+ * Returns the old primary's final LSN if it reported a clean shutdown during the current role
+ * change, and null otherwise.
  */
 export function cleanShutdownLsn({ state, primary }: ClusterView): Lsn | null {
   const report = primary?.report;
@@ -140,8 +141,8 @@ export function cleanShutdownLsn({ state, primary }: ClusterView): Lsn | null {
 }
 
 /**
- * The highest LSN that a running standby has received; null until it has read all its local WAL. A
- * delayed standby may never reach that point, so its replay LSN is used instead.
+ * The highest LSN that a running standby has received; null until the standby has read all of its
+ * local WAL. A delayed standby may never finish reading its WAL, so its replay LSN is used instead.
  */
 export function highestReceivedLsn({ asStandby, spec }: ServerView): Lsn | null {
   if (asStandby === null) return null;
@@ -183,8 +184,9 @@ function checkAvailability(server: ServerView, view: ClusterView): PromotionBloc
 }
 
 /**
- * Without a leading operator, the primary asks only its peers for promises. Promoting any other
- * server could therefore cause split-brain.
+ * When no operator is reachable, the primary asks only the peers in its lease contract to extend
+ * its lease. Promoting any other server could cause split-brain, because the primary might keep
+ * running.
  */
 function checkPeerEligibility(name: string, view: ClusterView): string | null {
   const { contract, request, primary } = view.state;
@@ -195,9 +197,9 @@ function checkPeerEligibility(name: string, view: ClusterView): string | null {
 }
 
 /**
- * A delayed standby is promoted only if the user requests it and accepts the data loss. Because it
- * is not a peer, an unreachable primary can keep running without its promise. Lease expiry
- * therefore proves nothing, and the user must also confirm that the primary is dead.
+ * A delayed standby is promoted only if the user requests it and accepts the data loss. A delayed
+ * standby takes no part in extending the primary's lease, so it cannot tell whether an unreachable
+ * primary has stopped. The user must therefore also confirm that the primary is dead.
  */
 function checkDelayedStandby(
   { name, spec, asStandby }: ServerView,
@@ -219,7 +221,8 @@ function checkRollCall(server: ServerView, { state, nowMs }: ClusterView): Promo
   const { report, lastSeenMs } = server;
   if (report === null) return null;
   const rollCall = state.change?.phase === 'electing' ? state.change.id : null;
-  // A standby answers the roll call only after its promises have expired, and gives no new ones.
+  // A standby answers the roll call only after the lease extensions that it granted have expired.
+  // It grants no further extensions afterwards.
   if (rollCall !== null && report.obeys?.rollCall === rollCall) {
     return isStillStreaming(server, state)
       ? transientBlocker('the standby is still streaming from the old primary')
@@ -261,8 +264,8 @@ function checkStandbyData(
 }
 
 /**
- * The LSN of a standby that replayed WAL that its primary never wrote is meaningless, even if it is
- * the highest.
+ * If a standby has replayed WAL that its primary never wrote, its LSN cannot be compared with those
+ * of other standbys.
  */
 const checkStrayWal = (strayLsn: Lsn | undefined): string | null =>
   strayLsn === undefined

@@ -25,9 +25,9 @@ export function desiredLeaseContract(view: ClusterView): LeaseContract | null {
 }
 
 /**
- * The contract recorded in the same write that names a new primary. Servers that are not running,
- * such as a failed primary that is rejoining, are omitted because their missing promises could stop
- * the new primary. They are added once they stream.
+ * The contract that is recorded together with the name of a new primary. Servers that are not
+ * running, such as a failed primary that is rejoining, are left out: they cannot extend the lease,
+ * which could force the new primary to stop. They are added once they are streaming.
  */
 export function initialLeaseContract(view: ClusterView, primary: string): LeaseContract | null {
   const { change } = view.state;
@@ -47,7 +47,8 @@ export function initialLeaseContract(view: ClusterView, primary: string): LeaseC
 export function assignedLeaseContract(view: ClusterView): LeaseContract | null {
   const recorded = view.state.contract;
   const wanted = desiredLeaseContract(view);
-  // The lease requirement is lifted only after the state record no longer relies on it.
+  // The primary is allowed to run without a lease only after the contract has been removed from the
+  // state record.
   if (wanted === null || recorded === null) return wanted ?? recorded;
   return withMaySkip(Math.min(skippablePeerCount(recorded), skippablePeerCount(wanted)), {
     ttlMs: Math.min(recorded.ttlMs, wanted.ttlMs),
@@ -91,14 +92,18 @@ function buildContract(
 ): LeaseContract | null {
   const { mode, ttlMs } = spec.failover;
   if (mode === 'manual') return null;
-  // A peer may be skipped only if at least one other peer remains to give a promise.
+  // The primary may skip an unreachable peer only if at least one other peer remains to extend its
+  // lease.
   return withMaySkip(isSkipping && peers.length > 1 ? 1 : 0, { ttlMs, peers: peers.toSorted() });
 }
 
 const withMaySkip = (maySkip: number, contract: LeaseContract): LeaseContract =>
   maySkip === 0 ? contract : { ...contract, maySkip };
 
-/** If the primary is not reporting, keep the recorded value: it still uses its last assignment. */
+/**
+ * Whether the primary's version can skip an unreachable peer. A primary that is not reporting still
+ * follows its last assignment, so the recorded value is kept.
+ */
 function canSkip(primary: ServerView | null, { state }: ClusterView): boolean {
   const report = primary?.report ?? null;
   if (report === null) return skippablePeerCount(state.contract) > 0;
@@ -106,9 +111,9 @@ function canSkip(primary: ServerView | null, { state }: ClusterView): boolean {
 }
 
 /**
- * A server becomes a peer by replicating from this primary, directly or through a cascade. A
- * long-absent peer is removed because it cannot give promises, but only while the primary is
- * running and can add it again.
+ * A server becomes a peer by replicating from this primary, directly or through another standby. A
+ * peer that has not reported for a long time is removed, because it cannot extend the lease. Peers
+ * are removed only while the primary is running, since they could not be added back otherwise.
  */
 function isPeer(server: ServerView, view: ClusterView): boolean {
   const { name, spec, lastSeenMs } = server;
@@ -120,9 +125,9 @@ function isPeer(server: ServerView, view: ClusterView): boolean {
 }
 
 /**
- * Also checks the contract that the primary reports, which can be ahead of the state record. If a
- * new peer were withdrawn when its stream breaks, the record could list a peer that the primary has
- * just been told to drop.
+ * Whether the server is a peer in the state record or in the contract that the primary reports,
+ * which can be newer. Without the second check, a new peer would be withdrawn as soon as it stopped
+ * streaming, and the record could end up listing a peer that the primary had been told to drop.
  */
 function isKnownPeer(name: string, { state, primary }: ClusterView): boolean {
   const obeys = primary?.report?.obeys;

@@ -1,28 +1,35 @@
 /**
- * Determines whether the peers of an unreachable primary could still be extending its lease. The
- * primary needs promises from all but `maySkip` peers, so it must have stopped once `maySkip + 1`
- * peers have no active promise and will give none. Only peers in the state record count; they are a
- * subset of those that the primary knows.
+ * Determines whether the peers of an unreachable primary could still be extending its lease. A peer
+ * extends the lease by promising not to be promoted. The primary needs this promise from all but
+ * `maySkip` peers, so it must have stopped once `maySkip + 1` peers have no active promise and
+ * refuse to make a new one. Only the peers in the state record are counted, because the primary is
+ * guaranteed to know them.
  */
 import { type ServerView, type ClusterView } from '../situation';
 import { skippablePeerCount } from './contract';
 
 export interface FencingQuorum {
   readonly isCertain: boolean;
-  /** The peers still needed, for messages: `pg3` or `1 of pg3, pg4`. Empty if `isCertain`. */
+  /**
+   * The peers that must still respond, formatted for messages, such as `pg3` or `1 of pg3, pg4`.
+   * Empty once the quorum is reached.
+   */
   readonly missing: string;
 }
 
-/** Counts the peers that currently have no active promise. */
+/** Counts the peers that are not currently extending the primary's lease. */
 export const currentFencingQuorum = (view: ClusterView): FencingQuorum =>
   countFencingQuorum(view, (server) => hasNoActivePromise(server, view));
 
-/** Counts the peers that answered this roll call and so give no promises until it ends. */
+/**
+ * Counts the peers that have answered this roll call. They will not extend the primary's lease
+ * while the roll call lasts.
+ */
 export const rollCallFencingQuorum = (rollCall: string, view: ClusterView): FencingQuorum =>
   countFencingQuorum(view, (server) => {
     const obeys = server.report?.obeys;
-    // A standby answers only after its promises expire, but a server that was told to stop answers
-    // immediately.
+    // A running standby answers only after its lease extensions have expired. A server that was
+    // told to stop answers immediately, so its extensions must be checked separately.
     return (
       obeys?.rollCall === rollCall && (obeys.task !== 'stop' || hasNoActivePromise(server, view))
     );
@@ -60,6 +67,9 @@ function countFencingQuorum(
   };
 }
 
-/** Whether the server has no active promise, including one that may predate its last restart. */
+/**
+ * Whether all lease extensions granted by this server have expired, including any that it may have
+ * granted before its last restart.
+ */
 const hasNoActivePromise = ({ report, lastSeenMs }: ServerView, { nowMs }: ClusterView): boolean =>
   report !== null && (report.promiseLeftMs ?? 0) <= nowMs - (lastSeenMs ?? 0);

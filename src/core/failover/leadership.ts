@@ -10,7 +10,10 @@
 
 /** The record `pgswarm.leader`. */
 export interface LeaderRecord {
-  /** Id of the leading operator. It is unique per process, so a restarted operator has a new id. */
+  /**
+   * The ID of the leading operator. It is unique to the process, so it changes when the operator
+   * restarts.
+   */
   readonly holder: string;
   /** `host:port` of the leader's API on the control network. */
   readonly address: string;
@@ -20,7 +23,9 @@ export interface LeaderRecord {
   readonly epoch: number;
   /** The holder has stopped acting, so a successor need not wait for the leadership to expire. */
   readonly released: boolean;
-  /** The node whose operator has first claim on a released leadership; null for no preference. */
+  /**
+   * The node whose operator should take over after the leader steps down; null for no preference.
+   */
   readonly handedTo: string | null;
 }
 
@@ -28,7 +33,7 @@ export interface LeaderRecord {
 export type OperatorIdentity = Pick<LeaderRecord, 'holder' | 'address'> & { readonly node: string };
 
 export interface LeadershipTiming {
-  /** Time between the starts of two renewals. */
+  /** The interval from the start of one renewal to the start of the next. */
   readonly renewEveryMs: number;
   /** How often a follower polls the record. */
   readonly lookEveryMs: number;
@@ -38,13 +43,17 @@ export interface LeadershipTiming {
   readonly driftMs: number;
   /** Timeout for each call to the store. */
   readonly callTimeoutMs: number;
-  /** How long a released leadership is reserved for the operator on `handedTo`. */
+  /**
+   * How long the other operators wait for the preferred successor (`handedTo`) after the leader
+   * steps down.
+   */
   readonly handOverMs: number;
 }
 
 /**
- * These values tolerate two consecutive failed renewals. A primary's lease may not outlast the
- * remaining leadership; renewing every second lets the leader grant the default lease in full.
+ * These values tolerate two consecutive failed renewals. The leader never grants a primary a lease
+ * that outlasts its own leadership. Renewing every second leaves enough time to grant a lease of
+ * the default length.
  */
 export const LEADERSHIP_TIMING: LeadershipTiming = {
   renewEveryMs: 1_000,
@@ -65,8 +74,8 @@ export interface LeadershipView {
   /** This operator's current period of leadership; null if it is not the leader. */
   readonly reign: LeadershipPeriod | null;
   /**
-   * When the leases that this operator granted as leader expire at the latest. They can outlast a
-   * leadership that ended early.
+   * The time by which all leases that this operator granted as leader will have expired. They can
+   * still be valid if the operator stepped down early.
    */
   readonly ownLeasesEndMs: number;
   readonly nowMs: number;
@@ -79,18 +88,18 @@ export interface LeadershipPeriod {
 }
 
 export type LeadershipAction =
-  /** This operator leads and should increment the counter. */
+  /** This operator is the leader and should renew its leadership by incrementing the counter. */
   | { readonly kind: 'renew' }
-  /** Another operator leads, or did until recently. */
+  /** Another operator is the leader, or was until recently. */
   | { readonly kind: 'follow' }
   /** Record this operator as the holder and increment the epoch. */
   | {
       readonly kind: 'takeOver';
       readonly because: string;
       /**
-       * All leases that the predecessor granted to primaries have expired, because no lease extends
-       * past the expiry of its grantor's leadership. This does not hold if the leadership ended
-       * early.
+       * Whether all leases that the previous leader granted to primaries have expired. This is true
+       * if its leadership timed out, because no lease is granted beyond that point. It may be false
+       * if the previous leader stepped down early.
        */
       readonly areLeasesOver: boolean;
     }
@@ -127,7 +136,7 @@ export function decideLeadership(
     if (isForOther && silentMs < timing.handOverMs) return { kind: 'follow' };
     return takeOver(`Operator ${record.holder} has released the leadership.`, false);
   }
-  // This operator stood down, and no other operator has taken over since.
+  // This operator stepped down, and no other operator has taken over since.
   if (record.holder === self.holder) {
     return takeOver('No other operator has taken over as leader.', nowMs >= view.ownLeasesEndMs);
   }
@@ -147,7 +156,7 @@ export function remainingLeadershipMs(
   return reign.renewedAtMs + timing.leaseMs - nowMs;
 }
 
-/** The record that a renewal writes. */
+/** Builds the record that the leader writes to renew its leadership. */
 export const renewLeaderRecord = (record: LeaderRecord): LeaderRecord => ({
   ...record,
   counter: record.counter + 1,
@@ -166,7 +175,10 @@ export const highestLeaderEpoch = (records: readonly unknown[]): number =>
     }),
   );
 
-/** The record that a takeover writes. `lastEpoch` is used only if no record exists. */
+/**
+ * Builds the record that an operator writes to become leader. `lastEpoch` is used only if no record
+ * exists.
+ */
 export function claimLeaderRecord(
   record: LeaderRecord | null,
   { holder, address }: OperatorIdentity,

@@ -25,7 +25,9 @@ import { formatDuration } from '../spec/quantities';
 
 /** The number of heartbeats that may go unanswered without stopping a healthy primary. */
 export const HEARTBEATS_MISSED_MAX = 2;
-/** Time allowed for the response to the heartbeat that follows the missed ones. */
+/**
+ * The time allowed for a response to the next heartbeat after the maximum number have been missed.
+ */
 export const RESPONSE_ALLOWANCE_MS = 600;
 /**
  * Time allowed for a fast shutdown, which refuses new connections and rolls back open transactions.
@@ -38,11 +40,11 @@ export const KILL_MARGIN_MS = 250;
 /** Minimum allowance for clock drift and for late timers in a busy process. */
 export const DRIFT_MIN_MS = 100;
 /**
- * A disciplined clock is slewed by at most 500 ppm, so two clocks diverge by at most 1000 ppm. The
+ * NTP adjusts a clock's rate by at most 500 ppm, so two clocks diverge by at most 1000 ppm. The
  * allowance is twice that.
  */
 export const DRIFT_PPM = 2000;
-/** A longer lease would only delay failover. */
+/** The maximum lease duration. A longer lease would only delay failover. */
 export const TTL_MAX_MS = 5 * 60_000;
 
 /** Offsets from the time the heartbeat was sent, on the instance manager's monotonic clock. */
@@ -51,7 +53,7 @@ export interface LeaseTimes {
   readonly stopAtMs: number;
   readonly quitAtMs: number;
   readonly killAtMs: number;
-  /** All PostgreSQL processes have exited. */
+  /** The time by which all PostgreSQL processes must have exited. */
   readonly goneAtMs: number;
   /** The earliest time at which the leading operator considers the lease expired. */
   readonly endMs: number;

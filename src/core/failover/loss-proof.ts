@@ -11,14 +11,18 @@ import { cleanShutdownLsn } from './candidates';
 
 export type NoDataLossProof = 'clean-shutdown' | 'shared-storage' | 'synchronous';
 
-/** Why promoting the elected standby at this position loses nothing; null if that is unproven. */
+/**
+ * Returns the proof that promoting a standby at this LSN loses no commits, or null if there is no
+ * such proof.
+ */
 export function proveLosslessPromotion(
   view: ClusterView,
   receivedLsn: Lsn,
 ): NoDataLossProof | null {
   const { request, sync } = view.state;
   if (usesSharedStorage(view)) {
-    // A primary that was only declared dead may still write to its folder after the copy.
+    // A primary that a user declared dead may in fact be running, and could write to its directory
+    // after the data has been copied.
     return request?.primaryIsDead === true || hasUnflushedCommits(view.spec)
       ? null
       : 'shared-storage';
@@ -33,7 +37,10 @@ export function proveLosslessPromotion(
     : null;
 }
 
-/** An unknown loss for which the old primary has since verified that no commit is missing. */
+/**
+ * Finds a failover that was recorded with unknown data loss, but whose old primary has since
+ * verified that no commits were lost.
+ */
 export function findDisprovenLoss({ state, servers, spec }: ClusterView): DataLoss | null {
   const isDisproven = ({ server, term, measured }: DataLoss): boolean => {
     const report = servers.find(({ name }) => name === server)?.report;

@@ -1,10 +1,10 @@
 /**
- * The leading operator should run on a node without a primary. If one node fails with both, the
- * failover cannot begin until the leadership expires and another operator takes over.
+ * The leading operator should run on a node that hosts no primary. If a node that hosts both fails,
+ * the failover cannot begin until the leadership expires and another operator takes over.
  */
 import { type ObservedNode } from '../observation';
 
-/** The current topology and the time since which it has been stable. */
+/** The current topology and the time when it last changed. */
 export interface TopologyStability {
   readonly formation: string;
   readonly sinceMs: number;
@@ -21,9 +21,9 @@ export function trackTopologyStability(
 }
 
 /**
- * The host name of the node to which the leader on `own` should hand over; null if it is already
- * well placed or no manager is better. `primaryNodes` holds the ids of the nodes that run a primary
- * of any cluster.
+ * Returns the host name of the manager to which this operator should hand over the leadership.
+ * Returns null if its own node hosts no primary or no other manager is suitable. `primaryNodes`
+ * holds the IDs of the nodes that host the primary of any cluster.
  */
 export function findBetterLeaderNode(
   own: string,

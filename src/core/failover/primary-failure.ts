@@ -10,11 +10,17 @@ import { nextServerToRestart } from '../restarts/order';
 import { isTaskTerminated } from '../swarm/tasks';
 import { LEADER_DISCOVERY_MS } from './timing';
 
-/** A primary that reports but is unusable for this long is replaced, if there is a candidate. */
+/**
+ * A primary that keeps reporting but cannot accept writes is replaced after this long, provided
+ * that there is a failover candidate.
+ */
 const UNUSABLE_MAX_MS = 10_000;
 /** A conservative crash recovery rate. Measured rates were 60 MB/s and higher. */
 const RECOVERY_BYTES_PER_MS = 50 * 1024;
-/** If crash recovery takes less than this, a failover is not worth rewinding the old primary. */
+/**
+ * Crash recovery that takes less time than this is preferable to a failover, after which the old
+ * primary would have to be rewound.
+ */
 const ACCEPTABLE_RECOVERY_MS = 3_000;
 
 /** Whether all leases have expired. The operator's deadline never precedes the primary's. */
@@ -22,10 +28,10 @@ export const isLeaseExpired = ({ situation, nowMs }: ClusterView): boolean =>
   situation.observation.grants.every(({ endsAtMs }) => nowMs >= endsAtMs);
 
 /**
- * Whether there are unexpired leases and Swarm reports that all containers holding them have
- * exited. No process survives its container, because the kernel kills a PID namespace when its
- * first process exits (pid_namespaces(7)). That also closes the connections, so an open connection
- * shows that Swarm is wrong, and the lease must expire instead.
+ * Whether at least one lease is still valid and Swarm reports that every container with a valid
+ * lease has exited. No process survives its container, because the kernel kills a PID namespace
+ * when its first process exits (pid_namespaces(7)). If a connection to the container is still open,
+ * Swarm's report must be wrong, and the failover has to wait for the lease to expire.
  */
 export function haveActiveLeaseHoldersExited(view: ClusterView): boolean {
   const { swarm, situation, nowMs } = view;
@@ -37,8 +43,8 @@ export function haveActiveLeaseHoldersExited(view: ClusterView): boolean {
 }
 
 /**
- * Like `haveActiveLeaseHoldersExited`, but includes holders of expired leases in this term. An exited container cannot
- * keep running on its peers' promises.
+ * Whether every container that held a lease in this term has exited, including those whose lease
+ * has expired. If so, the primary has stopped even if its peers extended its lease.
  */
 export function haveAllLeaseHoldersExited(view: ClusterView): boolean {
   const { grants } = view.situation.observation;
@@ -83,9 +89,9 @@ export function detectPrimaryFailure(view: ClusterView): PrimaryFailure | null {
 }
 
 /**
- * Detects a new primary that cannot copy the data on shared storage. The old primary has stopped
- * and still holds the data. This applies in manual failover mode too, because the user did not ask
- * for this outage.
+ * Detects a new primary that cannot copy the data on shared storage, while the old primary has
+ * stopped and still holds that data. Such a primary is replaced even in manual failover mode,
+ * because the outage results from the role change itself.
  */
 function detectFailedTakeover(view: ClusterView, { report }: ServerView): PrimaryFailure | null {
   if (report?.obeys?.task !== 'take-over' || report.problem === null) return null;
@@ -99,8 +105,8 @@ function detectFailedTakeover(view: ClusterView, { report }: ServerView): Primar
 }
 
 /**
- * During an in-place restore, only the user can declare the server dead, which also abandons the
- * restored copy.
+ * During an in-place restore, a failover starts only if the user declares the primary dead. Doing
+ * so also abandons the restored copy.
  */
 const isDeclaredDead = ({ request, change }: ClusterState): boolean =>
   request?.primaryIsDead === true && request.acceptsLoss && change?.kind !== 'failover';
@@ -183,8 +189,8 @@ function detectUnusablePrimary(
     const reason = detectSlowRecovery(view, postgres.recoveryBytes ?? 0);
     return reason === null ? null : { reason };
   }
-  // A full volume does not recover unaided, and the synchronous guarantee makes an immediate
-  // failover lossless.
+  // Waiting does not fix a full volume, so fail over immediately if synchronous replication
+  // guarantees that no commits will be lost.
   const isFull = problem?.reason === 'DataVolumeFull' && state.sync.guaranteed !== null;
   if (downMs(view) < (isFull ? 0 : UNUSABLE_MAX_MS)) return null;
   const words = problem?.message ?? `PostgreSQL is ${postgres.state}`;
@@ -198,7 +204,10 @@ const hasPrimaryTask = ({ term }: ClusterState, { obeys }: Report): boolean =>
 const isPlannedDowntime = (state: ClusterState, report: Report): boolean =>
   state.change !== null || isBeingRestarted(state, report);
 
-/** Whether the primary is performing an ordered restart, with no known obstacle to starting. */
+/**
+ * Whether the primary is restarting at the operator's request and has reported no problem that
+ * would prevent it from starting.
+ */
 function isBeingRestarted(
   state: ClusterState,
   { postgres, problem, restartedFor }: Report,
@@ -209,7 +218,7 @@ function isBeingRestarted(
   return postgres.state === 'stopped' || restartedFor === state.restart.id;
 }
 
-/** Returns how long the assigned primary has not accepted writes, minus `failover.delay`. */
+/** Returns how long the primary has been unable to accept writes, minus `failover.delay`. */
 function downMs({ situation, nowMs, spec }: ClusterView): number {
   const { acceptedAtMs, obeyingSinceMs } = situation.observation;
   const sinceMs = Math.max(acceptedAtMs ?? 0, obeyingSinceMs ?? nowMs);

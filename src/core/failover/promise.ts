@@ -27,7 +27,10 @@ export interface PromiseResponderState {
   readonly rollCall: string | null;
 }
 
-/** Decides whether to promise. The caller must record a promise before doing anything else. */
+/**
+ * Decides whether to extend the primary's lease. If the request is granted, the caller must record
+ * the promise before doing anything else.
+ */
 export function answerPromiseRequest(
   request: PromiseRequest,
   self: PromiseResponderState,
@@ -45,7 +48,8 @@ function reasonToRefuse(request: PromiseRequest, self: PromiseResponderState): s
   if (!(forMs > 0 && forMs <= TTL_MAX_MS)) {
     return `invalid lease extension of ${forMs} ms: must be greater than 0 and at most ${TTL_MAX_MS} ms`;
   }
-  // The instance manager may have answered a roll call before it restarted.
+  // Refuse until the first assignment arrives, because the instance manager may have answered a
+  // failover's roll call before it restarted.
   if (self.task === null)
     return `${self.server} has just started and has not received an assignment from the operator`;
   if (self.term > term) {
@@ -54,7 +58,8 @@ function reasonToRefuse(request: PromiseRequest, self: PromiseResponderState): s
   if (self.task === 'primary' && self.term === term) {
     return `${self.server} is itself the assigned primary for term ${term}`;
   }
-  // A new promise would invalidate the roll call answer on which the operator relies.
+  // The operator assumes that a server no longer extends the lease once it has answered the roll
+  // call.
   if (self.rollCall !== null)
     return `${self.server} cannot extend the lease because a failover has started`;
   return null;
@@ -70,7 +75,8 @@ export const invalidatesPromises = (
 ): boolean => !isSameContract(contract, next);
 
 /**
- * When all promises expire, on the clock of `nowMs`. A new promise never shortens an earlier one.
+ * Returns the time, on the same clock as `nowMs`, at which all of this server's promises will have
+ * expired. A new promise never shortens an earlier one.
  */
 export const extendPromiseDeadline = (
   before: number | null,
@@ -79,9 +85,9 @@ export const extendPromiseDeadline = (
 ): number => Math.max(before ?? -Infinity, nowMs + forMs);
 
 /**
- * How much longer this server must not be promoted; null if it is unrestricted. This covers its
- * promises and the first `ttlMs` after startup, when a promise of the previous process may still be
- * valid. All times are on the same monotonic clock.
+ * Returns how long this server must wait before it can be promoted, or null if it need not wait. It
+ * must wait until its promises expire, and for `ttlMs` after startup in case the previous process
+ * made a promise. All times are on the same monotonic clock.
  */
 export function promiseLeftMs(
   untilMs: number | null,

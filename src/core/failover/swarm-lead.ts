@@ -6,11 +6,17 @@
  */
 import { type ObservedNode } from '../observation';
 
-/** `moving <time>` until the node is a manager again, then `moved <time>`. */
+/**
+ * The node label that tracks a move. Its value is `moving <time>` until the node is a manager
+ * again, and then `moved <time>`.
+ */
 export const SWARM_LEADER_LABEL = 'pgswarm.swarm-lead';
 /** Minimum interval between moves. The old leader needs up to 30 s to rejoin Raft fully. */
 const PAUSE_MS = 10 * 60_000;
-/** With fewer managers, the others would have no quorum while the leader is away. */
+/**
+ * With fewer managers than this, the remaining managers would have no quorum while the leader is
+ * demoted.
+ */
 const MANAGERS_MIN = 3;
 
 const MOVING = 'moving';
@@ -26,8 +32,8 @@ export interface SwarmLeaderMove {
 }
 
 /**
- * The Raft leader, if it runs a primary and the leadership can safely move to a manager that does
- * not; otherwise null.
+ * Returns the Raft leader if it hosts a primary and the leadership can safely move to a manager
+ * that hosts none. Returns null otherwise.
  */
 export function findSwarmLeaderOnPrimaryNode(
   nodes: readonly ObservedNode[],
@@ -42,7 +48,8 @@ export function findSwarmLeaderOnPrimaryNode(
 }
 
 /**
- * The next move, if any. `mayBegin` means that moves are enabled and no other change is running.
+ * Plans the next move of the Swarm leadership, if one is needed. `mayBegin` means that moves are
+ * enabled and no other change is in progress.
  */
 export function planSwarmLeaderMove(
   nodes: readonly ObservedNode[],

@@ -16,7 +16,10 @@ import {
 import { type ServerView, type ClusterView } from '../situation';
 import { describeUnconfirmedPeers } from './primary-failure';
 
-/** Why `target` cannot become primary by a switchover now; null when it can. */
+/**
+ * Explains why a switchover to `target` is not currently possible, or returns null if it is
+ * possible.
+ */
 export function switchoverObstacle(
   view: ClusterView,
   target: ServerView,

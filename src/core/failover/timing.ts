@@ -3,5 +3,8 @@
 /** Time allowed for a healthy primary to find a new leading operator. */
 export const LEADER_DISCOVERY_MS = 2_000;
 
-/** How long to wait for further roll call answers once there is an eligible candidate. */
+/**
+ * How long a failover waits for the remaining standbys to report their LSNs once there is an
+ * eligible candidate.
+ */
 export const STRAGGLER_TIMEOUT_MS = 1000;

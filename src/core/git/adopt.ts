@@ -18,7 +18,8 @@ export function planPrimaryAdoption(
   const { spec, source, deletion } = record;
   const { override, primary, change, paused } = state ?? {};
   const isWanted = spec.failover.failback === 'adopt' && source.kind === 'git' && deletion === null;
-  // Do not commit an override that a later decision has superseded.
+  // Do not commit if the declared primary has changed since the override was recorded, or already
+  // matches the current primary.
   const isOver = override?.declared !== spec.primary || primary === spec.primary;
   if (!isWanted || isOver || primary == null || change !== null || paused !== null) return null;
   const { cluster } = spec;

@@ -81,7 +81,10 @@ const isAlreadyApplied = (
 
 const SETTLED: GitSyncAction = { kind: 'settled' };
 
-/** Rewriting history produces a newer commit, which distinguishes it from a stale copy. */
+/**
+ * Distinguishes rewritten history from a stale copy of the repository: only a rewrite produces a
+ * commit that is newer than the one last applied.
+ */
 const isNewer = ({ commit }: BranchHead, { head }: AppliedGitRevision): boolean =>
   Date.parse(commit.at) > Date.parse(head.at);
 
@@ -121,8 +124,8 @@ function handleMissingFile(head: BranchHead, known: ClusterGitState | null): Git
     const because = `no cluster files were found in ${where}; check the configured Git path`;
     return { kind: 'hold', reason: 'PathEmpty', because };
   }
-  // Removal is uncertain if an unreadable file could be the renamed file, or if the old path was
-  // not searched.
+  // The file may not really have been removed: it could have been renamed and become unreadable, or
+  // its path may no longer be tracked.
   const isKnownGone = isDescendant && unreadable.length === 0 && isInTrackedPath(head, followed);
   if (deletionPolicy === 'delete' && isKnownGone) {
     const because = `${path} was removed from ${where} and deletionPolicy is delete, so the cluster will be deleted; its volumes will be kept`;

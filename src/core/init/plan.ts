@@ -131,7 +131,10 @@ function chooseNodes(swarm: SwarmInventory): readonly NodeDiagnostics[] {
   throw createInitError('NoUsableNode', cause);
 }
 
-/** A node that is down still makes a host name ambiguous, because it may come back. */
+/**
+ * Selects a node by host name if the name is unique, and otherwise by ID. Nodes that are down count
+ * as duplicates too, because they may come back.
+ */
 function buildSelector(
   { id, hostname }: NodeDiagnostics,
   all: readonly NodeDiagnostics[],
@@ -179,7 +182,10 @@ function findFreePort(first: number, used: readonly number[]): number {
   return port;
 }
 
-/** Returns half of the node's memory that remains after the limits of existing servers. */
+/**
+ * Subtracts the memory limits of the node's existing servers from its total memory, and returns
+ * half of the remainder.
+ */
 function memoryBudgetMb(node: NodeDiagnostics, { clusters, nodes }: SwarmInventory): number {
   const allocatedBytes = clusters
     .flatMap(({ servers, resources }) =>

@@ -28,7 +28,7 @@ export interface GitInstallationOptions {
 /** Swarm secret IDs by name. */
 export type SecretIdsByName = Readonly<Record<string, string>>;
 
-/** Maps each file variable to the secret that provides the file. */
+/** Maps each `_FILE` environment variable to the secret that provides the file. */
 const GIT_SECRETS = {
   PGSWARM_GIT_TOKEN_FILE: 'pgswarm-git-token',
   PGSWARM_GIT_SSH_KEY_FILE: 'pgswarm-git-key',

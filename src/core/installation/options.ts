@@ -36,7 +36,10 @@ export interface InstallationOptions extends GitInstallationOptions {
   readonly page?: number | boolean;
   readonly watch?: string | false;
   readonly metricsPort?: string;
-  /** `any` removes the setting, which leaves the default restriction, if there is one. */
+  /**
+   * The value `any` removes the setting, so that only the default restriction, if there is one,
+   * applies.
+   */
   readonly allowImages?: string;
   readonly allowSources?: string;
   readonly allowSecrets?: string;
@@ -68,7 +71,7 @@ const allowed = (patterns: string | undefined): string | null | undefined =>
 const flag = (chosen: boolean | undefined): string | null | undefined =>
   chosen === undefined ? undefined : chosen ? 'on' : null;
 
-/** Computes the desired service from the existing one, `before`. */
+/** Applies the options to the existing service spec and returns the desired spec. */
 export function applyInstallationOptions(
   before: ServiceSpec,
   choices: InstallationOptions,

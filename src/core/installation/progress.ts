@@ -25,8 +25,8 @@ export interface OperatorTask {
 
 export type RolloutProgress =
   /**
-   * All operators are running. This state must persist to count, because a crashing container also
-   * runs briefly.
+   * All operators are running. Callers must check that this state persists, because even a crashing
+   * container runs briefly.
    */
   | { readonly kind: 'running'; readonly sentence: string }
   | { readonly kind: 'waiting'; readonly sentence: string }
@@ -65,8 +65,8 @@ export function getRolloutProgress(
 }
 
 function describeTask({ state, error }: OperatorTask): string {
-  // This error is normal while the previous operator stops. `findUnresolvedTaskError` still reports it, so
-  // the command fails if the port is never released.
+  // This error is normal while the previous operator is stopping. `findUnresolvedTaskError` still
+  // reports it, so the command fails if the port is never released.
   if (error.includes('host-mode port already in use')) return 'waiting for a port to be released';
   return error === '' ? (STATES[state] ?? state) : error;
 }
@@ -86,7 +86,10 @@ export function findTaskError(
   return failed === undefined ? null : `${failed.node}: ${failed.error}`;
 }
 
-/** Like `findTaskError`, but ignores nodes with a running operator, even one that is about to stop. */
+/**
+ * Like `findTaskError`, but ignores nodes on which an operator is running, even if it is about to
+ * stop.
+ */
 export function findUnresolvedTaskError(
   tasks: readonly OperatorTask[],
   before: ReadonlySet<string>,

@@ -1,7 +1,10 @@
 /** Publishes operator ports on the nodes. */
 import { leaveServiceUnchanged, setEnvVariable, type ServiceSpecEdit } from './service-spec';
 
-/** True selects the current port, or else the default. False returns null, meaning no port. */
+/**
+ * Resolves a port option. `true` keeps the current port or, if there is none, selects the default.
+ * `false` disables the port and yields null.
+ */
 export const resolvePortOption = (
   chosen: number | boolean,
   before: number | null,

@@ -48,7 +48,7 @@ export function withRegistryLogins(
   return withSecrets(spec, [...left, ...added.map(([file, login]) => mountedAt(file, login))]);
 }
 
-/** Readable only by root, like the root key. */
+/** Like the root key, the credentials are readable only by root. */
 const mountedAt = (file: string, { name, id }: RegistryLoginSecret): SecretReference => ({
   SecretID: id,
   SecretName: name,

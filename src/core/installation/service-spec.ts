@@ -4,7 +4,7 @@
  */
 import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../names';
 
-/** Docker API, `ServiceSpec`. Only the fields that pgswarm uses are typed. */
+/** The Docker API's `ServiceSpec`. Only the fields that pgswarm uses are typed. */
 export interface ServiceSpec {
   readonly Name: string;
   readonly Labels?: Labels | null;
@@ -128,12 +128,15 @@ export function withContainerSpec(spec: ServiceSpec, change: Partial<ContainerSp
 export function withRootKey(spec: ServiceSpec, id: string | undefined): ServiceSpec {
   const { Secrets: there } = spec.TaskTemplate.ContainerSpec;
   if (id === undefined || there?.some((each) => each.SecretID === id) === true) return spec;
-  // During rotation, the next key is already in use and is about to take the regular secret name.
+  // Late in a key rotation, the next key is mounted as the root key until it is stored under the
+  // regular secret name. Leave it in place.
   if (findRootKeySecret(spec)?.SecretName === NEXT_ROOT_KEY_SECRET) return spec;
   return withMountedSecret(spec, ROOT_KEY_SECRET, id, ROOT_ONLY);
 }
 
-/** The operator runs as root to access the Docker socket. */
+/**
+ * Only root needs to read the key, because the operator runs as root to access the Docker socket.
+ */
 const ROOT_ONLY = 0o400;
 
 /** Mounts the next root key. Both keys are valid until the rotation completes. */

@@ -1,8 +1,8 @@
 /**
- * Tracks how long each standby takes to replay the primary's archived WAL. A standby's goal is the
- * LSN at which the archive ended when the goal was set. When it reaches the goal, the current end
- * becomes the next one. The age of the goal thus stays low for a standby that keeps up, regardless
- * of WAL volume, and grows for one that is stuck.
+ * Tracks how long each standby takes to replay the primary's archived WAL. Each standby is given a
+ * goal, which is the LSN at the current end of the archive. When the standby reaches its goal, it
+ * is given a new one. The goal of a standby that keeps up is therefore always recent, regardless of
+ * WAL volume, whereas an old goal indicates a stuck standby.
  */
 import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
 import { type Report } from '../protocol';

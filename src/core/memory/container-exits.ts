@@ -1,8 +1,7 @@
 /**
- * Detects containers that are still running although Swarm reports that they exited. A container
- * that really exited has disconnected since its last report, or sends nothing more. Any later
- * activity proves Swarm wrong, and its status for that container is then ignored, even if the
- * container stops reporting.
+ * Detects containers that are still running although Swarm reports that they exited. A reported
+ * exit is trusted once the container has disconnected or stopped reporting. If the container shows
+ * any activity after the reported exit, Swarm's status for that container is ignored from then on.
  */
 import { type Observation } from '../observation';
 import { HEARTBEAT_MS } from '../protocol';

@@ -20,7 +20,10 @@ export type MemoryEvent =
   | { readonly kind: 'report'; readonly report: Report }
   /** A report that this operator cannot interpret. The previous report is kept. */
   | { readonly kind: 'report-refused'; readonly report: Report }
-  /** `isPrimary`: PostgreSQL runs as primary in the container to which the lease was granted. */
+  /**
+   * A lease was granted. `isPrimary` is true if PostgreSQL is running as primary in the container
+   * that received it.
+   */
   | {
       readonly kind: 'lease';
       readonly taskId: string | null;

@@ -4,7 +4,7 @@
  */
 import { type LeaseGrant } from '../observation';
 
-/** The latest-expiring lease of each holder. */
+/** For each container, the lease that expires last. */
 export type Leases = readonly LeaseGrant[];
 
 /**
@@ -19,8 +19,9 @@ export interface GrantedLease {
   readonly taskId: string | null;
   readonly leaseMs: number;
   /**
-   * PostgreSQL runs as primary in this container. The container holds the data volume lock, so all
-   * earlier containers have exited and any unknown lease must be its own.
+   * PostgreSQL is running as primary in this container. Since the container holds the lock on the
+   * data volume, all earlier containers have exited, and any lease with an unknown holder can be
+   * attributed to this one.
    */
   readonly isPrimary: boolean;
 }

@@ -1,6 +1,7 @@
 /**
- * The leading operator's in-memory knowledge of a cluster. It is plain data, updated only by
- * `applyMemoryEvent`, so the same events at the same times produce the same memory and the same decisions.
+ * The leading operator's in-memory knowledge of a cluster. It is plain data that only
+ * `applyMemoryEvent` updates, so replaying the same events with the same timestamps produces the
+ * same decisions.
  */
 import {
   type LeaseGrant,
@@ -160,7 +161,10 @@ function applyRecords(memory: ClusterMemoryState, nowMs: number): ClusterMemoryS
   };
 }
 
-/** A new primary has no lease yet. Assuming one gives it time to request its first. */
+/**
+ * At the start of a term, the new primary is assumed to hold a lease. This keeps it from being
+ * considered failed before it has had time to request one.
+ */
 function newTerm(
   { term, state }: ClusterMemoryState,
   nowMs: number,

@@ -27,7 +27,10 @@ export interface RecordedDecision {
 }
 
 export interface Recording {
-  /** Incremented when an earlier version could not replay the recording. */
+  /**
+   * The format version, incremented whenever a change would prevent earlier releases from replaying
+   * a recording.
+   */
   readonly format: 1;
   readonly from: ClusterMemoryState;
   readonly entries: readonly (RecordedEvent | RecordedDecision)[];
@@ -35,7 +38,7 @@ export interface Recording {
 
 export interface ReplayedDecision {
   readonly noted: RecordedDecision;
-  /** The rule that decided during the replay. */
+  /** The rule that made the decision during the replay. */
   readonly rule: string;
   readonly because: string;
   readonly steps: number;

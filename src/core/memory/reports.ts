@@ -8,11 +8,11 @@ export interface Reports {
   /** The highest sequence number received, keyed by server and boot id. */
   readonly sequences: Readonly<Record<string, number>>;
   /**
-   * Each latest report, serialised without its volatile fields. Cached because comparing every
-   * report is expensive.
+   * Each server's latest report, serialized without its volatile fields. The text is cached to make
+   * comparison with the next report cheaper.
    */
   readonly settled: Readonly<Record<string, string>>;
-  /** The number of reports that changed more than volatile fields. */
+  /** The number of reports in which a non-volatile field changed. */
   readonly news: number;
 }
 
@@ -34,9 +34,9 @@ export function withReport(before: Reports, report: Report, seenAtMs: number): R
 }
 
 /**
- * Sequence numbers are tracked per boot, because a report does not reveal which of two boots is
- * later. A delayed report from an old boot counts as the latest until the running instance manager
- * reports again.
+ * Sequence numbers are tracked per boot ID, because reports do not reveal which of two instance
+ * manager processes is newer. A delayed report from an old process therefore counts as the latest
+ * until the current process reports again.
  */
 export function recordReportSequence(
   before: Reports,

@@ -1,12 +1,12 @@
-/** Tracks since when each standby has been streaming without interruption. */
+/** Tracks how long each standby has been streaming without interruption. */
 import { type Report } from '../protocol';
 
 /** Maps each standby's name to the time at which it started streaming. */
 export type StreamingStartTimes = Readonly<Record<string, number>>;
 
 /**
- * The primary's report lists the streaming standbys. A server's own report removes its entry if it
- * is not running.
+ * Updates the start times from the primary's list of streaming standbys. A server's entry is also
+ * removed when that server reports that PostgreSQL is not running.
  */
 export function updateStreamingStartTimes(
   before: StreamingStartTimes,

@@ -8,7 +8,10 @@ export interface UpstreamConnection {
   readonly isStreaming: boolean;
   /** When `from` or `isStreaming` last changed. */
   readonly sinceMs: number;
-  /** The last upstream that was abandoned for sending no WAL, and its consecutive failures. */
+  /**
+   * The upstream that this standby last abandoned because it sent no WAL, and how many times in a
+   * row that has happened.
+   */
   readonly failure?: {
     readonly upstream: string;
     readonly times: number;
@@ -19,7 +22,10 @@ export interface UpstreamConnection {
 /** Maps server names to their upstream connections. Only running standbys have an entry. */
 export type UpstreamConnections = Readonly<Record<string, UpstreamConnection>>;
 
-/** A standby that has not reconnected within this time is not expected to recover unaided. */
+/**
+ * A standby that has not reconnected within this time is not expected to recover without
+ * intervention.
+ */
 export const RECONNECT_TIMEOUT_MS = 10_000;
 /** The failure count restarts after this long without a failure. */
 const FAILURE_RESET_MS = 2 * 3_600_000;

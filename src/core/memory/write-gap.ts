@@ -16,10 +16,13 @@ export interface WriteDowntime {
   readonly answeredMs: number | null;
   /** When this term's primary last reported accepting writes; null if it has not yet. */
   readonly acceptedAtMs: number | null;
-  /** The last `acceptedAtMs` of an earlier term. */
+  /** When the previous primary last reported accepting writes. */
   readonly lostAtMs: number | null;
   readonly term: number | null;
-  /** The period in which the primary has continuously reported the `primary` task, or null. */
+  /**
+   * The period during which the server has continuously reported that it is assigned the primary
+   * role; null if it reports a different task.
+   */
   readonly obeying: {
     readonly bootId: string;
     readonly sinceMs: number;
@@ -39,13 +42,16 @@ export const NO_WRITE_DOWNTIME: WriteDowntime = {
 
 const UNKNOWN = { measuredMs: null, answeredMs: null };
 
-/** The stop order is repeated in response to every report. Downtime starts with the first one. */
+/**
+ * The stop instruction is repeated in every heartbeat response, so only its first occurrence marks
+ * the start of the downtime.
+ */
 export const startWriteDowntime = (gap: WriteDowntime, nowMs: number): WriteDowntime =>
   gap.stoppedAtMs === null ? { ...gap, stoppedAtMs: nowMs, ...UNKNOWN } : gap;
 
 interface DowntimeInputs {
   readonly state: ClusterState | null;
-  /** Includes the report being processed. */
+  /** The latest reports, including the one being processed. */
   readonly reports: Observation['reports'];
 }
 

@@ -1,6 +1,6 @@
 /**
- * Exposes the cluster status as metrics, without evaluating anything beyond `pgswarm status`. Label
- * values are names from the spec or fixed identifiers, so cardinality is bounded.
+ * Exposes the information shown by `pgswarm status` as metrics. Label values are names from the
+ * spec or fixed identifiers, so cardinality is bounded.
  */
 import { hasBackupFailure } from '../backup/health';
 import { type BackupStatus, type ServerStatus, type Status } from '../status';

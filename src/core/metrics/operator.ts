@@ -1,7 +1,10 @@
 /** The metrics that every operator exposes, whether or not it is leading. */
 import { counter, gauge, histogram, type MetricFamilies } from './family';
 
-/** A round queries Docker at most twice, and a Raft election can take 20 s. */
+/**
+ * A reconciliation round is normally short, as it queries Docker at most twice. The largest buckets
+ * cover a Raft election, which can take 20 s.
+ */
 const ROUND_SECONDS = [0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10, 30];
 
 /** Gauges read from the operator's state at scrape time. */

@@ -1,13 +1,13 @@
 /**
- * Chooses the current upstream of each cascading standby from the reports. When an upstream cannot
- * relay WAL, the standby switches to the next server up the chain, without a reclone. To avoid
- * flapping, it switches back only after the upstream has streamed continuously for some time. An
- * upstream that appeared healthy but sent no WAL is retried with exponential backoff. Standbys
+ * Chooses the upstream of each cascading standby, based on the servers' reports. When an upstream
+ * cannot relay WAL, the standby switches to the next server up the chain, without a reclone. To
+ * avoid flapping, it switches back only after the upstream has streamed continuously for some time.
+ * An upstream that appeared healthy but sent no WAL is retried with exponential backoff. Standbys
  * report their upstream, so a new leading operator preserves the topology.
  *
- * A cascading standby cannot acknowledge commits to the primary. A standby therefore streams from
- * the primary until it has left all synchronous sets, and all standbys do so if too few direct ones
- * would remain.
+ * A cascading standby cannot acknowledge commits to the primary. A standby therefore streams
+ * directly from the primary for as long as it is listed as a synchronous standby. Cascading is
+ * suspended entirely if it would leave too few standbys for synchronous replication.
  */
 import { backoffMs } from '../backoff';
 import { lagBytes, type Lsn } from '../postgres/lsn';
@@ -34,7 +34,10 @@ export const UPSTREAM_STABILIZATION_MS = 20_000;
 /** The initial retry delay for an upstream that sent no WAL. It doubles with each failure. */
 const RETRY_MS = 60_000;
 const RETRY_MAX_MS = 3_600_000;
-/** An upstream is abandoned above this lag, and used again once it lags by at most one segment. */
+/**
+ * An upstream is abandoned when its lag exceeds this value, and is used again once it lags by at
+ * most one segment.
+ */
 const FAR_BYTES = 1024 ** 3;
 const CLOSE_BYTES = 16 * 1024 ** 2;
 
@@ -48,7 +51,7 @@ export function chooseUpstream(view: ClusterView, server: ServerView): UpstreamC
   return { server: primary, because: 'the server is still a synchronous standby' };
 }
 
-/** The upstream that a standby should use once it is in no synchronous set. */
+/** The upstream that a standby should use once it is no longer a synchronous standby. */
 export function preferredUpstream(view: ClusterView, server: ServerView): UpstreamChoice {
   const tree = replicationTree(view);
   if (ancestorStandbys(server.name, tree).length === 0)
@@ -62,7 +65,10 @@ export function preferredUpstream(view: ClusterView, server: ServerView): Upstre
   return because === null ? next : { server: tree.primary, because };
 }
 
-/** The upstream standby that this server last reported; null for the primary or no upstream. */
+/**
+ * The standby that this server last reported as its upstream; null if it streams from the primary
+ * or has no upstream.
+ */
 export function reportedUpstreamStandby(
   { name, lastReport }: ServerView,
   view: ClusterView,
@@ -91,7 +97,10 @@ export function isReceivingPrimaryData(server: ServerView, view: ClusterView): b
   );
 }
 
-/** Standbys that follow another one, and so do not use their slot on the primary. */
+/**
+ * The standbys that stream from another standby and therefore do not use their slots on the
+ * primary.
+ */
 export const cascadingStandbys = (view: ClusterView): readonly ServerView[] =>
   view.servers.filter(
     (server) =>
@@ -103,11 +112,17 @@ export const cascadingStandbys = (view: ClusterView): readonly ServerView[] =>
 /** The actual upstream of a standby with a declared upstream, for display. */
 export interface UpstreamStatus {
   readonly server: string;
-  /** A clause that explains why this is not the declared upstream; absent if it is. */
+  /**
+   * Explains why the standby is not using its declared upstream; absent if the declared upstream is
+   * in use.
+   */
   readonly because?: string;
 }
 
-/** Based on the standby's own report. Null unless it is running and has a declared upstream. */
+/**
+ * Builds the upstream status from the standby's own report. Returns null unless the standby is
+ * running and has a declared upstream.
+ */
 export function buildUpstreamStatus(view: ClusterView, server: ServerView): UpstreamStatus | null {
   const { spec, report, asStandby } = server;
   const { primary } = view.state;
@@ -185,8 +200,8 @@ function upstreamRejectionReason(
 }
 
 /**
- * Why the server cannot be an upstream, or null. `isCurrentUpstream` means that it is already in use, in which
- * case brief interruptions are tolerated.
+ * Explains why the server cannot be an upstream, or returns null if it can. Brief interruptions are
+ * tolerated for an upstream that is already in use (`isCurrentUpstream`).
  */
 function checkUpstreamHealth(
   view: ClusterView,
@@ -248,7 +263,8 @@ function checkUpstreamStreaming(
 function checkCurrentUpstream(view: ClusterView, name: string, brokenForMs: number): string | null {
   if (isBlockingCommits(name, view))
     return `commits are waiting for ${name}, which is not streaming`;
-  // Count only the time with a primary. Without one, switching upstream would gain nothing.
+  // Count only the time during which the cluster had a primary. While there is no primary, a
+  // different upstream would not deliver WAL either.
   const { obeyingSinceMs } = view.situation.observation;
   const thereForMs = obeyingSinceMs === null ? 0 : view.nowMs - obeyingSinceMs;
   return Math.min(brokenForMs, thereForMs) >= RECONNECT_TIMEOUT_MS

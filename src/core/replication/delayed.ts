@@ -1,7 +1,7 @@
 /**
  * Delayed standbys either replay only archived WAL or apply each commit after a configured delay.
  * They are not meant for failover, so they are never promoted automatically, used as synchronous
- * standbys, or asked for promises.
+ * standbys, or asked to extend the primary's lease.
  */
 import { formatDuration } from '../spec/quantities';
 import { type ServerView, type ClusterView } from '../situation';
@@ -36,8 +36,8 @@ export function delayedPromotionHint({ name, late }: ServerSpec): string {
 }
 
 /**
- * Whether the server replays archived WAL instead of streaming. It keeps streaming until it has
- * left the synchronous sets.
+ * Whether the server replays archived WAL instead of streaming. A synchronous standby keeps
+ * streaming until it has been removed from the synchronous sets.
  */
 export const usesLogShipping = ({ name, late }: ServerSpec, state: ClusterState): boolean =>
   late?.replication === 'archive' && !namesInSyncSets(state).includes(name);
@@ -56,7 +56,10 @@ export function isKeepingUp({ name, spec, asStandby }: ServerView, view: Cluster
   return view.nowMs - sinceMs <= spec.late.applyDelayMs + SHIPPING_MAX_MS;
 }
 
-/** Returns the `state` of a server. Scripts compare this JSON value, so its wording must not change. */
+/**
+ * Formats the `state` field of a server's status. Scripts compare this JSON value, so its wording
+ * must not change.
+ */
 export function describeReplicationMode({ late }: ServerSpec, isStreaming: boolean): string {
   const feed = isStreaming ? 'streaming' : 'from the archive';
   const delayMs = late?.applyDelayMs ?? 0;

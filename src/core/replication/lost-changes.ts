@@ -10,8 +10,8 @@ import { type ServerView, type ClusterView } from '../situation';
 export type Subscription = LogicalReplicationReport['subscriptions'][number];
 
 /**
- * The OIDs of the subscriptions that may have confirmed changes lost from this term. `servers` are
- * those that may have sent the confirmations.
+ * Returns the OIDs of the subscriptions that may have confirmed changes to their publisher which
+ * were then lost with the given term. The subscriptions are taken from the reports of `servers`.
  */
 export function findSubscriptionsAtRisk(
   { spec, state }: ClusterView,

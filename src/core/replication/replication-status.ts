@@ -14,7 +14,7 @@ export interface ReplicationStatus {
 
 export type SyncState = 'async' | 'potential' | 'sync' | 'quorum';
 
-/** In the order in which WAL passes through these stages. */
+/** The replication stages, in the order in which WAL passes through them. */
 export const POSITION_NAMES = ['sent', 'written', 'flushed', 'replayed'] as const;
 export type PositionName = (typeof POSITION_NAMES)[number];
 

@@ -99,9 +99,9 @@ export function mayBeBehindSubscribers(view: ClusterView, server: string): boole
 }
 
 /**
- * Whether `own` is a former primary's original slot, of which the current primary has a
- * synchronized copy. If the current primary's slot is not a copy, a user recreated it. The old slot
- * is then kept, because it may hold changes that its subscriber never received.
+ * Whether a standby's slot is the original from its time as primary, and the current primary holds
+ * a synchronized copy of it. If the primary's slot is not a copy, a user must have recreated it. In
+ * that case the original is kept, because it may hold changes that its subscriber never received.
  */
 const isFormerPrimarySlot = (own: LogicalSlotReport, present: LogicalSlotReport): boolean =>
   own.name === present.name && !own.synced && present.synced;
@@ -114,8 +114,9 @@ const isOutdated = (own: LogicalSlotReport, present: LogicalSlotReport): boolean
   compareLsn(own.confirmedLsn, present.confirmedLsn) < 0;
 
 /**
- * The logical slots that a standby should drop from its time as primary. PostgreSQL synchronizes no
- * slots while such a slot exists, so even an up-to-date one is dropped if another slot is missing.
+ * The leftover logical slots that a former primary should drop now that it is a standby. PostgreSQL
+ * does not synchronize any slots while a leftover slot exists. Even an up-to-date leftover is
+ * therefore dropped if a different slot still has to be synchronized.
  */
 export function outdatedSlots(
   view: ClusterView,

@@ -7,7 +7,10 @@ import { type ServerView, type ClusterView } from '../situation';
 import { type SyncState } from '../state';
 import { initialSyncSet, initialSyncState, type SyncCandidate } from './sync';
 
-/** A standby joins the set when its lag is below this, so it catches up in well under a second. */
+/**
+ * A standby may become synchronous once its lag is below this value. It can then catch up in well
+ * under a second.
+ */
 export const JOIN_LAG_BYTES_MAX = 16 * 1024 * 1024;
 /** After a change of primary the standbys are given this long to connect to the new one. */
 export const RECONNECT_GRACE_MS = 3_000;
@@ -27,9 +30,10 @@ export function syncStateForNewPrimary(view: ClusterView, primary: string): Sync
 }
 
 /**
- * The standbys that may be synchronous. A standby that replayed stray WAL is excluded, because it
- * would acknowledge commits that it lacks and is about to be recloned. It is listed anyway if
- * durability is required and no other standby exists, because PostgreSQL rejects an empty set.
+ * The standbys that may be synchronous. A standby that has replayed WAL that the primary never
+ * wrote is excluded, because it would acknowledge commits that it does not have and is about to be
+ * recloned. It is listed anyway if durability is required and there is no other standby, because
+ * PostgreSQL rejects an empty list.
  */
 export function eligibleSyncStandbys(
   { servers, spec }: ClusterView,
@@ -65,8 +69,9 @@ const isInWanted = (name: string, { state }: ClusterView): boolean =>
   state.sync.wanted?.names.includes(name) ?? false;
 
 /**
- * Uses the wall clock, which may jump. That is acceptable because this only limits how long commits
- * wait, and no safety guarantee depends on it.
+ * Whether the standbys are still within the grace period for connecting to a new primary. This uses
+ * the wall clock, which may jump. A jump affects only how long commits wait, not any safety
+ * guarantee.
  */
 export function isReconnecting({ state, situation }: ClusterView): boolean {
   if (state.lastChange === null) return false;

@@ -51,7 +51,8 @@ export function describeSyncSet(set: SyncSet | null): string {
 }
 
 /**
- * Checks both the wanted and the guaranteed set. A server's service is kept until it is in neither.
+ * Whether the server is in the wanted or the guaranteed synchronous set. Its service must not be
+ * removed while it is in either.
  */
 export const isInSyncSet = (state: ClusterState, server: string): boolean =>
   namesInSyncSets(state).includes(server);
@@ -69,8 +70,9 @@ export interface FailoverQuorum {
 }
 
 /**
- * Whether the most advanced standby that answered is certain to have every acknowledged commit. A
- * commit may exist on only `number` members of the set, so at most `number − 1` may be missing.
+ * Whether the most advanced of the responding standbys is certain to have every acknowledged
+ * commit. A commit may exist on only `number` members of the set, so all but `number − 1` members
+ * must respond.
  */
 export function failoverQuorum(
   guaranteed: SyncSet | null,
@@ -128,15 +130,15 @@ export interface SyncCandidate {
   readonly isStreaming: boolean;
   /** The lag is low enough for the standby to join without stalling commits. */
   readonly isClose: boolean;
-  /** The server reports running as a standby, so it would answer a roll call. */
+  /** The server reports that it is running as a standby, so it could take part in a failover. */
   readonly isRunning: boolean;
 }
 
 /**
- * The synchronous set that the spec requires. A standby joins once it streams with little lag. A
- * member that stops streaming is removed immediately if commits are blocked, and otherwise only
- * when it could no longer answer a roll call. Keeping it until then is harmless and avoids changing
- * the set for a brief disconnection.
+ * Computes the synchronous set that the spec requires. A standby joins the set once it is streaming
+ * and nearly caught up. A member that stops streaming is removed immediately if commits are
+ * blocked. Otherwise, it stays for as long as it is running as a standby, which avoids changing the
+ * set after every brief disconnection.
  */
 export function targetSyncSet(
   spec: SynchronousSpec | null,
@@ -162,7 +164,8 @@ export function targetSyncSet(
 }
 
 /**
- * The set for a new primary's first commit. It assumes that running standbys will stream shortly.
+ * The synchronous set with which a new primary starts. It assumes that all running standbys will
+ * begin streaming shortly.
  */
 export function initialSyncSet(
   spec: SynchronousSpec | null,
@@ -213,8 +216,8 @@ export type SyncObservation = Pick<
 >;
 
 /**
- * The next step towards `target`. It needs no in-memory state, because the leading operator may
- * change between steps.
+ * Returns the next step toward `target`. The function relies only on the state record and the
+ * primary's report, because the leading operator may change between steps.
  */
 export function nextSyncStep(
   sync: SyncState,

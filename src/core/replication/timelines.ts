@@ -121,7 +121,10 @@ export function newestLineage(histories: TimelineHistories): TimelineLineage {
   return lineage;
 }
 
-/** Cached because it is needed for every archived file, and each switchover adds a history. */
+/**
+ * The newest lineage is cached because it is needed for every archived file, and the cost of
+ * computing it grows with every switchover.
+ */
 const newestLineageCache = new WeakMap<TimelineHistories, TimelineLineage>();
 
 function findNewest(histories: TimelineHistories): TimelineLineage {

@@ -14,13 +14,13 @@ export interface ReplicationTree {
 /** The upstream chosen for a standby. */
 export interface UpstreamChoice {
   readonly server: string;
-  /** A clause that explains why this is not the declared upstream; null if it is. */
+  /** Explains why the declared upstream was not chosen; null if it was chosen. */
   readonly because: string | null;
 }
 
 /**
- * A server's ancestor standbys, nearest first. The list stops before the primary, wherever that is
- * in the tree, because a server's `upstream` is ignored while it is primary.
+ * Returns a server's ancestor standbys, nearest first. The list ends when it reaches the current
+ * primary, because a server's `upstream` setting is ignored while that server is the primary.
  */
 export function ancestorStandbys(
   server: string,
@@ -37,7 +37,8 @@ export function ancestorStandbys(
 }
 
 /**
- * Chooses the upstream. `rejectionReason` returns why a standby cannot relay WAL to this server, or null.
+ * Chooses the nearest ancestor that can relay WAL, or else the primary. The `rejectionReason`
+ * callback explains why a standby is unsuitable, or returns null if it is suitable.
  */
 export function nearestUsableUpstream(
   server: string,

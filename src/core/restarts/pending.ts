@@ -1,7 +1,10 @@
 /** Settings that take effect only after a restart. */
 import { type ServerView } from '../situation';
 
-/** The limits that a standby can lower, with a restart, only after its primary has lowered them. */
+/**
+ * The parameters, such as `max_connections`, that a standby cannot lower until the primary has
+ * lowered them.
+ */
 export const deferredParameters = ({ report }: ServerView): readonly string[] =>
   report?.settings?.heldBack ?? [];
 

@@ -16,7 +16,7 @@ export function activeRestartId(view: ClusterView, server: ServerView): string |
   const { restart, change, restore } = view.state;
   if (restart === null || change !== null || restore !== null) return null;
   if (nextServerToRestart(view.state) !== server.name) return null;
-  // The container will be replaced anyway.
+  // No separate restart is needed, because the pending service update replaces the container.
   if (hasServiceDrifted(server, view)) return null;
   if (restart.rollout === undefined) return restart.id;
   // Pausing a cluster suspends automatic restarts.
@@ -67,9 +67,9 @@ export function restartDelayReason(view: ClusterView, server: string): string | 
 }
 
 /**
- * Whether a standby has a lower limit than its primary, as after a failover during a rolling
- * restart. It has then stopped replaying and cannot be promoted until it restarts (manual: "Hot
- * Standby").
+ * Whether a limit such as `max_connections` is lower on a standby than on the primary, which can
+ * happen after a failover during a rolling restart. Such a standby stops replaying WAL and cannot
+ * be promoted until it restarts (see "Hot Standby" in the PostgreSQL manual).
  */
 function hasLowerLimitsThanPrimary(
   { state, servers, primary }: ClusterView,
@@ -83,7 +83,10 @@ function hasLowerLimitsThanPrimary(
   );
 }
 
-/** Whether a restart would still apply the primary's previous limits. */
+/**
+ * Whether the standby has yet to replay the WAL record that lowers the primary's limits. If it
+ * restarted now, it would still have to use the old values.
+ */
 function isBehindLimits({ state, servers, primary }: ClusterView, name: string): boolean {
   const standby = servers.find((each) => each.name === name);
   if (standby === undefined || primary === null || name === state.primary) return false;

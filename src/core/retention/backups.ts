@@ -1,11 +1,11 @@
 /**
- * Decides what an archive may delete. A backup is deleted if no retention rule requires it and
- * nothing depends on it. WAL is deleted if no retained backup starts before it. Anything that
+ * Decides what may be deleted from an archive. A backup is deleted if no retention rule requires it
+ * and nothing depends on it. WAL is deleted if no retained backup starts before it. Anything that
  * cannot be evaluated is kept.
  *
- * Only backups that are usable for the newest timeline count toward the rules. Others may become
- * usable again, if a peer supplies a missing segment or a restore that abandoned their timeline is
- * undone. They are kept as long as an older usable backup is kept.
+ * Only backups that are usable for the newest timeline count toward the rules. An unusable backup
+ * can become usable again, for example if another server supplies a missing segment or a restore is
+ * undone. It is therefore kept for as long as an older usable backup is kept.
  */
 import { formatDuration } from '../spec/quantities';
 import { newestLineage } from '../replication/timelines';

@@ -39,8 +39,8 @@ export function decideBackupRetention(
 ): readonly BackupRetentionDecision[] {
   const verdicts = judgeAll(archive, inUse, occasion);
   if (!archive.backups.some(isCorrupt)) return verdicts;
-  // A corrupt copy does not count toward the retention rules, but is kept if they would retain it
-  // after repair.
+  // A corrupt backup does not count toward the retention rules. It is still kept if the rules would
+  // retain it once it has been repaired.
   const repaired = judgeAll(
     { ...archive, backups: assumeBackupsRepaired(archive.backups) },
     inUse,
@@ -76,9 +76,9 @@ function judgeAll(
 }
 
 /**
- * The segment on each timeline below which WAL may be deleted. Backups count even if they are about
- * to be deleted. All WAL is kept if there is no backup, as is WAL that this server has not yet
- * replayed.
+ * For each timeline, computes the segment before which WAL may be deleted. A backup protects its
+ * WAL until the backup has actually been deleted. WAL that this server has not replayed yet is
+ * always kept, and all WAL is kept if there is no backup.
  */
 export function computeWalCutoffs(
   archive: PrunableArchive,
@@ -108,9 +108,9 @@ const NO_RULE = 'no retention policy is configured';
 const endMs = ({ stoppedAt }: BackupSummary): number => Date.parse(stoppedAt);
 
 /**
- * A dump is evaluated by its own age, since no WAL is replayed on it. A future timestamp indicates
- * a clock error. Such a dump is kept but not counted, because it would displace newer dumps until
- * that time.
+ * The retention of a dump depends only on its age and on the number of newer dumps, because dumps
+ * do not use WAL. A timestamp in the future indicates a clock error. Such a dump is kept but not
+ * counted, so that it cannot displace dumps that were really taken later.
  */
 function dumpVerdicts(
   backups: readonly BackupSummary[],
@@ -150,9 +150,9 @@ function dumpRetentionReason(
 }
 
 /**
- * A damaged backup may hold the last copy of some data, so it is kept until all retained backups
- * are newer. An unverified backup is deleted once a newer one can replace it, so that the volume
- * does not fill up when verification is impossible.
+ * A damaged backup may hold the last copy of some data, so it is kept until it is older than every
+ * retained backup. An unverified backup is deleted once a newer backup can replace it, so that the
+ * volume does not fill up when verification is impossible.
  */
 function judgeUncounted(
   backup: BackupSummary,
@@ -171,7 +171,8 @@ function judgeUncounted(
   const staying = alike.filter((each) =>
     judged.some((verdict) => verdict.id === each.id && verdict.verdict === 'keep'),
   );
-  // An incremental backup with a different parent may have a broken chain.
+  // An incremental backup with a different parent is not a safe replacement, because its chain may
+  // be broken.
   const isAsGood = (each: BackupSummary): boolean =>
     !isDamaged(each) && (each.parent === null || each.parent === backup.parent);
   const canDelete = isDamaged(backup)

@@ -18,8 +18,8 @@ import { segmentsInLineage } from '../archive/lineage-segments';
 export interface WalRetentionInput extends ArchiveContents {
   readonly histories: TimelineHistories;
   /**
-   * The lowest segment of each timeline archived within the maximum age. Used only if there are no
-   * backups.
+   * For each timeline, the oldest segment that has not yet reached the maximum age. Used only if
+   * there are no backups.
    */
   readonly young: readonly Segment[];
 }

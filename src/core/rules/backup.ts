@@ -131,7 +131,10 @@ export const describeBackupBlocker = (
   return server ?? (method === 'dump' ? 'the primary' : 'a running server');
 };
 
-/** PostgreSQL must accept connections. On shared storage, it runs only on the primary. */
+/**
+ * A server can take a backup only if PostgreSQL accepts connections. With shared storage, this is
+ * true only of the primary.
+ */
 const canTakeBackup = (server: ServerView, view: ClusterView): boolean =>
   server.asPrimary !== null ||
   (server.asStandby !== null &&

@@ -57,7 +57,10 @@ function isAhead(a: Position, b: Position): boolean {
   return !b.isOpen && (a.isOpen || compareLsn(a.lsn, b.lsn) > 0);
 }
 
-/** The existing volumes of this cluster, once all servers have reported and some hold data. */
+/**
+ * The data volumes that already hold data when a cluster is created. Determined only after all
+ * servers have reported.
+ */
 interface ExistingVolumes {
   readonly tags: readonly VolumeTag[];
   /** Why the declared primary cannot be started on its existing data; null if it can. */
@@ -143,7 +146,8 @@ function stateWithFirstPrimary(
   server: ServerView,
   begun: { readonly kind: 'initialised' | 'adopted'; readonly tags: readonly VolumeTag[] },
 ): ClusterState {
-  // On shared storage, only one folder holds current data. The others are outdated.
+  // With shared storage, only the primary's directory holds current data. The other directories are
+  // outdated.
   const tags = begun.tags.filter((tag) => !usesSharedStorage(view) || tag.server === server.name);
   return recordFirstPrimary(view.state, server.name, {
     ...begun,

@@ -23,7 +23,8 @@ function findMismatches({ servers, primary }: ClusterView): readonly ServerColla
   const onPrimary = primary === null ? [] : mismatchesOn(primary);
   const isSame = (a: CollationMismatch, b: CollationMismatch): boolean =>
     a.database === b.database && JSON.stringify(a.changed) === JSON.stringify(b.changed);
-  // A repair on the primary also fixes standbys with the same library, so omit their duplicates.
+  // Omit a standby's mismatch if the primary has the same one, because repairing the primary also
+  // repairs the standby.
   const elsewhere = servers
     .filter((server) => server !== primary)
     .flatMap(mismatchesOn)

@@ -20,7 +20,8 @@ export const ROLLOUTS_MAX = 4;
 const ROLLOUTS_WITHIN_MS = 3_600_000;
 
 /**
- * The earliest start of the next rollout, measured from the first. It doubles with each attempt.
+ * The minimum time between the first rollout of a generation and the next attempt. It doubles with
+ * each attempt beyond `ROLLOUTS_MAX`.
  */
 const rolloutBackoffMs = (count: number): number =>
   count < ROLLOUTS_MAX ? 0 : ROLLOUTS_WITHIN_MS * 2 ** (count - ROLLOUTS_MAX);

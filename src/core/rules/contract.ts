@@ -1,6 +1,7 @@
 /**
- * Rules that update the recorded contract. Each change is recorded either before or after the
- * primary adopts it, so that the state record never claims more than the primary guarantees.
+ * Rules that update the lease contract in the state record. Depending on its kind, a change is
+ * recorded either before or after the primary adopts it, so that the record never claims more than
+ * the primary guarantees.
  */
 import {
   assignedLeaseContract,
@@ -27,15 +28,15 @@ const isSettled = ({ state }: ClusterView): boolean =>
   state.primary !== null && state.change === null;
 
 /**
- * How long an accepted data loss stays valid while the primary appears alive. Its last report may
- * still be fresh when the user makes the request.
+ * How long `--accept-data-loss` remains valid while the primary appears to be running. It does not
+ * lapse at once, because a primary that has just failed still has a recent report.
  */
 const LOSS_ACCEPTANCE_TTL_MS = 60_000;
 
 /**
- * A promotion request with `primaryIsDead` or `acceptsLoss` although the primary is alive. The CLI
- * normally withdraws such a request but may have been disconnected. Left in place, the flags could
- * make a later failover skip its safety checks or lose commits.
+ * Finds a promotion request that sets `primaryIsDead` or `acceptsLoss` even though the primary is
+ * running. The CLI normally withdraws such a request, but it may have been disconnected. If the
+ * flags remained set, a later failover could skip its safety checks or lose commits.
  */
 function findStaleForcedPromotion({
   state,

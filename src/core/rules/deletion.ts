@@ -55,7 +55,10 @@ function volumesLeft(view: ClusterView): ServerView | null {
   );
 }
 
-/** The candidate images for the removal job. The spec's image may never have reached the node. */
+/**
+ * The images to try for the job that removes the volumes. Alternatives are needed because the node
+ * may never have pulled the image in the spec.
+ */
 const candidateImages = ({ spec, state, situation }: ClusterView): readonly string[] => [
   ...new Set([spec.image, state.image, situation.image].filter((image) => image != null)),
 ];

@@ -21,7 +21,7 @@ export const diskSpaceRules: readonly Rule[] = [
     about:
       'A data volume is filling up. The replication slots of unreachable servers are dropped first, and writes are rejected when the volume is full.',
     type: 'DataVolume',
-    // All servers see the same shared storage, so report it only for the primary.
+    // All servers use the same shared storage, so its disk space is reported only for the primary.
     roomOf: ({ name, report }, view) =>
       usesSharedStorage(view) && name !== view.state.primary ? null : (report?.dataVolume ?? null),
     words: ({ server, room }, view) =>

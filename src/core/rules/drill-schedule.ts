@@ -1,4 +1,6 @@
-/** Rules for scheduled restore drills. As with backups, one run replaces all missed runs. */
+/**
+ * Rules for scheduled restore drills. As with backups, a single run makes up for all missed runs.
+ */
 import { nextOccurrence } from '../backup/schedule';
 import { DRILL_RECOVERY_TARGET } from '../restore/scratch-restore';
 import { type ClusterView } from '../situation';

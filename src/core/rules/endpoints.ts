@@ -51,8 +51,9 @@ const drift = (view: ClusterView): Drift | null => drifts(view)[0] ?? null;
 export const isEndpointDrifted = (view: ClusterView): boolean => drift(view) !== null;
 
 /**
- * Whether a running endpoint still has an old key. It must be updated before the servers, which
- * reject it once they have only the new keys. Stopped endpoints send no requests and are ignored.
+ * Whether a running endpoint still uses an old key. Such an endpoint must be updated before the
+ * servers, which would otherwise reject its requests once they have dropped the old keys. Stopped
+ * endpoints send no requests and are ignored.
  */
 export const hasEndpointWithOldKey = (view: ClusterView): boolean =>
   drifts(view).some(
@@ -111,7 +112,10 @@ const findOutdatedServer = (view: ClusterView): ServerView | null =>
         ({ report }) => report !== null && (report.protocol ?? 1) < MIN_PROTOCOL_ENDPOINTS,
       ) ?? null);
 
-/** Why a selector in `endpoint.nodes` cannot be resolved; null if all can. */
+/**
+ * Explains why a selector in `endpoint.nodes` cannot be resolved, or returns null if every selector
+ * resolves.
+ */
 export function findEndpointNodeProblem({ spec, swarm }: ClusterView): string | null {
   for (const selector of spec.endpoint?.nodes ?? []) {
     const found = swarm === null ? null : resolveNode(selector, swarm.nodes);

@@ -72,19 +72,25 @@ function election(view: ClusterView): Election | null {
   return found === null ? null : { ...found, judgement: evaluateCandidates(view) };
 }
 
-/** The best candidate, once promotion is safe and better ones have had time to answer. */
+/**
+ * Returns the best candidate, but only once promotion is safe and the other standbys have had time
+ * to report their LSNs.
+ */
 function electCandidate(found: Election, view: ClusterView): FailoverCandidate | null {
   const { judgement, change, phaseAgeMs } = found;
-  // Check again, because a leader that was unaware of this election may have granted a new lease.
+  // Check the fencing evidence again, because an operator that was unaware of this failover may
+  // have granted a new lease.
   if (change.harmless === null || fencingEvidence(view, found) === null) return null;
   if (describeMissingPeers(found, view) !== '') return null;
   const isAwaited = judgement.rejected.some(({ isPassing }) => isPassing);
-  // A better candidate may be about to answer, but a dead one must not delay the failover for long.
+  // Wait briefly in case a better candidate responds. The wait is limited so that a failed standby
+  // cannot hold up the failover.
   return isAwaited && phaseAgeMs < STRAGGLER_TIMEOUT_MS ? null : (judgement.fit[0] ?? null);
 }
 
 /**
- * The old primary's end of WAL, if it has returned, is stopped and could resume; otherwise null.
+ * The old primary's final LSN, provided that the server is reachable again, has stopped PostgreSQL
+ * and could resume as primary; otherwise null.
  */
 function returnedPrimaryLsn({ from, change }: Election): Lsn | null {
   const control = confirmedStopReport(from, change)?.control;
@@ -92,7 +98,8 @@ function returnedPrimaryLsn({ from, change }: Election): Lsn | null {
 }
 
 /**
- * Whether to reinstate the old primary, because no candidate is eligible or none has all its WAL.
+ * Whether to reinstate the old primary, either because no candidate is eligible or because no
+ * candidate has received all of the old primary's WAL.
  */
 function shouldKeepOldPrimary(found: Election, view: ClusterView): boolean {
   const { spec, state } = view;
@@ -142,7 +149,8 @@ export const failoverRules: readonly Rule[] = [
         generation: view.generation,
         at: view.situation.now,
       };
-      // This may interrupt a promotion that an earlier version began without assessing the loss.
+      // This failover may interrupt a promotion started by an earlier pgswarm version, which did
+      // not assess data loss. Record that assessment first.
       const state = recordLossAssessment(view.state, {
         proof: null,
         at: request.at,
@@ -289,8 +297,9 @@ const describeOldPrimary = (found: Election, view: ClusterView): string =>
     : 'has recovered and remains the primary';
 
 /**
- * Records the LSNs from which the loss is estimated. With a proof, no acknowledged commit lies
- * beyond the candidate's LSN, even if the old primary wrote more WAL.
+ * Records the LSNs from which data loss is estimated. If the promotion is proven to be lossless,
+ * the candidate's LSN is used for both, because any later WAL on the old primary contains no
+ * acknowledged commits.
  */
 function withFinalLsns(
   change: RoleChange,

@@ -8,7 +8,10 @@ import { type ClusterView } from '../situation';
 import { stateUpdateSteps, rule, type Rule } from './rule';
 import { withImage } from '../transitions/maintenance';
 
-/** The running image, if the state record comes from an earlier version and lacks one. */
+/**
+ * Returns the image that the servers are running if the state record does not name an image, as is
+ * the case for records written by earlier versions.
+ */
 function unrecordedImage({ state, swarm }: ClusterView): string | null {
   return state.image === undefined && swarm !== null ? runningImage(state, swarm.services) : null;
 }

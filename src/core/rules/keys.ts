@@ -23,7 +23,7 @@ export const operatorHasActiveKey = ({
   fingerprints === null ||
   [fingerprints.control, fingerprints.next].includes(state.key);
 
-/** Whether the next keys have become the operator's current and only keys. */
+/** Whether the key to which the servers switched is now the operator's only key. */
 const isRotationComplete = ({ state, situation: { fingerprints } }: ClusterView): boolean =>
   state.key !== undefined &&
   fingerprints?.next === undefined &&

@@ -67,7 +67,10 @@ function findLoadResult(view: ClusterView): LoadResult | null {
   return { ...result, problem: work.state === 'done' ? null : work.words };
 }
 
-/** Why the result of the load will never be reported; null if it still can be. */
+/**
+ * Explains why the dump load was interrupted and will never report a result. Returns null if it was
+ * not interrupted.
+ */
 function interruptionReason(
   { server, bootId }: NonNullable<LoadTask['begun']>,
   { primary }: ClusterView,

@@ -56,7 +56,10 @@ function describeRestartOutcome(
   return streamsAgain(server, view) ? `${name} has restarted and is streaming` : null;
 }
 
-/** Also checks the standby's own report, because the primary's may predate the restart. */
+/**
+ * Whether the standby is streaming again. Its own report is checked too, because the primary's
+ * report may predate the restart.
+ */
 const streamsAgain = (server: ServerView, view: ClusterView): boolean =>
   server.asStandby?.receiver?.status === 'streaming' && isReceivingPrimaryData(server, view);
 

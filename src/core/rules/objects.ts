@@ -28,13 +28,19 @@ import {
 
 const notReady = (reason: string): RaisedCondition => ({ type: 'ObjectsReady', reason });
 
-/** Whether the rollout has reached the primary and restarts it without a switchover. */
+/**
+ * Whether it is the primary's turn in a rolling restart, and the primary will restart without a
+ * switchover.
+ */
 const isPrimaryRestartingInPlace = ({ state }: ClusterView): boolean =>
   state.restart?.rollout !== undefined &&
   state.restart.rollout.primary !== 'relieved' &&
   nextServerToRestart(state) === state.primary;
 
-/** Whether the user requested this server's restart, which ignores the state of the others. */
+/**
+ * Whether a user requested this server's restart. Such a restart proceeds regardless of the state
+ * of the other servers.
+ */
 const isRestartRequested = ({ name }: ServerView, { state }: ClusterView): boolean =>
   state.restart !== null &&
   state.restart.rollout === undefined &&
@@ -70,9 +76,10 @@ interface FailedImagePull {
 }
 
 /**
- * A service to resubmit because its image could not be pulled. Registry credentials are sent with
- * the service, and a newly started operator may have different ones. Each leader tries once, since
- * a retry would send the same credentials.
+ * Finds a service that should be resubmitted because its image could not be pulled. Registry
+ * credentials are submitted together with the service, and a newly started operator may have
+ * different credentials. Each leading operator tries only once, because further attempts would use
+ * the same credentials.
  */
 function findFailedImagePull({ servers, desired, situation }: ClusterView): FailedImagePull | null {
   const server = servers.find(
@@ -130,8 +137,8 @@ function findOverlappingNetwork(view: ClusterView): ObservedNetwork | null {
 }
 
 /**
- * The manager's local networks do not affect Swarm's allocation. They are checked when the spec is
- * applied.
+ * Only overlay networks affect Swarm's address allocation. Overlaps with the manager's local
+ * networks are checked when the spec is applied.
  */
 const overlapsClusterSubnet = (
   { driver, subnets }: ObservedNetwork,
@@ -169,7 +176,10 @@ function findPortConflict({ servers }: ClusterView): PortConflict | null {
   return null;
 }
 
-/** A service must not be removed while its server is a peer or in a synchronous set. */
+/**
+ * A server's service must not be removed while the server is listed in the lease contract or in a
+ * synchronous set.
+ */
 function isReliedOn(service: string, { state, spec }: ClusterView): boolean {
   const names = [...(state.contract?.peers ?? []), ...namesInSyncSets(state)];
   return names.some((name) => serviceName(spec.cluster, name) === service);

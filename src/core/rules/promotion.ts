@@ -46,8 +46,8 @@ export function findRoleChangeInPhase(
 type StoppedReport = Extract<PostgresReport, { state: 'stopped' }>;
 
 /**
- * The old primary's report, once it has stopped on the orders of this change and will therefore
- * stay stopped.
+ * Returns the old primary's report once it confirms that PostgreSQL was stopped for this role
+ * change, and will therefore stay stopped.
  */
 export function confirmedStopReport(
   from: ServerView | null,
@@ -56,7 +56,8 @@ export function confirmedStopReport(
   const report = from?.report;
   if (report?.obeys?.task !== 'stop' || report.obeys.rollCall !== change.id) return null;
   if (report.postgres.state !== 'stopped') return null;
-  // The stop counts even on a restored copy, but that copy's end of WAL is irrelevant.
+  // A server that was running on a restored copy also counts as stopped, but the copy's final LSN
+  // must be ignored.
   return report.restored === null ? report.postgres : { ...report.postgres, control: null };
 }
 
@@ -74,7 +75,10 @@ export function stateWithNewPrimary(
   });
 }
 
-/** Returns null if the new primary is the declared one, or takes over only for a rollout. */
+/**
+ * Builds the override that keeps the new primary in place. Returns null if the new primary is the
+ * declared primary, or takes over only for a rolling restart.
+ */
 function overrideFor(
   view: ClusterView,
   change: RoleChange,
@@ -150,7 +154,7 @@ export const promotionRules: readonly Rule[] = [
       const rest = isAnswered
         ? downtimeSuffix(result.writeGapMs)
         : `; commits are waiting for ${describeSyncSet(state.sync.wanted)}`;
-      // An earlier version may have named the primary without assessing the loss.
+      // An earlier pgswarm version may have recorded the new primary without assessing data loss.
       const assessed = recordLossAssessment(state, {
         proof: null,
         at: situation.now,

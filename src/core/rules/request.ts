@@ -56,7 +56,8 @@ function manualRequest({ state }: ClusterView): DesiredPrimary | null {
 }
 
 /**
- * A switchover to the declared primary, unless a failover or manual promotion has overridden it.
+ * Requests a switchover to the declared primary, unless a failover or manual promotion has
+ * overridden the declaration.
  */
 function declared(view: ClusterView): DesiredPrimary | null {
   const { spec, state, generation } = view;
@@ -112,7 +113,8 @@ function findHandoverReason({ primary, swarm, state }: ClusterView): HandoverRea
 }
 
 /**
- * If the primary should hand over, a switchover to the eligible standby with the highest priority.
+ * If the primary needs to give up its role, requests a switchover to the eligible standby with the
+ * highest priority.
  */
 function handoverRequest(view: ClusterView): Request | null {
   const { primary } = view;

@@ -28,7 +28,7 @@ interface RestoreAttempt extends ActiveRestore {
 }
 
 /**
- * An undo completes without the server after it has been unreachable for this long, so that a
+ * If the restored server is unreachable for this long, an undo completes without it, so that a
  * standby can take over with the original data.
  */
 const SILENCE_MAX_MS = 15_000;
@@ -52,7 +52,10 @@ function prospect(
     : { ...found, order, prospect };
 }
 
-/** The restore whose copy currently replaces the data, if its decision equals `decision`. */
+/**
+ * Returns the restore in progress if the user's decision about it (such as accept or undo) equals
+ * `decision`.
+ */
 function attemptWithDecision(
   view: ClusterView,
   decision: RestoreTask['decision'],
@@ -64,7 +67,10 @@ function attemptWithDecision(
     : { ...found, order };
 }
 
-/** Whether the server has processed the accept or undo, and reports no separate restored copy. */
+/**
+ * Whether the server has finished accepting or undoing the restore and no longer reports a separate
+ * restored copy.
+ */
 const hasAppliedDecision = ({ server: { report } }: ActiveRestore): boolean =>
   report?.obeys?.task === 'primary' && report.restored === null;
 

@@ -45,7 +45,7 @@ export interface RuleOutcome {
   readonly steps: readonly Step[];
   /** Prevents later rules from acting while this one waits. */
   readonly blocks: boolean;
-  /** The condition that is raised while the rule matches. */
+  /** The condition that becomes False while the rule matches. */
   readonly condition: RaisedCondition | null;
 }
 

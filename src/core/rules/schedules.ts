@@ -1,6 +1,7 @@
 /**
- * Rules for scheduled backups. The state record holds each schedule's next due time, so a run is
- * not skipped if no operator was leading at that time. One backup replaces all missed runs.
+ * Rules for scheduled backups. Each schedule's next due time is stored in the state record, so a
+ * run is not lost if no operator is leading when it falls due. A single backup makes up for all
+ * missed runs.
  */
 import { countDueOccurrences, nextOccurrence, type DueOccurrences } from '../backup/schedule';
 import { type ScheduleFailure } from '../backup/task';

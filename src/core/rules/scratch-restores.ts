@@ -120,9 +120,9 @@ export const scratchRestoreRules: readonly Rule[] = [
 ];
 
 /**
- * Whether the server has a physical backup that precedes the recovery target. A server that lost
- * its volumes has no backups at first, and then only newer ones. A dump cannot restore a data
- * directory.
+ * Whether the server has a physical backup that precedes the recovery target. This may not be the
+ * case if the server has lost its volumes. Dumps do not count, because a data directory cannot be
+ * restored from a dump.
  */
 const hasBackup = (
   { report }: ServerView,
@@ -139,7 +139,10 @@ const hasBackup = (
 const supportsOffSiteDrills = ({ report }: ServerView): boolean =>
   (report?.protocol ?? 1) >= MIN_PROTOCOL_OFF_SITE_DRILLS;
 
-/** Whether the backup ends before the recovery target. Assumed true if not known in advance. */
+/**
+ * Whether the backup ends before the recovery target. Returns true if this cannot be determined
+ * without replaying WAL.
+ */
 function isBefore({ wal, stoppedAt }: BackupSummary, point: RestorePoint): boolean {
   if (point.kind === 'time') return Date.parse(stoppedAt) <= Date.parse(point.time);
   return point.kind !== 'lsn' || wal === null || compareLsn(wal.stopLsn, point.lsn) <= 0;
@@ -158,7 +161,10 @@ function outcomeOf(view: ClusterView, begun: StartedRestore): ScratchRestoreOutc
   return order.kind === 'preview' && isPreviewExpired(view, begun, work) ? outcome : null;
 }
 
-/** A preview expires `PREVIEW_LIFETIME_MS` after it became ready or after its server last reported. */
+/**
+ * A preview expires `PREVIEW_LIFETIME_MS` after it became ready. If it is not reported as ready,
+ * that time is counted from its server's last report.
+ */
 function isPreviewExpired(
   view: ClusterView,
   { server, at }: StartedRestore,

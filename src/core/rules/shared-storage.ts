@@ -1,4 +1,4 @@
-/** Records that the data on shared storage has been copied to the new primary's folder. */
+/** Records that the data on shared storage has been copied to the new primary's directory. */
 import {
   volumeIdForTerm,
   hasCopiedSharedData,

@@ -23,12 +23,18 @@ import {
 import { switchoverObstacle } from '../failover/switchover-obstacle';
 import { stateUpdateSteps, rule, type Rule } from './rule';
 
-/** With at most this lag, the target catches up within milliseconds of the primary's shutdown. */
+/**
+ * The primary is stopped only when the target's lag is at most this value, so that the target
+ * catches up within milliseconds.
+ */
 export const SWITCHOVER_STOP_MAX_LAG_BYTES = 1024 * 1024;
-/** A CHECKPOINT can be slow on a busy server, but writes continue while it runs. */
+/**
+ * The timeout is generous because a CHECKPOINT can be slow on a busy server and does not interrupt
+ * writes.
+ */
 export const CHECKPOINT_TIMEOUT_MS = 5 * 60_000;
 
-/** The old primary's end of WAL after a clean shutdown; otherwise null. */
+/** Returns the old primary's final LSN if it has shut down cleanly, and null otherwise. */
 function endOfWal({ from, change }: ActiveRoleChange): Lsn | null {
   const control = confirmedStopReport(from, change)?.control;
   return control?.clusterState === 'shut down' ? control.endLsn : null;
@@ -180,8 +186,9 @@ export const switchoverRules: readonly Rule[] = [
 ];
 
 /**
- * Aborts only after a timeout, because writes continue in this phase and many obstacles are
- * transient.
+ * Explains why the switchover should be aborted before the primary is stopped, or returns null. An
+ * obstacle counts only after a timeout, because many obstacles are transient and writes continue
+ * during this phase.
  */
 function obstacleBeforeStop(found: ActiveRoleChange, view: ClusterView): string | null {
   const { change, from, to, phaseAgeMs } = found;

@@ -35,8 +35,9 @@ function stepOf(view: ClusterView): SyncStep | null {
   const report = reportOf(view);
   if (report === null) return null;
   const { sync, primary } = view.state;
-  // Exclude standbys that are about to cascade, since they will stop acknowledging commits. They
-  // stream from the primary until they have left both sets.
+  // Exclude standbys that are about to stream from another standby, because they will stop
+  // acknowledging commits. They keep streaming from the primary until they have been removed from
+  // both the wanted and the guaranteed set.
   const candidates = eligibleSyncStandbys(view, primary)
     .filter((server) => preferredUpstream(view, server).server === primary)
     .map((server) => toSyncCandidate(server, view, report));

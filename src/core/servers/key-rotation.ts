@@ -7,7 +7,10 @@ import { isBeingReplaced, hasServiceDrifted } from '../swarm/drift';
 export const isKeySwitchPending = ({ state, situation: { fingerprints } }: ClusterView): boolean =>
   fingerprints?.next !== undefined && state.key !== fingerprints.next;
 
-/** Why the servers' services are not all up to date; null if they are. */
+/**
+ * Explains why a server's service is not up to date yet, or returns null if all services are up to
+ * date.
+ */
 export function describePendingServiceUpdate(view: ClusterView): string | null {
   const { servers, swarm, state } = view;
   if (swarm === null) return 'the state of the Swarm is not yet known';

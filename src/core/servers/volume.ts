@@ -6,13 +6,14 @@ import { type ServerView, type ClusterView } from '../situation';
 import { sharedDataOwner, usesSharedStorage } from '../shared-storage/shared-storage';
 
 /**
- * Why this server's volume must not be used; null if it may be. A volume that once held data and is
- * now empty is refused like a foreign one, until the user has investigated.
+ * Explains why this server's volume must not be used, or returns null if it is usable. A volume
+ * that should contain data but is empty is also rejected, so that the user can investigate first.
  */
 export function volumeObstacle(server: ServerView, view: ClusterView): string | null {
   const known = view.state.volumes[server.name];
   const { volume } = server;
-  // On shared storage, any data outside the current holder's folder is outdated.
+  // With shared storage, only one server's directory holds the current data. The other directories
+  // are outdated and need not be checked.
   const isOutdated = usesSharedStorage(view) && sharedDataOwner(view.state) !== server.name;
   if (isOutdated && (volume?.kind === 'empty' || volume?.kind === 'tagged')) return null;
   const where = `${serverDataLocation(view.spec, server.name)} on ${server.nodeName ?? 'its node'}`;
@@ -55,7 +56,10 @@ function tagObstacle(
   return null;
 }
 
-/** With less than two WAL segments free, the next segment may not fit. */
+/**
+ * A volume counts as full when it has less free space than two WAL segments, because PostgreSQL may
+ * then be unable to create the next segment.
+ */
 const FULL_BYTES = 32 * 1024 * 1024;
 
 export const freeBytes = ({ asPrimary, asStandby }: ServerView): number | undefined =>

@@ -1,8 +1,8 @@
 /**
- * Shared storage: all servers use one set of data (PostgreSQL manual: "Shared Disk Failover"). Each
- * server has its own directory, and one of them holds the current data. A new primary first copies
- * the data into its own directory. If the former primary was only frozen, it then writes to files
- * that are no longer read.
+ * With shared storage, all servers use the same storage (see "Shared Disk Failover" in the
+ * PostgreSQL manual). Each server has its own directory there, and exactly one directory holds the
+ * current data. A new primary first copies the data into its own directory. If the old primary was
+ * only frozen and later resumes, it therefore writes to files that are no longer in use.
  *
  * The server that holds the data is the only entry in the state record's `volumes`. The entry
  * changes only when the new copy is complete, and no writes are accepted before then.
@@ -53,7 +53,10 @@ export function sharedTakeoverObstacle(
   return `${name} cannot find the data of ${holder}: the shared storage is not mounted on its node, or different storage is mounted`;
 }
 
-/** Whether the server is reporting but has no PostgreSQL to run. */
+/**
+ * Whether the server is a reachable standby on shared storage. Such a standby does not run
+ * PostgreSQL.
+ */
 export const isIdleOnSharedStorage = ({ name, report }: ServerView, view: ClusterView): boolean =>
   usesSharedStorage(view) && name !== view.state.primary && report !== null;
 
@@ -68,7 +71,10 @@ export function slowCopyReason({ name, report }: ServerView): string | null {
   return `the shared file system does not support file cloning, so writes would be unavailable while ${name} copies ${size}`;
 }
 
-/** The primary's task of copying the data, or null if its own directory already holds it. */
+/**
+ * Builds the task that makes a new primary copy the data. Returns null if the primary's directory
+ * already holds the data.
+ */
 export function buildTakeoverTask(state: ClusterState, server: string): Task | null {
   const from = sharedDataOwner(state);
   if (from === null || from === server) return null;

@@ -88,7 +88,7 @@ const keySecrets = (
 export interface DesiredObjects {
   readonly network: DesiredNetwork;
   readonly secrets: readonly DesiredSecret[];
-  /** In spec order. Omits servers whose node is unresolved. */
+  /** The servers' services, in spec order. Servers whose node could not be resolved are omitted. */
   readonly services: readonly DesiredService[];
 }
 
@@ -97,7 +97,7 @@ export interface DesiredObjectInputs {
   readonly uid: string;
   /** Used when the spec names no image. */
   readonly image: string;
-  /** Keyed by server name. A server without an entry gets no service yet. */
+  /** The node ID of each server. No service is created for a server until it has an entry. */
   readonly nodeIds: Readonly<Record<string, string>>;
   /** The host name and address of each server's node, if known. */
   readonly nodeNames?: Readonly<Record<string, readonly string[]>>;
@@ -142,7 +142,7 @@ export const networkOptions = ({
   ...(encrypted === true ? { encrypted: '' } : {}),
 });
 
-/** Docker API v1.41, `ServiceCreate`. */
+/** Builds a server's service definition (Docker API v1.41, `ServiceCreate`). */
 function desiredService(
   spec: Spec,
   server: ServerSpec,
@@ -173,7 +173,8 @@ function desiredService(
       Mode: { Replicated: { Replicas: 1 } },
       // Avoid running two containers on the same volume.
       UpdateConfig: { Parallelism: 1, Order: 'stop-first' },
-      // Use no virtual IP or routing mesh. Like the data, the port is tied to the node.
+      // Bypass the virtual IP and the routing mesh, so that the port is published only on the node
+      // that holds the data.
       EndpointSpec: {
         Mode: 'dnsrr',
         Ports: [
@@ -190,8 +191,8 @@ function desiredService(
 }
 
 /**
- * Labels the service with the optional settings that the spec controls, which are otherwise left to
- * the user. Adds no label if there are none.
+ * Builds a label that lists the optional service settings defined in the spec. Unlisted settings
+ * are left to the user. No label is added if the spec defines none.
  */
 function specManagedLabel({
   resources,
@@ -345,8 +346,8 @@ function sharedStorageEnv(
 }
 
 /**
- * Mounts the source archive only while the first server is initialized. The leftover mount does not
- * trigger a restart afterward; see `service-update`.
+ * Mounts the source archive only while the first server is being initialized. The mount then
+ * remains until the next service update, because removing it is not worth a restart.
  */
 function bootstrapSourceMounts(
   { bootstrap }: Spec,

@@ -33,8 +33,8 @@ export function diffServiceSpec(
 }
 
 /**
- * If the spec sets the log driver, it controls all of the driver's options. Otherwise the user
- * does.
+ * If the spec sets the log driver, any driver option that is not in the spec is unwanted.
+ * Otherwise, the options are left to the user.
  */
 const isUnwanted = (path: string, wantedPaths: ReadonlySet<string>): boolean =>
   isManagedByPgswarm(path) || (path.startsWith(`${LOG_DRIVER} `) && wantedPaths.has(LOG_DRIVER));
@@ -50,7 +50,7 @@ const describeUnexpected = (path: string): string => `${path} not in the spec`;
 interface Fact {
   readonly path: string;
   readonly value: string;
-  /** An entry of a collection. */
+  /** Whether this fact represents an entry in a collection. */
   readonly isItem: boolean;
   /** The path of the enclosing collection entry. */
   readonly within: string | null;
@@ -102,7 +102,8 @@ const COLLECTIONS: Readonly<Record<string, Collection>> = {
 
 /**
  * Display names, keyed by `Field` or `Parent.Field`. Unlisted fields keep their Docker names. An
- * empty name hides a level that only groups fields or whose entries have their own noun.
+ * empty name omits the field from the displayed path, which suits grouping fields and collections
+ * whose entries are already labeled.
  */
 const DISPLAY_NAMES: Readonly<Record<string, string>> = {
   TaskTemplate: '',
@@ -139,8 +140,9 @@ const DISPLAY_NAMES: Readonly<Record<string, string>> = {
 const UNORDERED: ReadonlySet<string> = new Set(['Aliases', 'CapabilityDrop']);
 
 /**
- * These fields are not compared, and are written only with the next service update. Otherwise,
- * upgrading the operators would restart the endpoints of 0.2.0 and disconnect their clients.
+ * These fields are not compared, and are written only when the service is next updated for another
+ * reason. Otherwise, upgrading the operators would restart endpoints created by version 0.2.0 and
+ * disconnect their clients.
  */
 const DEFERRED: ReadonlySet<string> = new Set(['Sysctls']);
 

@@ -77,21 +77,28 @@ const IDS = new WeakMap<readonly ObservedNetwork[], NetworkIds>();
 export const hasServiceDrifted = (server: ServerView, view: ClusterView): boolean =>
   findServiceDrifts(view).some((drift) => drift.server === server);
 
-/** The drift of a working primary, returned only once all other services are up to date. */
+/**
+ * Returns how a healthy primary's service differs from the spec, but only once all other services
+ * are up to date.
+ */
 export function findPrimaryDrift(view: ClusterView): ServiceDrift | null {
   const [drift] = findServiceDrifts(view);
   return drift !== undefined && isWorkingPrimary(drift.server, view) ? drift : null;
 }
 
 /**
- * A healthy primary is updated last, whereas a failed primary may be fixed by an update. A primary
- * that is not reporting counts as healthy while its task is running.
+ * Whether the server is a healthy primary, which must be updated last. A failed primary need not
+ * wait, because the update may fix it. A primary that is not reporting counts as healthy while its
+ * Swarm task is running.
  */
 export const isWorkingPrimary = (server: ServerView, { primary }: ClusterView): boolean =>
   server === primary &&
   (server.asPrimary !== null || (server.report === null && server.task?.state === 'running'));
 
-/** Not every update replaces the container. If one does, shutdown starts within this time. */
+/**
+ * If a service update replaces the container, the old container starts to shut down within this
+ * time. Some updates do not replace the container at all.
+ */
 const REPLACED_WITHIN_MS = 10_000;
 
 export function wasRecentlyUpdated(

@@ -37,9 +37,9 @@ const RESTART_DELAY_MS = 500;
 /** Allows open transactions to finish. */
 const STOP_GRACE_MS = 10_000;
 /**
- * Keepalives detect a dead peer only on an idle connection. With data in flight, this closes the
- * connection after about 13 seconds instead of 15 minutes. A peer that has stopped reading still
- * acknowledges window probes, so it stays connected.
+ * TCP keepalives detect a dead peer only on an idle connection. When data is in flight, this
+ * setting closes the connection after about 13 seconds instead of 15 minutes. A live peer that has
+ * merely stopped reading still acknowledges window probes, so it stays connected.
  */
 const SYSCTLS = { 'net.ipv4.tcp_retries2': '5' };
 
@@ -106,7 +106,7 @@ const kindsOf = ({ port, readOnlyPort }: EndpointSpec): readonly Kind[] => [
   ...(readOnlyPort === null ? [] : [{ kind: 'ro', port: readOnlyPort } as const]),
 ];
 
-/** Docker API v1.41, `ServiceCreate`. */
+/** Builds an endpoint's service definition (Docker API v1.41, `ServiceCreate`). */
 function serviceOf(
   spec: Spec,
   { nodeId, server, names }: EndpointPlacement,
@@ -170,8 +170,9 @@ function serviceOf(
 const SERVERS = 'PGSWARM_SERVERS=';
 
 /**
- * Keeps an endpoint's existing server list if it still contains a current server. The list only
- * seeds discovery, so updating it does not justify disconnecting clients.
+ * Keeps an endpoint's existing server list if it still contains a current server. The endpoint uses
+ * the list only to discover the other servers, so updating it is not worth a restart that would
+ * disconnect clients.
  */
 export function preserveServerList(desired: DesiredService, seen: unknown): DesiredService {
   const { TaskTemplate: template } = desired.spec;

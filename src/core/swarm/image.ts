@@ -1,7 +1,7 @@
 /**
- * Determines the image of a cluster's servers. It is stored in the state record, so that upgrading
- * the operator restarts no servers. They adopt the operator's image on user request or during the
- * spec's update window.
+ * Determines which image a cluster's servers run. The image is stored in the state record, so that
+ * upgrading the operator does not restart any servers. The servers switch to the operator's image
+ * at a user's request or during the spec's update window.
  */
 import { nextOccurrence } from '../backup/schedule';
 import { type ObservedService } from '../observation';

@@ -11,9 +11,9 @@ import { type DesiredServiceSpec } from '../steps';
 export const MANAGED_SETTINGS_LABEL = 'dev.pgswarm.from-spec';
 
 /**
- * Whether an item, named as in `differences`, is managed only by pgswarm and must be removed if
- * unwanted. This includes the node ID constraint, because a server must run where its data is,
- * regardless of other constraints.
+ * Whether a service setting belongs exclusively to pgswarm, and must therefore be removed when it
+ * is no longer wanted. `item` is a path as used by `diffServiceSpec`. The node ID constraint is
+ * such a setting, because a server must run on the node that holds its data.
  */
 export const isManagedByPgswarm = (item: string): boolean =>
   /^(container )?label dev\.pgswarm\.|^mount \/var\/lib\/pgswarm\/|^secret (next|remote|tls)$|^constraint node\.id ?==/.test(
@@ -43,7 +43,9 @@ const ITEMS: Readonly<Record<string, readonly [noun: string, keyOf: (item: unkno
 /** Fields that are replaced as a whole instead of merged. */
 const REPLACED_FIELDS: ReadonlySet<string> = new Set(['Mode', 'LogDriver']);
 
-/** Merges `ours` into the existing service. Both must refer to networks and secrets by ID. */
+/**
+ * Merges the desired service into the existing one. Both must refer to networks and secrets by ID.
+ */
 export function mergeUserSettings(ours: DesiredServiceSpec, seen: unknown): DesiredServiceSpec {
   return mergeField(
     '',

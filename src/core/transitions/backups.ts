@@ -70,7 +70,7 @@ export const setBackupSchedules = (
   schedules: ClusterState['schedules'],
 ): ClusterState => ({ ...state, schedules });
 
-/** Requests the backup of a due schedule and advances that schedule. */
+/** Requests a scheduled backup that is due, and advances the schedule to its next run. */
 export function recordScheduledBackupRequest(
   state: ClusterState,
   request: BackupRequest,
@@ -80,7 +80,7 @@ export function recordScheduledBackupRequest(
   return { ...recordBackupRequest(state, request), schedules };
 }
 
-/** Also used to restart a drill or preview that has already begun. */
+/** Requests a restore drill or preview. Also used to retry one that was aborted. */
 export function recordScratchRestoreRequest(
   state: ClusterState,
   request: ScratchRestoreRequest,

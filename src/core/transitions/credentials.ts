@@ -7,7 +7,10 @@ export function recordPasswordRotation(state: ClusterState, role: string): Clust
   return { ...state, logins: { ...state.logins, [role]: { number, isOverlapping: true } } };
 }
 
-/** Revokes the previous password of a role. Returns the same object if there is none. */
+/**
+ * Revokes a role's previous password. Returns `state` unchanged if the role has no previous
+ * password.
+ */
 export function revokePreviousPassword(state: ClusterState, role: string): ClusterState {
   const login = state.logins?.[role];
   if (login?.isOverlapping !== true) return state;

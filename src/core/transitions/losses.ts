@@ -5,7 +5,7 @@ import { lagBytes } from '../postgres/lsn';
 import { type Divergence } from '../protocol';
 import { LOSSES_MAX, type ClusterState, type DataLoss } from '../state';
 
-/** Replaces the list and updates the verdict on the last failover. */
+/** Replaces the list of data losses and updates the summary of the last failover accordingly. */
 export function withLosses(state: ClusterState, losses: readonly DataLoss[]): ClusterState {
   const last = state.lastChange;
   return {
@@ -24,9 +24,9 @@ interface Assessment {
 }
 
 /**
- * Records a loss of unknown size unless the failover is proven lossless. This must be part of the
- * write that names the new primary, because the promotion is never recorded as finished if that
- * server fails too.
+ * Records a data loss of unknown size unless the failover is proven to be lossless. The loss must
+ * be recorded in the same write as the new primary. If it were recorded at the end of the
+ * promotion, it would be missed whenever the new primary failed before then.
  */
 export function recordLossAssessment(
   state: ClusterState,
@@ -61,7 +61,7 @@ function addAffectedSubscriptions(
   return { ...state, losses };
 }
 
-/** The old primary has verified that no commit is missing. */
+/** Removes a possible data loss after the old primary has verified that no commits were lost. */
 export function removeDisprovenLoss(state: ClusterState, loss: DataLoss): ClusterState {
   return withLosses(
     state,
@@ -105,7 +105,11 @@ export function recordMeasuredLoss(
   return withLosses(state, [...state.losses.filter((each) => !isPending(each)), loss]);
 }
 
-/** A later failover or restore can discard commits that survived the end of their own term. */
+/**
+ * Whether only unacknowledged commits from this term were lost. A synchronous failover at the end
+ * of the term is not sufficient proof, because a later failover or restore can still discard the
+ * term's commits.
+ */
 export function lostOnlyUnacknowledgedCommits(
   { synchronousTerms = [], restoredTerms = [], losses }: ClusterState,
   term: number,

@@ -62,7 +62,7 @@ export function restartInPlace(state: ClusterState): ClusterState {
 /** Ends the rolling restart and skips the remaining servers. */
 export const clearRestart = (state: ClusterState): ClusterState => ({ ...state, restart: null });
 
-/** Removes a server whose restart is complete or no longer needed. */
+/** Removes a server from the rolling restart once its restart is complete or no longer needed. */
 export function markServerRestarted(state: ClusterState, server: string): ClusterState {
   if (state.restart === null) return state;
   const servers = state.restart.servers.filter((name) => name !== server);

@@ -5,7 +5,8 @@ import { LOSSES_MAX, type ClusterState, type DataLoss, type SyncState } from '..
 import { createRoleChange, recordNewPrimary } from './roles';
 
 /**
- * Requests a recovery target. Any current restored copy stays until the target has been checked.
+ * Requests a restore to a recovery target. An existing restored copy is kept until the new target
+ * has been checked.
  */
 export function recordRestoreRequest(
   state: ClusterState,

@@ -1,7 +1,7 @@
 /**
- * This folder contains all transitions of the state record. Rules decide when a transition happens,
- * and these functions compute the new record. This file covers terms, primary and standby roles,
- * events, volumes and the synchronous set.
+ * This directory contains all transitions of the state record. Rules decide when a transition
+ * happens, and these functions compute the new record. This file covers terms, primary and standby
+ * roles, events, volumes and the synchronous set.
  */
 import { type LeaseContract, type VolumeTag } from '../protocol';
 import {
@@ -16,7 +16,7 @@ import {
 import { truncate } from '../truncate';
 import { summarizeLossForTerms } from '../failover/data-loss';
 
-/** Appends to the history, which is bounded. */
+/** Appends an event to the history, dropping the oldest events beyond `EVENTS_MAX`. */
 export function withEvent(state: ClusterState, event: Omit<ClusterEvent, 'term'>): ClusterState {
   const message = truncate(event.message);
   const events = [...state.events, { ...event, message, term: state.term }].slice(-EVENTS_MAX);
@@ -24,9 +24,10 @@ export function withEvent(state: ClusterState, event: Omit<ClusterEvent, 'term'>
 }
 
 /**
- * A new leader's first write, after which all writes of the old leader fail. Some earlier operators
- * roll out their own image to all servers. If one has led since `image` was recorded, the field is
- * dropped so that the servers keep the image they run.
+ * Records a new leader's epoch, after which all writes by the previous leader fail. Some older
+ * operators ignore `image` and roll out their own image to all servers. If such an operator has
+ * been the leader since `image` was recorded, the field is dropped so that the servers keep their
+ * current image.
  */
 export function recordLeaderTakeover(state: ClusterState, leaderEpoch: number): ClusterState {
   const { image, imageEpoch, ...rest } = state;
@@ -73,7 +74,7 @@ export function recordVolume(state: ClusterState, tag: VolumeTag): ClusterState 
   };
 }
 
-/** On shared storage, only the folder of this server holds current data from now on. */
+/** Records that this server's directory on shared storage now holds the current data. */
 export function setSharedDataOwner(
   state: ClusterState,
   server: string,
@@ -126,7 +127,7 @@ export function stopOldPrimary(state: ClusterState, change: RoleChange): Cluster
   return { ...state, change: { ...change, phase: 'stopping' } };
 }
 
-/** The terms that the promotion in progress has ended. */
+/** The terms ended by the current promotion and by any promotions that it interrupted. */
 const endedTerms = ({ change, term }: ClusterState): readonly number[] => [
   ...(change?.earlierTerms ?? []),
   term - 1,
@@ -183,9 +184,10 @@ export function abortFailover(
 }
 
 /**
- * Starts a new term; every role change goes through here. The old primary must be unable to write.
- * The contract and synchronous set are in the same write, so a server that accepts the term knows
- * both from the start.
+ * Records the new primary and starts a new term. Every role change uses this function, and the
+ * caller must ensure that the old primary can no longer write. The lease contract and the
+ * synchronous set are recorded in the same write, so that the new primary knows both from the start
+ * of its term.
  */
 export function recordNewPrimary(
   state: ClusterState,
@@ -205,7 +207,7 @@ export function recordNewPrimary(
     ...next,
     term: state.term + 1,
     request: remainingRequest(state.request, next.primary),
-    // Any pending restore applied to the previous primary's data.
+    // Cancel any pending restore, because it was requested for the previous primary's data.
     restore: null,
     change: {
       ...change,
@@ -228,7 +230,8 @@ const remainingRequest = (
   request === null || request.to === primary ? null : withoutForceFlags(request);
 
 /**
- * Clears the user's confirmations, which applied only to the primary at the time of the request.
+ * Clears `acceptsLoss` and `primaryIsDead`. They applied only to the server that was primary when
+ * the user made the request.
  */
 const withoutForceFlags = (request: PromotionRequest): PromotionRequest => ({
   ...request,

@@ -15,7 +15,7 @@ export type FailureTargetsResult =
   | { readonly kind: 'lost'; readonly lost: FailureTargets }
   | { readonly kind: 'problem'; readonly message: string };
 
-/** The prefixes `node:` and `server:` disambiguate a shared name. */
+/** The prefixes `node:` and `server:` distinguish a node and a server that have the same name. */
 const FORM = /^(?:(node|server):)?(.+)$/;
 
 /** Resolves each name to a server or node. Fails at the first unknown or ambiguous name. */

@@ -1,7 +1,7 @@
 /**
- * Estimates write downtime from the protocol timings when the primary survives, but no operator can
- * renew its lease and too few peers can promise to wait. The primary then fences itself, and
- * resumes once another operator leads.
+ * Estimates the write downtime when the primary survives a failure, but no operator can renew its
+ * lease and too few peers can extend it. The primary then fences itself, and resumes once another
+ * operator becomes leader. The estimate is based on the protocol's timing constants.
  */
 import {
   RAFT_ELECTION_DURATION,
@@ -32,7 +32,7 @@ export function estimateLeaderLossDowntime(
   return { fault: leader, ...downtimeBetween(primaryStopTime(expiry, ttlMs), takeover) };
 }
 
-/** The time from the loss to an event, in the best, typical and worst case. */
+/** The time from the failure to a later event, in the best, typical and worst case. */
 interface TimeEstimate {
   readonly bestMs: number;
   readonly typicalMs: number;
@@ -68,7 +68,8 @@ const OPERATOR_TAKEOVER_TIME = timeEstimate(
 );
 
 /**
- * A leading operator that cannot renew its own lease keeps granting leases until its own expires.
+ * A leading operator that cannot renew its leadership keeps granting leases to primaries until the
+ * leadership expires.
  */
 const OPERATOR_STEP_DOWN_TIME = timeEstimate(
   leaseMs,

@@ -6,7 +6,7 @@ import { type ObservedNode } from '../observation';
 
 export interface ManagerQuorum {
   readonly all: number;
-  /** The number of managers that are ready and not lost. */
+  /** The number of managers that are ready and would survive the simulated failure. */
   readonly left: number;
   readonly needed: number;
   readonly haveQuorum: boolean;

@@ -1,7 +1,7 @@
 /**
- * Simulates a cluster after a loss, using the operator's real `decide` and instance managers that
- * follow their assignments. The surviving servers' reports keep their observed values, apart from
- * role changes.
+ * Simulates a cluster after servers or nodes fail, using the operator's real `decide` function and
+ * simulated instance managers that follow their assignments. Apart from role changes, the surviving
+ * servers keep reporting the values that were last observed.
  */
 import { buildAssignment } from '../assignment';
 import { decide, type Decision } from '../decide';
@@ -137,7 +137,10 @@ function afterDecision(before: ClusterSnapshot, { steps }: Decision): ClusterSna
   return { ...after, observation: { ...after.observation, phaseSinceMs: after.nowMs } };
 }
 
-/** Advances one tick: surviving servers report again, and their promises count down. */
+/**
+ * Advances the simulation by one tick. The surviving servers report again, and the remaining time
+ * of their lease extensions decreases.
+ */
 function advanceTime(situation: ClusterSnapshot, lost: FailureTargets): ClusterSnapshot {
   const { observation } = situation;
   const nowMs = situation.nowMs + TICK_MS;

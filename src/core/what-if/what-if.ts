@@ -32,7 +32,7 @@ export type FailureOutcome =
   | 'goes-on'
   /** The primary keeps running, but commits wait for a synchronous standby. */
   | 'commits-wait'
-  /** The primary survives, but fences itself until another operator leads. */
+  /** The primary survives, but fences itself until another operator becomes leader. */
   | 'pauses'
   /** The primary survives, but fences itself until the managers regain quorum. */
   | 'stops'
@@ -67,12 +67,15 @@ export interface CandidateEligibility {
 }
 
 export interface PredictedDataLoss {
-  /** The loss according to the latest observation. */
+  /** The amount of WAL that would be lost at the last observed replication lag. */
   readonly knownBytes: number;
   readonly because: string;
 }
 
-/** Requires an existing state record. `lost` is simulated in addition to any current failures. */
+/**
+ * Predicts the impact of losing the servers and nodes in `lost`, in addition to any that have
+ * already failed. The cluster must have a state record.
+ */
 export function predictFailureImpact(
   situation: ClusterSnapshot,
   state: ClusterState,
@@ -235,7 +238,8 @@ function predictSurvivingPrimary(
 }
 
 /**
- * Names the lost peers. Returns null if enough peers remain to promise, or no promise is needed.
+ * Lists the failed peers that the primary would need in order to extend its lease. Returns null if
+ * enough peers remain or the primary needs no lease.
  */
 function missingPeers(
   { contract }: Pick<ClusterState, 'contract'>,
@@ -246,7 +250,8 @@ function missingPeers(
 }
 
 /**
- * Without an operator, a primary that needs a lease can continue only with promises from its peers.
+ * Without an operator, a primary that needs a lease can keep running only if its peers extend the
+ * lease.
  */
 function withoutOperator(
   { primary, contract }: ClusterState,
