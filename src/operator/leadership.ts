@@ -206,7 +206,7 @@ export class LeaderElection {
   async #handOverTo(node: string): Promise<void> {
     const reign = this.#leadership;
     this.#lose(
-      `Handing over leadership to the operator on ${node}, which is a more suitable node.`,
+      `Handing over leadership to the operator on ${node}, because that node is better suited to run the leader.`,
     );
     await this.#releaseRecord(reign, node);
   }

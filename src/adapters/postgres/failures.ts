@@ -27,7 +27,7 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
     pattern: /replication slot "[^"]*" does not exist/,
     reason: 'SlotMissing',
     advice:
-      'the upstream creates the slot once it is the primary and this server is listed in the spec',
+      'the upstream will create the slot when it is running as the primary and the spec lists this server',
   },
   {
     pattern: /requested WAL segment .* has already been removed/,
@@ -73,7 +73,7 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
     pattern: /password authentication failed|no password supplied/,
     reason: 'PasswordRefused',
     advice:
-      'the upstream expects a different password; its passwords are updated when it runs as the primary',
+      'the upstream expects a different password; pgswarm updates the password once the upstream is running as the primary',
   },
   {
     pattern: /no pg_hba\.conf entry|pg_hba\.conf rejects/,

@@ -183,7 +183,7 @@ const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code
 function diagnose(code: string): readonly [reason: string, hint: string] {
   if (['ENOSPC', 'EDQUOT'].includes(code)) return ['RemoteFull', 'Free disk space on the volume'];
   if (['EACCES', 'EPERM'].includes(code)) {
-    return ['RemoteDenied', 'Check the permissions of user 999 on the volume'];
+    return ['RemoteDenied', 'Check that user 999 has read and write access to the volume'];
   }
   return ['RemoteFailed', 'Check that the volume is mounted correctly'];
 }

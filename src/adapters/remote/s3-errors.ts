@@ -26,7 +26,7 @@ type Diagnosis = readonly [kind: ErrorKind, reason: string, hint: string];
 const DENIED: Diagnosis = [
   'refused',
   'RemoteDenied',
-  'Check the credentials in the secret of `archive.remote` and their permissions on the bucket',
+  'Check that the credentials in the `archive.remote` secret are valid and grant access to the bucket',
 ];
 const EXPIRED: Diagnosis = [
   'refused',
@@ -38,14 +38,18 @@ const BUSY: Diagnosis = [
   'RemoteBusy',
   'If this persists, check the health and rate limits of the store',
 ];
-const FULL: Diagnosis = ['transient', 'RemoteFull', 'Free space in the store or raise its quota'];
+const FULL: Diagnosis = [
+  'transient',
+  'RemoteFull',
+  'Free up space in the store or raise its quota',
+];
 const REGION: Diagnosis = [
   'refused',
   'RemoteMisconfigured',
-  'Set `region` and `endpoint` in `archive.remote.s3` to those of the bucket',
+  'Set `region` and `endpoint` in `archive.remote.s3` to match the bucket',
 ];
 const ENDPOINT_HINT =
-  'Check that `archive.remote.s3.endpoint` is the S3 API of the store, and check `addressing`';
+  "Check that `archive.remote.s3.endpoint` points to the store's S3 API and that `addressing` is correct";
 const UNSUPPORTED: Diagnosis = ['refused', 'RemoteMisconfigured', ENDPOINT_HINT];
 /**
  * Invalid responses are treated as transient, because a load balancer may be serving a temporary
@@ -60,7 +64,7 @@ const UNREACHABLE: Diagnosis = [
 const UNTRUSTED: Diagnosis = [
   'transient',
   'RemoteUnreachable',
-  'Check the certificate of the store. For a private CA, append its PEM certificate to the secret of `archive.remote`',
+  "Check the store's TLS certificate. If a private CA issued it, append the CA's PEM certificate to the `archive.remote` secret",
 ];
 
 /** See "Error responses" in the Amazon S3 API reference. */

@@ -83,7 +83,7 @@ async function waitForJob(docker: Docker, service: string, step: RemoveVolumes):
     if (state === 'failed' || state === 'rejected') {
       const detail = task?.Status.Err ?? state;
       const advice =
-        'The volumes may be in use by another container, such as a server of a cluster that was created from their data';
+        'The volumes may be in use by another container, for example if a new cluster was created from them';
       throw failure(
         step,
         `the cleanup job on the server's node failed: ${detail}. ${advice}. If they are unused, remove them manually`,

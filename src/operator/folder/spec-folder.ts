@@ -78,7 +78,7 @@ export class SpecFolderWatcher {
         if ((await this.#checkFile(join(this.#folder, name))) === 'moving') isMoving = true;
       }
     } catch (error) {
-      this.#ports.log.warn('Could not read the watched folder', {
+      this.#ports.log.warn('Could not read the watched directory', {
         folder: this.#folder,
         message: errorMessage(error),
       });
