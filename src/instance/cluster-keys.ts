@@ -44,8 +44,8 @@ export class ClusterKeys implements ServerSecrets {
   }
 
   /**
-   * Certificates stay on the current key until the rotation ends, because clients verify against
-   * it.
+   * The key from which certificates are derived. The current key is used until a rotation ends,
+   * because clients still verify against certificates derived from it.
    */
   get ofCertificates(): Buffer {
     return this.#present.control;
@@ -72,8 +72,9 @@ export const formatPgpassEntry = ({ replication }: Pick<ServerSecrets, 'replicat
   `*:*:*:${REPLICATION_ROLE}:${replication}\n`;
 
 /**
- * Overwrites the file in place and never creates it, because a standby that has detached from its
- * upstream must not have one. No truncation is needed, since all passwords have the same length.
+ * Overwrites a password file in place. A missing file is not created, because a standby that has
+ * detached from its upstream must not have a password file. No truncation is needed, since all
+ * passwords have the same length.
  */
 function rewrite(path: string, text: string): void {
   try {

@@ -102,8 +102,8 @@ export const createInstanceComponents = (
 };
 
 /**
- * A standby's timeline is used only if it follows the cluster. One that is restoring a backup may
- * be recovering to any timeline.
+ * Builds the input for retention. A standby's timeline is used only if the standby is replicating
+ * from the cluster, because a server that is restoring a backup may be recovering to any timeline.
  */
 function buildRetentionContext(
   { retention, late }: InstanceSettings,

@@ -14,11 +14,14 @@ import { type Log } from '../adapters/log';
 import { type RouteReport } from '../core/endpoint/route';
 import { OperatingError } from '../core/errors';
 
-/** Long-poll timeout. An endpoint hears from a live server at least this often. */
+/**
+ * The long-poll timeout. An endpoint receives a response from each running server at least this
+ * often.
+ */
 const LONG_POLL_TIMEOUT_MS = 1000;
 /** An endpoint that has not polled for this long is considered gone. */
 const GONE_AFTER_MS = 3000;
-/** How long a stop waits for transactions. */
+/** How long a shutdown waits for open transactions to finish. */
 const HOLD_MAX_MS = 1000;
 
 export class EndpointCoordinator implements EndpointsPort {

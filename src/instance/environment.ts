@@ -30,7 +30,7 @@ export interface InstanceEnvironment {
   /** The program that PostgreSQL runs for every WAL file. */
   readonly walCommand: string;
   readonly secretsDirectory: string;
-  /** For runtime files, such as sockets, that do not outlive the container. */
+  /** The directory for runtime files, such as sockets, that do not outlive the container. */
   readonly runDirectory: string;
   /** A memory-backed directory for keys and passwords. */
   readonly memoryDirectory: string;
@@ -46,7 +46,10 @@ export interface InstanceEnvironment {
   readonly taskId: string | null;
   /** Docker kills the container this long after SIGTERM. */
   readonly stopGraceMs: number;
-  /** A start that takes longer is logged with a warning, but never aborted. */
+  /**
+   * A warning is logged if PostgreSQL takes longer than this to start. The startup is never
+   * aborted.
+   */
   readonly startTimeoutMs: number;
   /** Why PostgreSQL must not be started on this volume, as reported by the entrypoint. */
   readonly volumeProblem: string | null;
@@ -60,7 +63,10 @@ const UNLOCKED =
 
 const RUN_DIRECTORY = '/run/pgswarm';
 
-/** Throws `EnvironmentIncomplete` naming the variable. */
+/**
+ * Parses the environment variables. Throws `EnvironmentIncomplete` if a variable is missing or
+ * invalid.
+ */
 export function parseEnvironment(variables: NodeJS.ProcessEnv): InstanceEnvironment {
   const text = (name: string, fallback?: string): string => {
     const value = variables[name] ?? fallback;

@@ -2,7 +2,10 @@
 import { type Assignment, type PostgresReport, type Report } from '../core/protocol';
 import { type UploadContext } from '../core/remote/report';
 
-/** A response from the leading operator, with PostgreSQL's state when it arrived. */
+/**
+ * A response from the leading operator, together with PostgreSQL's state at the time of the
+ * response.
+ */
 export interface AssignmentUpdate {
   readonly assignment: Assignment;
   /** How long to pause WAL archiving, or null if it is not paused. */
@@ -13,7 +16,7 @@ export interface AssignmentUpdate {
   readonly postgres: PostgresReport;
 }
 
-/** The report fields that the parts contribute. */
+/** The report fields that the background components contribute. */
 export type ComponentReportFields = Pick<
   Report,
   | 'dataVolume'

@@ -19,7 +19,7 @@ export interface PostgresMetricsRecorder {
 
 /** Records the results of WAL archiving. */
 export interface ArchiveMetricsRecorder {
-  /** `bytes` of WAL, before compression. */
+  /** Records an archived file. `bytes` is its size before compression. */
   archived(bytes: number, durationMs: number): void;
   archiveFailed(): void;
 }

@@ -38,7 +38,8 @@ const ESCALATION_MS = 5000;
 const IMMEDIATE_MS = 3000;
 const FAST_MIN_MS = 1000;
 /**
- * A shorter report interval means that a role change is waiting for this server, so poll faster.
+ * A report interval below this threshold means that a role change is waiting for this server.
+ * PostgreSQL is then polled more frequently.
  */
 const URGENT_REPORT_MS = 200;
 const URGENT_POLL_MS = 5;
@@ -63,7 +64,7 @@ const VOLATILE_ARCHIVE_FIELDS: readonly string[] = [
 const isRoutine = (field: string): boolean =>
   field === 'workers' || field === 'remote' || field.endsWith('AgeMs');
 
-/** Actions that abort a restore drill or preview, so that it cannot delay them. */
+/** Actions that abort any running restore drill or preview, which could otherwise delay them. */
 const PREEMPTING_ACTIONS: Readonly<Partial<Record<InstanceAction['kind'], string>>> = {
   promote: 'the server is being promoted',
   stop: 'the server is being stopped',
@@ -81,7 +82,10 @@ export class Instance {
   #promisedUntilMs: number | null = null;
   #handover: NodeJS.Timeout | null = null;
   #lastFingerprint = '';
-  /** True while an assignment is being applied. Decisions are deferred until every part has it. */
+  /**
+   * True while an assignment is being applied. Decisions are deferred until every component has
+   * received the assignment.
+   */
   #isAccepting = false;
   #isReconcileDue = false;
 
@@ -258,9 +262,9 @@ export class Instance {
 
   /**
    * Answers a failover roll call. Waits until all promises to the old primary have expired, then
-   * observes PostgreSQL again. No new promises are granted during a roll call, so the old primary
-   * can no longer rely on this server when it answers. A standby that must detach from its upstream
-   * answers only after detaching.
+   * observes PostgreSQL again. No new promises are granted during a roll call, so by the time this
+   * server answers, the old primary can no longer rely on its promise. A standby that must detach
+   * from its upstream answers only after detaching.
    */
   async #answerRollCall(rollCall: string | null): Promise<void> {
     const isAsked = (): boolean => this.#state.values.assignment?.rollCall === rollCall;
@@ -281,7 +285,10 @@ export class Instance {
     return promiseLeftMs(this.#promisedUntilMs, this.#bootedAtMs, ttlMs, performance.now());
   }
 
-  /** A standby keeps streaming while its promise lasts, because the old primary is still valid. */
+  /**
+   * Whether the standby must detach from its upstream now. It keeps streaming until its promise
+   * expires, because the old primary may accept writes until then.
+   */
   get #mustDetach(): boolean {
     return this.#state.values.assignment?.leaveUpstream === true && this.#promiseLeftMs === null;
   }
@@ -319,8 +326,8 @@ export class Instance {
   }
 
   /**
-   * Serializes the fields whose change triggers a heartbeat. LSNs advance constantly, so they count
-   * only while a role change is waiting for them.
+   * Serializes the fields that trigger a heartbeat when they change. LSNs advance constantly, so
+   * they are included only while a role change is waiting for them.
    */
   #fingerprint(picture: Omit<Report, 'sequence'>): string {
     const { postgres } = picture;
@@ -369,8 +376,8 @@ export class Instance {
     const task = this.#state.values.assignment?.task;
     const isHandedOver = task?.kind === 'primary' && task.isHandedOver === true;
     const isPromised = this.#promisedUntilMs !== null && this.#promiseLeftMs !== null;
-    // Without leases, no promise can have been lost in a restart, so a recent boot does not block
-    // promotion.
+    // After a restart, promotion normally waits for any forgotten promise to expire. That wait is
+    // unnecessary if the cluster does not use leases.
     const needsLease = this.#lease.leftMs !== null;
     const isFree = needsLease ? this.#promiseLeftMs === null : !isPromised;
     const mayPromote = mayBegin && (isHandedOver || isFree);

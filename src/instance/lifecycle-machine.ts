@@ -39,7 +39,10 @@ interface LifecycleContext {
   readonly ports: LifecyclePorts;
   readonly action: InstanceAction | null;
   readonly problem: Problem | null;
-  /** The action that just completed, used to detect actions without effect. Cleared when idle. */
+  /**
+   * The action that just completed, which is used to detect actions that have no effect. It is
+   * cleared when the machine becomes idle.
+   */
   readonly done: InstanceAction | null;
   readonly aborter: AbortController;
   readonly held: Readonly<Partial<Record<InstanceAction['kind'], ActionBackoff>>>;
@@ -193,7 +196,7 @@ function heldBack({ held, ports }: LifecycleContext): readonly InstanceAction['k
     .map(([kind]) => kind as InstanceAction['kind']);
 }
 
-/** The problem of a failed action that is backing off or being retried. */
+/** Returns the problem reported by a failed action that is backing off or being retried. */
 function heldProblem(context: LifecycleContext): Problem | null {
   const kinds = [...heldBack(context), context.action?.kind];
   const failed = kinds.find((kind) => kind !== undefined && context.held[kind] !== undefined);

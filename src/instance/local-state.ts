@@ -38,9 +38,9 @@ export interface PostgresObservation {
   readonly silence: Problem | null;
   readonly streamProblem: Problem | null;
   readonly isOutOfReach: boolean;
-  /** Defaults to false. */
+  /** Whether PostgreSQL was started isolated from clients. Defaults to false. */
   readonly isSecluded?: boolean;
-  /** Defaults to false. */
+  /** Whether the control data or the end of WAL could not be read. Defaults to false. */
   readonly isUnreadable?: boolean;
 }
 
@@ -50,7 +50,7 @@ interface LocalStateValues {
   readonly positions: Readonly<Record<string, Lsn>>;
   readonly volume: VolumeReport;
   readonly marks: VolumeMarkers;
-  /** Progress of rejoining the upstream, or null if there is nothing to remember. */
+  /** The progress of rejoining the upstream, or null if no progress has been recorded. */
   readonly rejoin: RejoinState | null;
   /** The upstream configured since the instance manager started. */
   readonly upstream: Upstream | null;
@@ -62,7 +62,10 @@ interface LocalStateValues {
   readonly misledBy: string | null;
   /** The settings applied to the running server. */
   readonly settingsApplied: InstanceSettings | null;
-  /** Limit parameters that this standby cannot lower until the primary has lowered them. */
+  /**
+   * Parameters such as `max_connections` that this standby cannot lower until the primary has
+   * lowered them.
+   */
   readonly heldBack: readonly string[];
   /** The configuration text with which PostgreSQL failed to start, and the cause. */
   readonly refused: { readonly text: string; readonly problem: Problem } | null;
@@ -72,17 +75,24 @@ interface LocalStateValues {
   readonly isPasswordChanged: boolean | null;
   /** Networks from which a superuser may log in. Empty until a user requests access. */
   readonly superusersFrom: readonly string[];
-  /** Result of reconciling the roles and databases declared in `of`. Null before the first pass. */
+  /**
+   * The result of reconciling the declared roles and databases, with the settings that were used.
+   * Null before the first pass.
+   */
   readonly declared:
     (Omit<DeclaredObjectsReport, 'isDone'> & { readonly of: InstanceSettings }) | null;
   /**
-   * Result of reconciling the publications and subscriptions in `of`. Null before the first pass.
+   * The result of reconciling the publications and subscriptions, with the settings that were used.
+   * Null before the first pass.
    */
   readonly logical:
     (Omit<LogicalReplicationReport, 'isDone'> & { readonly of: LogicalSettings }) | null;
   readonly checkpointedFor: string | null;
   readonly restartedFor: string | null;
-  /** The roll call for which PostgreSQL has been freshly observed. */
+  /**
+   * The ID of the roll call that this server is ready to answer, having observed PostgreSQL again
+   * since the roll call began.
+   */
   readonly rollCall: string | null;
   /** The value of `synchronous_standby_names` applied to the running server. */
   readonly syncApplied: string | null;
@@ -115,7 +125,10 @@ export interface LocalStateOptions {
   /** Optional hook for counting interruptions. */
   readonly onInterruption?: (reason: InterruptionReason) => void;
   readonly parts: () => readonly Pick<InstanceComponent, 'report'>[];
-  /** How long promises still forbid promoting this server, or null if they do not. */
+  /**
+   * Returns the time until this server's promises expire and it can be promoted, or null if no
+   * promise is in effect.
+   */
   readonly promiseLeftMs: () => number | null;
   /** Whether the parameters pending a restart have been read since the last reload. */
   readonly hasSeenReload: () => boolean;
@@ -123,7 +136,7 @@ export interface LocalStateOptions {
   readonly ownAddress: (subnet: string) => string | null;
 }
 
-/** Defaults for fields that no part reports. */
+/** Defaults for fields that no component reports. */
 const IDLE: ComponentReportFields = {
   dataVolume: null,
   archive: null,
@@ -229,8 +242,9 @@ export class LocalState {
   }
 
   /**
-   * The database and owner that may still need creating. Null without an assignment, or once they
-   * have been created: a user who drops them later does so deliberately.
+   * The initial database and its owner, if they may still need to be created. Null if there is no
+   * assignment or they have already been created. They are not recreated, because a user who drops
+   * them does so deliberately.
    */
   get provision(): InitialDatabase | null {
     const { assignment, rolesEnsured } = this.#values;
@@ -339,8 +353,8 @@ export class LocalState {
   }
 
   /**
-   * A standby that must detach answers a roll call only while detached, because its LSN could
-   * otherwise still advance.
+   * Returns the roll call to acknowledge in the report. A standby that must detach acknowledges it
+   * only after detaching, because the standby's LSN can advance until then.
    */
   #answered({ state }: PostgresReport): string | null {
     const { assignment, rollCall, hasLeft } = this.#values;

@@ -194,14 +194,14 @@ function servePeers(
   peerServer.on('error', ({ message }) => {
     log.error('Could not listen for requests from peers', { port: peerPort, error: message });
   });
-  // Without the volume lock, another container may be running as this server, and would not be
-  // bound by a promise made here.
+  // Do not serve peers without the volume lock. Another container may be running as this server,
+  // and would not be bound by this process's promises.
   return volumeProblem === null ? peerServer.listen(peerPort) : peerServer;
 }
 
 /**
- * Runs until a signal arrives or a rejected volume becomes usable, which requires rerunning the
- * entrypoint.
+ * Runs until a shutdown signal arrives or a rejected volume becomes usable. In the latter case, the
+ * process must exit so that the entrypoint runs again.
  */
 async function runUntilShutdown(
   instance: Instance,

@@ -1,5 +1,6 @@
 /**
- * Finds the networks that this server shares with the operators. Their traffic counts as internal.
+ * Finds the networks that this server shares with the operators. Traffic on these networks is
+ * treated as internal.
  */
 import { networkInterfaces } from 'node:os';
 import { OperatorDirectory } from '../adapters/control/operator-directory';

@@ -104,7 +104,8 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     await writeRecoveryConfig(dataDirectory(environment.dataVolume), { isPrimary: true });
     await postgres.reload();
     state.set({ isReadyToChange: false });
-    // Reapply the settings, because a primary is not bound by an upstream's limits.
+    // Reapply the settings, because a primary no longer has to keep parameters such as
+    // `max_connections` as high as its upstream's.
     if (state.values.heldBack.length > 0) state.set({ settingsApplied: null });
   },
   'get-ready': async ({ environment, postgres, summaries, state, log }, { isAboutToChange }) => {
@@ -225,8 +226,9 @@ async function setSync(
 const OPERATOR_ROUND_TRIP_MS = 1500;
 
 /**
- * Gives the operator time to learn about failover slots created in the last few seconds. It then
- * withdraws the order to prepare for a stop until the next primary has copies of those slots.
+ * Gives the operator time to learn about failover slots that were created in the last few seconds.
+ * If there are any, the operator postpones the shutdown until the next primary has copies of those
+ * slots.
  */
 async function reportNewSlots(
   { postgres }: ActionDependencies<'postgres'>,

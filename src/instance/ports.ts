@@ -30,7 +30,10 @@ export type PostgresPort = Pick<
 
 /** Requests promises from the other instances when no leading operator responds. */
 export interface PeersPort {
-  /** Resolves the peers' addresses ahead of a failure. Cheap to call repeatedly. */
+  /**
+   * Resolves the peers' addresses in advance, so that they are known when a failure occurs.
+   * Repeated calls are cheap.
+   */
   prepare(peers: readonly string[]): void;
   requestPromises(
     request: Omit<PromiseRequest, 'to'>,
@@ -65,6 +68,6 @@ export interface InstanceOptions {
   readonly ownAddress: (subnet: string) => string | null;
   /** Optional hook for counting interruptions. */
   readonly onInterruption?: (reason: InterruptionReason) => void;
-  /** Creates the parts, which must call `onChange` whenever their state may have changed. */
+  /** Creates the components, which must call `onChange` whenever their state may have changed. */
   readonly assemble: (state: LocalState, onChange: () => void) => InstanceRuntime;
 }

@@ -52,8 +52,8 @@ export class ServerCertificate {
   }
 
   /**
-   * Creates the initial certificate for the server's own name. Returns null, which disables TLS, if
-   * that fails, e.g. because the image has no OpenSSL.
+   * Creates the initial certificate for the server's own name. If that fails, for example because
+   * the image lacks OpenSSL, the result is null and TLS is disabled.
    */
   async prepare(): Promise<TlsFiles | null> {
     this.#names = [this.#server];

@@ -3,7 +3,7 @@
  *
  *     <system identifier>/
  *       archive.json  format version; 1 if absent
- *       wal/<folder>/<file>-<hash>[.zst|.lz4|.gz]
+ *       wal/<subdirectory>/<file>-<hash>[.zst|.lz4|.gz]
  *       incoming/     incomplete files, deleted whenever the archive is opened
  *       corrupt/      files that failed verification, kept for inspection
  *
@@ -80,7 +80,7 @@ export class ArchiveStore {
   /** The current or completed directory scan. Null forces a rescan before the next operation. */
   #opening: Promise<void> | null = null;
   #wasOpened = false;
-  /** Folders whose directory entries are known to be durable. */
+  /** WAL subdirectories whose creation has already been synced to disk. */
   readonly #folders = new Set<string>();
   /** The latest operation on each file, used to serialize access to that file. */
   readonly #busy = new Map<string, Promise<unknown>>();
@@ -158,7 +158,8 @@ export class ArchiveStore {
   }
 
   /**
-   * Lists the files in a folder, including those that exist only in the catalogue or only on disk.
+   * Lists the files in a WAL subdirectory, including those that exist only in the catalogue or only
+   * on disk.
    */
   async filesIn(folder: string): Promise<LocatedWalFile[]> {
     const files = await this.#catalogue.filesIn(join(this.directory, WAL), folder);
@@ -196,7 +197,10 @@ export class ArchiveStore {
     return this.#catalogue.files();
   }
 
-  /** The deletion is not synced, because a file that reappears after a crash is harmless. */
+  /**
+   * Deletes an archived file. The deletion is not synced, because a file that reappears after a
+   * crash is harmless.
+   */
   async remove(file: WalFile): Promise<void> {
     const name = renderWalFile(file);
     await this.#withFileLock(name, async () => {
@@ -297,7 +301,10 @@ export class ArchiveStore {
     }
   }
 
-  /** Identical content counts as success, because PostgreSQL retries if it missed the response. */
+  /**
+   * Returns true if an identical file is already archived. This is not an error, because PostgreSQL
+   * submits a file again if it missed the response.
+   */
   async #isAlreadyArchived(file: WalFile, source: FileHandle, path: string): Promise<boolean> {
     const known = this.#catalogue.find(file);
     if (known.length === 0) return false;
@@ -348,7 +355,8 @@ export class ArchiveStore {
       async (error: unknown) => await this.#ifDisappeared(error, path),
     );
     if (because !== null) {
-      // An unlisted file was deleted by retention, or is still being copied by the user.
+      // A file that is not in the catalogue was either deleted by retention or is still being
+      // copied in by the user, so it is not quarantined.
       if (this.#catalogue.includes(stored)) await this.#reject(stored, because);
     } else if (!this.has(stored.file)) {
       this.#catalogue.add(stored);
@@ -378,14 +386,16 @@ export class ArchiveStore {
     this.#catalogue.remove(stored);
     if (this.#options.isReadOnly === true) return;
     const aside = join(this.directory, CORRUPT, renderStoredFile(stored));
-    // The corruption has been reported, and a read-only volume must still serve its other files.
+    // Ignore a failed rename. The corruption is reported anyway, and a read-only volume must still
+    // serve its other files.
     await rename(this.#pathOf(stored), aside).catch(() => undefined);
   }
 
   async #ensureFolder(folder: string): Promise<void> {
     if (this.#folders.has(folder)) return;
     const wal = join(this.directory, WAL);
-    // Not recursive: if `wal` has disappeared, this is no longer the archive that was opened.
+    // Do not create parent directories. If `wal` has disappeared, the volume no longer holds the
+    // archive that was opened.
     await mkdir(join(wal, folder), { mode: 0o700 }).catch((error: unknown) => {
       if (getErrno(error) !== 'EEXIST') throw error;
     });

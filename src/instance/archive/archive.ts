@@ -158,7 +158,10 @@ export class Archive implements WalRetentionPort {
     this.#repair = new ArchiveRepairer({ spoolDirectory, peers, histories, log });
   }
 
-  /** Starts accepting requests from PostgreSQL. Until `use` is called, it is told to retry. */
+  /**
+   * Starts accepting requests from PostgreSQL. Until `use` selects a database system, every
+   * response asks PostgreSQL to retry.
+   */
   async listen(): Promise<void> {
     const { socket } = this.#options;
     for (const mark of [shutdownMarkerPath(socket), promotionMarkerPath(socket)])
@@ -176,7 +179,10 @@ export class Archive implements WalRetentionPort {
     this.#server?.close();
   }
 
-  /** `walEnd` returns the server's position, or null if it has no WAL that should be archived. */
+  /**
+   * Starts the background workers. `walEnd` returns the server's WAL position, or null if the
+   * server has no WAL that should be archived.
+   */
   startWorkers(supervisor: Supervisor, walEnd: () => WalEnd | null): void {
     this.#walEnd = walEnd;
     const isEnabled = (): boolean => this.#parts !== null;
@@ -244,8 +250,8 @@ export class Archive implements WalRetentionPort {
   }
 
   /**
-   * Applies the user's pause request, which every operator response repeats. Null resumes
-   * archiving.
+   * Pauses archiving at the user's request, or resumes it if `forMs` is null. The operator repeats
+   * the request in every response.
    */
   pause(forMs: number | null): void {
     if (forMs === null) this.#parts?.archiver.resume();
@@ -288,7 +294,7 @@ export class Archive implements WalRetentionPort {
     return this.#parts?.following.segment ?? null;
   }
 
-  /** The files in the local archive. Null before `use`. */
+  /** Returns a reader for the local archive, or null until `use` has been called. */
   async stored(): Promise<WalArchiveReader | null> {
     const parts = this.#parts;
     if (parts === null) return null;
@@ -328,7 +334,7 @@ export class Archive implements WalRetentionPort {
     return this.#shipped.askedLsn(this.#parts?.database.segmentBytes ?? null);
   }
 
-  /** The database system whose WAL is archived. Null before `use`. */
+  /** The database system whose WAL is archived, or null until `use` has been called. */
   get database(): DatabaseSystem | null {
     return this.#parts?.database ?? null;
   }
@@ -340,7 +346,8 @@ export class Archive implements WalRetentionPort {
   }
 
   /**
-   * Selects the database system. Succeeds even on an unusable volume; archiving reports that error.
+   * Selects the database system whose WAL is archived. This succeeds even if the volume is
+   * unusable, in which case the next archiving attempt reports the error.
    */
   use(database: DatabaseSystem): void {
     this.#parts = this.#assemble(database);
@@ -374,8 +381,8 @@ export class Archive implements WalRetentionPort {
   }
 
   /**
-   * Tells PostgreSQL's archiver to exit, because a shutdown waits for it. Later requests are
-   * answered by the marker file alone, so the marker is updated synchronously.
+   * Tells PostgreSQL's archiver to exit, so that it does not delay a shutdown. The marker file is
+   * updated synchronously, because later calls of archive_command check only that file.
    */
   stopping(isStopping: boolean): void {
     if (isStopping === this.#isStopping) return;
@@ -384,7 +391,10 @@ export class Archive implements WalRetentionPort {
     setMarkerFile(shutdownMarkerPath(this.#options.socket), isStopping, this.#options.log);
   }
 
-  /** Disables archive lookups during a promotion, which requests files that exist on no server. */
+  /**
+   * Disables archive lookups during a promotion, when PostgreSQL requests files that do not exist
+   * on any server.
+   */
   async whilePromoting(promote: () => Promise<void>): Promise<void> {
     this.withhold(true, 'promoting');
     try {
@@ -397,7 +407,10 @@ export class Archive implements WalRetentionPort {
     }
   }
 
-  /** While any reason is set, PostgreSQL is told that the requested WAL does not exist. */
+  /**
+   * Sets or clears a reason for withholding archived WAL. While any reason is set, PostgreSQL is
+   * told that the requested WAL does not exist.
+   */
   withhold(isWithheld: boolean, why: WithholdReason = 'detached'): void {
     const { socket, log } = this.#options;
     if (isWithheld) this.#withheld.add(why);
@@ -436,7 +449,8 @@ export class Archive implements WalRetentionPort {
     return {
       last: last === null ? null : buildLastArchivedReport(last, database, following.copied),
       failure: failure === null ? null : { ...failure, forMs: Date.now() - failure.sinceMs },
-      // The released format requires a number. A failed count is reported as a worker failure.
+      // The report format requires a number even if the files could not be counted. That error is
+      // reported separately as a worker failure.
       waiting: waiting ?? 0,
       pausedLeftMs: pausedForMs === null ? null : Math.round(pausedForMs),
       room: this.#space,
@@ -461,7 +475,10 @@ export class Archive implements WalRetentionPort {
     };
   }
 
-  /** All WAL available for recovery, locally or from peers. Null before `use`. */
+  /**
+   * Returns all WAL that is available for recovery, locally or from peers. Returns null until `use`
+   * has been called.
+   */
   async contents(): Promise<AvailableWal | null> {
     const parts = this.#parts;
     if (parts === null) return null;
@@ -701,7 +718,10 @@ export class Archive implements WalRetentionPort {
   }
 }
 
-/** The reported time includes the open segment, which is archived continuously. */
+/**
+ * Describes the last archived file. If the open segment was copied more recently, the time of that
+ * copy is reported instead.
+ */
 function buildLastArchivedReport(
   { file, atMs }: LastArchivedFile,
   { segmentBytes }: DatabaseSystem,

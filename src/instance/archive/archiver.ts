@@ -88,7 +88,7 @@ export class Archiver {
   /** Files that were `.ready` at the last scan and have no job yet. */
   readonly #ahead = new Map<string, WalFile>();
   readonly #answered = new Set<string>();
-  /** Callbacks that answer the pending requests with `leave`. */
+  /** Callbacks that answer the pending requests by telling PostgreSQL's archiver to exit. */
   readonly #pendingRequests = new Set<() => void>();
   #running = 0;
   #isScanning = false;
@@ -144,8 +144,9 @@ export class Archiver {
   }
 
   /**
-   * Defers archiving during a role change, for a limited time per stage, leaving the CPU to
-   * PostgreSQL and its clients. Must be called repeatedly. Null means that no role is changing.
+   * Defers archiving during a role change, leaving the CPU to PostgreSQL and its clients. The
+   * deferral is limited per stage and expires unless the call is repeated. Pass null when no role
+   * change is in progress.
    */
   deferBackgroundWork(stage: RoleChangeStage | null): void {
     if (stage === null) this.#changing = null;
@@ -175,8 +176,9 @@ export class Archiver {
   }
 
   /**
-   * During a shutdown, tells PostgreSQL's archiver to exit immediately. Files that were archived
-   * ahead are compared again afterwards, because `pg_wal` may have been replaced by then.
+   * During a shutdown, tells PostgreSQL's archiver to exit immediately. Files that were archived in
+   * advance are forgotten, so that they are compared with the archive again after a restart, when
+   * `pg_wal` may have been replaced.
    */
   stopping(isStopping: boolean): void {
     this.#isStopping = isStopping;

@@ -20,7 +20,7 @@ export class WalCatalogue {
   readonly #folders = new Map<string, string[]>();
   #changes = 0;
 
-  /** Scans the directory. Removes empty folders unless the archive is read-only. */
+  /** Scans the directory. Removes empty subdirectories unless the archive is read-only. */
   static async read(directory: string, isReadOnly = false): Promise<WalCatalogue> {
     const catalogue = new WalCatalogue();
     const folders = await readdir(directory);
@@ -59,14 +59,14 @@ export class WalCatalogue {
       .flatMap((name) => parseStoredFile(name) ?? []);
   }
 
-  /** The folders that are in the index or on disk, in name order. */
+  /** Lists the subdirectories that are in the index or on disk, in name order. */
   async folders(directory: string): Promise<string[]> {
     const entries = await readdir(directory, { withFileTypes: true }).catch(fallbackIfMissing([]));
     const found = entries.filter((each) => each.isDirectory()).map(({ name }) => name);
     return [...new Set([...this.#folders.keys(), ...found])].toSorted();
   }
 
-  /** The files of a folder that are in the index or on disk, in name order. */
+  /** Lists a subdirectory's files in name order, whether they are in the index or on disk. */
   async filesIn(directory: string, folder: string): Promise<StoredFile[]> {
     const found = await readdir(join(directory, folder)).catch(fallbackIfMissing([]));
     return [...new Set([...(this.#folders.get(folder) ?? []), ...found])]
@@ -98,7 +98,8 @@ export class WalCatalogue {
 
   async #readFolder(directory: string, folder: string, isReadOnly: boolean): Promise<void> {
     const names = await readdir(join(directory, folder));
-    // Ignore errors: an empty folder is harmless, and a read-only volume must stay readable.
+    // Ignore errors, because an empty directory is harmless and a read-only volume must stay
+    // readable.
     if (names.length === 0 && !isReadOnly) {
       await rmdir(join(directory, folder)).catch(() => undefined);
     }

@@ -30,7 +30,10 @@ export async function findWalFileDamage(path: string, stored: StoredFile): Promi
     : 'the contents do not match the checksum in the file name';
 }
 
-/** Returns false only if the program rejected the content. */
+/**
+ * Decompresses a file and passes the output to `onData`. Returns false only if the decompressor
+ * rejected the content.
+ */
 async function decompress(
   path: string,
   [program, ...options]: FilterCommand,

@@ -87,7 +87,10 @@ async function copy({ from, to, filter }: FileCopyOptions, onRead: ChunkHandler)
   }
 }
 
-/** A filter's exit status does not identify a full volume, so attempt a write to get the errno. */
+/**
+ * A filter's exit status does not reveal whether the volume is full, so attempt a write to obtain
+ * the errno.
+ */
 async function assertWritable(to: FileHandle): Promise<void> {
   const chunk = takeSpare();
   await writeWhole(to, chunk).finally(() => spares.push(chunk));

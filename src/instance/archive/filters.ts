@@ -13,8 +13,8 @@ import { OperatingError } from '../../core/errors';
 export type FilterCommand = readonly [program: string, ...programArguments: string[]];
 
 /**
- * Use the fastest levels, because the next segment is waiting. Multithreaded zstd would use 25%
- * more CPU on files that compress quickly anyway.
+ * Use the fastest compression levels, so that the next segment is not delayed. Multithreaded zstd
+ * would use 25% more CPU on files that compress quickly anyway.
  */
 const COMPRESS_COMMANDS: Readonly<Record<Compression, FilterCommand | null>> = {
   none: null,

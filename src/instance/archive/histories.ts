@@ -30,7 +30,10 @@ export interface ReplayTarget {
 }
 
 export interface TimelineHistoryCacheOptions {
-  /** The WAL socket. PostgreSQL's history requests are served from a folder next to it. */
+  /**
+   * Path of the WAL socket. PostgreSQL's requests for history files are served from a directory
+   * next to the socket.
+   */
   readonly socket: string;
   readonly spoolDirectory: string;
   readonly peers: Pick<PeerArchives, 'holdings'>;
@@ -110,7 +113,10 @@ export class TimelineHistoryCache {
     this.#scannedRevision = revision;
   }
 
-  /** Only logs a failure, because the file is already archived and the next scan will load it. */
+  /**
+   * Loads a history file, logging any error instead of throwing it. The file is already archived,
+   * so the next scan will load it.
+   */
   async learnIfPossible(file: WalFile, path: string): Promise<void> {
     await this.load(file, path).catch((error: unknown) => {
       const fields = { file: renderWalFile(file), error: errorMessage(error) };
@@ -119,7 +125,8 @@ export class TimelineHistoryCache {
   }
 
   /**
-   * Loads a history file and ignores other files. Serialized, because scans can run concurrently.
+   * Loads a history file and ignores other files. Updates are serialized, because scans can run
+   * concurrently.
    */
   async load(file: WalFile, path: string): Promise<void> {
     if (file.kind !== 'history') return;
@@ -129,7 +136,10 @@ export class TimelineHistoryCache {
     await learning;
   }
 
-  /** Writes PostgreSQL's copy first, because scans skip a history once it is in `#own`. */
+  /**
+   * Writes the copy that is served to PostgreSQL before caching the history. Scans skip cached
+   * histories, so a failed write would otherwise never be retried.
+   */
   async #add(file: WalFile & { readonly kind: 'history' }, text: string): Promise<void> {
     const history = parseTimelineHistory(text);
     await writeDurably(

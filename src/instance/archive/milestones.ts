@@ -5,8 +5,8 @@ import { formatSegmentName, segmentEnd } from '../../core/archive/wal-files';
 import { type ArchiveStore } from './archive-store';
 
 /**
- * Uses only the first and last segment of each range. Times increase within a range, and a recovery
- * target time is compared only with range boundaries.
+ * Reads the timestamps of the first and last segment of each range. These are sufficient, because
+ * times increase within a range and a recovery target time is compared only with range boundaries.
  */
 export async function readSegmentTimestamps(
   store: Pick<ArchiveStore, 'storedAtMs'>,

@@ -64,8 +64,8 @@ export class OpenSegmentArchiver {
   }
 
   /**
-   * Records the server's position and returns the age of the oldest unarchived WAL. It does no I/O,
-   * so the lag keeps growing while the archive volume hangs.
+   * Records the server's position and returns the age of the oldest unarchived WAL. This method
+   * performs no I/O, so it reports the growing lag even while the archive volume hangs.
    */
   measureLagMs(end: WalEnd | null): number {
     const nowMs = performance.now();
@@ -89,8 +89,8 @@ export class OpenSegmentArchiver {
   }
 
   /**
-   * Copies nothing during a role change, to leave disk I/O to PostgreSQL, or while archiving is
-   * paused for volume maintenance.
+   * Archives the open segment up to `end`. The copy is skipped while archiving is paused, and
+   * during a role change, when it would compete with PostgreSQL for disk I/O.
    */
   async follow(end: WalEnd | null): Promise<void> {
     this.measureLagMs(end);
@@ -133,7 +133,10 @@ export class OpenSegmentArchiver {
     if (store.has({ kind: 'history', timeline })) this.#archivedTimeline = timeline;
   }
 
-  /** Positions on other timelines are ignored: after a restore, they may be ahead of the server. */
+  /**
+   * Returns the LSN up to which the given timeline is archived. Positions on other timelines are
+   * ignored, because after a restore they may be ahead of the server.
+   */
   #archivedLsn({ timeline, lsn }: WalEnd): Lsn | null {
     const { archiver, store, segmentBytes } = this.#options;
     const { lastArchived, failure } = archiver.state;

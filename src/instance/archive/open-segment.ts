@@ -117,7 +117,10 @@ export class OpenSegmentCopier {
     this.#end = end;
   }
 
-  /** Appending to a damaged copy would report WAL as archived that recovery cannot reach. */
+  /**
+   * Checks the partial copy for damage. WAL appended to a damaged copy would be reported as
+   * archived even though recovery could not replay it.
+   */
   async #isIntact({ name, bytes, checksum, mtimeMs }: Copy): Promise<boolean> {
     const path = join(openSegmentDirectory(this.#options.store.directory), name);
     const found = await stat(path).catch(fallbackIfMissing(null));
@@ -128,8 +131,9 @@ export class OpenSegmentCopier {
   }
 
   /**
-   * True if earlier segments are not yet archived, so that recovery could not reach this one, or if
-   * a copy made before a restart is still ahead of the server.
+   * Returns true if the segment must not be copied yet. Either earlier segments are not yet
+   * archived, so recovery could not reach this segment, or a copy made before a restart is still
+   * ahead of the server.
    */
   async #mustWait(name: string, bytes: number): Promise<boolean> {
     const { store, walDirectory } = this.#options;
@@ -143,7 +147,8 @@ export class OpenSegmentCopier {
 
   async #begin(name: string, bytes: number): Promise<Fingerprint> {
     const folder = openSegmentDirectory(this.#options.store.directory);
-    // Not recursive: an archive directory that has disappeared must not be recreated.
+    // Do not create parent directories, because an archive directory that has disappeared must not
+    // be recreated.
     await mkdir(folder, { mode: 0o700 }).catch((error: unknown) => {
       if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
     });

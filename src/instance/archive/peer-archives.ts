@@ -38,8 +38,9 @@ export class PeerArchives {
   }
 
   /**
-   * Lists the archives of all peers, keeping the previous listing of a peer that does not answer.
-   * Returns the errors of running peers. A peer without a container is reported by the operator.
+   * Lists the archives of all peers, keeping the previous listing for any peer that does not
+   * respond. Returns errors only for running peers, because the operator already reports peers that
+   * have no container.
    */
   async refresh({ systemIdentifier }: DatabaseSystem): Promise<readonly string[]> {
     const errors: string[] = [];

@@ -10,7 +10,8 @@ import { WalRestorer, type WalRestorerOptions } from './restorer';
 import { retryLaterResponse, openWalSocket } from './wal-socket';
 
 /**
- * The WAL that the recovery may read. Later WAL is excluded, so that it ends at the planned point.
+ * The WAL that the recovery may read. Later WAL is excluded, so that recovery ends at the planned
+ * point.
  */
 export interface RecoveryWal {
   readonly segmentBytes: number;

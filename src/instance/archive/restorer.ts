@@ -82,8 +82,8 @@ export class WalRestorer {
   #asking = new AbortController();
   #peerFiles = 0;
   /**
-   * The last segment that got the short timeout. A second request means its pg_wal copy was
-   * unusable.
+   * The last segment that was given the short timeout because it already exists in pg_wal. If
+   * PostgreSQL requests it again, the copy in pg_wal was unusable.
    */
   #leftToPostgres = '';
   #lastError: { readonly words: string; readonly atMs: number } | null = null;
@@ -93,7 +93,7 @@ export class WalRestorer {
     this.#spool = new WalSpool(options.spoolDirectory);
   }
 
-  /** Empties the spool; to be called before PostgreSQL is started. */
+  /** Empties the spool. Call this before starting PostgreSQL. */
   async open(): Promise<void> {
     await this.#spool.open();
   }
@@ -102,7 +102,8 @@ export class WalRestorer {
   async restore({ verb, file, path }: WalRequest, gone: AbortSignal): Promise<WalResponse> {
     if (!this.#options.belongs(file)) return NOT_FOUND_RESPONSE;
     const isSegment = file.kind === 'segment';
-    // `recover` treats a missing segment as the end of WAL, so it always gets the full timeout.
+    // A `recover` request always gets the full timeout, because that kind of recovery treats a
+    // missing segment as the end of WAL.
     const isLeft =
       isSegment && verb === 'restore' && (await this.#isLeftToPostgres(renderWalFile(file), path));
     const limitMs = isSegment && !isLeft ? SEGMENT_MAX_MS : SHORT_TIMEOUT_MS;

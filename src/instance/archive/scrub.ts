@@ -1,6 +1,6 @@
 /**
- * Finds archived files that were deleted or damaged. A stat pass notices missing and modified files,
- * and a slow checksum pass notices silent corruption. Every run does a bounded part of each. The
+ * Finds archived files that were deleted or damaged. A stat pass detects missing and modified files,
+ * and a slow checksum pass detects silent corruption. Every run does a bounded part of each. The
  * store quarantines damaged files, and `ArchiveRepairer` then replaces them.
  */
 import { randomInt } from 'node:crypto';
@@ -14,7 +14,7 @@ import { type ArchiveStore, type LocatedWalFile } from './archive-store';
 export const SCRUB_INTERVAL_MS = 10_000;
 const STAT_PASS_EVERY_MS = 30_000;
 const CHECKSUM_PASS_EVERY_MS = 24 * 3_600_000;
-/** Soft limit on stat calls per run. A run always finishes its current folder. */
+/** Soft limit on stat calls per run. A run always finishes its current directory. */
 const STATS_PER_RUN = 1000;
 const SUSPECTS_PER_RUN = 4;
 const QUEUE_MAX = 1000;
@@ -27,7 +27,7 @@ export interface ScrubRun {
   readonly mayContinue: () => boolean;
 }
 
-/** Hashes of each file's path and attributes in a folder, which take 8 bytes per file. */
+/** Hashes of the path and attributes of each file in a directory. They use 8 bytes per file. */
 interface Fingerprints {
   readonly paths: Uint32Array;
   readonly attributes: Uint32Array;
@@ -81,7 +81,9 @@ export class ArchiveScrubber {
     }
   }
 
-  /** Records the attributes of each file in a folder. Returns false if the run was interrupted. */
+  /**
+   * Records the attributes of each file in a directory. Returns false if the run was interrupted.
+   */
   async #statFolder(folder: string, files: LocatedWalFile[], run: ScrubRun): Promise<boolean> {
     const before = this.#seen.get(folder);
     const paths = Uint32Array.from(files, ({ path }) => crc32(path));
@@ -131,8 +133,8 @@ export class ArchiveScrubber {
     if (pass.files.length + pass.folders.length === 0 && nowMs >= pass.dueAtMs) {
       const folders = [...this.#seen.keys()].concat(this.#statPass.folders);
       pass.folders = [...new Set(folders)].toSorted();
-      // Start the first pass at a random folder. Progress is not persisted, so frequent restarts
-      // would otherwise leave some folders unchecked.
+      // Start the first pass at a random directory. Progress is not persisted, so frequent restarts
+      // would otherwise leave some directories unchecked.
       const start = pass.dueAtMs === 0 ? randomInt(pass.folders.length + 1) : 0;
       pass.folders.push(...pass.folders.splice(0, start));
       pass.dueAtMs = nowMs + CHECKSUM_PASS_EVERY_MS;
@@ -151,7 +153,10 @@ export class ArchiveScrubber {
     });
   }
 
-  /** Only a few files are retried, so that the failure clears soon after a volume outage. */
+  /**
+   * Remembers an unreadable file for a retry. The list is kept short, so that the reported failure
+   * clears soon after a volume outage ends.
+   */
   #noteUnreadable(file: LocatedWalFile, error: unknown): void {
     if (this.#unreadable.size < SUSPECTS_PER_RUN) this.#unreadable.set(file.path, { file, error });
   }

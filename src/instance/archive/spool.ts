@@ -26,9 +26,10 @@ export class WalSpool {
     return join(this.directory, name);
   }
 
-  /** Fetches a file into the spool with `bring`, and returns whether that succeeded. */
+  /** Fetches a file into the spool using the callback, and returns whether the fetch succeeded. */
   async fill(name: string, bring: (path: string) => Promise<boolean>): Promise<boolean> {
-    // A failed prefetch is repeated when PostgreSQL requests the file, and is reported then.
+    // A failed prefetch is retried when PostgreSQL requests the file, and any error is reported
+    // then.
     const bringing = bring(this.pathOf(name)).catch(() => false);
     this.#files.set(name, bringing);
     const isThere = await bringing;
@@ -36,7 +37,10 @@ export class WalSpool {
     return isThere;
   }
 
-  /** Waits for a file's fetch and moves it to `destination`. Returns false if it is not spooled. */
+  /**
+   * Waits until a file has been fetched and moves it to `destination`. Returns false if the file is
+   * not in the spool.
+   */
   async take(name: string, destination: string): Promise<boolean> {
     const bringing = this.#files.get(name);
     if (bringing === undefined || !(await bringing)) return false;

@@ -19,8 +19,9 @@ export interface WalRequest {
 }
 
 /**
- * `absent`: the file definitely does not exist. `later`: temporary failure. `leave`: do not retry,
- * because PostgreSQL is about to be stopped.
+ * The response to a WAL request. `absent` means that the file definitely does not exist, and
+ * `later` indicates a temporary failure. `leave` tells PostgreSQL not to retry, because it is about
+ * to be stopped.
  */
 export type WalResponse =
   | { readonly kind: 'done' | 'absent' | 'leave' }

@@ -30,8 +30,9 @@ export class AwaitableWorker {
   }
 
   /**
-   * Resolves after a run that started after this call, or when the worker is disabled. It does not
-   * reject, because the supervisor reports failures. `signal` ends the wait, but not the run.
+   * Requests a new run and resolves when that run ends or the worker is disabled. The promise never
+   * rejects, because the supervisor reports failures. Aborting `signal` ends the wait, but not the
+   * run.
    */
   async runOnce(signal?: AbortSignal): Promise<void> {
     if (signal?.aborted === true) return;

@@ -1,6 +1,6 @@
 /**
- * Takes the backups that the operator orders from this server, and reports those on its archive
- * volume. A backup interrupted by a restart starts over.
+ * Takes the backups that the operator assigns to this server, and reports the backups stored on the
+ * server's archive volume. A backup that is interrupted by a restart starts over.
  */
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import { type Log } from '../../adapters/log';
@@ -118,7 +118,8 @@ export class BackupManager {
     for (const { supervised } of Object.values(this.#workers)) supervised.stop();
     this.#closed.abort();
     this.#loads.close();
-    // The backup's child processes would keep the container running and the volume locked.
+    // Abort any running backup, because its child processes would keep the container running and
+    // the volume locked.
     this.#active?.abort.abort();
   }
 
@@ -397,7 +398,8 @@ export class BackupManager {
       );
     }
     if (this.#opening?.systemIdentifier !== systemIdentifier) {
-      // Open only once: opening deletes incomplete work, and would destroy operations in progress.
+      // Open the catalogue only once. Opening it deletes incomplete backups, which would break
+      // operations in progress.
       const opened = BackupCatalogue.open({ volume, systemIdentifier }).then((catalogue) => ({
         catalogue,
         integrity: new BackupIntegrityChecker(catalogue, log, () => this.#refreshListing()),
@@ -410,7 +412,8 @@ export class BackupManager {
         }),
       }));
       this.#opening = { systemIdentifier, opened };
-      // Every caller receives the error below; the next call retries.
+      // Do not cache a failure, so that the next call retries. Current callers receive the error
+      // from the `await` below.
       opened.catch(() => {
         if (this.#opening?.opened === opened) this.#opening = null;
       });

@@ -30,7 +30,10 @@ import { type BackupOutput, type BackupContext } from './backup-context';
 
 const LOOPBACK = '127.0.0.1';
 const AUTO_FILE = 'postgresql.auto.conf';
-/** These files are also in the copied data directory, but that may be a tar archive. */
+/**
+ * These files are saved separately, because the backup's copy of the data directory may be a tar
+ * archive.
+ */
 const CONFIGURATION_FILES = [
   MAIN_CONFIG_FILE,
   SETTINGS_FILE,
@@ -59,7 +62,7 @@ export async function writeBaseBackup(
   };
 }
 
-/** pg_basebackup syncs its own output. */
+/** Runs pg_basebackup, which syncs its own output to disk. */
 async function runBaseBackup(directory: string, taking: BackupContext): Promise<void> {
   const { order, source, catalogue, signal, onProgress, parent, attempted } = taking;
   const { machine, binDirectory } = source;
@@ -82,7 +85,8 @@ async function runBaseBackup(directory: string, taking: BackupContext): Promise<
   const commandLine = baseBackupArguments({
     order,
     directory,
-    // Use the application name of clones, so that this connection is not tracked as a standby.
+    // Use the same application name as a clone operation, so that this connection is not mistaken
+    // for a standby.
     connection: renderClientToolConninfo(upstream, machine, {
       applicationName: CLONE_APPLICATION_NAME,
     }),

@@ -3,14 +3,14 @@
  *
  *     <system identifier>/
  *       backups/<id>/
- *         backup.json      description
+ *         backup.json      metadata
  *         files.json       file list with checksums
  *         data/            plain: the data directory; tar: base.tar, pg_wal.tar, backup_manifest
  *         configuration/   settings and pg_hba.conf, readable without unpacking the backup
  *         unverified       present until the server that took the backup has verified it
  *         verified.json    result of the last verification
- *         checked          its modification time is that of the last matching comparison
- *         suspect          present while a comparison with the checksums is pending
+ *         checked          empty file, touched after each successful checksum verification
+ *         suspect          present while a checksum verification is pending
  *         damaged.json     present while the copy does not match its checksums
  *       incoming/          backups that are being written or deleted
  *
@@ -51,7 +51,7 @@ const WORK_DIRECTORY_PATTERN = /^(backup|copy|verify|restore|removed)-/;
 const FORGET_AFTER_MS = 30_000;
 const PATHS_PER_TURN = 10_000;
 
-/** A folder that is not a valid backup. */
+/** A directory that does not contain a valid backup. */
 export interface BrokenBackup {
   readonly id: string;
   readonly problem: string;
@@ -99,7 +99,7 @@ export class BackupCatalogue {
     string,
     { paths: ReadonlyMap<string, BackupFileEntry>; expiry: NodeJS.Timeout }
   >();
-  /** Damage that could not be written to the volume, by backup ID. */
+  /** Damage records that could not be written to the volume, by backup ID. */
   readonly #unsavedDamage = new Map<string, BackupVerification>();
   readonly #intactAtMs = new Map<string, number>();
 
@@ -130,14 +130,14 @@ export class BackupCatalogue {
     return [...this.#leases.keys()];
   }
 
-  /** The names of all backup folders, including unreadable ones, in order. */
+  /** Returns the sorted names of all backup directories, including unreadable ones. */
   async ids(): Promise<readonly string[]> {
     return (await readdir(join(this.#directory, BACKUPS)).catch(emptyIfMissing)).toSorted();
   }
 
   async list(): Promise<BackupListing> {
     const all = await Promise.all((await this.ids()).map(async (id) => await this.#read(id)));
-    // A backup that retention removed while it was being read is not broken.
+    // Do not report a backup as broken if retention removed it during the listing.
     const remaining = new Set(await this.ids());
     const read = all.filter(({ id }) => remaining.has(id));
     return {
@@ -146,7 +146,10 @@ export class BackupCatalogue {
     };
   }
 
-  /** Returns null if the folder does not exist. Throws `BackupBroken` if it is invalid. */
+  /**
+   * Returns null if the backup's directory does not exist. Throws `BackupBroken` if the backup is
+   * invalid.
+   */
   async find(id: string): Promise<CataloguedBackup | null> {
     if (!(await this.#has(id))) return null;
     const found = await this.#read(id);
@@ -288,7 +291,10 @@ export class BackupCatalogue {
     this.#unsavedDamage.delete(id);
   }
 
-  /** Records that every file matches its checksum. A mark that reappears after a crash is harmless. */
+  /**
+   * Records that every file matches its checksum. The removal of the damage marker is not synced,
+   * because a marker that reappears after a crash is harmless.
+   */
   async markIntact(id: string): Promise<void> {
     this.#intactAtMs.set(id, performance.now());
     this.#unsavedDamage.delete(id);
@@ -296,7 +302,10 @@ export class BackupCatalogue {
     await rm(join(this.folderOf(id), DAMAGED), { force: true });
   }
 
-  /** Whether the copy passed a check or was repaired after a time on the monotonic clock. */
+  /**
+   * Whether the copy passed a check or was repaired after `atMs`, which is measured on the
+   * monotonic clock.
+   */
   wasIntactAfter(id: string, atMs: number): boolean {
     return (this.#intactAtMs.get(id) ?? -Infinity) > atMs;
   }
@@ -422,7 +431,7 @@ export class BackupCatalogue {
   }
 }
 
-/** The `backups` folder may not exist in an archive that has never held a backup. */
+/** The `backups` directory may not exist in an archive that has never held a backup. */
 function emptyIfMissing(error: unknown): readonly string[] {
   if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
   throw error;

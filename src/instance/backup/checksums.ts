@@ -1,4 +1,7 @@
-/** Compares a backup with its file list. It only reads, so a full disk cannot affect the result. */
+/**
+ * Compares a backup with its file list. The comparison writes nothing, so a full disk cannot affect
+ * the result.
+ */
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -45,7 +48,7 @@ export async function verifyFileChecksum(
     }
   } catch (error) {
     if (getErrno(error) === 'ENOENT') return `${path} is missing`;
-    // A bad sector, or a checksum failure in the file system.
+    // EIO indicates a bad sector or a checksum failure in the file system.
     if (getErrno(error) === 'EIO') return `${path} is unreadable (I/O error)`;
     throw error;
   }
@@ -53,7 +56,10 @@ export async function verifyFileChecksum(
   return hash.digest('hex') === sha256 ? null : `${path} does not match its checksum`;
 }
 
-/** Passes a file through unchanged. A reader that stops early does not cause `onMismatch`. */
+/**
+ * Passes a file through unchanged while verifying its checksum. `onMismatch` is not called if the
+ * reader stops early.
+ */
 export function verifyChecksumWhileStreaming(
   source: Readable,
   sha256: string,

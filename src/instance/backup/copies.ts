@@ -32,7 +32,7 @@ import { hashFiles } from './list-files';
 import { parseFileList } from './parse-file-list';
 import { requireDiskSpace } from './disk-space';
 
-/** Requests to a peer. Both methods throw if it does not respond. */
+/** The requests that can be sent to a peer. Both methods throw if the peer does not respond. */
 export interface BackupPeers {
   /**
    * Requests a backup's file list from the peer. Only the entries for the metadata files are
@@ -131,9 +131,9 @@ export class BackupCopier {
   }
 
   /**
-   * Replaces the damaged files of a local copy with a peer's. Each file is downloaded, verified and
-   * synced before it is renamed over the damaged one, and the copy is marked intact last. After a
-   * crash, the copy is therefore still marked as damaged and has lost nothing.
+   * Replaces the damaged files of a local copy with files from a peer. Each file is downloaded,
+   * verified and synced before it replaces the damaged file, and the copy is marked intact only at
+   * the end. A crash therefore causes no further damage and leaves the copy marked as damaged.
    */
   async repair(options: BackupPullOptions): Promise<void> {
     const { peer, id, signal, onProgress: progress = () => undefined } = options;
@@ -169,7 +169,7 @@ export class BackupCopier {
     }
   }
 
-  /** Fetches the description of a peer's backup. */
+  /** Fetches the metadata of a peer's backup. */
   async describe(peer: string, id: string, signal: AbortSignal): Promise<Backup> {
     return this.#parseMetadata(
       id,
@@ -184,7 +184,7 @@ export class BackupCopier {
   async pull(options: BackupPullOptions): Promise<CataloguedBackup> {
     const before = this.#last;
     const own = (async (): Promise<CataloguedBackup> => {
-      // The caller of the previous copy receives its error.
+      // Ignore a failure of the previous copy, which is reported to its own caller.
       await before.catch(() => undefined);
       return await this.#pull(options);
     })();
@@ -209,7 +209,10 @@ export class BackupCopier {
     }
   }
 
-  /** The file list is transferred as a file, so the size limit of a response does not apply. */
+  /**
+   * Downloads a backup into `directory` and commits it. The full file list is downloaded as a file,
+   * so that it is not subject to the response size limit.
+   */
   async #fill(
     directory: string,
     signed: BackupFileList,
@@ -312,7 +315,7 @@ export class BackupCopier {
     }
   }
 
-  /** Parses a description and checks its backup ID and system identifier. */
+  /** Parses a backup's metadata file and checks its backup ID and system identifier. */
   #parseMetadata(id: string, description: string): Backup {
     const backup = parseBackup(description);
     if (typeof backup === 'string')
@@ -327,7 +330,10 @@ export class BackupCopier {
     return backup;
   }
 
-  /** Retention runs concurrently, and must not remove the parent of a backup that is being copied. */
+  /**
+   * Leases the parent backup, so that retention cannot remove the parent while its child is being
+   * copied.
+   */
   async #leaseParent({ parent }: Backup): Promise<BackupLease | null> {
     if (parent === null) return null;
     if ((await this.#catalogue.find(parent)) !== null) return await this.#catalogue.lease(parent);
@@ -342,7 +348,8 @@ async function openInside(directory: string, path: string): Promise<OpenedFile |
   if (real !== join(await realpath(directory), path) || real.endsWith(sep)) return null;
   const file = await open(real, constants.O_RDONLY | constants.O_NOFOLLOW);
   const { size: bytes } = await file.stat();
-  // Each read takes a buffer of this size, and most files of a database are small.
+  // Limit the buffer to the file size, because every read allocates a buffer and most database
+  // files are small.
   const highWaterMark = Math.min(Math.max(bytes, 1), READ_BYTES_MAX);
   return { bytes, stream: file.createReadStream({ highWaterMark }) };
 }

@@ -111,7 +111,8 @@ export class FileCopier {
       if (!this.#clones) await this.#write(from, to);
       return true;
     } catch (error) {
-      // ENOENT could also refer to the destination directory.
+      // Confirm that the source is missing, because ENOENT could also refer to the destination
+      // directory.
       if (isGone(error) && (await unlessGone(stat(from))) === null) return false;
       throw error;
     }

@@ -26,7 +26,10 @@ export async function requireDiskSpace(path: string, wanted: DiskSpaceRequiremen
   throw new OperatingError('refused', 'NoRoom', message);
 }
 
-/** Returns the error with which to abort a backup that has reached the reserve, or null. */
+/**
+ * Returns an error that aborts the backup if free space has dropped below the WAL reserve, or null
+ * otherwise.
+ */
 export async function checkWalSpaceReserve(
   path: string,
   what: string,

@@ -1,4 +1,7 @@
-/** Executes orders to load a dump on the primary. Each order runs once, even if it fails. */
+/**
+ * Executes the operator's instructions to load a dump on the primary. Each instruction is executed
+ * only once, even if it fails.
+ */
 import { type Log } from '../../adapters/log';
 import { describeDamage } from '../../core/backup/damage';
 import { type DumpLoadInstruction, type DumpLoadProgress } from '../../core/backup/load';
@@ -29,7 +32,10 @@ export class DumpLoader {
     return this.#work;
   }
 
-  /** A new order never interrupts a running load, which would leave a partial database. */
+  /**
+   * Starts a load unless another is running, because interrupting a load would leave a partially
+   * restored database.
+   */
   applyOrder(order: DumpLoadInstruction | null): void {
     if (order === null || order.id === this.#work?.id || this.#work?.state === 'running') return;
     void this.#execute(order);
@@ -39,7 +45,10 @@ export class DumpLoader {
     this.#closed.abort();
   }
 
-  /** pg_restore would load altered rows from an uncompressed dump without an error. */
+  /**
+   * Verifies the dump's checksums, because pg_restore would silently load corrupted rows from an
+   * uncompressed dump.
+   */
   async #requireIntact(id: string): Promise<void> {
     const { catalogue, ensureIntact } = this.#options;
     if (await ensureIntact(id, this.#closed.signal)) return;

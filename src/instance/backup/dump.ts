@@ -3,7 +3,7 @@
  * across PostgreSQL versions and allows restoring a single database. Layout of `data`:
  *
  *     globals.sql       roles and server-wide settings (pg_dumpall)
- *     databases.json    maps folders to database names
+ *     databases.json    maps directories to database names
  *     <oid>/            one database, in pg_dump's directory format
  */
 import { mkdir, rm } from 'node:fs/promises';
@@ -33,7 +33,10 @@ interface DatabaseRow extends DumpedDatabase {
   readonly lacking: string | null;
 }
 
-/** Each database is dumped from its own snapshot, so they are not consistent with each other. */
+/**
+ * Writes a dump. Each database is dumped from its own snapshot, so the dumps are not consistent
+ * across databases.
+ */
 export async function writeDump(directory: string, taking: BackupContext): Promise<BackupOutput> {
   const { source, order, signal, onProgress } = taking;
   const { binDirectory, machine } = source;

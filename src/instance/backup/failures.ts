@@ -134,7 +134,8 @@ export function explainBackupFailure(error: unknown, attempted: string): unknown
   const isAbort = error instanceof Error && error.name === 'AbortError';
   if (isExplained || isAbort) return error;
   const words = summarizeProgramErrors(errorMessage(error));
-  // Classify the complete output, except statements: a table name could match any pattern.
+  // Classify the complete output except for SQL statements, in which a table name could match any
+  // pattern.
   const causes = errorLines(errorMessage(error)).filter((line) => !STATEMENT.test(line));
   const known = KNOWN_FAILURES.find(({ pattern }) => causes.some((line) => pattern.test(line)));
   if (known === undefined) {

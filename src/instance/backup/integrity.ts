@@ -1,4 +1,7 @@
-/** Confirms suspected damage to local backup copies by their checksums, and records it. */
+/**
+ * Verifies the checksums of local backups that are suspected of being damaged, and records the
+ * result.
+ */
 import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fallbackIfMissing } from '../../adapters/files/missing';
@@ -11,11 +14,14 @@ import { type WorkerRun } from '../workers/worker';
 import { BACKUP_METADATA_FILE, type BackupCatalogue } from './catalogue';
 import { findChecksumMismatch } from './checksums';
 
-/** A marker in the backup's folder, so that a pending check survives a restart. */
+/** A marker file in the backup's directory that lets a pending check survive a restart. */
 const SUSPECT = 'suspect';
 /** An empty file whose modification time is that of the last successful check. */
 const CHECKED = 'checked';
-/** A damaged copy is checked again, because the I/O error may be gone or the file restored. */
+/**
+ * Damaged copies are rechecked periodically, because an I/O error may have been temporary or the
+ * file may have been restored.
+ */
 const RECHECK_AFTER_MS = 24 * 3_600_000;
 
 export class BackupIntegrityChecker {
@@ -38,7 +44,7 @@ export class BackupIntegrityChecker {
     this.#onChange = onChange;
   }
 
-  /** Requests a check by the next `run`. The copy remains usable until then. */
+  /** Schedules a check of the backup for the next `run`. The copy remains usable until then. */
   async suspect(id: string): Promise<void> {
     if (this.#suspects.has(id)) return;
     this.#suspects.add(id);
@@ -110,16 +116,19 @@ export class BackupIntegrityChecker {
     }
   }
 
-  /** Reads the whole copy and returns whether it is intact. Records nothing if it is interrupted. */
+  /**
+   * Reads the whole copy and returns whether it is intact. An interrupted check records no result.
+   */
   async check(id: string, run: WorkerRun): Promise<boolean> {
     const catalogue = this.#catalogue;
     const { release } = await catalogue.lease(id);
     try {
       const startedAtMs = performance.now();
       const mismatch = await this.#findMismatch(id, run);
-      // A repair that finished during this check makes its result obsolete.
+      // The result of this check is obsolete if a repair finished in the meantime.
       if (catalogue.wasIntactAfter(id, startedAtMs)) return true;
-      // Throws if the whole folder is gone, as it is when the volume is unmounted.
+      // This throws if the backup's entire directory is missing, for example because the volume was
+      // unmounted.
       await catalogue.get(id);
       await this.#record(id, mismatch).catch((error: unknown) => this.#warn(id, error));
       this.#suspects.delete(id);

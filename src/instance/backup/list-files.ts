@@ -9,8 +9,8 @@ import { type BackupFileEntry, type BackupFileList } from '../../core/backup/fil
 export const HASH_BATCH_SIZE = 500;
 
 /**
- * Lists all files in a folder. For paths in `known`, reuses the SHA-256 that was computed when the
- * source was read, because it describes the expected content.
+ * Lists all files in a directory. For paths in `known`, the SHA-256 computed from the source file
+ * is reused, because that hash describes the expected content.
  */
 export async function listFiles(
   folder: string,
@@ -26,7 +26,7 @@ export async function listFiles(
   };
 }
 
-/** Hashes in child processes, so that the instance manager stays responsive. */
+/** Hashes files in child processes, so that the instance manager stays responsive. */
 export async function hashFiles(
   folder: string,
   paths: readonly string[],

@@ -31,7 +31,7 @@ import { restoreDatabase } from './restore-database';
 
 export interface DumpLoadOptions {
   readonly catalogue: BackupCatalogue;
-  /** The primary, on this machine. */
+  /** The local server, which must be the primary. */
   readonly machine: ServerEnvironment;
   readonly binDirectory: string;
   readonly signal: AbortSignal;
@@ -149,7 +149,10 @@ async function restore(
   );
 }
 
-/** Does not drop the database after a failure, because this load may not have created it. */
+/**
+ * Loads a database that does not exist yet. The database is not dropped after a failure, because a
+ * different session may have created it.
+ */
 async function loadNewDatabase(
   connection: LocalConnection,
   order: DumpLoadInstruction,
@@ -168,7 +171,10 @@ async function loadNewDatabase(
   }
 }
 
-/** Clients cannot connect to the old database during or after the rename. */
+/**
+ * Replaces an existing database. Clients cannot connect to the old database during or after its
+ * rename.
+ */
 async function replace(
   connection: LocalConnection,
   { id, database }: DumpLoadInstruction,

@@ -15,7 +15,10 @@ select subname as name, subslotname as slot
   from pg_subscription join pg_database d on d.oid = subdbid where datname = $1 order by 1`;
 const SLOTS = 'select slot_name as name from pg_replication_slots where database = $1 order by 1';
 
-/** DROP DATABASE fails on subscriptions and active slots, and silently drops inactive slots. */
+/**
+ * Throws if the database uses logical replication. DROP DATABASE would fail on subscriptions and
+ * active slots, and would silently drop inactive slots.
+ */
 export async function assertNoLogicalReplication(
   connection: LocalConnection,
   database: string,

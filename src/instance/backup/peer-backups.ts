@@ -62,7 +62,10 @@ export class PeerBackups {
     return [...new Map(offers.map(({ backup }) => [backup.id, backup])).values()];
   }
 
-  /** Queries all peers concurrently, so that an unresponsive peer does not hide the others. */
+  /**
+   * Queries all peers concurrently, so that an unresponsive peer does not delay the discovery of
+   * backups on other peers.
+   */
   async discover(peers: readonly string[], run: WorkerRun): Promise<void> {
     for (const peer of this.#offers.keys()) if (!peers.includes(peer)) this.#offers.delete(peer);
     const local = new Set(await this.#catalogue.ids());
@@ -150,7 +153,7 @@ export class PeerBackups {
     const ids = await request(`list the backups on ${peer}`, (limit) =>
       this.#options.peers.listBackups(peer, this.#catalogue.systemIdentifier, limit),
     );
-    // A description never changes, so it is requested only once.
+    // A backup's metadata never changes, so it is requested only once.
     const known = new Map(this.#offers.get(peer)?.map((offer) => [offer.backup.id, offer]));
     const offers: Offer[] = [];
     for (const id of ids ?? []) {
@@ -163,7 +166,10 @@ export class PeerBackups {
   }
 }
 
-/** A peer without a running container is not a failure here: `ServersReady` reports it. */
+/**
+ * Wraps the error from a peer request. The error is ignored if the peer has no running container,
+ * because the `ServersReady` condition already reports that.
+ */
 function unlessDown(action: string, error: unknown): readonly OperatingError[] {
   const code = error instanceof OperatingError ? error.code : WORKER_FAILED;
   if (code === 'PeerUnknown') return [];

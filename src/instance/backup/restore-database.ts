@@ -1,7 +1,7 @@
 /**
  * Restores one database from a dump into a running server. The superuser creates the schema, but a
- * role with only the table owners' privileges loads the rows. Constraints run application code for
- * each row, and its authors must not gain superuser privileges that way.
+ * role with only the table owners' privileges loads the rows. Constraints can run application code
+ * for each row, and that code must not run with superuser privileges.
  */
 import { randomBytes } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -110,9 +110,9 @@ async function restoreRows(directory: string, options: RestoreOptions): Promise<
 }
 
 /**
- * Loads table data with the owners' privileges. Access to schemas that no owner may use is granted
- * last, so that only the constraints of tables in those schemas run with that access, as they would
- * for any role that inserts into them.
+ * Loads table data with the owners' privileges. Tables in schemas that no owner may access are
+ * loaded last, after the loading role is granted access. As a result, only those tables'
+ * constraints run with the additional access, as they would for any role that inserts into them.
  */
 async function writeAsOwners(
   connection: LocalConnection,
@@ -138,8 +138,8 @@ async function writeAsOwners(
 }
 
 /**
- * Runs `use` with a temporary role. Reuses a role left by an interrupted restore if it cannot be
- * dropped.
+ * Runs `use` with a temporary role. If an interrupted restore left the role behind and it cannot be
+ * dropped, the role is reused.
  */
 async function withRowsRole(
   connection: LocalConnection,

@@ -1,7 +1,8 @@
 /**
- * Privileges that the role that restores rows needs in addition to those of the table owners. They
- * are granted directly to that role, so `DROP OWNED` leaves the privileges as they were dumped.
- * `pg_write_all_data` is not an option: it includes the tables of superusers.
+ * The privileges that the loading role needs in addition to those of the table owners. They are
+ * granted directly to that role, so that `DROP OWNED` removes them without changing the dumped
+ * privileges. `pg_write_all_data` cannot be used, because it also covers tables owned by
+ * superusers.
  */
 import { DUMP_LOADER_ROLE } from '../../core/names';
 

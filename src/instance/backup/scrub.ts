@@ -30,7 +30,8 @@ export async function scrubBackups(options: ScrubOptions, run: WorkerRun): Promi
   };
   for (const backup of (await catalogue.list()).backups) {
     if (isCorrupt(backup)) continue;
-    // The verification encounters the same error, and reports it as damage or as a failure.
+    // Treat any error as a reason to verify the backup. The verification will encounter the same
+    // error and report it.
     const isSuspect = await needsVerification(backup.id, options, { ...run, progress }).catch(
       () => true,
     );
@@ -58,7 +59,7 @@ async function needsVerification(
   for (const { path, bytes } of files) {
     const found = await attributes(path);
     if (found?.size !== bytes) return true;
-    // A time in the future is ignored, because it would cause a verification on every pass.
+    // Ignore modification times in the future, which would trigger a verification on every pass.
     if (found.mtimeMs > verifiedAtMs && found.mtimeMs <= Date.now()) return true;
   }
   return false;

@@ -24,7 +24,8 @@ import { type BackupOutput, type BackupContext } from './backup-context';
 
 const WAL = 'pg_wal';
 /**
- * Copied segments are marked `.done` here to prevent archiving, because the last may be incomplete.
+ * Copied segments are marked `.done` in this directory to keep them from being archived, because
+ * the last segment may be incomplete.
  */
 const STATUS = 'archive_status';
 const LABEL = 'backup_label';

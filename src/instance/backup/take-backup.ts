@@ -41,8 +41,8 @@ interface Facts {
 }
 
 /**
- * The backup is durable on return, and a failure leaves nothing behind. An existing backup with the
- * same ID is returned as is, because an order may be delivered twice.
+ * Takes a backup and syncs it to disk, leaving nothing behind on failure. An existing backup with
+ * the same ID is returned unchanged, because the operator's instruction may be delivered twice.
  */
 export async function takeBackup(options: TakeBackupOptions): Promise<CataloguedBackup> {
   const { order, catalogue, signal } = options;

@@ -30,7 +30,10 @@ const WAL = /^pg_wal\.tar(\.zst|\.lz4|\.gz)?$/;
 /** Matches a tablespace archive and captures its OID. */
 const TABLESPACE = /^(\d+)\.tar(\.zst|\.lz4|\.gz)?$/;
 const PROGRAMS: Readonly<Record<string, string>> = { '.zst': 'zstd', '.lz4': 'lz4', '.gz': 'gzip' };
-/** A backup of a standby contains `standby.signal`, but the caller chooses the recovery mode. */
+/**
+ * Signal files to remove after unpacking. A backup of a standby contains `standby.signal`, but the
+ * caller must choose the recovery mode.
+ */
 const SIGNALS = ['standby.signal', 'recovery.signal'];
 
 /**

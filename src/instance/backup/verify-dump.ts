@@ -34,7 +34,7 @@ const PORT = 5432;
 const TIMEOUT_MS = 60_000;
 /** Space for the temporary server's WAL and template databases. */
 const SERVER_OVERHEAD_BYTES = 512 * 1024 ** 2;
-/** Failures of the environment, which do not imply that the dump is bad. */
+/** Errors that are caused by the environment and do not imply that the dump is invalid. */
 const ENVIRONMENT_FAILURE =
   /no space left|disk quota|connection to server|closed the connection|terminat/i;
 /** This error is harmless, because initdb creates the role. */
@@ -167,7 +167,10 @@ async function restoreAll(scratchRestore: ScratchRestore): Promise<string | null
   return null;
 }
 
-/** Runs psql without ON_ERROR_STOP, as in a manual restore, because one role already exists. */
+/**
+ * Runs psql without ON_ERROR_STOP, as in a manual restore, because the `postgres` role already
+ * exists.
+ */
 async function restoreGlobals(scratchRestore: ScratchRestore): Promise<string | null> {
   const { data, binDirectory, signal, address } = scratchRestore;
   const file = join(address.socketDirectory, GLOBALS_FILE);
@@ -211,7 +214,7 @@ async function restoreOne(
       withRows: isWhole,
       ...programOptions,
     });
-    // At least check that the data is readable.
+    // If only the schema was restored, at least check that the table data is readable.
     if (!isWhole) await runProgram('pg_restore', ['--file=/dev/null', directory], programOptions);
     return null;
   } catch (error) {

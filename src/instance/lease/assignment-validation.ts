@@ -48,9 +48,9 @@ export function replaceUnknownTask(received: Assignment): Assignment {
 const LEASE_MIN_MS = 3000;
 
 /**
- * Whether to defer an assignment. A new contract voids the promises given under the old one, so it
- * is accepted only with a lease long enough to ask the peers again. Until then, the previous
- * assignment stays in effect.
+ * Returns whether to defer an assignment. A changed lease contract invalidates the peers' earlier
+ * promises, so the change is accepted only with a lease that leaves enough time to request new
+ * promises. Until then, the previous assignment stays in effect.
  */
 export function shouldDeferAssignment(
   { task, term }: Assignment,

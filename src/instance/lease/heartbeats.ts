@@ -39,7 +39,7 @@ export class HeartbeatSender {
   #beatAtMs = elapsedMs();
   #answeredAtMs: number | null = null;
   #sent = 0;
-  /** The number of the latest report that was answered. */
+  /** The sequence number of the latest report that received a response. */
   #answered = 0;
   #newest: ControlResponse | null = null;
   #everyMs = HEARTBEAT_MS;
@@ -145,8 +145,8 @@ export class HeartbeatSender {
   }
 
   /**
-   * A failed watch triggers a heartbeat, which finds the new leading operator if the old one is
-   * gone.
+   * Long-polls for a new assignment. A failure triggers a heartbeat, which locates the new leading
+   * operator if the leader has changed.
    */
   async #watch(digest: string): Promise<boolean> {
     const { control, identity } = this.#ports;

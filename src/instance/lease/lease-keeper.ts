@@ -30,8 +30,9 @@ export interface LeaseKeeperPorts {
 /** Ask the peers for promises if the leading operator has not responded for this long. */
 const SILENCE_MS = 1500;
 /**
- * Always ask the peers this long before fencing. A lease may be short, because an operator cannot
- * grant more than its own remaining leadership.
+ * Request promises from the peers at least this long before fencing would begin. This matters for
+ * short leases, which occur because an operator cannot grant a lease that outlasts its own
+ * leadership.
  */
 const ASK_BEFORE_MS = 1500;
 /** Retry soon after a refusal, because a peer may only have been restarting. */
@@ -44,7 +45,7 @@ const WATCHDOG_DELAY_MS = 50;
  * How long a primary may run without a watchdog. A watchdog that exits is restarted immediately.
  */
 const WATCHDOG_GRACE_MS = 2000;
-/** Minimum time left before fencing for a start or promotion to be allowed. */
+/** A start or promotion is allowed only if at least this much time remains before fencing. */
 const START_MARGIN_MS = 500;
 
 type LeaseStatus = 'unlimited' | 'granted' | 'over';

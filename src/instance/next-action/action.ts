@@ -7,12 +7,12 @@ import { type SyncSet, type Task, type Upstream } from '../../core/protocol';
 export type InstanceAction =
   | { readonly kind: 'initialise'; readonly volumeId: string; readonly restore?: BootstrapRestore }
   | { readonly kind: 'clone'; readonly volumeId: string; readonly from: Upstream }
-  /** Copy the data from another server's folder on shared storage. */
+  /** Copy the data from another server's directory on shared storage. */
   | { readonly kind: 'take-over'; readonly from: string; readonly volumeId: string }
   /** Delete the local copy of data that another server has taken over. */
   | { readonly kind: 'discard-data' }
   | { readonly kind: 'start-primary' }
-  /** A null `upstream` keeps the last configured one. */
+  /** Start as a standby. If `upstream` is null, the previously configured upstream is kept. */
   | {
       readonly kind: 'start-standby';
       readonly upstream: Upstream | null;
@@ -20,7 +20,8 @@ export type InstanceAction =
       readonly isAligned?: true;
     }
   /**
-   * Check whether this server can follow the upstream without a rewind. Stops it if it is running.
+   * Check whether this server can follow the upstream without a rewind. PostgreSQL is stopped first
+   * if it is running.
    */
   | { readonly kind: 'compare'; readonly upstream: Upstream; readonly suspicion: string | null }
   | { readonly kind: 'rewind'; readonly upstream: Upstream; readonly because: string }
@@ -29,8 +30,8 @@ export type InstanceAction =
       readonly upstream: Upstream;
       readonly because: string;
       /**
-       * Set if a user requested the reclone, whatever the state of the data. Absent for a last
-       * resort.
+       * Set if a user requested the reclone, which then runs regardless of the state of the data.
+       * Absent if pgswarm reclones the server as a last resort.
        */
       readonly requestId?: string;
     }
@@ -43,7 +44,10 @@ export type InstanceAction =
   | { readonly kind: 'inspect' }
   | { readonly kind: 'note-term'; readonly term: number }
   | { readonly kind: 'stop' }
-  /** `misledBy` is an address at which the upstream was unreachable. */
+  /**
+   * Replicate from `upstream`. If set, `misledBy` is an address at which the upstream was
+   * unreachable.
+   */
   | { readonly kind: 'follow'; readonly upstream: Upstream; readonly misledBy?: string }
   /** Stop receiving WAL from any source. */
   | { readonly kind: 'leave-upstream' }
@@ -56,8 +60,8 @@ export type InstanceAction =
   | { readonly kind: 'release-rows'; readonly slots: readonly string[] }
   | { readonly kind: 'set-sync'; readonly sync: SyncSet | null }
   /**
-   * Make logical subscribers wait for the standbys of these slots. Null if there are no
-   * subscribers.
+   * Make logical subscribers wait for the standbys that use these slots. `slots` is null if there
+   * are no subscribers.
    */
   | { readonly kind: 'set-awaited'; readonly slots: readonly string[] | null }
   /** Drop logical slots left from an earlier term as primary. */
@@ -88,8 +92,8 @@ export function isActionSuperseded(action: InstanceAction, task: Task): boolean 
     case 'start-restored':
       return task.kind !== 'restored' || task.order.id !== action.id;
     case 'start-standby':
-      // Let an aligned start continue, because it is already the fastest way to follow this
-      // upstream.
+      // Do not abort the start if the upstream is known to have all of this server's WAL. There is
+      // no faster way to follow that upstream.
       return (
         action.isAligned !== true ||
         action.upstream === null ||
@@ -114,7 +118,10 @@ export function isActionSuperseded(action: InstanceAction, task: Task): boolean 
   }
 }
 
-/** A different recovery target or restore source makes it a different initialization. */
+/**
+ * Whether the task requests the same initialization, including the same restore source and recovery
+ * target.
+ */
 const isSameInitialization = (
   { volumeId, restore }: Extract<InstanceAction, { kind: 'initialise' }>,
   task: Task,
@@ -129,7 +136,10 @@ const isWithdrawn = (requestId: string | undefined, task: Task): boolean =>
 const canContinueStart = (task: Task, upstream: Upstream): boolean =>
   follows(task, upstream) && task.kind === 'standby' && task.recloneFor === undefined;
 
-/** A new address means that the upstream's container was replaced and the old address is dead. */
+/**
+ * Whether the task still names this upstream. A new address counts as a change, because it means
+ * that the upstream's container was replaced.
+ */
 const follows = (task: Task, { server, address }: Upstream): boolean =>
   task.kind === 'standby' &&
   task.upstream.server === server &&

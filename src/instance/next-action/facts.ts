@@ -16,7 +16,10 @@ import { type VolumeMarkers } from '../volume/volume';
 export interface LeasePermissions {
   /** PostgreSQL may start as primary: the lease has enough time left, or none is required. */
   readonly mayBegin: boolean;
-  /** Like `mayBegin`, and no promise to another primary is in effect. */
+  /**
+   * PostgreSQL may be promoted: it may start as primary, and no promise to another primary is in
+   * effect.
+   */
   readonly mayPromote: boolean;
 }
 
@@ -57,7 +60,10 @@ export interface LocalFacts extends LeasePermissions {
    * way.
    */
   readonly missed: string | null;
-  /** PostgreSQL was started isolated from clients, so its role does not count in the cluster. */
+  /**
+   * PostgreSQL was started isolated from clients, so it does not serve as the cluster's primary or
+   * as a standby.
+   */
   readonly isSecluded: boolean;
   /**
    * PostgreSQL is stopped and its control data or end of WAL is unreadable, so it must not start.

@@ -7,7 +7,8 @@ import { type InstanceAction } from './action';
 import { type LocalFacts } from './facts';
 
 /**
- * Actions for an unresponsive server. They need no connection, and may restore pgswarm's access.
+ * Plans actions for an unresponsive server. These actions need no database connection, and may
+ * allow pgswarm to connect again.
  */
 export const planUnresponsiveServerActions = (
   facts: LocalFacts,
@@ -91,8 +92,8 @@ export function planSlotAction(
 }
 
 /**
- * Omits missing slots: PostgreSQL would wait for them forever, and some versions reject their
- * names.
+ * Plans an update of the slots that logical subscribers wait for. Missing slots are omitted,
+ * because PostgreSQL would wait for them forever and some versions reject their names.
  */
 export function planSynchronizedSlotsUpdate(
   { awaited: known, slots: seen, logicalSlots }: LocalFacts,

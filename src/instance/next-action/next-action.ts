@@ -22,7 +22,8 @@ export interface ActionDecision {
 }
 
 /**
- * Skips the action kinds in `heldBack`, which failed recently, so that they do not block others.
+ * Returns the next action. The action kinds in `heldBack` failed recently and are skipped, so that
+ * they do not block other actions.
  */
 export function nextAction(
   facts: LocalFacts,

@@ -44,7 +44,8 @@ export function planRequestedReclone(
   upstream: Upstream,
 ): readonly InstanceAction[] {
   if (requestId === undefined || requestId === marks.reclonedFor || isToLeave) return [];
-  // The data to be replaced is currently set aside by a restore.
+  // Wait while a restore has moved the original data directory aside, because that is the data to
+  // be replaced.
   if (marks.restored !== null) return [];
   return [{ kind: 'reclone', upstream, because: 'a user requested a reclone', requestId }];
 }
@@ -125,8 +126,8 @@ const isAligned = (
   getRejoinState(rejoin, upstream).suspicion === null;
 
 /**
- * A standby starts directly, and any divergence shows up afterwards. A former primary is compared
- * with the upstream first.
+ * Chooses how to rejoin the upstream. A standby is started directly, and any divergence is detected
+ * afterwards. A former primary is first compared with the upstream.
  */
 function chooseRejoinAction(
   { postgres, marks, rejoin, isToLeave }: LocalFacts,
@@ -161,8 +162,8 @@ export const PERMANENT_STREAMING_FAILURES: readonly string[] = [
 ];
 
 /**
- * Skips cascaded standbys: if their source cannot serve them, the operator points them to the
- * primary.
+ * Plans a comparison after a permanent streaming failure. Cascading standbys are skipped, because
+ * the operator redirects them to the primary if their source cannot serve them.
  */
 function planDivergenceCheck(
   { streamProblem }: LocalFacts,
@@ -175,8 +176,8 @@ function planDivergenceCheck(
 }
 
 /**
- * An archive-fed standby never streams. It has rejoined once it is running, and therefore
- * consistent.
+ * Plans the cleanup after a rejoin. A standby that replicates from the archive never streams, so
+ * its rejoin is complete as soon as it has reached a consistent state.
  */
 function planRejoinCleanup(
   { postgres, marks, rejoin, streamProblem }: LocalFacts,

@@ -86,12 +86,11 @@ interface Start {
 }
 
 /**
- * Retries a failed start with the previous settings. Settings that failed validation were never
- * installed; otherwise those of the last successful start are restored. In both cases, limits are
- * raised to the primary's current values.
- *
- * If the rollback works, the new settings are not retried until they change or a restart is
- * requested. If it fails too, the new settings are put back.
+ * Retries a failed start with the previous settings. If the new settings failed validation, they
+ * were never installed. Otherwise, the settings of the last successful start are restored. In both
+ * cases, limits such as `max_connections` are raised to the primary's current values. If the retry
+ * succeeds, the new settings are not used again until they change or a restart is requested. If it
+ * fails too, the new settings are reinstated.
  */
 export async function startWithPreviousSettings(
   { environment, state, log }: ActionDependencies<'environment' | 'log' | 'state'>,
@@ -131,7 +130,10 @@ export async function startWithPreviousSettings(
   }
 }
 
-/** The primary's limits as of this standby's replay position. Empty on a primary. */
+/**
+ * Reads the primary's limits, such as `max_connections`, as of this standby's replay position. The
+ * result is empty on a primary.
+ */
 export const loadPrimaryLimits = async (
   directory: string,
   binDirectory: string,

@@ -70,7 +70,7 @@ export async function writeSettings(
 
 /**
  * Writes `pg_hba.conf`. Only PostgreSQL can validate the file, so the last valid version is kept
- * until `use`, which checks it or starts the server, has succeeded.
+ * until the `use` callback succeeds. That callback either checks the new file or starts the server.
  */
 export async function writeHba(
   directory: string,
@@ -148,7 +148,7 @@ export async function writeUpstreamConfig(
   );
 }
 
-/** The upstream that was configured last; null without one. */
+/** Returns the most recently configured upstream, or null if none is configured. */
 export async function readUpstreamConfig(
   directory: string,
   systemIdentifier: string,
@@ -183,8 +183,9 @@ export async function readSynchronizedSlots(directory: string): Promise<readonly
 }
 
 /**
- * Call before a start, and before and after a promotion. Also rewrites the entry file, which may be
- * from an older pgswarm version.
+ * Writes the recovery settings. Call this before a start, and before and after a promotion. The
+ * main configuration file is also rewritten, because an older pgswarm version may have generated
+ * it.
  */
 export async function writeRecoveryConfig(
   directory: string,

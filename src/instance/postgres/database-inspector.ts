@@ -1,6 +1,6 @@
 /**
- * Inspects the databases periodically, after a role change, and after each start, which may use a
- * different image.
+ * Inspects the databases periodically and after a role change. They are also inspected after each
+ * start, because the image may have changed.
  */
 import { inspectDatabases } from '../../adapters/postgres/contents';
 import { type LocalAddress } from '../../adapters/postgres/local-connection';
@@ -9,12 +9,18 @@ import { type LocalState } from '../local-state';
 import { type Worker, type WorkerRun } from '../workers/worker';
 
 const POLL_MS = 1000;
-/** Delay after a start or promotion, when other work has priority. */
+/**
+ * Inspection is delayed by this long after a start or promotion, because other work has priority
+ * then.
+ */
 const SETTLES_MS = 5000;
 const CHECK_INTERVAL_MS = 60_000;
 /** Shorter interval while a collation problem exists, so that the user soon sees it resolved. */
 const PROBLEM_CHECK_INTERVAL_MS = 10_000;
-/** Limits inspection to about a tenth of the time, even with many databases or a busy machine. */
+/**
+ * The pause after an inspection is at least this multiple of its duration. This limits the load
+ * when there are many databases or the machine is busy.
+ */
 const SHARE = 10;
 
 export interface DatabaseInspectorOptions {

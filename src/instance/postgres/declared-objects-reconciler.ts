@@ -31,7 +31,8 @@ export interface DeclaredObjectsReconcilerOptions {
 }
 
 /**
- * Strips the trailing newline that editors and `echo` add, and normalizes as clients do (RFC 4013).
+ * Strips the trailing newline that editors and `echo` add, and normalizes the password as clients
+ * do (RFC 4013).
  */
 export const normalizePasswordSecret = (secret: string): string =>
   secret.replace(/\r?\n$/, '').normalize('NFKC');
@@ -78,8 +79,8 @@ export class DeclaredObjectsReconciler implements Worker {
     const isLeftAlone = ({ name, passwordSecret }: RoleSpec): boolean =>
       Object.hasOwn(logins, name) || (passwordSecret !== undefined && !own.has(name));
     const { done, ...declared } = await reconcileDeclaredObjects(machine, {
-      // Skip passwords that `pgswarm password` has changed, and those whose secret will be mounted
-      // only in the next container.
+      // Skip passwords that were changed with `pgswarm password`, and passwords whose secret will
+      // not be mounted until the container is replaced.
       roles: roles.map((role) => (isLeftAlone(role) ? { ...role, password: 'none' } : role)),
       databases,
       passwordOf,

@@ -1,7 +1,7 @@
 /**
- * A standby cannot lower a limit parameter until it has replayed the primary's change. This worker
- * detects that point and has the settings reapplied, after which the standby reports a pending
- * restart.
+ * A standby cannot lower a parameter such as `max_connections` until it has replayed the same
+ * change from the primary. This worker detects when that has happened and causes the settings to be
+ * reapplied. The standby then reports a pending restart.
  */
 import { type ServerEnvironment, limitsRequiredByPrimary } from '../../core/postgres/settings';
 import { loadPrimaryLimits } from './configuration';

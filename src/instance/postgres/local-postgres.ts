@@ -78,7 +78,7 @@ const CONTROL_DATA_ERROR_CONTEXT = {
 };
 const SHUT_DOWN_POLL_MS = 5;
 /**
- * How long streaming must fail before the upstream is resolved by name again. This exceeds the
+ * How long streaming must fail before the upstream's host name is resolved again. This exceeds the
  * duration of any role change.
  */
 const OUT_OF_REACH_MS = 15_000;
@@ -97,7 +97,10 @@ export class LocalPostgres {
   #postmaster: Postmaster | null = null;
   /** Resolves when the postmaster is gone and its control data has been read. */
   #ended: Promise<void> = Promise.resolve();
-  /** Null if the control data is unreadable, so that the state is reported as unknown. */
+  /**
+   * The report for a stopped server. Null if the control data is unreadable, in which case the
+   * state is reported as unknown.
+   */
   #stopped: StoppedReport | null = { state: 'stopped', control: null, standbySignal: false };
   /**
    * The final report of a stopping primary, available once it has written its shutdown checkpoint.
@@ -176,7 +179,10 @@ export class LocalPostgres {
     return words === null ? null : explainQueryFailure(words);
   }
 
-  /** Why a standby has not been streaming for a while; null when it is, or nothing is known. */
+  /**
+   * The reason for a persistent streaming failure, or null if the standby is streaming or the
+   * reason is unknown.
+   */
   get streamProblem(): Problem | null {
     const words = this.#streamFailures.findPersistentError(
       performance.now(),
@@ -235,8 +241,8 @@ export class LocalPostgres {
 
   /**
    * Starts PostgreSQL and waits until it is ready. An abort ends the wait but leaves the server
-   * running. With `isSecluded`, applications cannot reach the server, so it needs no lease.
-   * `hasOtherSettings` skips the crash backoff.
+   * running. Set `isSecluded` if the server is isolated from applications and therefore needs no
+   * lease. Set `hasOtherSettings` when retrying with different settings, to skip the crash backoff.
    */
   async start(
     abort: AbortSignal,
@@ -253,8 +259,8 @@ export class LocalPostgres {
     await removeLeftOverSocketLock(address);
     const isStandby = await hasStandbySignal(directory);
     this.#recoveryBytes = isStandby ? null : await this.#bytesToRecover();
-    // No await between these checks and the spawn, so that a concurrent stop or fence cannot be
-    // missed.
+    // There must be no `await` between these checks and the spawn, or a concurrent stop or fencing
+    // request could be missed.
     abort.throwIfAborted();
     this.#fences.throwIfAnySince(fences);
     this.#isSecluded = isSecluded;
@@ -346,9 +352,9 @@ export class LocalPostgres {
   }
 
   /**
-   * Starts a fast shutdown, escalates to an immediate one at `quitAtMs` and to SIGKILL at
-   * `killAtMs`, and returns when all processes have exited. A start or promotion in progress fails,
-   * and none can begin during the fence. Safe to call repeatedly.
+   * Starts a fast shutdown, escalates to an immediate shutdown at `quitAtMs` and to SIGKILL at
+   * `killAtMs`, and returns when all processes have exited. Any start or promotion in progress
+   * fails, and no new one can begin during fencing. It is safe to call this method repeatedly.
    */
   async fence(times: FencingDeadlines): Promise<void> {
     this.#options.meter?.fenced();
@@ -359,7 +365,7 @@ export class LocalPostgres {
     });
   }
 
-  /** Returns as soon as writes are accepted. */
+  /** Promotes the standby and returns as soon as it accepts writes. */
   async promote(): Promise<void> {
     const fences = this.#fences.count;
     this.#fences.throwIfAnySince(fences);
@@ -398,7 +404,7 @@ export class LocalPostgres {
     await waitForSetting(this.connection, name, value);
   }
 
-  /** Refreshes all observations, including the infrequent ones. */
+  /** Refreshes all observations, including those that are normally polled less often. */
   async observe(): Promise<void> {
     await (this.#warm.report === null ? this.#observer.observeAll() : this.#warm.observe());
   }
@@ -415,7 +421,10 @@ export class LocalPostgres {
     await isGone;
   }
 
-  /** Checks for a fence again, because the `onChange` listener may start one synchronously. */
+  /**
+   * Marks the server as writable, then checks for fencing again, because the `onChange` listener
+   * may begin fencing synchronously.
+   */
   #enableWrites(fences: number): void {
     this.#setMayWrite(true);
     try {
@@ -472,8 +481,8 @@ export class LocalPostgres {
     this.#endObserving();
     this.#phase = 'stopping';
     this.#setMayWrite(false);
-    // A missing tablespace directory is not counted as a crash, so several in a row cause no
-    // backoff.
+    // An exit caused by a missing tablespace directory is not counted as a crash, so that several
+    // such exits in a row do not trigger the backoff.
     if (this.#isStopWanted) {
       if (exit.code === 0 && this.#readyAtMs !== Infinity) this.#crashes = 0;
     } else if (!this.lacksDirectory) this.#noteCrash(exit);

@@ -68,7 +68,8 @@ export class LogicalReplicationReconciler implements Worker {
     const wanted = assignment?.settings.logical;
     if (wanted === undefined) return false;
     if (postgres.report.state === 'standby') return true;
-    // A restored copy that has not been accepted must not use the slots of the original.
+    // A restored copy that has not been accepted must not consume the replication slots that the
+    // original data uses.
     if (postgres.report.state !== 'primary' || assignment?.task.kind !== 'primary') return false;
     return state.areDeclaredMade && !(state.isLogicalMade && this.#dueAtMs === Infinity);
   }
@@ -95,8 +96,8 @@ export class LogicalReplicationReconciler implements Worker {
   }
 
   /**
-   * Most clusters have no publications or subscriptions, and need no polling until the spec
-   * changes.
+   * Returns true if no publications or subscriptions are declared and no problem remains. This is
+   * the case in most clusters, which then need no polling until the spec changes.
    */
   #isNothingLeft({ publications, subscriptions }: LogicalSettings): boolean {
     const { logical } = this.#options.state.values;

@@ -69,7 +69,8 @@ export class PostgresObserver {
   #streamEndsAtMs = -Infinity;
   #everyMs = OBSERVE_EVERY_MS;
   /**
-   * Slows polling during a promotion, which already polls every few milliseconds and needs the CPU.
+   * Set during a promotion to slow down this observer. The promotion needs the CPU and already
+   * polls the server every few milliseconds.
    */
   isPromoting = false;
   #run = new AbortController();
@@ -213,7 +214,7 @@ export class PostgresObserver {
     return state !== 'primary' || isProvided === undefined ? null : { isProvided };
   }
 
-  /** Refreshes all observations, including the infrequent ones. */
+  /** Refreshes all observations, including those that are normally polled less often. */
   async observeAll(): Promise<void> {
     this.#rareDueAtMs = 0;
     await this.observe();
@@ -232,7 +233,7 @@ export class PostgresObserver {
     this.#wake();
   }
 
-  /** Whether the infrequent observations are newer than the last reload. */
+  /** Whether the server details have been refreshed since the last reload. */
   get hasSeenReload(): boolean {
     return this.#rareBeganAtMs >= this.#reloadedAtMs;
   }

@@ -8,8 +8,9 @@ import { isStreamFailure } from './stream-failures';
 const SILENCE_MS = 10_000;
 const KNOWN_MAX = 100;
 /**
- * Noise: the notice about a missing optional include, which every process logs on each reload, and
- * the prompt printed by a backend that was terminated while waiting for a synchronous standby.
+ * Messages that are always suppressed. One is the notice about a missing optional include file,
+ * which every process logs on each reload. The other is the prompt printed by a backend that was
+ * terminated while waiting for a synchronous standby.
  */
 const NOISE_PATTERN = /^skipping missing configuration file ".*pgswarm-|^(backend> *)+$/;
 

@@ -10,6 +10,9 @@ const DELAY_MAX_MS = 30_000;
 export const restartDelayMs = (crashes: number): number =>
   backoffMs(crashes - 1, DELAY_MS, DELAY_MAX_MS);
 
-/** The new number of consecutive crashes after a crash at an uptime of `ranMs`. */
+/**
+ * Returns the updated count of consecutive crashes, given that the server crashed after running for
+ * `ranMs`.
+ */
 export const countConsecutiveCrashes = (before: number, ranMs: number): number =>
   ranMs >= STEADY_MS ? 1 : before + 1;

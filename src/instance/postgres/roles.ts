@@ -32,7 +32,8 @@ export async function reconcileRoles({ machine, secrets, state }: RoleDependenci
         ? []
         : secrets.controls.map((key) => deriveEndpointLogin(deriveEndpointKey(key)));
     const { replication } = secrets;
-    // After `pgswarm password`, the owner's password is managed through `logins`.
+    // Once the owner's password has been changed with `pgswarm password`, it is managed through the
+    // `logins` setting instead.
     const isChanged = Object.hasOwn(settings.logins ?? {}, owner);
     const passwords = { replication, owner: isChanged ? null : secrets.owner };
     const seen = await ensureRoles(connection, { owner, database, passwords, endpoints });

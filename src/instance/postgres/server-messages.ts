@@ -7,7 +7,8 @@ const FAILURES: readonly string[] = ['FATAL', 'PANIC'];
 const CAUSE_PATTERN = /parameter|could not bind|syntax error|could not (open|write|create)|pg_hba/;
 const MISSING_DIRECTORY = /^directory "(\/.+)" does not exist/;
 /**
- * Errors of these processes, such as a rejected client or a lost upstream, do not prevent startup.
+ * Errors from these processes, such as a rejected client or a lost upstream, do not prevent
+ * startup.
  */
 const IGNORED_BACKENDS: readonly string[] = [
   'client backend',

@@ -13,8 +13,8 @@ import { type ServerDetails, type RunningServerReport } from '../../adapters/pos
 import { IS_STANDBY_SQL, LOG_STANDBY_SNAPSHOT_SQL } from '../../adapters/postgres/sql';
 
 /**
- * How long to keep triggering slot synchronization. This exceeds the time it takes under a heavy
- * write load.
+ * How long to keep triggering slot synchronization. This is longer than synchronization takes under
+ * a heavy write load.
  */
 const ACCELERATION_PERIOD_MS = 60_000;
 const TIMEOUT_MS = 3000;
@@ -62,8 +62,8 @@ export class SlotSyncAccelerator {
 }
 
 /**
- * Blocks if WAL cannot be written. A failure is harmless, because PostgreSQL also logs snapshots
- * itself.
+ * Logs the running transactions to the WAL, blocking if WAL cannot be written. A failure is
+ * harmless, because PostgreSQL also logs these snapshots periodically.
  */
 export const logStandbySnapshot = async (address: LocalAddress): Promise<void> =>
   await queryOnce(address, LOG_STANDBY_SNAPSHOT_SQL);
@@ -77,7 +77,7 @@ async function queryOnce(address: LocalAddress, text: string): Promise<void> {
   try {
     await connection.query(text, { timeoutMs: TIMEOUT_MS });
   } catch {
-    // The observer reports an unresponsive server.
+    // Ignore the error, because the observer already reports an unresponsive server.
   } finally {
     connection.close();
   }

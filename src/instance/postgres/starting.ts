@@ -34,8 +34,8 @@ import { dataDirectory } from '../volume/volume';
 const STUCK_POLL_MS = 200;
 
 /**
- * Creates the directories of all the upstream's tablespaces, because later WAL may need more of
- * them.
+ * Creates directories for all of the upstream's tablespaces at once, because later WAL may refer to
+ * other tablespaces that are also missing.
  */
 async function provideTablespacesOf(
   { environment, secrets, log }: ActionDependencies<'environment' | 'log' | 'secrets'>,

@@ -55,7 +55,10 @@ async function stopsBy(
   return await postmaster.exitsWithin(leftMs);
 }
 
-/** Ensures that no operation continues across a fence or starts during one. */
+/**
+ * Ensures that operations in progress fail when PostgreSQL is fenced, and that no operation starts
+ * during fencing.
+ */
 export class FencingTracker {
   #count = 0;
   #underWay = 0;

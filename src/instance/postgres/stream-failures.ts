@@ -32,8 +32,8 @@ export const isStreamEnd = ({ message, fields }: LogEntry): boolean =>
  */
 const LASTING_MS = 3000;
 /**
- * A series of failures ends after this quiet period. One attempt can take the whole connect
- * timeout.
+ * A series of failures is considered over after this long without a new failure. The period must
+ * allow for a connection attempt that runs until its timeout.
  */
 const OVER_AFTER_MS = 6000;
 /** A stream is considered established after this long without a failure. */
@@ -41,11 +41,14 @@ const STREAMS_AFTER_MS = 1500;
 
 /**
  * After this error, PostgreSQL replays all archived WAL before it tries the upstream again. A
- * reclone is needed only if it then requests the same segment, which shows that the archives lack
- * it too.
+ * reclone is needed only if PostgreSQL then requests the same segment, which shows that the segment
+ * is missing from the archives too.
  */
 const REMOVED = /requested WAL segment \w+ has already been removed/;
-/** Waiting for a temporarily unreachable peer archive is cheaper than a reclone. */
+/**
+ * Errors about removed WAL are reported after a longer delay, because waiting for a temporarily
+ * unreachable peer archive is cheaper than a reclone.
+ */
 const REMOVED_LASTING_MS = 10_000;
 
 interface Failures {

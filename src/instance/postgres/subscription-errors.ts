@@ -1,7 +1,7 @@
 /**
- * Collects recent errors of subscription workers from the log, which is the only source of their
- * cause. The statistics views only count errors, and a failed worker is restarted every few
- * seconds.
+ * Collects recent errors from subscription workers by reading the log, which is the only place
+ * where their causes appear. The statistics views only count errors, and a failed worker is
+ * restarted every few seconds.
  */
 import { type LogEntry } from '../../adapters/postgres/log-line';
 

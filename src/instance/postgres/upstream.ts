@@ -40,10 +40,11 @@ export async function configureUpstream(
 }
 
 /**
- * Stops all WAL from arriving, by streaming or from an archive. An election waits for this, so it
- * is reported as soon as the stream has ended, the final LSN has been observed and the change would
- * survive a restart. The startup process learns of it last, but any walreceiver that it starts in
- * the meantime has no password.
+ * Stops the standby from receiving WAL, whether by streaming or from an archive. A failover waits
+ * for this step, so completion is reported as soon as the stream has ended, the final LSN has been
+ * observed and the new configuration is on disk. The configuration is reloaded only afterwards. Any
+ * walreceiver that starts in the meantime cannot connect, because its password file has been
+ * removed.
  */
 export async function detachFromUpstream(
   {
@@ -65,7 +66,8 @@ export async function detachFromUpstream(
     await postgres.endStream(signal);
     await postgres.look();
   };
-  // Wait for both even if one fails, because an aborted action is retried immediately.
+  // Wait for both operations even if one fails. An aborted action is retried immediately, and the
+  // retry must not overlap with them.
   await allDone([writeUpstreamConfig(directory, null, machine, { copiesSlots }), end()]);
   state.set({ hasLeft: true });
   await postgres.reload({ isReported: false });

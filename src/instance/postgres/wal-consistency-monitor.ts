@@ -93,7 +93,8 @@ export class WalConsistencyMonitor implements Worker {
       await this.#compare(report);
     } catch (error) {
       if (isStreaming(report)) throw error;
-      // The upstream is probably down, and `ServersReady` already reports the missing stream.
+      // The upstream is probably down, and the `ServersReady` condition already reports that the
+      // standby is not streaming.
       log.debug('Could not compare WAL with the upstream', { error: errorMessage(error) });
     }
   }

@@ -117,7 +117,10 @@ export async function detectStrayWal(
   }
 }
 
-/** Stops waiting on abort, because an upstream that has moved will never respond. */
+/**
+ * Waits for a response unless `signal` is aborted. The wait must be abortable, because an upstream
+ * whose address has changed will never respond.
+ */
 async function unlessAborted<T>(signal: AbortSignal, answer: Promise<T>): Promise<T> {
   const aborted = new Promise<never>((_, reject) => {
     signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true });

@@ -10,8 +10,8 @@ import { readLocalWal, detectStrayWal, getWalDirectory } from './compare';
 import { clearMismatchedWalTail, loadUpstreamContext, type UpstreamContext } from './stray-wal';
 
 /**
- * A reachable upstream responds within milliseconds, and a standby must be able to start without
- * it.
+ * This timeout is short, because a reachable upstream responds within milliseconds and a standby
+ * must be able to start while its upstream is down.
  */
 const UPSTREAM_MAX_MS = 2000;
 
@@ -25,9 +25,9 @@ export async function clearStaleTimelineWal(
 }
 
 /**
- * Clears stale records after the WAL that a standby received. Returns false if it has already
- * replayed some of them, in which case it must not start as a follower. Does not wait for an
- * unreachable upstream.
+ * Clears stale records beyond the end of the WAL that a standby received. Returns false if the
+ * standby has already replayed some of these records, in which case it must not be started. An
+ * unreachable upstream does not block the start.
  */
 export async function verifyWalBeforeStandbyStart(
   performer: ActionDependencies<

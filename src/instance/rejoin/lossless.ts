@@ -1,6 +1,6 @@
 /**
- * Records that a former primary lost no commits, so that the operator can change an unknown data
- * loss to zero.
+ * Records that a former primary lost no commits, so that the operator can report zero data loss
+ * instead of an unknown amount.
  */
 import { type PostgresReport } from '../../core/protocol';
 import { type ActionDependencies } from '../action-context';

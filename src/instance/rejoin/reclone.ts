@@ -92,8 +92,9 @@ function unlessEnded(error: unknown): void {
 }
 
 /**
- * An earlier reclone that never streamed is disposable, but one that was promoted may hold the only
- * copy of its data.
+ * Throws if an earlier reclone left an old copy and the server has since run as primary. A recloned
+ * directory that never streamed can be discarded, but a promoted one may contain data that exists
+ * nowhere else.
  */
 async function refuseSecondOldCopy({
   environment,

@@ -75,7 +75,10 @@ export function getRejoinState(known: RejoinState | null, upstream: Upstream): R
   return { upstream, standing: null, suspicion: null, isAcquitted: false, failed: {} };
 }
 
-/** Clears earlier findings, because the start itself shows whether the server can follow. */
+/**
+ * Clears earlier findings before a start, which itself reveals whether the server can replicate
+ * from the upstream.
+ */
 export const clearComparisonResult = (known: RejoinState): RejoinState => ({
   ...known,
   standing: null,

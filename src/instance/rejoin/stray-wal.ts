@@ -31,8 +31,8 @@ export interface StandbyWal extends TimelineLineage {
 }
 
 /**
- * Returns where the WAL page replayed just before `lsn` first differs from the upstream's. Null if
- * it matches or the upstream has no WAL to compare.
+ * Compares the WAL page replayed just before `lsn` with the upstream's copy, and returns the first
+ * LSN that differs. Returns null if the pages match or the upstream has no WAL to compare.
  */
 export async function findWalMismatchBefore(
   lsn: Lsn,
@@ -58,8 +58,8 @@ export async function findWalMismatchInPage(
   const bytes = page.bytes.subarray(0, Math.min(length, page.bytes.length));
   const theirs = await readUpstreamPage(page, { wal, ...lineage }, followed);
   const parting = theirs === null ? null : findWalDivergence({ startLsn, bytes }, theirs);
-  // A difference past the upstream's end of WAL is not stray, because the upstream may have lost
-  // WAL.
+  // A difference beyond the upstream's end of WAL does not count as stray WAL, because the upstream
+  // itself may have lost WAL.
   return parting !== null && theirs !== null && compareLsn(parting, theirs.endLsn) < 0
     ? parting
     : null;
@@ -100,7 +100,8 @@ export async function loadUpstreamContext(
 }
 
 /**
- * Reads the upstream's version of a page. Null if it lacks the page or was never on that timeline.
+ * Reads the upstream's version of a page. Returns null if the upstream lacks the page or was never
+ * on that timeline.
  */
 async function readUpstreamPage(
   page: WalSegmentSlice,

@@ -105,7 +105,10 @@ export class BackupUploader {
     return hasErrorCode(this.#failures.get(id), 'BackupDamaged');
   }
 
-  /** A damaged backup is only a warning once the store has a newer full backup. */
+  /**
+   * Whether the store has a full backup that is newer than this damaged backup. If so, the damage
+   * is reported as a warning rather than a failure.
+   */
   #isSuperseded(id: string): boolean {
     return (
       this.#isDamaged(id) &&

@@ -8,7 +8,10 @@ import { hasErrorCode } from './failures';
 import { type StoreListingStats, type OffSiteLocation } from './location';
 import { type TransferRun } from './pacing';
 
-/** Object locks expire individually, so a few deletions are attempted after every listing. */
+/**
+ * Deletions are suspended after this many refusals. They resume after the next listing, because
+ * object locks expire individually.
+ */
 const REFUSALS_MAX = 10;
 
 export class OffSiteDeleter {
@@ -21,7 +24,7 @@ export class OffSiteDeleter {
     this.#isPermitted = isPermitted;
   }
 
-  /** The store's answer, if the last deletion was refused. */
+  /** The store's error message if it refused the last deletion, otherwise null. */
   get refusal(): string | null {
     return this.#refusal?.message ?? null;
   }
@@ -34,7 +37,7 @@ export class OffSiteDeleter {
     return this.#refusal?.listing === this.#location.listing ? this.#refusal.count : 0;
   }
 
-  /** Returns whether all runs were deleted. */
+  /** Deletes obsolete uploads, and returns whether all of them were deleted. */
   async remove({ runs, replacement }: ObsoleteUploads, work: TransferRun): Promise<boolean> {
     if (runs.length === 0) return true;
     if (this.isSuspended) return false;

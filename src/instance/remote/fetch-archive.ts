@@ -1,6 +1,7 @@
 /**
- * Downloads what a restore needs from a store into a folder with the layout of an archive volume.
- * Restores and drills both use this, and it relies on nothing but the store and the keys.
+ * Downloads the files that a restore needs from an off-site store into a directory with the layout
+ * of an archive volume. Both restores and restore drills use this module, which depends only on the
+ * store and the keys.
  */
 import { type Log } from '../../adapters/log';
 import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
@@ -21,7 +22,7 @@ import { hasErrorCode, StoreReader } from '../restore/store-reader';
 
 export interface ArchiveDownloadOptions {
   readonly remote: OffSiteRepository;
-  /** Files that an earlier call left here are reused. */
+  /** The download directory. Files left there by an earlier call are reused. */
   readonly directory: string;
   readonly signal: AbortSignal;
   readonly onProgress: (words: string) => void;
@@ -35,9 +36,15 @@ export interface DownloadedArchive extends Pick<DownloadPlan, 'end' | 'histories
   readonly damaged: ReadonlyMap<string, UploadPart>;
 }
 
-/** A running cluster deletes objects between a listing and their download. */
+/**
+ * The maximum number of times to list the store. A running cluster may delete objects after they
+ * are listed but before they are downloaded.
+ */
 const RELISTINGS_MAX = 10;
-/** After a longer download, the WAL that arrived in the meantime is fetched once as well. */
+/**
+ * If a download takes longer than this, one more pass fetches the WAL that was uploaded in the
+ * meantime.
+ */
 const LISTING_FRESH_MS = 5000;
 const LOGGED_MAX = 10;
 
@@ -53,7 +60,10 @@ export async function fetchArchive(
   return await fetchWithRetries(order, fetching);
 }
 
-/** The store retries each request. Beyond that, a download resumes as long as it makes progress. */
+/**
+ * Resumes a failed download for as long as it makes progress. This is in addition to the store
+ * client's retries of individual requests.
+ */
 async function fetchWithRetries(
   order: BootstrapRestore,
   fetching: ArchiveDownloadOptions,
@@ -101,7 +111,10 @@ async function fetchOnce(
   }
 }
 
-/** Adds the damaged objects to an error that names none of them. */
+/**
+ * Adds the names of the damaged objects to an error message, unless it already mentions one of
+ * them.
+ */
 export function addDamageDetails(
   error: unknown,
   damaged: ReadonlyMap<string, UploadPart>,

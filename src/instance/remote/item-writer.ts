@@ -1,4 +1,4 @@
-/** Uploads items in concurrent parts and resumes interrupted uploads. */
+/** Uploads items in parts, several parts at a time, and resumes interrupted uploads. */
 import { splitIntoParts } from '../../adapters/remote/split-parts';
 import { OperatingError } from '../../core/errors';
 import { BACKUPS_PREFIX } from '../../core/remote/items';
@@ -40,7 +40,8 @@ export class MultipartUploader {
       let index = 0;
       for await (const { bytes, isLast } of splitIntoParts(chunks)) {
         const part = { item, run: upload.run, index: index++, isLast };
-        // The final part certifies that all earlier parts were stored or compared.
+        // Send the final part only after all earlier parts have been stored or verified, because it
+        // marks the upload as complete.
         if (isLast) await Promise.all(inFlight);
         if (errors.length > 0) break;
         const sending: Promise<void> = this.#send(part, bytes, upload, work)
@@ -86,7 +87,8 @@ export class MultipartUploader {
     if (run === undefined || !hasPart(run, part.index)) {
       await this.#location.put(part, bytes, work);
     } else if (!verified.has(part.index)) {
-      // A checksum error is detected only at the end of a file, after its parts were uploaded.
+      // Compare the stored part with the source. An earlier attempt may have uploaded damaged data,
+      // because a checksum error is detected only at the end of a file.
       if (!bytes.equals(await remote.getPart(base, part, work.signal))) {
         const message = `could not resume the upload of ${part.item}: part ${part.index} in the store differs from the source. The upload will restart`;
         throw new OperatingError('transient', 'RemoteDamaged', message);

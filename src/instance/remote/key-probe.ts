@@ -17,8 +17,8 @@ import { forEachWithYield } from './pacing';
 type Probe = (part: UploadPart) => Promise<KeyState>;
 
 /**
- * Segments are grouped by a name prefix of this length. A group covers sixteen WAL folders (64 GB)
- * of one timeline.
+ * Segments are grouped by a name prefix of this length. A group covers sixteen WAL directories (64
+ * GB) on one timeline.
  */
 const GROUP_NAME_LENGTH = 15;
 

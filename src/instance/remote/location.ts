@@ -85,14 +85,14 @@ export class OffSiteLocation {
     return this.#listing;
   }
 
-  /** The backups whose data and description are complete and readable. */
+  /** The backups whose data and metadata are complete and readable. */
   get backups(): readonly CataloguedBackup[] {
     return this.described.filter(
       ({ id }) => this.#index.readable(BACKUPS_PREFIX + id) !== undefined,
     );
   }
 
-  /** The backups with a readable description, whether or not their data is complete. */
+  /** The backups with readable metadata, whether or not their data is complete. */
   get described(): readonly CataloguedBackup[] {
     return [...this.#descriptions.values()].filter(
       ({ id }) => this.#index.readable(BACKUP_METADATA_PREFIX + id) !== undefined,
@@ -142,13 +142,13 @@ export class OffSiteLocation {
     };
   }
 
-  /** Reads a backup's description from the store, unless it is already known. */
+  /** Reads a backup's metadata from the store, unless it is already cached. */
   async describe(id: string, work: WorkerRun, index = this.#index): Promise<void> {
     const run = index.readable(BACKUP_METADATA_PREFIX + id);
     if (run === undefined || this.#descriptions.has(id)) return;
     try {
       const backup = parseBackup(await text(this.read(run, work)));
-      // Retention reports a description that cannot be parsed.
+      // Metadata that cannot be parsed is skipped here and reported by the retention worker.
       if (typeof backup !== 'string') this.#descriptions.set(id, { ...backup, verification: null });
       index.summarize(BACKUP_METADATA_PREFIX + id);
     } catch (error) {
@@ -156,7 +156,10 @@ export class OffSiteLocation {
     }
   }
 
-  /** Yields the consecutive parts of a run. A run that fails to decrypt is marked unreadable. */
+  /**
+   * Yields the parts of an upload in order. An upload that cannot be decrypted is marked
+   * unreadable.
+   */
   async *read(run: ItemUpload, { signal, progress }: WorkerRun): AsyncGenerator<Buffer> {
     // Read the part count once, so that a concurrent deletion causes an error instead of a
     // truncated result.
@@ -189,7 +192,10 @@ export class OffSiteLocation {
     work.stored?.();
   }
 
-  /** Deletes from the end, so that an interrupted deletion leaves nothing that looks complete. */
+  /**
+   * Deletes an upload's parts in reverse order, so that a partially deleted upload never appears
+   * complete.
+   */
   async remove(run: ItemUpload, work: TransferRun): Promise<void> {
     for (const part of listUploadParts(run).toReversed()) {
       work.signal.throwIfAborted();
@@ -200,7 +206,10 @@ export class OffSiteLocation {
     }
   }
 
-  /** Checks that every known part of a run is listed with a valid size. Records missing parts. */
+  /**
+   * Checks that the store lists every known part of an upload with a valid size. Missing parts are
+   * removed from the index.
+   */
   async confirm(run: ItemUpload, { signal, progress }: WorkerRun): Promise<boolean> {
     let isSuspect = false;
     const missing = new Map(listUploadParts(run).map((part) => [part.index, part]));

@@ -1,6 +1,6 @@
 /**
- * Schedules the workers that maintain the off-site copy. One server of a cluster uploads at a time.
- * Neither commits nor local archiving wait for it.
+ * Schedules the workers that maintain the off-site copy. Only one server in a cluster uploads at a
+ * time. Neither commits nor local archiving wait for uploads.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
@@ -160,7 +160,10 @@ export class OffSiteUploader {
     return this.#session;
   }
 
-  /** Leaves the CPU to PostgreSQL during a switchover or failover. */
+  /**
+   * Waits until a switchover or failover has finished, so that uploads do not compete with
+   * PostgreSQL for CPU.
+   */
   async #awaitRoleChange({ signal, progress }: WorkerRun): Promise<void> {
     while (this.#options.archive.isQuiet) {
       progress();

@@ -3,7 +3,7 @@
  *
  *     <cluster>/<system identifier>/open/<segment>/<run>/000000, 000001, …
  *
- * Each part holds the bytes added since the previous part, compressed with gzip. A run has no
+ * Each part holds the bytes added since the previous part, compressed with gzip. The upload has no
  * final part: its consecutive parts form the beginning of the segment.
  */
 import { createReadStream } from 'node:fs';
@@ -25,7 +25,7 @@ import { type OffSiteLocation } from './location';
 
 type OpenSegment = NonNullable<Archive['segmentInUse']>;
 
-/** After this many parts the segment is uploaded as one part again, to keep restores fast. */
+/** After this many parts, the segment is uploaded again as a single part to keep restores fast. */
 const PARTS_MAX = 50;
 
 const CONFIRM_EVERY_MS = 30_000;
@@ -35,9 +35,12 @@ const expand = promisify(gunzip);
 
 export class OpenSegmentUploader {
   readonly #location: OffSiteLocation;
-  /** For each run id, the offset in the segment at which each part ends. */
+  /** The segment offset at which each part ends, by upload ID. */
   readonly #ends = new Map<string, { item: string; offsets: number[] }>();
-  /** The local copy gets a new inode when it is rewritten after a restart of PostgreSQL. */
+  /**
+   * The current upload and the inode of its source file. The inode changes when the local copy is
+   * rewritten after PostgreSQL restarts.
+   */
   #current: { item: string; id: string; inode: number } | null = null;
   /** A failed PUT may still have created the object, so it is retried with the same content. */
   #unconfirmed: { part: UploadPart; content: Buffer; sinceMs: number } | null = null;
@@ -90,7 +93,10 @@ export class OpenSegmentUploader {
     this.#confirmedAtMs = nowMs;
   }
 
-  /** Downloads a run and records its length. Returns null if it is unreadable or has been deleted. */
+  /**
+   * Downloads the contents of an upload and records their length. Returns null if the upload is
+   * unreadable or has been deleted.
+   */
   async download(run: ItemUpload, work: WorkerRun): Promise<Buffer | null> {
     const pieces: Buffer[] = [];
     try {
@@ -135,7 +141,10 @@ export class OpenSegmentUploader {
     return index.runs([...index.open].toSorted().at(-1) ?? '');
   }
 
-  /** Uploading ahead of the previous segment or the history file would leave a gap in the store. */
+  /**
+   * Whether the segment can be uploaded now. Uploading it before the previous segment or the
+   * timeline history file would leave a gap in the store.
+   */
   #isNext(name: string, { segmentBytes, locate, histories }: WalArchiveReader): boolean {
     const { index } = this.#location;
     const segment = parseSegment(name, segmentBytes);
@@ -176,7 +185,8 @@ export class OpenSegmentUploader {
     if (own?.item !== item || this.#current?.inode !== inode) return null;
     const offsets = this.#ends.get(own.id)?.offsets;
     if (offsets?.length !== own.parts || own.key === 'unreadable') return null;
-    // If earlier runs cannot be deleted, further ones only add to what a restore must download.
+    // Skip compaction if earlier uploads could not be deleted, because each new upload would only
+    // add to what a restore must download.
     const shouldCompact = own.parts >= PARTS_MAX && this.#location.index.runs(item).length <= 2;
     return shouldCompact ? null : { id: own.id, offsets };
   }

@@ -1,8 +1,8 @@
 /**
- * Keeps two histories out of one location. Clusters restored from the same source under the same
- * name share the system identifier, the timeline numbers and possibly identical history files.
- * A cluster therefore writes only after it has found its own marker, or has established that the
- * newest WAL in the store is part of its own history.
+ * Prevents two different WAL histories from being uploaded to one location. Clusters restored from
+ * the same source under the same name share the system identifier, the timeline numbers and
+ * possibly identical history files. A cluster therefore writes only after it has found its own
+ * marker, or has established that the newest WAL in the store is part of its own history.
  */
 import { createHash } from 'node:crypto';
 import { type WalEnd } from '../../core/archive/archive-lag';
@@ -33,19 +33,24 @@ export interface WalHistoryCheck {
   readonly archive: WalArchiveReader;
   /** The end of the cluster's WAL. */
   readonly end: WalEnd;
-  /** The cluster's own version of a complete or open segment; null if it has none. */
+  /**
+   * Reads this cluster's copy of a complete or open segment. Returns null if there is no such copy.
+   */
   readonly readSegment: (name: string) => Promise<Buffer | null>;
   readonly work: WorkerRun;
 }
 
-/** `unknown`: the WAL has expired locally, or its copy in the store cannot be decrypted. */
+/**
+ * The result is `unknown` if the WAL has expired locally or its copy in the store cannot be
+ * decrypted.
+ */
 type Comparison = 'same' | 'different' | 'unknown';
 
 /** Throws unless the WAL in the store belongs to this cluster's history. */
 export async function assertSameWalHistory(check: WalHistoryCheck): Promise<void> {
   const { location, archive, end } = check;
   const { index, segmentBytes } = location;
-  // Every restore starts a new timeline, so a system identifier has only one timeline 1.
+  // Every restore starts a new timeline, so only the original cluster can be on timeline 1.
   const isOriginal = end.timeline === 1;
   requireSameTimelines(check);
   if (index.inventory.length + index.open.size + index.unreadable.size === 0) return;

@@ -1,4 +1,4 @@
-/** Keeps long off-site tasks from blocking the event loop or hiding their progress. */
+/** Lets long-running off-site tasks yield to the event loop and report their progress. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type WorkerRun } from '../workers/worker';
 
@@ -34,9 +34,9 @@ export interface TransferRun extends WorkerRun {
 const SLICE_MS = 10_000;
 
 /**
- * Spreads a transfer that may take hours over several worker runs. A run succeeds once the store
- * accepts data, while the transfer continues. Otherwise a single earlier failure would be reported
- * until the whole transfer ends.
+ * Spreads a transfer that may take hours over several worker runs. Each run succeeds once the store
+ * has accepted data, and the transfer continues in the background. Otherwise, a single earlier
+ * failure would be reported until the whole transfer ended.
  */
 export class LongRunningTransfer {
   readonly #task: (run: TransferRun) => Promise<void>;

@@ -1,6 +1,7 @@
 /**
- * Copies items that need an old key into new runs under the current key. Nothing is overwritten,
- * and the old run is deleted only after the new one is complete, so a crash loses nothing.
+ * Uploads items that are encrypted with an old key again, using the current key. A crash cannot
+ * lose data, because nothing is overwritten and the old upload is deleted only after the new upload
+ * is complete.
  */
 import { hasErrorCode, isUnreadableObjectError } from './failures';
 import { type MultipartUploader } from './item-writer';
@@ -13,7 +14,8 @@ export async function reencryptWithCurrentKey(
   work: TransferRun,
 ): Promise<void> {
   const { metadata, oldKey } = location.index;
-  // Every restore needs the history files, and retention never deletes them.
+  // Start with the timeline history files, because every restore needs them and retention never
+  // deletes them.
   const histories = [...metadata].filter((entry) => entry.endsWith('.history'));
   for (const entry of histories.concat([...oldKey])) {
     const run = location.index.readable(entry);
@@ -21,7 +23,8 @@ export async function reencryptWithCurrentKey(
     try {
       await writer.write(run.item, location.read(run, work), work);
     } catch (error) {
-      // The index records both cases, so the item is uploaded again or reported.
+      // Continue if the item is missing or unreadable. The index records either problem, so the
+      // item will be uploaded again or reported.
       if (hasErrorCode(error, 'RemoteGone')) await location.confirm(run, work);
       else if (!isUnreadableObjectError(error)) throw error;
     }

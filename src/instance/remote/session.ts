@@ -62,7 +62,7 @@ export interface ClusterFacts {
   readonly clusterUid: string | null;
   readonly primary: TimedPosition | null;
   readonly drill: DrillDamagedParts | undefined;
-  /** The end of the primary's WAL, or of this server's if that is unknown. */
+  /** The end of the primary's WAL or, if that is unknown, the end of this server's WAL. */
   readonly end: WalEnd | null;
   readonly guidance: RetentionContext;
   /** When the response was received, on the monotonic clock. */
@@ -133,7 +133,10 @@ export class OffSiteSession {
     this.follow(facts);
   }
 
-  /** Nothing is written or deleted until this is true. */
+  /**
+   * Whether the location is known to belong to this cluster. Nothing is uploaded or deleted until
+   * then.
+   */
   get isOwner(): boolean {
     return this.#isOwner;
   }

@@ -43,7 +43,10 @@ export async function applyOffSiteRetention(pass: RetentionPass): Promise<void> 
   if (retention.hasRules) await retention.apply(catalogueOf(pass), []);
 }
 
-/** Complete backups whose data or description cannot be read. They suspend retention. */
+/**
+ * Lists the complete backups whose data or metadata cannot be read. Retention is suspended while
+ * any such backup exists.
+ */
 export function listUnreadableBackups({ index, backups }: OffSiteLocation): readonly string[] {
   const readable = new Set(backups.map(({ id }) => id));
   return index
@@ -114,7 +117,7 @@ async function discard(
     if (isExpired && archive.locate(file) === null) expired.push(entry);
   });
   let count = 0;
-  // Oldest first, because their object locks expire first.
+  // Delete the oldest files first, because their object locks expire first.
   for (const entry of expired.sort()) {
     if (deletions.isSuspended) break;
     if (await deletions.remove({ runs: location.index.runs(entry) }, work)) count += 1;

@@ -1,14 +1,18 @@
-/** A WAL file that was damaged before its upload decrypts correctly, so only its checksum reveals it. */
+/**
+ * Verifies downloaded WAL files. A file that was damaged before its upload decrypts correctly, so
+ * only its checksum reveals the damage.
+ */
 import { rm } from 'node:fs/promises';
 import { OperatingError } from '../../core/errors';
 import { parseWalItemName } from '../../core/remote/items';
 import { findWalFileDamage } from '../archive/checksum';
 import { availableCompressions } from '../archive/filters';
 
-/** Deletes a downloaded file and throws if it is damaged. */
+/** Verifies a downloaded file. If the file is damaged, it is deleted and an error is thrown. */
 export async function verifyDownloadedWalChecksum(item: string, path: string): Promise<void> {
   const stored = parseWalItemName(item);
-  // The command line can list a store on a machine without the decompression programs.
+  // Skip the check if the decompressor is not installed, as may be the case when the CLI lists a
+  // store.
   if (stored === null || !(await availableCompressions()).includes(stored.compression)) return;
   const damage = await findWalFileDamage(path, stored);
   if (damage === null) return;

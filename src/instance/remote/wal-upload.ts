@@ -57,7 +57,7 @@ export class WalUploader {
     return this.#scan === null ? null : this.#urgent.length + this.#backlog.length;
   }
 
-  /** When the next file to upload was archived, in milliseconds since 1970. */
+  /** The time at which the next file in the queue was archived, in Unix milliseconds. */
   get waitingSinceMs(): number | null {
     return this.#waitingSinceMs;
   }
@@ -94,7 +94,7 @@ export class WalUploader {
     const isIntact = await verify(stored).catch((error: unknown) => {
       throw unreadableFile(path, error);
     });
-    // A damaged file is now quarantined. A later scan finds its replacement.
+    // The verification has quarantined the damaged file. A later scan will find its replacement.
     if (!isIntact) return;
     await this.#writer.write(walItemName(stored), contentOf(path), work);
   }

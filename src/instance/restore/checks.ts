@@ -11,7 +11,7 @@ export interface QueryCheck {
   readonly name: string;
   readonly database: string;
   /**
-   * The role that runs the query. It is not the superuser, because the query may call functions
+   * The role that runs the query. The superuser is not used, because the query may call functions
    * written by any user.
    */
   readonly role: string;
@@ -37,8 +37,8 @@ const QUERY_MAX_MS = 10 * 60_000;
 const PROBLEMS_SHOWN_MAX = 5;
 
 /**
- * Checks all tables and indexes with pg_amcheck, whose extension can safely be installed in a
- * disposable copy. If it is unavailable, reads every table in full instead.
+ * Checks all tables and indexes with pg_amcheck. Installing the amcheck extension is safe, because
+ * the copy is disposable. If pg_amcheck is unavailable, every table is read in full instead.
  */
 export async function checkTables(
   server: ServerUnderTest,

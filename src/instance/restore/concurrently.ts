@@ -2,8 +2,8 @@
 const CONCURRENCY = 8;
 
 /**
- * Runs `work` for every item. After a failure it starts nothing new, and throws only when the running
- * calls have finished, so that the caller can safely retry or clean up.
+ * Runs `work` for every item. After a failure, no further calls are started. The error is thrown
+ * only when the running calls have finished, so that the caller can safely retry or clean up.
  */
 export async function forEachConcurrently<Item>(
   items: readonly Item[],

@@ -1,7 +1,7 @@
 /**
- * Downloads the backups and segments of a plan, keeping what earlier attempts have fetched. The parts
- * of a backup are collected in `parts/<id>/` and deleted one by one while it is unpacked, so that the
- * backup needs its disk space only once.
+ * Downloads the backups and segments in a plan, reusing files from earlier attempts. The parts of a
+ * backup are collected in `parts/<id>/` and deleted one by one as they are unpacked, so that the
+ * backup is never stored twice.
  */
 import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';

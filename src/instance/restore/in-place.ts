@@ -54,7 +54,8 @@ export async function resumeInterruptedRestore(volume: string): Promise<RestoreJ
 
 /**
  * Replaces the data directory with `pgdata.new`, which must be prepared for recovery. The first
- * call sets the original aside, and it stays available for rollback however many targets are tried.
+ * call moves the original directory aside, where it remains available for rollback no matter how
+ * many recovery targets are tried.
  */
 export async function restoreInPlace(
   volume: string,
@@ -107,7 +108,7 @@ export async function clearRecoveryTarget(dataDirectory: string): Promise<void> 
   await syncDirectory(dataDirectory);
 }
 
-/** A file in `pg_wal` that no archive has yet. */
+/** A file in `pg_wal` that has not been archived yet. */
 export interface UnarchivedWal {
   /** The name under which to archive the file. An incomplete segment gets the suffix `.partial`. */
   readonly name: string;
@@ -176,8 +177,8 @@ async function executeStep(
 }
 
 /**
- * Data set aside by an older pgswarm shares its tablespaces with the copy, so those must not be
- * moved.
+ * Moves the tablespaces into the data directory. This is skipped if an older pgswarm version set
+ * the original data aside, because the original then shares its tablespaces with the restored copy.
  */
 async function gatherOwnTablespaces(volume: string): Promise<void> {
   const shared = await linkedTablespaces(join(volume, RESTORE_FILE_NAMES.before));

@@ -1,4 +1,7 @@
-/** Inspects a store with the reader and the planner of a real restore, without restoring it. */
+/**
+ * Inspects an off-site store using the same reader and planner as a restore, without restoring
+ * anything.
+ */
 import { rm } from 'node:fs/promises';
 import { planDownload } from '../../core/remote/choose';
 import { LATEST_RESTORE_REQUEST, storeListing, type StoreListing } from '../../core/remote/listing';
@@ -59,7 +62,7 @@ async function probe(reader: StoreReader, shouldVerify: boolean): Promise<void> 
     const { backups, segments } = plan;
     for (const id of backups) await read(`backups/${id}`);
     await forEachConcurrently([...segments.slice(0, 1), ...segments.slice(-1)], read);
-    // After a failed sample, only reading all segments shows where the readable WAL ends.
+    // If a sampled object was unreadable, read all segments to find where the readable WAL ends.
     if (shouldVerify || reader.unreadable.size > known) await forEachConcurrently(segments, read);
   }
 }

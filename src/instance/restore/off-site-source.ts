@@ -1,6 +1,6 @@
 /**
  * Uses the off-site store as the source of a drill or preview, as if all local archives were lost.
- * The required files are downloaded to the scratch folder and deleted afterwards.
+ * The required files are downloaded to the scratch directory and deleted afterwards.
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';

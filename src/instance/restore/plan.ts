@@ -44,13 +44,14 @@ export interface RestorePlan {
   readonly walEndsAtLsn: Lsn | null;
   /** The end of the WAL in a partially archived open segment. See `ReplayRange`. */
   readonly openEndLsn: Lsn | null;
-  /** How far replay can get from the first backup. */
+  /** The furthest LSN that replay can reach when starting from the first backup in the list. */
   readonly reachableLsn: Lsn;
   /** A warning about the target for the user, or null. */
   readonly caveat: string | null;
   /**
-   * The search found no record after the target. PostgreSQL is still given the target, and replays
-   * to the end of WAL only if it does not find the target either.
+   * True if the search found no WAL record after the target. The target is still passed to
+   * PostgreSQL, and recovery is retargeted to the end of WAL only if PostgreSQL does not find it
+   * either.
    */
   readonly isBehindAll: boolean;
 }
@@ -88,7 +89,8 @@ export async function planRestore(
     return await planWithin(world, request, sources);
   } catch (error) {
     if (!(error instanceof OperatingError) || error.kind !== 'refused') throw error;
-    // Read only now, because the search for the target may have discovered the damage.
+    // Fetch the list of damaged segments after planning, because the search for the target may have
+    // found new damage.
     const damaged = archive.damaged?.() ?? [];
     const starts = world.backups.map(({ startLsn }) =>
       segmentNumberAt(startLsn, world.segmentBytes),

@@ -5,7 +5,7 @@ import { ScratchServer, type RecoveryRequest, type ScratchServerAccess } from '.
 
 export interface PreviewOptions {
   readonly copy: ScratchCopy;
-  /** Id of the backup. */
+  /** The ID of the backup to restore. */
   readonly backup: string;
   readonly recovery: RecoveryRequest;
   readonly access: ScratchServerAccess;

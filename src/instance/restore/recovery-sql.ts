@@ -1,6 +1,9 @@
 /** Queries for monitoring a recovery and inspecting the restored data. */
 
-/** After a promotion the position stays that of the last record that was replayed. */
+/**
+ * Queries the recovery status. After a promotion, the reported LSN remains at the last replayed
+ * record.
+ */
 export const RECOVERY_STATUS_SQL = `
 with role as materialized (select pg_is_in_recovery() as is_recovering)
 select

@@ -1,4 +1,4 @@
-/** Checks that a restore in place to "latest" replayed all the WAL that its plan counted on. */
+/** Checks that an in-place restore to "latest" replayed all the WAL that its plan expected. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readControlFields } from '../../adapters/postgres/control-data';
@@ -19,8 +19,9 @@ interface ReplayContext {
 }
 
 /**
- * `timeline` is the one that the promoted copy started. Its history file records where replay ended,
- * whereas pg_last_wal_replay_lsn() does not survive a restart.
+ * Detects a replay that ended early. `timeline` is the new timeline of the promoted copy. The end
+ * of replay is read from that timeline's history file, because the value of
+ * pg_last_wal_replay_lsn() is lost on restart.
  */
 export async function detectIncompleteReplay(
   { volume, binDirectory, archive }: ReplayContext,

@@ -34,7 +34,7 @@ import {
 const RECOVERY_POLL_MS = 100;
 const TARGET_NOT_REACHED = /recovery ended before configured recovery target was reached/;
 
-/** Writes the settings of the present assignment into a directory that is not in use yet. */
+/** Writes the currently assigned settings to a data directory that is not in use yet. */
 export type ConfigWriter = (directory: string) => Promise<void>;
 
 /** Replaces the data directory with a copy of a backup, configured for recovery to the target. */
@@ -121,8 +121,8 @@ export async function discardRestoredData(
 }
 
 /**
- * Starts the copy isolated from clients, so it needs no lease. Returns once it is promoted, and
- * throws if the server exits.
+ * Starts the restored copy, which needs no lease because it is isolated from clients. Returns once
+ * the copy is promoted, and throws if PostgreSQL exits.
  */
 export async function startRestoredServer(
   performer: ActionDependencies<'environment' | 'machine' | 'postgres' | 'state'>,
@@ -133,8 +133,8 @@ export async function startRestoredServer(
   const { environment, postgres, state } = performer;
   const note = await readRestoreState(environment.dataVolume);
   if (note !== null) {
-    // Replay may have reached higher parameter limits than the backup had. Raise them so that it
-    // can resume.
+    // The replayed WAL may have raised limits such as `max_connections` above their values in the
+    // backup. Update the settings so that recovery can resume.
     const directory = dataDirectory(environment.dataVolume);
     await writeDurably(
       join(directory, RESTORE_FILE),

@@ -16,7 +16,7 @@ import { checkQuery, checkTables, type CheckResult, type QueryCheck } from './ch
 import { ScratchServer, type RecoveryRequest, type ScratchServerOptions } from './scratch-server';
 
 export interface DrillRequest extends RecoveryRequest {
-  /** Id of the backup. */
+  /** The ID of the backup to restore. */
   readonly backup: string;
   readonly queries: readonly QueryCheck[];
 }

@@ -54,7 +54,10 @@ export class RestoreMonitor implements Worker {
   readonly #options: RestoreMonitorOptions;
   #asked: string | null = null;
   #checkAbort: AbortController | null = null;
-  /** The backup that passed its check, so that it is not read again during the downtime. */
+  /**
+   * The backup that has already passed verification. It is remembered to avoid verifying it again
+   * while the cluster is down.
+   */
   #intact: { readonly id: string; readonly backup: string } | null = null;
   #prospect: RestoreFeasibility | null = null;
   #progress: RestoreProgress | null = null;
@@ -90,7 +93,10 @@ export class RestoreMonitor implements Worker {
     void this.#checkFeasibility(order, this.#checkAbort.signal);
   }
 
-  /** Makes the next plan check its backup again, after a failure that damage could explain. */
+  /**
+   * Forces the next plan to verify its backup again. Call this after a failure that a damaged
+   * backup could have caused.
+   */
   recheck(): void {
     this.#intact = null;
   }

@@ -1,6 +1,6 @@
 /**
- * Builds a temporary point-in-time copy of the database from a backup and WAL, in a scratch folder
- * on the archive volume that is always removed afterwards.
+ * Builds a temporary point-in-time copy of the database from a backup and WAL. The copy is stored
+ * in a scratch directory on the archive volume and is always removed afterwards.
  */
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -18,7 +18,8 @@ import { type RecoveryRequest, type ScratchServerOptions } from './scratch-serve
 
 export interface ScratchCopyEnvironment {
   /**
-   * Mount point of the archive volume. Using its space keeps the copy off the server's data volume.
+   * Mount point of the archive volume. The copy is stored there so that it uses no space on the
+   * data volume.
    */
   readonly volume: string;
   /** Must be a short path, because it holds Unix sockets. */
@@ -47,10 +48,10 @@ interface CopyOrder {
 
 const NAME = 'copy';
 
-/** This folder is emptied when the instance manager starts. */
+/** The parent directory of temporary copies. It is emptied when the instance manager starts. */
 export const scratchFolder = (volume: string): string => join(volume, 'scratch');
 
-/** Runs `work` with a scratch folder and a WAL source for restoring the backup. */
+/** Runs `work` with a scratch directory and a WAL source for restoring the backup. */
 export async function withScratchCopy<T>(
   place: ScratchCopyEnvironment,
   { plan, lease, shouldVerify }: CopyOrder,
@@ -96,7 +97,7 @@ export async function withScratchCopy<T>(
   }
 }
 
-/** Creates the folder in which incremental backups are extracted before they are combined. */
+/** Creates the directory into which incremental backups are extracted before they are combined. */
 async function unpackingFolder({ folder }: ScratchDirectory): Promise<string> {
   const path = join(folder, 'unpacked');
   await mkdir(path, { mode: 0o700 });

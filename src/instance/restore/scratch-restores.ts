@@ -1,6 +1,6 @@
 /**
  * Runs the assigned restore drill or preview on a temporary copy, at a lower priority than the
- * server. One that is interrupted by a restart starts over.
+ * server. A drill or preview that is interrupted by a restart starts over.
  */
 import { type WalEnd } from '../../core/archive/archive-lag';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -61,7 +61,7 @@ interface Source {
 
 interface Attempt {
   readonly plan: RestorePlan;
-  /** Id of the backup. */
+  /** The ID of the backup to restore. */
   readonly backup: string;
   readonly copy: ScratchCopy;
 }
@@ -76,7 +76,7 @@ export class ScratchRestoreRunner {
   #active: ActiveRestore | null = null;
   #present: WalSwitcher | null = null;
   #work: ScratchRestoreProgress | null = null;
-  /** Serializes the restores, because they share one scratch folder. */
+  /** Serializes the restores, because they share one scratch directory. */
   #last: Promise<void>;
 
   constructor(options: ScratchRestoreRunnerOptions) {
@@ -89,7 +89,10 @@ export class ScratchRestoreRunner {
     });
   }
 
-  /** Previews and drills include everything that was committed before they started. */
+  /**
+   * Sets the WAL switcher, which ensures that previews and drills include all transactions
+   * committed before they started.
+   */
   setWalSwitcher(present: WalSwitcher): void {
     this.#present = present;
   }
@@ -234,7 +237,10 @@ export class ScratchRestoreRunner {
     throw new Error('the restore plan contains no backup');
   }
 
-  /** Damage can surface at any stage, so every failure leads to a check of the local copies. */
+  /**
+   * Schedules a verification of the local backups after any failure, because a damaged backup can
+   * cause errors at any stage.
+   */
   #suspect({ order, abort }: ActiveRestore, { chain }: BackupLease): void {
     if (order.isRemote === true || abort.signal.aborted) return;
     for (const { backup } of chain) this.#options.backups.suspect(backup.id);
@@ -318,7 +324,7 @@ export class ScratchRestoreRunner {
     return (words) => this.#setStatus(order, { state: 'running', words });
   }
 
-  /** Updates the reported status. Late updates from an earlier order are ignored. */
+  /** Updates the reported status. Late updates from an earlier restore are ignored. */
   #setStatus(
     { id }: ScratchRestoreInstruction,
     said: Pick<ScratchRestoreProgress, 'state' | 'words'> & Partial<ScratchRestoreProgress>,

@@ -45,7 +45,10 @@ import { assertNoExternalPaths, removeScratchDirectory, type ScratchDirectory } 
 export interface ScratchServerOptions {
   /** Holds a complete copy, ready for recovery. */
   readonly scratch: ScratchDirectory;
-  /** Created and removed by this class. A socket path is limited to 107 bytes. */
+  /**
+   * The socket directory, which this class creates and removes. Its path must be short, because
+   * socket paths are limited to 107 bytes.
+   */
   readonly socketDirectory: string;
   readonly binDirectory: string;
   readonly log: Log;
@@ -98,8 +101,8 @@ const ORDERLY_STOP_MAX_MS = 10 * 60_000;
 /** Wait for log lines that are still in transit or are being held for their DETAIL line. */
 const LOG_SETTLES_MS = 50;
 /**
- * Maximum number of starts. Recovery must restart whenever the WAL raises one of five limit
- * parameters, and each may have been raised more than once.
+ * The maximum number of starts. Recovery must restart whenever the WAL raises one of five
+ * parameters, such as `max_connections`, and each parameter may have been raised more than once.
  */
 const STARTS_MAX = 20;
 const NOTHING_REPLAYED: RecoveredPosition = { lsn: null, at: null, timeline: null };
@@ -181,7 +184,8 @@ export class ScratchServer {
   }
 
   /**
-   * Shuts down cleanly after a promotion. Once synced, the directory can serve as a server's data.
+   * Shuts the server down cleanly after a promotion. Once synced to disk, the copy can be used as a
+   * regular data directory.
    */
   async keep(): Promise<void> {
     const { scratch, socketDirectory, binDirectory } = this.#options;

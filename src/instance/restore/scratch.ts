@@ -1,6 +1,6 @@
 /**
- * Manages temporary copies. Each has its own folder under a dedicated parent, so everything under
- * that parent can be deleted after a crash.
+ * Manages temporary copies. Each copy has its own directory under a dedicated parent, so everything
+ * under that parent can be deleted after a crash.
  */
 import { lstat, mkdir, readdir, realpath, rm } from 'node:fs/promises';
 import { join, sep } from 'node:path';
@@ -17,7 +17,7 @@ export interface ScratchDirectory {
   readonly dataDirectory: string;
 }
 
-/** Creates an empty scratch folder, replacing any existing one of the same name. */
+/** Creates an empty scratch directory, replacing any existing directory with the same name. */
 export async function createScratchDirectory(
   parent: string,
   name: string,

@@ -1,6 +1,6 @@
 /**
- * Reads another cluster's archive. Its server may still be using it, so it is mounted read-only and
- * never modified or cleaned up.
+ * Reads another cluster's archive. The archive is mounted read-only and is never modified or
+ * cleaned up, because its server may still be using it.
  */
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -69,8 +69,8 @@ export class SourceArchive {
   readonly #spoolDirectory: string;
   #histories: TimelineHistories = {};
   /**
-   * Partial copies of open segments. The source server may have written more since, or stopped
-   * there.
+   * Partial copies of open segments. The source server may or may not have written more WAL after
+   * they were copied.
    */
   #partialSegments: readonly PartialSegment[] = [];
 
@@ -127,8 +127,8 @@ export class SourceArchive {
   async contents(): Promise<Omit<ArchiveWithWalEvidence, 'backups'>> {
     const segmentBytes = SEGMENT_BYTES_DEFAULT;
     await this.#store.open();
-    // Collect the evidence first, because reading the timeline histories removes corrupt files from
-    // the store's list.
+    // Collect the evidence of later WAL first, because reading the timeline histories removes
+    // corrupt files from the store's list.
     const evidence = await this.#evidence();
     await this.#readHistories();
     const segments = [...this.#store.files()].flatMap(

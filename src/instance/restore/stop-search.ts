@@ -36,8 +36,8 @@ export interface UncommittedDestructiveOperation {
 /** Segments per batch: enough to amortize starting pg_waldump, without needing much disk space. */
 const BATCH_SEGMENTS = 8;
 /**
- * How many segments to search backward. A destructive operation lasts about one checkpoint, during
- * which no more than this is assumed to be written.
+ * The number of segments to search backward. A destructive operation takes about as long as one
+ * checkpoint, and the server is assumed to write at most this many segments in that time.
  */
 const LOOKBACK_SEGMENTS_MAX = 256;
 
@@ -194,7 +194,10 @@ async function findMark(
   return null;
 }
 
-/** Replay stops before the first transaction that ended later (xlogrecovery.c, `recoveryStopsBefore`). */
+/**
+ * Replay stops before the first transaction that ended after the target time (xlogrecovery.c,
+ * `recoveryStopsBefore`).
+ */
 const isBeyond =
   (time: string, isExclusive: boolean) =>
   (mark: WalEvent): boolean =>

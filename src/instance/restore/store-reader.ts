@@ -1,6 +1,7 @@
 /**
- * Reads one database of a store into a folder with the layout of an archive volume. An item that is
- * damaged or needs an unknown key is recorded as unreadable; the planner decides whether that matters.
+ * Downloads one database system from an off-site store into a directory with the layout of an
+ * archive volume. An item that is damaged or needs an unknown key is recorded as unreadable, and
+ * the planner decides whether the restore needs that item.
  */
 import { mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -37,7 +38,7 @@ import { forEachConcurrently } from './concurrently';
 export interface StoreLocation {
   readonly remote: OffSiteRepository;
   readonly cluster: string;
-  /** The download directory, in which one folder is created per database system. */
+  /** The download directory, in which one subdirectory is created per database system. */
   readonly directory: string;
   readonly signal: AbortSignal;
 }
@@ -66,10 +67,13 @@ export class StoreReader implements StoredDatabase {
   histories: TimelineHistories = {};
   readonly #location: StoreLocation;
   readonly #base: string;
-  /** One damaged part of each run, by item and run. */
+  /** One damaged part from each affected upload, keyed by item name and upload ID. */
   readonly #damaged = new Map<string, UploadPart>();
 
-  /** Lists every database of the cluster, and reads the descriptions of its backups. */
+  /**
+   * Opens a reader for each of the cluster's database systems, and reads the metadata of their
+   * backups.
+   */
   static async openAll(location: StoreLocation): Promise<readonly StoreReader[]> {
     const identifiers = await location.remote.databases(location.cluster, location.signal);
     const readers = identifiers.toSorted().map((each) => new StoreReader(location, each));
@@ -108,11 +112,11 @@ export class StoreReader implements StoredDatabase {
     for (const item of chooseOpenSegments(request, this)) await this.#readOpenSegment(item);
   }
 
-  /** Calls `read` with each complete run of an item until one is readable. */
+  /** Calls `read` with each complete upload of an item until it finds a readable upload. */
   async withRun(item: string, read: (run: Run) => Promise<void>): Promise<void> {
     const { whole = null, alternatives = [] } = this.items.get(item) ?? {};
     let problem = `${item} is missing or incomplete`;
-    // Runs with an old key are deleted after re-encryption, so they are tried last.
+    // Try uploads that use an old key last, because they are deleted after re-encryption.
     const rank = ({ run }: Run): number =>
       this.#location.remote.keyOfRun(run) === 'current' ? 0 : 1;
     const runs = whole === null ? [] : [whole, ...alternatives];
@@ -212,7 +216,10 @@ export class StoreReader implements StoredDatabase {
     });
   }
 
-  /** The final part is uploaded last. If it exists, the other parts were lost afterwards. */
+  /**
+   * Marks an incomplete item as damaged if its final part exists. That part is uploaded last, so
+   * the missing parts must have been lost after the upload completed.
+   */
   async #checkIncomplete(item: string): Promise<void> {
     for (const [run, indexes] of this.items.get(item)?.runs ?? []) {
       const index = Math.max(...indexes);
@@ -270,7 +277,10 @@ export class StoreReader implements StoredDatabase {
   }
 }
 
-/** After a crash the file is complete or absent, so that a later attempt can keep it. */
+/**
+ * Writes a file atomically. After a crash, the file is either complete or absent, so a later
+ * attempt can safely reuse it.
+ */
 export async function writeAtomically(
   path: string,
   content: Buffer | AsyncIterable<Buffer>,

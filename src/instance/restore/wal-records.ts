@@ -43,14 +43,16 @@ export type WalReader = Pick<WalRecordReader, 'marks' | 'firstFrom'>;
 const CACHED_SEGMENTS_MAX = 12;
 /** How far to read into the next segment, because a record can span the boundary. */
 const BEYOND_BYTES = 1024n ** 2n;
-/** pg_waldump reads a single timeline, so all segments are named as if they were on this one. */
+/**
+ * pg_waldump reads only one timeline, so all fetched segments are renamed to use this timeline ID.
+ */
 const TIMELINE = 1;
 
 /** Runs `work` with a WAL reader, and deletes the fetched segments afterwards. */
 export async function withWalReader<T>(
   from: {
     readonly archive: { readonly bring: WalRecordReaderOptions['bring'] };
-    /** The directory in which a private folder is created. */
+    /** The directory in which the reader creates its private subdirectory. */
     readonly scratch: string;
     readonly binDirectory: string;
   },
@@ -137,7 +139,8 @@ export class WalRecordReader {
   }
 
   /**
-   * Fetches a segment into the cache. A missing one is not an error, and reads as the end of WAL.
+   * Fetches a segment into the cache. A missing segment is treated as the end of WAL rather than as
+   * an error.
    */
   async #hold(way: WalRecoveryPath, number: number): Promise<void> {
     const { segmentBytes } = way;

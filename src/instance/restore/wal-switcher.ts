@@ -22,7 +22,7 @@ export interface WalSwitcherOptions {
 }
 
 const QUERY_MAX_MS = 2000;
-/** A working archiver stores a closed segment within this time. */
+/** A healthy archiver stores a completed segment within this time. */
 const ARCHIVED_MAX_MS = 20_000;
 
 export class WalSwitcher {

@@ -1,8 +1,8 @@
 /**
- * Applies the retention policy to this server's archive volume. Each server decides from its own
- * volume, because each must be able to restore the cluster alone. A server that is partitioned or
- * not on the latest timeline deletes nothing, because it could mistake an abandoned timeline for
- * the current one.
+ * Applies the retention policy to this server's archive volume. Each server bases its decisions on
+ * its own volume, because every archive must be sufficient to restore the cluster. A server that is
+ * partitioned or not on the latest timeline deletes nothing, because it could mistake an abandoned
+ * timeline for the current one.
  */
 import { type Log } from '../../adapters/log';
 import { type SegmentInventory } from '../../core/archive/inventory';
@@ -42,9 +42,9 @@ export interface WalRetentionPort {
   readonly isPaused: boolean;
   /** Returns null while the database system is unknown. */
   retained(): Promise<LocalWalInventory | null>;
-  /** Prevents WAL below these floors from being fetched again from peers. */
+  /** Prevents WAL older than these per-timeline cutoffs from being fetched again from peers. */
   keepFrom(floors: readonly WalRetentionDecision[]): void;
-  /** Deletes WAL below the floors and returns the number of deleted files. */
+  /** Deletes WAL older than the per-timeline cutoffs, and returns the number of deleted files. */
   discard(
     here: LocalWalInventory,
     floors: readonly WalRetentionDecision[],
@@ -83,7 +83,10 @@ interface Verdicts {
 }
 
 export interface RetentionOptions {
-  /** Checks one backup that replaces the expired ones. Returns false if all have been checked. */
+  /**
+   * Verifies the next backup that must be intact before the expired backups can be deleted. Returns
+   * false if all such backups have been verified.
+   */
   readonly checkNextSuccessor?: (expired: readonly string[], run: WorkerRun) => Promise<boolean>;
   readonly wal: WalRetentionPort;
   readonly signal: AbortSignal;
@@ -134,10 +137,11 @@ export class RetentionEnforcer {
     const { here, listing, wanted, doomed } = await this.#evaluate(catalogue, offered);
     const obstacle = this.#note(this.#obstacleTo(here, listing));
     const expired = obstacle === null ? doomed.map(({ id }) => id) : [];
-    // WAL repair needs the retention floors, and must not wait for the checks.
+    // Publish the WAL cutoffs first, because WAL repair needs them and must not wait for backup
+    // verification.
     if (expired.length > 0) await this.#pruneWal(catalogue, here, false, run);
     if ((await this.#options.checkNextSuccessor?.(expired, run)) === true) {
-      // A check can take hours and find damage, so the verdicts are out of date.
+      // Evaluate the policy again, because the verification may have taken hours or found damage.
       return await this.apply(catalogue, offered, run);
     }
     if (obstacle === null) await this.#remove(catalogue, doomed, run);
@@ -148,7 +152,10 @@ export class RetentionEnforcer {
     };
   }
 
-  /** Includes the id of each offered backup that the policy would retain. Deletes nothing. */
+  /**
+   * Returns a set that includes the ID of every peer backup that the policy would retain. Nothing
+   * is deleted.
+   */
   async wanted(
     catalogue: RetentionCatalogue,
     offered: readonly BackupSummary[],
@@ -175,7 +182,8 @@ export class RetentionEnforcer {
     const archive = { ...here, backups: listing.backups.map((each) => summarizeBackup(each)) };
     const occasion = { rules, nowMs: this.#nowMs };
     const own = decideBackupRetention(archive, catalogue.inUse, occasion);
-    // An offered backup may have been copied since, and must not count twice.
+    // A peer's backup may have been copied to this server since it was discovered, and must not be
+    // counted twice.
     const missing = offered.filter(({ id }) => listing.backups.every((each) => each.id !== id));
     const all = { ...archive, backups: [...archive.backups, ...missing] };
     const wanted = decideBackupRetention(all, catalogue.inUse, occasion).filter(isKept);
@@ -210,7 +218,8 @@ export class RetentionEnforcer {
   ): Promise<void> {
     const { log } = this.#options;
     for (const { id, because } of doomed.toSorted((a, b) => (a.id < b.id ? 1 : -1))) {
-      // After a stall, the verdicts may be out of date.
+      // Stop if the run was aborted after a stall, because the retention decisions may be out of
+      // date.
       if (signal.aborted) return;
       try {
         await catalogue.remove(id);
@@ -247,7 +256,10 @@ export class RetentionEnforcer {
     log.info('Deleted archived WAL that is no longer needed by any backup', { files, because });
   }
 
-  /** Logs each new obstacle once, and only if a retention rule is configured. */
+  /**
+   * Logs each new reason for suspending retention once, provided that a retention rule is
+   * configured.
+   */
   #note(obstacle: string | null): string | null {
     const isNew = obstacle !== null && obstacle !== this.#obstacle && this.hasRules;
     if (isNew)

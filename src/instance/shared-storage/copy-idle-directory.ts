@@ -72,7 +72,8 @@ async function waitForStableListing(from: string, signal: AbortSignal): Promise<
 }
 
 /**
- * The total file size. Throws if the directory could not be copied, e.g. because of a tablespace.
+ * Returns the total size of the files in bytes. Throws if the directory is unsuitable for copying,
+ * for example because it has a tablespace.
  */
 export const measureDataDirectorySize = async (directory: string): Promise<number> =>
   bytesOf(await listDirectory(directory));

@@ -15,7 +15,7 @@ import { measureDataDirectorySize } from './copy-idle-directory';
 import { type SupervisedWorker, type Supervisor } from '../workers/supervisor';
 
 const CHECK_INTERVAL_MS = 5000;
-/** Measuring the size is slow with many files. */
+/** The size is measured infrequently, because that is slow when there are many files. */
 const MEASURE_EVERY_MS = 10 * 60_000;
 
 export interface SharedStorageMonitorOptions {
@@ -85,7 +85,7 @@ export class SharedStorageMonitor implements InstanceComponent {
     const isMeasured = performance.now() - this.#measuredMs < MEASURE_EVERY_MS;
     if (this.#seen !== null && isMeasured) return { ...this.#seen, volumeId };
     this.#measuredMs = performance.now();
-    // Use a subfolder, because other components keep files in the spool.
+    // Use a subdirectory, because other components keep files in the spool.
     const probes = join(spoolFolder(dataVolume), 'probe');
     await mkdir(probes, { recursive: true, mode: 0o700 });
     const isAble = await supportsReflinks(tag, probes).finally(() =>

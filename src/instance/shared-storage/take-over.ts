@@ -1,6 +1,6 @@
 /**
- * Takes over the data on shared storage, or discards the local copy after another server has done
- * so.
+ * Takes over the data on shared storage, or discards the local copy after another server has taken
+ * over.
  */
 import { readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';

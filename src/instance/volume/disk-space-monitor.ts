@@ -18,8 +18,8 @@ export interface DiskSpaceMonitorOptions {
   readonly volume: string;
   readonly postgres: Pick<LocalPostgres, 'report' | 'reload'>;
   /**
-   * The rate at which unarchived WAL accumulates, in bytes per second. Null if none does or if
-   * unknown.
+   * Returns the rate at which unarchived WAL accumulates, in bytes per second. Null if no WAL is
+   * accumulating or the rate is unknown.
    */
   readonly walPilingUp: () => number | null;
   readonly log: Log;
@@ -33,9 +33,9 @@ const GROWTH_KNOWN_AFTER_MS = 60_000;
 const RESERVE_BYTES = 64 * 1024 * 1024;
 /** Caps the reserve at this fraction of a small volume. */
 const RESERVE_SHARE = 1 / 8;
-/** Two WAL segments: with less, PostgreSQL cannot recover from a crash. */
+/** PostgreSQL needs free space for two WAL segments to recover from a crash. */
 const NEEDED_TO_START_BYTES = 32 * 1024 * 1024;
-/** One WAL segment: with less, PostgreSQL cannot write its shutdown checkpoint. */
+/** PostgreSQL needs free space for one WAL segment to write its shutdown checkpoint. */
 const NEEDED_TO_END_BYTES = 16 * 1024 * 1024;
 /**
  * The reserve file is written only after free space has been ample for this long, so that the write

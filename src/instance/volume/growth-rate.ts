@@ -6,9 +6,15 @@
  */
 const WINDOW_MS = 5 * 60_000;
 const WINDOWS_KNOWN = 6;
-/** A shorter period is not meaningful, because WAL grows in whole segments. */
+/**
+ * The default minimum observation period. A shorter period is not meaningful, because WAL grows in
+ * whole segments.
+ */
 const KNOWN_AFTER_MS = 10_000;
-/** Minimum interval between stored samples. More would not improve the estimate. */
+/**
+ * The minimum interval between stored samples. More frequent samples would not improve the
+ * estimate.
+ */
 const EVERY_MS = 2_000;
 
 interface Sample {

@@ -43,7 +43,10 @@ export async function createReserveFile(path: string, bytes: number): Promise<vo
   await syncDirectory(dirname(path));
 }
 
-/** Halves the reserve only if it is complete, so that repeated calls preserve the other half. */
+/**
+ * Halves the reserve file only if it is at full size, so that repeated calls preserve the other
+ * half.
+ */
 export async function shrinkReserveFile(path: string, bytes: number): Promise<boolean> {
   if (!(await hasReserveFile(path, bytes))) return false;
   await truncate(path, Math.floor(bytes / 2));

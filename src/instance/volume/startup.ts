@@ -1,4 +1,7 @@
-/** Examines the data volume when the instance manager starts, and rechecks one that was refused. */
+/**
+ * Examines the data volume when the instance manager starts, and rechecks the volume periodically
+ * if it was rejected.
+ */
 import { access, constants } from 'node:fs/promises';
 import { type Log } from '../../adapters/log';
 import { errorMessage } from '../../core/errors';
@@ -11,12 +14,15 @@ import { EMPTY_VOLUME_MARKERS, openVolume, readVolumeMarkers, readVolume } from 
 
 export interface VolumeAtStartup {
   readonly volume: VolumeReport;
-  /** What earlier instance managers recorded in the volume. */
+  /** The state that earlier runs of the instance manager persisted on the volume. */
   readonly remembered: PersistedVolumeState;
 }
 
 const RECHECK_EVERY_MS = 3000;
-/** A file system that is mounted on the node later is visible only to a new container. */
+/**
+ * How long to wait for unusable shared storage before exiting. A file system that is mounted on the
+ * node after the container starts is visible only to a new container.
+ */
 const REMOUNT_MS = 30_000;
 const NOTHING: PersistedVolumeState = { marks: EMPTY_VOLUME_MARKERS, divergence: null };
 
@@ -40,15 +46,17 @@ export async function examineVolume(
   try {
     return { volume, remembered: { marks: await readVolumeMarkers(dataVolume), divergence } };
   } catch (error) {
-    // A marker may forbid starting PostgreSQL, for example after an interrupted pg_rewind.
+    // Reject the volume, because an unreadable marker might forbid starting PostgreSQL, for example
+    // after an interrupted pg_rewind.
     const detail = `could not read the marker files in ${dataVolume}: ${errorMessage(error)}`;
     return { volume: { kind: 'unusable', detail }, remembered: NOTHING };
   }
 }
 
 /**
- * Calls `exit` once a refused volume has been repaired, because only the entrypoint of a new
- * container can lock it. The check is read-only, since this process may not hold the lock.
+ * Calls `exit` once a rejected volume has been repaired, because only the entrypoint of a new
+ * container can lock the volume. The check is read-only, since this process might not hold the
+ * lock.
  */
 export function createVolumeCheckWorker(
   environment: InstanceEnvironment,
@@ -61,7 +69,8 @@ export function createVolumeCheckWorker(
     name: 'volume-check',
     intervalMs: RECHECK_EVERY_MS,
     maxBackoffMs: RECHECK_EVERY_MS,
-    // The delay lets the operator learn why the volume was refused before the container exits.
+    // Delay the first check, so that the reason for rejecting the volume reaches the operator
+    // before the container exits.
     isDue: () => performance.now() - startedAtMs >= RECHECK_EVERY_MS / 2,
     run: async () => {
       if (sharedFolder !== null && performance.now() - startedAtMs > REMOUNT_MS) {

@@ -61,8 +61,8 @@ const DIVERGED = 'diverged';
 const SPOOL = 'spool';
 const RESERVE = 'reserve';
 /**
- * Records the reclone request that created the data directory. Stored inside it, so that both move
- * together.
+ * Records the reclone request that created the data directory. The file is stored inside that
+ * directory, so that the two always move together.
  */
 const RECLONE_REQUEST_FILE = 'pgswarm-reclone';
 /** Entries that are meaningless without a data directory. */
@@ -222,8 +222,8 @@ export async function recordPrimaryTerm(volume: string, term: number): Promise<v
 }
 
 /**
- * Must be called before the data directory is replaced, because a clone is no evidence of what this
- * server committed as primary.
+ * Clears the recorded term unless it is marked lossless. Call this before replacing the data
+ * directory, because a clone cannot show which transactions this server committed as primary.
  */
 export async function clearPrimaryTerm(volume: string): Promise<void> {
   if ((await readLosslessTerm(volume)) === null) await remove(volume, TERM);
@@ -246,8 +246,8 @@ export async function markStrayWal(volume: string, strayLsn: Lsn): Promise<void>
 }
 
 /**
- * Call before running pg_rewind, which leaves a directory that must not be started if it is
- * interrupted.
+ * Marks a rewind as in progress. Call this before running pg_rewind, because an interrupted rewind
+ * leaves a data directory that must not be started.
  */
 export async function writeRewindMarker(volume: string, because: string): Promise<void> {
   await writeDurably(join(volume, REWINDING), `${because}\n`);
@@ -286,7 +286,10 @@ export async function removeStagingDirectory(volume: string): Promise<void> {
   await remove(volume, UNFINISHED);
 }
 
-/** Deletes the copy from before the last reclone, one file at a time so that it can be aborted. */
+/**
+ * Deletes the data directory that the last reclone replaced. Files are removed one at a time, so
+ * that the deletion can be aborted.
+ */
 export async function removeOldDataDirectory(volume: string, signal: AbortSignal): Promise<void> {
   await removeTree(join(volume, OLD), signal);
   await syncDirectory(volume);

@@ -5,7 +5,7 @@ import { type WorkerReport } from '../../core/workers';
 import { type Worker } from './worker';
 import { workerMachine } from './worker-machine';
 
-/** Pending workers must not keep the process alive. */
+/** A clock with unreferenced timers, so that waiting workers do not keep the process alive. */
 const clock = {
   setTimeout: (callback: () => void, ms: number): NodeJS.Timeout =>
     setTimeout(callback, ms).unref(),

@@ -149,7 +149,8 @@ export const workerMachine = setup({
         ],
         onError: [
           { guard: 'wasAborted', target: 'backingOff' },
-          // For example, PostgreSQL was stopped during the run.
+          // Ignore the error if the worker became disabled during the run, for example because
+          // PostgreSQL was stopped.
           { guard: 'isDisabled', target: 'checking' },
           {
             target: 'backingOff',

@@ -12,8 +12,8 @@ export interface Worker {
   /** Whether the task applies to this server now. A disabled worker neither runs nor fails. */
   isEnabled?(): boolean;
   /**
-   * Whether there is work at this interval. A skipped interval does not count as a success, and a
-   * failed run is retried regardless of the result.
+   * Whether the worker has anything to do now. A skipped run does not count as a success. After a
+   * failure, the run is retried even if this method returns false.
    */
   isDue?(): boolean;
   /** Does one bounded pass of the task, and throws if any part of it failed. */
