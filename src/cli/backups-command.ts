@@ -1,4 +1,4 @@
-/** The options of `pgswarm backups`, which lists either a running cluster or its off-site store. */
+/** Defines `pgswarm backups`, which lists the backups in a running cluster or an off-site store. */
 import { type Command } from 'commander';
 import { outputFormatOption } from './arguments';
 import { type StoreBackupsOptions } from './commands/store-backups';

@@ -52,8 +52,8 @@ export async function readSpec(store: Store, cluster: string): Promise<StoredRec
 }
 
 /**
- * Reads the state record, which any version may have written. Returns null until an operator has
- * created it.
+ * Reads the state record, which may have been written by a different pgswarm version. Returns null
+ * until an operator has created the record.
  */
 export async function readState(
   store: Store,
@@ -195,7 +195,10 @@ const EMPTY_OBSERVATION = {
   volumesRemoved: [],
 };
 
-/** Extracts the key fingerprints from the secret names, because older operators omit them. */
+/**
+ * Extracts the key fingerprints from the secret names, because older operators do not report
+ * fingerprints.
+ */
 function extractFingerprints(
   cluster: string,
   { secrets }: ObservedSwarm,

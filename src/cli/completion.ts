@@ -21,7 +21,10 @@ export type Completion =
   /** Use the shell's own file name completion. */
   | { readonly kind: 'files' };
 
-/** `words` are the arguments after the program name. The last is the one being completed. */
+/**
+ * Returns the completions for the last element of `words`, which holds the arguments after the
+ * program name.
+ */
 export async function completeCommandLine(
   program: Command,
   words: readonly string[],
@@ -113,7 +116,10 @@ async function argumentValues(
 
 export type Shell = 'bash' | 'zsh' | 'fish';
 
-/** Formats the result for the scripts: one candidate per line, then a tab and its description. */
+/**
+ * Formats the result for the completion scripts. Each line contains a candidate, optionally
+ * followed by a tab and a description.
+ */
 export const formatCompletion = (completion: Completion): string =>
   completion.kind === 'files'
     ? ':files'

@@ -9,7 +9,7 @@ import { type CliOutput } from './text/output';
 export interface FileValidationResult {
   /** The path as given on the command line. */
   readonly file: string;
-  /** Null if and only if one of the findings is an error. */
+  /** The parsed spec, or null if any finding is an error. */
   readonly spec: Spec | null;
   readonly document: unknown;
   readonly findings: readonly Finding[];

@@ -1,8 +1,8 @@
-/** Exit codes of every command. */
+/** Exit codes shared by all commands. */
 import { OperatingError } from '../core/errors';
 
 export const EXIT_SUCCESS = 0;
-/** Refused or failed; the reason is on standard error. */
+/** The command failed or its request was rejected. The reason is printed to standard error. */
 export const EXIT_FAILURE = 1;
 export const EXIT_USAGE = 2;
 

@@ -5,9 +5,9 @@ import { commandError } from './exit';
 import { type CliPorts } from './ports';
 
 /**
- * Refuses an image whose PostgreSQL major version differs from the cluster's. An image that this
- * Docker daemon does not have cannot be checked. In that case, the first server to run it reports
- * any mismatch and the rollout stops.
+ * Throws if the image's PostgreSQL major version differs from the cluster's. The check is skipped
+ * if this Docker daemon does not have the image. In that case, the first server to run the image
+ * reports any mismatch, which stops the rollout.
  */
 export async function assertImagePostgresVersion(
   { connect, signal }: CliPorts,

@@ -77,6 +77,6 @@ export const lazyCommands = {
   why: (): typeof Why => require('./commands/why') as typeof Why,
 };
 
-/** Loads the Docker client, the largest of these modules, on first use. */
+/** Opens the Swarm client. Its Docker library is the largest lazily loaded module. */
 export const openSwarm = (): SwarmAccess =>
   (require('./operator/swarm-access') as typeof Access).openSwarm();

@@ -76,7 +76,10 @@ function userName(): string {
   }
 }
 
-/** Grace period for a busy command after Ctrl-C. A sleeping command exits immediately. */
+/**
+ * How long a command may keep running after Ctrl-C before the process is forced to exit. A command
+ * that is waiting between polls exits immediately.
+ */
 const EXIT_GRACE_MS = 1_000;
 /** The conventional shell exit code for SIGINT. */
 const SIGINT_EXIT_CODE = 130;

@@ -14,7 +14,10 @@ import { type CliOutput } from './text/output';
 
 export interface CliPorts {
   readonly output: CliOutput;
-  /** Returns a client for the Swarm that the environment selects. It connects on first use. */
+  /**
+   * Returns a client for the Swarm selected by DOCKER_HOST or the Docker context. The client
+   * connects on first use.
+   */
   readonly connect: () => SwarmAccess;
   /** Aborted by Ctrl-C. */
   readonly signal: AbortSignal;
@@ -32,14 +35,20 @@ export interface SwarmAccess {
   readonly operator: OperatorClient;
   /** Manages the operator service. */
   installation(): Pick<InstallationClient, keyof InstallationClient>;
-  /** Manages images on this daemon, or on the one at `address`. `signal` aborts long operations. */
+  /**
+   * Returns an image client for the Docker daemon at `address`, which defaults to the current
+   * daemon. `signal` aborts long-running operations.
+   */
   images(signal: AbortSignal, address?: string): ImageClient;
   observe(cluster: string): Promise<ObservedSwarm>;
   /** Returns the image of the operator service, or null if the service does not exist. */
   operatorImage(): Promise<string | null>;
   /** Returns a service's log as a multiplexed Docker stream (see `operator/frames.ts`). */
   serviceLog(service: string, options: LogOptions): Promise<NodeJS.ReadableStream>;
-  /** Collects raw Docker data on the daemon and the cluster's services for a support bundle. */
+  /**
+   * Returns the Docker queries that collect information about the daemon and the cluster's services
+   * for a support bundle.
+   */
   facts(cluster: string): Promise<readonly SupportBundleQuery[]>;
   /** Inspects the whole Swarm, including its nodes and unrelated services. */
   examine(): Promise<SwarmDiagnostics>;
@@ -66,7 +75,10 @@ export interface LogOptions {
 /** Requests to the leading operator, forwarded by the operator that the CLI connects to. */
 export interface OperatorClient {
   cluster(name: string): Promise<ClusterStatusResponse>;
-  /** `since` is an ISO 8601 timestamp, or null for the entire retained history. */
+  /**
+   * Returns the cluster's events since the given ISO 8601 timestamp, or all retained events if
+   * `since` is null.
+   */
   history(name: string, since: string | null): Promise<readonly HistoryEntry[]>;
   /** Returns the leading operator's recent observations and decisions. */
   recordings(name: string): Promise<readonly Recording[]>;
@@ -76,9 +88,14 @@ export interface OperatorClient {
   superuser(name: string, by: string): Promise<Credentials>;
   /** Returns the CA certificate for clients, in PEM format. */
   authority(cluster: string): Promise<string>;
-  /** Returns the ID of the secret with the next root key, creating the secret if necessary. */
+  /**
+   * Returns the ID of the secret that holds the next root key, creating the secret if necessary.
+   */
   nextRootKey(): Promise<string>;
-  /** Returns the leading operator's version, or null if it is too old to report it. */
+  /**
+   * Returns the leading operator's version, or null if the operator is too old to support this
+   * request.
+   */
   version(): Promise<string | null>;
   /** Returns the web page's port and access token. Throws if the page is disabled. */
   page(): Promise<PageAccess>;

@@ -37,7 +37,7 @@ import { addVerboseOption, hasVerboseOption } from './verbose';
 
 type ExitCodeHandler = (code: ExitCode) => void;
 
-/** Builds the command-line parser. `finished` receives the exit code of the command that ran. */
+/** Builds the command-line parser. The callback receives the exit code of the command that ran. */
 export function buildProgram(basePorts: CliPorts, finished: ExitCodeHandler): Command {
   const ports: CliPorts = { ...basePorts, isVerbose: () => hasVerboseOption(program) };
   const program = new Command('pgswarm')

@@ -97,7 +97,7 @@ function compare(present: SpecRecord | null, offer: SpecRecord): SpecProposal {
   return { outcome: 'changed', before, present: spec, changes, consequences, record };
 }
 
-/** One line for each field that changes: `~ spec.primary  pg1 → pg2`. */
+/** Formats one line per changed field, for example `~ spec.primary  pg1 → pg2`. */
 export function formatSpecChanges(
   changes: readonly SpecChange[],
   paint: TextStyler,

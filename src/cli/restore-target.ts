@@ -21,9 +21,11 @@ export const addRecoveryTargetOptions = (command: Command): Command =>
     .option('--backup <ID>', 'start from this backup');
 
 /**
- * Parses the recovery target, or throws an error that lists all problems. The target action is
- * always `promote`. A server paused at the target would keep the locks of transactions in progress
- * at that point, notably on a table that was about to be dropped, and block inspection.
+ * Parses the recovery target, or throws an error that lists all problems.
+ *
+ * The target action is always `promote`, because a server paused at the target would still hold the
+ * locks of in-progress transactions. For example, the user could not inspect a table that was about
+ * to be dropped.
  */
 export function parseTargetOptions(options: RecoveryTargetOptions): RestoreTarget {
   const { time, lsn, xid, name, immediate, latest, exclusive, timeline } = options;

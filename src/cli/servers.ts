@@ -1,4 +1,4 @@
-/** Checks for a server named on the command line. */
+/** Validation helpers for commands that take a server name. */
 import { findClosestMatch } from '../core/spec/suggestions';
 import { type ServerSpec, type Spec } from '../core/spec/spec';
 import { type ClusterState } from '../core/state';

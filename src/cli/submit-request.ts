@@ -15,20 +15,28 @@ export interface UserRequest {
   readonly verb: string;
   /** The event message, which describes the request and names the user. */
   readonly message: string;
-  /** Returns the state with the request added, or the same object if nothing needs writing. */
+  /**
+   * Returns the state with the request added. Returning the input object unchanged skips the write.
+   */
   readonly grant: (state: ClusterState) => ClusterState;
 }
 
 export interface SubmitResult {
   readonly before: ClusterState;
-  /** The same as `before` when nothing had to be written. */
+  /** The updated state. This is the same object as `before` if the request changed nothing. */
   readonly after: ClusterState;
 }
 
-/** Writes can conflict with the leading operator's, but rarely this many times in a row. */
+/**
+ * Maximum number of write attempts. Conflicts with the leading operator's writes are expected, but
+ * rarely occur this many times in a row.
+ */
 const ATTEMPTS_MAX = 5;
 
-/** Submits a request. `grant` throws to refuse it, and is called again after a write conflict. */
+/**
+ * Submits a request. The `grant` callback can reject the request by throwing. After a write
+ * conflict, the callback is invoked again with the latest state.
+ */
 export async function submitRequest(
   ports: CliPorts,
   cluster: string,

@@ -1,7 +1,8 @@
 /**
- * Keeps concurrent `apply` commands from choosing the same subnet. The store has no transactions
- * across records, so a command holds a record named after the subnet until its spec is stored.
- * A claim left by a killed command blocks nothing: other clusters take the next subnet.
+ * Prevents concurrent `apply` commands from choosing the same subnet. The store has no multi-record
+ * transactions, so each command claims a subnet by creating a record named after it, and deletes
+ * the record once the spec is stored. A claim left behind by a killed command is harmless, because
+ * other clusters simply use the next subnet.
  */
 import { errorMessage, OperatingError } from '../core/errors';
 import { NO_CLUSTER } from '../core/names';
@@ -24,7 +25,10 @@ interface Claim {
 
 const ATTEMPTS_MAX = 100;
 
-/** Stores the spec of a new cluster, with a different subnet if its default has been taken. */
+/**
+ * Stores the spec of a new cluster. Chooses a different subnet if the default subnet is already in
+ * use.
+ */
 export async function acceptNewCluster(
   ports: CliPorts,
   offer: SpecSubmission,
@@ -43,7 +47,8 @@ export async function acceptNewCluster(
     const isOurs = claim.value.cluster === cluster;
     if (!isOurs) rivals.push(claim.value);
     try {
-      // Read after claiming: the previous holder has stored its spec by now.
+      // List the clusters only after claiming the subnet, so that the list includes any spec stored
+      // by the previous holder of the claim.
       const free = chooseClusterSubnet(
         cluster,
         [...(await listExistingClusters(store)), ...rivals],
@@ -68,7 +73,10 @@ export async function acceptNewCluster(
   throw new OperatingError('transient', 'SubnetContended', message);
 }
 
-/** Returns the current claim on the subnet, or null if it has just been released. */
+/**
+ * Tries to claim the subnet, and returns either the new claim or a competing claim. Returns null if
+ * the competing claim was released before it could be read.
+ */
 async function createOrRead(store: Store, claim: Claim): Promise<StoredRecord<Claim> | null> {
   const name = `pgswarm.subnet-${claim.subnet.replaceAll(/\D/g, '-')}.claim`;
   try {

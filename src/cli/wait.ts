@@ -10,7 +10,10 @@ import { createProgressPrinter } from './text/progress';
 export interface WaitGoal {
   readonly cluster: string;
   readonly seconds: number;
-  /** Completes "Timed out waiting for …", for example `orders to become ready`. */
+  /**
+   * Describes the goal, for example `orders to become ready`. This text follows "waiting for" in
+   * the timeout message.
+   */
   readonly missed: string;
   readonly isReached: (known: LoadedCluster) => boolean;
   /** Returns a problem that waiting cannot resolve, or null to keep waiting. */
@@ -20,17 +23,24 @@ export interface WaitGoal {
 export type BlockingProblem = Pick<Condition, 'reason' | 'message'>;
 
 const POLL_INTERVAL_MS = 500;
-/** Grace period for refusals that may be temporary, such as for a slightly lagging standby. */
+/**
+ * How long a blocking problem must persist before the command fails. Some problems are temporary,
+ * such as a standby that is lagging slightly.
+ */
 const REFUSAL_GRACE_PERIOD_MS = 10_000;
 
-/** Returns the cluster as it was when the goal was reached. Throws on refusal or timeout. */
+/**
+ * Waits until the goal is reached and returns the cluster's state at that time. Throws on timeout
+ * or if a problem blocks the goal.
+ */
 export async function waitForCluster(ports: CliPorts, goal: WaitGoal): Promise<LoadedCluster> {
   const startedMs = ports.clock.monotonicMs();
   const show = createProgressPrinter(ports);
   for (;;) {
     const seen = await pollCluster(ports, goal.cluster);
     if (seen.known !== null && goal.isReached(seen.known)) return seen.known;
-    // Do not show `steady`: the leading operator may not have read the request yet.
+    // Do not print the `steady` decision, which means that there is nothing to do. The leading
+    // operator may simply not have read the request yet.
     if (seen.known?.status.decision.rule !== 'steady') show(seen.sentence);
     const refused = seen.known === null ? null : goal.refused(seen.known);
     if (refused !== null) throw commandError(refused.reason, `${goal.cluster}: ${refused.message}`);
@@ -55,7 +65,8 @@ async function pollCluster(ports: CliPorts, cluster: string): Promise<PollResult
   try {
     const known = await loadCluster(ports, cluster);
     const { rule, because } = known.status.decision;
-    // A condition can lack evidence while the operator has nothing to do.
+    // Even if the operator has nothing to do, a required condition may still be waiting for
+    // reports. In that case, show the condition's message.
     const unmet = rule === 'steady' ? unmetRequirement(known.status) : undefined;
     return {
       known,
@@ -81,7 +92,10 @@ export interface ReadinessWaitOptions {
   readonly seconds: number;
 }
 
-/** Waits until the cluster is ready. Throws with the reason on refusal or timeout. */
+/**
+ * Waits until the cluster is ready. Throws on timeout or if a problem prevents the cluster from
+ * becoming ready.
+ */
 export async function waitUntilReady(
   ports: CliPorts,
   wait: ReadinessWaitOptions,
@@ -104,7 +118,7 @@ export async function waitUntilReady(
   }
 }
 
-/** Adds to a timeout or Ctrl-C error that the operation continues in the background. */
+/** Extends a timeout or Ctrl-C error with a note that the operation continues in the background. */
 export function addStillRunningHint(error: unknown, cluster: string): unknown {
   if (!(error instanceof OperatingError)) return error;
   if (error.code !== 'NotReachedInTime' && error.code !== 'Interrupted') return error;
@@ -126,7 +140,8 @@ function isReady(status: Status, generation: number): boolean {
     isServing(status) &&
     status.primary === status.declaredPrimary &&
     !isCreatingDatabases(status) &&
-    // A separate condition checks whether a delayed standby keeps up.
+    // Delayed standbys do not have to be streaming. A separate condition checks whether they are
+    // keeping up.
     status.servers.every(({ state, streaming, late }) => state === 'running' || streaming || late)
   );
 }
@@ -147,8 +162,8 @@ function createStabilityCheck({ clock }: CliPorts, ms: number): (isTrue: boolean
 }
 
 /**
- * Returns a filter that suppresses a refusal until both its reason and the related `state` have
- * been unchanged for the grace period.
+ * Returns a filter that suppresses a blocking problem until both its reason and the accompanying
+ * `state` string have remained unchanged for the grace period.
  */
 export function createGracePeriodFilter({
   clock,
@@ -175,7 +190,10 @@ const TRANSIENT_REASONS: readonly string[] = [
   'TargetLeaving',
 ];
 
-/** Returns the `PrimaryAsDeclared` condition if it is false for a lasting reason, else null. */
+/**
+ * Returns the `PrimaryAsDeclared` condition if it is false for a non-transient reason. Otherwise
+ * returns null.
+ */
 export const findPrimaryMismatch = ({ conditions }: Status): Condition | null =>
   conditions.find(
     ({ type, status, reason }) =>

@@ -145,7 +145,7 @@ async function apply(
   return { cluster: spec.cluster, generation: acceptance.generation, hasNewSettings };
 }
 
-/** Waits until the cluster is ready if `--wait` was given. */
+/** If `--wait` was specified, waits until the cluster is ready. */
 async function waitIfRequested(
   ports: CliPorts,
   { wait }: ApplyOptions,
@@ -171,7 +171,8 @@ function printResult(
   output.print(`${output.paint('strong', cluster)} ${outcome} (generation ${generation})`);
   for (const line of formatSpecChanges(proposal.changes, output.paint)) output.print(line);
   for (const line of formatConsequences(proposal.consequences, output.paint)) output.print(line);
-  // Print the expectations only for a new cluster. `plan` shows them at any time.
+  // Print the estimates only when a cluster is created. For an existing cluster, the user can see
+  // them with `pgswarm plan`.
   if (outcome !== 'created') return;
   output.print(
     `\n${formatExpectations(computeClusterEstimates(proposal.record.spec), output.paint)}`,

@@ -1,6 +1,6 @@
 /**
- * `pgswarm archive pause` and `resume`. While archiving is paused, WAL accumulates in the data
- * volumes, so the duration is limited.
+ * `pgswarm archive pause` and `resume`. A pause has a maximum duration, because WAL accumulates on
+ * the data volumes while archiving is paused.
  */
 import { ARCHIVE_PAUSE_MAX_MS } from '../../core/archive/pause';
 import { formatDuration } from '../../core/spec/quantities';

@@ -185,8 +185,9 @@ export function formatBackups(status: Status, now: Date): string {
 }
 
 /**
- * Describes how a backup differs from what was requested. In `because`, these remarks follow the
- * first clause, which identifies the requester.
+ * Describes how a backup differs from what was requested. The `because` field is a
+ * semicolon-separated list in which the first item identifies the requester and the remaining items
+ * describe the differences.
  */
 function backupRemarks({ id, because, partly }: BackupStatus): readonly string[] {
   const [, ...remarks] = because.split('; ');

@@ -10,7 +10,10 @@ import { completeCommandLine, formatCompletion, type NameLookup } from '../compl
 import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 
-/** Timeout for name lookups. Beyond this, typing the name is faster. */
+/**
+ * Timeout for name lookups. It is short because the user could type the name in less time than a
+ * slow lookup takes.
+ */
 const LOOKUP_TIMEOUT_MS = 1_500;
 
 export async function run(

@@ -15,13 +15,19 @@ import { buildBaseUri, type SessionRole } from '../text/uri';
 export interface ConnectOptions {
   readonly role: SessionRole;
   readonly withPassword?: boolean;
-  /** A database role declared in the spec. Defaults to the owner. */
+  /**
+   * The database role to log in as, which must be declared in the spec. Defaults to the database
+   * owner.
+   */
   readonly as?: string;
-  /** Defaults to the role's own database, or else the cluster's initial database. */
+  /**
+   * The database to connect to. Defaults to the role's own database if it has one, and otherwise to
+   * the cluster's initial database.
+   */
   readonly database?: string;
-  /** Defaults to a URI. */
+  /** The output format. Defaults to a URI. */
   readonly format?: ConnectionFormat;
-  /** Print the CA certificate instead. */
+  /** Print the CA certificate instead of the connection settings. */
   readonly ca?: boolean;
   /** Connect directly to the servers even if the cluster has an endpoint. */
   readonly direct?: boolean;
@@ -159,8 +165,9 @@ async function fetchPassword(
 }
 
 /**
- * Returns the server addresses with the most likely match first, because libpq tries them in order.
- * Delayed standbys are excluded for read-only sessions.
+ * Returns the server addresses in the order in which libpq should try them: the primary first for
+ * read-write sessions, and the standbys first for read-only sessions. Read-only sessions never use
+ * delayed standbys.
  */
 function listServerAddresses(
   { servers, primary }: Status,

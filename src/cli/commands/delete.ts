@@ -19,7 +19,10 @@ export interface DeleteOptions {
   readonly yes?: boolean;
 }
 
-/** Services stop one at a time, and a busy primary can take a minute to shut down. */
+/**
+ * The deletion timeout is long because services stop one at a time, and a busy primary can take a
+ * minute to shut down.
+ */
 const WAIT_SECONDS = 300;
 const POLL_INTERVAL_MS = 500;
 
@@ -66,8 +69,8 @@ export async function run(
 }
 
 /**
- * Refuses if another cluster was bootstrapped from one of these archive volumes. That cluster keeps
- * the volume mounted for as long as its spec contains `bootstrap`.
+ * Throws if another cluster was bootstrapped from one of this cluster's archive volumes. The other
+ * cluster keeps the volume mounted for as long as its spec contains `bootstrap`.
  */
 async function assertArchivesNotMounted(
   store: Store,

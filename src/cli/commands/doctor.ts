@@ -83,7 +83,8 @@ function formatDoctorFindings(findings: readonly DoctorFinding[], { paint }: Cli
   const blocks = findings.map(({ severity, what, why, remedy }) =>
     [
       wrapText(`${paint(TONES[severity], `${severity}:`)} ${what}`, 0),
-      // Omit the reason for notes to keep a healthy result short. `-o json` includes it.
+      // Findings with severity `note` are printed without their explanation, to keep the output
+      // short for a healthy Swarm. The JSON output always includes the explanation.
       ...(severity === 'note' ? [] : [wrapText(why, 2)]),
       ...(remedy === null ? [] : [wrapPreservingCommands(`→ ${remedy}`)]),
     ].join('\n'),

@@ -69,8 +69,8 @@ function printResult(ports: CliPorts, result: ScratchRestoreResult, isRemote: bo
 }
 
 /**
- * Refuses a drill or preview if the cluster has no primary, is paused, or already has a drill or
- * preview.
+ * Throws if a restore drill or preview cannot start because the cluster has no primary, is paused,
+ * or is already running a drill or preview.
  */
 export function assertCanStartScratchRestore({
   cluster,

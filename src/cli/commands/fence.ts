@@ -50,8 +50,8 @@ export async function runUnfence(
 ): Promise<ExitCode> {
   const { store } = ports.connect();
   const { spec } = (await readSpec(store, cluster)).value;
-  // Accept a fenced server that was removed from the spec. Otherwise it would still be fenced if it
-  // were added again.
+  // Allow unfencing a server that has been removed from the spec, so that the server is not still
+  // fenced if it is added back later.
   const fenced = (await readState(store, cluster))?.value.fenced ?? [];
   if (!fenced.includes(server)) requireServer(spec, server);
   const { before, after } = await submitRequest(ports, cluster, {
@@ -67,7 +67,9 @@ export async function runUnfence(
   return EXIT_SUCCESS;
 }
 
-/** Describes how fencing the server affects writes, or returns null if it does not. */
+/**
+ * Describes how fencing the server would affect writes. Returns null if writes would be unaffected.
+ */
 function fencingWarning(state: ClusterState, spec: Spec, server: string): string | null {
   if (state.fenced.includes(server)) return null;
   if (state.primary === server) {

@@ -57,7 +57,10 @@ async function findInstalledImage({ connect, signal }: CliPorts): Promise<Instal
   return { name, environment: image?.environment ?? [] };
 }
 
-/** A failed query is fatal, because incomplete data could make a used port appear free. */
+/**
+ * Returns the result of a Swarm query, or throws if the query failed. Continuing with incomplete
+ * data could select a port that is already in use.
+ */
 function requireValue<T>(result: DiagnosticResult<T>): T {
   if ('value' in result) return result.value;
   throw createInitError('InspectionFailed', result.unknown ?? 'the Swarm is unavailable.');

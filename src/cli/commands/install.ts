@@ -83,7 +83,10 @@ export async function runUpgrade(
 // ── shared by install and upgrade ────────────────────────────────────────────────────────────
 
 interface DeploymentRequest {
-  /** The image name, or null to keep the current image (the default one on first install). */
+  /**
+   * The image name. If null, an existing installation keeps its image and a new installation uses
+   * the default image.
+   */
   readonly name: string | null;
   readonly choices: Omit<InstallationOptions, 'image'>;
   readonly wait: number;
@@ -101,7 +104,10 @@ interface DeploymentResult {
   readonly known: ReadonlySet<string>;
 }
 
-/** Limits the attempts after concurrent service updates. Each one recomputes the spec. */
+/**
+ * Maximum number of attempts when the service is being updated concurrently. Each attempt
+ * recomputes the service spec.
+ */
 const ATTEMPTS_MAX = 5;
 
 async function deployOperators(
@@ -233,8 +239,8 @@ async function isOutdated(ports: CliPorts, spec: ServiceSpec): Promise<boolean> 
 }
 
 /**
- * Requires an image without a registry to exist on this manager, which must run an operator and
- * cannot pull the image.
+ * Throws if the image name includes no registry and the image is missing on this manager. The
+ * manager needs the image to run an operator, but has no registry to pull it from.
  */
 async function requireBuilt({ connect, signal }: CliPorts, image: string): Promise<void> {
   if (!isLocalImage(image) || (await connect().images(signal).find(image)) !== null) return;

@@ -89,8 +89,8 @@ function requireDump(
 }
 
 /**
- * Rejects a subscribed database, even a new one, because the subscription would copy rows into it
- * during the load.
+ * Throws if the spec declares a subscription for the database, even if the database does not exist
+ * yet. The subscription would copy rows into the database during the load.
  */
 function assertNoSubscriptions({ subscriptions = [] }: Spec, database: string): void {
   const names = subscriptions.filter((each) => each.database === database).map(({ name }) => name);

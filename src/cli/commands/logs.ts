@@ -42,7 +42,8 @@ async function showLog(
 ): Promise<void> {
   const { output } = ports;
   const { paint, isTerminal } = output;
-  // Redirected output stays valid JSON, which already includes the server name.
+  // Omit the prefix when output is redirected, so that each line remains valid JSON. The JSON
+  // already includes the server name.
   const prefix = label === null || !isTerminal ? '' : `${paint('strong', label)}  `;
   const isFollowed = options.follow === true;
   const service = serviceName(cluster, name);

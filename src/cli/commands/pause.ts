@@ -48,7 +48,10 @@ export async function runResume(ports: CliPorts, cluster: string): Promise<ExitC
   return EXIT_SUCCESS;
 }
 
-/** Pausing in the middle of a primary change could leave no server accepting writes. */
+/**
+ * Throws during a switchover or failover, because pausing midway could leave the cluster without a
+ * writable server.
+ */
 function assertNoPrimaryChange({ change, cluster }: ClusterState): void {
   if (change === null || change.phase === 'electing') return;
   const sentence = `Cannot pause ${cluster}: a ${change.kind} from ${change.from} to ${change.to ?? 'another server'} is in progress. Retry when it has finished.`;

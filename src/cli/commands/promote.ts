@@ -1,7 +1,8 @@
 /**
- * `pgswarm promote`: requests an immediate change of primary. Requests that cannot succeed are
- * refused here. The operator evaluates all others by the rules that `pgswarm why` shows. A request
- * that times out is withdrawn, so that the primary does not change unexpectedly hours later.
+ * `pgswarm promote`: requests an immediate switchover or failover. The CLI rejects requests that
+ * cannot succeed, and the operator evaluates the rest using the rules shown by `pgswarm why`. A
+ * request that times out is withdrawn, so that the primary does not change unexpectedly hours
+ * later.
  */
 import { OperatingError } from '../../core/errors';
 import { formatDuration } from '../../core/spec/quantities';
@@ -80,7 +81,7 @@ function describeRequestFlags({ acceptsLoss, primaryIsDead }: PromotionRequest):
   );
 }
 
-/** Refuses a promotion that the current state record rules out. */
+/** Throws if the state record shows that the server cannot be promoted. */
 function assertCanPromote(
   { spec, state }: Pick<ClusterView, 'spec' | 'state'>,
   server: string,
@@ -101,7 +102,8 @@ function assertCanPromote(
     const sentence = `${server} is fenced. Unfence it first: pgswarm unfence ${cluster} ${server}`;
     throw commandError('Fenced', sentence);
   }
-  // On shared storage the server needs no data of its own; it takes over the primary's.
+  // With shared storage, the server needs no data of its own because it takes over the primary's
+  // data directory.
   if (volumes[server] === undefined && !usesSharedStorage({ spec })) {
     throw commandError(
       'NoData',
@@ -180,8 +182,8 @@ async function waitUntilPrimary(
 }
 
 /**
- * Waits briefly for synchronous standbys to reconnect to the new primary. If they do not, the
- * result shows that commits are still blocked.
+ * Waits briefly for synchronous standbys to reconnect to the new primary. On timeout, returns the
+ * latest cluster state, which shows that commits are still blocked.
  */
 async function waitForSynchronousStandbys(
   ports: CliPorts,
@@ -205,7 +207,8 @@ async function waitForSynchronousStandbys(
     },
   };
   return await waitForCluster(ports, goal).catch((error: unknown) => {
-    // The promotion has succeeded, and the result reports that commits are still waiting.
+    // Do not fail the command, because the promotion itself succeeded. The output will mention that
+    // commits are still blocked.
     if (error instanceof OperatingError) return last;
     throw error;
   });
@@ -216,8 +219,8 @@ const STANDBY_RECONNECT_SECONDS = 10;
 const WITHDRAWN_MESSAGE = 'No server was promoted, and the request has been withdrawn';
 
 /**
- * Detects that the operator aborted the switchover. Submitting a request clears any earlier
- * refusal, so a recorded refusal belongs to this request.
+ * Checks whether the operator aborted the switchover, which it records in `state.refusal`.
+ * Submitting a request clears that field, so any value found there applies to the current request.
  */
 function findAbortedSwitchover({ view }: LoadedCluster, to: string): BlockingProblem | null {
   const { change, refusal: last } = view.state;
@@ -225,14 +228,17 @@ function findAbortedSwitchover({ view }: LoadedCluster, to: string): BlockingPro
   return { reason: 'GivenUp', message: `the switchover was aborted: ${last.because}` };
 }
 
-/** Returns the condition that blocks the promotion. Ignores conditions during a change. */
+/**
+ * Returns the condition that blocks the promotion, if any. Always returns null while a switchover
+ * or failover is in progress.
+ */
 function findPromotionBlocker({ view, status }: LoadedCluster): BlockingProblem | null {
   return view.state.change === null ? findPrimaryMismatch(status) : null;
 }
 
 /**
- * Withdraws the request (any request, if null) unless the operator has already acted on it. Returns
- * true if it was withdrawn.
+ * Withdraws a promotion request unless the operator has already acted on it. If `request` is null,
+ * withdraws whichever request is pending. Returns true if a request was withdrawn.
  */
 async function withdrawRequest(
   ports: CliPorts,

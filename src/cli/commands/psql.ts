@@ -94,7 +94,10 @@ function noteLocalFiles(
   if (hint !== null) output.note(hint);
 }
 
-/** Returns the connection settings as libpq variables, leaving psql's arguments to the user. */
+/**
+ * Returns the connection settings as libpq environment variables, so that the user has full control
+ * of psql's arguments.
+ */
 export function libpqEnvironment(
   { cluster, servers, postgres }: Spec,
   state: Pick<ClusterState, 'primary' | 'restore'> | null,
@@ -176,8 +179,8 @@ function collector(): { readonly stream: Writable; readonly text: () => string }
 }
 
 /**
- * Returns this process's streams. A terminal is put in raw mode, because psql handles line editing,
- * completion and paging.
+ * Returns this process's standard streams. If they are attached to a terminal, the terminal is put
+ * in raw mode so that psql can handle line editing, completion and paging.
  */
 function processStreams(): ExecutionStreams {
   const { stdin, stdout, stderr } = process;

@@ -121,7 +121,10 @@ function assertCanReclone(state: ClusterState | null, server: string): void {
   }
 }
 
-/** A server whose volume was never recorded, or already forgotten, is cloned automatically. */
+/**
+ * Throws if no data volume is recorded for the server. Such a server is cloned automatically, so a
+ * reclone request is unnecessary.
+ */
 function assertVolumeRecorded(state: ClusterState | null, server: string): void {
   if (state?.volumes[server] === undefined) {
     throw commandError(

@@ -48,7 +48,10 @@ export async function run(
   return EXIT_SUCCESS;
 }
 
-/** Orders the primary last, so that it keeps running if a standby fails to start. */
+/**
+ * Returns the servers in restart order. The primary comes last, so that it keeps running if a
+ * standby fails to start.
+ */
 function restartOrder(spec: Spec, { primary, fenced }: ClusterState, server?: string): string[] {
   if (server !== undefined) return [server];
   return spec.servers

@@ -49,7 +49,10 @@ function unknownStateError({ silence }: LoadedCluster, cluster: string): Error {
   return commandError('StateUnknown', sentence);
 }
 
-/** Returns the leading operator's node. `holder` is the node, a dash and a 36-character ID. */
+/**
+ * Returns the node on which the leading operator runs. The `holder` field has the form
+ * `<node>-<36-character ID>`.
+ */
 async function nodeOfLeader(store: Store): Promise<string | null> {
   const record = await store.read<LeaderRecord>(LEADER_RECORD);
   return record === null || record.value.released ? null : record.value.holder.slice(0, -37);

@@ -17,7 +17,7 @@ import {
 import { withImage } from '../../core/transitions/maintenance';
 
 export interface UpgradeServersOptions {
-  /** Defaults to the operator's image. */
+  /** The image to upgrade to. Defaults to the operator's image. */
   readonly image?: string;
   readonly wait: number;
 }
@@ -101,8 +101,9 @@ async function waitUntilDone(
 }
 
 /**
- * True when all containers are up to date and serving, or when only a supervised primary remains
- * for the user to restart.
+ * Returns true when all containers are up to date and the cluster is serving clients. With
+ * `update.primary: supervised`, also returns true when the only remaining step is a manual restart
+ * of the primary.
  */
 function isDone({ view, status }: LoadedCluster, image: string): boolean {
   if (view.state.image !== image || view.state.restart !== null || view.swarm === null) {

@@ -17,14 +17,20 @@ import { type ClusterStatusResponse } from '../../operator/operator';
 import { type PageAccess } from '../../operator/page';
 import { type Credentials, type OperatorClient } from '../ports';
 
-/** A response normally takes milliseconds, provided that there is a leading operator. */
+/**
+ * Timeout for operator requests. A response normally arrives within milliseconds if there is a
+ * leading operator.
+ */
 const RESPONSE_TIMEOUT_MS = 5_000;
 
 const SOCAT = ['socat', '-', `UNIX-CONNECT:${OPERATOR_SOCKET}`];
 
 type Tunnel = (command: readonly string[]) => Promise<Duplex>;
 
-/** `tunnel` connects to a program in the operator's container. */
+/**
+ * Creates an operator client. `tunnel` runs a command in the operator's container and returns a
+ * stream connected to that command.
+ */
 export function createOperatorClient(tunnel: Tunnel): OperatorClient {
   const dial = (): Promise<Duplex> =>
     existsSync(OPERATOR_SOCKET) ? Promise.resolve(connect(OPERATOR_SOCKET)) : tunnel(SOCAT);

@@ -13,9 +13,12 @@ import { readFrames } from './frames';
 /** A program to run, and the local streams to attach to it. */
 export interface ExecRequest {
   readonly command: readonly string[];
-  /** `NAME=value` entries. Anyone with access to the Docker daemon can read them. */
+  /**
+   * Environment variables in `NAME=value` form. They are visible to anyone with access to the
+   * Docker daemon.
+   */
   readonly environment: readonly string[];
-  /** Defaults to the container's user. */
+  /** The user to run the program as. Defaults to the container's user. */
   readonly user?: string;
   readonly streams: ExecutionStreams;
 }
@@ -94,8 +97,8 @@ export class DockerExec {
     const container = await this.#findOperator();
     const attached = { AttachStdin: true, AttachStdout: true, AttachStderr: true };
     const Tty = options.Tty ?? false;
-    // The connection stays open even if Docker rejects the request. It must be aborted, or it would
-    // keep this process from exiting.
+    // The connection stays open even if Docker rejects the request, and an open connection would
+    // prevent this process from exiting. Abort it explicitly on failure.
     const refused = new AbortController();
     const hijacked = { hijack: true, stdin: true, abortSignal: refused.signal };
     try {

@@ -14,7 +14,10 @@ import { createProgressPrinter } from '../text/progress';
 const LINES_KEPT = 15;
 const NO_LAYERS: LayerProgress = new Map();
 
-/** Prints Docker's progress. `attempt` completes "Could not …", for example `build pgswarm`. */
+/**
+ * Prints Docker's progress. `attempt` names the operation, such as `build pgswarm`, and follows
+ * "Could not" in the error message.
+ */
 export async function showDockerProgress(
   ports: CliPorts,
   messages: DockerProgressStream,

@@ -1,6 +1,7 @@
 /**
- * Docker sends standard output and standard error over one connection, in frames: one byte for the
- * stream, three of padding, four for the length (Docker API v1.41, `ContainerAttach`).
+ * Docker multiplexes standard output and standard error over one connection. Each frame starts with
+ * a header of one byte for the stream type, three bytes of padding and four bytes for the payload
+ * length (Docker API v1.41, `ContainerAttach`).
  */
 
 export type FrameStream = 'stdout' | 'stderr';
@@ -8,7 +9,10 @@ export type FrameStream = 'stdout' | 'stderr';
 const HEADER_BYTES = 8;
 const STDERR = 2;
 
-/** Returns a chunk handler that passes each frame's payload to `found`, possibly in parts. */
+/**
+ * Returns a chunk handler that passes each frame's payload to the callback. A payload that spans
+ * several chunks is delivered in several calls.
+ */
 export function readFrames(
   found: (stream: FrameStream, bytes: Buffer) => void,
 ): (chunk: Buffer) => void {

@@ -1,19 +1,22 @@
 /**
- * Retries requests to the leading operator. A change of leader takes only seconds, so commands wait
- * for it rather than fail.
+ * Retries requests to the leading operator. Electing a new leader takes only seconds, so commands
+ * wait for the election instead of failing.
  */
 import { OperatingError } from '../../core/errors';
 import { loadCluster, type LoadedCluster } from '../cluster';
 import { type CliPorts } from '../ports';
 import { createProgressPrinter } from '../text/progress';
 
-/** Long enough for a Swarm leader election followed by an operator takeover. */
+/**
+ * How long to keep retrying. This allows for a Swarm leader election followed by an operator leader
+ * election.
+ */
 const LEADER_TIMEOUT_MS = 20_000;
 const RETRY_INTERVAL_MS = 500;
 
 /**
- * Runs `question`, retrying and showing progress while there is no leading operator. Throws on a
- * permanent error, on timeout, or on Ctrl-C.
+ * Sends a request to the leading operator. While there is no leader, retries and shows progress.
+ * Throws on a permanent error, on timeout, or on Ctrl-C.
  */
 export async function queryLeaderWithRetry<T>(
   ports: CliPorts,
@@ -25,7 +28,8 @@ export async function queryLeaderWithRetry<T>(
     try {
       return await question();
     } catch (error) {
-      // `stale` can mean that the operator's container has just disappeared, so retry it too.
+      // Also retry `stale` errors, which can occur when the operator's container has just been
+      // removed.
       const isRetryable =
         error instanceof OperatingError && (error.kind === 'transient' || error.kind === 'stale');
       if (!isRetryable || ports.clock.monotonicMs() >= deadlineMs) throw error;

@@ -4,13 +4,16 @@ import { readFrames } from './frames';
 import { splitLines } from '../text/log-lines';
 import { type CliPorts, type LogOptions } from '../ports';
 
-/** Idle timeout. The manager waits for every node that ran the service, even unreachable ones. */
+/**
+ * How long to wait for more log data. A timeout is needed because the Swarm manager waits for every
+ * node that ran the service, including unreachable nodes.
+ */
 const IDLE_TIMEOUT_MS = 10_000;
 const INCOMPLETE_LOG_WARNING = 'The log may be incomplete because a node did not respond.';
 
 /**
- * Calls `found` for each line until the log ends or the user presses Ctrl-C. When not following the
- * log, it also stops, with a warning, after `silentMs` without data.
+ * Invokes the callback for each line until the log ends or the user presses Ctrl-C. Unless
+ * `isFollowed` is set, also stops with a warning if no data arrives for `silentMs`.
  */
 export async function followLog(
   { connect, signal, output }: CliPorts,

@@ -22,7 +22,10 @@ export interface RegistryLogins {
   addToService(spec: ServiceSpec, secrets: SecretIdsByName): Promise<ServiceSpec>;
 }
 
-/** `image` is the operator image. The server images are looked up in the Swarm. */
+/**
+ * Looks up the registry credentials for the given operator image and for the server images used in
+ * the Swarm.
+ */
 export async function findRegistryLogins(ports: CliPorts, image: string): Promise<RegistryLogins> {
   const installation = ports.connect().installation();
   const registries = listImageRegistries([image, ...(await installation.serverImages())]);

@@ -1,4 +1,7 @@
-/** Accesses the Swarm and the operator through the Docker daemon that the environment selects. */
+/**
+ * Accesses the Swarm and the operator through the Docker daemon selected by DOCKER_HOST or the
+ * Docker context.
+ */
 import { performance } from 'node:perf_hooks';
 import { OperatingError } from '../../core/errors';
 import { CLUSTER_LABEL, OPERATOR_SERVICE } from '../../core/names';

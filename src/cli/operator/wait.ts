@@ -21,10 +21,15 @@ export interface RolloutWaitOptions {
 }
 
 const POLL_INTERVAL_MS = 500;
-/** How long the operators must stay running. Matches Swarm's update monitoring period. */
+/**
+ * How long the operators must stay running before the rollout counts as successful. Matches Swarm's
+ * update monitoring period.
+ */
 const STABILITY_PERIOD_MS = 5_000;
 
-/** Returns once all operators are running. Otherwise throws with the error from Swarm. */
+/**
+ * Waits until all operators are running. If the rollout fails, throws the error reported by Swarm.
+ */
 export async function waitForOperators(ports: CliPorts, wait: RolloutWaitOptions): Promise<void> {
   const { clock } = ports;
   const startedMs = clock.monotonicMs();
@@ -39,8 +44,8 @@ export async function waitForOperators(ports: CliPorts, wait: RolloutWaitOptions
     if (runningSinceMs !== null && nowMs - runningSinceMs >= STABILITY_PERIOD_MS) return;
     show(progress.sentence);
     const refused = trouble === null ? null : { reason: 'OperatorsFail', message: trouble };
-    // An error that moves from node to node is temporary: each new operator has to wait for its
-    // predecessor to release the port.
+    // Fail only if the same error persists. During a normal rollout, each node briefly reports an
+    // error while its new operator waits for the old operator to release the port.
     const problem = patience(refused, trouble ?? '');
     if (problem !== null) throw rolloutStuckError(problem.message, wait);
     if (nowMs - startedMs >= wait.seconds * 1000) {
@@ -55,7 +60,7 @@ export async function waitForOperators(ports: CliPorts, wait: RolloutWaitOptions
 
 interface RolloutSnapshot {
   readonly progress: RolloutProgress;
-  /** The task error that blocks the rollout, or null if none needs attention. */
+  /** The task error that is blocking the rollout, if any. */
   readonly trouble: string | null;
 }
 

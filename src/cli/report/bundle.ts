@@ -1,4 +1,7 @@
-/** Collects a support bundle. A file that cannot be collected contains the error instead. */
+/**
+ * Collects a support bundle. If the data for a file cannot be collected, the error message is
+ * written to that file instead.
+ */
 import { errorMessage, OperatingError } from '../../core/errors';
 import { serviceName, OPERATOR_SERVICE } from '../../core/names';
 import { type SpecRecord } from '../../core/spec/spec';
@@ -57,7 +60,8 @@ export async function collectSupportBundle(
 
 function serializeEntry(path: string, value: unknown): string {
   if (typeof value === 'string') return `${value.trimEnd()}\n`;
-  // Recordings can take megabytes, so write one per line without indentation.
+  // Recordings can be several megabytes in size, so write each on a single line without
+  // indentation.
   const isLines = path === RECORDINGS && Array.isArray(value);
   return isLines
     ? value.map((each) => `${JSON.stringify(each)}\n`).join('')

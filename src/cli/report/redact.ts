@@ -2,16 +2,22 @@
 
 export const REDACTION_PLACEHOLDER = '[hidden]';
 
-/** Names of fields and parameters with secret values. `passfile` is only a path and is kept. */
+/**
+ * Matches the names of fields and parameters that hold secrets. `passfile` is not redacted, because
+ * its value is only a path.
+ */
 const SECRET_NAME =
   /pass(?:word|phrase|wd)|secret(?!name|id|s?$)|radiussecrets|token|(?:control|root|private)_?key|conninfo/i;
 
 const NAMES = String.raw`passw(?:or)?d|passphrase(?:_command)?|pass|secrets?|token|(?:secret|access|api|account|encryption|private)[_-]?(?:access[_-]?)?key`;
-/** The separator between name and value. Quotes are escaped in JSON nested in a JSON string. */
+/**
+ * Matches the separator between a name and its value. The optional backslash handles the escaped
+ * quotes of JSON that is embedded in a JSON string.
+ */
 const EQUALS = String.raw`\\?["']?\s*[=:]\s*`;
 /**
- * Value syntaxes. The first matches doubled quotes, as in primary_conninfo = 'password=''x'''. The
- * last matches an unquoted or truncated value.
+ * Patterns for the ways a value can be quoted. The first matches doubled quotes, as in
+ * primary_conninfo = 'password=''x'''. The last matches an unquoted or truncated value.
  */
 const VALUES = [
   String.raw`''[^']+''`,
@@ -51,7 +57,10 @@ export function redactText(text: string, known: readonly string[]): string {
   return SECRET_TEXT.reduce((rest, [pattern, by]) => rest.replaceAll(pattern, by), hidden);
 }
 
-/** Recursively redacts fields with secret names, and secrets within strings. */
+/**
+ * Recursively redacts the values of fields whose names indicate a secret, as well as secrets
+ * embedded in strings.
+ */
 export function redactValue(value: unknown, known: readonly string[]): unknown {
   if (typeof value === 'string') return redactText(value, known);
   if (Array.isArray(value)) return value.map((each) => redactValue(each, known));
@@ -64,6 +73,9 @@ export function redactValue(value: unknown, known: readonly string[]): unknown {
   );
 }
 
-/** Only strings are secret. A number is a count, and nested values are checked separately. */
+/**
+ * Only string values are treated as secrets. Numeric fields hold counts, and nested objects are
+ * redacted recursively by the caller.
+ */
 const isSecret = (name: string, value: unknown): boolean =>
   typeof value === 'string' && SECRET_NAME.test(name);

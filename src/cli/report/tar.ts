@@ -1,9 +1,9 @@
-/** A tar archive of small files. */
+/** Builds an in-memory tar archive from small text files. */
 import { buffer } from 'node:stream/consumers';
 import { tarStream } from '../../adapters/files/tar';
 
 export interface TarFile {
-  /** Path within the archive, separated by forward slashes. */
+  /** Path within the archive, using forward slashes as separators. */
   readonly path: string;
   readonly text: string;
 }

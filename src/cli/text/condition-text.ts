@@ -1,4 +1,7 @@
-/** The part of `pgswarm status` that lists problems, missing evidence and warnings. */
+/**
+ * Formats the part of `pgswarm status` that lists failed conditions, conditions that could not be
+ * checked, and warnings.
+ */
 import { conditionHeadline } from '../../core/conditions/headlines';
 import { AWAITING_EVIDENCE } from '../../core/conditions/tracking';
 import { SERVER_UNAVAILABLE } from '../../core/conditions/verdict';
@@ -28,7 +31,7 @@ export function formatConditions(
   ];
 }
 
-/** Formats a false condition with its headline, cause and runbook. */
+/** Formats a failed condition with its headline, cause and runbook. */
 export function formatFailedCondition(
   { type, reason, message, since }: Condition,
   now: Date,

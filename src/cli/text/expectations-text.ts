@@ -10,7 +10,7 @@ const FAULTS: Readonly<Record<Fault, string>> = {
   swarmLeader: 'primary node and Swarm leader',
 };
 
-/** Explained in docs/reference/expectations.md. */
+/** Formats a cluster's estimates. See docs/reference/expectations.md for what they mean. */
 export function formatExpectations(expected: ClusterEstimates, paint: TextStyler): string {
   const { outages, caveat, loss, wal, archive } = expected;
   const rows = outages.map(({ fault, bestMs, typicalMs, worstMs }) => [

@@ -1,11 +1,17 @@
-/** Describes the data that a promotion may lose, before the user accepts the loss. */
+/**
+ * Describes the potential data loss of a promotion, so that the user can decide whether to accept
+ * it.
+ */
 import { lastKnownPrimaryLsn, highestReceivedLsn } from '../../core/failover/candidates';
 import { lagBytes, type Lsn } from '../../core/postgres/lsn';
 import { type ServerView, type ClusterView } from '../../core/situation';
 import { commandError } from '../exit';
 import { formatAge, formatByteCount } from './quantity-text';
 
-/** Returns the statements of the warning. Throws if the target's received LSN is unknown. */
+/**
+ * Returns the data loss warning as a list of sentences. Throws if the last LSN received by the
+ * target is unknown.
+ */
 export function describeExpectedLoss(view: ClusterView, target: ServerView): readonly string[] {
   const received = highestReceivedLsn(target);
   const primary = view.state.primary ?? 'the primary';

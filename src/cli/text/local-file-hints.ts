@@ -1,7 +1,10 @@
 /** Hints for commands that were given a local file, which the containers in the Swarm cannot read. */
 
 const STANDARD_INPUT: readonly string[] = ['-', '/dev/stdin'];
-/** psql's `-f` or `--file`, possibly after flags that take no value, and an attached file name. */
+/**
+ * Matches psql's `-f` or `--file` option, including `-f` combined with other short flags, as in
+ * `-qf`. Captures the file name if it is part of the same argument.
+ */
 const FILE_OPTION = /^(?:(-[01aAbeEHnqsStwWxXz]*f)|--file(?:=|$))(.*)$/s;
 
 const shellQuote = (word: string): string =>
@@ -17,7 +20,10 @@ export function loadFileHint(cluster: string, file: string, database: string): s
   return `pgswarm load takes the id of a backup, not a file. To restore a local file into an existing database, run:\n  ${command()}`;
 }
 
-/** Rewrites `command -- args` to use standard input. Returns null if the arguments name no file. */
+/**
+ * Returns a hint that shows how to pass the files to psql on standard input, or null if the
+ * arguments do not name a file.
+ */
 export function psqlFileHint(command: string, args: readonly string[]): string | null {
   const files: string[] = [];
   const rewritten: string[] = [];

@@ -3,7 +3,7 @@ import { type TextStyler, type TextStyle } from './output';
 
 const TONES: Readonly<Record<string, TextStyle>> = { error: 'bad', warn: 'warn', debug: 'dim' };
 
-/** Fields that are the same on every line of a server. */
+/** Fields that are hidden because they have the same value in all of a server's log lines. */
 const OMITTED_FIELDS: readonly string[] = ['cluster', 'server', 'component', 'node'];
 
 /** Splits a stream of chunks into lines. `flush` emits a final unterminated line. */

@@ -38,7 +38,7 @@ const colourTextStyler: TextStyler = (tone, text) =>
 
 const CLEAR_SCREEN = '\u001b[H\u001b[2J';
 
-/** Creates an `CliOutput` on the standard streams of this process. */
+/** Creates a `CliOutput` that uses the standard streams of this process. */
 export function createStandardOutput(environment = process.env): CliOutput {
   const { stdin, stdout, stderr } = process;
   const isTerminal = stdout.isTTY;
@@ -91,7 +91,10 @@ const WIDTH_MAX = 80;
 const WIDTH_MIN = 20;
 const GAP = 2;
 
-/** The terminal width, or Infinity without a terminal. Global because a process has only one. */
+/**
+ * The terminal width, or Infinity if output is not a terminal. This variable is global because a
+ * process has at most one terminal.
+ */
 let terminalColumns = Infinity;
 const wrapWidth = (): number => Math.min(WIDTH_MAX, terminalColumns);
 
@@ -137,7 +140,7 @@ function wrappedColumnWidth(widths: readonly number[], wide: number, least: numb
   return Math.min(own, Math.max(least + GAP, wrapWidth() + GAP - others));
 }
 
-/** The first column is the title of each paragraph. */
+/** Formats each row as a paragraph, using the value in the first column as its title. */
 function formatStackedTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const [, ...names] = head;
   const nameWidth = Math.max(0, ...names.map(({ length }) => length));

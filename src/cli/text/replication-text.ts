@@ -41,7 +41,10 @@ const standbyTable = (standbys: readonly ServerStatus[]): string =>
   );
 const STATE_COLUMN = 2;
 
-/** Returns one row per WAL position. Only the first row has the per-standby columns. */
+/**
+ * Returns one row per WAL position. The standby's name, upstream and state appear only in the first
+ * row.
+ */
 function standbyRows(name: string, replication: ReplicationStatus): readonly (readonly string[])[] {
   const { from, state, synchronous, positions } = replication;
   const about = [name, from, state, synchronous ?? '-'];

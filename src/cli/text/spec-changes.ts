@@ -23,7 +23,8 @@ export function listSpecChanges(before: Spec, after: Spec): readonly SpecChange[
     .map((path) => ({ path, from: old.get(path) ?? null, to: fields.get(path) ?? null }))
     .filter(({ from, to }) => from !== to)
     .map((change) => withEffect(change, before, after));
-  // A section that differs always gets a line, even if the formatted values are equal.
+  // List every changed section of the spec, even if its old and new values look identical after
+  // formatting.
   const shown = new Set(formatted.map(sectionOf));
   const others = specDifferences(before, after).filter((each) => !shown.has(sectionOf(each)));
   return [...formatted, ...others];
@@ -162,7 +163,7 @@ function windowFields({ window }: Spec['update']): Field[] {
   });
 }
 
-/** The fields that are not null, including those of nested objects. */
+/** Flattens an object recursively into path and value pairs, omitting null values. */
 const flattenFields = (at: string, fields: object): Field[] =>
   Object.entries(fields as Record<string, string | boolean | object | null>).flatMap(
     ([field, value]): Field[] => {

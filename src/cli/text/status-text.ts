@@ -1,4 +1,7 @@
-/** Formats a status for 80 columns, with the current state first and problems after it. */
+/**
+ * Formats a cluster's status for an 80-column terminal. The current state comes first, followed by
+ * any problems.
+ */
 import {
   selectBestRecoveryWindow,
   type RecoveryWindowPoint,
@@ -113,7 +116,10 @@ const connectionsText = ({ cluster, servers }: Status): readonly string[] =>
     return [`connections: ${used} of ${allowed} in use on ${name}${way}`];
   });
 
-/** Shows the commit of the current spec, or the user who has overridden it with `apply`. */
+/**
+ * Shows the Git commit that the current spec came from, or the user who overrode the Git version
+ * with `pgswarm apply`.
+ */
 function sourceText({ source, followed }: Status, now: Date): readonly string[] {
   if (source.kind === 'git') {
     const { path, commit } = source;
@@ -165,7 +171,10 @@ function recoveryText({ cluster, servers }: Status, now: Date): readonly string[
   return [`point-in-time recovery: from ${text(points.earliest)} to ${text(points.latest)}${gaps}`];
 }
 
-/** Smaller archive lag is not shown, because it is sampled only once a second. */
+/**
+ * Archive lag below this threshold is not shown as an exact value, because the lag is sampled only
+ * once a second.
+ */
 const ARCHIVE_LAG_THRESHOLD_MS = 5000;
 
 function archivesText({ servers }: Status): readonly string[] {
@@ -193,7 +202,10 @@ function offSiteText({ offSite }: Status): readonly string[] {
   return offSite === undefined ? [] : [`off-site: ${offSiteSummary(offSite)}`];
 }
 
-/** Summarizes each subscription. The cause of a stall is shown in the condition instead. */
+/**
+ * Summarizes each subscription. The cause of a stall is omitted here, because it is already printed
+ * with the cluster's conditions.
+ */
 const subscriptionsText = ({ subscriptions = [] }: Status): readonly string[] =>
   subscriptions.map(({ name, tables, copied, copiedBytes, lagBytes, ...each }) => {
     const { errors, problem, lacksSince } = each;
@@ -294,7 +306,7 @@ function changeText(change: LastChange, now: Date): string {
   return `last change: ${[what, `${formatAge(change.at, now)} ago`, ...facts].join(', ')}`;
 }
 
-/** Describes a primary change, followed by its write downtime and data loss. */
+/** Returns phrases that describe a change of primary, its write downtime and its data loss. */
 export function describePrimaryChange(change: LastChange): readonly string[] {
   const { kind, from, to, writeGapMs, areCommitsWaiting } = change;
   const moved = from === null ? to : `${from} → ${to}`;
@@ -303,7 +315,8 @@ export function describePrimaryChange(change: LastChange): readonly string[] {
   const gap =
     writeGapMs === null ? [] : [`write downtime ${Math.round(writeGapMs)} ms${waitingNote}`];
   const isFirst = kind === 'initialised' || kind === 'adopted';
-  // A restore deliberately discards the data after its target. The loss history shows the amount.
+  // Do not report data loss for a restore, which intentionally discards everything after the
+  // recovery target. The discarded amount is shown in the data loss history.
   const lost = isFirst || kind === 'restore' ? [] : [summarizeDataLoss(change)];
   return [`${kind} ${moved}`, ...gap, ...lost];
 }

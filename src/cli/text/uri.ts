@@ -7,12 +7,15 @@ export interface UriParts {
   /** If null, the client prompts for the password or reads it from the password file. */
   readonly password: string | null;
   readonly database: string;
-  /** `address:port`, in the order in which they are tried. */
+  /** Hosts in `address:port` form, in the order in which the client should try them. */
   readonly hosts: readonly string[];
   readonly role: SessionRole;
 }
 
-/** Keeps libpq from waiting long for each unreachable server. Its minimum timeout is 2 s. */
+/**
+ * A short timeout lets libpq move on quickly from an unreachable server. Two seconds is the minimum
+ * that libpq supports.
+ */
 const CONNECT_TIMEOUT_S = 2;
 
 /** The value of `target_session_attrs` for each kind of session. */
@@ -26,7 +29,7 @@ export function buildConnectionUri({ role, ...parts }: UriParts): string {
   return `${buildBaseUri(parts)}?${query}`;
 }
 
-/** Returns a URI without query parameters, which some clients do not support. */
+/** Returns a URI without query parameters, for clients that do not support them. */
 export function buildBaseUri({ owner, password, database, hosts }: Omit<UriParts, 'role'>): string {
   const secret = password === null ? '' : `:${encode(password)}`;
   const places = hosts.map(bracketIpv6).join(',');

@@ -15,12 +15,12 @@ export interface WalPositionSample {
   readonly atMs: number;
 }
 
-/** Above this many samples, every second sample is dropped. */
+/** Maximum number of samples. When the limit is exceeded, every other sample is dropped. */
 const SAMPLES_MAX = 64;
 
 /**
- * Returns null if the position is unknown or the server is neither a primary nor a streaming
- * standby.
+ * Returns the end of a server's WAL according to its report. Returns null if the position is
+ * unknown or the server is neither a primary nor a streaming standby.
  */
 export function reportedWalEnd(report: PostgresReport): WalEnd | null {
   if (report.state === 'primary') return { timeline: report.timeline, lsn: report.lsn };
@@ -30,8 +30,8 @@ export function reportedWalEnd(report: PostgresReport): WalEnd | null {
 }
 
 /**
- * Updates the samples of unarchived WAL, oldest first, with a new observation of the server and its
- * archive.
+ * Appends a sample if the server's WAL has advanced, and drops the samples whose LSN has been
+ * archived. The result is ordered oldest first.
  */
 export function updateUnarchivedSamples(
   before: readonly WalPositionSample[],
@@ -49,9 +49,9 @@ export const archiveLagMs = ([oldest]: readonly WalPositionSample[], nowMs: numb
   oldest === undefined ? 0 : Math.max(0, nowMs - oldest.atMs);
 
 /**
- * Whether the copy of an open segment is obsolete now that a segment of `timeline` is stored. An
- * older timeline's copy is needed until the new history file is archived, because recovery cannot
- * find the new timeline without that file.
+ * Whether the archived copy of an open segment can be deleted now that a segment on `timeline` has
+ * been archived. A copy from an older timeline must be kept until the new timeline's history file
+ * is archived, because recovery cannot find the new timeline without that file.
  */
 export const isOpenSegmentObsolete = (
   begun: WalFile,

@@ -27,12 +27,12 @@ export interface BaseBackup {
   readonly stopLsn: Lsn;
   /** The timeline at the end of the backup. A standby can switch timelines during a backup. */
   readonly timeline: number;
-  /** Milliseconds since the Unix epoch, like all timestamps here. */
+  /** The start time of the backup, in milliseconds since the Unix epoch. */
   readonly startedAtMs: number;
   readonly stoppedAtMs: number;
   /**
-   * The backup includes the WAL from `startLsn` to `stopLsn`, so it can be restored without an
-   * archive.
+   * True if the backup includes the WAL from `startLsn` to `stopLsn` and can therefore be restored
+   * without an archive.
    */
   readonly hasOwnWal: boolean;
 }
@@ -71,7 +71,10 @@ export type BackupReplayRange =
   | {
       readonly kind: 'usable';
       readonly backup: BaseBackup;
-      /** The end of the last contiguous segment, or of the backup itself. */
+      /**
+       * The LSN at which replay stops: the end of the last contiguous segment, or the end of the
+       * backup if no archived WAL follows it.
+       */
       readonly untilLsn: Lsn;
       /** The first missing range, or null if the archive has no WAL after `untilLsn`. */
       readonly hole: SegmentRange | null;
@@ -81,9 +84,9 @@ export type BackupReplayRange =
 export type UsableBackup = Extract<BackupReplayRange, { kind: 'usable' }>;
 
 /**
- * Computes how far each backup can be replayed along a lineage, ordered by stop LSN. A backup is
- * usable only if all its ancestors exist and the WAL it needs for consistency is in the archive or
- * in the backup.
+ * Computes how far each backup can be replayed along a timeline lineage. The results are ordered by
+ * the backups' stop LSNs. A backup is usable only if all its ancestors exist and the WAL it needs
+ * to reach consistency is in the archive or in the backup itself.
  */
 export function computeReplayRanges(
   contents: ArchiveContents,
@@ -186,7 +189,10 @@ function computeWalRange(
   return usableBackup(backup, segmentStart(hole.from, segmentBytes), hole);
 }
 
-/** Replay ends in the first open segment among `segments`, even though later segments exist. */
+/**
+ * If `segments` includes an open segment, returns a replay range that ends in the first such
+ * segment, because replay cannot continue past the missing part. Otherwise returns null.
+ */
 function findTruncatedRange(
   backup: BaseBackup,
   segments: SegmentInventory,
@@ -202,7 +208,10 @@ function findTruncatedRange(
   return null;
 }
 
-/** Returns the end of replay, allowing for WAL in the backup that extends beyond the archive. */
+/**
+ * Returns the LSN at which replay ends. The WAL included in the backup may extend beyond the
+ * archived WAL.
+ */
 function replayEndLsn(
   { stopLsn }: BaseBackup,
   furthest: SegmentRange | undefined,

@@ -1,7 +1,7 @@
 /**
- * Chooses the backup for a restore: the newest usable one that ends before the recovery target. Any
- * older backup needs the same segments and more. If the target is unreachable, the result explains
- * why and describes the recovery window.
+ * Chooses the backup for a restore: the newest usable backup that ends before the recovery target.
+ * An older backup would not help, because it needs all the same WAL segments plus earlier ones. If
+ * the target is unreachable, the result explains why and describes the recovery window.
  */
 import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
 import {
@@ -47,9 +47,12 @@ export type BackupChoice =
   | {
       readonly kind: 'chosen';
       readonly backup: BaseBackup;
-      /** PostgreSQL is always given a numeric timeline; see `newestLineage`. */
+      /**
+       * The target timeline. It is always passed to PostgreSQL as a number rather than as `latest`;
+       * see `newestLineage`.
+       */
       readonly timeline: number;
-      /** The archived segments that lead to the timeline. There may be gaps. */
+      /** The archived segments in the target timeline's history. There may be gaps. */
       readonly segments: SegmentInventory;
       /** WAL is known to extend at least to this LSN. */
       readonly walEndsAtLsn: Lsn | null;
@@ -94,8 +97,8 @@ export function chooseBackup(request: RestoreRequest, archive: RestorableArchive
 }
 
 /**
- * A lower bound for the end of WAL. An open segment does not count, because even its first record
- * may be incomplete.
+ * Returns a lower bound for the end of the WAL. The contents of an open segment are ignored,
+ * because even its first record may be incomplete.
  */
 function walEndLowerBound(
   segments: SegmentInventory,
@@ -111,8 +114,8 @@ function walEndLowerBound(
 }
 
 /**
- * Explains a target that proved unreachable after the backup was chosen, and describes the recovery
- * window.
+ * Builds the error message for a recovery target that turned out to be unreachable after the backup
+ * was chosen. The message includes the recovery window.
  */
 export function describeUnreachableTarget(
   because: string,
@@ -128,8 +131,8 @@ export function describeUnreachableTarget(
 }
 
 /**
- * Resolves the target timeline. `current` is the timeline of the named backup, or else of the
- * newest backup.
+ * Resolves the target timeline to a number. `current` means the timeline of the requested backup,
+ * or of the newest backup if none was requested.
  */
 export function resolveTargetTimeline(
   { target, backup: id }: RestoreRequest,

@@ -1,4 +1,7 @@
-/** Distinguishes a lasting gap in one server's archive from an archive that is being filled. */
+/**
+ * Detects persistent gaps in a server's archive, as opposed to gaps that archive repair is still
+ * filling.
+ */
 import { historyFile, newestLineage, type TimelineHistories } from '../replication/timelines';
 import { sortByStopLsn, lineageMismatchReason, type ArchiveContents } from './backups';
 import {
@@ -12,7 +15,10 @@ import { formatSegmentName, segmentNumberBefore } from './wal-files';
 import { segmentsInLineage } from './lineage-segments';
 
 export interface GapCheckInput extends ArchiveContents {
-  /** All segments known to have been archived, on any server, including lost ones. */
+  /**
+   * All segments known to have been archived on any server, including segments that have since been
+   * lost.
+   */
   readonly known: SegmentInventory;
   readonly histories: TimelineHistories;
   readonly hasHistory: (timeline: number) => boolean;
@@ -39,7 +45,7 @@ export interface TrackedGap extends ArchiveGap {
  */
 const PERSISTENT_AFTER_MS = 90_000;
 
-/** Finds the first file that the archive lacks for replay from its oldest backup. */
+/** Finds the first missing file that is needed to replay WAL from the archive's oldest backup. */
 export function findGap(archive: GapCheckInput): ArchiveGap | null {
   const { segmentBytes, inventory, histories } = archive;
   const lineage = newestLineage(histories);
@@ -64,7 +70,10 @@ export function findGap(archive: GapCheckInput): ArchiveGap | null {
   };
 }
 
-/** Measures how long repair has made no progress. Time during a pause does not count. */
+/**
+ * Tracks how long the repair of a gap has been stalled, excluding any time during which archiving
+ * is paused.
+ */
 export function trackGap(
   before: TrackedGap | null,
   gap: ArchiveGap | null,

@@ -1,7 +1,7 @@
 /**
- * Sets of WAL segments, stored compactly as contiguous ranges. They are plain data because reports
- * contain them. Segment numbers are comparable across a cluster, since all servers use the segment
- * size chosen by initdb.
+ * Sets of WAL segments, stored compactly as contiguous ranges. The sets are plain data so that they
+ * can be serialized in reports. Segment numbers are comparable across a cluster, since all servers
+ * use the segment size chosen by initdb.
  */
 import { formatSegmentName, type Segment } from './wal-files';
 
@@ -78,7 +78,8 @@ export const segmentsStartingAt = (inventory: SegmentInventory, lowest: number):
   );
 
 /**
- * The segments that only the peer has. Those below `lowest` are no longer needed and are excluded.
+ * Returns the segments that the peer has and this server lacks. Segments numbered below `lowest`
+ * are excluded because they are no longer needed.
  */
 export const findMissingSegments = (
   own: SegmentInventory,

@@ -24,12 +24,14 @@ export function segmentsInLineage(
 }
 
 /**
- * Whether replay along a lineage may read this segment. Other segments must be withheld, because
- * PostgreSQL would accept them. It requests a segment from every timeline that has started by then,
- * newest first, without checking where the timeline ended (xlogrecovery.c, `XLogFileReadAnyTLI`).
- * If the new timeline's first segment is not yet archived, it requests the old timeline's. A former
- * primary that kept writing may have archived that file, and replay would then pass the switch
- * point into diverged WAL.
+ * Whether replay along a lineage may read this segment.
+ *
+ * Segments outside the lineage must be withheld, because PostgreSQL would accept them. It looks for
+ * a segment on every timeline that starts at or before that segment, newest first, without checking
+ * where each timeline ended (xlogrecovery.c, `XLogFileReadAnyTLI`). If the new timeline's first
+ * segment is not archived yet, PostgreSQL therefore requests the same segment on the old timeline.
+ * A former primary that kept writing may have archived that file, in which case replay would
+ * continue past the switch point into diverged WAL.
  */
 export const isSegmentInLineage = (
   segment: Segment,

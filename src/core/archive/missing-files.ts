@@ -15,7 +15,7 @@ import { segmentsInLineage } from './lineage-segments';
 export interface IncompleteArchive {
   readonly segmentBytes: number;
   readonly own: SegmentInventory;
-  /** Includes the peers' timeline histories. */
+  /** All known timeline histories, including those reported by peers. */
   readonly histories: TimelineHistories;
   readonly peers: readonly Pick<ArchivedWalInventory, 'ranges' | 'histories'>[];
   /** Segments below these limits were deleted deliberately. */
@@ -23,9 +23,12 @@ export interface IncompleteArchive {
 }
 
 /**
- * Lists the peers' history files first, because they determine which segments are in the current
- * lineage. Other segments are not fetched. The last segment of an abandoned timeline ends
- * differently on each server, so a peer's copy would prevent this server from archiving its own.
+ * Lists the files to fetch from peers. History files come first, because they determine which
+ * segments belong to the current lineage.
+ *
+ * Segments outside that lineage are not fetched. The last segment of an abandoned timeline has
+ * different contents on each server, so fetching a peer's copy would prevent this server from
+ * archiving its own copy.
  */
 export function findMissingWalFiles(archive: IncompleteArchive): readonly WalFile[] {
   const { segmentBytes, own, peers } = archive;
@@ -41,7 +44,8 @@ export function findMissingWalFiles(archive: IncompleteArchive): readonly WalFil
       below > 0 ? [{ timeline, from: 0, to: below - 1 }] : [],
     ),
   );
-  // Oldest first across all peers, which is how `trackGap` recognizes progress.
+  // Merge the peers' inventories so that the oldest segments are fetched first. `trackGap` relies
+  // on this order to detect progress.
   const ranges = mergeInventories(...peers.map((each) => each.ranges));
   const segments = subtractInventory(
     intersectInventories(findMissingSegments(own, ranges, 0), way),

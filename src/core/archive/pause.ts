@@ -4,16 +4,19 @@
  * so the pause expires even if no operator is reachable.
  */
 
-/** Stored per server in the state record. */
+/** An archiving pause, as stored for each server in the state record. */
 export interface ArchivePause {
-  /** ISO 8601, according to the requester's clock. */
+  /** When the pause expires, as an ISO 8601 timestamp based on the requester's clock. */
   readonly until: string;
   readonly by: string;
 }
 
 export type ArchivePauses = Readonly<Record<string, ArchivePause>>;
 
-/** Limits a forgotten pause, because PostgreSQL retains all unarchived WAL. */
+/**
+ * Maximum duration of a pause. PostgreSQL retains all unarchived WAL, so a forgotten pause would
+ * otherwise fill the data volume.
+ */
 export const ARCHIVE_PAUSE_MAX_MS = 24 * 60 * 60_000;
 
 /** The time remaining at `now` (ISO 8601), or null if there is no pause or it has expired. */

@@ -7,7 +7,7 @@ export interface ArchiveStatus {
   readonly lastArchivedWal: string | null;
   /** When the last WAL file was archived, in ISO 8601. */
   readonly lastArchivedAt: string | null;
-  /** ISO 8601, or null if archiving is not failing. */
+  /** When archiving started to fail (ISO 8601), or null if it is not failing. */
   readonly failedSince: string | null;
   /** The number of WAL files waiting to be archived. */
   readonly waiting: number;
@@ -21,7 +21,10 @@ export interface ArchiveStatus {
   readonly recoveryWindow: RecoveryWindowReport | null;
 }
 
-/** Returns null if there is no report. `now` is ISO 8601. */
+/**
+ * Builds the archive status from a server's report, or returns null if there is no report. `now` is
+ * an ISO 8601 timestamp.
+ */
 export function archiveStatus(report: ArchiveReport | null, now: string): ArchiveStatus | null {
   if (report === null) return null;
   const { last, failure, waiting, behindMs = null, pausedLeftMs, room, window } = report;

@@ -44,8 +44,9 @@ export const renderStoredFile = ({ file, hash, compression }: StoredFile): strin
   `${renderWalFile(file)}-${hash}${EXTENSIONS[compression]}`;
 
 /**
- * The subdirectory of `wal/` for a file. The first 16 digits of a segment name cover 4 GB of WAL on
- * one timeline, or 256 files of the default size, which keeps directory listings short.
+ * Returns the subdirectory of `wal/` in which a file is stored. Segments are grouped by the first
+ * 16 digits of their names to keep directory listings short. Each group holds 4 GB of WAL from one
+ * timeline, which is 256 segments of the default size.
  */
 export const walSubdirectory = (file: WalFile): string =>
   file.kind === 'history' ? 'histories' : file.segment.slice(0, 16);

@@ -115,7 +115,7 @@ export const segmentEnd = (number: number, segmentBytes: number): Lsn =>
 
 export interface SegmentPart {
   readonly name: string;
-  /** Counted from the start of the file. */
+  /** The number of bytes that contain WAL, counted from the start of the file. */
   readonly usedBytes: number;
 }
 

@@ -10,8 +10,8 @@ import { computeRecoveryWindow, type RecoveryWindow, type RecoveryWindowGap } fr
 export interface RecoveryWindowReport {
   readonly timeline: number;
   /**
-   * The end of the oldest usable backup and the end of the WAL after it. Null if no backup is
-   * usable.
+   * The earliest and latest recoverable points. The earliest point is the end of the oldest usable
+   * backup. Null if no backup is usable.
    */
   readonly points: {
     readonly earliest: RecoveryWindowPoint;
@@ -19,17 +19,19 @@ export interface RecoveryWindowReport {
   } | null;
   /** Why the window is empty or has gaps, or null if it is complete. */
   readonly because: string | null;
-  /** A backup exists, but some later points are unrecoverable. This requires user action. */
+  /**
+   * True if a backup exists but some later points are unrecoverable, which requires user action.
+   */
   readonly isDisturbed: boolean;
 }
 
 export interface RecoveryWindowPoint {
   readonly lsn: Lsn;
-  /** ISO 8601, or null if unknown. */
+  /** The time of this point (ISO 8601), or null if unknown. */
   readonly at: string | null;
 }
 
-/** Additional gaps are counted but not described. */
+/** Maximum number of gaps to describe individually. Any further gaps are only counted. */
 const GAPS_DESCRIBED_MAX = 3;
 
 /** Summarizes the recovery window for a target timeline. */
@@ -48,8 +50,8 @@ export function buildRecoveryWindowReport(
   const { segmentBytes } = contents;
   const gaps = window.gaps.filter((gap) => !isOpenSegmentGap(gap, segmentBytes));
   const because = describeGaps({ ...window, gaps }, segmentBytes);
-  // The time is known here only if the window ends at a backup. Otherwise it must come from the
-  // last segment's file.
+  // The time of the latest point is available here only if the window ends exactly where a backup
+  // ends. Otherwise, the caller must take the time from the last segment's file.
   const last = backups.find(({ backup }) => backup.stopLsn === latestLsn)?.backup;
   return {
     timeline,
@@ -58,7 +60,8 @@ export function buildRecoveryWindowReport(
       latest: { lsn: latestLsn, at: last === undefined ? null : timeText(last.stoppedAtMs) },
     },
     because,
-    // A gap at the end may still be archived, and counts as an archiving problem instead.
+    // Ignore a gap at the end of the window, because the missing WAL may still be archived. Such a
+    // gap is reported as an archiving problem instead.
     isDisturbed: window.hole !== null || gaps.some(({ isAtEnd }) => !isAtEnd),
   };
 }
@@ -69,8 +72,9 @@ export interface StoredSegments {
 }
 
 /**
- * Extends the window to the stored part of the current segment. The report may be older than that segment,
- * so every segment in between must be in the archive.
+ * Extends the recovery window to include the archived part of the open segment. The report may
+ * predate that segment, so the window is extended only if all intervening segments are in the
+ * archive.
  */
 export function extendWindowToOpenSegment(
   report: RecoveryWindowReport | null,
@@ -91,8 +95,8 @@ export function extendWindowToOpenSegment(
 }
 
 /**
- * Whether the only missing segment is the one in which the backup ended. It will be archived once
- * it is full.
+ * Whether the only missing segment is the one in which the backup ended. That segment will be
+ * archived once it is full.
  */
 const isOpenSegmentGap = (
   { isAtEnd, hole, toLsn }: RecoveryWindowGap,

@@ -42,7 +42,10 @@ export interface RecoveryWindowGap {
   readonly toMs: number;
   /** The missing segments. */
   readonly hole: SegmentRange;
-  /** No later WAL is archived: the backup, with its included WAL, is ahead of the archive. */
+  /**
+   * True if the archive has no WAL after the gap, meaning that the backup's own WAL is newer than
+   * anything archived.
+   */
   readonly isAtEnd: boolean;
 }
 
@@ -67,7 +70,10 @@ export function computeRecoveryWindow(
   };
 }
 
-/** No backup is usable without the target timeline's history. */
+/**
+ * Computes each backup's replay range. If the target timeline's history is missing, all backups are
+ * unusable.
+ */
 function replayRangesForTimeline(
   contents: ArchiveContents,
   lineage: TimelineLineage | null,
@@ -79,8 +85,8 @@ function replayRangesForTimeline(
 }
 
 /**
- * Backups are ordered by stop LSN. There is a gap wherever no earlier backup can be replayed to the
- * next one.
+ * Finds the gaps in the recovery window. A gap precedes every backup whose stop LSN cannot be
+ * reached by replaying an earlier backup. `usable` must be ordered by stop LSN.
  */
 function findGaps(
   usable: readonly UsableBackup[],
@@ -103,7 +109,7 @@ function findGaps(
   );
 }
 
-/** The part of an inclusive range of segment numbers that lies on its first timeline. */
+/** Truncates an inclusive range of segment numbers at the first timeline switch within it. */
 function firstTimelineRange(
   lineageSegments: SegmentInventory,
   { from, to }: Pick<SegmentRange, 'from' | 'to'>,

@@ -18,8 +18,8 @@ export const isPhysicalBackup = (method: BackupMethod): boolean => method !== 'd
 /** Instructs an instance manager to take one backup. */
 export interface BackupInstruction {
   /**
-   * Also the directory name, such as `20261121T180000Z`. A suffix distinguishes backups started in
-   * the same second.
+   * The backup ID, such as `20261121T180000Z`, which is also the directory name. A suffix
+   * distinguishes backups started in the same second.
    */
   readonly id: string;
   readonly method: BackupMethod;
@@ -52,7 +52,7 @@ export interface Backup {
   readonly systemIdentifier: string;
   /** The full PostgreSQL version, such as `17.6`. */
   readonly postgresVersion: string;
-  /** Null for a dump, on which WAL cannot be replayed. */
+  /** The WAL range that the backup requires, or null for a dump. */
   readonly wal: BackupWalRange | null;
   /** When the backup started, in ISO 8601. */
   readonly startedAt: string;
@@ -79,17 +79,17 @@ export interface BackupWalRange {
 }
 
 /**
- * The result of the last check against the backup manifest or, for a dump, of the last test
- * restore.
+ * The result of the last verification. A physical backup is checked against its manifest, and a
+ * dump is restored into a temporary server.
  */
 export interface BackupVerification {
   /** When the backup was verified, in ISO 8601. */
   readonly at: string;
   /** The error from pg_verifybackup or pg_restore, or null on success. */
   readonly problem: string | null;
-  /** What verification skipped, and why. Absent if nothing was skipped. */
+  /** Which checks were skipped during verification, and why. Absent if all checks ran. */
   readonly partly?: string;
-  /** The copy no longer matches its checksums, and can be repaired from a peer's copy. */
+  /** Set if this copy no longer matches its checksums. It can be repaired from a peer's copy. */
   readonly isCorrupt?: true;
 }
 
@@ -98,9 +98,9 @@ export interface CataloguedBackup extends Backup {
   /** Null if not yet verified. */
   readonly verification: BackupVerification | null;
   /**
-   * The backup was taken on this server but could not be verified, for example for lack of disk
-   * space. It can be restored, but does not count toward the retention limit. Never set on a copy,
-   * because only verified backups are copied.
+   * Set if the backup was taken on this server but could not be verified, for example for lack of
+   * disk space. Such a backup can be restored, but does not count toward the retention limit.
+   * Copies never have this flag, because only verified backups are copied.
    */
   readonly isUnverified?: true;
 }

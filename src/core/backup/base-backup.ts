@@ -3,7 +3,7 @@ import { isPhysicalBackup, type Backup, type BackupInstruction } from './backup'
 
 export interface BaseBackupPlan {
   readonly order: BackupInstruction;
-  /** The target directory. `connection` is the source's libpq connection string. */
+  /** The directory to which the backup is written. */
   readonly directory: string;
   readonly connection: string;
   /** The parent's `backup_manifest`, for an incremental backup. */
@@ -18,12 +18,13 @@ export interface BackupProgress {
 
 const KILOBYTE = 1024;
 const MEGABYTE = 1024 ** 2;
-/** The range that `--max-rate` accepts, in kB. */
+/** The range that `--max-rate` accepts, in kB/s. */
 const RATE_MIN = 32;
 const RATE_MAX = 1024 * 1024;
 
 /**
- * Server-side compression. Workers that compress in parallel with reading double the throughput.
+ * Server-side compression options. For zstd, worker threads compress while the server reads, which
+ * doubles the throughput.
  */
 const SERVER_COMPRESSION = {
   zstd: 'server-zstd:level=1,workers=2',
@@ -33,7 +34,8 @@ const SERVER_COMPRESSION = {
 } as const;
 
 /**
- * Includes the WAL needed for consistency, so that the backup can be restored without an archive.
+ * Builds the pg_basebackup arguments. The backup includes the WAL needed for consistency, so that
+ * it can be restored without an archive.
  */
 export function baseBackupArguments(plan: BaseBackupPlan): readonly string[] {
   const { order, directory, connection, parentManifest } = plan;
@@ -67,12 +69,15 @@ export function parseBaseBackupProgress(line: string): BackupProgress | null {
 const WAL_MARGIN_BYTES = 64 * MEGABYTE;
 /** Allowance for database growth since the last comparable backup. */
 const GROWTH = 1.2;
-/** Deliberately high estimates, used when there is no comparable backup. */
+/**
+ * Size ratios that are assumed when there is no comparable backup. They deliberately overestimate.
+ */
 const COMPRESSED_SHARE = 0.5;
 const INCREMENT_SHARE = 0.2;
 
 /**
- * Estimates a backup's disk space from the last comparable backup, or else from the database size.
+ * Estimates the disk space that a backup needs, based on the last comparable backup or, if there is
+ * none, on the database size.
  */
 export function estimateBackupBytes(
   order: Pick<BackupInstruction, 'method' | 'parent' | 'format' | 'compression'>,

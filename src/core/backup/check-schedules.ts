@@ -81,7 +81,8 @@ function checkServer(
   { server }: Pick<ScheduleDraft, 'server'>,
   names: ReadonlySet<string | undefined>,
 ): Finding[] {
-  // If a server's name is invalid, the schedule may refer to that server, so report nothing.
+  // Skip the check if any server has an invalid name, because the schedule might refer to that
+  // server.
   if (server === undefined || names.size === 0 || names.has(undefined)) return [];
   if (names.has(server)) return [];
   const known = [...names].sort().join(', ');

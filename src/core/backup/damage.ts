@@ -5,13 +5,16 @@ import { type BackupSummary } from './task';
 export const isCorrupt = ({ verification }: Pick<CataloguedBackup, 'verification'>): boolean =>
   verification?.isCorrupt === true;
 
-/** The backups as they will be once every corrupt copy has been repaired. */
+/** Returns the backup list as it would be after all corrupt copies have been repaired. */
 export const assumeBackupsRepaired = (
   backups: readonly BackupSummary[],
 ): readonly BackupSummary[] =>
   backups.map((backup) => (isCorrupt(backup) ? { ...backup, verification: null } : backup));
 
-/** Marks incremental backups that depend on a corrupt copy. `backups` is sorted oldest first. */
+/**
+ * Marks incremental backups as damaged if they depend on a corrupt copy. `backups` must be sorted
+ * oldest first.
+ */
 export function withInheritedDamage(backups: readonly BackupSummary[]): readonly BackupSummary[] {
   const causes = new Map<string | null, BackupSummary>();
   return backups.map((backup) => {
@@ -32,8 +35,9 @@ export function describeDamage(backups: readonly CataloguedBackup[]): string | n
 }
 
 /**
- * The copies to check before `expired` is deleted: the oldest and the newest remaining backup of its
- * kind, and their ancestors. `remaining` is sorted oldest first.
+ * Returns the IDs of the backups to verify before deleting `expired`: the oldest and newest
+ * remaining backups of the same kind (physical or dump), plus their ancestors. `remaining` must be
+ * sorted oldest first.
  */
 export function backupsToVerifyBeforeDeletion(
   expired: BackupSummary,

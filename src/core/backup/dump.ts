@@ -50,14 +50,17 @@ export const dumpArguments = (plan: DumpPlan): readonly string[] => [
   connectionArgument(plan.database),
 ];
 
-/** Definitions, then rows, then indexes, constraints and triggers (manual: pg_restore, `--section`). */
+/**
+ * The sections of a dump in restore order: object definitions, table data, and finally indexes,
+ * constraints and triggers (manual: pg_restore, `--section`).
+ */
 export type RestoreSection = 'pre-data' | 'data' | 'post-data';
 
 export interface PgRestoreOptions {
   readonly section: RestoreSection;
   /**
-   * Creates the database, which must not exist. `database` is then used only for the initial
-   * connection.
+   * If true, pg_restore creates the database, which must not already exist. `database` is then used
+   * only for the initial connection.
    */
   readonly create: boolean;
   readonly database: string;

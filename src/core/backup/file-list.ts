@@ -14,7 +14,10 @@ export interface BackupFileEntry {
 }
 
 export interface BackupFileList {
-  /** Listed so that copies include the empty directories that PostgreSQL requires. */
+  /**
+   * Directories are listed explicitly, so that copies include the empty directories that PostgreSQL
+   * requires.
+   */
   readonly directories: readonly string[];
   readonly files: readonly BackupFileEntry[];
 }

@@ -7,12 +7,12 @@ export interface BackupProblem {
   readonly message: string;
 }
 
-/** The grace period for assigning a scheduled backup to a server. */
+/** A scheduled backup is overdue if it has not been assigned to a server within this time. */
 export const OVERDUE_AFTER_MS = 60 * 60_000;
 
 /**
- * Returns null if there is no problem. `dueAt` lists the scheduled times (ISO 8601) for which no
- * backup has started. Future times are ignored.
+ * Reports a failed or overdue backup, or returns null if there is neither. `dueAt` lists the
+ * scheduled times (ISO 8601) for which no backup has started. Future times are ignored.
  */
 export function findBackupProblem(
   last: BackupResult | null,

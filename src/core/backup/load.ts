@@ -1,7 +1,7 @@
 /**
- * Loading one database from a dump into the running primary. A load runs at most once. It must not
- * be retried if its outcome is unknown, because clients may already have written to the loaded
- * database.
+ * Types and helpers for loading one database from a dump into the running primary. A load runs at
+ * most once. It must not be retried if its outcome is unknown, because clients may already have
+ * written to the loaded database.
  */
 import { formatNameList } from '../postgres/contents';
 import { quoteSqlIdentifier } from '../postgres/declared';
@@ -14,7 +14,7 @@ export interface LoadRequest {
   /** Allows an existing database to be replaced once the new one is complete. */
   readonly replace: boolean;
   readonly by: string;
-  /** ISO 8601. Also serves as the ID of the load. */
+  /** When the load was requested (ISO 8601). This timestamp also serves as the load's ID. */
   readonly at: string;
 }
 
@@ -40,7 +40,7 @@ export interface LoadResult {
   /** The request's timestamp. */
   readonly id: string;
   readonly server: string;
-  /** Null on success. */
+  /** The error message, or null on success. */
   readonly problem: string | null;
 }
 
@@ -78,7 +78,10 @@ export function describeUnloggedLoss(
     : `Dump ${id} was taken on a standby and has no data for unlogged relations (${formatNameList(omitted)}), so ${effect}. Materialized views that read them are also affected.`;
 }
 
-/** Why logical replication prevents loading a database, with a hint; null if it does not. */
+/**
+ * Explains why logical replication prevents the database from being loaded, and how to resolve the
+ * conflict. Returns null if there is no conflict.
+ */
 export function describeReplicationConflict(
   database: string,
   subscriptions: readonly string[],
@@ -110,8 +113,9 @@ export function describeReplicationConflict(
 }
 
 /**
- * The temporary name of the existing database while its replacement is loaded. Identifiers are
- * limited to 63 bytes, so it contains the timestamp instead of the original name.
+ * Returns the name that the existing database has while its replacement is being loaded. The name
+ * is based on the load's timestamp, because adding a prefix to the original name could exceed the
+ * 63-byte identifier limit.
  */
 export const replacedDatabaseName = (id: string): string =>
   `pgswarm_kept_${id.toLowerCase().replaceAll(/[^0-9a-z]/g, '')}`;

@@ -12,7 +12,7 @@ export interface Manifest {
   readonly files: readonly BackupFileEntry[];
 }
 
-/** The manifest data for a copy created by pgswarm. */
+/** The data needed to write a manifest for a backup that pgswarm creates itself. */
 export interface ManifestContent {
   readonly majorVersion: number;
   readonly systemIdentifier: string;

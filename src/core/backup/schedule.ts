@@ -1,6 +1,7 @@
 /**
- * Evaluates cron expressions in the schedule's time zone. A time skipped by a daylight saving
- * transition is due right after the transition, and a repeated time is due only once.
+ * Evaluates cron expressions in the schedule's time zone. If a daylight saving transition skips a
+ * scheduled time, the job runs right after the transition. If a transition repeats a scheduled
+ * time, the job runs only once.
  */
 import { Cron } from 'croner';
 import { type ScheduleSpec } from '../spec/spec';
@@ -15,8 +16,8 @@ export interface DueOccurrences {
 }
 
 /**
- * The start date for testing whether a schedule is ever due. Leap days can be up to eight years
- * apart.
+ * The fixed date from which validation searches for a schedule's first occurrence. A schedule for
+ * February 29 may not match for up to eight years.
  */
 const FROM = '2000-01-01T00:00:00.000Z';
 const FIELDS = 5;

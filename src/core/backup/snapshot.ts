@@ -21,8 +21,8 @@ const EMPTY_DIRECTORIES = [
   'pg_subtrans',
 ];
 /**
- * Excluded files. Any label or manifest here describes the backup this server was created from, not
- * the snapshot.
+ * Files that are excluded from snapshots. An existing label or manifest in the data directory
+ * describes the backup from which the server was created, and does not apply to the new snapshot.
  */
 const EXCLUDED_FILES = [
   'postmaster.pid',
@@ -47,7 +47,10 @@ export function isExcludedFromSnapshot(path: string): boolean {
 /** The position at which replay of a snapshot starts. */
 export type BackupStartPosition = Pick<BackupWalRange, 'timeline' | 'startLsn'>;
 
-/** Reads the start position from `backup_label`. Returns null if it is missing. */
+/**
+ * Reads the start position from `backup_label`. Returns null if the label does not contain a start
+ * position.
+ */
 export function parseBackupLabel(text: string): BackupStartPosition | null {
   const startLsn = /^START WAL LOCATION: ([0-9A-F]+\/[0-9A-F]+) /m.exec(text)?.[1];
   const timeline = /^START TIMELINE: (\d+)$/m.exec(text)?.[1];

@@ -6,16 +6,19 @@ import { type BackupSummary, type ScheduleFailure } from './task';
 export interface BackupStatus extends Omit<BackupSummary, 'verification'> {
   /** The servers whose archive volumes hold the backup, sorted by name. */
   readonly on: readonly string[];
-  /** The servers in `on` that have not confirmed their copy recently; absent if all have. */
+  /**
+   * The servers in `on` whose backup list is out of date, so that their copy may no longer exist.
+   * Absent if there are none.
+   */
   readonly unconfirmedOn?: readonly string[];
   /**
-   * The oldest of the servers' last verification times. Copies are checked by hash instead of
-   * against the manifest.
+   * When the backup was last verified. If several servers hold a copy, this is the oldest of their
+   * verification times. Copies are verified by checksum rather than against the manifest.
    */
   readonly verifiedAt: string | null;
   /** The verification error and the server that reported it. */
   readonly problem: string | null;
-  /** What verification skipped, and why. Absent if nothing was skipped. */
+  /** Which checks were skipped during verification, and why. Absent if all checks ran. */
   readonly partly?: string;
 }
 
@@ -25,11 +28,14 @@ export interface ScheduleStatus {
   readonly timeZone: string;
   readonly suspended: boolean;
   /**
-   * ISO 8601. A past time means the backup is waiting to start. Null if the schedule is suspended
-   * or not yet tracked.
+   * When the next backup is due (ISO 8601). A time in the past means that the backup is waiting to
+   * start. Null if the schedule is suspended or the operator has not processed it yet.
    */
   readonly nextDueAt: string | null;
-  /** The scheduled time of the last requested backup. `lastBegunAt` is when it was requested. */
+  /**
+   * When the last backup was due. `lastBegunAt` is when the operator actually requested that
+   * backup.
+   */
   readonly lastDueAt: string | null;
   readonly lastBegunAt: string | null;
   /** Absent unless the schedule has an unresolved failure. */

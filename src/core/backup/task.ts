@@ -33,7 +33,7 @@ export interface BackupResult {
   readonly server: string;
   /** When the backup ended, in ISO 8601. */
   readonly at: string;
-  /** Null if the backup was stored and verified. */
+  /** The error message, or null if the backup was stored and verified. */
   readonly problem: string | null;
   /** Set if a user cancelled the backup. */
   readonly isCalledOff?: true;
@@ -48,7 +48,7 @@ export interface ScheduleFailure
   readonly problem: string;
 }
 
-/** An instance manager's progress on a backup order. */
+/** The progress of a backup, as reported by the instance manager. */
 export interface BackupTaskProgress {
   readonly id: string;
   readonly state: 'running' | 'done' | 'failed';
@@ -56,7 +56,7 @@ export interface BackupTaskProgress {
   readonly words: string;
 }
 
-/** A backup as reports and the status show it. */
+/** The backup details that are included in server reports and in the cluster status. */
 export interface BackupSummary extends Pick<
   CataloguedBackup,
   | ('id' | 'method' | 'parent' | 'format' | 'compression' | 'server' | 'wal')

@@ -4,7 +4,7 @@
  * separately, because each has its own collation library.
  */
 export interface DatabaseContentsReport {
-  /** Only databases with a collation version mismatch. */
+  /** The databases that have a collation version mismatch. */
   readonly collations: readonly CollationMismatch[];
   /** Unlogged tables are empty after a crash or promotion (manual: "CREATE TABLE"). */
   readonly unlogged: TruncatedNameList;
@@ -15,7 +15,7 @@ export interface DatabaseContentsReport {
 export interface LogicalSlot {
   readonly name: string;
   readonly active: boolean;
-  /** The WAL retained by the slot, in multiples of 64 MB. */
+  /** The amount of WAL retained by the slot, in bytes, rounded to a multiple of 64 MB. */
   readonly keptBytes: number;
 }
 
@@ -47,7 +47,7 @@ export const LISTED_NAMES_MAX = 5;
 export const formatNameList = ({ count, names }: TruncatedNameList): string =>
   count > names.length ? `${names.join(', ')} and ${count - names.length} more` : names.join(', ');
 
-/** Warnings about objects that the next primary will lack. Empty if there are none. */
+/** Returns warnings about objects that will not survive a change of primary, if there are any. */
 export function describeUnreplicatedObjects(
   contents: DatabaseContentsReport | undefined,
 ): readonly string[] {

@@ -45,7 +45,10 @@ export function checkRolesAndDatabases({
 
 interface Names {
   readonly taken: readonly string[];
-  /** A name created at bootstrap, which must not be declared again in the list. */
+  /**
+   * The name of an object that is created at bootstrap and therefore must not be declared again in
+   * the list.
+   */
   readonly first?: string;
 }
 

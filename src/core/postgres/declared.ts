@@ -45,8 +45,9 @@ interface ManagedGrants {
 }
 
 /**
- * Reconciles only the role itself, so that later statements can refer to it. New roles have no
- * password. A managed role that a user has since set to `NOLOGIN` stays locked.
+ * Returns the statements that create or update a role. Privileges are handled separately, so that
+ * their statements can refer to any declared role. New roles have no password. If a user has set a
+ * managed role to `NOLOGIN`, that setting is preserved.
  */
 export function roleStatements(role: RoleSpec, seen: ObservedRole | undefined): readonly string[] {
   const [name, limit] = [quoted(role.name), `connection limit ${role.connectionLimit}`];
@@ -59,8 +60,8 @@ export function roleStatements(role: RoleSpec, seen: ObservedRole | undefined): 
 }
 
 /**
- * Run these statements in one transaction, because the last one records the changes made by the
- * others.
+ * Returns the statements that reconcile a role's memberships, attributes and settings. They must
+ * run in one transaction, because the last statement records the changes made by the others.
  */
 export function rolePrivilegeStatements(
   role: RoleSpec,
@@ -72,7 +73,8 @@ export function rolePrivilegeStatements(
   const groups = seen?.memberOf ?? [];
   const attributes = replicationAttributes(role, seen, before);
   const wanted = byLowerCase(role.settings);
-  // Memberships that predate the declaration belong to the user and are not recorded as granted.
+  // Memberships that existed before they were declared were granted by a user. Do not record them
+  // as pgswarm's grants, so that pgswarm never revokes them.
   const given: ManagedGrants = {
     memberOf: role.memberOf.filter(
       (group) => before.memberOf.includes(group) || !groups.includes(group),
@@ -93,8 +95,9 @@ export function rolePrivilegeStatements(
 }
 
 /**
- * Grants the attributes of `access: replication`, or revokes those that pgswarm granted. Without
- * BYPASSRLS, the initial copy of a subscription omits the rows that a policy hides.
+ * Grants REPLICATION and BYPASSRLS to a role with `access: replication`. For any other role,
+ * revokes these attributes if pgswarm granted them. Without BYPASSRLS, a subscription's initial
+ * copy would omit rows hidden by row-level security.
  */
 function replicationAttributes(
   role: RoleSpec,
@@ -122,7 +125,7 @@ interface Settings {
   /** The desired values, keyed by lowercase setting name. */
   readonly wanted: ReadonlyMap<string, string>;
   readonly present: ReadonlyMap<string, string>;
-  /** The new value of the `GRANTS_SETTING` setting. */
+  /** The grants to record in `GRANTS_SETTING`. */
   readonly given: ManagedGrants;
 }
 
@@ -154,8 +157,9 @@ const byLowerCase = (settings: Readonly<Record<string, string>>): ReadonlyMap<st
   new Map(Object.entries(settings).map(([setting, value]) => [setting.toLowerCase(), value]));
 
 /**
- * Run these statements in one transaction after the database exists. `GRANTS_SETTING` is not set on a
- * database that never had declared settings.
+ * Returns the statements that reconcile a database's settings. They must run in one transaction,
+ * after the database has been created. `GRANTS_SETTING` is not set on a database that has never had
+ * declared settings.
  */
 export function databaseSettingStatements(
   { name, settings = {} }: DatabaseSpec,
@@ -194,7 +198,10 @@ function localeClause(locale: string | undefined): string {
     : ` template template0 locale_provider icu icu_locale ${quoteSqlLiteral(locale)} locale 'C.UTF-8'`;
 }
 
-/** Describes a difference that SQL cannot reconcile, or returns null. */
+/**
+ * Returns an error message if the database's locale differs from the spec, which cannot be fixed
+ * with SQL. Otherwise returns null.
+ */
 export function describeLocaleMismatch(
   { name, locale }: DatabaseSpec,
   seen: ObservedDatabase | undefined,
@@ -208,7 +215,10 @@ const isSameLocale = (one: string, other: string): boolean =>
   plainLocale(one) === plainLocale(other);
 const plainLocale = (locale: string): string => locale.toLowerCase().replaceAll(/[-_]/g, '');
 
-/** `present` lists the extensions installed in the database. */
+/**
+ * Returns the statements that install or update the declared extensions, given those already
+ * installed in the database.
+ */
 export const extensionStatements = (
   { extensions }: DatabaseSpec,
   present: readonly InstalledExtension[],

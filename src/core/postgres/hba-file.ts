@@ -7,7 +7,10 @@ import { ENDPOINT_ROLE, REPLICATION_ROLE, SUPERUSER_ROLE } from '../names';
 import { type InstanceSettings } from '../protocol';
 import { GENERATED_FILE_HEADER, joinConfigLines } from './settings';
 
-/** `superusersFrom` lists the operators' networks once a superuser login has been requested. */
+/**
+ * Renders the file. `superusersFrom` lists the networks from which the temporary superuser may log
+ * in. It contains the operators' networks once such a login has been requested.
+ */
 export function renderHba(
   settings: InstanceSettings,
   superusersFrom: readonly string[] = [],
@@ -25,7 +28,8 @@ export function renderHba(
     hbaLine('host', 'all', 'postgres', 'all', 'reject'),
     ...superusersFrom.map((net) => hbaLine('host', 'all', SUPERUSER_ROLE, net, 'scram-sha-256')),
     hbaLine('host', 'all', SUPERUSER_ROLE, 'all', 'reject'),
-    // Endpoints also connect with TLS, regardless of how their clients connect.
+    // This rule does not lock out the endpoints, which connect to PostgreSQL with TLS regardless of
+    // how their own clients connect.
     ...(settings.isTlsRequired === true
       ? [hbaLine('hostnossl', 'all', 'all', 'all', 'reject')]
       : []),
@@ -36,7 +40,10 @@ export function renderHba(
   ]);
 }
 
-/** The endpoints enforce the user's rules, because only they see the client's address. */
+/**
+ * Rules that admit connections from the endpoints. The user's rules are enforced by the endpoints
+ * instead, because PostgreSQL does not see the original client's address.
+ */
 const endpointHba = ({ subnet, database }: InstanceSettings): readonly string[] => [
   hbaLine('host', database, `+${ENDPOINT_ROLE}`, subnet, 'scram-sha-256'),
   hbaLine('host', 'all', `+${ENDPOINT_ROLE}`, 'all', 'reject'),
@@ -44,8 +51,8 @@ const endpointHba = ({ subnet, database }: InstanceSettings): readonly string[] 
 ];
 
 /**
- * The rules for a restored copy under inspection. Remote logins are limited to the operators'
- * networks.
+ * Renders the rules for a restored copy that a user is inspecting. Remote logins are allowed only
+ * from the operators' networks.
  */
 export function renderIsolatedHba(networks: readonly string[]): string {
   return joinConfigLines([

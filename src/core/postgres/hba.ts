@@ -43,7 +43,10 @@ function isCatchAll(line: string): boolean {
   return type === 'host' && database === 'all' && user === 'all' && address === 'all';
 }
 
-/** Warns about unreachable lines and a leading catch-all reject. The first matching line wins. */
+/**
+ * Warns about lines that follow a catch-all and can therefore never match, and about a first line
+ * that rejects every connection.
+ */
 function checkOrder(
   at: string,
   line: string,

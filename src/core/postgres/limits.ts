@@ -4,7 +4,10 @@
  * decreases to the primary first.
  */
 
-/** The default values. All are PostgreSQL's, except `max_wal_senders`, which pgswarm raises. */
+/**
+ * The default limits. These are PostgreSQL's defaults, except that pgswarm raises
+ * `max_wal_senders`.
+ */
 const LIMITS: Readonly<Record<string, number>> = {
   max_connections: 100,
   max_locks_per_transaction: 64,
@@ -18,8 +21,8 @@ export const HOT_STANDBY_LIMIT_NAMES: readonly string[] = Object.keys(LIMITS);
 export type HotStandbyLimits = Readonly<Record<string, number>>;
 
 /**
- * The effective value, or null if it is not an integer. Such values are left for PostgreSQL to
- * handle.
+ * Returns the configured or default value of a limit. Returns null for a non-integer value, which
+ * is left for PostgreSQL to interpret.
  */
 export function effectiveLimit(
   parameters: Readonly<Record<string, string>>,
@@ -31,8 +34,8 @@ export function effectiveLimit(
 }
 
 /**
- * The primary's limits that exceed the desired values. A standby keeps these until the primary
- * lowers them.
+ * Returns the limits that are higher on the primary than in the spec. A standby must keep the
+ * higher values until they have been lowered on the primary.
  */
 export function findHigherPrimaryLimits(
   parameters: Readonly<Record<string, string>>,

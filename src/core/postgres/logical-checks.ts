@@ -7,8 +7,8 @@ import { parseTableName } from './publications';
 /** PostgreSQL's default `max_logical_replication_workers`. Each subscription needs one worker. */
 const WORKERS = 4;
 /**
- * Earlier versions apply changes as a superuser, so a table owner's triggers would run with
- * superuser privileges.
+ * The minimum PostgreSQL version for subscribers. Earlier versions apply changes as a superuser, so
+ * a table owner's triggers would run with superuser privileges.
  */
 const SUBSCRIBES_SINCE = 16;
 const NAME_BYTES_MAX = 63;

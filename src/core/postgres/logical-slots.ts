@@ -16,8 +16,8 @@ export interface LogicalSlotReport {
   /** The slot is a synchronized copy, or was one before this server was promoted. */
   readonly synced: boolean;
   /**
-   * A subscriber could resume from the slot after a promotion: it is valid and, if a copy, fully
-   * synchronized.
+   * True if a subscriber could resume from this slot after a promotion. The slot must be valid, and
+   * a slot copied from the primary must be fully synchronized.
    */
   readonly usable: boolean;
   /** A consumer is connected. */

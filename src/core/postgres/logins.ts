@@ -40,8 +40,8 @@ export interface LoginChange {
 const NOTHING: LoginChange = { statements: [], problem: null };
 
 /**
- * Run the statements in one transaction. `verifier` supplies the new password's verifier when
- * needed.
+ * Plans the statements for a password rotation, which must run in one transaction. `verifier`
+ * returns the SCRAM verifier for the new password and is called only if the password has to be set.
  */
 export function planLoginChange(
   role: string,
@@ -114,7 +114,10 @@ function enableLoginStatements(
   ];
 }
 
-/** Clients can still use the previous login, so its settings must keep following the base role. */
+/**
+ * Keeps the previous login's settings in sync with the base role, because clients can use that
+ * login until the rotation is finished.
+ */
 const overlapStatements = (
   base: ObservedRole,
   previous: ObservedRole | undefined,
@@ -149,7 +152,10 @@ function syncSettingStatements(
   ];
 }
 
-/** PostgreSQL checks these attributes at login, before the session switches to the base role. */
+/**
+ * Returns the attributes that must be copied from the base role to the second login. PostgreSQL
+ * checks them at login, before the session switches to the base role.
+ */
 function changedAttributes(base: ObservedRole, login: ObservedRole | undefined): readonly string[] {
   const { connectionLimit, canReplicate = false } = base;
   const replication = canReplicate ? 'replication' : 'noreplication';
@@ -170,8 +176,8 @@ function disableLoginStatements(
   return [
     `alter role ${quoteSqlIdentifier(name)} password null`,
     roleSettingStatement(name, ROTATION_NUMBER_SETTING, LOGIN_DISABLED_MARKER),
-    // Record the removal in the database, so that it is not mistaken for a manual change, even in a
-    // copy of this data.
+    // Record that pgswarm removed the password, so that the removal is not mistaken for a manual
+    // change. The marker is stored in the database so that copies of the data include it too.
     ...(name === role
       ? [roleSettingStatement(name, 'pgswarm.verifier', LOGIN_DISABLED_MARKER)]
       : []),

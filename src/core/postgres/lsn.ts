@@ -8,7 +8,7 @@ const FORM = /^([0-9A-F]{1,8})\/([0-9A-F]{1,8})$/i;
 
 export const isLsn = (text: string): boolean => FORM.test(text);
 
-/** The position as a number of bytes; throws on text that is not an LSN. */
+/** Converts an LSN to a byte offset. Throws if the text is not a valid LSN. */
 export function lsnBytes(lsn: Lsn): bigint {
   const match = FORM.exec(lsn);
   if (match?.[1] === undefined || match[2] === undefined) {
@@ -23,7 +23,10 @@ export function formatLsn(bytes: bigint): Lsn {
   return `${hexadecimal(bytes >> 32n)}/${hexadecimal(bytes & 0xffffffffn)}`;
 }
 
-/** Negative when `a` is before `b`, 0 when equal. */
+/**
+ * Returns a negative number if `a` precedes `b`, 0 if they are equal, and a positive number
+ * otherwise.
+ */
 export function compareLsn(a: Lsn, b: Lsn): number {
   // Fast path: timeline histories share most of their LSNs.
   if (a === b) return 0;
@@ -31,7 +34,7 @@ export function compareLsn(a: Lsn, b: Lsn): number {
   return difference < 0n ? -1 : difference > 0n ? 1 : 0;
 }
 
-/** Bytes from `behind` up to `ahead`, never negative. */
+/** Returns how many bytes `behind` lags `ahead`, or 0 if it does not lag. */
 export function lagBytes(ahead: Lsn, behind: Lsn): number {
   const difference = lsnBytes(ahead) - lsnBytes(behind);
   return difference > 0n ? Number(difference) : 0;

@@ -1,6 +1,7 @@
 /**
- * Reconciles publications with the spec. A publication that predates its declaration belongs to the
- * user. It is updated to match the spec, but is not dropped when the declaration is removed.
+ * Reconciles publications with the spec. A publication that already existed when it was added to
+ * the spec belongs to the user. pgswarm updates such a publication to match the spec, but does not
+ * drop it when it is removed from the spec.
  */
 import { type PublicationSpec } from '../spec/spec';
 import { quoteSqlLiteral, quoteSqlIdentifier } from './declared';
@@ -23,7 +24,10 @@ export interface ObservedPublication {
 export const MANAGED_PUBLICATIONS_SETTING = 'pgswarm.publications';
 
 export interface PublicationChange {
-  /** Must run in one transaction. Empty if the publication matches the spec. */
+  /**
+   * The SQL statements, which must run in one transaction. Empty if the publication matches the
+   * spec.
+   */
   readonly statements: readonly string[];
   /** The publications that pgswarm owns after this change. */
   readonly given: readonly string[];

@@ -5,8 +5,8 @@
  */
 
 /**
- * `program` is for PostgreSQL's client programs, which set their own output formats. `user` works
- * for any role.
+ * Selects a set of session options. `program` is for PostgreSQL's client programs, which set their
+ * own output formats. `user` contains only options that any role is allowed to set.
  */
 export type SessionKind = 'superuser' | 'replication' | 'program' | 'user';
 
@@ -17,7 +17,7 @@ interface SessionSetting {
   readonly since?: number;
 }
 
-/** Overrides settings that could prevent a session from starting or terminate it. */
+/** Overrides settings that could terminate a session or prevent it from starting. */
 const CONNECTION_SETTINGS: readonly SessionSetting[] = [
   { name: 'role', value: 'none' },
   { name: 'local_preload_libraries', value: '' },
@@ -55,8 +55,8 @@ const QUERY_SETTINGS: readonly SessionSetting[] = [
 ];
 
 /**
- * These sessions must commit without waiting for a synchronous standby, and their statements must
- * not be logged.
+ * pgswarm's superuser sessions must commit without waiting for a synchronous standby, and their
+ * statements must not be logged.
  */
 const AS_SUPERUSER: readonly SessionSetting[] = [
   { name: 'synchronous_commit', value: 'local' },

@@ -1,8 +1,11 @@
 /**
- * Renders the configuration files that pgswarm writes to a data directory. Apart from names, the
- * main settings are the same on every server. `standby.signal` selects the role, so a role change
- * does not alter them. The last assignment wins (manual: "Setting Parameters via the Configuration
- * File"), so the order is defaults, user settings, then the settings that pgswarm requires.
+ * Renders the configuration files that pgswarm writes to a data directory. Apart from server names,
+ * the main settings are the same on every server. They do not change on promotion or demotion,
+ * because `standby.signal` determines whether a server is a standby.
+ *
+ * The last assignment of a parameter wins (manual: "Setting Parameters via the Configuration
+ * File"), so defaults come first, then the user's settings, then the settings that pgswarm
+ * requires.
  */
 import { isWalLevelLogical } from './logical-slots';
 import { HOT_STANDBY_LIMIT_NAMES, findHigherPrimaryLimits, type HotStandbyLimits } from './limits';
@@ -43,7 +46,7 @@ export const SYNC_FILE = 'pgswarm-sync.conf';
 export const SUBSCRIBERS_FILE = 'pgswarm-subscribers.conf';
 export const WAL_SUMMARY_CONFIG_FILE = 'pgswarm-summaries.conf';
 export const READ_ONLY_CONFIG_FILE = 'pgswarm-load.conf';
-/** Settings that apply only until the server is a primary. */
+/** The file for settings that apply only until the server becomes a primary. */
 export const RECOVERY_FILE = 'pgswarm-recovery.conf';
 /** The recovery target of an in-place restore. Included last so that it takes precedence. */
 export const RESTORE_FILE = 'pgswarm-restore.conf';
@@ -51,8 +54,8 @@ export const HBA_FILE = 'pg_hba.conf';
 
 const MEGABYTE = 1024 * 1024;
 /**
- * Slots may retain this fraction of the volume as WAL for an absent standby, subject to the two
- * bounds below.
+ * The fraction of the data volume that replication slots may fill with WAL for a disconnected
+ * standby, subject to the two bounds below.
  */
 export const SLOT_WAL_VOLUME_FRACTION = 0.25;
 const SLOT_WAL_MEGABYTES_MIN = 1024;
@@ -98,10 +101,12 @@ export const promotionMarkerPath = (socket: string): string => `${socket}.promot
 export const timelineHistoryDirectory = (socket: string): string => `${socket}.histories`;
 
 /**
- * Builds `restore_command`. Use `recover` if recovery stops at the end of WAL, where a missing
- * response must not be mistaken for that end. During promotion, PostgreSQL requests history files
- * and a segment that does not exist. The shell answers these directly, because each request to the
- * instance manager would add write downtime.
+ * Builds `restore_command`. Pass `recover` if recovery is meant to stop at the end of the WAL, so
+ * that an unresponsive instance manager is not mistaken for the end of the WAL.
+ *
+ * During promotion, PostgreSQL requests history files and a segment that does not exist. The shell
+ * command handles these requests itself, because each round trip to the instance manager would add
+ * to the write downtime.
  */
 export function restoreCommand(
   { wal: { command, socket } }: ServerEnvironment,
@@ -124,9 +129,10 @@ export function managedParameters(
 ): Parameters {
   const { command, socket } = machine.wal;
   return {
-    // An exit status above 128 is treated as a signal, so the archiver exits immediately and
-    // retries after the next start. The shell checks the marker itself, because every switchover
-    // waits for this.
+    // During shutdown, exit with a status above 128. PostgreSQL treats that as termination by a
+    // signal, so the archiver exits immediately and retries after the next start. The shutdown
+    // marker is checked in the shell to save time, because every switchover waits for the archiver
+    // to exit.
     archive_command: `[ ! -e ${shutdownMarkerPath(socket)} ] || exit 130; exec ${command} ${socket} archive "%f" "%p"`,
     // Standbys also archive, so that any single archive can restore the cluster.
     archive_mode: 'always',
@@ -165,11 +171,14 @@ export function managedParameters(
 }
 
 /**
- * PostgreSQL's default. Without reserved connections, pgswarm is locked out when clients use all
- * the others.
+ * The minimum number of reserved superuser connections, which is also PostgreSQL's default. Without
+ * them, clients could use up all connections and lock pgswarm out.
  */
 const RESERVED_MIN = 3;
-/** If `max_connections` is this low, no connections can be spared for the minimum reservation. */
+/**
+ * The minimum reservation is not enforced if `max_connections` is at or below this value, because
+ * too few connections would remain for clients.
+ */
 const CONNECTIONS_FEW = 10;
 
 function reservedConnections(user: Parameters): Parameters {
@@ -180,8 +189,8 @@ function reservedConnections(user: Parameters): Parameters {
 }
 
 /**
- * Archives copy the open segment continuously, so forced segment switches are needed only for
- * standbys that use WAL shipping.
+ * Returns the timeout for forced segment switches. The open segment is copied to the archive
+ * continuously, so forced switches are needed only for standbys that use WAL shipping.
  */
 const segmentSwitchTimeout = ({
   archive,
@@ -213,7 +222,9 @@ const ARCHIVE_POLL_INTERVAL = '1s';
 export const GENERATED_FILE_HEADER =
   '# Written by pgswarm from the spec. Changes made here are lost.';
 
-/** Renders `postgresql.conf`, which only includes the other generated files. */
+/**
+ * Renders `postgresql.conf`, which contains only include directives for the other generated files.
+ */
 export function renderMainConfig(): string {
   return joinConfigLines([
     GENERATED_FILE_HEADER,
@@ -230,8 +241,8 @@ export function renderMainConfig(): string {
 }
 
 /**
- * Renders `pgswarm.conf`, the main settings. A standby does not lower its limits below those in
- * `primary`.
+ * Renders `pgswarm.conf`, which holds the main settings. On a standby, limits such as
+ * `max_connections` are kept at least as high as the values in `primary`.
  */
 export function renderSettings(
   settings: InstanceSettings,
@@ -267,8 +278,8 @@ export const limitsRequiredByPrimary = (
   findHigherPrimaryLimits({ ...defaultParameters(machine), ...userParameters(settings) }, primary);
 
 /**
- * Raises the limits in an existing `pgswarm.conf` to the primary's, because PostgreSQL does not
- * start as a standby with lower ones.
+ * Raises limits such as `max_connections` in an existing `pgswarm.conf` to match the primary. A
+ * standby does not start if its limits are lower than the primary's.
  */
 export function raiseToPrimaryLimits(primary: HotStandbyLimits, text: string): string {
   const raised = findHigherPrimaryLimits(limitsIn(text), primary);
@@ -306,16 +317,17 @@ export const streamPassfile = ({ passfile }: Pick<ServerEnvironment, 'passfile'>
 export const streamingSource = (upstream: Upstream): ServerLocation => upstream.through ?? upstream;
 
 /**
- * Renders `pgswarm-upstream.conf`, a standby's streaming settings. A primary keeps its last
- * version, which is harmless because the settings apply only in standby mode (manual: "Standby
- * Servers").
+ * Renders `pgswarm-upstream.conf`, which holds a standby's streaming settings. The file is left in
+ * place after promotion, which is harmless because these settings apply only in standby mode
+ * (manual: "Standby Servers").
  */
 export function renderUpstreamConfig(
   upstream: Upstream | null,
   machine: ServerEnvironment,
   { copiesSlots = false }: { readonly copiesSlots?: boolean } = {},
 ): string {
-  // Disable slot synchronization without a connection, or PostgreSQL would log errors repeatedly.
+  // When there is no connection to the primary, disable slot synchronization. Otherwise PostgreSQL
+  // would log errors repeatedly.
   const isolated = {
     primary_conninfo: '',
     ...(copiesSlots ? { sync_replication_slots: 'off' } : {}),
@@ -348,8 +360,8 @@ export function renderUpstreamConfig(
 }
 
 /**
- * The inverse of `renderUpstreamConfig`, with the host in place of the server name. Returns null if
- * streaming is not configured.
+ * Parses the output of `renderUpstreamConfig`. The file does not contain the server name, so the
+ * host name is used instead. Returns null if streaming is not configured.
  */
 export function parseUpstream(text: string, systemIdentifier: string): Upstream | null {
   const slot = /^primary_slot_name = '(\w+)'$/m.exec(text)?.[1];
@@ -416,10 +428,10 @@ export const renderReadOnlyConfig = (isRefused: boolean): string =>
   ]);
 
 /**
- * Renders `pgswarm-recovery.conf`, which disables WAL recycling during recovery. Otherwise a
- * segment of an abandoned timeline could be renamed into the new one, and its stale records
- * mistaken for the upstream's (`wal-page.ts`). Recycling is safe on a primary, which writes whole
- * pages.
+ * Renders `pgswarm-recovery.conf`, which disables WAL recycling during recovery. Otherwise, a
+ * segment from an abandoned timeline could be reused for the new timeline, and its stale records
+ * could be mistaken for WAL received from the upstream (see `wal-page.ts`). Recycling is safe on a
+ * primary, which writes whole pages.
  */
 export const renderRecoveryConfig = ({
   isPrimary,
@@ -436,9 +448,10 @@ export const renderRecoveryConfig = ({
 export interface RecoveryConfigOptions {
   readonly isPrimary: boolean;
   /**
-   * A change of primary is imminent. Both the shutdown and the promotion start a new segment, which
-   * each server would zero-fill before acknowledging its first record, adding write downtime.
-   * Zero-filling is disabled only briefly, because PostgreSQL relies on it to allocate disk space.
+   * True if a change of primary is imminent, in which case zero-filling of new WAL segments is
+   * disabled. Both the shutdown and the promotion start a new segment, and zero-filling it on each
+   * server would add to the write downtime. Zero-filling is disabled only briefly, because
+   * PostgreSQL relies on it to allocate disk space.
    */
   readonly isAboutToChange?: boolean;
 }
@@ -449,16 +462,17 @@ export interface RecoveryConfigOptions {
 const STANDBY_PARAMETERS: Parameters = {
   wal_receiver_timeout: '5s',
   wal_receiver_status_interval: '1s',
-  // The default of 5 s can delay a promotion and a rejoin by as much.
+  // The default interval could delay a promotion or a rejoin by up to 5 s.
   wal_retrieve_retry_interval: '100ms',
 };
 
 const REQUIRE_AUTH_SINCE = 16;
 
 /**
- * The libpq connection string for an upstream. Dead peers are detected within about 5 s. Passing
- * the address avoids libpq's blocking DNS lookup, in which a walreceiver resolving a removed name
- * can delay promotion by seconds (manual: "libpq: hostaddr").
+ * Returns the libpq connection string for an upstream. Its TCP settings detect a dead peer within
+ * about 5 s. The IP address is passed to avoid libpq's blocking DNS lookup, because a WAL receiver
+ * that is resolving a removed host name can delay promotion by several seconds (manual: "libpq:
+ * hostaddr").
  */
 export function renderConnection(
   upstream: ServerLocation,
@@ -474,7 +488,8 @@ export function renderConnection(
     application_name: applicationName,
     // With TLS, SCRAM channel binding prevents man-in-the-middle attacks (RFC 5802).
     sslmode: upstream.isEncrypted === true ? 'require' : 'prefer',
-    // Never reveal the password to the server at this address.
+    // Require SCRAM, so that a server impersonating the upstream cannot ask for the cleartext
+    // password.
     ...(machine.majorVersion >= REQUIRE_AUTH_SINCE ? { require_auth: 'scram-sha-256' } : {}),
     connect_timeout: 3,
     tcp_user_timeout: 5000,
@@ -492,8 +507,9 @@ export const formatConninfo = (parts: Readonly<Record<string, string | number>>)
     .join(' ');
 
 /**
- * Like `renderConnection`, plus session options for programs that do more than stream.
- * `primary_conninfo` omits them because it is limited to 1023 bytes.
+ * Returns the connection string for PostgreSQL client programs, which is the result of
+ * `renderConnection` plus pgswarm's session options. These options are left out of
+ * `primary_conninfo`, which is limited to 1023 bytes.
  */
 export function renderClientToolConninfo(
   upstream: Upstream,

@@ -18,8 +18,8 @@ export interface DesiredSubscription {
   /** The libpq connection string, without the password. */
   readonly connection: string;
   /**
-   * Applied commits wait for synchronous standbys, because the publisher never resends confirmed
-   * changes.
+   * Whether the apply worker's commits wait for synchronous standbys. This protects them in a
+   * failover, because the publisher never resends changes that the subscriber has confirmed.
    */
   readonly isSynchronous: boolean;
 }
@@ -44,9 +44,12 @@ export interface ObservedSubscription {
 export interface ObservedPublisher {
   /** The publisher's `server_version_num`. */
   readonly version: number;
-  /** The server's start time. With microsecond precision, it identifies the server. */
+  /**
+   * The server's start time. It has microsecond precision, so it can be used to identify the
+   * server.
+   */
   readonly startedAt: string;
-  /** The requested publications that exist. `tables` lists their tables. */
+  /** The requested publications that exist on the publisher. */
   readonly publications: readonly string[];
   readonly tables: readonly TableName[];
   /** The tables whose row-level security policies apply to the subscription's role. */
@@ -107,7 +110,8 @@ export function planSubscriptionChange(
   }
   const unknown = wanted.publications.filter((each) => !publisher.publications.includes(each));
   if (unknown.length > 0) {
-    // PostgreSQL would only warn, then fail on every change that predates the publication.
+    // Check explicitly, because PostgreSQL only warns about a missing publication. Replication
+    // would then fail on every change made before the publication is created.
     return blockedChange(`the publisher has no publication ${unknown.join(', ')}`);
   }
   const problem = tablesProblem(wanted, tables) ?? rowSecurityProblem(publisher, tables);
@@ -175,8 +179,8 @@ const formatPublications = ({ publications }: DesiredSubscription): string =>
   publications.map(quoteSqlIdentifier).join(', ');
 
 /**
- * `refreshing` holds the table lists to compare, or null if the subscription cannot be refreshed
- * now.
+ * Returns the statements that update an existing subscription. `refreshing` holds the published and
+ * subscribed tables to compare, or is null if the subscription cannot be refreshed now.
  */
 function alterStatements(
   wanted: DesiredSubscription,
@@ -211,8 +215,8 @@ const hasSameTables = ({
   hasSameElements(publisher.tables.map(formatTableName), tables.followed.map(formatTableName));
 
 /**
- * Reports an existing subscription with this name that pgswarm does not own. Otherwise returns
- * null.
+ * Returns an error message if a subscription with the declared name exists but is not managed by
+ * pgswarm. Otherwise returns null.
  */
 export function describeUnmanagedSubscription(
   { slot }: Pick<DesiredSubscription, 'slot'>,
@@ -253,8 +257,9 @@ export function detectSubscriptionStall(
 }
 
 /**
- * TRUNCATE must come first. pgswarm recreates a dropped subscription immediately, so truncating
- * afterward could delete newly copied rows.
+ * Tells the user how to copy the tables again. The tables must be truncated before the subscription
+ * is dropped, because pgswarm recreates it immediately and a later TRUNCATE could delete newly
+ * copied rows.
  */
 export const formatResyncHint = (statements: string): string =>
   `truncate the tables, and then run \`${statements}\`. pgswarm will recreate the subscription`;
@@ -282,7 +287,10 @@ export function dropStatements(
   return [`${alter} disable`, `${alter} set (slot_name = none)`, drop];
 }
 
-/** Describes a failed drop and how to complete it manually if the publisher is permanently gone. */
+/**
+ * Explains why a subscription could not be dropped, and how to drop it manually if the publisher is
+ * permanently gone.
+ */
 export function describeDropFailure(
   {
     name,
@@ -325,8 +333,8 @@ export function renderPublisherConninfo(
     user,
     dbname: database,
     passfile,
-    // Slot names contain an underscore and server names do not, so the publisher cannot mistake
-    // this client for a synchronous standby.
+    // Use the slot name, which always contains an underscore. Server names cannot contain
+    // underscores, so the publisher cannot mistake this client for a synchronous standby.
     application_name: slot,
     sslmode: tls === 'required' ? 'require' : 'prefer',
     ...(majorVersion >= REQUIRE_AUTH_SINCE ? { require_auth: 'scram-sha-256' } : {}),

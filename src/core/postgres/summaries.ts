@@ -1,9 +1,10 @@
 /**
  * Monitors the WAL summarizer, which incremental backups depend on (manual: "WAL Summarization").
- * Promotion waits up to a minute for the summarizer and then fails, leaving the server partially
- * promoted (`CleanupAfterArchiveRecovery` in xlog.c). An idle summarizer sleeps for up to 30 s, and
- * a stuck one retains all later WAL. It is therefore woken before a promotion, and disabled if it
- * lags.
+ *
+ * Promotion waits up to a minute for the summarizer to catch up. If it does not, promotion fails
+ * and leaves the server partially promoted (`CleanupAfterArchiveRecovery` in xlog.c). An idle
+ * summarizer sleeps for up to 30 s, and a stuck summarizer prevents all later WAL from being
+ * removed. pgswarm therefore wakes the summarizer before a promotion, and disables it if it lags.
  */
 import { lagBytes, type Lsn } from './lsn';
 
@@ -19,12 +20,14 @@ export interface WalSummarizerState {
 }
 
 /**
- * Tolerance for a partial page. Once woken, the summarizer reads everything else within
- * milliseconds.
+ * The summarizer counts as caught up within this distance, which allows for a partially written WAL
+ * page. Once woken, it reads all complete pages within milliseconds.
  */
 const LAG_TOLERANCE_BYTES = 64 * 1024;
 
-/** Whether the summarizer is close enough not to delay a promotion. */
+/**
+ * Whether the summarizer is close enough to the end of the WAL that it will not delay a promotion.
+ */
 export function isSummarizerCaughtUp({ pid, readLsn, walLsn }: WalSummarizerState): boolean {
   return pid !== null && readLsn !== null && lagBytes(walLsn, readLsn) <= LAG_TOLERANCE_BYTES;
 }

@@ -19,9 +19,9 @@ const HEADER_BYTES = { long: 40n, short: 24n };
 const SEGMENT_BYTES_MIN = 1024n ** 2n;
 
 /**
- * Moves an end LSN that directly follows a page header back to the page boundary. A standby's
- * backup can end there. pg_waldump (17.12) then reads leftovers of the previous page as a record
- * and reports valid WAL as corrupt.
+ * If an end LSN points just past a page header, moves it back to the start of the page. A backup
+ * taken on a standby can end at such an LSN. Without this adjustment, pg_waldump (17.12) reads
+ * leftover data from the previous page as a record and reports valid WAL as corrupt.
  */
 export function trimTrailingPageHeader(lsn: Lsn): Lsn {
   const position = lsnBytes(lsn);
@@ -65,16 +65,16 @@ export interface WalBytes {
 /** The upstream's WAL for the same range. */
 export interface UpstreamWalBytes {
   readonly bytes: Uint8Array;
-  /** The WAL is final up to this LSN. */
+  /** The end of the upstream's WAL. Bytes before this LSN will not change. */
   readonly endLsn: Lsn;
   /** The LSN at which the upstream left the shared timeline, or null if it is still on it. */
   readonly leftAtLsn: Lsn | null;
 }
 
 /**
- * The first LSN at which a server's WAL differs from its upstream's, or null if it matches. Data
- * past the upstream's end of WAL counts as a difference, because no other server writes on that
- * timeline. WAL past the upstream's timeline switch is handled in `timelines.ts`.
+ * Returns the first LSN at which a server's WAL differs from its upstream's, or null if they match.
+ * Data beyond the end of the upstream's WAL counts as a difference, because no other server writes
+ * on that timeline. WAL beyond the upstream's timeline switch is handled in `timelines.ts`.
  */
 export function findWalDivergence(own: WalBytes, theirs: UpstreamWalBytes): Lsn | null {
   const start = lsnBytes(own.startLsn);

@@ -7,8 +7,8 @@ const AT = 'spec.archive.remote';
 export function checkOffSiteSpec({ archive }: SpecDraft): Finding[] {
   const remote = archive?.remote;
   if (remote === undefined) return [];
-  // Test for keys instead of values, because an invalid field keeps its key and is reported
-  // separately.
+  // Check which keys are present, regardless of their values. An invalid destination still counts
+  // as specified, and its error is reported separately.
   const places = ['s3', 'volume'].filter((name) => name in remote);
   if (places.length !== 1) {
     const message =

@@ -30,16 +30,22 @@ export interface DownloadRejection {
 export interface DownloadPlan {
   /** Backup ids, including the parents of incremental backups. */
   readonly backups: readonly string[];
-  /** Items of complete segments, in replay order. */
+  /** The item names of the complete WAL segments, in replay order. */
   readonly segments: readonly string[];
   readonly end: WalEnd;
   readonly histories: TimelineHistories;
 }
 
-/** Messages are stored in the cluster's record, so lists in them are kept short. */
+/**
+ * Maximum number of entries listed in an error message. Messages must be short because they are
+ * stored in the state record.
+ */
 const LISTED_MAX = 3;
 
-/** A cluster that was deleted and created again has several databases under one name. */
+/**
+ * Chooses the database to restore. The store holds several databases under one cluster name if the
+ * cluster was deleted and recreated.
+ */
 export function chooseDatabase<Database extends StoredDatabase>(
   backup: string | null,
   databases: readonly Database[],
@@ -54,7 +60,8 @@ export function chooseDatabase<Database extends StoredDatabase>(
     const code = databases.some(hasUnreadableBackup) ? 'SourceUnreadable' : 'SourceEmpty';
     return { code, because: `could not find ${what} of the source cluster: ${hint}` };
   }
-  // An outdated key file must not silently restore the cluster's deleted predecessor.
+  // Reject the choice if another database has a newer backup. Otherwise, a key file that decrypts
+  // only old backups would silently restore an earlier, deleted cluster with the same name.
   const newest = ({ items }: StoredDatabase): string => backupIds(items).at(-1) ?? '';
   const isOutdated = backup === null && databases.some((each) => newest(each) > newest(chosen));
   if (others.length === 0 && !isOutdated) return chosen;
@@ -101,7 +108,10 @@ export function chooseOpenSegments(
     .map(({ item }) => item);
 }
 
-/** `started` names the backups that an earlier attempt downloaded, at least in part. */
+/**
+ * Plans which backups and WAL segments to download. `started` lists the backups that an earlier
+ * attempt downloaded fully or in part.
+ */
 export function planDownload(
   request: RestoreRequest,
   database: StoredDatabase,
@@ -123,7 +133,8 @@ export function planDownload(
     isItemAvailable(database, item) && (segment === null || containsSegment(needed, segment));
   const available = [...walItems(database.items, isRelevant)];
   const segments = available.filter(({ segment }) => segment !== null);
-  // An explicitly chosen backup makes conflicting history files of earlier timelines irrelevant.
+  // If the user chose a backup, ignore conflicting history files for timelines older than that
+  // backup.
   const since = request.backup === null ? 0 : choice.backup.timeline;
   const ancestors = findLineage(choice.timeline, archive.histories)?.history ?? [];
   const timelines = [...ancestors, choice].map((each) => each.timeline).filter((t) => t >= since);
@@ -145,7 +156,10 @@ export function planDownload(
   };
 }
 
-/** A running cluster may upload a newer backup during a long download, which must not restart it. */
+/**
+ * Prefers a backup whose download has already started, provided that it recovers to the same point.
+ * Otherwise, a long download would restart whenever the source cluster uploads a newer backup.
+ */
 function preferStarted(
   request: RestoreRequest,
   best: ChosenBackup,
@@ -161,7 +175,7 @@ function preferStarted(
 
 /**
  * Finds a WAL file that is stored with two different hashes. This can happen because version 0.2.0
- * let two restored clusters with the same name upload to one folder.
+ * allowed two restored clusters with the same name to upload to the same directory.
  */
 function findConflict(files: readonly WalItem[]): DownloadRejection | null {
   const byName = new Map<string, WalItem>();

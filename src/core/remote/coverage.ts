@@ -1,4 +1,7 @@
-/** Determines how far a restore from the store alone can recover on the cluster's timeline. */
+/**
+ * Determines the latest point on the cluster's timeline that can be recovered using only the
+ * off-site store.
+ */
 import { isUsableBackup, computeReplayRanges, type BaseBackup } from '../archive/backups';
 import { describeSegmentRange, type SegmentRange } from '../archive/inventory';
 import {
@@ -27,7 +30,7 @@ export interface StoreContents {
   readonly segmentBytes: number;
   /** The backups that are complete and readable in the store. */
   readonly backups: readonly BaseBackup[];
-  /** Every backup with a description in the store, even if its data is incomplete. */
+  /** All backups whose `backup.json` is in the store, even if their data is incomplete. */
   readonly described: readonly BaseBackup[];
   /** Returns the number of WAL bytes that an upload of an open segment is known to contain. */
   readonly openBytes: (run: ItemUpload) => number;
@@ -117,7 +120,10 @@ function intactCoverage(
 const missing = (hole: SegmentRange, segmentBytes: number): OffSiteCoverage =>
   blocked('WalMissing', `the store lacks ${describeSegmentRange(hole, segmentBytes)}`);
 
-/** An open segment counts only if it directly follows the complete ones. */
+/**
+ * Extends the recoverable range into the open segment, provided that it directly follows the last
+ * complete segment.
+ */
 function withOpenSegment(
   store: StoreContents,
   lineage: TimelineLineage,
@@ -149,7 +155,7 @@ function withOpenSegment(
     : { obstacle: null, lineage, lsn };
 }
 
-/** Whether the segment after the last usable one was stored, but can no longer be read. */
+/** Whether the named segment was uploaded but can no longer be read. */
 function isDamaged(index: StoreIndex, name: string): boolean {
   if (index.readable(name) === undefined && index.runs(name).some(({ last }) => last !== null)) {
     return true;
@@ -162,7 +168,10 @@ function isDamaged(index: StoreIndex, name: string): boolean {
   return index.hashes(name).size > 1 || (open.length > 0 && open.every(isBroken));
 }
 
-/** A restore to the latest state is refused if a history file or a backup proves that WAL is missing. */
+/**
+ * Whether a history file or a backup proves that WAL was written after `lsn`. If so, a restore to
+ * the latest point would be rejected as incomplete.
+ */
 function hasLaterWal({ described }: StoreContents, lineage: TimelineLineage, lsn: Lsn): boolean {
   return (
     compareLsn(lsn, lineage.history.at(-1)?.endLsn ?? '0/0') <= 0 ||

@@ -2,9 +2,12 @@
 import { isMarker, OPEN_SEGMENT_PREFIX } from './items';
 import { PART_BYTES, type ListedPart, type UploadPart } from './parts';
 
-/** Damaged objects that a download found in items without an intact copy. */
+/** Damaged objects that were found during a download and have no intact copy in the store. */
 export interface DamageReport {
-  /** See `partId`. The list is truncated, because it is stored in the cluster's record. */
+  /**
+   * The IDs of the damaged parts (see `partId`). The list is truncated because it is stored in the
+   * state record.
+   */
   readonly parts: readonly string[];
   readonly count: number;
   readonly message: string;
@@ -13,10 +16,13 @@ export interface DamageReport {
 const REPORTED_MAX = 50;
 const NAMED_MAX = 3;
 
-/** Returns a compact ID for a part. A collision only causes an additional download. */
+/**
+ * Returns a compact ID for a part. IDs need not be unique, because a collision only causes an extra
+ * download.
+ */
 export const partId = ({ run, index }: UploadPart): string => `${run}/${index}`;
 
-/** `objects` is keyed by object name. */
+/** Builds a damage report from a map of object names to parts. */
 export const damageReport = (objects: ReadonlyMap<string, UploadPart>): DamageReport => ({
   parts: [...objects.values()].slice(0, REPORTED_MAX).map(partId),
   count: objects.size,

@@ -8,7 +8,10 @@ export interface DrillFinding {
   /** When the drill ended, in ISO 8601. */
   readonly at: string;
   readonly damage: DamageReport | null;
-  /** A failure that repairing `damage` may not resolve, so only another drill clears it. */
+  /**
+   * A drill failure that may be unrelated to the damaged objects. Repairing those objects does not
+   * clear the failure; only another drill does.
+   */
   readonly failure: string | null;
 }
 
@@ -54,12 +57,17 @@ export function updateDrillFinding(
   const finding = { id, at, damage };
   if (damage.count > damage.parts.length) return { ...finding, failure: damage.message };
   if (problem === null) return { ...finding, failure: null };
-  // A drill that stopped during the download does not disprove an earlier failure.
+  // If this drill stopped during the download, it cannot show that an earlier failure has been
+  // fixed, so keep that failure.
   const hasStoppedEarly = isInconclusive(problem) || EXPLAINED_BY_DAMAGE.has(problem.reason);
   return { ...finding, failure: hasStoppedEarly ? (previous?.failure ?? null) : problem.message };
 }
 
-/** Once the uploader has checked the damaged objects, its own report accounts for them. */
+/**
+ * Returns the problem found by the last off-site drill, unless it has been resolved. Damaged
+ * objects are reported here only until the uploader has checked them. After that, any remaining
+ * damage appears in the uploader's report.
+ */
 export function unresolvedDrillFinding(
   finding: DrillFinding | undefined,
   store: StoreReport | undefined,

@@ -1,6 +1,6 @@
 /**
- * Groups a paginated store listing by item. A store can hold a million segments, so part indexes
- * are kept only for incomplete uploads to limit memory use.
+ * Groups a paginated store listing by item. A store can hold a million segments. To limit memory
+ * use, individual part numbers are kept only for incomplete uploads.
  */
 import { type StoredItems, type StoredItem, type UploadPart } from './parts';
 

@@ -1,4 +1,7 @@
-/** The result of `pgswarm backups --key-file`: what a store holds, and how far it can be restored. */
+/**
+ * The result of `pgswarm backups --key-file`: the contents of an off-site store and its latest
+ * recoverable point.
+ */
 import { type WalEnd } from '../archive/archive-lag';
 import { chooseBackup, type RestoreRequest } from '../archive/choose-backup';
 import { type Backup } from '../backup/backup';
@@ -27,7 +30,7 @@ export interface StoreListing {
 export interface DatabaseListing {
   readonly systemIdentifier: string;
   readonly backups: readonly ListedBackup[];
-  /** The furthest point that a restore reaches, and the backup from which it starts. */
+  /** The latest recoverable point, and the backup from which recovery would start. */
   readonly reaches: (WalEnd & { readonly backup: string }) | null;
   readonly problem: string | null;
   readonly unreadable: readonly SkippedItem[];
@@ -35,7 +38,7 @@ export interface DatabaseListing {
 
 type Details = Pick<Backup, 'method' | 'parent' | 'startedAt' | 'stoppedAt' | 'bytes' | 'wal'>;
 
-/** The details are absent if the backup's description is unreadable. */
+/** A backup in the store. Only the ID and state are set if its `backup.json` is unreadable. */
 export interface ListedBackup extends Partial<Details> {
   readonly id: string;
   readonly state: 'complete' | 'incomplete' | 'unreadable';

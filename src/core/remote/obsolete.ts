@@ -30,8 +30,9 @@ export function findSupersededUploads(index: StoreIndex, entry: string): Obsolet
 }
 
 /**
- * Finds superseded uploads of an open segment. `own` is the upload to which this server appends. A
- * previous uploader's copy is kept while it may contain more WAL.
+ * Finds superseded uploads of an open segment. `own` is the upload to which this server is
+ * appending. A previous uploader's copy is kept for as long as it might contain more WAL than
+ * `own`.
  */
 export function findSupersededOpenSegments(
   { index, segmentBytes, openBytes }: StoreContents,
@@ -52,7 +53,8 @@ export function findSupersededOpenSegments(
   }
   const segment = parseSegment(name, segmentBytes);
   if (segment === null || coverage?.obstacle !== null) return NONE;
-  // The first segment of a new timeline repeats the WAL of its parent up to the switch point.
+  // The first segment of a new timeline contains a copy of the parent timeline's WAL up to the
+  // switch point, so it supersedes the parent's open segment.
   const { lineage, lsn } = coverage;
   const switchLsn = lineage.history.at(-1)?.endLsn ?? lsn;
   const isAbandoned =
@@ -60,7 +62,10 @@ export function findSupersededOpenSegments(
   return isAbandoned && compareLsn(lsn, switchLsn) > 0 ? { runs } : NONE;
 }
 
-/** Parts of incomplete backups that this server cannot complete and a newer backup supersedes. */
+/**
+ * Finds incomplete backup uploads that can be deleted. This applies if the store holds a newer full
+ * backup and this server has no local copy with which to finish the upload.
+ */
 export function abandonedBackups(
   { index, backups }: StoreContents,
   localIds: readonly string[],

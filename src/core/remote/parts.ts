@@ -1,15 +1,15 @@
 /**
  * The layout of the off-site copy. Each archived file or backup is an item, stored in numbered parts:
  *
- *     <cluster>/<system identifier>/wal/<folder>/<stored file>/<run>/000000
+ *     <cluster>/<system identifier>/wal/<subdirectory>/<stored file>/<run>/000000
  *     <cluster>/<system identifier>/backups/<id>/<run>/000000 … 000017.end
  *     <cluster>/<system identifier>/about/<id>/<run>/000000.end
  *     <cluster>/<system identifier>/owner/<cluster uid>/<run>/000000.end
  *     <cluster>/<system identifier>/replaced/<segment>-<damaged run>-<bytes>/<run>/000000.end
  *
- * `backups` holds a tar archive of each backup's folder, and `about` its `backup.json`. A run is one upload of an
- * item. It is complete when its final part and all earlier parts exist. Since 0.3.0, the first half of a run id
- * identifies the encryption key.
+ * `backups` holds a tar archive of each backup's directory, and `about` holds each backup's
+ * `backup.json`. A run is one upload of an item. A run is complete when its final part and all
+ * earlier parts exist. Since 0.3.0, the first half of a run ID identifies the encryption key.
  */
 
 export const PART_BYTES = 4 * 1024 * 1024;
@@ -52,8 +52,8 @@ export function parsePartName(name: string): UploadPart | null {
 }
 
 /**
- * Groups object names by item. If an item has several complete uploads, the lowest rank is
- * preferred.
+ * Groups object names by item. If an item has several complete uploads, prefers the upload for
+ * which `rank` returns the lowest value.
  */
 export function groupObjectsByItem(
   names: Iterable<string>,

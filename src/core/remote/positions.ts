@@ -3,11 +3,17 @@ import { compareLsn, type Lsn } from '../postgres/lsn';
 import { isInLineage, type TimelineLineage } from '../replication/timelines';
 import { type TimedPosition } from './report';
 
-/** Allows for the age of a reported position: polling interval, query timeout and delivery. */
+/**
+ * How old a WAL position may already be when its report arrives. This covers the polling interval,
+ * the query timeout and the delivery time.
+ */
 export const POSITION_AGE_MS = 5000;
 const SAMPLES_MAX = 256;
 
-/** Older samples are thinned out, except `keep`, on which the current status depends. */
+/**
+ * Appends a sample, and thins out older samples if there are too many. The `keep` sample survives
+ * thinning because the current status is based on it.
+ */
 export function addPositionSample(
   samples: readonly TimedPosition[],
   sample: TimedPosition,
@@ -20,7 +26,7 @@ export function addPositionSample(
   return all.filter((each, index) => index % 2 === 0 || index > SAMPLES_MAX / 2 || each === keep);
 }
 
-/** The newest sample that recovery along `lineage` has passed when it reaches `lsn`. */
+/** Returns the newest sample that belongs to `lineage` and lies at or before `lsn`. */
 export const newestRecoverablePosition = (
   samples: readonly TimedPosition[],
   { lineage, lsn }: { readonly lineage: TimelineLineage; readonly lsn: Lsn },

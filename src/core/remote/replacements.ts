@@ -1,7 +1,8 @@
 /**
- * A damaged upload of an open segment may have contained more WAL than the intact uploads, so it
- * prevents a restore to "latest". Because the store may not allow deletion, the uploader records an
- * upper bound for its length in the name of a marker: `replaced/<segment>-<run>-<bytes>`.
+ * A damaged upload of an open segment prevents a restore to "latest", because it may have contained
+ * more WAL than the intact uploads. The store may not allow the damaged upload to be deleted. The
+ * uploader therefore creates a marker, `replaced/<segment>-<run>-<bytes>`, whose name records an
+ * upper bound on the damaged upload's length.
  */
 import { OPEN_SEGMENT_PREFIX, REPLACEMENT_MARKER_PREFIX } from './items';
 
@@ -20,7 +21,10 @@ export function parseReplacement(marker: string): (OpenRun & { readonly bytes: n
   return { item: OPEN_SEGMENT_PREFIX + segment, id, bytes: Number(bytes) };
 }
 
-/** Whether a marker proves that the segment's first `intactBytes` cover the damaged upload. */
+/**
+ * Whether a marker proves that the damaged upload was no longer than `intactBytes`, in which case
+ * no WAL was lost.
+ */
 export function isUploadReplaced(
   run: OpenRun,
   intactBytes: number,

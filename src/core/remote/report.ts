@@ -18,12 +18,12 @@ export interface DrillDamagedParts {
 export interface UploadContext {
   /** Distinguishes this cluster from earlier clusters with the same name. */
   readonly clusterUid: string;
-  /** Null if the operator has no recent report from a primary. */
+  /** The primary's WAL position, or null if the operator has no recent report from a primary. */
   readonly primary: TimedPosition | null;
   readonly drill?: DrillDamagedParts | undefined;
 }
 
-/** Why the store alone cannot restore the latest state of the cluster. */
+/** The reason why the cluster's latest state cannot be restored from the off-site store alone. */
 export interface RestoreBlocker {
   readonly reason:
     | 'NoBackup'
@@ -44,7 +44,10 @@ export interface StoreReport {
   readonly listingMaxAgeMs: number;
   readonly restorableUntil: string | null;
   readonly obstacle: RestoreBlocker | null;
-  /** Files and backups that only an old key decrypts; null if the secret has a single key. */
+  /**
+   * The number of files and backups that can be decrypted only with an old key, or null if the
+   * secret contains a single key.
+   */
   readonly oldKeyItems: number | null;
   readonly warnings: readonly string[];
   /** The ID of the off-site drill whose findings the uploader has already checked. */

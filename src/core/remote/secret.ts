@@ -1,6 +1,7 @@
 /**
- * Parses the secret of `spec.archive.remote`, which has one `name = value` pair per line. AWS
- * spellings of the names are also accepted, so lines from an AWS credentials file work unchanged.
+ * Parses the secret named by `spec.archive.remote.secret`, which has one `name = value` pair per
+ * line. AWS spellings of the names are also accepted, so lines from an AWS credentials file work
+ * unchanged.
  */
 import { OperatingError } from '../errors';
 

@@ -14,9 +14,9 @@ export interface S3Location {
   /** Defaults to the Amazon S3 endpoint for the region. */
   readonly endpoint?: string;
   readonly region: string;
-  /** If absent, object names start with the cluster name. */
+  /** An optional prefix for object names. Without it, names start with the cluster name. */
   readonly prefix?: string;
-  /** Path style if absent. */
+  /** The S3 addressing style. Defaults to `path`. */
   readonly addressing?: 'path' | 'virtual-host';
 }
 

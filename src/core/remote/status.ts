@@ -1,4 +1,4 @@
-/** The status of the off-site copy and the verdict for the OffSiteCopy condition. */
+/** Computes the status of the off-site copy and evaluates the OffSiteCopy condition. */
 import { MIN_PROTOCOL_OFF_SITE, type OffSiteReport } from '../protocol';
 import { formatDuration } from '../spec/quantities';
 import { type ServerView, type ClusterView } from '../situation';
@@ -11,11 +11,11 @@ import { type StoreReport } from './report';
 export interface OffSiteStatus {
   /** The uploading server; null if no server reports uploads. */
   readonly server: string | null;
-  /** WAL files and backups waiting for upload; null if unknown. */
+  /** The number of WAL files and backups waiting to be uploaded, or null if unknown. */
   readonly waiting: number | null;
   /** How long the oldest WAL has waited for upload; null if none is known to be waiting. */
   readonly behindMs: number | null;
-  /** Complete, readable backups in the store; null if unknown. */
+  /** The number of complete, readable backups in the store, or null if unknown. */
   readonly backups: number | null;
   readonly problem: string | null;
   /**
@@ -25,7 +25,10 @@ export interface OffSiteStatus {
   readonly restorableUntil?: string | null;
   /** When the last complete listing of the store started (ISO 8601). */
   readonly listedAt?: string | null;
-  /** Whether old encryption keys are still needed. Null if there are none or this is unknown. */
+  /**
+   * Whether old encryption keys are still needed. Null if the secret has no old keys or the answer
+   * is not known.
+   */
   readonly oldKeysNeeded?: boolean | null;
   /** Problems that do not prevent a restore of the latest state. */
   readonly warnings?: readonly string[];
@@ -54,7 +57,10 @@ const UNKNOWN = {
   warnings: [],
 } as const;
 
-/** The field is absent if no off-site copy is configured. */
+/**
+ * Returns the `offSite` field of the cluster status, or an empty object if no off-site copy is
+ * configured.
+ */
 export function offSiteStatus(view: ClusterView): { readonly offSite?: OffSiteStatus } {
   if (view.spec.archive.remote === undefined) return {};
   const uploader = findUploader(view);
@@ -79,13 +85,17 @@ function contentsOf(
   if (isStale(store)) return { waiting, behindMs, listedAt };
   const { oldKeyItems, warnings } = store;
   const restorableUntil = findDrillProblem(view) === null ? store.restorableUntil : null;
-  // A server that still runs with the previous secret may take over and use the old key again.
+  // A server that is still running with the previous secret could become the uploader and encrypt
+  // new objects with the old key.
   const isUpdating = (): boolean => view.servers.some((server) => hasServiceDrifted(server, view));
   const oldKeysNeeded = oldKeyItems === null ? null : oldKeyItems > 0 || isUpdating();
   return { waiting, behindMs, backups, restorableUntil, listedAt, oldKeysNeeded, warnings };
 }
 
-/** Null if the copy is known to be restorable and current, or if there is nothing to copy. */
+/**
+ * Returns the current problem with the off-site copy. Returns null if the copy is known to be
+ * restorable and up to date, or if there is nothing to upload.
+ */
 export function findOffSiteProblem(view: ClusterView): OffSiteProblem | null {
   if (view.spec.archive.remote === undefined || view.state.systemIdentifier === null) return null;
   return findDrillProblem(view) ?? findUploaderProblem(view);
@@ -152,7 +162,10 @@ function findStoreProblem(
   return { reason: 'FarBehind', because };
 }
 
-/** During a handover, the previous uploader's report counts until the next one has started. */
+/**
+ * Returns the uploading server. During a handover, this is the previous uploader until the new
+ * uploader starts reporting uploads.
+ */
 function findUploader(view: ClusterView): ServerView | undefined {
   const assigned = view.servers.find(({ name }) => name === chooseOffSiteUploader(view));
   return [assigned, ...view.servers].find((each) => each?.report?.remote !== undefined) ?? assigned;

@@ -28,7 +28,7 @@ export interface ItemUpload {
   readonly id: string;
   /** Null until the upload's encryption key has been identified. */
   key: KeyState | null;
-  /** The number of consecutive parts from part 0. */
+  /** The number of consecutive parts that are stored, starting at part 0. */
   parts: number;
   /** The indexes of stored parts that follow a missing part. */
   scattered: Set<number> | null;
@@ -68,21 +68,24 @@ export const listUploadParts = (run: ItemUpload): readonly UploadPart[] =>
 export const uploadContentHash = ({ item }: ItemUpload): string | null =>
   parseWalItemName(item)?.hash ?? null;
 
-/** Indexes uploads by entry, which is the WAL file name or, for other items, the item name. */
+/**
+ * Groups uploads into entries. An entry's key is the file name for a WAL file, and the item name
+ * for anything else.
+ */
 export class StoreIndex {
   readonly #segmentBytes: number;
   readonly #entries = new Map<string, readonly ItemUpload[]>();
   /** A counter that increases whenever the contents change. */
   revision = 0;
-  /** Segments that are complete, readable and stored in one version only. */
+  /** Segments that are complete and readable, and have no conflicting version in the store. */
   inventory: SegmentInventory = [];
-  /** Entries for backups, descriptions, markers and history files. */
+  /** Entries for backups, their `backup.json` files, markers and timeline history files. */
   readonly metadata = new Set<string>();
   /** Entries for open segments whose complete segment is not stored. */
   readonly open = new Set<string>();
   /** Entries with uploads that may be obsolete. */
   readonly redundant = new Set<string>();
-  /** Entries that only an old key decrypts. */
+  /** Entries that can be decrypted only with an old key. */
   readonly oldKey = new Set<string>();
   /** Entries that are complete but cannot be decrypted. */
   readonly unreadable = new Set<string>();
@@ -113,7 +116,7 @@ export class StoreIndex {
     return new Set(this.runs(entry).filter(isComplete).map(uploadContentHash));
   }
 
-  /** The names below `BACKUPS_PREFIX`, `BACKUP_METADATA_PREFIX` or `OWNER_MARKER_PREFIX`, sorted. */
+  /** Returns the sorted names under a prefix such as `BACKUPS_PREFIX`, with the prefix removed. */
   listIds(folder: string): readonly string[] {
     return [...this.metadata]
       .filter((entry) => entry.startsWith(folder))
@@ -121,7 +124,7 @@ export class StoreIndex {
       .toSorted();
   }
 
-  /** The caller must call `summarize` afterwards. */
+  /** Adds a part to the index. The caller must call `summarize` afterwards. */
   add({ item, run: id, index, isLast, bytes }: ListedPart, key: KeyState | null): void {
     let run = this.find(item, id);
     if (run === undefined) {
@@ -145,7 +148,7 @@ export class StoreIndex {
     if (run.scattered?.size === 0) run.scattered = null;
   }
 
-  /** The caller must call `summarize` afterwards. */
+  /** Removes a part from the index. The caller must call `summarize` afterwards. */
   remove({ item, run: id, index }: UploadPart): void {
     const run = this.find(item, id);
     if (run === undefined) return;

@@ -1,4 +1,7 @@
-/** Describes the backups and WAL of one database that a restore finds in the off-site store. */
+/**
+ * Describes the backups and WAL that the off-site store holds for one database, as input for a
+ * restore.
+ */
 import { selectBaseBackups } from '../archive/backups';
 import { buildInventory } from '../archive/inventory';
 import { walSubdirectory, parseStoredFile, type StoredFile } from '../archive/stored-files';
@@ -26,10 +29,10 @@ import { type StoredItems } from './parts';
 export interface StoredDatabase {
   readonly systemIdentifier: string;
   readonly items: StoredItems;
-  /** Every backup with a readable description, even if its data is incomplete. */
+  /** All backups with a readable `backup.json`, even if their data is incomplete. */
   readonly backups: readonly Backup[];
   readonly histories: TimelineHistories;
-  /** The readable length of each open segment that was downloaded, by item. */
+  /** The number of readable bytes in each downloaded open segment, keyed by item name. */
   readonly openBytes: ReadonlyMap<string, number>;
   /** The error for each item that was found to be unreadable. */
   readonly unreadable: ReadonlyMap<string, string>;
@@ -92,7 +95,8 @@ export function toRestorableArchive(database: StoredDatabase): ArchiveWithWalEvi
     const error = unreadable.get(item);
     if (error !== undefined) evidence.push(walEvidenceFromFile(file, error, segmentBytes));
     else if (segment !== null && isItemAvailable(database, item)) segments.push(segment);
-    // An interrupted upload is normal after a disaster, as long as all earlier WAL is present.
+    // An interrupted upload is normal after a disaster. It does not block the restore, provided
+    // that all earlier WAL is present.
     else evidence.push(walEvidenceFromFile(file, `the store lists ${renderWalFile(file)}`, 0));
   }
   const begun = [...openSegmentItems(items)].flatMap(({ item, file, timeline, number }) => {

@@ -1,4 +1,7 @@
-/** Chooses the uploader: a server with a working archive, preferably a streaming, undelayed standby. */
+/**
+ * Chooses the server that uploads to the off-site store. The preferred choice is a streaming
+ * standby that has a healthy archive and is not a delayed standby.
+ */
 import { isDelayed } from '../replication/delayed';
 import { isStreaming, type ServerView, type ClusterView } from '../situation';
 import { POSITION_AGE_MS } from './positions';
@@ -22,7 +25,10 @@ export function chooseOffSiteUploader(view: ClusterView): string | null {
   return (healthy ?? standbys[0])?.name ?? state.primary;
 }
 
-/** A standby cannot tell an idle primary from a stalled stream, so the operator sends the position. */
+/**
+ * Builds the context for the uploader. It includes the primary's WAL position, because a standby
+ * cannot otherwise distinguish an idle primary from stalled replication.
+ */
 export function uploadContext({ state, primary, situation, nowMs }: ClusterView): UploadContext {
   const { uid: clusterUid, offSiteFinding: finding } = state;
   const drill =

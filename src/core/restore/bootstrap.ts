@@ -19,7 +19,10 @@ export interface BootstrapRestore {
   readonly backup: string | null;
 }
 
-/** Requires a document that passed validation. */
+/**
+ * Converts `spec.bootstrap.restore` into restore instructions. The document must already have
+ * passed validation.
+ */
 export function buildBootstrapRestore(source: RestoreSource): BootstrapRestore {
   const parsed = parseTarget(withPromoteAction(source.target));
   const { from, remote, backup = null } = source;
@@ -34,7 +37,7 @@ export function buildBootstrapRestore(source: RestoreSource): BootstrapRestore {
 export const describeSource = ({ volume, remoteOf }: BootstrapRestore): string =>
   remoteOf === undefined ? volume : `the off-site copy of ${remoteOf}`;
 
-/** Completes the phrase `restored from …`. */
+/** Describes the source and the recovery target. In messages, this text follows "restored from". */
 export const describeBootstrapRestore = (order: BootstrapRestore): string => {
   const { target, backup } = order;
   const from = describeSource(order);
@@ -61,7 +64,8 @@ export function checkBootstrap(
 }
 
 /**
- * Tests for keys instead of values, because an invalid field keeps its key and has its own finding.
+ * Checks that the source is specified in exactly one way. Only the presence of each key matters
+ * here, because invalid values are reported separately.
  */
 function checkNames(source: SourceDraft): Finding[] {
   const [from, server, volume] = ['from', 'server', 'volume'].map((name) => name in source);
@@ -109,7 +113,8 @@ function checkSelfReference(
 }
 
 function checkTarget({ target }: SourceDraft): Finding[] {
-  // An invalid value may be the intended target, so avoid a follow-up error.
+  // Skip the check if a field has already been rejected as invalid. That field may be the intended
+  // target, so reporting a missing target would be misleading.
   if (target === undefined || Object.values(target).includes(undefined)) return [];
   const parsed = parseTarget(withPromoteAction(target), `${AT}.target`);
   return parsed.kind === 'findings' ? [...parsed.findings] : [];

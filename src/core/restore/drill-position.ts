@@ -1,4 +1,7 @@
-/** Compares where a drill ended with the primary's position when the drill started. */
+/**
+ * Checks that a restore drill recovered all the WAL that the primary had written when the drill
+ * started.
+ */
 import { type WalEnd } from '../archive/archive-lag';
 import { compareLsn } from '../postgres/lsn';
 import { isInLineage, findLineage, type TimelineHistories } from '../replication/timelines';

@@ -1,4 +1,7 @@
-/** The settings of a copy restored in place, which apply until the user accepts it. */
+/**
+ * PostgreSQL settings for a copy that has been restored in place. They apply until the user accepts
+ * the restore.
+ */
 import { effectiveLimit, type HotStandbyLimits } from '../postgres/limits';
 import {
   renderParameterLines,
@@ -10,8 +13,8 @@ import {
 import { targetParameters, type RestoreTarget } from './target';
 
 /**
- * The copy may contain prepared transactions and replication origins, which need sufficiently high
- * limits.
+ * Limits that may have to be raised, so that PostgreSQL can recover the prepared transactions in
+ * the restored copy.
  */
 const LIMIT_PARAMETERS = [
   'max_prepared_transactions',
@@ -30,7 +33,7 @@ export interface RestoreSettings {
 }
 
 /**
- * Renders `pgswarm-restore.conf`, which sets the recovery target and isolates the copy. Its
+ * Renders `pgswarm-restore.conf`, which sets the recovery target and isolates the copy. The copy's
  * timeline is not archived, so a discarded attempt leaves no trace. Background workers are
  * disabled, because subscriptions would advance the publisher's slots and extension jobs would run
  * twice.
@@ -43,8 +46,8 @@ export function renderRestoreConfig(settings: RestoreSettings): string {
     archive_cleanup_command: '',
     archive_mode: 'off',
     default_transaction_read_only: 'on',
-    // With hot standby, recovery waits for queries, and pauses indefinitely if the WAL requires a
-    // higher limit.
+    // Disable hot standby. Otherwise, recovery would wait for conflicting queries, and would pause
+    // indefinitely if the WAL required a higher limit such as `max_connections`.
     hot_standby: 'off',
     max_logical_replication_workers: '0',
     // This also disables the workers of extensions. PostgreSQL itself needs none.
@@ -60,8 +63,9 @@ export function renderRestoreConfig(settings: RestoreSettings): string {
 }
 
 /**
- * Reduces the restore settings to the raised limits. If an accepted copy contains prepared
- * transactions, PostgreSQL does not start without them.
+ * Extracts the raised limits from the restore settings. These limits must be kept after the restore
+ * is accepted, because PostgreSQL may need them to start if the copy contains prepared
+ * transactions.
  */
 export const extractLimitSettings = (text: string): string =>
   text

@@ -3,15 +3,16 @@
  * replaced by a copy restored from a backup. The user can then inspect it, try a different target,
  * undo the restore or accept it. During a restore, the data volume contains:
  *
- *     restore.json              the note, which records the target and the current phase
+ *     restore.json              the journal, which records the target and the current phase
  *     pgdata.new                being filled or deleted; always safe to remove
  *     pgdata.restored           a complete copy that is about to replace pgdata
  *     pgdata                    the active data directory
  *     pgdata.before-restore     the original data directory, kept for undo
  *
- * Every step is crash-safe. The next step depends only on the existing names and the phase in the
- * note, so the restore resumes after a crash. The note is authoritative: a copy that no note
- * requires is deleted, and the original is removed only after the note records acceptance.
+ * Every step is crash-safe. The next step depends only on which directories exist and on the phase
+ * in the journal, so the restore can resume after a crash. The journal is authoritative: a restored
+ * copy without a journal is deleted, and the original data directory is removed only after the
+ * journal records that the restore was accepted.
  */
 import { type Lsn } from '../postgres/lsn';
 import { type RestoreTarget } from './target';
@@ -24,7 +25,10 @@ export const RESTORE_FILE_NAMES = {
   note: 'restore.json',
 } as const;
 
-/** `restored` waits for the user's decision. The other phases are transitional. */
+/**
+ * In the `restored` phase, the restore waits for the user's decision. The other phases are
+ * transitional.
+ */
 export type RestorePhase = 'swapping' | 'restored' | 'going back' | 'accepting';
 
 /** The contents of `restore.json`. */
@@ -49,13 +53,13 @@ type Name = 'data' | 'rubbish' | 'restored' | 'before';
 export type RestoreStep =
   | { readonly kind: 'rename'; readonly from: Name; readonly to: Name }
   | { readonly kind: 'remove'; readonly name: Name }
-  /** Records in the note that the swap is complete. */
+  /** Records in the journal that the swap is complete. */
   | { readonly kind: 'note restored' }
   | { readonly kind: 'forget note' };
 
 type Has = (name: Name) => boolean;
 
-/** `none` applies if there is no note. */
+/** Chooses the next step in each phase. `none` applies if there is no journal. */
 const NEXT: Readonly<Record<RestorePhase | 'none', (has: Has) => RestoreStep | null>> = {
   none: (has) => removeFirst(['restored'], has),
   swapping: (has) => {

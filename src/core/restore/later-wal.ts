@@ -41,13 +41,17 @@ const UNKNOWN_POSITION: Lsn = '0/0';
 export const advanceLsn = (lsn: Lsn, bytes: number): Lsn =>
   formatLsn(lsnBytes(lsn) + BigInt(bytes));
 
-/** `bytes` is how much of a segment is known to have been written. */
+/**
+ * Derives evidence from a WAL file's name. For a segment, `bytes` is the number of bytes known to
+ * have been written to it.
+ */
 export function walEvidenceFromFile(
   file: WalFile,
   description: string,
   bytes: number,
 ): WalEvidence {
-  // A restore in place can archive a recycled segment as `.partial`, so its position proves nothing.
+  // Ignore the position of a `.partial` file. An in-place restore can archive a recycled segment
+  // under such a name, so the file does not prove that WAL was written at that position.
   const hasPosition = file.kind === 'segment' || file.kind === 'label';
   const segment = hasPosition ? parseSegment(file.segment, SEGMENT_BYTES_DEFAULT) : null;
   const offset = file.kind === 'label' ? file.offsetBytes : bytes;
@@ -78,13 +82,17 @@ export function withBackupTimelines(
   return { ...known, ...Object.fromEntries(missing.map(({ timeline }) => [timeline, []])) };
 }
 
-/** Describes a sign of WAL that the chosen restore would not replay; null if there is none. */
+/**
+ * Describes the evidence for WAL that the chosen restore would not replay, or returns null if there
+ * is none.
+ */
 export function findLaterWal(
   { target }: RestoreRequest,
   { timeline, reach: { untilLsn, hole } }: ChosenBackup,
   archive: ArchiveWithWalEvidence,
 ): string | null {
-  // Lower timelines are either ancestors, which the fork position covers, or abandoned.
+  // Ignore lower timelines. They are either abandoned or ancestors of the target timeline, and an
+  // ancestor's WAL is already accounted for by the target timeline's fork LSN.
   const later = collectEvidence(archive).find((each) =>
     each.timeline === timeline
       ? compareLsn(each.lsn, untilLsn) > 0
@@ -143,7 +151,10 @@ export function furthestRecoverablePoint(
   return best;
 }
 
-/** The reason to refuse a restore to the end of the WAL, with a hint; null if it may proceed. */
+/**
+ * Returns an error message with a hint if a restore to the end of the WAL would omit commits.
+ * Returns null if the restore can proceed.
+ */
 export function incompleteRestoreReason(
   request: RestoreRequest,
   choice: ChosenBackup,
@@ -156,8 +167,10 @@ export function incompleteRestoreReason(
 }
 
 /**
- * If only the backup's last segment is missing, the backup's own copy of it may be complete. Only
- * recovery can tell, and it fails if it does not reach the complete segment that follows.
+ * Whether the WAL included in the backup might fill the gap. If the archive lacks only the backup's
+ * last segment, the backup may contain a complete copy of that segment. This can be determined only
+ * by running recovery, which is safe because the restore fails if replay does not reach the next
+ * complete segment.
  */
 function mayBridgeGap(
   request: RestoreRequest,

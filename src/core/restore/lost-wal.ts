@@ -5,7 +5,10 @@ import { type WalEvidence } from './later-wal';
 
 const RANGES_NAMED_MAX = 3;
 
-/** A sentence to append to a refusal; empty if no segment is damaged. */
+/**
+ * Returns a sentence to append to the error message of a rejected restore, or an empty string if no
+ * segment is damaged.
+ */
 export function describeDamagedWal(damaged: SegmentInventory, segmentBytes: number): string {
   if (damaged.length === 0) return '';
   const names = damaged

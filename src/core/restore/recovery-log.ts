@@ -29,7 +29,8 @@ export interface RecoveryLog {
   readonly tooLow: Readonly<Record<string, number>>;
   readonly failure: string | null;
   /**
-   * The restore command's last output line. Any line not logged by PostgreSQL is attributed to it.
+   * The last line printed by `restore_command`. Any line that is not in PostgreSQL's log format is
+   * assumed to come from that command.
    */
   readonly commandWords: string | null;
 }
@@ -65,7 +66,8 @@ interface LogMatcher {
 }
 
 /**
- * Zeros after the last record are not corruption, but the normal end of a partially filled segment.
+ * Matches log messages that indicate corrupt WAL. Zeros after the last record are excluded, because
+ * they are the normal end of a partially filled segment.
  */
 const DAMAGE =
   /^(incorrect resource manager data checksum|invalid magic number|invalid info bits|invalid resource manager ID|record with (incorrect|invalid)|unexpected pageaddr|out-of-sequence timeline|invalid contrecord|there is no contrecord|WAL file is from different|record length \d+ at|invalid block_id|archive file "[^"]*" has wrong size|invalid record (length|offset) at (?!.*got 0$))/;
@@ -86,8 +88,9 @@ const LOG_MATCHERS: readonly LogMatcher[] = [
   { pattern: /^(shutdown at recovery target)$/, read: () => ({ isShutDownAtTarget: true }) },
   {
     pattern: /^restored log file "([^"]+)" from archive$/,
-    // A read error counts only if it ended replay, so a new segment clears it. After redo is done,
-    // PostgreSQL restores the last good segment again, which must not clear the error.
+    // Clear any earlier read error when a new segment is restored, because that error evidently did
+    // not end replay. The exception is after redo is done, when PostgreSQL restores the last valid
+    // segment again.
     read: (name, _, { redoDoneLsn }) =>
       redoDoneLsn === null && parseWalFile(name)?.kind === 'segment'
         ? { lastRestored: name, damage: null }

@@ -39,8 +39,8 @@ export interface RecoveryResult {
   /** A summary for the user, on success or failure. */
   readonly message: string;
   /**
-   * Null if the target was reached. A running server can still have a problem, because `latest`
-   * stops early at a WAL gap.
+   * The problem, or null if the target was reached. There can be a problem even if PostgreSQL
+   * started successfully, because recovery to `latest` silently stops at a gap in the WAL.
    */
   readonly problem: RecoveryProblem | null;
 }
@@ -50,7 +50,10 @@ export interface RecoveryObservation {
   readonly end: 'paused' | 'promoted' | 'exited';
   readonly log: RecoveryLog;
   readonly target: RestoreTarget;
-  /** As reported by the server. Fields are null if it was never queried. */
+  /**
+   * The replay position reported by the server. Its fields are null if the server was never
+   * queried.
+   */
   readonly replayed: RecoveredPosition;
   /** The end of the archived WAL, which may have gaps. Null if unknown. */
   readonly walEndsAtLsn: Lsn | null;
@@ -79,9 +82,9 @@ export function evaluateRecovery(seen: RecoveryObservation): RecoveryResult {
 }
 
 /**
- * Rejects a target time before the start time in `backup_label`. PostgreSQL stops at the first
- * replayed commit after the target, so it would report success although the backup contains later
- * commits.
+ * Rejects a target time that is earlier than the start time in `backup_label`. PostgreSQL does not
+ * detect this case: it stops at the first replayed commit after the target and reports success,
+ * even though the backup already contains later commits.
  */
 export function rejectTargetBeforeBackup(
   target: RestoreTarget,
@@ -225,8 +228,8 @@ function damagedWalProblem(
 }
 
 /**
- * Compares segment numbers, because a segment may be only partly used, whereas missing WAL is a
- * whole segment.
+ * Whether replay ended before the last archived segment. Segment numbers are compared instead of
+ * LSNs, because the last segment may be only partly filled.
  */
 const isEarly = (
   { walEndsAtLsn, segmentBytes }: RecoveryObservation,
@@ -236,7 +239,10 @@ const isEarly = (
   lsn !== null &&
   segmentNumberBefore(lsn, segmentBytes) < segmentNumberBefore(walEndsAtLsn, segmentBytes);
 
-/** The segment after the last one that was read, which may be on a later timeline. */
+/**
+ * Returns the next segment that recovery needed. It may be on a later timeline than the last
+ * segment read.
+ */
 function nextNeeded(seen: RecoveryObservation, { lsn }: RecoveredPosition): Segment | null {
   const { log, target, segmentBytes, histories = {} } = seen;
   const last = parseSegment(log.lastRestored ?? '', segmentBytes);

@@ -1,4 +1,4 @@
-/** The WAL that recovery is given, and where it is expected to end. */
+/** Determines which WAL segments are supplied to recovery, and where replay is expected to end. */
 import { type RestorableArchive } from '../archive/choose-backup';
 import {
   containsSegment,
@@ -14,9 +14,15 @@ import { type RestoreTarget } from './target';
 
 export interface ReplayRange {
   readonly segments: SegmentInventory;
-  /** Recovery fails if it ends in an earlier segment. */
+  /**
+   * The expected end of the WAL. Recovery is considered to have failed if replay ends in an earlier
+   * segment.
+   */
   readonly walEndsAtLsn: Lsn | null;
-  /** Where the contents of the final, open segment end; null if replay does not end in one. */
+  /**
+   * The end of the WAL in the final open segment, or null if replay does not end in an open
+   * segment.
+   */
   readonly openEndLsn: Lsn | null;
 }
 
@@ -28,12 +34,13 @@ export function replayRange(
   const open = begun
     .map((end) => ({ ...end, number: segmentNumberBefore(end.lsn, segmentBytes) }))
     .filter((each) => containsSegment(all, each));
-  // PostgreSQL prefers the archive's file to the backup's own, even if the backup's is longer.
+  // Withhold open segments that end before the backup does. PostgreSQL prefers an archived segment
+  // to the backup's own copy, even if the backup's copy contains more WAL.
   const shorter = open.filter(({ lsn }) => compareLsn(lsn, backup.stopLsn) < 0);
   const segments = subtractInventory(all, buildInventory(shorter));
   const openEndLsn = open.some(({ lsn }) => lsn === untilLsn) ? untilLsn : null;
   if (hole === null || point.kind !== 'lsn') return { segments, walEndsAtLsn, openEndLsn };
-  // The requested position precedes the gap, so the WAL after the gap is not expected.
+  // The target LSN precedes the gap, so recovery is not expected to replay any WAL after the gap.
   const lastStart = segmentStart(segmentNumberAt(untilLsn, segmentBytes), segmentBytes);
   return {
     segments: subtractInventory(segments, segmentsStartingAt(segments, hole.to + 1)),

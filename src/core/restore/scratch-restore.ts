@@ -1,8 +1,8 @@
 /**
- * Restores to a temporary copy without affecting the cluster. A restore drill verifies that the
- * data is recoverable and discards the copy immediately. A preview recovers to a target and keeps
- * the copy for inspection. A cluster runs one at a time, and the task survives a change of leading
- * operator.
+ * A scratch restore creates a temporary copy without affecting the cluster. There are two kinds. A
+ * restore drill verifies that the data is recoverable and discards the copy immediately. A preview
+ * recovers to a target and keeps the copy for inspection. A cluster runs one scratch restore at a
+ * time, and the task survives a change of leading operator.
  */
 import { type DamageReport } from '../remote/damage';
 import { formatDuration } from '../spec/quantities';
@@ -11,13 +11,15 @@ import { describeTarget, type RestoreTarget } from './target';
 
 export type ScratchRestoreKind = 'drill' | 'preview';
 
-/** A request for a drill or preview. The server is chosen when it starts. */
+/** A request for a drill or preview. The operator chooses the server when the task starts. */
 export interface ScratchRestoreRequest {
   readonly kind: ScratchRestoreKind;
   readonly target: RestoreTarget;
   /** The backup ID, or null to choose automatically. */
   readonly backup: string | null;
-  /** If null, a standby is preferred. */
+  /**
+   * The server on which to restore. If null, the operator chooses a server, preferably a standby.
+   */
   readonly server: string | null;
   /** For drills: restore from the off-site copy, as if all local archives were lost. */
   readonly isRemote?: true;
@@ -57,8 +59,8 @@ export interface ScratchRestoreTask {
 export interface ScratchRestoreProgress {
   readonly id: string;
   /**
-   * `ready` means that a preview accepts connections. `given up` means that the server cancelled it
-   * for higher-priority work.
+   * `ready` means that a preview is accepting connections. `given up` means that the server
+   * cancelled the task in favor of higher-priority work.
    */
   readonly state: 'running' | 'ready' | 'ended' | 'given up';
   readonly words: string;
@@ -71,13 +73,16 @@ export interface ScratchRestoreOutcome {
   readonly backup: string | null;
   readonly restoredTo: RecoveredPosition | null;
   readonly durations: RestoreDurations;
-  /** Null if the data is recoverable. */
+  /** Why the restore failed, or null if it succeeded. */
   readonly problem: RecoveryProblem | null;
-  /** An off-site drill can succeed despite damage, for example by using an older backup. */
+  /**
+   * Damaged objects found in the off-site store. A drill can still succeed in this case, for
+   * example by using an older backup.
+   */
   readonly damage?: DamageReport;
 }
 
-/** A phase that was not reached has a duration of 0. */
+/** The duration of each phase of a restore. Phases that never started have a duration of 0. */
 export interface RestoreDurations {
   readonly unpackMs: number;
   readonly recoverMs: number;

@@ -50,8 +50,8 @@ export interface ScratchServerSettings {
   /** Settings needed to read the data, such as `shared_preload_libraries` for an index type. */
   readonly parameters: Readonly<Record<string, string>>;
   /**
-   * The copy will become a server's data directory, so WAL written after the target must be
-   * archived later.
+   * True if the copy will become a server's data directory, in which case WAL written after the
+   * recovery target must be archived later.
    */
   readonly isKept: boolean;
 }
@@ -72,7 +72,8 @@ export function renderScratchServerSettings(settings: ScratchServerSettings): st
       ...Object.fromEntries(needed),
       ...targetParameters(target),
       listen_addresses: isOpen ? '*' : '',
-      // Any writes would be discarded with the copy.
+      // Default to read-only transactions, because any writes would be lost when the copy is
+      // deleted.
       ...(isOpen ? { default_transaction_read_only: 'on' } : {}),
       port: String(port),
       restore_command: restoreCommand,
@@ -82,9 +83,10 @@ export function renderScratchServerSettings(settings: ScratchServerSettings): st
 }
 
 /**
- * Renders `pg_hba.conf`. For a closed copy, it is a second line of defense after the private socket
- * directory. `users` holds the spec's lines if users may connect. As in the cluster, they cannot
- * expose the superuser or replication to the network.
+ * Renders `pg_hba.conf` for the temporary server. If the server does not listen on the network,
+ * these rules are a second line of defense after its private socket directory. If users may
+ * connect, `users` holds the rules from the spec. As on the cluster's servers, those rules cannot
+ * allow superuser or replication connections over the network.
  */
 export const renderScratchServerHba = (users: readonly string[]): string =>
   text([
@@ -114,11 +116,12 @@ const ISOLATION_SETTINGS: Readonly<Record<string, string>> = {
   log_destination: 'stderr',
   log_line_prefix: LOG_LINE_PREFIX,
   log_min_messages: 'warning',
-  // Until consistency is reached, the log is the only source of progress.
+  // The server accepts no queries until it reaches consistency, so progress can only be read from
+  // the log.
   log_startup_progress_interval: '1s',
   log_timezone: 'UTC',
   logging_collector: 'off',
-  // Otherwise the copy would resume the original's subscriptions.
+  // Prevent the copy from resuming the original cluster's subscriptions.
   max_logical_replication_workers: '0',
   // The copy has no slots, but this setting also limits the replication origins replayed from WAL.
   max_replication_slots: '100',
@@ -131,8 +134,9 @@ const ISOLATION_SETTINGS: Readonly<Record<string, string>> = {
 };
 
 /**
- * With `archive_mode` on and no archive command, PostgreSQL marks files as ready for later
- * archiving. The files are synced after the server stops.
+ * Additional settings for a copy that will become a data directory. With `archive_mode` on and no
+ * archive command, PostgreSQL keeps its WAL files and marks them as ready for later archiving.
+ * `fsync` can stay off because the files are synced after the server stops.
  */
 const PERSISTENT_COPY_SETTINGS: Readonly<Record<string, string>> = {
   archive_mode: 'on',

@@ -18,8 +18,8 @@ export type StopPointSafety =
   | { readonly kind: 'whole' }
   | { readonly kind: 'half done'; readonly what: DropOperation['what']; readonly beforeLsn: Lsn }
   /**
-   * A transaction that started before these marks may have dropped something, so earlier WAL must
-   * be read.
+   * A transaction that started before the first available WAL event may have dropped an object, so
+   * earlier WAL must be read.
    */
   | { readonly kind: 'unknown' };
 
@@ -32,7 +32,10 @@ interface DropOperation {
   readonly sinceLsn: Lsn;
 }
 
-/** `marks` must be in WAL order, without gaps, and extend at least to the stop. */
+/**
+ * Checks whether it is safe to stop recovery at `stop`. The events must be in WAL order, have no
+ * gaps, and extend at least to the stop point.
+ */
 export function checkStopPoint(
   marks: readonly WalEvent[],
   stop: RecoveryStopPoint,
@@ -45,7 +48,7 @@ export function checkStopPoint(
   return coversOpenTransactions(replayed) ? { kind: 'whole' } : { kind: 'unknown' };
 }
 
-/** Counts the commits between two stops. */
+/** Counts the commits between two stop points. */
 export const countCommitsBetween = (
   marks: readonly WalEvent[],
   from: RecoveryStopPoint,
@@ -78,8 +81,8 @@ function findDropOperations(marks: readonly WalEvent[]): readonly DropOperation[
 }
 
 /**
- * An operation that completed or was interrupted by a crash does not count, because the original
- * server had the same state.
+ * Whether the drop is still in progress after the replayed events. A drop that was interrupted by a
+ * crash is not considered in progress, because the original server was left in the same state.
  */
 const isUnderWay = ({ xid, sinceLsn }: DropOperation, replayed: readonly WalEvent[]): boolean =>
   !replayed.some(
@@ -89,7 +92,10 @@ const isUnderWay = ({ xid, sinceLsn }: DropOperation, replayed: readonly WalEven
         (mark.kind === 'running' && !mark.xids.includes(xid))),
   );
 
-/** Whether all transactions still running at the end started within these marks. */
+/**
+ * Whether every transaction that is still running after the last event started within the given
+ * events.
+ */
 function coversOpenTransactions(replayed: readonly WalEvent[]): boolean {
   const at = replayed.findLastIndex(({ kind }) => kind === 'running');
   const last = replayed[at];

@@ -21,8 +21,8 @@ export interface TargetDocument {
 
 export type RestorePoint =
   /**
-   * ISO 8601 in UTC. All fractional digits are preserved, because PostgreSQL has microsecond
-   * precision.
+   * An ISO 8601 timestamp in UTC. All fractional digits are preserved, because PostgreSQL has
+   * microsecond precision.
    */
   | { readonly kind: 'time'; readonly time: string }
   | { readonly kind: 'lsn'; readonly lsn: Lsn }
@@ -35,8 +35,8 @@ export type RestorePoint =
   | { readonly kind: 'latest' };
 
 /**
- * `latest` is the highest archived timeline that descends from the backup's. `current` is the
- * timeline on which the backup was taken.
+ * `latest` is the highest archived timeline that descends from the backup's timeline. `current` is
+ * the timeline on which the backup was taken.
  */
 export type TargetTimeline = 'latest' | 'current' | number;
 
@@ -104,7 +104,10 @@ export const withLatestTarget = <Target extends RestoreTarget>(target: Target): 
   isExclusive: false,
 });
 
-/** Completes the phrase `restored to …`, for example with `just before transaction 731`. */
+/**
+ * Describes a recovery target for use after "restored to", for example `just before transaction
+ * 731`.
+ */
 export function describeTarget({ point, isExclusive, timeline }: RestoreTarget): string {
   const side = isExclusive ? 'just before ' : '';
   const way = typeof timeline === 'number' ? ` on timeline ${timeline}` : '';
@@ -127,8 +130,8 @@ export function describeTarget({ point, isExclusive, timeline }: RestoreTarget):
 function pointParameters(point: RestorePoint): Readonly<Record<string, string>> {
   switch (point.kind) {
     case 'time':
-      // PostgreSQL parses this setting before loading time zone abbreviations, so it rejects even
-      // Z.
+      // Use a numeric offset instead of `Z`, because PostgreSQL parses this setting before it has
+      // loaded any time zone abbreviations.
       return { recovery_target_time: point.time.replace('T', ' ').replace('Z', '+00') };
     case 'lsn':
       return { recovery_target_lsn: point.lsn };
@@ -177,7 +180,10 @@ function parsePoint(name: PointName, document: TargetDocument, at: string): Rest
 
 const TIME =
   /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?::(\d\d)(?:[.,](\d+))?)?\s?(Z|[+-]\d\d(?::?\d\d)?)?$/i;
-/** PostgreSQL would round a longer fraction, possibly past the intended commit. */
+/**
+ * Maximum number of fractional digits in a timestamp. PostgreSQL would round additional digits,
+ * which could move the target past the intended commit.
+ */
 const FRACTION_DIGITS_MAX = 6;
 
 function parseTime(text: string, at: string): RestorePoint | Finding {

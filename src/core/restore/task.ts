@@ -10,7 +10,7 @@ import type { RestoreTarget } from './target';
 
 /** A request to restore to a recovery target. */
 export interface InPlaceRestoreRequest {
-  /** Has the form `r<number>` and is never reused. */
+  /** The restore ID, which has the form `r<number>` and is never reused. */
   readonly id: string;
   readonly target: RestoreTarget;
   /** The backup ID, or null to choose automatically. */
@@ -25,18 +25,22 @@ export type RestoreDecision = 'accept' | 'accepted' | 'undo';
 
 /** An in-place restore in progress, as stored in the state record. */
 export interface RestoreTask {
-  /** The primary when the restore started. The copy is created on its data volume. */
+  /**
+   * The server that was the primary when the restore started. The copy is created on its data
+   * volume.
+   */
   readonly server: string;
   /** The request that is being checked. */
   readonly wanted: InPlaceRestoreRequest | null;
   /**
-   * The request whose copy is replacing or has replaced the data. Null if nothing has changed yet.
+   * The request that is being executed or has been executed. Null until the restore starts to
+   * replace the data directory.
    */
   readonly current: InPlaceRestoreRequest | null;
   readonly decision: RestoreDecision | null;
   /**
-   * The start of write downtime, in ISO 8601. Absent if nothing has changed yet, or if an older
-   * version wrote the record.
+   * When the cluster stopped accepting writes (ISO 8601). Absent if the restore has not stopped the
+   * cluster yet, or if an older pgswarm version wrote the record.
    */
   readonly stoppedAt?: string;
 }
@@ -51,7 +55,10 @@ export interface RestoreResult {
   readonly words: string;
 }
 
-/** An instance manager's check of a recovery target, made before any data changes. */
+/**
+ * The result of the instance manager's check that a recovery target is reachable. The check runs
+ * before any data is changed.
+ */
 export interface RestoreFeasibility {
   readonly id: string;
   readonly isPossible: boolean;
@@ -67,14 +74,17 @@ export interface RestoreProgress {
   /** The replay LSN, or null until it is known. */
   readonly lsn: Lsn | null;
   /**
-   * The completion time of the last replayed transaction (ISO 8601). Null if there is none or it is
-   * unknown.
+   * The completion time of the last replayed transaction (ISO 8601). Null if no transaction was
+   * replayed or the time is unknown.
    */
   readonly lastCommitAt: string | null;
   /** A notice that the user should read before accepting the restore. */
   readonly remark?: string;
 }
 
-/** Whether PostgreSQL is running, or about to run, on a restored copy. Role changes must wait. */
+/**
+ * Whether PostgreSQL is running, or about to run, on a restored copy. Switchovers and failovers
+ * must wait until the restore ends.
+ */
 export const isRestoring = ({ restore }: { readonly restore: RestoreTask | null }): boolean =>
   restore !== null && restore.current !== null;

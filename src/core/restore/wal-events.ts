@@ -36,7 +36,10 @@ export const RELEVANT_RESOURCE_MANAGERS = [
 export type WalResourceManager = (typeof RELEVANT_RESOURCE_MANAGERS)[number];
 
 const RECORD = /^rmgr: (\w+)\s.*?, tx:\s*(\d+), lsn: ([0-9A-F]+\/[0-9A-F]+),.*? desc: (.*)$/;
-/** `programEnvironment` sets the time zone to UTC. */
+/**
+ * Matches a commit or abort record. Timestamps are always in UTC, because `programEnvironment` sets
+ * pg_waldump's time zone.
+ */
 const END =
   /^(COMMIT|ABORT)(?:_PREPARED)? (?:(\d+): )?(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d(?:\.\d+)?) UTC/;
 /** Matches rows in the pg_global tablespace, which contains only shared catalogs. */
@@ -46,7 +49,10 @@ const SHARED_ROW =
 /** The start LSN of a record, or null if the line does not describe a record. */
 export const parseRecordLsn = (line: string): Lsn | null => normalizeLsn(RECORD.exec(line)?.[3]);
 
-/** Returns null for irrelevant lines. */
+/**
+ * Parses one line of pg_waldump output. Returns null for records that do not affect where recovery
+ * can stop.
+ */
 export function parseWalEvent(line: string): WalEvent | null {
   const [, manager, xid = '', position, words = ''] = RECORD.exec(line) ?? [];
   const lsn = normalizeLsn(position);
@@ -79,7 +85,7 @@ function endOf(words: string, lsn: Lsn, own: string): WalEvent | null {
 function pointOf(words: string, lsn: Lsn): WalEvent | null {
   const name = /^RESTORE_POINT (.*)$/.exec(words)?.[1];
   if (name !== undefined) return { kind: 'name', lsn, name };
-  // No unfinished drop can still be running after a shutdown or the end of recovery.
+  // A shutdown checkpoint or end-of-recovery record implies that no DROP is still in progress.
   const isStart = /^(CHECKPOINT_SHUTDOWN|END_OF_RECOVERY)/.test(words);
   return isStart ? { kind: 'running', lsn, xids: [] } : null;
 }

@@ -1,7 +1,8 @@
 /**
  * Restrictions on cluster files from a Git repository or watched directory. Unlike users of
- * `pgswarm apply`, their authors are not necessarily trusted with Docker access. The restrictions
- * therefore belong to the installation, and no file can override them.
+ * `pgswarm apply`, the authors of these files are not necessarily trusted with Docker access. The
+ * restrictions are therefore configured at installation time, and no cluster file can override
+ * them.
  */
 import { type SpecDraft } from './draft';
 import { errorAt, quoteForMessage, type Finding } from './findings';
@@ -13,8 +14,8 @@ export interface SpecAllowlists {
   /** Volumes that may be used as a bootstrap source or off-site destination. */
   readonly sources: readonly string[] | null;
   /**
-   * Docker secrets for certificates and passwords. An author who also controls the image can read
-   * them.
+   * Docker secrets that may be used for certificates and passwords. A cluster file's author who
+   * also controls the image can read these secrets.
    */
   readonly secrets: readonly string[];
   /** Ports reserved for the operators on manager nodes. */

@@ -30,7 +30,10 @@ export function checkAvailability(spec: SpecDraft): Finding[] {
 
 const modeOf = ({ failover }: SpecDraft): string => failover?.mode ?? DEFAULTS.failover.mode;
 
-/** Returns null if any name is missing, because a reference might point to that server. */
+/**
+ * Returns the server names, or null if any name is missing or invalid. References to servers cannot
+ * be checked against an incomplete list.
+ */
 function namesOf({ servers }: SpecDraft): readonly string[] | null {
   const names = (servers ?? []).flatMap((server) => server?.name ?? []);
   return names.length > 0 && names.length === servers?.length ? names : null;
@@ -67,7 +70,9 @@ function tooMany(at: string, number: number, standbys: number): Finding {
 }
 
 /**
- * Per-role and per-database overrides are deliberately exempt. `plan` lists the commits at risk.
+ * Warns if the cluster-wide `synchronous_commit` setting weakens synchronous replication. Per-role
+ * and per-database overrides deliberately cause no warning; `pgswarm plan` lists the commits that
+ * they put at risk.
  */
 function checkCommits({ replication, postgres }: SpecDraft): Finding[] {
   if (replication?.synchronous === undefined) return [];

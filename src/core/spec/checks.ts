@@ -252,7 +252,8 @@ function selectorOf({ hostname, id, labels = {} }: Draft<NodeChoice>): NodeSelec
 function checkPrimary(spec: SpecDraft): Finding[] {
   const { primary, servers = [] } = spec;
   const names = new Set(servers.map((server) => server?.name));
-  // If a server's name is invalid, that server may be the intended primary, so report nothing.
+  // Skip the check if any server has an invalid name, because that server might be the intended
+  // primary.
   if (primary === undefined || names.size === 0 || names.has(undefined)) return [];
   if (names.has(primary)) return [];
   const known = [...names].sort().join(', ');
@@ -262,9 +263,12 @@ function checkPrimary(spec: SpecDraft): Finding[] {
 
 // ── network ──────────────────────────────────────────────────────────────────────────────────
 
-/** The network, broadcast and gateway addresses. */
+/** Each subnet reserves its network, broadcast and gateway addresses. */
 const ADDRESSES_OF_A_NETWORK = 3;
-/** The container, its replacement, and the load balancer that Swarm adds on the node. */
+/**
+ * Each server needs addresses for its container, a replacement container, and the load balancer
+ * that Swarm adds on its node.
+ */
 const ADDRESSES_OF_A_SERVER = 3;
 
 const range = (text: string): Subnet => {
@@ -274,7 +278,10 @@ const range = (text: string): Subnet => {
 };
 
 const PRIVATE = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10'].map(range);
-/** This host, loopback, link-local, multicast and reserved addresses. */
+/**
+ * Ranges that cannot be used: "this network" (0.0.0.0/8), loopback, link-local, multicast and
+ * reserved addresses.
+ */
 const UNUSABLE = ['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '224.0.0.0/3'].map(range);
 
 function checkSubnet(
@@ -295,8 +302,8 @@ function checkSubnet(
   return [
     ...checkRange(at, subnet, another),
     ...checkSize(at, subnet, spec.servers?.length ?? 1),
-    // A subnet that the cluster already uses is not rechecked against Docker's networks, since its
-    // servers run there.
+    // If the cluster already uses this subnet, skip the check against Docker's networks, because
+    // the servers are already running in it.
     ...listUsedSubnets(cluster, others, isInForce ? EMPTY_VALIDATION_CONTEXT : context)
       .filter((each) => subnetsOverlap(subnet, each.subnet))
       .map((each) =>

@@ -1,4 +1,7 @@
-/** Structural comparison of specs. It lists no field names, so it cannot overlook a new field. */
+/**
+ * Compares specs structurally. No field names are hard-coded, so new fields are covered
+ * automatically.
+ */
 import { type Spec } from './spec';
 
 export interface SpecDifference {
@@ -9,7 +12,10 @@ export interface SpecDifference {
   readonly to: string | null;
 }
 
-/** Decides whether a spec starts a new generation, for `apply`, `plan`, Git and watched folders. */
+/**
+ * Whether two specs are equal, in which case no new generation is created. Used by `apply`, `plan`,
+ * Git and watched directories.
+ */
 export const isSameSpec = (before: Spec, after: Spec): boolean =>
   specDifferences(before, after).length === 0;
 

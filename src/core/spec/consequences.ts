@@ -10,7 +10,7 @@ export interface SpecChangeConsequence {
   readonly text: string;
 }
 
-/** Lists irreversible consequences first. */
+/** Lists the consequences of a spec change, starting with those that are irreversible. */
 export function listChangeConsequences(
   before: Spec,
   after: Spec,

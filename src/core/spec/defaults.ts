@@ -207,7 +207,10 @@ function endpointOf(endpoint: NonNullable<PostgresCluster['spec']['endpoint']>):
   };
 }
 
-/** Omits the container settings that the document leaves to Docker. */
+/**
+ * Converts the container settings. Settings that the document does not specify are omitted, so that
+ * pgswarm does not manage them.
+ */
 function containerOf({
   resources,
   ulimits,
@@ -302,7 +305,10 @@ function nodeSelector({ hostname, id, labels }: NodeChoice): NodeSelector {
   return { labels: Object.fromEntries(Object.entries(labels).sort(([a], [b]) => compare(a, b))) };
 }
 
-/** Omits `late` for a server that streams without an apply delay. */
+/**
+ * Returns the `late` field, which holds a delayed standby's settings. The field is omitted for a
+ * server that streams without an apply delay.
+ */
 function delaySettings(
   server: PostgresCluster['spec']['servers'][number],
 ): Pick<ServerSpec, 'late'> {

@@ -30,7 +30,7 @@ export interface ClusterEstimates {
 export type Fault = 'container' | 'node' | 'operatorLeader' | 'swarmLeader';
 
 export interface DowntimeEstimate {
-  /** How the primary fails. */
+  /** The kind of failure that takes down the primary. */
   readonly fault: Fault;
   readonly bestMs: number;
   readonly typicalMs: number;
@@ -38,7 +38,10 @@ export interface DowntimeEstimate {
 }
 
 export interface DataLossEstimate {
-  /** The maximum loss of acknowledged commits in a failover, or null if unbounded. */
+  /**
+   * The maximum amount of acknowledged WAL that a failover can lose, in bytes, or null if there is
+   * no bound.
+   */
   readonly bytesMax: number | null;
   readonly because: string;
 }
@@ -53,7 +56,10 @@ export type DurationRange = Omit<DowntimeEstimate, 'fault'>;
 
 /** The measured time from a container's exit until Swarm reports it to the operator. */
 const EXIT_DETECTION_DURATION = { bestMs: 400, typicalMs: 700 };
-/** The measured time for the roll call and promotion, up to the first commit. */
+/**
+ * The measured time to query the standbys and promote one of them, up to the new primary's first
+ * commit.
+ */
 export const PROMOTION_DURATION: DurationRange = { bestMs: 0, typicalMs: 300, worstMs: 500 };
 /**
  * Swarm's Raft starts an election after 10 to 20 s without a leader (swarmkit: ten one-second
@@ -108,8 +114,9 @@ const isSameNode = (a: ServerSpec['node'], b: ServerSpec['node'] | undefined): b
   JSON.stringify(a) === JSON.stringify(b);
 
 /**
- * Omits `operatorLeader`. The leading operator avoids nodes with primaries, so losing both together
- * is rare.
+ * Estimates the downtime for each fault except `operatorLeader`. The primary and the leading
+ * operator rarely fail together, because operator leadership is moved away from nodes that run a
+ * primary.
  */
 function outagesOf(spec: Spec, isApart: boolean): readonly DowntimeEstimate[] {
   const faults: readonly Fault[] = isApart ? ['container', 'node', 'swarmLeader'] : ['container'];
@@ -130,8 +137,9 @@ export const estimateDowntime = (spec: Spec, fault: Fault): DowntimeEstimate => 
 });
 
 /**
- * The primary's lease, renewed up to one heartbeat earlier, must expire. In the worst case, the
- * operator also times out waiting for a potentially better candidate.
+ * Failover must wait for the primary's lease to expire. The lease was last renewed at most one
+ * heartbeat before the failure. In the worst case, the operator also times out waiting for a
+ * potentially better candidate.
  */
 function nodeLost({ failover, sharedStorage }: Spec): DurationRange {
   const startMs = sharedStorage === undefined ? 0 : START_OF_COPY_MS;
@@ -272,7 +280,8 @@ function estimateWalSpace({ postgres }: Spec, volumeBytes: number | null): DiskS
 }
 
 /**
- * Both parameters default to megabytes if no unit is given. Returns null if the text is not a size.
+ * Parses `max_wal_size` or `max_slot_wal_keep_size`, whose default unit is megabytes. Returns null
+ * if the text is not a size.
  */
 function bytesOf(text: string): number | null {
   const trimmed = text.trim();
@@ -283,7 +292,10 @@ function bytesOf(text: string): number | null {
 const formatApproximateSize = (bytes: number): string =>
   bytes < GIGABYTE ? formatSize(bytes) : `${Math.round((10 * bytes) / GIGABYTE) / 10}GB`;
 
-/** Sizes are uncompressed, because the compression ratio is unpredictable. */
+/**
+ * Estimates the archive's disk usage before compression, because the compression ratio is
+ * unpredictable.
+ */
 function estimateArchiveSpace({ archive, backup, servers }: Spec): DiskSpaceEstimate {
   const { keep, maxAgeMs } = backup.retention;
   const wanted = [
@@ -303,6 +315,9 @@ function estimateArchiveSpace({ archive, backup, servers }: Spec): DiskSpaceEsti
   return { bytesMax: null, because };
 }
 
-/** Assumes one segment per timeout interval. */
+/**
+ * The WAL generated per day by a nearly idle cluster, assuming one segment per `archive.timeout`
+ * interval.
+ */
 const idlePerDay = (timeoutMs: number): string =>
   formatApproximateSize(Math.ceil(DAY_MS / timeoutMs) * SEGMENT_BYTES);

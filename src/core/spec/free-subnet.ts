@@ -13,7 +13,9 @@ import { containsSubnet, formatSubnet, subnetsOverlap, parseSubnet, type Subnet 
  * networks.
  */
 export interface ValidationContext extends Pick<ObservedSwarm, 'nodes' | 'networks'> {
-  /** Absent if the file's source is unrestricted. */
+  /**
+   * The allowlists that apply to the file. Absent if the file comes from an unrestricted source.
+   */
   readonly allowed?: SpecAllowlists;
 }
 
@@ -109,7 +111,10 @@ export function chooseClusterSubnet(
   );
 }
 
-/** Finds a node whose address lies in the subnet. Replies from containers would never reach it. */
+/**
+ * Finds a node whose address lies in the subnet. Containers on that subnet would be unable to reach
+ * the node.
+ */
 export const findNodeInSubnet = (
   subnet: Subnet,
   { nodes }: ValidationContext,

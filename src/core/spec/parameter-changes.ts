@@ -1,6 +1,6 @@
 /**
- * Predicts for a plan whether a parameter change needs a reload or a restart. Actual restarts are
- * based on each server's `pg_settings.pending_restart`.
+ * Predicts whether a parameter change needs a reload or a restart. The prediction is used only for
+ * plans. Actual restarts are based on each server's `pg_settings.pending_restart`.
  */
 import { HOT_STANDBY_LIMIT_NAMES, effectiveLimit } from '../postgres/limits';
 import { type ReceivedReport } from '../observation';
@@ -36,13 +36,16 @@ const RESTART_PARAMETERS: ReadonlySet<string> = new Set(
 /** The last major version in which each parameter needs a restart instead of a reload. */
 const RESTART_UNTIL: Readonly<Record<string, number>> = { autovacuum_max_workers: 17 };
 
-/** `name` must be lowercase. `version` is the PostgreSQL major version. */
+/**
+ * Whether changing a parameter requires a restart in the given PostgreSQL major version. `name`
+ * must be lowercase.
+ */
 export const parameterRequiresRestart = (name: string, version: number): boolean =>
   RESTART_PARAMETERS.has(name) && version <= (RESTART_UNTIL[name] ?? Infinity);
 
 type Settings = Pick<PostgresSpec, 'version' | 'parameters'>;
 
-/** Describes for a plan how a parameter change takes effect. */
+/** Describes how a parameter change takes effect, for display in a plan. */
 export function describeParameterEffect(name: string, before: Settings, after: Settings): string {
   const plain = name.toLowerCase();
   if (plain.includes('.')) return 'reload, or restart if the extension requires it';

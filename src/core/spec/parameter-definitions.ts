@@ -20,14 +20,15 @@ export interface ParameterDefinition {
   readonly values?: readonly string[];
 }
 
-/** Keyed by lowercase name. */
+/** Parameter definitions, keyed by lowercase parameter name. */
 export type ParameterDefinitions = Readonly<Record<string, readonly ParameterDefinition[]>>;
 
 interface ParameterProblem {
   readonly message: string;
   readonly hint: string;
   /**
-   * Report only a warning, because a minor release may have added a parameter that the table lacks.
+   * If true, the problem is reported as a warning instead of an error. This applies to unknown
+   * parameters, which may have been added in a PostgreSQL minor release.
    */
   readonly isPerhaps?: boolean;
 }
@@ -104,7 +105,7 @@ function checkParameter(
   return { message, hint: 'check the parameter name in the PostgreSQL manual', isPerhaps: true };
 }
 
-/** File modes: PostgreSQL's manual writes them in octal, with a leading 0. */
+/** Parameters that hold a file mode, which is conventionally written in octal with a leading 0. */
 const MODES: readonly string[] = ['log_file_mode', 'unix_socket_permissions'];
 
 /**

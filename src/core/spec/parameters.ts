@@ -142,11 +142,14 @@ const PRESETS: ReadonlySet<string> = new Set(
 const NAME = /^[A-Za-z_][A-Za-z0-9_]{0,62}(\.[A-Za-z_][A-Za-z0-9_]{0,62})?$/;
 
 /**
- * Each standby needs one connection to stream, and a clone needs two more. This applies to every
- * server, since any may become primary.
+ * The minimum `max_wal_senders`. A standby uses one WAL sender for streaming, and cloning uses two.
+ * The minimum applies to every server, since any of them may become the primary.
  */
 export const walSendersMin = (servers: number): number => 2 * (servers - 1) + 2;
-/** One slot for each standby, and one to spare for a server that is being replaced. */
+/**
+ * The minimum `max_replication_slots`: one slot per standby, plus a spare for a server that is
+ * being replaced.
+ */
 export const replicationSlotsMin = (servers: number): number => servers;
 
 export function checkParameters(

@@ -52,13 +52,16 @@ export type ParsedQuantity =
  */
 const FORM = /^(\d{1,15})(?:\.(\d{1,3}))? ?([A-Za-z]*)$/;
 
-/** Returns milliseconds. */
+/** Parses a duration into milliseconds. */
 export const parseDuration = (text: string): ParsedQuantity => parse(text, DURATION);
 
-/** Returns bytes. */
+/** Parses a size into bytes. */
 export const parseSize = (text: string): ParsedQuantity => parse(text, SIZE);
 
-/** The shortest exact spelling that `parseDuration` reads: `90s`, `2m`, `3.6s`, `500ms`. */
+/**
+ * Formats a duration in the shortest exact form that `parseDuration` accepts, such as `90s`, `2m`,
+ * `3.6s` or `500ms`.
+ */
 export function formatDuration(ms: number): string {
   if (ms === 0) return '0s';
   return ms >= 1000 && ms % 1000 !== 0 ? `${ms / 1000}s` : format(ms, DURATION_UNITS);

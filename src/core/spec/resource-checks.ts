@@ -46,8 +46,8 @@ function memoryOf(
 type Parameters = Readonly<Record<string, string | number | boolean | undefined>>;
 
 /**
- * Neither PostgreSQL nor pgswarm adapts `shared_buffers` to the memory limit, so warn if it is
- * unset or too large.
+ * Warns if `shared_buffers` is unset or too large for the memory limit. Neither PostgreSQL nor
+ * pgswarm adjusts this parameter automatically.
  */
 function checkBuffers(limit: number, parameters: Parameters): Finding[] {
   const [name = 'shared_buffers', given] =

@@ -1,6 +1,6 @@
 /**
- * Validates `sharedStorage`. Such a cluster has no replicating standbys, so features that need them
- * are rejected.
+ * Validates `sharedStorage`. A cluster on shared storage has no replicating standbys, so features
+ * that depend on replication are rejected.
  */
 import type { SpecDraft } from './draft';
 import { errorAt, warningAt, type Finding } from './findings';

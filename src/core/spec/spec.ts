@@ -7,15 +7,15 @@ import { type BootstrapRestore } from '../restore/bootstrap';
  * bytes. `withDefaults` produces it, and later stages read this type instead of the YAML.
  */
 export interface Spec {
-  /** `metadata.name`: at most 30 characters, a DNS label. */
+  /** The cluster name from `metadata.name`, which is a DNS label of at most 30 characters. */
   readonly cluster: string;
-  /** Image of the instances; `null` means the operator's own image. */
+  /** The image that the servers run, or null to use the operator's image. */
   readonly image: string | null;
   readonly postgres: PostgresSpec;
   readonly network: NetworkSpec;
   /** The declared primary: the user's intent, not necessarily the server that is primary now. */
   readonly primary: string;
-  /** Sorted by name; at least one. */
+  /** The servers, sorted by name. There is always at least one. */
   readonly servers: readonly ServerSpec[];
   /** The source of the initial data. If absent, the cluster starts empty. */
   readonly bootstrap?: { readonly restore: BootstrapRestore };
@@ -33,31 +33,35 @@ export interface Spec {
   };
   readonly failover: {
     readonly mode: 'manual' | 'automatic';
-    /** Length of the primary's lease. */
+    /** The duration of the primary's lease. */
     readonly ttlMs: number;
     /** A candidate known to lag by more than this is not promoted. */
     readonly lagBytesMax: number;
     /** An additional delay after the primary is known to have failed. */
     readonly delayMs: number;
     /**
-     * The higher priority wins between otherwise equal candidates. Priority 0 is never promoted.
+     * Failover priorities by server name. The higher priority wins between otherwise equal
+     * candidates, and a server with priority 0 is never promoted automatically.
      */
     readonly priorities: Readonly<Record<string, number>>;
     /**
-     * `auto` switches back to the declared primary after `failbackAfterMs`. `adopt` commits the new
-     * primary to the spec's Git repository.
+     * What happens after a failover. `auto` switches back to the declared primary after
+     * `failbackAfterMs`. `adopt` updates the cluster file in Git to declare the new primary.
      */
     readonly failback: 'hold' | 'auto' | 'adopt';
     readonly failbackAfterMs: number;
   };
   readonly update: UpdateSpec;
-  /** One set of data for all servers. If absent, each server has its own copy. */
+  /**
+   * Storage on which all servers share a single copy of the data. If absent, each server has its
+   * own copy.
+   */
   readonly sharedStorage?: SharedStorageSpec;
   /** Database roles in addition to `postgres.owner`, if any. */
   readonly roles?: readonly RoleSpec[];
   /** Databases in addition to `postgres.database`, if any. */
   readonly databases?: readonly DatabaseSpec[];
-  /** Absent if there are none, as is `subscriptions`. */
+  /** The logical replication publications, if any. */
   readonly publications?: readonly PublicationSpec[];
   readonly subscriptions?: readonly SubscriptionSpec[];
   /** If absent, TLS is offered but not required. */
@@ -71,11 +75,14 @@ export interface Spec {
   readonly archive: ArchiveSpec;
   readonly backup: BackupSpec;
   /**
-   * If this, `ulimits` or `logging` is absent, the corresponding manual settings of the Docker
-   * services are preserved.
+   * CPU and memory settings. If `resources`, `ulimits` or `logging` is absent, pgswarm preserves
+   * any corresponding settings that were made manually on the Docker services.
    */
   readonly resources?: ResourcesSpec;
-  /** Keyed by name. Each value sets both the soft and hard limit; -1 is unlimited. */
+  /**
+   * Container ulimits, keyed by name. Each value sets both the soft and the hard limit, and -1
+   * means unlimited.
+   */
   readonly ulimits?: Readonly<Record<string, number>>;
   readonly logging?: LoggingSpec;
   /** If absent, the cluster keeps running when its file is removed from the Git repository. */
@@ -118,7 +125,10 @@ export interface UpdateSpec {
    * primary.
    */
   readonly primary: 'automatic' | 'supervised';
-  /** If absent, servers adopt an upgraded operator's image only on user request. */
+  /**
+   * When servers may be updated automatically to the operator's image. If absent, they are updated
+   * only when a user requests it.
+   */
   readonly window?: ImageUpdateWindow;
 }
 
@@ -129,7 +139,7 @@ export interface RoleSpec {
   /** The Docker secret that holds the password. */
   readonly passwordSecret?: string;
   readonly memberOf: readonly string[];
-  /** -1 is unlimited. */
+  /** The maximum number of concurrent connections, or -1 for no limit. */
   readonly connectionLimit: number;
   readonly settings: Readonly<Record<string, string>>;
   /** Set if the role may open replication connections, as subscribers do. */
@@ -139,11 +149,11 @@ export interface RoleSpec {
 export interface DatabaseSpec {
   readonly name: string;
   readonly owner: string;
-  /** `NAME` or `NAME=VERSION`. */
+  /** The extensions to install, each in the form `NAME` or `NAME=VERSION`. */
   readonly extensions: readonly string[];
   /** Defaults to the locale of `template1`. */
   readonly locale?: string;
-  /** -1 is unlimited. */
+  /** The maximum number of concurrent connections, or -1 for no limit. */
   readonly connectionLimit: number;
   /** Session defaults for this database, if any. */
   readonly settings?: Readonly<Record<string, string>>;
@@ -179,7 +189,7 @@ export interface PublisherSpec {
 
 /** Provides a single address for all clients. */
 export interface EndpointSpec {
-  /** Defaults to the servers' nodes. */
+  /** The nodes on which the endpoint runs. Defaults to the servers' nodes. */
   readonly nodes?: readonly NodeSelector[];
   /** The published port that routes to the primary. */
   readonly port: number;
@@ -209,7 +219,7 @@ export interface ArchiveSpec {
 
 export interface BackupSpec {
   readonly retention: RetentionSpec;
-  /** In declaration order. */
+  /** The backup schedules, in the order in which they were declared. */
   readonly schedules: readonly ScheduleSpec[];
   /** If absent, restore drills run only on request and without a validation query. */
   readonly drill?: DrillSpec;
@@ -222,7 +232,9 @@ export interface DrillSpec {
   readonly timeZone: string;
   /** A query that must return true on the restored data. */
   readonly query: string | null;
-  /** If null, a standby is preferred. */
+  /**
+   * The server that runs the drill. If null, the operator chooses a server, preferably a standby.
+   */
   readonly server: string | null;
   /** Restore from the off-site copy. */
   readonly remote?: boolean;
@@ -244,7 +256,10 @@ export interface ScheduleSpec {
   readonly timeZone: string;
   readonly method: 'base' | 'dump' | 'snapshot';
   readonly incremental: boolean;
-  /** If null, a standby is preferred. */
+  /**
+   * The server that takes the backup. If null, a dump runs on the primary, and other methods prefer
+   * a standby.
+   */
   readonly server: string | null;
   readonly suspend: boolean;
 }
@@ -259,8 +274,8 @@ export interface SynchronousSpec {
   readonly mode: 'any' | 'first';
   readonly number: number;
   /**
-   * With `preferred`, writes continue when there are too few standbys, and a failover may lose
-   * them.
+   * With `preferred`, the primary keeps accepting writes when too few standbys are available. A
+   * failover may lose those writes.
    */
   readonly durability: 'required' | 'preferred';
 }
@@ -274,7 +289,7 @@ export interface PostgresSpec {
   readonly parameters: Readonly<Record<string, string>>;
   /** `pg_hba.conf` lines, appended after pgswarm's own. */
   readonly hba: readonly string[];
-  /** Database created with the cluster, and the role that owns it. */
+  /** The database that is created with the cluster. `owner` is the role that owns it. */
   readonly database: string;
   readonly owner: string;
 }
@@ -282,9 +297,12 @@ export interface PostgresSpec {
 export interface ServerSpec {
   readonly name: string;
   readonly node: NodeSelector;
-  /** Published on the node in host mode; PostgreSQL itself always listens on 5432 in its container. */
+  /**
+   * The port published on the node in host mode. Inside its container, PostgreSQL always listens on
+   * 5432.
+   */
   readonly port: number;
-  /** Absent for a regular streaming standby, which is a failover candidate. */
+  /** The settings for a delayed standby. Absent for a regular streaming standby. */
   readonly late?: DelayedStandbySpec;
   /**
    * The upstream for cascading replication while this server is a standby. Defaults to the primary.
@@ -313,7 +331,7 @@ export interface SpecRecord {
   /** Incremented by every accepted change. */
   readonly generation: number;
   readonly spec: Spec;
-  /** The document as the user wrote it, parsed. */
+  /** The parsed cluster file, before defaults were applied. */
   readonly document: unknown;
   readonly source: SpecSource;
   /** When the spec was applied, in ISO 8601. */
@@ -323,7 +341,7 @@ export interface SpecRecord {
    * leading operator with a stale file from switching back to an earlier primary.
    */
   readonly appliedDigests: readonly string[];
-  /** The last Git revision applied. Absent if none has been. */
+  /** The last Git revision that was applied, if any. */
   readonly followed?: AppliedGitRevision;
   /** Set by `pgswarm delete`: the operator removes the cluster's objects, then the records. */
   readonly deletion: { readonly removeVolumes: boolean } | null;

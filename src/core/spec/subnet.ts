@@ -44,10 +44,10 @@ export function formatSubnet({ first, prefix }: Subnet): string {
   return `${octets.join('.')}/${prefix}`;
 }
 
-/** Number of addresses, network and broadcast address included. */
+/** The number of addresses in a subnet, including the network and broadcast addresses. */
 export const subnetSize = ({ prefix }: Subnet): number => 2 ** (32 - prefix);
 
-/** Two subnets overlap when one holds the first address of the other. */
+/** Whether two subnets have any address in common. */
 export function subnetsOverlap(a: Subnet, b: Subnet): boolean {
   return a.first < b.first + subnetSize(b) && b.first < a.first + subnetSize(a);
 }

@@ -9,7 +9,8 @@ const OFF: readonly string[] = ['off', 'false', 'no', '0'];
 const LOCAL: readonly string[] = [...OFF, 'local'];
 
 /**
- * Describes the weaker guarantee of this value, or returns null if commits are flushed on standbys.
+ * Describes how a `synchronous_commit` value weakens durability. Returns null if commits wait for
+ * standbys to flush the WAL.
  */
 export function describeWeakCommitMode(value: string): string | null {
   const word = value.trim().toLowerCase();
@@ -18,8 +19,8 @@ export function describeWeakCommitMode(value: string): string | null {
 }
 
 /**
- * Phrases that complete `commits of …`, such as `the role reports`. Empty if all commits are
- * protected.
+ * Lists the sessions whose commits are not protected by synchronous replication, as phrases such as
+ * `the role app`. Empty if all commits are protected.
  */
 export const listUnprotectedSessions = (spec: Spec): readonly string[] =>
   sessionsWith(spec, (value) => describeWeakCommitMode(value) !== null);
@@ -46,8 +47,8 @@ function sessionsWith(
 }
 
 /**
- * Returns text such as `commits of the role reports and the database logs (synchronous_commit)`, or
- * null if all commits are protected.
+ * Describes the commits that synchronous replication does not protect, for example `commits of the
+ * role app (synchronous_commit)`. Returns null if all commits are protected.
  */
 export function describeUnprotectedCommits(spec: Spec): string | null {
   const whose = listUnprotectedSessions(spec);

@@ -16,7 +16,8 @@ interface NamedServer {
 
 export function checkUpstreams(spec: SpecDraft): Finding[] {
   const servers = namedServers(spec);
-  // If a server's name is invalid, that server may be the intended upstream, so report nothing.
+  // Skip the checks if any server has an invalid name, because that server might be the intended
+  // upstream.
   if (servers.length < (spec.servers?.length ?? 0)) return [];
   const findings = servers.flatMap((server) => checkUpstream(server, servers));
   const all = [...findings, ...checkLoops(servers)];

@@ -9,7 +9,10 @@ export function serverDataLocation({ cluster, sharedStorage }: Spec, server: str
   return `${storage}/${cluster}/${server}`;
 }
 
-/** The Docker volumes on a server's node. Data on shared storage survives their removal. */
+/**
+ * Returns the names of a server's Docker volumes. Removing these volumes does not delete data on
+ * shared storage.
+ */
 export function serverVolumeNames(
   { cluster, sharedStorage }: Spec,
   server: string,
