@@ -192,9 +192,12 @@ export class Instance {
     if (answer.promised) {
       const isFirst = this.#promisedUntilMs === null || this.#promisedUntilMs < performance.now();
       if (isFirst) {
-        log.info("Extended the primary's lease; this standby cannot be promoted until it expires", {
-          from: request.from,
-        });
+        log.info(
+          "Extended the primary's lease; this standby cannot be promoted until the lease expires",
+          {
+            from: request.from,
+          },
+        );
       }
       this.#promisedUntilMs = extendPromiseDeadline(
         this.#promisedUntilMs,

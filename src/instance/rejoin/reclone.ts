@@ -103,7 +103,7 @@ async function refuseSecondOldCopy({
   const { marks } = state.values;
   if (!marks.hasOldCopy || (await hasStandbySignal(dataDirectory(environment.dataVolume)))) return;
   const message =
-    'could not reclone: the data volume already contains an earlier copy in pgdata.old, and the server has run as primary since that copy was replaced. ' +
+    'could not reclone: the data volume already contains an earlier copy in pgdata.old, and the server has run as primary since that copy was set aside. ' +
     'Nothing was changed. Inspect pgdata and pgdata.old, and remove pgdata.old if it is no longer needed';
   throw new OperatingError('refused', 'OldCopyInTheWay', message);
 }

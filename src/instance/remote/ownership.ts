@@ -170,7 +170,7 @@ const conflict = ({ base }: OffSiteLocation, detail: string): OperatingError =>
     'refused',
     'HistoryConflict',
     `could not upload to ${base}: the location contains a different WAL history, probably from an earlier cluster with the same name (${detail}). ` +
-      'Set a different prefix or volume in archive.remote, or move that folder out of the store',
+      'Set a different prefix or volume in archive.remote, or move that directory out of the store',
   );
 
 const notArchived = (what: string): OperatingError =>

@@ -260,7 +260,7 @@ const catalogueOf = (
 ): BackupCatalogue => BackupCatalogue.view({ volume: directory, systemIdentifier });
 
 const NO_ARCHIVE_MESSAGE =
-  'the volume contains no archive. Docker creates an empty volume if the node has none with that name. ' +
+  'the volume contains no archive. Docker creates an empty volume if no volume with that name exists on the node. ' +
   'Use `docker volume ls` to find the node that has the archive, and declare a server on that node as the primary';
 
 function noBackup({ backup }: BootstrapRestore, broken: readonly BrokenBackup[]): string {

@@ -57,7 +57,7 @@ export async function copyIdleDataDirectory({
     if (isSame) throw copied;
     for (const name of await readdir(to)) await rm(join(to, name), { recursive: true });
   }
-  const text = `could not copy ${from}: another server is still writing to it. Make sure that the node of that server is powered off`;
+  const text = `could not copy ${from}: another server is still writing to it. Make sure that the other server's node is powered off`;
   throw new OperatingError('transient', 'StillWritten', text);
 }
 
