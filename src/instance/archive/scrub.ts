@@ -1,7 +1,7 @@
 /**
  * Finds archived files that were deleted or damaged. A stat pass detects missing and modified files,
- * and a slow checksum pass detects silent corruption. Every run does a bounded part of each. The
- * store quarantines damaged files, and `ArchiveRepairer` then replaces them.
+ * and a slow checksum pass detects silent corruption. Every run advances both passes by a limited
+ * amount. The store quarantines damaged files, and `ArchiveRepairer` then replaces them.
  */
 import { randomInt } from 'node:crypto';
 import { stat } from 'node:fs/promises';

@@ -146,7 +146,10 @@ export function explainBackupFailure(error: unknown, attempted: string): unknown
   return new OperatingError(kind, reason, `${attempted}: ${words} (${advice})`, error);
 }
 
-/** A program's errors in at most ERROR_SUMMARY_MAX_LENGTH characters, ending with the server's last hint. */
+/**
+ * Summarizes a program's errors in at most `ERROR_SUMMARY_MAX_LENGTH` characters, ending with the
+ * server's last hint.
+ */
 export function summarizeProgramErrors(output: string): string {
   const errors = errorLines(output).map((line) => truncate(line, LINE_MAX_LENGTH));
   const hint = output.split('\n').findLast((line) => line.startsWith('HINT: '));
