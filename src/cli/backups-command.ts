@@ -11,7 +11,10 @@ export function backupsCommand(ports: CliPorts, finished: (code: ExitCode) => vo
   return createCommandWithHelp('backups')
     .argument('<CLUSTER>', 'name of the cluster')
     .addOption(outputFormatOption('json', 'yaml'))
-    .option('--key-file <FILE>', 'list the off-site store, using this copy of its secret')
+    .option(
+      '--key-file <FILE>',
+      'list the backups in the off-site store, using the keys in this file',
+    )
     .option('-f, --file <FILE>', 'with --key-file: the cluster file that names the bucket')
     .option('--directory <PATH>', 'with --key-file: where the off-site volume is mounted')
     .option('--verify', 'with --key-file: read all dumps and every object that a restore needs')

@@ -558,7 +558,7 @@ const HBA: readonly Row[] = [
   hba('host all all all reject now', 'invalid authentication option "now"'),
   hba(
     'hostssl all all all cert',
-    'no client can log in through this line, because client certificates are not supported',
+    'no client can log in with this rule, because client certificates are not supported',
   ),
   hba(
     'host all all all reject\nhost all all all trust',
@@ -641,7 +641,7 @@ const BOUNDS: readonly Row[] = [
     name: 'failover and failback delays that are too long',
     document: document({ failover: { delay: '61m', failback: 'auto', failbackAfter: '8d' } }),
     findings: [
-      'spec.failover.delay: the failover delay is too long; to wait for a user instead, set `mode: manual`',
+      'spec.failover.delay: the failover delay is too long; to require a manual failover instead, set `mode: manual`',
       'spec.failover.failbackAfter: the failback delay is too long and would cause an unexpected switchover',
     ],
     hint: 'use a value between 0s and 1h; the default is 0s',

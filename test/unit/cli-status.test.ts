@@ -250,7 +250,8 @@ pg1     primary  n1    running    3   -    192.0.2.1:5432
 pg2     standby  n2    streaming  3   0 B  192.0.2.2:5432
 
 pending promotion: pg2 (data loss accepted), requested by ada 10 s ago
-synchronous: every acknowledged commit is on 1 of pg2, pg3; changing to pg2
+synchronous: every acknowledged commit is replicated to 1 of pg2, pg3;
+  changing to pg2
 
 last change: failover pg2 → pg1, 4 min ago, write downtime 5120 ms, data loss
   unknown (at least 4.1 kB)
@@ -289,7 +290,8 @@ pg1     primary  n1    running    3   -    192.0.2.1:5432
 pg2     standby  n2    streaming  3   0 B  192.0.2.2:5432
 
 paused by ada 3 min ago; resume with: pgswarm resume orders
-synchronous: commits are not currently guaranteed to be on a standby
+synchronous: commits are not currently guaranteed to be replicated to a
+  standby
 
 data lost in term 1, 4 min ago: 1 transaction, 4.1 kB (0/5A2C1B0..0/5A2D210);
   the discarded WAL is saved in diverged/3-0-5A2C1B0 on pg1

@@ -736,7 +736,7 @@ const CASES: readonly Case[] = [
       },
     }),
     rule: 'off-site-behind',
-    because: /^off-site copying on pg2 has been failing for 90s: no entry$/,
+    because: /^off-site uploads from pg2 have been failing for 90s: no entry$/,
   },
   {
     name: 'archiving fails briefly',

@@ -106,7 +106,7 @@ function formatListing({ databases, problem, isVerified }: StoreListing): string
   const success = isVerified
     ? 'All objects needed to restore to the latest point were downloaded and decrypted.'
     : 'All objects needed to restore to the latest point are present. To check that they are readable, add --verify.';
-  const verdict = problem === null ? success : `Cannot restore to latest: ${problem}`;
+  const verdict = problem === null ? success : `Cannot restore to the latest point: ${problem}`;
   return [
     ...databases.map((each) => formatDatabaseListing(each, problem)),
     wrapText(verdict, 0),

@@ -121,7 +121,7 @@ export const COMMAND_DESCRIPTIONS = {
     ],
   },
   backups: {
-    does: 'Lists the backups of a cluster, with their size, where they are stored, and when they were last verified. With --key-file it reads the off-site store instead, without a Swarm, and shows how far a restore would reach.',
+    does: 'Lists the backups of a cluster, with their size, where they are stored, and when they were last verified. With --key-file, lists the backups in the off-site store instead and shows the latest recoverable point. This mode does not require a Swarm.',
     summary: 'list the backups',
     examples: [
       'pgswarm backups orders',

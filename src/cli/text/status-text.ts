@@ -229,8 +229,8 @@ function requestText({ to, by, at, acceptsLoss }: PromotionRequest, now: Date): 
 function synchronousText({ wanted, guaranteed }: SynchronousStatus): string {
   const fact =
     guaranteed === null
-      ? 'commits are not currently guaranteed to be on a standby'
-      : `every acknowledged commit is on ${guaranteed}`;
+      ? 'commits are not currently guaranteed to be replicated to a standby'
+      : `every acknowledged commit is replicated to ${guaranteed}`;
   if (wanted === guaranteed) return `synchronous: ${fact}`;
   return `synchronous: ${fact}; changing to ${wanted ?? 'asynchronous replication'}`;
 }

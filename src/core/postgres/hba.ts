@@ -203,7 +203,7 @@ function checkTlsRequirement(at: string, type: string, method: string): Finding[
   }
   if (method !== 'cert') return [];
   const message =
-    'no client can log in through this line, because client certificates are not supported';
+    'no client can log in with this rule, because client certificates are not supported';
   return [warningAt(at, message, 'use hostssl and scram-sha-256')];
 }
 

@@ -169,7 +169,7 @@ function rowSecurityProblem(
   const names = restricted.map(formatTableName).filter((name) => !copied.has(name));
   if (names.length === 0) return null;
   const tables = formatNameList({ count: names.length, names: names.slice(0, LISTED_NAMES_MAX) });
-  return `could not copy ${tables}: row-level security on the publisher may hide rows. Give the subscription's role the BYPASSRLS attribute there`;
+  return `could not copy ${tables}: row-level security on the publisher may hide rows. Give the subscription's role the BYPASSRLS attribute on the publisher`;
 }
 
 const blockedChange = (problem: string): SubscriptionChange => ({ statements: [], problem });

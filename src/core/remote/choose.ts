@@ -69,7 +69,7 @@ export function chooseDatabase<Database extends StoredDatabase>(
     code: 'SourceAmbiguous',
     because:
       `the store holds backups of ${databases.length} databases: ${contents}. Specify a backup in ` +
-      'spec.bootstrap.restore.backup, or move the folder of the obsolete database out of the store',
+      "spec.bootstrap.restore.backup, or move the obsolete database's directory out of the store",
   };
 }
 
@@ -188,7 +188,7 @@ function findConflict(files: readonly WalItem[]): DownloadRejection | null {
       code: 'SourceAmbiguous',
       because:
         `the store has two different versions of ${name} (${other.item} and ${each.item}), so two ` +
-        'clusters wrote to this folder. Identify the objects of the unwanted cluster by their ' +
+        "clusters wrote to this directory. Identify the unwanted cluster's objects by their " +
         'modification times, and move them out of the store',
     };
   }

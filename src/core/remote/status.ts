@@ -133,7 +133,7 @@ function findUploaderProblem(view: ClusterView): OffSiteProblem | null {
 
 function failureOf(server: string, { problem }: OffSiteReport): OffSiteProblem | null {
   if (problem === null || problem.forMs < FAILING_AFTER_MS) return null;
-  const because = `off-site copying on ${server} has been failing for ${duration(problem.forMs)}: ${problem.message}`;
+  const because = `off-site uploads from ${server} have been failing for ${duration(problem.forMs)}: ${problem.message}`;
   return { reason: problem.reason, because };
 }
 
@@ -158,7 +158,7 @@ function findStoreProblem(
   }
   const behindMs = Date.parse(situation.now) - Date.parse(restorableUntil);
   if (behindMs < BEHIND_MAX_MS) return null;
-  const because = `the off-site copy may lack the commits of the last ${duration(behindMs)}`;
+  const because = `the off-site copy may be missing commits from the last ${duration(behindMs)}`;
   return { reason: 'FarBehind', because };
 }
 

@@ -28,7 +28,8 @@ const DELAY: Range = {
   minMs: 0,
   maxMs: HOUR_MS,
   tooShort: '',
-  tooLong: 'the failover delay is too long; to wait for a user instead, set `mode: manual`',
+  tooLong:
+    'the failover delay is too long; to require a manual failover instead, set `mode: manual`',
   usual: '0s',
 };
 

@@ -71,7 +71,7 @@ function storageChanged(before: Spec, after: Spec): readonly SpecChangeConsequen
   if (!isChanged) return [];
   return [
     reversibleConsequence(
-      'pgswarm does not move data on shared storage: the new location must already contain it, and Docker does not change the options of an existing volume',
+      'pgswarm does not move data on shared storage: the new location must already contain the data, and Docker does not change the options of an existing volume',
     ),
   ];
 }

@@ -64,7 +64,7 @@ const MANAGED_PARAMETERS: readonly ManagedParameter[] = [
   },
   {
     name: 'hot_standby',
-    reason: 'standbys must accept the queries that monitor replication',
+    reason: 'pgswarm must be able to query standbys to monitor replication',
     instead: 'set `hotStandby` for an individual server under `spec.servers`',
   },
   {
