@@ -99,10 +99,10 @@ export const backupRules: readonly Rule[] = [
 ];
 
 /**
- * Chooses a server, unless the request names one. Servers that satisfy `isPreferred` are
- * preferred. Among them, the first streaming standby that is not delayed is used, to keep the load
- * off the primary. Dumps run on the primary, because a standby cannot read unlogged tables and may
- * lag, and WAL cannot be replayed on a dump.
+ * Chooses the server for a backup, unless the request names one. Servers that satisfy `isPreferred`
+ * are considered first. To keep the load off the primary, a streaming standby that is not delayed
+ * is used if possible. Dumps are the exception and run on the primary: a standby cannot read
+ * unlogged tables, and a dump from a lagging standby cannot be brought up to date with WAL.
  */
 export function chooseBackupServer(
   view: ClusterView,
