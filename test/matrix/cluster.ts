@@ -9,7 +9,7 @@ import { raceForSession } from '../support/race';
 /** The cluster configuration for a cell. */
 export interface Shape {
   readonly servers: 2 | 3;
-  /** With `required`, every acknowledged commit is on at least one standby. */
+  /** With `required`, every acknowledged commit is replicated to at least one standby. */
   readonly sync: 'none' | 'preferred' | 'required';
   /** The size limit for the first server's data volume. */
   readonly smallVolumeMb?: number;

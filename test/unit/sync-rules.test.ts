@@ -170,7 +170,7 @@ const CASES: readonly Case[] = [
       pg3: '0/2FFFFFF',
     }),
     rule: 'sync-guarantee',
-    because: /every acknowledged commit is on 1 of pg2, pg3/,
+    because: /every acknowledged commit is replicated to 1 of pg2, pg3/,
     sync: { wanted: BOTH, guaranteed: BOTH, barrier: null },
   },
   {
@@ -373,7 +373,7 @@ describe('the rules of synchronous replication', () => {
     ]);
     expect(messages(inForce(asked, begun))).to.deep.equal([]);
     expect(messages(inForce(asked, { ...begun, barrier: LSN }))).to.deep.equal([
-      'every acknowledged commit is on 1 of pg2, pg3',
+      'every acknowledged commit is replicated to 1 of pg2, pg3',
     ]);
   });
 

@@ -78,7 +78,8 @@ describe('the quorum of a failover', () => {
     {
       guaranteed: set('1 of pg2'),
       answered: ['pg3'],
-      missing: 'every commit is on pg2, so failover requires a response from pg2; missing: pg2',
+      missing:
+        'every commit is replicated to pg2, so failover requires a response from pg2; missing: pg2',
     },
     {
       guaranteed: set('1 of pg2 pg3'),
@@ -96,7 +97,7 @@ describe('the quorum of a failover', () => {
       guaranteed: set('2 of pg2 pg3'),
       answered: [],
       missing:
-        'every commit is on pg2 and pg3, so failover requires a response from 1 of pg2, pg3; missing: pg2, pg3',
+        'every commit is replicated to pg2 and pg3, so failover requires a response from 1 of pg2, pg3; missing: pg2, pg3',
     },
   ];
   for (const { guaranteed, answered, missing } of CASES) {

@@ -255,7 +255,7 @@ describe('simulated loss', () => {
 
   it('predicts no data loss with synchronous replication', () => {
     expect(predict(synchronous('required'), 'pg1').loss?.because).to.match(
-      /^none \(every acknowledged commit is on/,
+      /^none \(every acknowledged commit is replicated to/,
     );
   });
 

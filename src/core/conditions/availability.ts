@@ -73,7 +73,7 @@ export const checkSynchronous: ConditionCheck = ({ spec, state, primary }) => {
         'EvidenceMissing',
         `${primary.name} has not confirmed its synchronous standbys`,
       )
-    : passedVerdict(`every acknowledged commit is on ${describeSyncSet(guaranteed)}`);
+    : passedVerdict(`every acknowledged commit is replicated to ${describeSyncSet(guaranteed)}`);
 };
 
 export const checkPrimaryAsDeclared: ConditionCheck = ({ spec, state }, { objection }) => {

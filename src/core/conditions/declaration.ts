@@ -49,7 +49,7 @@ export const checkEndpointReady: ConditionCheck = ({ spec, swarm, desired }) => 
       .every(({ nodeId }) => swarm.nodes.find(({ id }) => id === nodeId)?.state === 'down'),
   );
   if (stranded !== undefined)
-    return failedVerdict('EndpointDown', `the node of ${stranded.name} is down`);
+    return failedVerdict('EndpointDown', `the node that hosts ${stranded.name} is down`);
   return (
     failIfMissing('EndpointDown', findMissingNames(services, swarm.services)) ??
     passedVerdict('every endpoint is running')

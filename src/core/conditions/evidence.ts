@@ -20,7 +20,7 @@ export interface Measurement {
 }
 
 export const DATA_SPACE_MEASUREMENT: Measurement = {
-  what: 'the free space of its data volume',
+  what: 'the free space on its data volume',
   worker: 'disk-space',
   maxAgeMs: 15_000,
 };

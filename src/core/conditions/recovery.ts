@@ -48,7 +48,7 @@ export const checkBackupRecent: ConditionCheck = (view) => {
     return notConfiguredVerdict(`no backup schedule is active${manual}`);
   }
   if (newest !== undefined)
-    return passedVerdict(`the newest backup finished at ${newest}; none is overdue`);
+    return passedVerdict(`the newest backup finished at ${newest}; no scheduled backup is overdue`);
   if (view.state.lastBackup === null) return AWAITING_BACKUP;
   return (
     checkRunningServers(view, backupListStaleness) ??
@@ -101,7 +101,7 @@ function evaluateWindow({ primary, state }: ClusterView, window: RecoveryWindowR
   const timeline = primary?.asPrimary?.timeline ?? state.timeline;
   return timeline !== null && window.timeline < timeline
     ? unknownVerdict('WalMissing', `no archive reaches the current timeline ${timeline}`)
-    : passedVerdict('every point since the oldest backup can be restored');
+    : passedVerdict('the cluster can be restored to any point since the oldest backup');
 }
 
 function withoutBaseBackup({ spec, state }: ClusterView): Verdict {

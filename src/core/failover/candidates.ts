@@ -232,7 +232,7 @@ function checkRollCall(server: ServerView, { state, nowMs }: ClusterView): Promo
   if (promiseLeftMs > 0 && state.contract !== null) {
     const seconds = (promiseLeftMs / 1000).toFixed(1);
     return transientBlocker(
-      `the standby cannot be promoted for another ${seconds} s because it recently started or extended the primary's lease`,
+      `the standby cannot be promoted for another ${seconds} s because it has just started up or has recently extended the primary's lease`,
     );
   }
   return rollCall === null

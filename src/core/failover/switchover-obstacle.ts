@@ -104,7 +104,7 @@ function transientObstacle(
   const isBound = state.contract !== null && (report?.protocol ?? 1) < MIN_PROTOCOL_HANDOVER;
   const promiseLeftMs = isBound ? (report?.promiseLeftMs ?? null) : null;
   if (promiseLeftMs === null) return null;
-  const because = `${name} cannot be promoted for another ${(promiseLeftMs / 1000).toFixed(1)} s because it recently started or extended the primary's lease`;
+  const because = `${name} cannot be promoted for another ${(promiseLeftMs / 1000).toFixed(1)} s because it has just started up or has recently extended the primary's lease`;
   return { reason: 'TargetPromised', because };
 }
 

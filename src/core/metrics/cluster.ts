@@ -24,7 +24,7 @@ export const clusterMetricFamilies = {
   ),
   pgswarm_cluster_condition: gauge('1 if the condition is True, otherwise 0.', 'cluster', 'type'),
   pgswarm_cluster_condition_info: gauge(
-    'The current reason of a condition.',
+    'The reason for the current status of a condition.',
     'cluster',
     'type',
     'reason',
@@ -84,7 +84,7 @@ export const clusterMetricFamilies = {
     'loss',
   ),
   pgswarm_cluster_backups: gauge(
-    'Undamaged backups that a server has recently confirmed.',
+    'Number of undamaged backups that a server has recently reported in its archive.',
     'cluster',
     'method',
   ),

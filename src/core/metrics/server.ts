@@ -61,7 +61,7 @@ export const serverMetricFamilies = {
     ...LABELS,
   ),
   pgswarm_server_archive_failing_since_timestamp_seconds: gauge(
-    'Time at which archiving started to fail; absent if archiving works.',
+    'Time at which archiving started to fail; absent if archiving is healthy.',
     ...LABELS,
   ),
   pgswarm_server_archive_waiting_files: gauge(
@@ -85,7 +85,7 @@ export const serverMetricFamilies = {
     ...LABELS,
   ),
   pgswarm_server_worker_failing_seconds: gauge(
-    'How long a background worker has been failing or stalled; 0 if it is not.',
+    'How long a background worker has been failing or stalled; 0 if it is healthy.',
     ...LABELS,
     'worker',
   ),

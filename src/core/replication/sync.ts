@@ -89,7 +89,7 @@ export function failoverQuorum(
     needed === names.length ? names.join(' and ') : describeSyncSet({ number: needed, names });
   const where =
     number >= names.length
-      ? `every commit is on ${names.join(' and ')}`
+      ? `every commit is replicated to ${names.join(' and ')}`
       : `a commit may exist on only ${describeSyncSet(guaranteed)}`;
   return {
     isEnough: false,

@@ -91,7 +91,7 @@ export function computeWalCutoffs(
   const verdicts = decideWalRetention(contents, { kept, isAnyUsable, maxAgeMs: null });
   if (replayedLsn === null) return verdicts;
   const needed = segmentNumberAt(replayedLsn, archive.segmentBytes);
-  const because = `this server has only replayed WAL up to ${replayedLsn}`;
+  const because = `this server has replayed WAL only up to ${replayedLsn}`;
   return verdicts.map((each) => (each.below > needed ? { ...each, below: needed, because } : each));
 }
 

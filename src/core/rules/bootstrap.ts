@@ -219,7 +219,7 @@ export const bootstrapRules: readonly Rule[] = [
     id: 'adopt-kept-volumes',
     section: 'bootstrap',
     about:
-      'Starts the declared primary of a recreated cluster on its existing data, provided that no other server has newer data.',
+      'When a cluster is recreated, starts the declared primary with its existing data, provided that no other server has newer data.',
     when: (view) => {
       const found = findExistingVolumes(view);
       return found?.obstacle === null && findUnusableVolume(view) === null ? found : null;

@@ -257,7 +257,7 @@ export const configurationRules: readonly Rule[] = [
       const rollout = { because, primary: primaryRestartStrategy(view) };
       return stateUpdateSteps(withRollout(view, { servers: [name], rollout }), {
         summary: `prepare to update the primary ${name}`,
-        message: `updating the primary ${name} last: ${because}`,
+        message: `updating the primary ${name} now that the other servers are up to date: ${because}`,
       });
     },
   }),

@@ -70,7 +70,7 @@ export const leaseContractRules: readonly Rule[] = [
     id: 'contract-narrow',
     section: 'contract',
     about:
-      'Records failover settings that must be stored before the primary applies them: fewer failover candidates, a longer or disabled lease, or tolerance of one unreachable standby.',
+      'Records changes to the failover settings that must be stored before the primary applies them. These are removing a failover candidate, lengthening or disabling the lease, and allowing lease extensions while one standby is unreachable.',
     when: (view) => {
       const next = narrowLeaseContract(view);
       return isSettled(view) && !isSameContract(next, view.state.contract) ? { next } : null;

@@ -36,7 +36,7 @@ export const drillScheduleRules: readonly Rule[] = [
     id: 'drill-due',
     section: 'backup',
     about:
-      'Requests a scheduled restore drill when it is due, no other restore is in progress, and a server is available.',
+      'Requests a scheduled restore drill when it is due, provided that a server is available and no other restore is in progress.',
     when: (view) => {
       const { drillSchedule: followed, rehearsal, change, restore } = view.state;
       const dueAt = followed?.nextDueAt ?? null;

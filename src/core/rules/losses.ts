@@ -60,7 +60,7 @@ export const lossRules: readonly Rule[] = [
     steps: (timeline, view) =>
       stateUpdateSteps(recordTimeline(view.state, timeline), {
         summary: `record timeline ${timeline}`,
-        message: `term ${view.state.term} is on timeline ${timeline}`,
+        message: `the primary for term ${view.state.term} is on timeline ${timeline}`,
       }),
   }),
   rule<ServerDivergence>({

@@ -214,7 +214,7 @@ export const switchoverRequestRules: readonly Rule[] = [
     id: 'primary-diverged',
     section: 'failover',
     about:
-      'After a failover or manual promotion, the current primary differs from the declared primary. It keeps its role until a user or automatic failback changes it.',
+      'After a failover or manual promotion, the current primary differs from the declared primary. The current primary keeps its role until a user requests a switchover or automatic failback occurs.',
     when: activeOverride,
     because: (override, view) => {
       const { declared, from, to, reason, at } = override;

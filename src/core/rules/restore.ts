@@ -97,7 +97,7 @@ export const restoreRules: readonly Rule[] = [
     id: 'restore-begin',
     section: 'restore',
     about:
-      'Stops PostgreSQL on all servers and recovers a copy of the data once the recovery target is known to be reachable.',
+      'Once the recovery target is known to be reachable, stops PostgreSQL on all servers and starts recovery on a copy of the data.',
     when: (view) => {
       const found = prospect(view);
       return found?.prospect.isPossible === true && view.state.change === null ? found : null;

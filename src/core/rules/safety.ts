@@ -21,7 +21,7 @@ export const safetyRules: readonly Rule[] = [
     id: 'swarm-unseen',
     section: 'safety',
     about:
-      'Swarm has not responded recently. No Swarm objects are created or changed while their state is unknown.',
+      'Swarm has not responded recently. The operator does not create or change Swarm objects while their state is unknown.',
     when: ({ swarm }) => (swarm === null ? true : null),
     because: () => 'Swarm is not responding; check docker node ls on a manager',
     condition: { type: 'ObjectsReady', reason: 'SwarmUnknown' },
@@ -45,7 +45,7 @@ export const safetyRules: readonly Rule[] = [
     id: 'primary-not-among-servers',
     section: 'safety',
     about:
-      'The current primary has been removed from the spec. It keeps running, and the operator takes no action until it is listed again.',
+      'The current primary has been removed from the spec. The server keeps running, and the operator takes no action until the server is added back.',
     when: ({ primary, state }) => (primary === null ? state.primary : null),
     because: (name, { spec }) =>
       `${name} is the primary but is missing from spec.servers; add it again, declare ${spec.primary} as primary, and remove ${name} after the switchover`,
@@ -68,7 +68,7 @@ export const safetyRules: readonly Rule[] = [
     id: 'second-primary',
     section: 'safety',
     about:
-      'A server other than the recorded primary is accepting writes and is instructed to stop.',
+      'A server other than the recorded primary is accepting writes. The operator instructs that server to stop.',
     when: ({ servers, state }) =>
       servers.find(
         ({ name, asPrimary, report }) =>

@@ -59,7 +59,7 @@ export const scheduleRules: readonly Rule[] = [
     id: 'schedule-due',
     section: 'backup',
     about:
-      'Requests a scheduled backup when it is due, no backup or restart is in progress, and a server is available. A single backup replaces all missed runs.',
+      'Requests a scheduled backup when it is due, provided that a server is available and no backup or restart is in progress. A single backup makes up for all missed runs.',
     when: (view) => {
       const { backup, change, restart } = view.state;
       if (backup !== null || change !== null || restart !== null) return null;

@@ -61,7 +61,7 @@ export const serverRules: readonly Rule[] = [
     id: 'primary-silent',
     section: 'servers',
     about:
-      'The primary is not accepting writes. The operator waits for it to recover; this rule promotes no standby.',
+      'The primary is not accepting writes. The operator waits for it to recover; this rule does not start a failover.',
     when: ({ primary, state }) =>
       primary?.asPrimary === null &&
       state.change === null &&
@@ -98,7 +98,8 @@ export const serverRules: readonly Rule[] = [
   rule<readonly string[]>({
     id: 'upstream-passed-over',
     section: 'servers',
-    about: 'A standby streams from a different server until its declared upstream can relay WAL.',
+    about:
+      'A standby is temporarily streaming from a different server because its declared upstream cannot relay WAL.',
     when: (view) => {
       if (view.state.change !== null || isRestoring(view.state)) return null;
       const found = view.servers.flatMap((server) => {

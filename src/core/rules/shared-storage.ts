@@ -12,7 +12,7 @@ export const sharedStorageRules: readonly Rule[] = [
     id: 'shared-data-taken',
     section: 'switchover',
     about:
-      'Records that the new primary has copied the data into its own directory on shared storage, which allows it to accept writes.',
+      'Records that the new primary has copied the data into its own directory on shared storage. The new primary can then accept writes.',
     when: (view) => (hasCopiedSharedData(view) ? view.state.primary : null),
     because: (primary, { state }) =>
       `${primary} has copied the data directory of ${sharedDataOwner(state) ?? ''}`,

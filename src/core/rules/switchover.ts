@@ -76,7 +76,7 @@ export const switchoverRules: readonly Rule[] = [
     id: 'switchover-promote',
     section: 'switchover',
     about:
-      'Promotes the target and starts a new term once the old primary has shut down cleanly and the target has replayed all of its WAL.',
+      "Promotes the target and starts a new term once the old primary has shut down cleanly and the target has replayed all of the old primary's WAL.",
     when: (view) => {
       const found = findRoleChangeInPhase(view, 'stopping');
       const lsn = found === null ? null : endOfWal(found);
@@ -117,7 +117,7 @@ export const switchoverRules: readonly Rule[] = [
   rule<ActiveRoleChange>({
     id: 'switchover-await-stop',
     section: 'switchover',
-    about: 'The old primary is stopping, or the target is replaying the last of its WAL.',
+    about: 'The old primary is stopping, or the target is replaying the remaining WAL.',
     when: (view) => findRoleChangeInPhase(view, 'stopping'),
     because: (found) =>
       endOfWal(found) === null
@@ -130,7 +130,7 @@ export const switchoverRules: readonly Rule[] = [
     id: 'switchover-give-up',
     section: 'switchover',
     about:
-      'Aborts the switchover before the primary is stopped if the target becomes ineligible or keeps lagging, or if the CHECKPOINT times out.',
+      'Aborts the switchover if the target becomes ineligible or keeps lagging, or if the CHECKPOINT times out. The primary has not been stopped at this point.',
     when: (view) => {
       const found = findRoleChangeInPhase(view, 'checkpointing');
       if (found === null) return null;

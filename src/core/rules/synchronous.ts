@@ -102,11 +102,12 @@ export const synchronousRules: readonly Rule[] = [
     about:
       'Records that the new synchronous standbys have every acknowledged commit, so that failover can rely on them.',
     when: (view) => nextOf(view, 'guarantee'),
-    because: ({ wanted }) => `every acknowledged commit is on ${describeSyncSet(wanted)}`,
+    because: ({ wanted }) =>
+      `every acknowledged commit is replicated to ${describeSyncSet(wanted)}`,
     steps: (next, view) =>
       stateUpdateSteps(setSyncState(view.state, next), {
-        summary: `record that every acknowledged commit is on ${describeSyncSet(next.wanted)}`,
-        message: `every acknowledged commit is on ${describeSyncSet(next.wanted)}`,
+        summary: `record that every acknowledged commit is replicated to ${describeSyncSet(next.wanted)}`,
+        message: `every acknowledged commit is replicated to ${describeSyncSet(next.wanted)}`,
       }),
   }),
   rule<readonly string[]>({
@@ -140,7 +141,7 @@ export const synchronousRules: readonly Rule[] = [
           : `once ${view.state.primary ?? 'the primary'} has applied the new synchronous_standby_names`;
       const meanwhile =
         guaranteed === null ? '; until then, failover requires manual intervention' : '';
-      return `every commit will be on ${describeSyncSet(wanted)} ${until}${meanwhile}`;
+      return `every commit will be replicated to ${describeSyncSet(wanted)} ${until}${meanwhile}`;
     },
     because: (sentence) => sentence,
     condition: notSynchronous('SyncChanging'),

@@ -157,8 +157,8 @@ function predictDataLoss({ sync }: ClusterState, { state, spec }: ClusterView): 
     const uncovered = describeUnprotectedCommits(spec);
     const because =
       uncovered === null
-        ? `none (every acknowledged commit is on ${place})`
-        : `possibly ${uncovered}; all other acknowledged commits are on ${place}`;
+        ? `none (every acknowledged commit is replicated to ${place})`
+        : `possibly ${uncovered}; all other acknowledged commits are replicated to ${place}`;
     return { knownBytes, because };
   }
   const unheard = formatDuration(leaseTimes(spec.failover.ttlMs).goneAtMs);
@@ -166,7 +166,7 @@ function predictDataLoss({ sync }: ClusterState, { state, spec }: ClusterView): 
     knownBytes === 0 ? 'none at the current replication lag' : `${formatSize(knownBytes)} of WAL`;
   return {
     knownBytes,
-    because: `${known}; an isolated primary can also acknowledge up to ${unheard} of commits that would be lost`,
+    because: `${known}; an isolated primary can also keep acknowledging commits for up to ${unheard}, and those commits would be lost`,
   };
 }
 
