@@ -180,10 +180,12 @@ function run(program: string, input: string, env: Environment): Promise<HelperRe
       child.stdout.destroy();
       resolve({ status, output });
     };
-    const late = `timed out after ${HELPER_TIMEOUT_MS / 1000} s`;
+    const timeoutMessage = `timed out after ${HELPER_TIMEOUT_MS / 1000} s`;
     child.once('error', (error) => end(errorMessage(error)));
-    child.once('close', (code) => end(code ?? late));
+    child.once('close', (code) => end(code ?? timeoutMessage));
     // A background process started by the helper may keep the output pipe open.
-    child.once('exit', (code) => setTimeout(() => end(code ?? late), OUTPUT_LEFT_MS).unref());
+    child.once('exit', (code) =>
+      setTimeout(() => end(code ?? timeoutMessage), OUTPUT_LEFT_MS).unref(),
+    );
   });
 }

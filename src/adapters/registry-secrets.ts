@@ -20,7 +20,7 @@ import { fallbackIfMissing } from './files/missing';
 /** Returns the X-Registry-Auth value for an image, or null if its registry has no credentials. */
 export type RegistryAuth = (image: string) => string | null;
 
-const FOLDER = '/run/secrets';
+const SECRETS_DIRECTORY = '/run/secrets';
 const FINGERPRINT_BYTES = 4;
 
 export interface RegistrySecret {
@@ -50,11 +50,11 @@ const base64 = (text: string): string => Buffer.from(text).toString('base64');
  */
 export function loadMountedRegistryAuth(
   onBroken: (file: string) => void,
-  folder: string = FOLDER,
+  directory: string = SECRETS_DIRECTORY,
 ): RegistryAuth {
   // Generated per-registry secrets have longer names and take precedence over a user-supplied file,
   // which may cover several registries.
-  const configs = listSecretFiles(folder)
+  const configs = listSecretFiles(directory)
     .toSorted((a, b) => b.length - a.length)
     .flatMap((file) => {
       const config = read(file);
@@ -69,11 +69,11 @@ export function loadMountedRegistryAuth(
   };
 }
 
-function listSecretFiles(folder: string): readonly string[] {
+function listSecretFiles(directory: string): readonly string[] {
   try {
-    return readdirSync(folder)
+    return readdirSync(directory)
       .filter((name) => name === REGISTRY_FILE || name.startsWith(`${REGISTRY_FILE}.`))
-      .map((name) => join(folder, name));
+      .map((name) => join(directory, name));
   } catch (error) {
     // The directory does not exist if no secret is mounted.
     return fallbackIfMissing([])(error);

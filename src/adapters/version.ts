@@ -3,11 +3,11 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** The relative path works from both `src/adapters` and `dist/adapters`. */
-export const PACKAGE_FOLDER = join(__dirname, '../..');
+export const PACKAGE_DIRECTORY = join(__dirname, '../..');
 
 export const version = (): string =>
   (
-    JSON.parse(readFileSync(join(PACKAGE_FOLDER, 'package.json'), 'utf8')) as {
+    JSON.parse(readFileSync(join(PACKAGE_DIRECTORY, 'package.json'), 'utf8')) as {
       readonly version: string;
     }
   ).version;

@@ -7,7 +7,7 @@ import { lazyCommands } from './lazy';
 import { type CliPorts } from './ports';
 import { createCommandWithHelp } from './text/describe';
 
-export function backupsCommand(ports: CliPorts, finished: (code: ExitCode) => void): Command {
+export function backupsCommand(ports: CliPorts, setExitCode: (code: ExitCode) => void): Command {
   return createCommandWithHelp('backups')
     .argument('<CLUSTER>', 'name of the cluster')
     .addOption(outputFormatOption('json', 'yaml'))
@@ -23,6 +23,6 @@ export function backupsCommand(ports: CliPorts, finished: (code: ExitCode) => vo
     .action(async (cluster: string, options: StoreBackupsOptions) => {
       const isStore = Object.keys(options).some((name) => name !== 'output');
       const list = isStore ? lazyCommands.storeBackups().run : lazyCommands.backup().runBackups;
-      finished(await list(ports, cluster, options));
+      setExitCode(await list(ports, cluster, options));
     });
 }

@@ -41,12 +41,12 @@ export async function listClusterNames(store: Store): Promise<readonly string[]>
 export async function readSpec(store: Store, cluster: string): Promise<StoredRecord<SpecRecord>> {
   const record = await store.read<SpecRecord>(specRecordName(cluster));
   if (record !== null) return record;
-  const known = await listClusterNames(store);
-  const suggestion = findClosestMatch(cluster, known);
+  const existingClusters = await listClusterNames(store);
+  const suggestion = findClosestMatch(cluster, existingClusters);
   const advice =
-    known.length === 0
+    existingClusters.length === 0
       ? 'Create a cluster with: pgswarm apply -f FILE'
-      : `Existing clusters: ${known.join(', ')}.`;
+      : `Existing clusters: ${existingClusters.join(', ')}.`;
   const question = suggestion === null ? '' : ` Did you mean ${suggestion}?`;
   throw commandError('UnknownCluster', `Cluster ${cluster} does not exist.${question} ${advice}`);
 }

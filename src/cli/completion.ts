@@ -48,12 +48,13 @@ async function findCandidates(
   const command = program.commands.find((each) => each.name() === name);
   // Arguments after `--` belong to another program.
   if (command === undefined || rest.includes('--')) return [];
-  const awaited = findValueOption(command, rest.at(-1));
-  const given = positionals(command, rest);
-  if (awaited !== undefined) return optionValues(awaited, given, current, names);
+  const pendingOption = findValueOption(command, rest.at(-1));
+  const positionalArgs = positionals(command, rest);
+  if (pendingOption !== undefined)
+    return optionValues(pendingOption, positionalArgs, current, names);
   if (current.startsWith('-')) return command.options.map(optionCandidate);
-  const argument = argumentAt(command, given.length);
-  return argument === undefined ? [] : argumentValues(argument, given, names);
+  const argument = argumentAt(command, positionalArgs.length);
+  return argument === undefined ? [] : argumentValues(argument, positionalArgs, names);
 }
 
 const asCandidate = (command: Command): readonly CompletionCandidate[] =>
@@ -98,18 +99,20 @@ async function optionValues(
   if (option.flags.includes('<SERVER>')) return toCandidates(await names.servers(cluster));
   if (option.long !== '--lose') return [];
   const known = [...(await names.nodes(cluster)), ...(await names.servers(cluster))];
-  const begun = current.slice(0, current.lastIndexOf(',') + 1);
-  return toCandidates(known.map((name) => `${begun}${name}`));
+  const prefix = current.slice(0, current.lastIndexOf(',') + 1);
+  return toCandidates(known.map((name) => `${prefix}${name}`));
 }
 
 async function argumentValues(
   argument: Argument,
-  given: readonly string[],
+  positionalArgs: readonly string[],
   names: NameLookup,
 ): Promise<readonly CompletionCandidate[]> {
   if (argument.argChoices !== undefined) return toCandidates(argument.argChoices);
   if (argument.name() === 'CLUSTER') return toCandidates(await names.clusters());
-  return argument.name() === 'SERVER' ? toCandidates(await names.servers(given.at(-1) ?? '')) : [];
+  return argument.name() === 'SERVER'
+    ? toCandidates(await names.servers(positionalArgs.at(-1) ?? ''))
+    : [];
 }
 
 // ── shell scripts ────────────────────────────────────────────────────────────────────────────

@@ -19,11 +19,11 @@ export interface FileValidationResult {
 export function validateClusterFile(
   file: string,
   others: readonly ExistingCluster[],
-  around?: ValidationContext,
+  context?: ValidationContext,
 ): FileValidationResult {
   const { document, findings } = file === '-' ? readStandardInput() : readDocument(file);
   if (document === undefined) return { file, spec: null, document, findings };
-  return { file, ...validateDocument(document, others, around) };
+  return { file, ...validateDocument(document, others, context) };
 }
 
 export function printFindings(output: CliOutput, { file, findings }: FileValidationResult): void {

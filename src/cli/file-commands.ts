@@ -15,29 +15,29 @@ import { type DoctorOptions } from './commands/doctor';
 import { type PlanOptions } from './commands/plan';
 import { type ValidateOptions } from './commands/validate';
 
-export function fileCommands(ports: CliPorts, finished: (code: ExitCode) => void): Command[] {
+export function fileCommands(ports: CliPorts, setExitCode: (code: ExitCode) => void): Command[] {
   return [
     createCommandWithHelp('doctor')
       .addOption(outputFormatOption('json', 'yaml'))
       .action(async (options: DoctorOptions) => {
-        finished(await lazyCommands.doctor().run(ports, options));
+        setExitCode(await lazyCommands.doctor().run(ports, options));
       }),
     createCommandWithHelp('init')
       .argument('<NAME>', 'name of the new cluster')
       .action(async (name: string) => {
-        finished(await lazyCommands.init().run(ports, name));
+        setExitCode(await lazyCommands.init().run(ports, name));
       }),
     createFileCommand('validate')
       .addOption(outputFormatOption('json', 'yaml'))
       .action(async (files: string[], options: ValidateOptions, command: Command) => {
         const all = { ...options, file: requireFiles(files, options, command) };
-        finished(await lazyCommands.validate().run(ports, all));
+        setExitCode(await lazyCommands.validate().run(ports, all));
       }),
     createFileCommand('plan')
       .addOption(outputFormatOption('json', 'yaml'))
       .action(async (files: string[], options: PlanOptions, command: Command) => {
         const all = { ...options, file: requireFiles(files, options, command) };
-        finished(await lazyCommands.plan().run(ports, all));
+        setExitCode(await lazyCommands.plan().run(ports, all));
       }),
     createFileCommand('apply')
       .option(
@@ -54,7 +54,7 @@ export function fileCommands(ports: CliPorts, finished: (code: ExitCode) => void
       .option('-w, --watch', 'apply the file whenever it is saved, until Ctrl-C')
       .action(async (files: string[], options: ApplyOptions, command: Command) => {
         const all = { ...options, file: requireFiles(files, options, command) };
-        finished(await lazyCommands.apply().run(ports, all));
+        setExitCode(await lazyCommands.apply().run(ports, all));
       }),
   ];
 }

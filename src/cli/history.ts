@@ -21,12 +21,12 @@ export async function loadEventHistory(
 ): Promise<HistoryResult> {
   const { store, operator } = connect();
   let silence: string | null = null;
-  const kept = operator.history(cluster, since).catch((error: unknown) => {
+  const operatorHistory = operator.history(cluster, since).catch((error: unknown) => {
     if (!(error instanceof OperatingError)) throw error;
     silence = errorMessage(error);
     return [];
   });
   const state = await readState(store, cluster);
   const events = state?.value.events.filter(({ at }) => since === null || at >= since) ?? [];
-  return { entries: mergeHistories(await kept, events), silence };
+  return { entries: mergeHistories(await operatorHistory, events), silence };
 }

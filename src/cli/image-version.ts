@@ -14,9 +14,9 @@ export async function assertImagePostgresVersion(
   image: string,
   { cluster, postgres: { version } }: Spec,
 ): Promise<void> {
-  const seen = await connect().images(signal).find(image);
-  const present = seen === null ? null : postgresVersionFromEnv(seen.environment);
-  if (present === null || present === version) return;
-  const text = `Cannot use ${image} for ${cluster}: the image contains PostgreSQL ${present}, but spec.postgres.version is ${version}. Build a matching image with: pgswarm image build --postgres ${version}`;
+  const imageInfo = await connect().images(signal).find(image);
+  const imageVersion = imageInfo === null ? null : postgresVersionFromEnv(imageInfo.environment);
+  if (imageVersion === null || imageVersion === version) return;
+  const text = `Cannot use ${image} for ${cluster}: the image contains PostgreSQL ${imageVersion}, but spec.postgres.version is ${version}. Build a matching image with: pgswarm image build --postgres ${version}`;
   throw commandError('VersionMismatch', text);
 }

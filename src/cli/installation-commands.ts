@@ -19,7 +19,7 @@ type ExitCodeHandler = (code: ExitCode) => void;
 
 export const installationCommands = (
   ports: CliPorts,
-  finished: ExitCodeHandler,
+  setExitCode: ExitCodeHandler,
 ): readonly Command[] => [
   createCommandWithHelp('image')
     .addArgument(new Argument('<ACTION>', 'build, push or load').choices(['build', 'push', 'load']))
@@ -43,13 +43,13 @@ export const installationCommands = (
         name: string | undefined,
         options: ImageOptions,
       ) => {
-        finished(await lazyCommands.image()[action](ports, name, options));
+        setExitCode(await lazyCommands.image()[action](ports, name, options));
       },
     ),
   addInstallOptions(createCommandWithHelp('install'))
     .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 300)
     .action(async (options: InstallOptions) => {
-      finished(await lazyCommands.install().runInstall(ports, options));
+      setExitCode(await lazyCommands.install().runInstall(ports, options));
     }),
   createCommandWithHelp('root-key')
     .addOption(
@@ -60,7 +60,7 @@ export const installationCommands = (
     .option('--finish', 'revoke the previous root key')
     .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 1800)
     .action(async (options: RootKeyOptions) => {
-      finished(await lazyCommands.rootKey().run(ports, options));
+      setExitCode(await lazyCommands.rootKey().run(ports, options));
     }),
   createCommandWithHelp('upgrade')
     .argument('[CLUSTER]', 'upgrade the servers of this cluster')
@@ -71,7 +71,7 @@ export const installationCommands = (
         cluster === undefined
           ? lazyCommands.install().runUpgrade(ports, options)
           : lazyCommands.upgradeServers().run(ports, cluster, options);
-      finished(await done);
+      setExitCode(await done);
     }),
 ];
 

@@ -38,7 +38,7 @@ import { addVerboseOption, hasVerboseOption } from './verbose';
 type ExitCodeHandler = (code: ExitCode) => void;
 
 /** Builds the command-line parser. The callback receives the exit code of the command that ran. */
-export function buildProgram(basePorts: CliPorts, finished: ExitCodeHandler): Command {
+export function buildProgram(basePorts: CliPorts, setExitCode: ExitCodeHandler): Command {
   const ports: CliPorts = { ...basePorts, isVerbose: () => hasVerboseOption(program) };
   const program = new Command('pgswarm')
     .description(
@@ -55,14 +55,14 @@ export function buildProgram(basePorts: CliPorts, finished: ExitCodeHandler): Co
     })
     .helpCommand('help [COMMAND]', 'show help for a command');
   const commands = [
-    ...fileCommands(ports, finished),
-    ...inspectionCommands(ports, finished),
-    ...reportingCommands(ports, finished),
-    ...actionCommands(ports, finished),
-    ...archiveCommands(ports, finished),
-    ...restoreCommands(ports, finished),
-    ...maintenanceCommands(ports, finished),
-    ...installationCommands(ports, finished),
+    ...fileCommands(ports, setExitCode),
+    ...inspectionCommands(ports, setExitCode),
+    ...reportingCommands(ports, setExitCode),
+    ...actionCommands(ports, setExitCode),
+    ...archiveCommands(ports, setExitCode),
+    ...restoreCommands(ports, setExitCode),
+    ...maintenanceCommands(ports, setExitCode),
+    ...installationCommands(ports, setExitCode),
     createCommandWithHelp('completion')
       .addArgument(
         new Argument('<SHELL>', 'shell to generate the script for').choices([
@@ -78,7 +78,7 @@ export function buildProgram(basePorts: CliPorts, finished: ExitCodeHandler): Co
   ];
   commands.forEach(addVerboseOption);
   for (const command of commands) program.addCommand(command.copyInheritedSettings(program));
-  program.addCommand(hiddenCompletionCommand(ports, finished), { hidden: true });
+  program.addCommand(hiddenCompletionCommand(ports, setExitCode), { hidden: true });
   program.addHelpText('after', `\n${ENVIRONMENT}`);
   return program;
 }
@@ -90,17 +90,17 @@ const ENVIRONMENT = `Environment:
 Exit codes: 0 success, 1 failure (see standard error), 2 invalid usage.`;
 
 /** The hidden completion command. The words after `--` are the command line typed so far. */
-const hiddenCompletionCommand = (ports: CliPorts, finished: ExitCodeHandler): Command =>
+const hiddenCompletionCommand = (ports: CliPorts, setExitCode: ExitCodeHandler): Command =>
   new Command('__complete')
     .argument('[WORDS...]')
     .action(async (words: string[], _, command: Command) => {
       if (command.parent === null) return;
-      finished(await lazyCommands.complete().run(ports, command.parent, words));
+      setExitCode(await lazyCommands.complete().run(ports, command.parent, words));
     });
 
 // ── inspection ───────────────────────────────────────────────────────────────────────────────
 
-function inspectionCommands(ports: CliPorts, finished: ExitCodeHandler): Command[] {
+function inspectionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Command[] {
   return [
     createCommandWithHelp('status')
       .argument('[CLUSTER]', 'name of the cluster')
@@ -108,13 +108,13 @@ function inspectionCommands(ports: CliPorts, finished: ExitCodeHandler): Command
       .option('-w, --watch', 'refresh the status until interrupted')
       .option('--replication', 'show the WAL positions and replication lag of each standby')
       .action(async (cluster: string | undefined, options: StatusOptions) => {
-        finished(await lazyCommands.status().run(ports, cluster, options));
+        setExitCode(await lazyCommands.status().run(ports, cluster, options));
       }),
     createCommandWithHelp('why')
       .argument('<CLUSTER>', 'name of the cluster')
       .addOption(outputFormatOption('json', 'yaml'))
       .action(async (cluster: string, options: WhyOptions) => {
-        finished(await lazyCommands.why().run(ports, cluster, options));
+        setExitCode(await lazyCommands.why().run(ports, cluster, options));
       }),
     createCommandWithHelp('simulate')
       .argument('<CLUSTER>', 'name of the cluster')
@@ -125,7 +125,7 @@ function inspectionCommands(ports: CliPorts, finished: ExitCodeHandler): Command
       )
       .addOption(outputFormatOption('json', 'yaml'))
       .action(async (cluster: string, options: SimulateOptions) => {
-        finished(await lazyCommands.simulate().run(ports, cluster, options));
+        setExitCode(await lazyCommands.simulate().run(ports, cluster, options));
       }),
     createCommandWithHelp('connect')
       .argument('<CLUSTER>', 'name of the cluster')
@@ -142,12 +142,12 @@ function inspectionCommands(ports: CliPorts, finished: ExitCodeHandler): Command
       .option('--ca', 'print the CA certificate for sslmode=verify-full')
       .option('--direct', 'connect directly to the servers, bypassing the endpoint')
       .action(async (cluster: string, options: ConnectOptions) => {
-        finished(await lazyCommands.connect().run(ports, cluster, options));
+        setExitCode(await lazyCommands.connect().run(ports, cluster, options));
       }),
   ];
 }
 
-function reportingCommands(ports: CliPorts, finished: ExitCodeHandler): Command[] {
+function reportingCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Command[] {
   return [
     createCommandWithHelp('events')
       .argument('<CLUSTER>', 'name of the cluster')
@@ -165,19 +165,19 @@ function reportingCommands(ports: CliPorts, finished: ExitCodeHandler): Command[
       .option('-w, --watch', 'print new events until interrupted')
       .addOption(outputFormatOption('json', 'yaml'))
       .action(async (cluster: string, options: EventsOptions) => {
-        finished(await lazyCommands.events().run(ports, cluster, options));
+        setExitCode(await lazyCommands.events().run(ports, cluster, options));
       }),
     createCommandWithHelp('page').action(async () => {
-      finished(await lazyCommands.page().run(ports));
+      setExitCode(await lazyCommands.page().run(ports));
     }),
-    backupsCommand(ports, finished),
+    backupsCommand(ports, setExitCode),
     createCommandWithHelp('logs')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument('[SERVER]', 'show only the log of this server')
       .option('-f, --follow', 'print new log lines until interrupted')
       .option('--tail <N>', 'number of recent lines to show per server', parseCountOption, 100)
       .action(async (cluster: string, server: string | undefined, options: LogsOptions) => {
-        finished(await lazyCommands.logs().run(ports, cluster, server, options));
+        setExitCode(await lazyCommands.logs().run(ports, cluster, server, options));
       }),
     createCommandWithHelp('report')
       .argument('<CLUSTER>', 'name of the cluster')
@@ -186,14 +186,14 @@ function reportingCommands(ports: CliPorts, finished: ExitCodeHandler): Command[
         'output file; default: a timestamped file in the current directory',
       )
       .action(async (cluster: string, options: ReportOptions) => {
-        finished(await lazyCommands.report().run(ports, cluster, options));
+        setExitCode(await lazyCommands.report().run(ports, cluster, options));
       }),
   ];
 }
 
 // ── actions ──────────────────────────────────────────────────────────────────────────────────
 
-function actionCommands(ports: CliPorts, finished: ExitCodeHandler): Command[] {
+function actionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Command[] {
   return [
     createCommandWithHelp('psql')
       .argument('<CLUSTER>', 'name of the cluster')
@@ -211,14 +211,14 @@ function actionCommands(ports: CliPorts, finished: ExitCodeHandler): Command[] {
         ).conflicts('preview'),
       )
       .action(async (cluster: string, args: string[], options: PsqlOptions) => {
-        finished(await lazyCommands.psql().run(ports, cluster, args, options));
+        setExitCode(await lazyCommands.psql().run(ports, cluster, args, options));
       }),
     createCommandWithHelp('delete')
       .argument('<CLUSTER>', 'name of the cluster')
       .option('--volumes', 'also delete the data and archive volumes; all data will be lost')
       .option('--yes', 'do not ask for confirmation')
       .action(async (cluster: string, options: DeleteOptions) => {
-        finished(await lazyCommands.delete().run(ports, cluster, options));
+        setExitCode(await lazyCommands.delete().run(ports, cluster, options));
       }),
     createCommandWithHelp('promote')
       .argument('<CLUSTER>', 'name of the cluster')
@@ -231,24 +231,24 @@ function actionCommands(ports: CliPorts, finished: ExitCodeHandler): Command[] {
       .option('--yes', 'do not ask for confirmation')
       .option('--wait <SECONDS>', 'withdraw the request after this timeout', parseSecondsOption, 60)
       .action(async (cluster: string, server: string, options: PromoteOptions) => {
-        finished(await lazyCommands.promote().run(ports, cluster, server, options));
+        setExitCode(await lazyCommands.promote().run(ports, cluster, server, options));
       }),
   ];
 }
 
 // ── maintenance ──────────────────────────────────────────────────────────────────────────────
 
-function maintenanceCommands(ports: CliPorts, finished: ExitCodeHandler): Command[] {
+function maintenanceCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Command[] {
   return [
     createCommandWithHelp('pause')
       .argument('<CLUSTER>', 'name of the cluster')
       .action(async (cluster: string) => {
-        finished(await lazyCommands.pause().runPause(ports, cluster));
+        setExitCode(await lazyCommands.pause().runPause(ports, cluster));
       }),
     createCommandWithHelp('resume')
       .argument('<CLUSTER>', 'name of the cluster')
       .action(async (cluster: string) => {
-        finished(await lazyCommands.pause().runResume(ports, cluster));
+        setExitCode(await lazyCommands.pause().runResume(ports, cluster));
       }),
     createCommandWithHelp('password')
       .argument('<CLUSTER>', 'name of the cluster')
@@ -261,27 +261,27 @@ function maintenanceCommands(ports: CliPorts, finished: ExitCodeHandler): Comman
       )
       .option('--finish', 'revoke the previous password')
       .action(async (cluster: string, name: string, options: PasswordOptions) => {
-        finished(await lazyCommands.password().run(ports, cluster, name, options));
+        setExitCode(await lazyCommands.password().run(ports, cluster, name, options));
       }),
     createCommandWithHelp('fence')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument('<SERVER>', 'server to fence')
       .option('--yes', 'do not ask for confirmation')
       .action(async (cluster: string, server: string, options: FenceOptions) => {
-        finished(await lazyCommands.fence().runFence(ports, cluster, server, options));
+        setExitCode(await lazyCommands.fence().runFence(ports, cluster, server, options));
       }),
     createCommandWithHelp('unfence')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument('<SERVER>', 'server to unfence')
       .action(async (cluster: string, server: string) => {
-        finished(await lazyCommands.fence().runUnfence(ports, cluster, server));
+        setExitCode(await lazyCommands.fence().runUnfence(ports, cluster, server));
       }),
     createCommandWithHelp('restart')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument('[SERVER]', 'restart only this server')
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 600)
       .action(async (cluster: string, server: string | undefined, options: RestartOptions) => {
-        finished(await lazyCommands.restart().run(ports, cluster, server, options));
+        setExitCode(await lazyCommands.restart().run(ports, cluster, server, options));
       }),
     createCommandWithHelp('reclone')
       .argument('<CLUSTER>', 'name of the cluster')
@@ -290,7 +290,7 @@ function maintenanceCommands(ports: CliPorts, finished: ExitCodeHandler): Comman
       .option('--cancel', 'cancel the reclone and keep the existing data')
       .option('--yes', 'do not ask for confirmation')
       .action(async (cluster: string, server: string, options: RecloneOptions) => {
-        finished(await lazyCommands.reclone().run(ports, cluster, server, options));
+        setExitCode(await lazyCommands.reclone().run(ports, cluster, server, options));
       }),
   ];
 }

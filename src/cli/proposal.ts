@@ -34,11 +34,11 @@ export async function buildSpecProposal(
 ): Promise<SpecProposal | null> {
   const access = ports.connect();
   const { store } = access;
-  const [others, around] = await Promise.all([
+  const [others, swarm] = await Promise.all([
     listExistingClusters(store),
     access.observe(NO_CLUSTER),
   ]);
-  const checked = validateClusterFile(file, others, around);
+  const checked = validateClusterFile(file, others, swarm);
   printFindings(ports.output, checked);
   const { spec, document, findings } = checked;
   if (spec === null || hasErrors(findings)) return null;
@@ -75,14 +75,14 @@ const buildSpecRecord = (spec: Spec, document: unknown, { now, user }: CliPorts)
   deletion: null,
 });
 
-function compare(present: SpecRecord | null, offer: SpecRecord): SpecProposal {
+function compare(present: SpecRecord | null, proposed: SpecRecord): SpecProposal {
   if (present === null) {
     const nothing = { changes: [], consequences: [] };
-    return { outcome: 'created', before: null, present: null, ...nothing, record: offer };
+    return { outcome: 'created', before: null, present: null, ...nothing, record: proposed };
   }
   const { generation: before, deletion, spec } = present;
-  const changes = listSpecChanges(spec, offer.spec);
-  if (isSameSpec(spec, offer.spec)) {
+  const changes = listSpecChanges(spec, proposed.spec);
+  if (isSameSpec(spec, proposed.spec)) {
     return {
       outcome: 'unchanged',
       before,
@@ -92,8 +92,8 @@ function compare(present: SpecRecord | null, offer: SpecRecord): SpecProposal {
       record: present,
     };
   }
-  const record = { ...offer, generation: before + 1, deletion };
-  const consequences = listChangeConsequences(spec, offer.spec);
+  const record = { ...proposed, generation: before + 1, deletion };
+  const consequences = listChangeConsequences(spec, proposed.spec);
   return { outcome: 'changed', before, present: spec, changes, consequences, record };
 }
 

@@ -12,7 +12,7 @@ import { type DrillOptions } from './commands/drill';
 import { type LoadOptions } from './commands/load';
 import { type RestoreOptions } from './commands/restore';
 
-export function archiveCommands(ports: CliPorts, finished: (code: ExitCode) => void): Command[] {
+export function archiveCommands(ports: CliPorts, setExitCode: (code: ExitCode) => void): Command[] {
   return [
     createCommandWithHelp('archive')
       .addArgument(new Argument('<ACTION>', 'pause or resume').choices(['pause', 'resume']))
@@ -24,7 +24,7 @@ export function archiveCommands(ports: CliPorts, finished: (code: ExitCode) => v
           .default(30 * 60_000, '30m'),
       )
       .action(async (action: 'pause' | 'resume', cluster: string, options: ArchiveOptions) => {
-        finished(await lazyCommands.archive()[action](ports, cluster, options));
+        setExitCode(await lazyCommands.archive()[action](ports, cluster, options));
       }),
     createCommandWithHelp('backup')
       .argument('<CLUSTER>', 'name of the cluster')
@@ -43,7 +43,7 @@ export function archiveCommands(ports: CliPorts, finished: (code: ExitCode) => v
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
       .option('--cancel', 'cancel the running backup')
       .action(async (cluster: string, options: BackupOptions) => {
-        finished(await lazyCommands.backup().runBackup(ports, cluster, options));
+        setExitCode(await lazyCommands.backup().runBackup(ports, cluster, options));
       }),
     createCommandWithHelp('drill')
       .argument('<CLUSTER>', 'name of the cluster')
@@ -52,12 +52,12 @@ export function archiveCommands(ports: CliPorts, finished: (code: ExitCode) => v
       .option('--remote', 'restore from the off-site store, as if all nodes were lost')
       .option('--cancel', 'cancel the running restore drill')
       .action(async (cluster: string, options: DrillOptions) => {
-        finished(await lazyCommands.drill().run(ports, cluster, options));
+        setExitCode(await lazyCommands.drill().run(ports, cluster, options));
       }),
   ];
 }
 
-export function restoreCommands(ports: CliPorts, finished: (code: ExitCode) => void): Command[] {
+export function restoreCommands(ports: CliPorts, setExitCode: (code: ExitCode) => void): Command[] {
   return [
     addRecoveryTargetOptions(
       createCommandWithHelp('restore').argument('<CLUSTER>', 'name of the cluster'),
@@ -70,7 +70,7 @@ export function restoreCommands(ports: CliPorts, finished: (code: ExitCode) => v
       .option('--yes', 'do not ask for confirmation')
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
       .action(async (cluster: string, options: RestoreOptions) => {
-        finished(await lazyCommands.restore().restore(ports, cluster, options));
+        setExitCode(await lazyCommands.restore().restore(ports, cluster, options));
       }),
     createCommandWithHelp('load')
       .argument('<CLUSTER>', 'name of the cluster')
@@ -80,7 +80,7 @@ export function restoreCommands(ports: CliPorts, finished: (code: ExitCode) => v
       .option('--yes', 'do not ask for confirmation')
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
       .action(async (cluster: string, backup: string, options: LoadOptions) => {
-        finished(await lazyCommands.load().run(ports, cluster, backup, options));
+        setExitCode(await lazyCommands.load().run(ports, cluster, backup, options));
       }),
   ];
 }

@@ -32,6 +32,6 @@ export function parseTargetOptions(options: RecoveryTargetOptions): RestoreTarge
   const point = { time, lsn, xid, name, immediate, latest, exclusive, timeline };
   const parsed = parseTarget({ ...point, action: 'promote' }, '');
   if (parsed.kind === 'target') return parsed.target;
-  const words = parsed.findings.map(({ message, hint }) => `${message}: ${hint}`).join('; ');
-  throw commandError('TargetInvalid', `Invalid recovery target: ${words}`);
+  const problems = parsed.findings.map(({ message, hint }) => `${message}: ${hint}`).join('; ');
+  throw commandError('TargetInvalid', `Invalid recovery target: ${problems}`);
 }

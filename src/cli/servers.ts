@@ -9,8 +9,8 @@ export function requireServer({ cluster, servers }: Spec, name: string): ServerS
   const server = servers.find((each) => each.name === name);
   if (server !== undefined) return server;
   const names = servers.map((each) => each.name);
-  const meant = findClosestMatch(name, names);
-  const question = meant === null ? '' : ` Did you mean ${meant}?`;
+  const suggestion = findClosestMatch(name, names);
+  const question = suggestion === null ? '' : ` Did you mean ${suggestion}?`;
   const sentence = `Cluster ${cluster} has no server named ${name}.${question} Available servers: ${names.join(', ')}.`;
   throw commandError('UnknownServer', sentence);
 }
@@ -22,10 +22,10 @@ export function explainBlockedCommits(
   server: string,
 ): string | null {
   if (synchronous?.durability !== 'required') return null;
-  const left = servers.filter(
+  const remainingStandbys = servers.filter(
     ({ name }) => name !== state.primary && name !== server && !state.fenced.includes(name),
   );
-  return left.length >= synchronous.number
+  return remainingStandbys.length >= synchronous.number
     ? null
-    : `Synchronous replication requires ${synchronous.number} standby${synchronous.number === 1 ? '' : 's'}, but ${left.length} would remain without ${server}. All writes will block`;
+    : `Synchronous replication requires ${synchronous.number} standby${synchronous.number === 1 ? '' : 's'}, but ${remainingStandbys.length} would remain without ${server}. All writes will block`;
 }

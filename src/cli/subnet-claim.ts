@@ -31,31 +31,31 @@ const ATTEMPTS_MAX = 100;
  */
 export async function acceptNewCluster(
   ports: CliPorts,
-  offer: SpecSubmission,
+  submission: SpecSubmission,
 ): Promise<AcceptSpecResult> {
   const access = ports.connect();
   const { store } = access;
-  const document = offer.document as PostgresCluster;
-  if (document.spec.network?.subnet !== undefined) return await acceptSpec(store, offer);
-  const { cluster } = offer.spec;
-  const around = await access.observe(NO_CLUSTER);
-  const rivals: Claim[] = [];
-  let { subnet } = offer.spec.network;
+  const document = submission.document as PostgresCluster;
+  if (document.spec.network?.subnet !== undefined) return await acceptSpec(store, submission);
+  const { cluster } = submission.spec;
+  const swarm = await access.observe(NO_CLUSTER);
+  const competingClaims: Claim[] = [];
+  let { subnet } = submission.spec.network;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
     const claim = await createOrRead(store, { cluster, subnet });
     if (claim === null) continue;
     const isOurs = claim.value.cluster === cluster;
-    if (!isOurs) rivals.push(claim.value);
+    if (!isOurs) competingClaims.push(claim.value);
     try {
       // List the clusters only after claiming the subnet, so that the list includes any spec stored
       // by the previous holder of the claim.
       const free = chooseClusterSubnet(
         cluster,
-        [...(await listExistingClusters(store)), ...rivals],
-        around,
+        [...(await listExistingClusters(store)), ...competingClaims],
+        swarm,
       );
       if (free === subnet) {
-        return await acceptSpec(store, { ...offer, spec: withDefaults(document, subnet) });
+        return await acceptSpec(store, { ...submission, spec: withDefaults(document, subnet) });
       }
       subnet = free;
     } finally {

@@ -37,15 +37,15 @@ export async function waitForCluster(ports: CliPorts, goal: WaitGoal): Promise<L
   const startedMs = ports.clock.monotonicMs();
   const show = createProgressPrinter(ports);
   for (;;) {
-    const seen = await pollCluster(ports, goal.cluster);
-    if (seen.known !== null && goal.isReached(seen.known)) return seen.known;
+    const poll = await pollCluster(ports, goal.cluster);
+    if (poll.known !== null && goal.isReached(poll.known)) return poll.known;
     // Do not print the `steady` decision, which means that there is nothing to do. The leading
     // operator may simply not have read the request yet.
-    if (seen.known?.status.decision.rule !== 'steady') show(seen.sentence);
-    const refused = seen.known === null ? null : goal.refused(seen.known);
+    if (poll.known?.status.decision.rule !== 'steady') show(poll.sentence);
+    const refused = poll.known === null ? null : goal.refused(poll.known);
     if (refused !== null) throw commandError(refused.reason, `${goal.cluster}: ${refused.message}`);
     if (ports.clock.monotonicMs() - startedMs >= goal.seconds * 1000) {
-      const text = `Timed out after ${goal.seconds} s waiting for ${goal.missed}: ${seen.sentence}`;
+      const text = `Timed out after ${goal.seconds} s waiting for ${goal.missed}: ${poll.sentence}`;
       throw commandError('NotReachedInTime', text);
     }
     if (!(await ports.clock.pause(POLL_INTERVAL_MS))) {
@@ -101,16 +101,19 @@ export async function waitUntilReady(
   wait: ReadinessWaitOptions,
 ): Promise<ExitCode> {
   const { cluster, generation, seconds, hasNewSettings } = wait;
-  const patience = createGracePeriodFilter(ports);
-  const lasts = createStabilityCheck(ports, hasNewSettings ? SETTINGS_PROPAGATION_MS : 0);
+  const afterGracePeriod = createGracePeriodFilter(ports);
+  const isStable = createStabilityCheck(ports, hasNewSettings ? SETTINGS_PROPAGATION_MS : 0);
   try {
     const { status } = await waitForCluster(ports, {
       cluster,
       seconds,
       missed: `${cluster} to become ready`,
-      isReached: (known) => lasts(isReady(known.status, generation)),
+      isReached: (known) => isStable(isReady(known.status, generation)),
       refused: ({ status }) =>
-        patience(findBlockingCondition(status), getServerState(status, status.declaredPrimary)),
+        afterGracePeriod(
+          findBlockingCondition(status),
+          getServerState(status, status.declaredPrimary),
+        ),
     });
     return printReady(ports, status);
   } catch (error) {

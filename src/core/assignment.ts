@@ -302,8 +302,8 @@ function primaryTask(view: ClusterView, server: ServerView): Task {
   const { volume } = server;
   const { state } = view;
   const { change } = state;
-  const taking = usesSharedStorage(view) ? buildTakeoverTask(state, server.name) : null;
-  if (volume?.kind === 'empty' && taking === null) {
+  const takeoverTask = usesSharedStorage(view) ? buildTakeoverTask(state, server.name) : null;
+  if (volume?.kind === 'empty' && takeoverTask === null) {
     return wait("the primary's data volume is empty");
   }
   if (change?.phase === 'stopping') {
@@ -315,7 +315,7 @@ function primaryTask(view: ClusterView, server: ServerView): Task {
   if (change?.phase === 'electing') {
     return { kind: 'stop', because: `a failover is replacing this primary: ${change.reason}` };
   }
-  if (taking !== null) return taking;
+  if (takeoverTask !== null) return takeoverTask;
   const slots = slotsOfOthers(view, server);
   const isAboutToStop = change?.phase === 'checkpointing' && slotsAwaitingSync(view).length === 0;
   return {
@@ -437,8 +437,8 @@ function idleSlots(
   { report }: ServerView,
 ): { readonly idleSlots?: readonly string[] } {
   const idle = cascadingStandbys(view).map(({ name }) => slotName(name));
-  const isUnderstood = (report?.protocol ?? 1) >= MIN_PROTOCOL_CASCADING;
-  return idle.length > 0 && isUnderstood ? { idleSlots: idle } : {};
+  const isSupported = (report?.protocol ?? 1) >= MIN_PROTOCOL_CASCADING;
+  return idle.length > 0 && isSupported ? { idleSlots: idle } : {};
 }
 
 function buildUpstream(view: ClusterView, server: ServerView): Upstream {

@@ -128,8 +128,8 @@ function decideOn(view: ClusterView): Decision {
   const { paused } = view.state;
   const decision = evaluate(view);
   if (paused === null) return decision;
-  const would = decision.rule === 'steady' ? '' : `; pending: ${decision.because}`;
-  const because = `reconciliation was paused by ${paused.by} at ${paused.since}${would}`;
+  const pendingSuffix = decision.rule === 'steady' ? '' : `; pending: ${decision.because}`;
+  const because = `reconciliation was paused by ${paused.by} at ${paused.since}${pendingSuffix}`;
   return { ...decision, rule: 'paused', because };
 }
 

@@ -61,19 +61,22 @@ export function freeSpaceThresholds(
 }
 
 /** Classifies a volume's free space. The previous stage is needed to apply hysteresis. */
-export function classifyVolumeSpace(seen: VolumeMeasurement, before: DiskSpaceLevel): VolumeSpace {
-  const { sizeBytes, freeBytes, bytesPerSecond } = seen;
+export function classifyVolumeSpace(
+  measurement: VolumeMeasurement,
+  previousStage: DiskSpaceLevel,
+): VolumeSpace {
+  const { sizeBytes, freeBytes, bytesPerSecond } = measurement;
   const growth = bytesPerSecond ?? 0;
-  const isNearlyEmpty = before === 'ample' && freeBytes > NEARLY_EMPTY_FRACTION * sizeBytes;
+  const isNearlyEmpty = previousStage === 'ample' && freeBytes > NEARLY_EMPTY_FRACTION * sizeBytes;
   const fullInMs = growth > 0 && !isNearlyEmpty ? Math.round((freeBytes * 1000) / growth) : null;
   const limits = freeSpaceThresholds(sizeBytes);
   const lost = (growth * REACTION_MS) / 1000;
   const isIn = (stage: (typeof STAGES)[number]): boolean => {
-    const wasIn = STAGES.findIndex((each) => each === before) <= STAGES.indexOf(stage);
-    const relief = wasIn && before !== 'ample' ? HYSTERESIS_FACTOR : 1;
+    const wasIn = STAGES.findIndex((each) => each === previousStage) <= STAGES.indexOf(stage);
+    const thresholdFactor = wasIn && previousStage !== 'ample' ? HYSTERESIS_FACTOR : 1;
     const isSoon =
-      stage === 'tight' && fullInMs !== null && fullInMs < FORECAST_WARNING_MS * relief;
-    return isSoon || freeBytes - Math.min(lost, limits.tight) < limits[stage] * relief;
+      stage === 'tight' && fullInMs !== null && fullInMs < FORECAST_WARNING_MS * thresholdFactor;
+    return isSoon || freeBytes - Math.min(lost, limits.tight) < limits[stage] * thresholdFactor;
   };
   return { sizeBytes, freeBytes, fullInMs, stage: STAGES.find(isIn) ?? 'ample' };
 }

@@ -19,8 +19,8 @@ function withCause(change: RoleChange): RoleChange {
   if (change.cause !== undefined) return change;
   const { kind, reason } = change;
   if (reason.startsWith('it cannot run: ')) return { ...change, cause: 'unusable' };
-  const isTurn = kind === 'switchover' && reason.includes(' has its turn: ');
-  return isTurn ? { ...change, cause: 'turn' } : change;
+  const isForRestart = kind === 'switchover' && reason.includes(' has its turn: ');
+  return isForRestart ? { ...change, cause: 'turn' } : change;
 }
 
 const withCancelledFlag = (result: BackupResult): BackupResult =>

@@ -477,7 +477,7 @@ function standbyReport(view: ClusterView, server: ServerView): PostgresReport {
   const { primary, state } = view;
   const upstream = lsnOf(primary);
   const lsn = upstream ?? lsnOf(server) ?? FIRST_LSN;
-  const hasLeft = buildAssignment(view, server).leaveUpstream === true;
+  const isDisconnected = buildAssignment(view, server).leaveUpstream === true;
   const standbys = downstreamStandbys(view, server, lsn);
   return {
     state: 'standby',
@@ -486,7 +486,9 @@ function standbyReport(view: ClusterView, server: ServerView): PostgresReport {
     receivedLsn: lsn,
     replayedLsn: lsn,
     upstreamLsn: lsn,
-    receiver: hasLeft ? null : { status: 'streaming', host: chooseUpstream(view, server).server },
+    receiver: isDisconnected
+      ? null
+      : { status: 'streaming', host: chooseUpstream(view, server).server },
     ...(standbys.length === 0 ? {} : { standbys }),
     pendingRestart: [],
   };

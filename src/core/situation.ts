@@ -99,8 +99,9 @@ export const INITIAL_REPORT_GRACE_MS = 4_000;
 /** Builds the view of a cluster that has a state record. */
 export function buildClusterView(situation: ClusterSnapshot, state: ClusterState): ClusterView {
   const { record, observation, nowMs } = situation;
-  const seen = observation.swarm;
-  const swarm = seen !== null && nowMs - seen.seenAtMs <= SWARM_AGE_MAX_MS ? seen : null;
+  const observed = observation.swarm;
+  const swarm =
+    observed !== null && nowMs - observed.seenAtMs <= SWARM_AGE_MAX_MS ? observed : null;
   const servers = record.spec.servers.map((server) => serverView(situation, server, swarm));
   let desired: DesiredSwarmState | null | undefined;
   return {
@@ -131,7 +132,7 @@ function desiredFor(
     state.key === undefined || [fingerprints?.control, fingerprints?.next].includes(state.key);
   if (fingerprints === null || !isKnown) return null;
   const { spec } = situation.record;
-  const around = {
+  const inputs = {
     uid: state.uid,
     image: recordedImage(state, situation.observation.swarm?.services ?? [], situation.image),
     nodeIds: Object.fromEntries(
@@ -152,7 +153,7 @@ function desiredFor(
         ? (serverBeingInitialized({ state, servers }) ?? spec.primary)
         : null,
   };
-  return { ...desiredObjects(spec, around), endpoints: desiredEndpoints(spec, around) };
+  return { ...desiredObjects(spec, inputs), endpoints: desiredEndpoints(spec, inputs) };
 }
 
 export const endpointNodes = (
@@ -182,18 +183,19 @@ function reportFields(
   { observation, nowMs }: ClusterSnapshot,
   server: string,
 ): Pick<ServerView, 'report' | 'lastReport' | 'lastSeenMs' | 'volume' | 'asPrimary' | 'asStandby'> {
-  const seen = observation.reports[server];
-  const isFresh = seen !== undefined && nowMs - seen.seenAtMs <= REPORT_AGE_MAX_MS;
-  const report = isFresh ? seen.report : null;
+  const observed = observation.reports[server];
+  const isFresh = observed !== undefined && nowMs - observed.seenAtMs <= REPORT_AGE_MAX_MS;
+  const report = isFresh ? observed.report : null;
   const forgottenAtMs = observation.volumesForgottenAtMs?.[server] ?? -Infinity;
   // A server that is running on a restored copy counts as neither primary nor standby, because the
   // copy is isolated. The server regains its role once the restore has been accepted or undone.
   const postgres = report?.restored == null ? report?.postgres : undefined;
   return {
     report,
-    lastReport: seen?.report ?? null,
-    lastSeenMs: seen?.seenAtMs ?? null,
-    volume: seen !== undefined && seen.seenAtMs > forgottenAtMs ? (report?.volume ?? null) : null,
+    lastReport: observed?.report ?? null,
+    lastSeenMs: observed?.seenAtMs ?? null,
+    volume:
+      observed !== undefined && observed.seenAtMs > forgottenAtMs ? (report?.volume ?? null) : null,
     asPrimary: postgres?.state === 'primary' ? postgres : null,
     asStandby: postgres?.state === 'standby' ? postgres : null,
   };

@@ -63,15 +63,18 @@ async function prepareCertificate(
   secret: Buffer,
   log: Log,
 ): Promise<TlsFiles | null> {
-  const folder = join(directory, 'tls');
+  const tlsDirectory = join(directory, 'tls');
   try {
-    const own = await loadCustomCertificate(join(secretsDirectory, CERTIFICATE_FILE), folder);
-    if (own !== null) return own;
+    const customCertificate = await loadCustomCertificate(
+      join(secretsDirectory, CERTIFICATE_FILE),
+      tlsDirectory,
+    );
+    if (customCertificate !== null) return customCertificate;
   } catch (error) {
     log.error('Could not use the certificate in tls.secret', { error: errorMessage(error) });
   }
   try {
-    return await writeCertificate({ cluster, secret, names, directory: folder });
+    return await writeCertificate({ cluster, secret, names, directory: tlsDirectory });
   } catch (error) {
     log.warn('Could not generate a TLS certificate; connections will not be encrypted', {
       error: errorMessage(error),
@@ -89,7 +92,7 @@ interface RouterDependencies {
 /** Watches every server of the cluster and recomputes the route when a report changes. */
 class Router {
   readonly #environment: EndpointEnvironment;
-  readonly #parts: RouterDependencies;
+  readonly #dependencies: RouterDependencies;
   readonly #exchange: SignedHttpClient;
   readonly #endpoint = randomUUID();
   readonly #watchers = new Map<string, RouteWatcher>();
@@ -98,9 +101,9 @@ class Router {
 
   constructor(environment: EndpointEnvironment, parts: RouterDependencies) {
     this.#environment = environment;
-    this.#parts = parts;
+    this.#dependencies = parts;
     this.#exchange = new SignedHttpClient(endpointIdentity(environment.cluster), parts.key);
-    this.#follow(environment.servers);
+    this.#watchServers(environment.servers);
   }
 
   /** Notifies the servers that are waiting for this endpoint's transactions to finish. */
@@ -113,7 +116,7 @@ class Router {
     this.#exchange.close();
   }
 
-  #follow(servers: readonly string[]): void {
+  #watchServers(servers: readonly string[]): void {
     for (const [server, watcher] of this.#watchers) {
       if (servers.includes(server)) continue;
       watcher.close();
@@ -127,7 +130,7 @@ class Router {
         exchange: this.#exchange,
         peerPort,
         endpoint: this.#endpoint,
-        hasLeft: () => this.#parts.pooler.hasLeft(server),
+        hasLeft: () => this.#dependencies.pooler.isServerDrained(server),
         onReport: (report, because) => this.#handleReport(server, report, because),
       });
       this.#watchers.set(server, watcher);
@@ -137,21 +140,21 @@ class Router {
 
   #handleReport(server: string, report: RouteReport | null, because: string): void {
     if (report === null) {
-      const { log } = this.#parts;
+      const { log } = this.#dependencies;
       if (this.#reports.delete(server)) log.warn('Lost contact with a server', { server, because });
     } else this.#reports.set(server, report);
     const reports = [...this.#reports.values()];
-    this.#send(chooseRoute(this.#environment.kind, reports));
+    this.#applyRoute(chooseRoute(this.#environment.kind, reports));
     const newest = reports.toSorted((a, b) => b.term - a.term)[0];
-    if (newest !== undefined) this.#follow(newest.servers);
+    if (newest !== undefined) this.#watchServers(newest.servers);
   }
 
-  #send(route: Route): void {
+  #applyRoute(route: Route): void {
     const text = JSON.stringify(route);
     if (text === this.#route) return;
     this.#route = text;
-    this.#parts.pooler.send(route);
-    const { log } = this.#parts;
+    this.#dependencies.pooler.send(route);
+    const { log } = this.#dependencies;
     if (route.kind === 'held') log.info('Pausing client connections', { because: route.because });
     else log.info('Routing client connections', { servers: route.to.map(({ server }) => server) });
   }

@@ -40,9 +40,9 @@ export interface PoolerOptions {
 const PROGRAM = '/usr/sbin/pgbouncer';
 const START_POLL_MS = 5;
 const START_MAX_MS = 10_000;
-const HELD_POLL_MS = 2;
+const DRAIN_POLL_MS = 2;
 /** Grace period for open transactions at shutdown. */
-const END_MAX_MS = 8000;
+const SHUTDOWN_GRACE_MS = 8000;
 
 export class Pooler {
   readonly #options: PoolerOptions;
@@ -57,7 +57,7 @@ export class Pooler {
   #isApplying = false;
   #isPaused = false;
   #isDrained = false;
-  #hasEnded = false;
+  #hasExited = false;
 
   static async begin(options: PoolerOptions): Promise<Pooler> {
     const { directory, port, login, tls } = options;
@@ -103,7 +103,7 @@ export class Pooler {
     this.#machine = machine;
     this.#child = started.child;
     this.exited = started.exited.then(() => {
-      this.#hasEnded = true;
+      this.#hasExited = true;
     });
     this.#console = started.first;
     this.#pauseConnection = started.second;
@@ -118,7 +118,7 @@ export class Pooler {
    * Whether the server is drained: this endpoint has no open transactions on it and will not start
    * any.
    */
-  hasLeft(server: string): boolean {
+  isServerDrained(server: string): boolean {
     if (this.#isDrained) return true;
     const route = this.#applied;
     return route?.kind === 'open' && route.to.every((each) => each.server !== server);
@@ -142,7 +142,7 @@ export class Pooler {
     this.#child.kill('SIGINT');
     const isGone = await Promise.race([
       this.exited.then(() => true),
-      sleep(END_MAX_MS, false, { ref: false }),
+      sleep(SHUTDOWN_GRACE_MS, false, { ref: false }),
     ]);
     if (!isGone) this.#child.kill('SIGQUIT');
     await this.exited;
@@ -193,11 +193,11 @@ export class Pooler {
    * checks for completion only three times per second.
    */
   async #waitUntilDrained(): Promise<void> {
-    while (this.#isPaused && !this.#isDrained && !this.#hasEnded) {
+    while (this.#isPaused && !this.#isDrained && !this.#hasExited) {
       // This query serves only to wake PgBouncer, so errors are ignored. If the console connection
       // is broken, the next route change logs the error.
       await this.#console.query('SHOW VERSION').catch(() => undefined);
-      await sleep(HELD_POLL_MS);
+      await sleep(DRAIN_POLL_MS);
     }
   }
 
@@ -212,20 +212,20 @@ export class Pooler {
     await this.#console.query('RELOAD');
     if (this.#isPaused) {
       await this.#console.query('RESUME');
-      const wasHeld = this.#isDrained;
+      const wasDrained = this.#isDrained;
       this.#isPaused = false;
       this.#isDrained = false;
-      if (!wasHeld) await this.#reopenPauseConnection();
+      if (!wasDrained) await this.#reopenPauseConnection();
     }
     await this.#closeStaleSessions(to.map(({ address }) => address));
   }
 
   /** Replaces the PAUSE connection, which is still blocked on the cancelled command. */
   async #reopenPauseConnection(): Promise<void> {
-    const given = this.#pauseConnection;
+    const previousConnection = this.#pauseConnection;
     const { directory, port } = this.#options;
     this.#pauseConnection = await openAdminConsole({ directory, port });
-    void given.end().catch((error: unknown) => {
+    void previousConnection.end().catch((error: unknown) => {
       this.#options.log.warn('Could not close a console connection', {
         error: errorMessage(error),
       });
@@ -238,10 +238,12 @@ export class Pooler {
    */
   async #closeStaleSessions(addresses: readonly string[]): Promise<void> {
     const { rows: servers } = await this.#console.query<ServerRow>('SHOW SERVERS');
-    const left = servers.filter(({ addr, link }) => link !== '' && !addresses.includes(addr));
-    if (left.length === 0) return;
+    const staleConnections = servers.filter(
+      ({ addr, link }) => link !== '' && !addresses.includes(addr),
+    );
+    if (staleConnections.length === 0) return;
     const { rows: clients } = await this.#console.query<ClientRow>('SHOW CLIENTS');
-    for (const { link } of left) {
+    for (const { link } of staleConnections) {
       const client = clients.find(({ ptr }) => ptr === link);
       if (client?.id === undefined) continue;
       await this.#console.query(`KILL_CLIENT ${client.id}`).catch((error: unknown) => {
@@ -252,7 +254,7 @@ export class Pooler {
       });
     }
     this.#options.log.info('Closed client sessions on a server that is no longer in use', {
-      count: left.length,
+      count: staleConnections.length,
     });
   }
 }

@@ -111,13 +111,13 @@ export class RouteWatcher {
       );
     }
     this.#reportedDrained = hasLeft();
-    const question = {
+    const request = {
       ...{ to: server, endpoint, known: this.#digest },
       isHeld: this.#reportedDrained,
     };
     const answer = await exchange.ask(
       { host: this.#address, port: peerPort },
-      { path: ROUTE_PATH, body: JSON.stringify(question), timeoutMs: RESPONSE_TIMEOUT_MS, signal },
+      { path: ROUTE_PATH, body: JSON.stringify(request), timeoutMs: RESPONSE_TIMEOUT_MS, signal },
     );
     if (answer.status === 200) return JSON.parse(answer.body) as EndpointRouteResponse;
     throw new OperatingError(

@@ -15,14 +15,14 @@ export interface ServerSecrets {
 }
 
 export class ClusterKeys implements ServerSecrets {
-  readonly #present: ServerSecrets;
+  readonly #current: ServerSecrets;
   readonly #next: ServerSecrets | null;
   #isNextInUse = false;
   /** Paths of existing password files to update on rotation. */
   readonly #passfiles: string[] = [];
 
   constructor(present: ServerSecrets, next: ServerSecrets | null) {
-    this.#present = present;
+    this.#current = present;
     this.#next = next;
   }
 
@@ -40,15 +40,15 @@ export class ClusterKeys implements ServerSecrets {
 
   /** All accepted control keys, newest first. */
   get controls(): readonly Buffer[] {
-    return [this.#next, this.#present].filter((each) => each !== null).map((each) => each.control);
+    return [this.#next, this.#current].filter((each) => each !== null).map((each) => each.control);
   }
 
   /**
    * The key from which certificates are derived. The current key is used until a rotation ends,
    * because clients still verify against certificates derived from it.
    */
-  get ofCertificates(): Buffer {
-    return this.#present.control;
+  get certificateKey(): Buffer {
+    return this.#current.control;
   }
 
   /** Registers password files to be rewritten when the active password changes. */
@@ -63,7 +63,7 @@ export class ClusterKeys implements ServerSecrets {
   }
 
   get #inUse(): ServerSecrets {
-    return this.#isNextInUse ? (this.#next ?? this.#present) : this.#present;
+    return this.#isNextInUse ? (this.#next ?? this.#current) : this.#current;
   }
 }
 

@@ -129,12 +129,12 @@ function deferArchiveWork(
   postgres: PostgresReport,
 ): void {
   const { reportEveryMs, task, rollCall } = assignment;
-  const isTold = task.kind === 'standby' && task.isRoleChanging === true;
+  const isRoleChangeAnnounced = task.kind === 'standby' && task.isRoleChanging === true;
   // Participants in a role change get a shorter report interval. Other standbys get
   // `isRoleChanging`.
-  const isChanging = reportEveryMs < HEARTBEAT_MS || isTold;
+  const isChanging = reportEveryMs < HEARTBEAT_MS || isRoleChangeAnnounced;
   archive.deferBackgroundWork(isChanging ? (rollCall === null ? 'preparing' : 'changing') : null);
-  if (!isTold) archive.resumeWalRestore();
+  if (!isRoleChangeAnnounced) archive.resumeWalRestore();
   else if (rollCall !== null && postgres.state === 'standby' && isStreaming(postgres)) {
     archive.suspendWalRestore();
   }

@@ -32,7 +32,7 @@ export class EndpointCoordinator implements EndpointsPort {
   readonly #waiting = new Set<() => void>();
   #report: () => RouteReport | null = () => null;
   #digest = '';
-  #ending = 0;
+  #pendingStops = 0;
 
   constructor(key: SigningKeys, log: Log) {
     this.key = key;
@@ -48,10 +48,10 @@ export class EndpointCoordinator implements EndpointsPort {
     { endpoint, known, isHeld }: EndpointRouteRequest,
     signal: AbortSignal,
   ): Promise<EndpointRouteResponse> {
-    const isNews = isHeld && this.#lastRequests.get(endpoint)?.isHeld !== true;
+    const isNewlyDrained = isHeld && this.#lastRequests.get(endpoint)?.isHeld !== true;
     this.#lastRequests.set(endpoint, { atMs: performance.now(), isHeld });
     // Wake `hold`, which may be waiting for this endpoint to drain. Other requests wake no waiters.
-    if (isNews) this.#wake();
+    if (isNewlyDrained) this.#wake();
     if (known === this.#snapshot().digest) await this.#waitForChange(signal);
     const { report, digest } = this.#snapshot();
     if (report !== null) return { report, digest };
@@ -69,36 +69,39 @@ export class EndpointCoordinator implements EndpointsPort {
 
   /** Runs `stop` once all endpoints have drained their transactions, or after a timeout. */
   async hold(stop: () => Promise<void>): Promise<void> {
-    this.#ending += 1;
+    this.#pendingStops += 1;
     try {
       this.changed();
       const sinceMs = performance.now();
       const untilMs = sinceMs + HOLD_MAX_MS;
-      while (this.#isOpen() && performance.now() < untilMs) {
+      while (this.#hasUndrainedEndpoint() && performance.now() < untilMs) {
         await this.#waitForChange(AbortSignal.timeout(Math.ceil(untilMs - performance.now())));
       }
       if (this.#lastRequests.size > 0) {
         const ms = Math.round(performance.now() - sinceMs);
         this.#log.info('Paused client traffic at the endpoints', {
           ms,
-          isComplete: !this.#isOpen(),
+          isComplete: !this.#hasUndrainedEndpoint(),
         });
       }
       await stop();
     } finally {
-      this.#ending -= 1;
+      this.#pendingStops -= 1;
       this.changed();
     }
   }
 
   #snapshot(): { readonly report: RouteReport | null; readonly digest: string } {
-    const seen = this.#report();
-    const report = seen === null ? null : { ...seen, isEnding: seen.isEnding || this.#ending > 0 };
+    const current = this.#report();
+    const report =
+      current === null
+        ? null
+        : { ...current, isEnding: current.isEnding || this.#pendingStops > 0 };
     const digest = createHash('sha256').update(JSON.stringify(report)).digest('hex');
     return { report, digest };
   }
 
-  #isOpen(): boolean {
+  #hasUndrainedEndpoint(): boolean {
     const nowMs = performance.now();
     for (const [endpoint, { atMs }] of this.#lastRequests) {
       if (nowMs - atMs > GONE_AFTER_MS) this.#lastRequests.delete(endpoint);

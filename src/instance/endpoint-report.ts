@@ -13,15 +13,15 @@ export interface RouteReportInput {
 }
 
 /** Returns null if no endpoint is configured or this server's address is unknown. */
-export function buildRouteReport(seen: RouteReportInput): RouteReport | null {
-  const { assignment, address, port } = seen;
+export function buildRouteReport(input: RouteReportInput): RouteReport | null {
+  const { assignment, address, port } = input;
   const endpoint = assignment?.settings.endpoint;
   if (assignment === null || endpoint === undefined || address === null) return null;
   const { server, term, others, task, settings } = assignment;
   return {
     server,
     term,
-    serves: determineServedTraffic(seen, assignment),
+    serves: determineServedTraffic(input, assignment),
     isEnding: task.kind === 'stop',
     address,
     port,

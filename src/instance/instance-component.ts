@@ -42,7 +42,7 @@ export type ComponentReportFields = Pick<
 export interface InstanceComponent {
   report(): Partial<ComponentReportFields>;
   /** Called for every operator response, even an unchanged one, so it must be idempotent. */
-  follow?(told: AssignmentUpdate): void;
+  follow?(update: AssignmentUpdate): void;
   /** Aborts deferrable work immediately, because PostgreSQL needs the machine's resources. */
   giveWay?(because: string): void;
 }

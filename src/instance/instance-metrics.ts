@@ -38,8 +38,11 @@ export class InstanceMetrics implements PostgresMetricsRecorder, ArchiveMetricsR
     this.exposition.add({
       families: instanceMetricFamilies,
       read: () => {
-        const seen = health();
-        return collectInstanceSamples({ ...seen, isHealthy: checkInstanceHealth(seen).ok });
+        const currentHealth = health();
+        return collectInstanceSamples({
+          ...currentHealth,
+          isHealthy: checkInstanceHealth(currentHealth).ok,
+        });
       },
     });
     this.exposition.add(processMetricSource);
@@ -75,10 +78,10 @@ export class InstanceMetrics implements PostgresMetricsRecorder, ArchiveMetricsR
     const events = this.#events;
     return {
       beat: async (report) => {
-        const beganMs = performance.now();
+        const startedAtMs = performance.now();
         try {
           const answer = await control.beat(report);
-          const seconds = (performance.now() - beganMs) / 1000;
+          const seconds = (performance.now() - startedAtMs) / 1000;
           events.observe('pgswarm_instance_operator_request_duration_seconds', seconds);
           return answer;
         } catch (error) {
@@ -86,7 +89,7 @@ export class InstanceMetrics implements PostgresMetricsRecorder, ArchiveMetricsR
           throw error;
         }
       },
-      watch: (question, signal) => control.watch(question, signal),
+      watch: (request, signal) => control.watch(request, signal),
       close: () => control.close(),
     };
   }

@@ -74,7 +74,7 @@ const PREEMPTING_ACTIONS: Readonly<Partial<Record<InstanceAction['kind'], string
 export class Instance {
   readonly #options: InstanceOptions;
   readonly #state: LocalState;
-  readonly #parts: InstanceRuntime;
+  readonly #runtime: InstanceRuntime;
   readonly #lease: LeaseKeeper;
   readonly #heartbeats: HeartbeatSender;
   readonly #lifecycle;
@@ -99,13 +99,13 @@ export class Instance {
       ...(remembered === undefined ? {} : { remembered }),
       onChange: () => this.#changed(),
       ...(options.onInterruption === undefined ? {} : { onInterruption: options.onInterruption }),
-      parts: () => this.#parts.others,
+      parts: () => this.#runtime.others,
       promiseLeftMs: () => this.#promiseLeftMs,
-      hasSeenReload: () => this.#parts.postgres.hasSeenReload,
+      hasSeenReload: () => this.#runtime.postgres.hasSeenReload,
       ownAddress: options.ownAddress,
     });
-    this.#parts = options.assemble(this.#state, () => this.#changed());
-    const { postgres, watchdog } = this.#parts;
+    this.#runtime = options.assemble(this.#state, () => this.#changed());
+    const { postgres, watchdog } = this.#runtime;
     this.#lease = new LeaseKeeper({
       identity,
       postgres,
@@ -122,7 +122,7 @@ export class Instance {
       report: () => this.#state.report(postgres.announced),
       accept: (answer, sentAtMs) => this.#accept(answer, sentAtMs),
     });
-    this.#lifecycle = createActor(lifecycleMachine, { input: this.#lifePorts() });
+    this.#lifecycle = createActor(lifecycleMachine, { input: this.#createLifecyclePorts() });
   }
 
   /** Runs until `terminate` has been called and PostgreSQL has stopped. */
@@ -140,7 +140,7 @@ export class Instance {
   }
 
   async #inspect(): Promise<void> {
-    const { postgres } = this.#parts;
+    const { postgres } = this.#runtime;
     try {
       await postgres.inspect();
     } catch (error) {
@@ -151,8 +151,9 @@ export class Instance {
       return;
     }
     const { report } = postgres;
-    const words = report.state === 'stopped' ? report.control?.clusterState : undefined;
-    if (words === undefined || words.startsWith('shut down') || !postgres.hasRun) return;
+    const clusterState = report.state === 'stopped' ? report.control?.clusterState : undefined;
+    if (clusterState === undefined || clusterState.startsWith('shut down') || !postgres.hasRun)
+      return;
     const message = 'was not shut down cleanly: its container or node stopped unexpectedly';
     this.#state.interrupted('NotShutDown', message);
   }
@@ -210,7 +211,7 @@ export class Instance {
 
   health(): InstanceHealth {
     return {
-      report: this.#state.snapshot(this.#parts.postgres.announced),
+      report: this.#state.snapshot(this.#runtime.postgres.announced),
       task: this.#state.values.assignment?.task ?? null,
       contactAgeMs: this.#heartbeats.contactAgeMs,
       heartAgeMs: this.#heartbeats.ageMs,
@@ -252,7 +253,7 @@ export class Instance {
   #distribute(answer: ControlResponse, sentAtMs: number): void {
     const { assignment, archivePauseMs, now, offSite } = answer;
     const { reportEveryMs } = assignment;
-    const { postgres, others } = this.#parts;
+    const { postgres, others } = this.#runtime;
     postgres.pollEveryMs = reportEveryMs < URGENT_REPORT_MS ? URGENT_POLL_MS : reportEveryMs;
     this.#state.assign(assignment, answer.positions);
     const leaderMs = now === undefined ? null : Date.parse(now);
@@ -270,17 +271,17 @@ export class Instance {
    * from its upstream answers only after detaching.
    */
   async #answerRollCall(rollCall: string | null): Promise<void> {
-    const isAsked = (): boolean => this.#state.values.assignment?.rollCall === rollCall;
+    const isStillRequested = (): boolean => this.#state.values.assignment?.rollCall === rollCall;
     const isPrimary = this.#state.values.assignment?.task.kind === 'stop';
     if (rollCall !== null && !isPrimary) {
       for (let ms = this.#promiseLeftMs; ms !== null; ms = this.#promiseLeftMs) {
         await sleep(ms);
-        if (!isAsked()) return;
+        if (!isStillRequested()) return;
       }
-      const isAboutToLeave = this.#mustDetach && !this.#state.values.hasLeft;
-      if (!isAboutToLeave) await this.#parts.postgres.look();
+      const isAboutToDetach = this.#mustDetach && !this.#state.values.hasLeft;
+      if (!isAboutToDetach) await this.#runtime.postgres.look();
     }
-    if (isAsked()) this.#state.set({ rollCall });
+    if (isStillRequested()) this.#state.set({ rollCall });
   }
 
   get #promiseLeftMs(): number | null {
@@ -298,7 +299,7 @@ export class Instance {
 
   get #canSwitchOver(): boolean {
     const task = this.#state.values.assignment?.task;
-    const isPrimary = task?.kind === 'primary' && this.#parts.postgres.report.state === 'primary';
+    const isPrimary = task?.kind === 'primary' && this.#runtime.postgres.report.state === 'primary';
     return isPrimary && (task.contract?.peers.length ?? 0) > 0;
   }
 
@@ -316,9 +317,9 @@ export class Instance {
    */
   #changed(): void {
     this.#lease.refresh();
-    const picture = this.#fingerprint(this.#state.snapshot(this.#parts.postgres.announced));
-    const isDifferent = picture !== this.#lastFingerprint;
-    this.#lastFingerprint = picture;
+    const snapshot = this.#fingerprint(this.#state.snapshot(this.#runtime.postgres.announced));
+    const isDifferent = snapshot !== this.#lastFingerprint;
+    this.#lastFingerprint = snapshot;
     if (isDifferent) this.#heartbeats.beatNow();
     this.#reconcile();
   }
@@ -332,8 +333,8 @@ export class Instance {
    * Serializes the fields that trigger a heartbeat when they change. LSNs advance constantly, so
    * they are included only while a role change is waiting for them.
    */
-  #fingerprint(picture: Omit<Report, 'sequence'>): string {
-    const { postgres } = picture;
+  #fingerprint(snapshot: Omit<Report, 'sequence'>): string {
+    const { postgres } = snapshot;
     const isUrgent = (this.#state.values.assignment?.reportEveryMs ?? Infinity) < URGENT_REPORT_MS;
     const positions: readonly string[] = isUrgent
       ? [
@@ -357,10 +358,10 @@ export class Instance {
         ];
     const hide = (name: string, value: unknown): unknown =>
       positions.includes(name) || isRoutine(name) ? undefined : value;
-    return JSON.stringify({ ...picture, postgres }, hide);
+    return JSON.stringify({ ...snapshot, postgres }, hide);
   }
 
-  #lifePorts(): LifecyclePorts {
+  #createLifecyclePorts(): LifecyclePorts {
     return {
       decide: (heldBack) => nextAction(this.#facts(), heldBack),
       isSuperseded: (action) => {
@@ -384,7 +385,7 @@ export class Instance {
     const needsLease = this.#lease.leftMs !== null;
     const isFree = needsLease ? this.#promiseLeftMs === null : !isPromised;
     const mayPromote = mayBegin && (isHandedOver || isFree);
-    return this.#state.facts(this.#parts.postgres, {
+    return this.#state.facts(this.#runtime.postgres, {
       mayBegin,
       mayPromote,
       isToLeave: this.#mustDetach,
@@ -403,7 +404,7 @@ export class Instance {
     const preemptionReason = PREEMPTING_ACTIONS[action.kind];
     if (preemptionReason !== undefined) this.#preemptBackgroundWork(preemptionReason);
     try {
-      await this.#parts.perform(action, signal);
+      await this.#runtime.perform(action, signal);
       log.info('Action completed', { ...fields, durationMs: durationMs() });
     } catch (error) {
       const isAborted = signal.aborted;
@@ -418,13 +419,13 @@ export class Instance {
   }
 
   #preemptBackgroundWork(because: string): void {
-    for (const part of this.#parts.others) part.giveWay?.(because);
+    for (const part of this.#runtime.others) part.giveWay?.(because);
   }
 
   async #shutDown(): Promise<void> {
     const { stopGraceMs } = this.#options;
     this.#preemptBackgroundWork('the instance manager is shutting down');
-    await this.#parts.postgres.stop({
+    await this.#runtime.postgres.stop({
       fastMs: Math.max(stopGraceMs - ESCALATION_MS, FAST_MIN_MS),
       immediateMs: IMMEDIATE_MS,
     });

@@ -148,12 +148,15 @@ const IDLE: ComponentReportFields = {
 };
 
 /** Infers a pending restart for a warm standby, which cannot be queried. */
-function withPending(postgres: PostgresReport, assignment: Assignment | null): PostgresReport {
+function withPendingRestart(
+  postgres: PostgresReport,
+  assignment: Assignment | null,
+): PostgresReport {
   if (postgres.state !== 'standby' || postgres.isWarm !== true || assignment === null) {
     return postgres;
   }
-  const isRight = assignment.settings.late?.hotStandby === false;
-  return isRight ? postgres : { ...postgres, pendingRestart: ['hot_standby'] };
+  const isWarmAsConfigured = assignment.settings.late?.hotStandby === false;
+  return isWarmAsConfigured ? postgres : { ...postgres, pendingRestart: ['hot_standby'] };
 }
 
 /** The lease contract that this instance acknowledges in its report. */
@@ -256,11 +259,11 @@ export class LocalState {
 
   /** The input of `nextAction`. */
   facts(
-    seen: PostgresObservation,
-    tenure: LeasePermissions & Pick<LocalFacts, 'isToLeave'>,
+    observation: PostgresObservation,
+    permissions: LeasePermissions & Pick<LocalFacts, 'isToLeave'>,
   ): LocalFacts {
     const { assignment, volume, upstream, checkpointedFor } = this.#values;
-    const { report, rare, silence, streamProblem, isOutOfReach } = seen;
+    const { report, rare, silence, streamProblem, isOutOfReach } = observation;
     return {
       task: assignment?.task ?? null,
       term: assignment?.term ?? null,
@@ -271,8 +274,8 @@ export class LocalState {
       upstream,
       hasLeft: this.#values.hasLeft,
       isReadyToChange: this.#values.isReadyToChange,
-      hasSettings: this.#isOfAssignment(this.#values.settingsApplied),
-      hasRoles: this.#isOfAssignment(this.#values.rolesEnsured),
+      hasSettings: this.#matchesAssignedSettings(this.#values.settingsApplied),
+      hasRoles: this.#matchesAssignedSettings(this.#values.rolesEnsured),
       slots: rare?.slots ?? null,
       logicalSlots: rare?.logicalSlots ?? [],
       awaited: this.#values.awaited,
@@ -281,10 +284,10 @@ export class LocalState {
       streamProblem,
       isOutOfReach,
       misledBy: this.#values.misledBy,
-      isSecluded: seen.isSecluded ?? false,
-      isUnreadable: seen.isUnreadable ?? false,
+      isSecluded: observation.isSecluded ?? false,
+      isUnreadable: observation.isUnreadable ?? false,
       missed: this.#values.missed,
-      ...tenure,
+      ...permissions,
       syncApplied: this.#values.syncApplied,
       restartedFor: this.#values.restartedFor,
       positions: this.#values.positions,
@@ -335,7 +338,7 @@ export class LocalState {
     };
   }
 
-  #isOfAssignment(settings: InstanceSettings | null): boolean {
+  #matchesAssignedSettings(settings: InstanceSettings | null): boolean {
     return isSame(settings, this.#values.assignment?.settings ?? null);
   }
 
@@ -348,15 +351,16 @@ export class LocalState {
   #appliedGeneration(): { readonly generation?: number | null } {
     const { assignment, settingsApplied } = this.#values;
     if (assignment?.generation === undefined) return {};
-    const isTold = this.#isOfAssignment(settingsApplied) && this.#options.hasSeenReload();
-    return { generation: isTold ? assignment.generation : null };
+    const isApplied =
+      this.#matchesAssignedSettings(settingsApplied) && this.#options.hasSeenReload();
+    return { generation: isApplied ? assignment.generation : null };
   }
 
   /**
    * Returns the roll call to acknowledge in the report. A standby that must detach acknowledges it
    * only after detaching, because the standby's LSN can advance until then.
    */
-  #answered({ state }: PostgresReport): string | null {
+  #acknowledgedRollCall({ state }: PostgresReport): string | null {
     const { assignment, rollCall, hasLeft } = this.#values;
     const isFinal = assignment?.leaveUpstream !== true || state !== 'standby' || hasLeft;
     return isFinal ? rollCall : null;
@@ -377,7 +381,7 @@ export class LocalState {
             term: assignment.term,
             task: assignment.task.kind,
             contract: contractOf(assignment),
-            rollCall: this.#answered(postgres),
+            rollCall: this.#acknowledgedRollCall(postgres),
           };
     return {
       ...this.#options.identity,
@@ -388,7 +392,7 @@ export class LocalState {
       ...(through === undefined ? {} : { follows: through.server }),
       volume,
       ...this.#address(),
-      postgres: withPending(postgres, assignment),
+      postgres: withPendingRestart(postgres, assignment),
       settings: { heldBack, refused: refused?.problem ?? null, ...this.#appliedGeneration() },
       busy,
       problem,

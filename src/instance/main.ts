@@ -31,7 +31,7 @@ import { type LocalState } from './local-state';
 import { performAction } from './perform';
 import { createInstanceComponents } from './components';
 import { type InstanceRuntime } from './ports';
-import { scratchFolder } from './restore/scratch-copy';
+import { scratchRootDirectory } from './restore/scratch-copy';
 import { ScratchRestoreRunner } from './restore/scratch-restores';
 import { WalSwitcher } from './restore/wal-switcher';
 import { createRolesWorker } from './postgres/roles';
@@ -48,7 +48,7 @@ import { SuperuserAccess } from './postgres/superuser-access';
 import { allowSuperuserLogins } from './postgres/configuration';
 import { WalSummarizerController } from './postgres/wal-summarizer';
 import { examineVolume, isVolumeRejected, createVolumeCheckWorker } from './volume/startup';
-import { dataDirectory, spoolFolder } from './volume/volume';
+import { dataDirectory, spoolDirectoryPath } from './volume/volume';
 import { Supervisor } from './workers/supervisor';
 
 /** Runs until SIGTERM or SIGINT, waits for PostgreSQL to stop, and returns the exit code. */
@@ -142,7 +142,7 @@ async function openArchives(
     volume: archiveVolume,
     socket: machine.wal.socket,
     walDirectory: join(dataDirectory(dataVolume), 'pg_wal'),
-    spoolDirectory: spoolFolder(dataVolume),
+    spoolDirectory: spoolDirectoryPath(dataVolume),
     peers,
     backups: () => selectBaseBackups(backups.listed),
     meter: metrics,
@@ -163,15 +163,15 @@ async function openArchives(
   const { cluster, secretsDirectory, remoteVolume } = environment;
   const remote = new OffSiteUploader({
     ...{ cluster, archive, backups, supervisor, log },
-    spoolDirectory: spoolFolder(dataVolume),
+    spoolDirectory: spoolDirectoryPath(dataVolume),
     listEveryMs: environment.remoteListMs,
     connect: async (spec) =>
       await openOffSiteRepository({ spec, secretsDirectory, volume: remoteVolume }),
   });
   const { walCommand, previewPort } = environment;
-  const places = { volume: archiveVolume, runDirectory, walCommand, previewPort, binDirectory };
+  const paths = { volume: archiveVolume, runDirectory, walCommand, previewPort, binDirectory };
   const offSite = { cluster, secretsDirectory, volume: remoteVolume };
-  const trials = new ScratchRestoreRunner({ ...places, archive, backups, remote: offSite, log });
+  const trials = new ScratchRestoreRunner({ ...paths, archive, backups, remote: offSite, log });
   return { archive, backups, remote, trials };
 }
 
@@ -185,7 +185,7 @@ function servePeers(
     server,
     key: keys.controls,
     onPromise: (request) => instance.promise(request),
-    onSuperuser: (wanted) => superusers.open(wanted),
+    onSuperuser: (request) => superusers.open(request),
     archive,
     backups,
     endpoints,
@@ -275,7 +275,7 @@ function assemble(
   const room = new DiskSpaceMonitor({
     volume: environment.dataVolume,
     postgres,
-    walPilingUp: () => archive.walPilingUp,
+    walPilingUp: () => archive.walBacklogGrowthRate,
     log,
     onChange,
   });
@@ -301,7 +301,7 @@ function assemble(
     onChange,
     binDirectory,
     volume: environment.dataVolume,
-    scratch: scratchFolder(environment.archiveVolume),
+    scratch: scratchRootDirectory(environment.archiveVolume),
   });
   const { cluster, secretsDirectory } = environment;
   for (const worker of [

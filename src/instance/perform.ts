@@ -55,46 +55,41 @@ const CHECKPOINT_MAX_MS = 60 * 60_000;
 const FILL_MAX_MS = 10_000;
 
 type ActionHandler<Kind extends InstanceAction['kind']> = (
-  performer: ActionContext,
+  context: ActionContext,
   action: Extract<InstanceAction, { kind: Kind }>,
   signal: AbortSignal,
 ) => Promise<void>;
 
 const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandler<Kind> } = {
-  initialise: async (performer, { volumeId, restore }, signal) => {
+  initialise: async (context, { volumeId, restore }, signal) => {
     const write =
-      restore === undefined ? initialiseDirectory : createRestoreInitializer(performer, restore);
-    await populateDataDirectory(
-      performer,
-      signal,
-      write,
-      createVolumeCommitter(performer, volumeId),
-    );
+      restore === undefined ? initialiseDirectory : createRestoreInitializer(context, restore);
+    await populateDataDirectory(context, signal, write, createVolumeCommitter(context, volumeId));
   },
-  clone: async (performer, { volumeId, from }, signal) =>
+  clone: async (context, { volumeId, from }, signal) =>
     await cloneFromUpstream(
-      performer,
-      { from, commit: createVolumeCommitter(performer, volumeId) },
+      context,
+      { from, commit: createVolumeCommitter(context, volumeId) },
       signal,
     ),
   'take-over': takeOverSharedData,
   'discard-data': discardOutdatedData,
   compare: runUpstreamComparison,
   rewind,
-  reclone: async (performer, action, signal) =>
+  reclone: async (context, action, signal) =>
     await reclone(
-      performer,
+      context,
       action,
       signal,
-      async (copying) => await cloneFromUpstream(performer, copying, signal),
+      async (copying) => await cloneFromUpstream(context, copying, signal),
     ),
   settle: completeRejoin,
-  'start-primary': async (performer, _, signal) => {
-    if (performer.state.values.marks.restored !== null) {
-      await openArchive(performer);
-      await prepareRestoredPrimary(performer);
-    } else await clearRecoveryTarget(dataDirectory(performer.environment.dataVolume));
-    await startPostgres(performer, signal);
+  'start-primary': async (context, _, signal) => {
+    if (context.state.values.marks.restored !== null) {
+      await openArchive(context);
+      await prepareRestoredPrimary(context);
+    } else await clearRecoveryTarget(dataDirectory(context.environment.dataVolume));
+    await startPostgres(context, signal);
   },
   'start-standby': startStandby,
   promote: async ({ environment, postgres, archive, summaries, state }) => {
@@ -120,11 +115,11 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   },
   stop: async ({ postgres }) => await postgres.stop(STOP_LIMITS),
   inspect: async ({ postgres }) => await postgres.inspect(),
-  follow: async (performer, { upstream, misledBy }) => {
-    if (misledBy !== undefined) performer.state.set({ misledBy });
-    await configureUpstream(performer, upstream);
-    await performer.postgres.reload();
-    performer.postgres.forgetStreamFailures();
+  follow: async (context, { upstream, misledBy }) => {
+    if (misledBy !== undefined) context.state.set({ misledBy });
+    await configureUpstream(context, upstream);
+    await context.postgres.reload();
+    context.postgres.forgetStreamFailures();
   },
   'note-term': async ({ environment, state }, { term }) => {
     await recordPrimaryTerm(environment.dataVolume, term);
@@ -132,10 +127,10 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   },
   'leave-upstream': detachFromUpstream,
   reconfigure: reconfigurePostgres,
-  'ensure-roles': async (performer) => {
-    await reconcileRoles(performer);
+  'ensure-roles': async (context) => {
+    await reconcileRoles(context);
     // Report the new database immediately, because a user may be waiting for it.
-    await performer.postgres.observe();
+    await context.postgres.observe();
   },
   'ensure-slots': async ({ postgres }, { slots }) => {
     await ensureSlots(postgres.connection, slots, postgres.rare?.slots ?? []);
@@ -172,22 +167,22 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     state.set({ restartedFor: requestId, refused: null });
   },
   checkpoint,
-  restore: async (performer, action, signal) => {
-    const { environment, machine, state } = performer;
+  restore: async (context, action, signal) => {
+    const { environment, machine, state } = context;
     const settings = getAssignedSettings(state);
-    await openArchive(performer);
-    await restoreDataDirectory(performer, action, signal, async (directory) => {
+    await openArchive(context);
+    await restoreDataDirectory(context, action, signal, async (directory) => {
       await validateAndWriteSettings({ environment }, directory, renderSettings(settings, machine));
       await writeHba(
         directory,
-        await renderAssignedHba(performer),
+        await renderAssignedHba(context),
         async () => await Promise.resolve(),
       );
     });
   },
-  'start-restored': async (performer, action, signal) => {
-    await startRestoredServer(performer, action, signal, async () => {
-      await startPostgres(performer, signal, { isSecluded: true });
+  'start-restored': async (context, action, signal) => {
+    await startRestoredServer(context, action, signal, async () => {
+      await startPostgres(context, signal, { isSecluded: true });
     });
   },
   'leave-restored': discardRestoredData,
@@ -196,13 +191,13 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
 
 /** Runs an action. Rejects with an AbortError if `signal` is aborted before it completes. */
 export async function performAction(
-  performer: ActionContext,
+  context: ActionContext,
   action: InstanceAction,
   signal: AbortSignal,
 ): Promise<void> {
   // The compiler cannot see that the entry and the action are of the same kind.
   await (ACTION_HANDLERS[action.kind] as ActionHandler<InstanceAction['kind']>)(
-    performer,
+    context,
     action,
     signal,
   );
@@ -244,12 +239,12 @@ async function reportNewSlots(
 
 /** Uses a separate connection, so that observation continues during a long CHECKPOINT. */
 async function checkpoint(
-  performer: ActionDependencies<'environment' | 'log' | 'machine' | 'postgres' | 'state'>,
+  context: ActionDependencies<'environment' | 'log' | 'machine' | 'postgres' | 'state'>,
   { changeId, isAboutToStop }: Extract<InstanceAction, { kind: 'checkpoint' }>,
   signal: AbortSignal,
 ): Promise<void> {
-  const { environment, log, machine, state } = performer;
-  if (isAboutToStop === true) await reportNewSlots(performer, signal);
+  const { environment, log, machine, state } = context;
+  if (isAboutToStop === true) await reportNewSlots(context, signal);
   const { socketDirectory, port } = machine;
   const connection = new LocalConnection({ socketDirectory, port });
   const onAbort = (): void => connection.close();

@@ -38,10 +38,10 @@ export class ServerCertificate {
 
   constructor(
     { cluster, server, memoryDirectory, secretsDirectory }: InstanceEnvironment,
-    keys: Pick<ClusterKeys, 'ofCertificates'>,
+    keys: Pick<ClusterKeys, 'certificateKey'>,
     log: Log,
   ) {
-    const secret = deriveEndpointKey(keys.ofCertificates);
+    const secret = deriveEndpointKey(keys.certificateKey);
     const directory = join(memoryDirectory, 'tls');
     this.#server = server;
     this.#log = log;

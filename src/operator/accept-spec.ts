@@ -49,10 +49,13 @@ const TRIES_MAX = 5;
  * Stores the submitted spec as the next generation if it differs from the current spec. Throws a
  * `refused` OperatingError if the cluster is being deleted.
  */
-export async function acceptSpec(store: Store, offer: SpecSubmission): Promise<AcceptSpecResult> {
+export async function acceptSpec(
+  store: Store,
+  submission: SpecSubmission,
+): Promise<AcceptSpecResult> {
   for (let attempt = 1; ; attempt += 1) {
     try {
-      return await trySubmit(store, offer);
+      return await trySubmit(store, submission);
     } catch (error) {
       const isStale = error instanceof OperatingError && error.kind === 'stale';
       if (!isStale || attempt >= TRIES_MAX) throw error;
@@ -60,13 +63,13 @@ export async function acceptSpec(store: Store, offer: SpecSubmission): Promise<A
   }
 }
 
-async function trySubmit(store: Store, offer: SpecSubmission): Promise<AcceptSpecResult> {
-  const { cluster } = offer.spec;
+async function trySubmit(store: Store, submission: SpecSubmission): Promise<AcceptSpecResult> {
+  const { cluster } = submission.spec;
   const present = await store.read<SpecRecord>(specRecordName(cluster));
-  requireOrder(offer, present?.value ?? null);
-  requireGeneration(offer, present?.value.generation ?? 0);
+  requireOrder(submission, present?.value ?? null);
+  requireGeneration(submission, present?.value.generation ?? 0);
   if (present === null) {
-    await store.create(specRecordName(cluster), buildRecord(offer, 1, null), {
+    await store.create(specRecordName(cluster), buildRecord(submission, 1, null), {
       [CLUSTER_LABEL]: cluster,
     });
     return { outcome: 'created', generation: 1 };
@@ -76,11 +79,11 @@ async function trySubmit(store: Store, offer: SpecSubmission): Promise<AcceptSpe
     const message = `the cluster ${cluster} is being deleted; apply the file again after the deletion has finished`;
     throw new OperatingError('refused', 'BeingDeleted', message);
   }
-  if (isSameSpec(present.value.spec, offer.spec)) {
-    await updateSourceHistory(store, present, offer);
+  if (isSameSpec(present.value.spec, submission.spec)) {
+    await updateSourceHistory(store, present, submission);
     return { outcome: 'unchanged', generation };
   }
-  await store.update(present, buildRecord(offer, generation + 1, present.value));
+  await store.update(present, buildRecord(submission, generation + 1, present.value));
   return { outcome: 'changed', generation: generation + 1 };
 }
 
@@ -118,12 +121,12 @@ export async function listExistingClusters(store: Store): Promise<readonly Exist
 }
 
 function buildRecord(
-  offer: SpecSubmission,
+  submission: SpecSubmission,
   generation: number,
   before: SpecRecord | null,
 ): SpecRecord {
-  const { spec, document, source, now } = offer;
-  const known = sourceHistory(offer, before);
+  const { spec, document, source, now } = submission;
+  const known = sourceHistory(submission, before);
   return { generation, spec, document, source, appliedAt: now, ...known, deletion: null };
 }
 
@@ -145,8 +148,8 @@ const withDigest = (digests: readonly string[], digest: string | null): readonly
 async function updateSourceHistory(
   store: Store,
   present: StoredRecord<SpecRecord>,
-  offer: SpecSubmission,
+  submission: SpecSubmission,
 ): Promise<void> {
-  const next = { ...present.value, ...sourceHistory(offer, present.value) };
+  const next = { ...present.value, ...sourceHistory(submission, present.value) };
   if (!isDeepStrictEqual(next, present.value)) await store.update(present, next);
 }

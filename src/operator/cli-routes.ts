@@ -54,14 +54,13 @@ export const cliRoutes = (
   {
     method: 'GET',
     path: '/v1/clusters/:cluster/credentials/:role',
-    answer: ({ cluster = '', role = '' }) =>
-      credentialsOfRole(operator, keyring, { cluster, role }),
+    answer: ({ cluster = '', role = '' }) => roleCredentials(operator, keyring, { cluster, role }),
   },
   {
     method: 'GET',
     path: '/v1/clusters/:cluster/superuser/:by',
     answer: async ({ cluster = '', by = '' }) =>
-      await credentialsOfSuperuser(operator, keyring, { cluster, by }),
+      await superuserCredentials(operator, keyring, { cluster, by }),
   },
   {
     method: 'GET',
@@ -86,10 +85,10 @@ function refusePage(): never {
  * Returns the ID of the secret with the next root key. The operator generates the key, so it is
  * never exposed on the CLI's connection to Docker.
  */
-export const nextRootKeyRoute = (make: () => Promise<string>): ApiRoute => ({
+export const nextRootKeyRoute = (ensureKey: () => Promise<string>): ApiRoute => ({
   method: 'GET',
   path: '/v1/next-root-key',
-  answer: async () => ({ id: await make() }),
+  answer: async () => ({ id: await ensureKey() }),
 });
 
 /** The request that notifies the leading operator of a Git push. */
@@ -99,17 +98,17 @@ export const GIT_PUSH_NOTIFICATION: ApiRequest = {
   body: null,
 };
 
-export const gitPushRoute = (look: () => void): ApiRoute => ({
+export const gitPushRoute = (requestPoll: () => void): ApiRoute => ({
   method: 'POST',
   path: GIT_PUSH_NOTIFICATION.path,
-  answer: look,
+  answer: requestPoll,
 });
 
 /**
  * Returns the credentials for a role declared in the spec. The database is the first that the role
  * owns, or else the cluster's initial database.
  */
-function credentialsOfRole(
+function roleCredentials(
   operator: Operator,
   keyring: Keyring,
   { cluster, role }: { readonly cluster: string; readonly role: string },
@@ -138,7 +137,7 @@ function credentialsOfRole(
 }
 
 /** Asks the primary to create a temporary superuser login, which expires after a few minutes. */
-async function credentialsOfSuperuser(
+async function superuserCredentials(
   operator: Operator,
   keyring: Keyring,
   { cluster, by }: { readonly cluster: string; readonly by: string },

@@ -52,7 +52,7 @@ const RETENTION_MS = 30 * DAY_MS;
 const FILE = /^(?<cluster>[^.]+)\.jsonl(\.1)?$/;
 
 export class FileJournal implements Journal {
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #log: Log;
   /** The last operation in the queue. */
   #last: Promise<unknown> = Promise.resolve();
@@ -63,8 +63,8 @@ export class FileJournal implements Journal {
   readonly #written = new Set<string>();
   #lastError: string | null = null;
 
-  constructor(folder: string, log: Log) {
-    this.#folder = folder;
+  constructor(directory: string, log: Log) {
+    this.#directory = directory;
     this.#log = log;
   }
 
@@ -76,11 +76,11 @@ export class FileJournal implements Journal {
 
   async read(cluster: string, since: string): Promise<readonly HistoryEntry[]> {
     let isAwaited = true;
-    const late = (): Error =>
+    const timeoutError = (): Error =>
       new Error(`reading from the disk timed out after ${READ_MS / 1000} s`);
     try {
       const read = this.#enqueue(() => (isAwaited ? this.#entries(cluster) : NOTHING));
-      const entries = await awaitWithTimeout(READ_MS, read, late);
+      const entries = await awaitWithTimeout(READ_MS, read, timeoutError);
       return entries.filter(({ at }) => at >= since).slice(-ENTRIES_READ_MAX);
     } catch (error) {
       this.#logError(errorMessage(error));
@@ -132,17 +132,17 @@ export class FileJournal implements Journal {
   }
 
   async #removeOld(clusters: ReadonlySet<string>, beforeMs: number): Promise<void> {
-    await mkdir(this.#folder, { recursive: true, mode: 0o700 });
-    for (const name of await readdir(this.#folder)) {
+    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+    for (const name of await readdir(this.#directory)) {
       const cluster = FILE.exec(name)?.groups?.['cluster'];
       if (cluster === undefined || clusters.has(cluster)) continue;
-      const file = join(this.#folder, name);
+      const file = join(this.#directory, name);
       if ((await stat(file)).mtimeMs < beforeMs) await rm(file);
     }
   }
 
   async #open(cluster: string): Promise<Set<string>> {
-    await mkdir(this.#folder, { recursive: true, mode: 0o700 });
+    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     return new Set((await this.#entries(cluster)).slice(-KEYS_MAX).map(historyEntryKey));
   }
 
@@ -158,7 +158,7 @@ export class FileJournal implements Journal {
 
   #logError(message: string): void {
     if (message !== this.#lastError) {
-      const fields = { folder: this.#folder, message };
+      const fields = { folder: this.#directory, message };
       this.#log.warn(
         'Could not access the event history volume; recent events are still kept in the state record',
         fields,
@@ -168,7 +168,7 @@ export class FileJournal implements Journal {
   }
 
   #file(cluster: string): string {
-    return join(this.#folder, `${cluster}.jsonl`);
+    return join(this.#directory, `${cluster}.jsonl`);
   }
 }
 

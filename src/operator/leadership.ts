@@ -52,13 +52,13 @@ export class LeaderElection {
   readonly #stop = new AbortController();
   #loop: Promise<void> = Promise.resolve();
   /** Null if the record must be read again. */
-  #seen: ObservedRecord | null = null;
+  #observed: ObservedRecord | null = null;
   #leadership: LeadershipPeriod | null = null;
   /** The highest epoch in any leader record that this operator read or wrote. */
   #lastEpoch = 0;
   /** The latest time at which leases from the previous period of leadership can expire. */
   #leasesEndMs = 0;
-  #handTo: { readonly node: string; readonly isStillFit: () => boolean } | null = null;
+  #pendingHandover: { readonly node: string; readonly isStillFit: () => boolean } | null = null;
   #deadline: NodeJS.Timeout | null = null;
   #lastError: string | null = null;
 
@@ -88,7 +88,7 @@ export class LeaderElection {
   /** Returns the last known `host:port` of the leader, or null if there is none. */
   leaderAddress(): string | null {
     if (this.isLeading()) return this.#ports.self.address;
-    const record = this.#seen?.record?.value;
+    const record = this.#observed?.record?.value;
     const isVacant =
       record === undefined || record.released || record.holder === this.#ports.self.holder;
     return isVacant ? null : record.address;
@@ -99,10 +99,10 @@ export class LeaderElection {
    */
   async release(): Promise<void> {
     this.#stop.abort();
-    const reign = this.#leadership;
+    const period = this.#leadership;
     this.#lose('This operator is shutting down.');
     await this.#loop;
-    await this.#releaseRecord(reign, null);
+    await this.#releaseRecord(period, null);
   }
 
   /**
@@ -110,14 +110,14 @@ export class LeaderElection {
    * is cancelled if `isStillFit` returns false at that time.
    */
   handOver(node: string, isStillFit: () => boolean): void {
-    this.#handTo = { node, isStillFit };
+    this.#pendingHandover = { node, isStillFit };
   }
 
-  async #releaseRecord(reign: LeadershipPeriod | null, handedTo: string | null): Promise<void> {
+  async #releaseRecord(period: LeadershipPeriod | null, handedTo: string | null): Promise<void> {
     const { store, log } = this.#ports;
-    const record = this.#seen?.record;
-    if (reign === null || record?.value.epoch !== reign.epoch) return;
-    this.#seen = null;
+    const record = this.#observed?.record;
+    if (period === null || record?.value.epoch !== period.epoch) return;
+    this.#observed = null;
     try {
       await this.#withTimeout(store.update(record, releaseLeaderRecord(record.value, handedTo)));
     } catch (error) {
@@ -137,7 +137,7 @@ export class LeaderElection {
   }
 
   #intervalMs(): number {
-    if (this.#seen === null && this.#lastError === null) return LOST_RACE_PAUSE_MS;
+    if (this.#observed === null && this.#lastError === null) return LOST_RACE_PAUSE_MS;
     return this.#leadership === null ? this.#timing.lookEveryMs : this.#timing.renewEveryMs;
   }
 
@@ -146,8 +146,8 @@ export class LeaderElection {
       await this.#handOverIfRequested();
       if (this.#stop.signal.aborted) return;
       // The leader already has the current record, so it skips the read and renews sooner.
-      if (this.#seen === null || this.#leadership === null) await this.#readRecord();
-      await this.#move();
+      if (this.#observed === null || this.#leadership === null) await this.#readRecord();
+      await this.#decideAndAct();
       this.#lastError = null;
     } catch (error) {
       if (!(error instanceof OperatingError) || error.kind !== 'stale') {
@@ -156,19 +156,19 @@ export class LeaderElection {
       }
       // The write conflicted either with another operator's write or with an earlier write by this
       // operator whose response was lost. Read the record again.
-      this.#seen = null;
+      this.#observed = null;
       this.#lastError = null;
     }
   }
 
-  async #move(): Promise<void> {
+  async #decideAndAct(): Promise<void> {
     const { self, clock, log } = this.#ports;
-    const record = this.#seen?.record ?? null;
+    const record = this.#observed?.record ?? null;
     const move = decideLeadership(
       {
         self,
         record: record?.value ?? null,
-        firstSeenMs: this.#seen?.firstSeenMs ?? 0,
+        firstSeenMs: this.#observed?.firstSeenMs ?? 0,
         reign: this.#leadership,
         ownLeasesEndMs: this.#leasesEndMs,
         nowMs: clock.monotonicMs(),
@@ -197,18 +197,18 @@ export class LeaderElection {
    * expired.
    */
   async #handOverIfRequested(): Promise<void> {
-    const asked = this.#handTo;
-    this.#handTo = null;
-    if (asked === null || this.#lastError !== null || this.#seen === null) return;
-    if (asked.isStillFit()) await this.#handOverTo(asked.node);
+    const handover = this.#pendingHandover;
+    this.#pendingHandover = null;
+    if (handover === null || this.#lastError !== null || this.#observed === null) return;
+    if (handover.isStillFit()) await this.#handOverTo(handover.node);
   }
 
   async #handOverTo(node: string): Promise<void> {
-    const reign = this.#leadership;
+    const period = this.#leadership;
     this.#lose(
       `Handing over leadership to the operator on ${node}, because that node is better suited to run the leader.`,
     );
-    await this.#releaseRecord(reign, node);
+    await this.#releaseRecord(period, node);
   }
 
   async #readRecord(): Promise<void> {
@@ -216,8 +216,8 @@ export class LeaderElection {
     this.#lastEpoch = Math.max(this.#lastEpoch, record?.value.epoch ?? 0);
     // Read the clock after the response arrives, so that the timestamp is never earlier than the
     // start of the observed renewal.
-    if (this.#seen === null || this.#seen.record?.version !== record?.version) {
-      this.#seen = { record, firstSeenMs: this.#nowMs() };
+    if (this.#observed === null || this.#observed.record?.version !== record?.version) {
+      this.#observed = { record, firstSeenMs: this.#nowMs() };
     }
   }
 
@@ -226,7 +226,7 @@ export class LeaderElection {
     const written = await this.#withTimeout(
       this.#ports.store.update(record, renewLeaderRecord(record.value)),
     );
-    this.#seen = { record: written, firstSeenMs: this.#nowMs() };
+    this.#observed = { record: written, firstSeenMs: this.#nowMs() };
     // If leadership expired while the write was in flight, the renewal does not restore it.
     if (this.#leadership !== null)
       this.#extendLeadership({ ...this.#leadership, renewedAtMs: startedMs });
@@ -253,7 +253,7 @@ export class LeaderElection {
     const written = await this.#withTimeout(
       record === null ? store.create(LEADER_RECORD, next) : store.update(record, next),
     );
-    this.#seen = { record: written, firstSeenMs: this.#nowMs() };
+    this.#observed = { record: written, firstSeenMs: this.#nowMs() };
     if (this.#stop.signal.aborted) return;
     this.#lastEpoch = next.epoch;
     this.#extendLeadership({ epoch: next.epoch, renewedAtMs: startedMs });
@@ -261,16 +261,16 @@ export class LeaderElection {
     onLead(next.epoch, areLeasesOver);
   }
 
-  #extendLeadership(reign: LeadershipPeriod): void {
-    this.#leadership = reign;
+  #extendLeadership(period: LeadershipPeriod): void {
+    this.#leadership = period;
     if (this.#deadline !== null) clearTimeout(this.#deadline);
     this.#deadline = setTimeout(
       () => {
         // Timers can fire slightly early, so check the clock.
-        if (this.isLeading()) this.#extendLeadership(reign);
+        if (this.isLeading()) this.#extendLeadership(period);
         else this.#lose('The leadership expired before it could be renewed.');
       },
-      remainingLeadershipMs(reign, this.#nowMs(), this.#timing),
+      remainingLeadershipMs(period, this.#nowMs(), this.#timing),
     );
   }
 
@@ -280,7 +280,7 @@ export class LeaderElection {
     if (this.#leadership === null) return;
     this.#leasesEndMs = this.#leadership.renewedAtMs + this.#timing.leaseMs;
     this.#leadership = null;
-    this.#handTo = null;
+    this.#pendingHandover = null;
     this.#ports.log.info('This operator is no longer the leader', { because });
     this.#ports.onLose(because);
   }

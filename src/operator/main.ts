@@ -42,7 +42,7 @@ import { SwarmLeaderMover } from './swarm-leader-mover';
 import { pageAccess, servePage, type PageAccess } from './page';
 import { type Clock, type Swarm } from '../core/ports';
 import { instanceImage, findControlAddress, retryUntilSuccess } from './startup';
-import { watchFolder } from './folder/watched-folder';
+import { watchSpecDirectory } from './folder/watched-folder';
 import { keepRootKeyMounted } from './root-key-mount';
 
 const clock: Clock = { monotonicMs: () => elapsedMs(), now: () => new Date() };
@@ -144,11 +144,11 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
   });
   const { allowed } = environment;
   const surroundings = { store, swarm, operator, log, clock, allowed };
-  const folder = watchFolder(environment.watch, surroundings);
+  const directoryWatcher = watchSpecDirectory(environment.watch, surroundings);
   const run = join(dirname(OPERATOR_SOCKET), 'git');
   const folders = { cache: environment.gitCache, run };
   const repository = createGitPoller(git, { ...surroundings, folders });
-  const sources = [folder, repository].filter((source) => source !== null);
+  const sources = [directoryWatcher, repository].filter((source) => source !== null);
   const page = pageAccess(environment.page, keyring);
   const routes = [
     ...cliRoutes(operator, keyring, page),
@@ -165,9 +165,9 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     await operator.lead(epoch, areLeasesOver);
     if (!leadership.isLeading()) return;
     for (const source of sources) source.start();
-    void settleKeys(keyring.rootKey);
+    void finishKeyRotation(keyring.rootKey);
   };
-  const settleKeys = async (rootKey: Buffer): Promise<void> => {
+  const finishKeyRotation = async (rootKey: Buffer): Promise<void> => {
     while (leadership.isLeading()) {
       const isDone = await finishRootKeyRotation(docker, rootKey).catch((error: unknown) => {
         log.warn('Could not check or clean up the root key secrets; retrying', {
@@ -237,7 +237,7 @@ async function serve(
   });
   const host = address.split(':')[0] ?? '';
   control.listen(OPERATOR_PORT, host);
-  const exposed = await startMetricsServer(metrics, { port: metricsAt, host }, log);
+  const metricsServer = await startMetricsServer(metrics, { port: metricsAt, host }, log);
   const socket = await openLocalServer(local);
   const closePage = servePage(page, local);
   const closeWebhook = serveWebhook(git, local);
@@ -249,8 +249,8 @@ async function serve(
     socket.close();
     control.close();
     control.closeAllConnections();
-    exposed?.close();
-    exposed?.closeAllConnections();
+    metricsServer?.close();
+    metricsServer?.closeAllConnections();
   };
 }
 

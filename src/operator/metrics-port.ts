@@ -2,11 +2,11 @@
 import { OperatingError } from '../core/errors';
 import { METRICS_PORT } from '../core/names';
 
-export function parseMetricsPort(given: string | undefined): number | null {
-  if (given === undefined || given === '') return METRICS_PORT;
-  if (given === 'off') return null;
-  const port = Number(given);
+export function parseMetricsPort(value: string | undefined): number | null {
+  if (value === undefined || value === '') return METRICS_PORT;
+  if (value === 'off') return null;
+  const port = Number(value);
   if (Number.isInteger(port) && port > 0 && port < 65_536) return port;
-  const message = `invalid value "${given}" for PGSWARM_METRICS_PORT; specify a port number or "off"`;
+  const message = `invalid value "${value}" for PGSWARM_METRICS_PORT; specify a port number or "off"`;
   throw new OperatingError('refused', 'MetricsPort', message);
 }

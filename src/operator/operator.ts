@@ -67,7 +67,7 @@ export class Operator {
    * The cluster names from the latest listing of the store, or null if the store has not been
    * listed since this operator became the leader.
    */
-  #listed: Set<string> | null = null;
+  #storedClusters: Set<string> | null = null;
   #stablePeriod: TopologyStability | null = null;
   #settledAfterMs = SETTLED_AFTER_MS;
   #listTimer: NodeJS.Timeout | null = null;
@@ -84,7 +84,7 @@ export class Operator {
     this.#epoch = epoch;
     this.#areLeasesOver = areLeasesOver;
     this.#stablePeriod = null;
-    this.#listed = null;
+    this.#storedClusters = null;
     await this.#list();
   }
 
@@ -150,7 +150,7 @@ export class Operator {
   controller(cluster: string): ClusterController {
     const controller = this.#controllers.get(cluster);
     if (controller !== undefined) return controller;
-    if (this.#listed?.has(cluster) !== false) {
+    if (this.#storedClusters?.has(cluster) !== false) {
       const message = `the leading operator has not taken over the cluster ${cluster} yet`;
       throw new OperatingError('transient', 'TakingOver', message);
     }
@@ -173,8 +173,8 @@ export class Operator {
   }
 
   /** Records a problem with a cluster's Git source. Passing null clears the problem. */
-  troubleSource(cluster: string, trouble: SourceProblem | null): void {
-    this.#controllers.get(cluster)?.setSourceProblem(trouble);
+  setSourceProblem(cluster: string, problem: SourceProblem | null): void {
+    this.#controllers.get(cluster)?.setSourceProblem(problem);
   }
 
   /** Returns the current spec from the controller's cache. */
@@ -225,7 +225,7 @@ export class Operator {
         ({ name }) => SPEC_RECORD.exec(name)?.groups?.['cluster'] ?? [],
       );
       this.#ports.journal?.tidy(clusters);
-      this.#listed = new Set(clusters);
+      this.#storedClusters = new Set(clusters);
       await this.#takeOverAll(clusters);
     } catch (error) {
       this.#ports.log.warn('Could not list the records in the Swarm store; retrying', {
@@ -294,7 +294,7 @@ export class Operator {
       onForgotten: (name) => {
         this.#controllers.get(name)?.stop();
         this.#controllers.delete(name);
-        this.#listed?.delete(name);
+        this.#storedClusters?.delete(name);
         this.#ports.log.info('Stopped managing a deleted cluster', { cluster: name });
       },
     });

@@ -38,8 +38,11 @@ export async function findControlAddress(): Promise<string> {
 }
 
 /** Returns the configured default server image, falling back to the operator's own image. */
-export async function instanceImage(docker: Docker, given: string | null): Promise<string> {
-  const image = given ?? (await findOwnServiceImage(docker));
+export async function instanceImage(
+  docker: Docker,
+  configuredImage: string | null,
+): Promise<string> {
+  const image = configuredImage ?? (await findOwnServiceImage(docker));
   if (image !== null) return image;
   const message =
     'PGSWARM_IMAGE must be set because the operator is not running as a Swarm service';

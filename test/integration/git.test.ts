@@ -433,7 +433,7 @@ class World {
           clusters: () => this.#clusters,
           specRecord: (cluster) => this.#specs.get(cluster) ?? null,
           refuseSpec: (cluster, message) => void this.refusals.set(cluster ?? '', message),
-          troubleSource: (cluster, trouble) => void this.troubles.set(cluster, trouble),
+          setSourceProblem: (cluster, trouble) => void this.troubles.set(cluster, trouble),
           written: () => undefined,
         },
         log: this.log,

@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { FolderStore } from '../../src/adapters/remote/folder-store';
+import { FileSystemStore } from '../../src/adapters/remote/file-system-store';
 import { type ObjectStore } from '../../src/adapters/remote/object-store';
 import { loadS3Client } from '../../src/adapters/remote/s3-loader';
 import { S3_TIMING, S3Store } from '../../src/adapters/remote/s3-store';
@@ -72,7 +72,7 @@ describe('object store: directory', () => {
   let directory: string;
   before(async () => (directory = await mkdtemp(join(tmpdir(), 'pgswarm-store-'))));
   after(() => rm(directory, { recursive: true }));
-  conforms(() => new FolderStore(directory));
+  conforms(() => new FileSystemStore(directory));
 });
 
 for (const server of ['minio', 'seaweedfs'] as const) {

@@ -19,15 +19,15 @@ export function recordAll(): {
     reels.set(recorder, reel);
     return reel;
   };
-  const noted = sinon.stub(DecisionRecorder.prototype, 'noted').callsFake(function (
+  const noted = sinon.stub(DecisionRecorder.prototype, 'recordEvent').callsFake(function (
     this: DecisionRecorder,
-    ...[before, event, atMs]: Parameters<DecisionRecorder['noted']>
+    ...[before, event, atMs]: Parameters<DecisionRecorder['recordEvent']>
   ) {
     reelOf(this, before).entries.push({ atMs, event });
   });
-  const decided = sinon.stub(DecisionRecorder.prototype, 'decided').callsFake(function (
+  const decided = sinon.stub(DecisionRecorder.prototype, 'recordDecision').callsFake(function (
     this: DecisionRecorder,
-    ...[memory, { rule, because, steps }, situation]: Parameters<DecisionRecorder['decided']>
+    ...[memory, { rule, because, steps }, situation]: Parameters<DecisionRecorder['recordDecision']>
   ) {
     const { nowMs: atMs, now, newUid, leaderEpoch, image, fingerprints } = situation;
     const given = { now, newUid, leaderEpoch, image, fingerprints };

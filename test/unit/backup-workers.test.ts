@@ -95,7 +95,7 @@ class TestServer {
       for (let n = 0; n < count; n += 1) writeFileSync(join(directory, folder, `${n}`), `row ${n}`);
       await catalogue.commit(directory, backup, await listFiles(directory, new Map(), signal));
     });
-    await this.backups.lookAfter();
+    await this.backups.runWorkersOnce();
   }
 }
 
@@ -117,7 +117,7 @@ describe('backup workers', () => {
     const resolve = (name: string) => Promise.resolve(name === 'down' ? [] : ['127.0.0.1']);
     client = new PeerClient({ cluster: 'orders', key, port, resolve });
     own = new TestServer(client);
-    await own.backups.lookAfter();
+    await own.backups.runWorkersOnce();
     own.backups.setPeers(['down', 'pg2']);
   });
 
@@ -133,11 +133,11 @@ describe('backup workers', () => {
   });
 
   it('report a peer that returns an error, but not a peer that is down', async () => {
-    await own.backups.lookAfter();
+    await own.backups.runWorkersOnce();
     expect(own.failures).to.deep.equal([]);
     await peer.dump('a');
     own.backups.setPeers(['misdirected', 'pg2']);
-    await own.backups.lookAfter();
+    await own.backups.runWorkersOnce();
     expect([own.ids, own.failures]).to.deep.equal([['a'], ['backup-discovery: NotAnswered']]);
   });
 
@@ -146,12 +146,12 @@ describe('backup workers', () => {
     await peer.dump('b');
     sinon.stub(peer.backups, 'suspect');
     writeFileSync(peer.path('a/data/0'), 'wrong');
-    await own.backups.lookAfter();
+    await own.backups.runWorkersOnce();
     await until(() =>
       expect([own.ids, own.failures]).to.deep.equal([['b'], ['backup-copy: CopyDamaged']]),
     );
     writeFileSync(peer.path('a/data/0'), 'row 0');
-    await own.backups.lookAfter();
+    await own.backups.runWorkersOnce();
     await until(() => expect([own.ids, own.failures]).to.deep.equal([['a', 'b'], []]));
   });
 
@@ -195,7 +195,7 @@ describe('backup workers', () => {
 
   it('report an unreadable backup, which suspends retention', async () => {
     mkdirSync(own.path('x'));
-    await own.backups.lookAfter();
+    await own.backups.runWorkersOnce();
     expect(own.failures).to.deep.equal(['backup-catalogue: BackupBroken']);
   });
 
@@ -208,7 +208,7 @@ describe('backup workers', () => {
     const complete = await peer.backups.files('a');
     expect(JSON.stringify(complete).length).to.be.above(1024 ** 2);
     sinon.stub(peer.backups, 'files').resolves(complete);
-    await own.backups.lookAfter();
+    await own.backups.runWorkersOnce();
     for (let n = 0; n < 300; n += 1) {
       expect(readFileSync(own.path(`a/${folder}${n}`), 'utf8')).to.equal(`row ${n}`);
     }
@@ -223,7 +223,7 @@ describe('backup workers', () => {
 
     beforeEach(async () => {
       await peer.dump('a', 2);
-      await own.backups.lookAfter();
+      await own.backups.runWorkersOnce();
       writeFileSync(own.path('a/data/1'), 'wrong');
     });
 
@@ -235,7 +235,7 @@ describe('backup workers', () => {
       const stored = await BackupCatalogue.view({ volume: own.volume, systemIdentifier }).get('a');
       expect(stored.verification?.problem).to.equal(MISMATCH);
       own.backups.setPeers(['down', 'pg2']);
-      await own.backups.lookAfter();
+      await own.backups.runWorkersOnce();
       own.wake('backup-verification');
       await until(() => expect(own.failures).to.deep.equal([]));
       expect([own.ids, rows()]).to.deep.equal([['a'], ['row 0', 'row 1']]);
@@ -308,11 +308,11 @@ describe('backup workers', () => {
       own.backups.setPeers([]);
       const rules = { keep: 1, maxAgeMs: null };
       own.backups.setRetentionContext({ rules, timeline: 1, replayedLsn: null, leaderMs: null });
-      await own.backups.lookAfter();
+      await own.backups.runWorkersOnce();
       expect(own.ids).to.deep.equal(['0']);
       own.backups.setPeers(['pg2']);
-      await own.backups.lookAfter();
-      await own.backups.lookAfter();
+      await own.backups.runWorkersOnce();
+      await own.backups.runWorkersOnce();
       expect([own.ids, rows()]).to.deep.equal([['a'], ['row 0', 'row 1']]);
     });
 

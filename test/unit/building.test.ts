@@ -4,7 +4,7 @@
  */
 import { expect } from 'chai';
 import { listBuildContext } from '../../src/adapters/package/context';
-import { PACKAGE_FOLDER } from '../../src/adapters/version';
+import { PACKAGE_DIRECTORY } from '../../src/adapters/version';
 import { baseImageSuffix, postgresVersionFromEnv } from '../../src/core/building/base';
 import { resolveDockerHost } from '../../src/core/building/hosts';
 import { layOutPackages, type Package } from '../../src/core/building/modules';
@@ -48,7 +48,7 @@ describe('the PostgreSQL version of a base image', () => {
 });
 
 describe('the Dockerfile', () => {
-  const program = { folder: PACKAGE_FOLDER, compiled: '/somewhere/dist', packages: [] };
+  const program = { folder: PACKAGE_DIRECTORY, compiled: '/somewhere/dist', packages: [] };
   const recipes: readonly ImageRecipe[] = [
     { kind: 'packages', postgres: 16 },
     { kind: 'image', postgres: 17, from: 'postgis/postgis:17-3.5' },

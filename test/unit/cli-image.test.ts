@@ -5,7 +5,7 @@ import { expect } from 'chai';
 import { locateInstalledProgram } from '../../src/adapters/package/context';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { ImageClient } from '../../src/adapters/swarm/images';
-import { PACKAGE_FOLDER, version } from '../../src/adapters/version';
+import { PACKAGE_DIRECTORY, version } from '../../src/adapters/version';
 import * as Image from '../../src/cli/commands/image';
 import { runCli } from '../../src/cli/main';
 import { type CliOutput } from '../../src/cli/text/output';
@@ -76,7 +76,7 @@ describe('pgswarm image', () => {
         mkdirSync(dirname(join(program, path)), { recursive: true });
         writeFileSync(join(program, path), text);
       }
-      const own = join(PACKAGE_FOLDER, 'manifests/image');
+      const own = join(PACKAGE_DIRECTORY, 'manifests/image');
       cpSync(own, join(program, 'manifests/image'), { recursive: true });
     });
 

@@ -37,7 +37,7 @@ describe('cluster keys', () => {
     expect([keys.control, keys.replication, keys.owner]).to.deep.equal([
       ...[bytes(next), next.replication, next.owner],
     ]);
-    expect(keys.ofCertificates).to.deep.equal(bytes(present));
+    expect(keys.certificateKey).to.deep.equal(bytes(present));
     expect(readFileSync(passfile, 'utf8')).to.equal(
       `*:*:*:pgswarm_replication:${next.replication}\n`,
     );

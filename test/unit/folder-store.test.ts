@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { expect } from 'chai';
 import sinon from 'sinon';
-import { FolderStore } from '../../src/adapters/remote/folder-store';
+import { FileSystemStore } from '../../src/adapters/remote/file-system-store';
 import { failureOf } from '../support/failure';
 
 const DATA = Buffer.from('data');
@@ -11,10 +11,10 @@ const errno = (code: string): Error => Object.assign(new Error(code), { code });
 
 describe('FolderStore', () => {
   let root: string;
-  let store: FolderStore;
+  let store: FileSystemStore;
   beforeEach(async () => {
     root = await fs.mkdtemp(join(tmpdir(), 'pgswarm-folder-'));
-    store = new FolderStore(root);
+    store = new FileSystemStore(root);
     await store.put('c/1/a', DATA);
     await store.put('c/2/a', DATA);
   });

@@ -20,11 +20,11 @@ describe('the cause of a failed start', () => {
     messages.add(entry('FATAL', 'client backend', 'password authentication failed'));
     messages.add(entry('LOG', 'postmaster', 'could not bind IPv4 address: Address already in use'));
     messages.add(entry('FATAL', 'postmaster', 'could not create any TCP/IP sockets'));
-    expect(messages.ofStart).to.equal(
+    expect(messages.startupError).to.equal(
       'could not bind IPv4 address: Address already in use; could not create any TCP/IP sockets',
     );
     messages.clear();
-    expect(messages.ofStart).to.equal('PostgreSQL exited without logging an error');
+    expect(messages.startupError).to.equal('PostgreSQL exited without logging an error');
   });
 });
 

@@ -30,12 +30,12 @@ class Leader {
       }
       const observation = buildObservation(this.memory, this.#nowMs);
       const situation = { ...pair, record, observation, nowMs: this.#nowMs };
-      this.recorder.decided(this.memory, decide(situation), situation);
+      this.recorder.recordDecision(this.memory, decide(situation), situation);
     }
   }
 
   note(event: Parameters<typeof applyMemoryEvent>[1]): void {
-    this.recorder.noted(this.memory, event, this.#nowMs);
+    this.recorder.recordEvent(this.memory, event, this.#nowMs);
     this.memory = applyMemoryEvent(this.memory, event, this.#nowMs);
   }
 

@@ -8,7 +8,7 @@ import { gzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import { pack } from 'tar-stream';
 import { createLogger } from 'winston';
-import { FolderStore } from '../../src/adapters/remote/folder-store';
+import { FileSystemStore } from '../../src/adapters/remote/file-system-store';
 import { OffSiteRepository } from '../../src/adapters/remote/off-site-repository';
 import { runCli } from '../../src/cli/main';
 import { formatSegmentName, SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
@@ -43,7 +43,7 @@ interface Upload {
 
 describe('reading an off-site store', () => {
   let root: string;
-  let store: FolderStore;
+  let store: FileSystemStore;
 
   const put = async (item: string, content: Buffer, upload: Upload = {}) => {
     const { key = KEY, database = '7', run = 'a', parts = 2, omit } = upload;
@@ -125,7 +125,7 @@ describe('reading an off-site store', () => {
   beforeEach(async () => {
     root = mkdtempSync(join(tmpdir(), 'pgswarm-store-'));
     mkdirSync(join(root, 'store'));
-    store = new FolderStore(join(root, 'store'));
+    store = new FileSystemStore(join(root, 'store'));
     await Promise.all([backup(1, 2), segment(1, 2), segment(1, 3)]);
   });
 

@@ -360,7 +360,7 @@ describe('retention on an archive volume', () => {
       theirs.use(SYSTEM);
       const peers: PeerBackupClient = {
         listBackups: async () => {
-          await theirs.lookAfter().catch(() => undefined);
+          await theirs.runWorkersOnce().catch(() => undefined);
           return theirs.ids(SYSTEM);
         },
         listBackupFiles: async (_, id) => await theirs.files(id),
@@ -403,9 +403,9 @@ describe('retention on an archive volume', () => {
     it('does not copy expired backups again, and fetches their metadata only once', async () => {
       const [own, peer] = [await four(), await four()];
       const backups = backupsOf(own, peer);
-      await backups.lookAfter();
-      await backups.lookAfter();
-      await backups.lookAfter();
+      await backups.runWorkersOnce();
+      await backups.runWorkersOnce();
+      await backups.runWorkersOnce();
       expect(own.folders).to.deep.equal(['c', 'd']);
       expect(asked).to.deep.equal(['a/backup.json', 'b/backup.json']);
       backups.close();
@@ -415,9 +415,9 @@ describe('retention on an archive volume', () => {
       const [own, peer] = [await volume(), await four()];
       await own.wal(...range(0, 12));
       const backups = backupsOf(own, peer);
-      await backups.lookAfter();
+      await backups.runWorkersOnce();
       expect(own.folders).to.deep.equal(['c', 'd']);
-      await backups.lookAfter();
+      await backups.runWorkersOnce();
       expect(own.folders).to.deep.equal(['c', 'd']);
       expect(backups.listed.map(({ retention }) => retention)).to.deep.equal([
         'kept: required by incremental backup d',
@@ -431,10 +431,10 @@ describe('retention on an archive volume', () => {
       await own.backup('e', 9);
       await peer.backup('f', 10, { parent: 'd' });
       const backups = backupsOf(own, peer, 'f/data/PG_VERSION');
-      await backups.lookAfter();
+      await backups.runWorkersOnce();
       expect(own.folders).to.deep.equal(['c', 'd', 'e']);
       asked.splice(0);
-      await backups.lookAfter();
+      await backups.runWorkersOnce();
       expect(own.folders).to.deep.equal(['c', 'd', 'e']);
       expect(asked.filter((path) => !path.startsWith('f/'))).to.deep.equal([]);
       backups.close();
@@ -444,10 +444,10 @@ describe('retention on an archive volume', () => {
       const [own, peer] = [await volume(), await four()];
       const backups = backupsOf(own, peer);
       own.isPaused = true;
-      await backups.lookAfter();
+      await backups.runWorkersOnce();
       expect(own.folders).to.deep.equal([]);
       own.isPaused = false;
-      await backups.lookAfter();
+      await backups.runWorkersOnce();
       expect(own.folders).to.deep.equal(['c', 'd']);
       backups.close();
     });
@@ -461,7 +461,7 @@ describe('retention on an archive volume', () => {
         replayedLsn: null,
         leaderMs: null,
       });
-      await backups.lookAfter();
+      await backups.runWorkersOnce();
       expect(own.folders).to.deep.equal(['a', 'b', 'c', 'd']);
       backups.close();
     });

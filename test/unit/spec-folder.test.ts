@@ -8,20 +8,20 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
-import { SpecFolderWatcher } from '../../src/operator/folder/spec-folder';
+import { SpecDirectoryWatcher } from '../../src/operator/folder/spec-folder';
 import { eventually } from '../support/eventually';
 import { spec } from '../support/world';
 
 describe('a watched folder', () => {
   let folder: string;
-  let watched: SpecFolderWatcher;
+  let watched: SpecDirectoryWatcher;
   const accepted: string[] = [];
   const path = (name = 'orders.yaml'): string => join(folder, name);
 
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), 'pgswarm-folder-'));
     accepted.length = 0;
-    watched = new SpecFolderWatcher(folder, {
+    watched = new SpecDirectoryWatcher(folder, {
       log: createLogger({ silent: true }),
       validate: async (file) => ({
         spec: spec({ primary: await readFile(file, 'utf8') }),

@@ -157,7 +157,7 @@ export class ControlClient implements ControlPort {
   ): Promise<string> {
     this.#forget(leader);
     const { othersMs, allMs } = this.#timeouts;
-    const left = { ...request, timeoutMs: allMs - othersMs };
+    const requestWithRemainingTime = { ...request, timeoutMs: allMs - othersMs };
     const late = asked.then((answer) => {
       if (answer.status !== OK) throw responseError(leader, answer);
       // If another operator has responded as the leader in the meantime, keep its address.
@@ -166,7 +166,9 @@ export class ControlClient implements ControlPort {
     });
     const others = this.#directory.endpoints().then((all) => {
       const rest = all.filter((endpoint) => !isSameHostPort(endpoint, leader));
-      return firstSuccessful(rest.map((endpoint) => this.#askOne(endpoint, left, leader)));
+      return firstSuccessful(
+        rest.map((endpoint) => this.#askOne(endpoint, requestWithRemainingTime, leader)),
+      );
     });
     return await firstSuccessful([late, others]);
   }
@@ -198,14 +200,14 @@ export class ControlClient implements ControlPort {
   ): Promise<string> {
     const answer = await this.#exchange.ask(endpoint, request);
     if (answer.status === OK) return this.#accept(endpoint, answer);
-    const named = parseLeaderRedirect(answer);
-    const isOther = named !== null && !isSameHostPort(named, endpoint);
-    if (!isOther || (awaited !== undefined && isSameHostPort(named, awaited))) {
+    const redirectTarget = parseLeaderRedirect(answer);
+    const isOther = redirectTarget !== null && !isSameHostPort(redirectTarget, endpoint);
+    if (!isOther || (awaited !== undefined && isSameHostPort(redirectTarget, awaited))) {
       throw responseError(endpoint, answer);
     }
-    const second = await this.#exchange.ask(named, request);
-    if (second.status !== OK) throw responseError(named, second);
-    return this.#accept(named, second);
+    const second = await this.#exchange.ask(redirectTarget, request);
+    if (second.status !== OK) throw responseError(redirectTarget, second);
+    return this.#accept(redirectTarget, second);
   }
 
   #accept(endpoint: HostPort, { body }: SignedResponse): string {

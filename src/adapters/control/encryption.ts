@@ -34,9 +34,13 @@ function findKeyByIdentity(
   identity: string,
   keysOf: (name: string) => SigningKeys | null,
 ): Buffer | null {
-  const [name = '', mark] = identity.split('#', 2);
+  const [name = '', fingerprint] = identity.split('#', 2);
   const keys = toKeyList(keysOf(name));
-  return (mark === undefined ? keys[0] : keys.find((key) => keyFingerprint(key) === mark)) ?? null;
+  return (
+    (fingerprint === undefined
+      ? keys[0]
+      : keys.find((key) => keyFingerprint(key) === fingerprint)) ?? null
+  );
 }
 
 /**

@@ -52,7 +52,7 @@ export function errorToResponse(error: unknown, component = 'operator'): JsonRes
  */
 export function withErrorHandling(
   log: Log,
-  answer: (request: IncomingMessage, response: ServerResponse) => void | Promise<void>,
+  handler: (request: IncomingMessage, response: ServerResponse) => void | Promise<void>,
   toResponse: (error: unknown) => JsonResponse = errorToResponse,
 ): RequestListener {
   const handleSafely = async (
@@ -60,7 +60,7 @@ export function withErrorHandling(
     response: ServerResponse,
   ): Promise<void> => {
     try {
-      await answer(request, response);
+      await handler(request, response);
     } catch (error) {
       const path = request.url ?? '';
       if (!response.destroyed) logRequestFailure(log, path, error);

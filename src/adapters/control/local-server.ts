@@ -68,15 +68,15 @@ export function openLocalServer(
  */
 export const createLeaderDispatcher =
   (ports: LocalServerPorts) =>
-  async (question: ApiRequest): Promise<JsonResponse> => {
+  async (apiRequest: ApiRequest): Promise<JsonResponse> => {
     try {
-      const elsewhere = ports.notLeader();
-      if (elsewhere !== null) return await forwardToLeader(ports, elsewhere, question);
-      return await dispatchRequest(ports.routes, question, (error) => {
-        logRequestFailure(ports.log, question.path, error);
+      const redirect = ports.notLeader();
+      if (redirect !== null) return await forwardToLeader(ports, redirect, apiRequest);
+      return await dispatchRequest(ports.routes, apiRequest, (error) => {
+        logRequestFailure(ports.log, apiRequest.path, error);
       });
     } catch (error) {
-      logRequestFailure(ports.log, question.path, error);
+      logRequestFailure(ports.log, apiRequest.path, error);
       return errorToResponse(error);
     }
   };

@@ -148,11 +148,11 @@ export class PeerClient {
    */
   async listArchive(peer: string): Promise<ArchivedWalInventory | null> {
     const body = JSON.stringify({ to: peer });
-    const question = { path: ARCHIVE_PATH, body, timeoutMs: PEER_TIMEOUT_MS };
+    const query = { path: ARCHIVE_PATH, body, timeoutMs: PEER_TIMEOUT_MS };
     const causes: string[] = [];
     for (const host of await this.#resolveAddresses(peer)) {
       try {
-        const answer = await this.#exchange.ask({ host, port: this.#port }, question);
+        const answer = await this.#exchange.ask({ host, port: this.#port }, query);
         if (answer.status === OK) return JSON.parse(answer.body) as ArchivedWalInventory | null;
         causes.push(`${host} returned HTTP ${answer.status}`);
       } catch (error) {
@@ -173,12 +173,12 @@ export class PeerClient {
     signal: AbortSignal,
   ): Promise<ArchivedFile | 'absent' | 'unreachable'> {
     const body = JSON.stringify({ ...wanted, to: peer });
-    const question = { path: ARCHIVED_FILE_PATH, body, timeoutMs: FILE_TIMEOUT_MS, signal };
+    const query = { path: ARCHIVED_FILE_PATH, body, timeoutMs: FILE_TIMEOUT_MS, signal };
     // Errors are discarded because the caller only needs to know that it must try another source.
     // `listArchive` reports why a peer is unreachable.
     for (const host of await this.#resolveAddresses(peer).catch(() => [])) {
       const answer = await this.#exchange
-        .askForFile({ host, port: this.#port }, question)
+        .askForFile({ host, port: this.#port }, query)
         .catch(() => null);
       if (answer?.status === NOT_FOUND) return 'absent';
       if (answer?.status !== OK || answer.content === null) continue;
@@ -226,10 +226,10 @@ export class PeerClient {
     signal: AbortSignal,
   ): Promise<Readable> {
     const body = JSON.stringify({ to: peer, id, path });
-    const question = { path: BACKUP_FILE_PATH, body, timeoutMs: BACKUP_FILE_TIMEOUT_MS, signal };
+    const query = { path: BACKUP_FILE_PATH, body, timeoutMs: BACKUP_FILE_TIMEOUT_MS, signal };
     const [host] = await this.#resolveAddresses(peer);
     if (host === undefined) throw unknownPeerError(peer);
-    const answer = await this.#exchange.askForFile({ host, port: this.#port }, question);
+    const answer = await this.#exchange.askForFile({ host, port: this.#port }, query);
     if (answer.content !== null) return answer.content;
     throw new OperatingError(
       'transient',
@@ -241,7 +241,7 @@ export class PeerClient {
   async #askOne(
     peer: string,
     path: string,
-    question: Readonly<Record<string, string>>,
+    query: Readonly<Record<string, string>>,
     signal?: AbortSignal,
   ): Promise<SignedResponse> {
     const [host] = await this.#resolveAddresses(peer);
@@ -250,7 +250,7 @@ export class PeerClient {
       { host, port: this.#port },
       {
         path,
-        body: JSON.stringify({ ...question, to: peer }),
+        body: JSON.stringify({ ...query, to: peer }),
         timeoutMs: FILE_TIMEOUT_MS,
         answerBytesMax: LIST_BYTES_MAX,
         ...(signal === undefined ? {} : { signal }),
@@ -297,20 +297,20 @@ export class PeerClient {
     const body = JSON.stringify(request);
     const askAt = (address: string): Promise<PeerResponse> => this.#askAt(address, body, signal);
     const known = this.#cachedAddresses.get(request.to) ?? [];
-    const remembered = new Map(known.map((address) => [address, askAt(address)]));
+    const cachedAttempts = new Map(known.map((address) => [address, askAt(address)]));
     const lookedUp = unlessAborted(signal, this.#lookUp(request.to)).then((addresses) =>
-      Promise.any(addresses.map((address) => remembered.get(address) ?? askAt(address))),
+      Promise.any(addresses.map((address) => cachedAttempts.get(address) ?? askAt(address))),
     );
-    return [...remembered.values(), lookedUp];
+    return [...cachedAttempts.values(), lookedUp];
   }
 
   async #askAt(address: string, body: string, signal: AbortSignal): Promise<PeerResponse> {
     const endpoint = { host: address, port: this.#port };
-    const question = { path: PROMISE_PATH, body, timeoutMs: PEER_TIMEOUT_MS, signal };
-    const exchanged = this.#exchange.ask(endpoint, question).catch((error: unknown) => {
+    const query = { path: PROMISE_PATH, body, timeoutMs: PEER_TIMEOUT_MS, signal };
+    const exchanged = this.#exchange.ask(endpoint, query).catch((error: unknown) => {
       if (signal.aborted) throw error;
       // A keep-alive connection may have gone stale. Retry once on a new connection.
-      return this.#exchange.ask(endpoint, question);
+      return this.#exchange.ask(endpoint, query);
     });
     const answer = await unlessAborted(signal, exchanged);
     if (answer.status === OK)

@@ -65,7 +65,7 @@ export interface PeerServerPorts {
 /** Endpoints use a separate key that only gives access to routing information. */
 export interface EndpointsPort {
   readonly key: SigningKeys;
-  answer(question: EndpointRouteRequest, signal: AbortSignal): Promise<EndpointRouteResponse>;
+  answer(payload: EndpointRouteRequest, signal: AbortSignal): Promise<EndpointRouteResponse>;
 }
 
 export interface EndpointRouteRequest {
@@ -120,8 +120,8 @@ export interface ArchivedFile {
 /** Creates the server. The caller should listen on PEER_PORT on all addresses. */
 export function createPeerServer(ports: PeerServerPorts): Server {
   return createSignedServer({
-    keyOf: (who) => Promise.resolve(keyOf(ports, who)),
-    knownKeyOf: (who) => keyOf(ports, who),
+    keyOf: (who) => Promise.resolve(findSigningKeys(ports, who)),
+    knownKeyOf: (who) => findSigningKeys(ports, who),
     answer: async (request) =>
       request.cluster === ports.cluster
         ? await handlePeerRequest(ports, request)
@@ -131,7 +131,10 @@ export function createPeerServer(ports: PeerServerPorts): Server {
   });
 }
 
-function keyOf({ cluster, key, endpoints }: PeerServerPorts, who: string): SigningKeys | null {
+function findSigningKeys(
+  { cluster, key, endpoints }: PeerServerPorts,
+  who: string,
+): SigningKeys | null {
   if (who === cluster) return key;
   return who === endpointIdentity(cluster) ? (endpoints?.key ?? null) : null;
 }
@@ -142,9 +145,9 @@ async function handleEndpointRequest(
 ): Promise<JsonResponse> {
   if (endpoints === undefined)
     throw invalidRequestError('This server does not accept requests from endpoints.');
-  const question = (parseJsonBody(body) ?? {}) as Readonly<Record<string, unknown>>;
-  const { known = null, isHeld } = question;
-  if (requireStringField(question, 'to') !== server) {
+  const payload = (parseJsonBody(body) ?? {}) as Readonly<Record<string, unknown>>;
+  const { known = null, isHeld } = payload;
+  if (requireStringField(payload, 'to') !== server) {
     return errorResponse(
       HTTP_MISDIRECTED_REQUEST,
       'OtherServer',
@@ -154,17 +157,17 @@ async function handleEndpointRequest(
   if (path !== ROUTE_PATH) {
     return errorResponse(404, 'UnknownQuestion', `Endpoints can only access ${ROUTE_PATH}.`);
   }
-  const endpoint = requireStringField(question, 'endpoint');
-  const asked = { endpoint, known: isString(known) ? known : null, isHeld: isHeld === true };
-  return jsonResponse(await endpoints.answer(asked, signal));
+  const endpoint = requireStringField(payload, 'endpoint');
+  const routeRequest = { endpoint, known: isString(known) ? known : null, isHeld: isHeld === true };
+  return jsonResponse(await endpoints.answer(routeRequest, signal));
 }
 
 async function handlePeerRequest(
   { server, onPromise, onSuperuser, archive, backups }: PeerServerPorts,
   { path, body }: AuthenticatedRequest,
 ): Promise<JsonResponse | FileResponse> {
-  const question = (parseJsonBody(body) ?? {}) as Readonly<Record<string, unknown>>;
-  const { to } = question;
+  const payload = (parseJsonBody(body) ?? {}) as Readonly<Record<string, unknown>>;
+  const { to } = payload;
   if (!isString(to))
     throw invalidRequestError('The request must name the target server in the `to` field.');
   if (to !== server) {
@@ -176,27 +179,27 @@ async function handlePeerRequest(
   }
   switch (path) {
     case PROMISE_PATH:
-      return jsonResponse(onPromise(parsePromiseRequest(question)));
+      return jsonResponse(onPromise(parsePromiseRequest(payload)));
     case ARCHIVE_PATH:
       return jsonResponse(archive.holdings());
     case ARCHIVED_FILE_PATH:
-      return await serveArchivedFile(archive, question);
+      return await serveArchivedFile(archive, payload);
     case BACKUPS_PATH:
-      return jsonResponse(backups.ids(requireStringField(question, 'systemIdentifier')));
+      return jsonResponse(backups.ids(requireStringField(payload, 'systemIdentifier')));
     case BACKUP_FILES_PATH:
       return jsonResponse(
-        await backups.files(requireStringField(question, 'id'), parseScope(question)),
+        await backups.files(requireStringField(payload, 'id'), parseScope(payload)),
       );
     case BACKUP_FILE_PATH:
       return await serveBackupFile(
         backups,
-        requireStringField(question, 'id'),
-        requireStringField(question, 'path'),
+        requireStringField(payload, 'id'),
+        requireStringField(payload, 'path'),
       );
     case SUPERUSER_PATH:
       await onSuperuser?.({
-        id: requireStringField(question, 'id'),
-        by: requireStringField(question, 'by'),
+        id: requireStringField(payload, 'id'),
+        by: requireStringField(payload, 'by'),
       });
       return jsonResponse({});
     default:
@@ -210,10 +213,10 @@ async function handlePeerRequest(
 
 async function serveArchivedFile(
   archive: ArchivePort,
-  question: Readonly<Record<string, unknown>>,
+  payload: Readonly<Record<string, unknown>>,
 ): Promise<JsonResponse | FileResponse> {
-  const file = requireStringField(question, 'file');
-  const found = await archive.open(file, requireStringField(question, 'systemIdentifier'));
+  const file = requireStringField(payload, 'file');
+  const found = await archive.open(file, requireStringField(payload, 'systemIdentifier'));
   if (found === null)
     return errorResponse(404, 'NotArchived', `The file ${file} is not in this server's archive.`);
   const { stored, bytes, stream } = found;
@@ -235,8 +238,8 @@ async function serveBackupFile(
 const parseScope = ({ scope }: Readonly<Record<string, unknown>>): FileListScope =>
   scope === 'metadata' ? scope : 'all';
 
-function requireStringField(question: Readonly<Record<string, unknown>>, name: string): string {
-  const value = question[name];
+function requireStringField(payload: Readonly<Record<string, unknown>>, name: string): string {
+  const value = payload[name];
   if (isString(value)) return value;
   throw invalidRequestError(`The request is missing the required field \`${name}\`.`);
 }

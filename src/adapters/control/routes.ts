@@ -37,11 +37,11 @@ export async function dispatchRequest(
 }
 
 function match(pattern: string, path: string): Readonly<Record<string, string>> | null {
-  const [wanted, given] = [pattern.split('/'), path.split('/')];
-  if (wanted.length !== given.length) return null;
+  const [patternSegments, pathSegments] = [pattern.split('/'), path.split('/')];
+  if (patternSegments.length !== pathSegments.length) return null;
   const params: Record<string, string> = {};
-  for (const [index, part] of wanted.entries()) {
-    const value = decodePathSegment(given[index] ?? '');
+  for (const [index, part] of patternSegments.entries()) {
+    const value = decodePathSegment(pathSegments[index] ?? '');
     if (part.startsWith(':')) params[part.slice(1)] = value;
     else if (part !== value) return null;
   }

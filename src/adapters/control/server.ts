@@ -104,11 +104,11 @@ async function handleWatch(
   ports: ControlServerPorts,
   { cluster, body, signal }: AuthenticatedRequest,
 ): Promise<JsonResponse> {
-  const question = parseJsonBody(body) as { readonly cluster: string } & WatchRequest;
-  requireSameCluster(cluster, question);
-  const elsewhere = ports.notLeader();
-  if (elsewhere !== null) return jsonResponse(elsewhere, NOT_LEADER);
-  const { server, digest, bootId } = question;
+  const payload = parseJsonBody(body) as { readonly cluster: string } & WatchRequest;
+  requireSameCluster(cluster, payload);
+  const redirect = ports.notLeader();
+  if (redirect !== null) return jsonResponse(redirect, NOT_LEADER);
+  const { server, digest, bootId } = payload;
   const ended = createTimeoutSignal(WATCH_TIMEOUT_MS, signal);
   const answer = await ports.waitForChange(
     cluster,
@@ -119,8 +119,8 @@ async function handleWatch(
 }
 
 /** A cluster's key authorizes requests about that cluster only. */
-function requireSameCluster(cluster: string, question: { readonly cluster: string } | null): void {
-  if (question?.cluster === cluster) return;
+function requireSameCluster(cluster: string, payload: { readonly cluster: string } | null): void {
+  if (payload?.cluster === cluster) return;
   const text = `The request is signed with the key of cluster ${cluster}, but refers to a different cluster.`;
   throw new OperatingError('refused', 'ForeignCluster', text);
 }
@@ -129,13 +129,13 @@ async function handleForwardedRequest(
   ports: ControlServerPorts,
   { path, body }: AuthenticatedRequest,
 ): Promise<JsonResponse> {
-  const elsewhere = ports.notLeader();
-  if (elsewhere !== null) return jsonResponse(elsewhere, NOT_LEADER);
-  const question = parseJsonBody(body) as { method: string; body: unknown };
+  const redirect = ports.notLeader();
+  if (redirect !== null) return jsonResponse(redirect, NOT_LEADER);
+  const payload = parseJsonBody(body) as { method: string; body: unknown };
   const inner = path.startsWith(`${FORWARDED_PATH_PREFIX}/`)
     ? path.slice(FORWARDED_PATH_PREFIX.length)
     : path;
-  return dispatchRequest(ports.routes, { ...question, path: inner }, (error) =>
+  return dispatchRequest(ports.routes, { ...payload, path: inner }, (error) =>
     logRequestFailure(ports.log, inner, error),
   );
 }

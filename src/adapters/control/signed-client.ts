@@ -100,13 +100,13 @@ export class SignedHttpClient {
   }
 
   /** Rejects on a timeout, a connection error or an invalid response signature. */
-  async ask(endpoint: HostPort, question: SignedRequestOptions): Promise<SignedResponse> {
+  async ask(endpoint: HostPort, options: SignedRequestOptions): Promise<SignedResponse> {
     const read: ResponseReader<SignedResponse> = async (response, nonce, key) => {
-      const body = await readBody(response, question.answerBytesMax);
+      const body = await readBody(response, options.answerBytesMax);
       return verifyResponse(response, { endpoint, nonce, body, key });
     };
-    return await runWithTimeout(question.timeoutMs, signalsOf(question), (limit) =>
-      this.#exchange(endpoint, question, limit, read),
+    return await runWithTimeout(options.timeoutMs, signalsOf(options), (limit) =>
+      this.#exchange(endpoint, options, limit, read),
     );
   }
 
@@ -117,11 +117,11 @@ export class SignedHttpClient {
    */
   async askForFile(
     endpoint: HostPort,
-    question: SignedRequestOptions,
+    options: SignedRequestOptions,
   ): Promise<SignedResponse & { readonly content: Readable | null }> {
     // The timeout also covers reading the content.
-    const { signal, timer } = startTimeout(question.timeoutMs, signalsOf(question));
-    return await this.#exchange(endpoint, question, signal, async (response, nonce, key) => {
+    const { signal, timer } = startTimeout(options.timeoutMs, signalsOf(options));
+    return await this.#exchange(endpoint, options, signal, async (response, nonce, key) => {
       const metadata = response.headers[FILE_METADATA_HEADER];
       const isFile = typeof metadata === 'string';
       const body = isFile ? metadata : await readBody(response);
@@ -150,15 +150,15 @@ export class SignedHttpClient {
   ): Promise<T> {
     const nonce = randomBytes(NONCE_BYTES).toString('hex');
     const name = `${endpoint.host}:${endpoint.port}`;
-    const ways = this.#orderTransports(name);
-    for (const [index, way] of ways.entries()) {
+    const transports = this.#orderTransports(name);
+    for (const [index, way] of transports.entries()) {
       try {
         const response = await this.#send(endpoint, { path, body, nonce, signal }, way);
         const answer = await read(response, nonce, way.key);
         this.#rememberTransport(name, way);
         return answer;
       } catch (error) {
-        if (index === ways.length - 1 || !isTransportRejected(error, way)) throw error;
+        if (index === transports.length - 1 || !isTransportRejected(error, way)) throw error;
       }
     }
     throw new Error('could not sign the request: no key is available');
@@ -166,9 +166,10 @@ export class SignedHttpClient {
 
   #rememberTransport(name: string, way: Transport): void {
     const before = this.#lastTransports.get(name);
-    const isAsBefore = !way.isEncrypted && before?.way === way;
-    const isRetried = isAsBefore && performance.now() - before.atMs >= TLS_RETRY_MS;
-    if (!isAsBefore || isRetried) this.#lastTransports.set(name, { way, atMs: performance.now() });
+    const isStillPlaintext = !way.isEncrypted && before?.way === way;
+    const isRetried = isStillPlaintext && performance.now() - before.atMs >= TLS_RETRY_MS;
+    if (!isStillPlaintext || isRetried)
+      this.#lastTransports.set(name, { way, atMs: performance.now() });
   }
 
   /**
@@ -181,15 +182,15 @@ export class SignedHttpClient {
     const last = this.#lastTransports.get(name);
     if (last === undefined) return this.#transports;
     const ageMs = performance.now() - last.atMs;
-    const [isPlainEnough, isEncryptedStill] = last.way.isEncrypted
+    const [skipsTls, requiresTls] = last.way.isEncrypted
       ? [false, ageMs < TLS_ONLY_MS]
       : [ageMs < TLS_RETRY_MS, false];
-    const ways = this.#transports.filter(
-      ({ isEncrypted }) => !(isPlainEnough && isEncrypted) && !(isEncryptedStill && !isEncrypted),
+    const transports = this.#transports.filter(
+      ({ isEncrypted }) => !(skipsTls && isEncrypted) && !(requiresTls && !isEncrypted),
     );
     const rank = ({ key, isEncrypted }: Transport): number =>
       Number(!isEncrypted) * 2 + Number(key !== last.way.key);
-    return ways.toSorted((a, b) => rank(a) - rank(b));
+    return transports.toSorted((a, b) => rank(a) - rank(b));
   }
 
   async #send(

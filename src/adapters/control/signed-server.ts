@@ -79,8 +79,8 @@ async function serve(
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
-  const gone = new AbortController();
-  response.once('close', () => gone.abort());
+  const disconnected = new AbortController();
+  response.once('close', () => disconnected.abort());
   const cluster = getHeader(request, CLUSTER_HEADER);
   const nonce = getHeader(request, NONCE_HEADER);
   const { method = '', url: path = '' } = request;
@@ -99,7 +99,12 @@ async function serve(
     sendJson(response, UNAUTHORIZED_RESPONSE);
     return;
   }
-  const answer = await handleAuthenticated(ports, { cluster, path, body, signal: gone.signal });
+  const answer = await handleAuthenticated(ports, {
+    cluster,
+    path,
+    body,
+    signal: disconnected.signal,
+  });
   const headers = { [SIGNATURE_HEADER]: signResponse(key, nonce, answer.status, answer.body) };
   if ('content' in answer) await sendFile(response, answer, headers);
   else sendJson(response, answer, headers);

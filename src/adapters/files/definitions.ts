@@ -16,10 +16,10 @@ export interface FieldSchema {
 }
 
 let schema: FieldSchema | null = null;
-let forms: ParameterDefinitions | null = null;
+let parameterDefinitions: ParameterDefinitions | null = null;
 
 export const clusterSchema = (): FieldSchema =>
   (schema ??= read('postgrescluster.schema.json') as FieldSchema);
 
 export const loadParameterDefinitions = (): ParameterDefinitions =>
-  (forms ??= read('postgresql-parameters.json') as ParameterDefinitions);
+  (parameterDefinitions ??= read('postgresql-parameters.json') as ParameterDefinitions);

@@ -141,7 +141,7 @@ function readErrorFinding(path: string, error: unknown): Finding {
 export function validateDocument(
   document: unknown,
   others: readonly ExistingCluster[] = [],
-  around: ValidationContext = EMPTY_VALIDATION_CONTEXT,
+  context: ValidationContext = EMPTY_VALIDATION_CONTEXT,
 ): ValidationResult {
   const kindError = checkKind(document);
   if (kindError !== null) return { spec: null, document, findings: [kindError] };
@@ -150,10 +150,10 @@ export function validateDocument(
   if (errors.length > ERRORS_MAX) return tooManyErrorsResult(document, errors);
   const faults = schemaErrorsToFindings(errors);
   const validPart = clearInvalidValues(document, faults) as Draft<PostgresCluster>;
-  const known = [...faults.map(({ finding }) => finding), ...checkSpec(validPart, others, around)];
+  const known = [...faults.map(({ finding }) => finding), ...checkSpec(validPart, others, context)];
   const findings = sortFindings([...known, ...checkWithPostgres(validPart, known)]);
   // The cast is safe because a document without errors has passed schema validation.
-  const spec = hasErrors(findings) ? null : buildSpec(document as PostgresCluster, others, around);
+  const spec = hasErrors(findings) ? null : buildSpec(document as PostgresCluster, others, context);
   return { spec, document, findings };
 }
 
@@ -163,12 +163,12 @@ function checkWithPostgres(
   known: readonly Finding[],
 ): readonly Finding[] {
   const { version, parameters = {} } = spec?.postgres ?? {};
-  const given = Object.entries(parameters).flatMap(([name, value]) =>
+  const definedParameters = Object.entries(parameters).flatMap(([name, value]) =>
     value === undefined ? [] : [[name, value] as const],
   );
-  if (version === undefined || given.length === 0) return [];
+  if (version === undefined || definedParameters.length === 0) return [];
   const path = 'spec.postgres.parameters';
-  return checkParameterValues(path, Object.fromEntries(given), {
+  return checkParameterValues(path, Object.fromEntries(definedParameters), {
     version,
     forms: loadParameterDefinitions(),
   }).filter((finding) => !known.some((other) => other.path === finding.path));
@@ -177,8 +177,8 @@ function checkWithPostgres(
 const buildSpec = (
   document: PostgresCluster,
   others: readonly ExistingCluster[],
-  around: ValidationContext,
-): Spec => withDefaults(document, chooseClusterSubnet(document.metadata.name, others, around));
+  context: ValidationContext,
+): Spec => withDefaults(document, chooseClusterSubnet(document.metadata.name, others, context));
 
 /** Reports only the first ERRORS_MAX errors, to limit processing time and output. */
 function tooManyErrorsResult(document: unknown, errors: readonly ErrorObject[]): ValidationResult {

@@ -127,21 +127,23 @@ function missingField(place: readonly string[], schema: Schema, name: string): S
 function unknownField(place: readonly string[], schema: Schema, name: string): SchemaFinding {
   const path = fieldPath(formatPath(place), name);
   const known = Object.keys(schema.properties ?? {});
-  const later = Object.hasOwn(UNSUPPORTED_FIELD_HINTS, path)
+  const unsupportedHint = Object.hasOwn(UNSUPPORTED_FIELD_HINTS, path)
     ? UNSUPPORTED_FIELD_HINTS[path]
     : undefined;
-  const meant = findClosestMatch(name, known);
+  const suggestion = findClosestMatch(name, known);
   const finding =
-    later === undefined
+    unsupportedHint === undefined
       ? errorAt(
           path,
           `unknown field ${quoteForMessage(name)}`,
-          meant === null ? `valid fields are: ${known.join(', ')}` : `did you mean \`${meant}\`?`,
+          suggestion === null
+            ? `valid fields are: ${known.join(', ')}`
+            : `did you mean \`${suggestion}\`?`,
         )
       : errorAt(
           path,
           `the field ${quoteForMessage(name)} is not supported by this version of pgswarm`,
-          `remove the field; instead, ${later}`,
+          `remove the field; instead, ${unsupportedHint}`,
         );
   return { place: [...place, name], finding };
 }
@@ -163,16 +165,17 @@ function wrongValue(error: ErrorObject, schema: Schema): Explanation {
     return wrongChoice(value, schema, error);
   }
   if (form === 'node') return wrongNode(value);
-  const said = typeof value === 'string' && value !== '' ? FORMAT_ERRORS[form]?.(value) : null;
-  return said ?? outOfBounds(error);
+  const formatError =
+    typeof value === 'string' && value !== '' ? FORMAT_ERRORS[form]?.(value) : null;
+  return formatError ?? outOfBounds(error);
 }
 
 function wrongNode(value: unknown): Explanation {
-  const given = Object.keys(value as object);
+  const selectors = Object.keys(value as object);
   const hint = 'specify exactly one of `hostname`, `id` and `labels`';
-  if (given.length === 0) return { message: 'no node is specified', hint };
+  if (selectors.length === 0) return { message: 'no node is specified', hint };
   return {
-    message: `the node is specified in ${given.length} different ways: ${given.join(', ')}`,
+    message: `the node is specified in ${selectors.length} different ways: ${selectors.join(', ')}`,
     hint,
   };
 }
@@ -196,27 +199,29 @@ function jsonType(value: unknown): string {
 }
 
 function wrongType(value: unknown, schema: Schema): Explanation {
-  const wanted = [schema.type ?? []].flat();
+  const expectedTypes = [schema.type ?? []].flat();
   const kind = jsonType(value);
   const example = formatExample(null, schema);
-  const such = example === null ? '' : `, such as ${example}`;
+  const exampleSuffix = example === null ? '' : `, such as ${example}`;
   if (kind === 'null') {
     return {
       message: 'the field has no value',
-      hint: `specify a value${such}, or remove the field`,
+      hint: `specify a value${exampleSuffix}, or remove the field`,
     };
   }
   const found = typeof value === 'number' ? `the number ${value}` : describeType(kind);
-  const message = `expected ${wanted.map(describeType).join(' or ')}, but found ${found}`;
+  const message = `expected ${expectedTypes.map(describeType).join(' or ')}, but found ${found}`;
   return {
     message,
-    hint: quotingHint(value, wanted) ?? `specify ${wanted.map(describeType).join(' or ')}${such}`,
+    hint:
+      quotingHint(value, expectedTypes) ??
+      `specify ${expectedTypes.map(describeType).join(' or ')}${exampleSuffix}`,
   };
 }
 
 /** Returns a hint if an integer was quoted, which makes it a string in YAML. */
-function quotingHint(value: unknown, wanted: readonly string[]): string | null {
-  if (wanted.includes('integer') && typeof value === 'string' && /^\d+$/.test(value)) {
+function quotingHint(value: unknown, expectedTypes: readonly string[]): string | null {
+  if (expectedTypes.includes('integer') && typeof value === 'string' && /^\d+$/.test(value)) {
     return `remove the quotation marks around ${value}`;
   }
   return null;
@@ -228,8 +233,8 @@ function wrongChoice(value: unknown, schema: Schema, error: ErrorObject): Explan
   const shown =
     typeof value === 'object' && value !== null ? describeType(jsonType(value)) : String(value);
   // Do not suggest a similar spelling for numbers: 19 is not a typo for 15.
-  const meant = typeof value === 'number' ? null : findClosestMatch(shown, allowed);
-  const hint = `use ${(meant === null ? allowed : [meant]).join(' or ')}`;
+  const suggestion = typeof value === 'number' ? null : findClosestMatch(shown, allowed);
+  const hint = `use ${(suggestion === null ? allowed : [suggestion]).join(' or ')}`;
   return { message: `invalid value ${quoteForMessage(shown)}`, hint };
 }
 

@@ -58,15 +58,15 @@ const checkQuoting: LineCheck = (line) => {
 /** Returns null if no known cause matches. `at` is the zero-based line of the parser error. */
 export function diagnoseYamlError(lines: readonly string[], at: number): YamlDiagnosis | null {
   const before = lines.findLastIndex((line, index) => index < at && /^\s*[^\s#]/.test(line));
-  const judged: readonly (readonly [number, LineCheck])[] = [
+  const checks: readonly (readonly [number, LineCheck])[] = [
     [at, checkUnicodeSpace],
     [before, checkUnicodeSpace],
     [at, checkQuoting],
     [before, checkSpaceAfterColon],
     [at, checkSpaceAfterColon],
   ];
-  for (const [line, judge] of judged) {
-    const cause = judge(lines[line] ?? '');
+  for (const [line, check] of checks) {
+    const cause = check(lines[line] ?? '');
     if (cause !== null) return { line, ...cause };
   }
   return null;

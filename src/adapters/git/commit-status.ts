@@ -24,9 +24,9 @@ const TIMEOUT_MS = 10_000;
 export async function postCommitStatus(
   url: string,
   headerFile: string | null,
-  verdict: CommitStatus,
+  commitStatus: CommitStatus,
 ): Promise<void> {
-  const to = url.replaceAll('{commit}', verdict.commit.id);
+  const to = url.replaceAll('{commit}', commitStatus.commit.id);
   const response = await fetch(to, {
     method: 'POST',
     headers: {
@@ -34,7 +34,7 @@ export async function postCommitStatus(
       'user-agent': 'pgswarm',
       ...(headerFile === null ? {} : parseHeader(await readSecret(headerFile), headerFile)),
     },
-    body: JSON.stringify({ context: 'pgswarm', ...verdict }),
+    body: JSON.stringify({ context: 'pgswarm', ...commitStatus }),
     // Following a redirect could leak the token to a different server.
     redirect: 'error',
     signal: AbortSignal.timeout(TIMEOUT_MS),

@@ -47,10 +47,10 @@ const KNOWN_ERRORS: readonly KnownGitError[] = [
 
 export function classifyGitError(command: string, stderr: string): OperatingError {
   const known = KNOWN_ERRORS.find(({ pattern }) => pattern.test(stderr));
-  const words = summarizeStderr(stderr);
+  const summary = summarizeStderr(stderr);
   const hint = known === undefined ? '' : ` (${known.hint})`;
   const code = known?.code ?? 'GitFailed';
-  return new OperatingError('transient', code, `git ${command} failed: ${words}${hint}`);
+  return new OperatingError('transient', code, `git ${command} failed: ${summary}${hint}`);
 }
 
 /**

@@ -41,13 +41,13 @@ export interface GitDirectories {
 
 export class GitRepository {
   readonly #settings: GitSettings;
-  readonly #folders: GitDirectories;
+  readonly #directories: GitDirectories;
   #environment: Readonly<Record<string, string>> | null = null;
   #isCloned = false;
 
-  constructor(settings: GitSettings, folders: GitDirectories) {
+  constructor(settings: GitSettings, directories: GitDirectories) {
     this.#settings = settings;
-    this.#folders = folders;
+    this.#directories = directories;
   }
 
   /** Fetches the branch and returns its head commit. */
@@ -109,7 +109,7 @@ export class GitRepository {
     { head, entry, text, message }: FileReplacement,
     signal: AbortSignal,
   ): Promise<Commit> {
-    const file = join(this.#folders.cache, 'pgswarm.index');
+    const file = join(this.#directories.cache, 'pgswarm.index');
     // There is no concurrent writer, so existing files were left by a killed process.
     for (const left of [file, `${file}.lock`]) await rm(left, { force: true });
     const index = { GIT_INDEX_FILE: file };
@@ -162,7 +162,7 @@ export class GitRepository {
   async #prepare(signal: AbortSignal): Promise<void> {
     if (this.#isCloned) return;
     this.#environment = await this.#makeEnvironment();
-    const { cache } = this.#folders;
+    const { cache } = this.#directories;
     await rm(cache, { recursive: true, force: true });
     await mkdir(cache, { recursive: true, mode: 0o700 });
     await this.#git(['init', '--quiet', '--bare'], signal);
@@ -200,7 +200,7 @@ export class GitRepository {
 
   async #makeEnvironment(): Promise<Readonly<Record<string, string>>> {
     const { repository } = this.#settings;
-    const { run, cache } = this.#folders;
+    const { run, cache } = this.#directories;
     await mkdir(run, { recursive: true, mode: 0o700 });
     // A local repository may be owned by a different user. Trust it, since it was configured
     // explicitly.
@@ -256,7 +256,7 @@ export class GitRepository {
     const { repository, sshKeyFile, knownHostsFile } = this.#settings;
     if (!isSshRepository(repository) || sshKeyFile === null || knownHostsFile === null)
       return 'false';
-    const key = join(this.#folders.run, 'ssh-key');
+    const key = join(this.#directories.run, 'ssh-key');
     await writeFile(key, `${(await readSecret(sshKeyFile)).trimEnd()}\n`, { mode: 0o600 });
     await chmod(key, 0o600);
     const options = [

@@ -7,7 +7,7 @@ import { type PackagePlacement } from '../../core/building/modules';
 import { dockerfileParts, type ImageRecipe } from '../../core/building/recipe';
 import { OperatingError } from '../../core/errors';
 import { tarStream, type TarEntry } from '../files/tar';
-import { PACKAGE_FOLDER } from '../version';
+import { PACKAGE_DIRECTORY } from '../version';
 import { installedPackages } from './modules';
 
 export interface ProgramLayout {
@@ -22,7 +22,7 @@ export interface ProgramLayout {
  * Locates the compiled code and installed dependencies of the package in `folder`, which defaults
  * to the running package.
  */
-export function locateInstalledProgram(folder = PACKAGE_FOLDER): ProgramLayout {
+export function locateInstalledProgram(folder = PACKAGE_DIRECTORY): ProgramLayout {
   const compiled = join(folder, 'dist');
   if (!existsSync(join(compiled, 'main.js'))) {
     const text = `Could not find the compiled program in ${compiled}. To build it, run: npm run build`;
@@ -43,11 +43,13 @@ export function listBuildContext(
   { folder, compiled, packages }: ProgramLayout,
   recipe: Pick<ImageRecipe, 'kind'>,
 ): readonly BuildContextEntry[] {
-  const ofImage = (name: string): string => join(folder, 'manifests/image', name);
-  const dockerfile = dockerfileParts(recipe).map((name) => readFileSync(ofImage(name), 'utf8'));
+  const imageFilePath = (name: string): string => join(folder, 'manifests/image', name);
+  const dockerfile = dockerfileParts(recipe).map((name) =>
+    readFileSync(imageFilePath(name), 'utf8'),
+  );
   return [
     { path: 'Dockerfile', text: dockerfile.join('\n') },
-    ...SCRIPTS.map((name) => ({ path: name, source: ofImage(name) })),
+    ...SCRIPTS.map((name) => ({ path: name, source: imageFilePath(name) })),
     ...packages.map((each) => ({ path: each.path, source: each.folder })),
     ...FROM_PACKAGE.map((name) => ({ path: name, source: join(folder, name) })),
     { path: 'dist', source: compiled },
@@ -59,13 +61,13 @@ export const packBuildContext = (parts: readonly BuildContextEntry[]): Readable 
   tarStream(generateTarEntries(parts));
 
 async function* generateTarEntries(parts: readonly BuildContextEntry[]): AsyncGenerator<TarEntry> {
-  const folders = new Set<string>();
+  const directories = new Set<string>();
   for (const part of parts) {
     const files = 'text' in part ? [part] : walkFiles(part.path, part.source);
     for await (const file of files) {
       // List parent directories explicitly, or Docker would choose their permissions.
-      for (const path of parentDirectories(file.path).filter((each) => !folders.has(each))) {
-        folders.add(path);
+      for (const path of parentDirectories(file.path).filter((each) => !directories.has(each))) {
+        directories.add(path);
         yield { path, content: null, mode: 0o755, modifiedAt: FIXED_MTIME };
       }
       const content = 'text' in file ? Buffer.from(file.text) : await readFile(file.source);

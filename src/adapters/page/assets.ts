@@ -14,7 +14,7 @@ export interface Asset {
   readonly etag: string;
 }
 
-const FOLDER = join(__dirname, '../../../src/page');
+const PAGE_DIRECTORY = join(__dirname, '../../../src/page');
 
 const RUNBOOKS = join(__dirname, '../../../docs/runbooks');
 
@@ -32,9 +32,9 @@ const CHART_FILES = ['uPlot.iife.min.js', 'uPlot.min.css'];
 
 /** Returns the assets keyed by URL path, such as `/page.css`. */
 export function readAssets(): ReadonlyMap<string, Asset> {
-  const own = readdirSync(FOLDER)
+  const own = readdirSync(PAGE_DIRECTORY)
     .filter((name) => TYPES[extname(name)] !== undefined)
-    .map((name) => [name, join(FOLDER, name)] as const);
+    .map((name) => [name, join(PAGE_DIRECTORY, name)] as const);
   const chart = CHART_FILES.map((name) => [name, require.resolve(`uplot/dist/${name}`)] as const);
   const runbooks = (existsSync(RUNBOOKS) ? readdirSync(RUNBOOKS) : []).map(
     (name) => [`runbooks/${name}`, join(RUNBOOKS, name)] as const,

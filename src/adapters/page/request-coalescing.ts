@@ -2,7 +2,7 @@
 import { type JsonResponse } from '../control/json-http';
 import { type ApiRequest } from '../control/routes';
 
-export type ApiRequestHandler = (question: ApiRequest) => Promise<JsonResponse>;
+export type ApiRequestHandler = (request: ApiRequest) => Promise<JsonResponse>;
 
 const CACHE_MIN_MS = 400;
 /**
@@ -24,9 +24,9 @@ export function coalesceRequests(
   nowMs: () => number = () => performance.now(),
 ): ApiRequestHandler {
   const cache = new Map<string, CacheEntry>();
-  const startRequest = (question: ApiRequest, key: string): CacheEntry => {
+  const startRequest = (request: ApiRequest, key: string): CacheEntry => {
     const sinceMs = nowMs();
-    const answer = ask(question);
+    const answer = ask(request);
     const entry: CacheEntry = { answer, freshUntilMs: Infinity };
     const end = (): void => {
       const tookMs = nowMs() - sinceMs;
@@ -38,11 +38,11 @@ export function coalesceRequests(
     cache.set(key, entry);
     return entry;
   };
-  return async (question) => {
+  return async (request) => {
     for (const [key, { freshUntilMs }] of cache) {
       if (freshUntilMs <= nowMs()) cache.delete(key);
     }
-    const key = JSON.stringify(question);
-    return await (cache.get(key) ?? startRequest(question, key)).answer;
+    const key = JSON.stringify(request);
+    return await (cache.get(key) ?? startRequest(request, key)).answer;
   };
 }

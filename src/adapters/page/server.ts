@@ -39,9 +39,9 @@ const HEADERS: Readonly<Record<string, string>> = {
 
 /** Creates the server. The caller must call `listen`. */
 export function createPageServer(ports: PageServerPorts): Server {
-  const visitors = new PageHandler(ports);
+  const handler = new PageHandler(ports);
   const server = createServer(
-    withErrorHandling(ports.log, (request, response) => visitors.serve(request, response)),
+    withErrorHandling(ports.log, (request, response) => handler.serve(request, response)),
   );
   return limitConnections(server, { all: CONNECTIONS_MAX, fromOne: CONNECTIONS_MAX });
 }
@@ -70,12 +70,12 @@ class PageHandler {
       sendText(response, 405, 'This page is read-only.');
       return;
     }
-    const isKnown = this.#sessions.isOpen(request.headers.cookie, this.#nowMs());
+    const isLoggedIn = this.#sessions.isOpen(request.headers.cookie, this.#nowMs());
     if (pathname === '/') {
-      if (isKnown) this.#sendAsset(request, response, '/index.html');
+      if (isLoggedIn) this.#sendAsset(request, response, '/index.html');
       else this.#askForToken(response, false);
     } else if (pathname === '/events') {
-      if (isKnown) await this.#stream(response, searchParams.get('cluster') ?? '');
+      if (isLoggedIn) await this.#stream(response, searchParams.get('cluster') ?? '');
       else
         sendText(response, 401, 'You are not logged in. Run `pgswarm page` to get a login link.');
     } else {
@@ -84,8 +84,9 @@ class PageHandler {
   }
 
   async #logIn(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const given = new URLSearchParams(await readBody(request, LOGIN_BYTES_MAX)).get('token') ?? '';
-    if (!this.#sessions.isToken(given.trim())) {
+    const submittedToken =
+      new URLSearchParams(await readBody(request, LOGIN_BYTES_MAX)).get('token') ?? '';
+    if (!this.#sessions.isToken(submittedToken.trim())) {
       this.#ports.log.info('Rejected a web page login with an invalid token', {
         address: request.socket.remoteAddress,
       });
@@ -122,8 +123,8 @@ class PageHandler {
       );
       return;
     }
-    const gone = new AbortController();
-    response.once('close', () => gone.abort());
+    const disconnected = new AbortController();
+    response.once('close', () => disconnected.abort());
     response.writeHead(200, {
       'content-type': 'text/event-stream',
       // Disable buffering in reverse proxies.
@@ -132,7 +133,7 @@ class PageHandler {
     });
     this.#streams += 1;
     try {
-      await streamOverview(response, { ask: this.#ask, cluster, signal: gone.signal });
+      await streamOverview(response, { ask: this.#ask, cluster, signal: disconnected.signal });
     } finally {
       this.#streams -= 1;
     }

@@ -14,14 +14,14 @@ export class PageSessions {
     this.#token = token;
   }
 
-  isToken(given: string): boolean {
-    return isEqual(this.#sign(`token ${given}`), this.#sign(`token ${this.#token}`));
+  isToken(candidate: string): boolean {
+    return isEqual(this.#sign(`token ${candidate}`), this.#sign(`token ${this.#token}`));
   }
 
   /** Starts a session and returns the value of its `set-cookie` header. */
   begin(nowMs: number, isEncrypted: boolean): string {
-    const ends = String(Math.floor(nowMs / 1000) + SESSION_SECONDS);
-    const value = `${ends}.${this.#sign(`session ${ends}`)}`;
+    const expiry = String(Math.floor(nowMs / 1000) + SESSION_SECONDS);
+    const value = `${expiry}.${this.#sign(`session ${expiry}`)}`;
     const secure = isEncrypted ? '; Secure' : '';
     return `${COOKIE}=${value}; Path=/; Max-Age=${SESSION_SECONDS}; HttpOnly; SameSite=Strict${secure}`;
   }
@@ -29,8 +29,8 @@ export class PageSessions {
   /** Whether the `cookie` header contains a valid, unexpired session. */
   isOpen(cookies: string | undefined, nowMs: number): boolean {
     return (cookies ?? '').split(';').some((each) => {
-      const [, ends = '', signature = ''] = SESSION.exec(each.trim()) ?? [];
-      return isEqual(signature, this.#sign(`session ${ends}`)) && Number(ends) * 1000 > nowMs;
+      const [, expiry = '', signature = ''] = SESSION.exec(each.trim()) ?? [];
+      return isEqual(signature, this.#sign(`session ${expiry}`)) && Number(expiry) * 1000 > nowMs;
     });
   }
 

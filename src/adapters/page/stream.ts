@@ -33,13 +33,13 @@ export async function streamOverview(
     // Skip this update if the client is reading too slowly. The next update will include the
     // skipped changes.
     if (!response.writableNeedDrain) {
-      const known = status === 200 ? (JSON.parse(body) as Overview) : null;
+      const overview = status === 200 ? (JSON.parse(body) as Overview) : null;
       response.write(
-        known === null
+        overview === null
           ? `event: trouble\ndata: ${body}\n\n`
-          : `data: ${JSON.stringify(diffOverview(sent, known))}\n\n`,
+          : `data: ${JSON.stringify(diffOverview(sent, overview))}\n\n`,
       );
-      sent = known;
+      sent = overview;
     }
     await pause(everyMs, undefined, { signal }).catch(ignoreAbort);
   }

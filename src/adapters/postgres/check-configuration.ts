@@ -47,20 +47,28 @@ export async function checkSettings(
     const parsed = parseLogLine(line);
     if (parsed.kind === 'message') messages.push(parsed.entry.message);
   };
-  const ask = async (name: string, ...more: readonly string[]): Promise<string> => {
-    const asking = ['-D', scratch, '-c', `config_file=${candidate}`, ...more, '-C', name];
-    return (await runProgram('postgres', asking, { binDirectory, onLine })).trim();
+  const readParameter = async (name: string, ...more: readonly string[]): Promise<string> => {
+    const postgresArguments = [
+      '-D',
+      scratch,
+      '-c',
+      `config_file=${candidate}`,
+      ...more,
+      '-C',
+      name,
+    ];
+    return (await runProgram('postgres', postgresArguments, { binDirectory, onLine })).trim();
   };
   try {
-    requireMemory(Number(await ask(COMPUTED_PARAMETER)));
-    const libraries = await sessionLibraries(text, ask);
+    requireMemory(Number(await readParameter(COMPUTED_PARAMETER)));
+    const libraries = await sessionLibraries(text, readParameter);
     if (libraries !== null)
-      await ask(COMPUTED_PARAMETER, '-c', `shared_preload_libraries=${libraries}`);
+      await readParameter(COMPUTED_PARAMETER, '-c', `shared_preload_libraries=${libraries}`);
   } catch (error) {
     if (!(error instanceof OperatingError) || error.code !== 'ProgramFailed') throw error;
     // Errors raised before logging is initialized have no log prefix.
-    const words = messages.length === 0 ? errorMessage(error) : messages.join('; ');
-    throw settingsError(words.replaceAll(candidate, 'the settings'), error);
+    const detail = messages.length === 0 ? errorMessage(error) : messages.join('; ');
+    throw settingsError(detail.replaceAll(candidate, 'the settings'), error);
   } finally {
     await rm(scratch, { recursive: true, force: true });
   }
@@ -73,12 +81,14 @@ export async function checkSettings(
  */
 async function sessionLibraries(
   text: string,
-  ask: (name: string) => Promise<string>,
+  readParameter: (name: string) => Promise<string>,
 ): Promise<string | null> {
   const lists: string[] = [];
   for (const [name, directory] of Object.entries(SESSION_LIBRARIES)) {
     if (!text.includes(`\n${name} = `)) continue;
-    const names = (await ask(name)).split(',').map((each) => each.trim().replaceAll('"', ''));
+    const names = (await readParameter(name))
+      .split(',')
+      .map((each) => each.trim().replaceAll('"', ''));
     const paths = names.map((each) => (each.includes('/') ? each : `${directory}${each}`));
     lists.push(...paths.filter((each) => each !== directory));
   }
@@ -93,11 +103,11 @@ function requireMemory(megabytes: number): void {
   );
 }
 
-const settingsError = (words: string, cause?: unknown): OperatingError =>
+const settingsError = (detail: string, cause?: unknown): OperatingError =>
   new OperatingError(
     'refused',
     'ParameterRefused',
-    `could not apply the new PostgreSQL settings: ${words} (the previous settings were kept; fix spec.postgres.parameters)`,
+    `could not apply the new PostgreSQL settings: ${detail} (the previous settings were kept; fix spec.postgres.parameters)`,
     cause,
   );
 
@@ -107,7 +117,7 @@ export async function checkHba(connection: LocalConnection): Promise<void> {
     timeoutMs: QUERY_MAX_MS,
   });
   if (errors.length === 0) return;
-  const words = errors.map(({ line, error }) => `${line}: ${error}`).join('; ');
-  const message = `could not update pg_hba.conf: ${words} (the previous rules were kept; fix spec.postgres.hba)`;
+  const detail = errors.map(({ line, error }) => `${line}: ${error}`).join('; ');
+  const message = `could not update pg_hba.conf: ${detail} (the previous rules were kept; fix spec.postgres.hba)`;
   throw new OperatingError('refused', 'HbaRefused', message);
 }

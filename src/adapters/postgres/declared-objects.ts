@@ -57,26 +57,26 @@ export async function reconcileDeclaredObjects(
   try {
     const before = await queryRows<RoleRow>(connection, LIST_ROLES_SQL);
     for (const role of roles) await changes.runEach(roleStatements(role, found(before, role)));
-    const rolesSeen = await queryRows<RoleRow>(connection, LIST_ROLES_SQL);
+    const observedRoles = await queryRows<RoleRow>(connection, LIST_ROLES_SQL);
     for (const role of roles) {
-      const seen = found(rolesSeen, role);
-      if (seen === undefined) continue;
+      const observed = found(observedRoles, role);
+      if (observed === undefined) continue;
       // Yield to the event loop so that heartbeats are not delayed.
       await setImmediate();
-      await changes.runInTransaction(rolePrivilegeStatements(role, seen));
-      const isSetByUser = await ensurePassword(changes, seen, {
+      await changes.runInTransaction(rolePrivilegeStatements(role, observed));
+      const isSetByUser = await ensurePassword(changes, observed, {
         kind: role.password,
         password: passwordOf(role.name),
       });
       if (isSetByUser) passwordsChanged.push(role.name);
     }
-    const databasesSeen = await queryRows<ObservedDatabase>(connection, LIST_DATABASES_SQL);
+    const observedDatabases = await queryRows<ObservedDatabase>(connection, LIST_DATABASES_SQL);
     for (const database of databases) {
-      const seen = found(databasesSeen, database);
-      await changes.runEach(databaseStatements(database, seen));
-      await changes.runInTransaction(databaseSettingStatements(database, seen));
+      const observed = found(observedDatabases, database);
+      await changes.runEach(databaseStatements(database, observed));
+      await changes.runInTransaction(databaseSettingStatements(database, observed));
       changes.problems.push(
-        ...[describeLocaleMismatch(database, seen)].filter((each) => each !== null),
+        ...[describeLocaleMismatch(database, observed)].filter((each) => each !== null),
       );
     }
     for (const database of databases) await ensureExtensions(address, database, changes);
@@ -136,12 +136,12 @@ async function ensurePassword(
 ): Promise<boolean> {
   if (kind === 'none') return false;
   if (isOurs(present, password)) return false;
-  const given = settings
+  const recordedDigest = settings
     .find((each) => each.startsWith(`${VERIFIER_SETTING}=`))
     ?.slice(VERIFIER_SETTING.length + 1);
   const isSetByUser =
-    given !== LOGIN_DISABLED_MARKER &&
-    (present === null ? given !== undefined : digest(present) !== given);
+    recordedDigest !== LOGIN_DISABLED_MARKER &&
+    (present === null ? recordedDigest !== undefined : digest(present) !== recordedDigest);
   if (isSetByUser) return true;
   const verifier = scramVerifier(password);
   const role = quoteName(name);

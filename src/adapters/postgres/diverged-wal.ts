@@ -72,27 +72,27 @@ const PREPARE = /desc: PREPARE /;
  * they may amount to gigabytes.
  */
 export async function summarizeDivergedWal(
-  stretches: readonly TimelineRange[],
+  ranges: readonly TimelineRange[],
   source: WalSource,
 ): Promise<DivergedWalSummary> {
-  let beyond = EMPTY_SUMMARY;
-  for (const stretch of stretches) {
-    const numbers = await writtenSegments(stretch, source);
-    const fromLsn = firstReadable(stretch, numbers, source.segmentBytes);
-    if (fromLsn !== stretch.fromLsn) beyond = { ...beyond, isWhole: false };
+  let summary = EMPTY_SUMMARY;
+  for (const range of ranges) {
+    const numbers = await writtenSegments(range, source);
+    const fromLsn = firstReadable(range, numbers, source.segmentBytes);
+    if (fromLsn !== range.fromLsn) summary = { ...summary, isWhole: false };
     const last = numbers.at(-1);
     if (fromLsn === null || last === undefined) continue;
     const end =
-      stretch.endLsn === null ? last : segmentNumberBefore(stretch.endLsn, source.segmentBytes);
+      range.endLsn === null ? last : segmentNumberBefore(range.endLsn, source.segmentBytes);
     if (end - segmentNumberAt(fromLsn, source.segmentBytes) >= numbers.length) {
-      beyond = { ...beyond, isWhole: false };
+      summary = { ...summary, isWhole: false };
     }
-    const readable = { ...stretch, fromLsn };
+    const readable = { ...range, fromLsn };
     await dumpWal(waldumpArguments(readable, last, source), source, (line) => {
-      beyond = addRecordToSummary(beyond, line, readable, source.segmentBytes);
+      summary = addRecordToSummary(summary, line, readable, source.segmentBytes);
     });
   }
-  return beyond;
+  return summary;
 }
 
 /** Adds one line of pg_waldump output to the summary. */

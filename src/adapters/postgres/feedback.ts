@@ -54,16 +54,16 @@ async function release(client: Client, slot: string): Promise<void> {
   const { rows } = await client.query<{ xlogpos: string }>('IDENTIFY_SYSTEM');
   // pg's type definitions omit the COPY methods of the connection.
   const { connection } = client as Client & { readonly connection: CopyConnection };
-  const begun = (): void => {
+  const onReplicationStart = (): void => {
     connection.sendCopyFromChunk(buildEmptyFeedback(Date.now()));
     connection.endCopyFrom();
   };
-  connection.once('replicationStart', begun);
+  connection.once('replicationStart', onReplicationStart);
   try {
     // Start at the end of the WAL so that the server has almost nothing to send.
     await client.query(`START_REPLICATION SLOT ${slot} PHYSICAL ${rows[0]?.xlogpos ?? '0/0'}`);
   } finally {
-    connection.off('replicationStart', begun);
+    connection.off('replicationStart', onReplicationStart);
   }
 }
 

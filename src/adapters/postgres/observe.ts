@@ -75,14 +75,18 @@ export async function observeServer(
   const options = { name: 'observe', timeoutMs: TIMEOUT_MS };
   const [row] = await connection.query<ObservedRow>(SERVER_STATUS_SQL, options);
   if (row === undefined) throw new Error('the server status query returned no rows');
-  const both = { systemIdentifier: row.system_identifier, timeline: row.timeline, pendingRestart };
+  const commonFields = {
+    systemIdentifier: row.system_identifier,
+    timeline: row.timeline,
+    pendingRestart,
+  };
   if (!row.is_standby) {
     const { lsn, standbys, sync_names: syncNames, sync_in_force: isSyncInForce } = row;
-    return { state: 'primary', ...both, lsn, standbys, syncNames, isSyncInForce };
+    return { state: 'primary', ...commonFields, lsn, standbys, syncNames, isSyncInForce };
   }
   return {
     state: 'standby',
-    ...both,
+    ...commonFields,
     receivedLsn: row.received_lsn,
     replayedLsn: row.replayed_lsn,
     upstreamLsn: row.upstream_lsn,
@@ -112,9 +116,9 @@ function describeReplayBlocker({
     return { heldBy: 'replay is paused; to resume it, run: select pg_wal_replay_resume()' };
   if (blocker === null) return {};
   const query = blocker.query.replaceAll(/\s+/g, ' ').slice(0, QUERY_SHOWN_MAX);
-  const words = `process ${blocker.pid} of user ${blocker.user} is blocking replay (${query})`;
+  const description = `process ${blocker.pid} of user ${blocker.user} is blocking replay (${query})`;
   return {
-    heldBy: `${words}; to terminate the process, run: select pg_terminate_backend(${blocker.pid})`,
+    heldBy: `${description}; to terminate the process, run: select pg_terminate_backend(${blocker.pid})`,
   };
 }
 

@@ -102,14 +102,14 @@ async function reconcileDatabase(
   const changes = all.on(connection);
   try {
     const present = await queryRows<ObservedPublication>(connection, PUBLICATIONS);
-    let made = given;
+    let managedNames = given;
     for (const name of new Set([...wanted.map((each) => each.name), ...given])) {
       const change = planPublicationChange(
         { name, database },
         wanted.find((each) => each.name === name),
-        { seen: present.find((each) => each.name === name), given: made },
+        { seen: present.find((each) => each.name === name), given: managedNames },
       );
-      if (await changes.runInTransaction(change.statements)) made = change.given;
+      if (await changes.runInTransaction(change.statements)) managedNames = change.given;
     }
     const names = JSON.stringify(wanted.map(({ name }) => name));
     const tables = await queryRows<{ name: string }>(connection, WITHOUT_IDENTITY, [names]);

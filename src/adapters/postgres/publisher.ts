@@ -31,8 +31,8 @@ export async function queryPublisher(
     return JSON.parse(text) as ObservedPublisher;
   } catch (error) {
     if (!signal.aborted) throw error;
-    const words = `the query to the publisher timed out after ${TIMEOUT_MS / 1000} s`;
-    throw new OperatingError('transient', 'PublisherSilent', words);
+    const message = `the query to the publisher timed out after ${TIMEOUT_MS / 1000} s`;
+    throw new OperatingError('transient', 'PublisherSilent', message);
   }
 }
 

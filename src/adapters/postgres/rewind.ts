@@ -106,10 +106,10 @@ export function parseRewindProgress(line: string): string | null {
 /** Builds an error from only the error, detail and hint lines of pg_rewind's output. */
 function explained(outputLines: readonly string[], error: unknown, to: Upstream): OperatingError {
   const attempted = `could not run pg_rewind against ${to.server} (${to.host}:${to.port})`;
-  const complaints = outputLines
+  const errorLines = outputLines
     .map((line) => ERROR_LINE.exec(line)?.[1])
-    .filter((words) => words != null);
-  const words = complaints.length === 0 ? errorMessage(error) : complaints.join('; ');
-  const failure = new OperatingError('transient', 'ProgramFailed', words, error);
+    .filter((detail) => detail != null);
+  const detail = errorLines.length === 0 ? errorMessage(error) : errorLines.join('; ');
+  const failure = new OperatingError('transient', 'ProgramFailed', detail, error);
   return explainFailure(failure, { attempted, otherwise: 'RewindFailed' }) as OperatingError;
 }

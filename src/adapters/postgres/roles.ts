@@ -141,8 +141,9 @@ async function ensureReplicationRole(
   role: RoleRow | undefined,
   newPassword: string | null,
 ): Promise<void> {
-  const isRight = role?.rolcanlogin === true && role.rolreplication && role.is_unlimited;
-  if (!isRight || newPassword !== null) {
+  const hasRequiredAttributes =
+    role?.rolcanlogin === true && role.rolreplication && role.is_unlimited;
+  if (!hasRequiredAttributes || newPassword !== null) {
     const verb = role === undefined ? 'create' : 'alter';
     const options = "login replication connection limit -1 valid until 'infinity'";
     const password = newPassword === null ? '' : ` password '${scramVerifier(newPassword)}'`;
@@ -209,8 +210,8 @@ async function ensureEndpointLogin(
   { role: name, password }: EndpointLogin,
 ): Promise<void> {
   const role = await find(connection, name);
-  const isRight = role?.rolcanlogin === true && role.is_unlimited;
-  if (isRight && verifierMatchesPassword(role.rolpassword, password)) return;
+  const hasRequiredAttributes = role?.rolcanlogin === true && role.is_unlimited;
+  if (hasRequiredAttributes && verifierMatchesPassword(role.rolpassword, password)) return;
   const options = `login connection limit -1 valid until 'infinity' password '${scramVerifier(password)}'`;
   const statement =
     role === undefined

@@ -13,7 +13,7 @@ export interface SessionTarget {
 }
 
 interface SessionFactory<Session> {
-  readonly open: (entrance: SessionTarget) => Promise<Session>;
+  readonly open: (target: SessionTarget) => Promise<Session>;
   readonly leave: (session: Session) => void;
 }
 
@@ -46,20 +46,20 @@ export async function connectWithFallback<Session extends { readonly client: Cli
   kind: SessionKind,
   factory: SessionFactory<Session>,
 ): Promise<Session> {
-  const into = async (database: string): Promise<Session> =>
+  const connectTo = async (database: string): Promise<Session> =>
     await connectToDatabase(kind, database, factory);
   try {
-    return await into(DEFAULT_DATABASE);
+    return await connectTo(DEFAULT_DATABASE);
   } catch (error) {
     if (!DATABASE_UNAVAILABLE_CODES.includes((error as { code?: unknown }).code)) throw error;
-    const templateSession = await into(TEMPLATE).catch(() => null);
+    const templateSession = await connectTo(TEMPLATE).catch(() => null);
     if (templateSession === null) throw error;
     const { rows } = await templateSession.client.query<{ name: string }>(FALLBACK_DATABASE_SQL);
     const [other] = rows;
     if (other === undefined) return templateSession;
     // A session in a template database would block CREATE DATABASE.
     factory.leave(templateSession);
-    return await into(other.name);
+    return await connectTo(other.name);
   }
 }
 

@@ -27,12 +27,12 @@ const BEHIND_BYTES = 16 * 1024 * 1024;
  */
 export function planSlotChanges(
   wanted: readonly string[],
-  seen: readonly PhysicalSlotInfo[],
+  existing: readonly PhysicalSlotInfo[],
 ): { readonly create: readonly string[]; readonly drop: readonly string[] } {
-  const drop = seen
+  const drop = existing
     .filter((slot) => !slot.active && (slot.lost || !wanted.includes(slot.name)))
     .map(({ name }) => name);
-  const kept = seen.map(({ name }) => name).filter((name) => !drop.includes(name));
+  const kept = existing.map(({ name }) => name).filter((name) => !drop.includes(name));
   return { create: wanted.filter((name) => !kept.includes(name)), drop };
 }
 
@@ -40,9 +40,9 @@ export function planSlotChanges(
 export async function ensureSlots(
   connection: LocalConnection,
   wanted: readonly string[],
-  seen: readonly PhysicalSlotInfo[],
+  existing: readonly PhysicalSlotInfo[],
 ): Promise<void> {
-  const { create, drop } = planSlotChanges(wanted, seen);
+  const { create, drop } = planSlotChanges(wanted, existing);
   for (const name of drop) {
     await connection.query(DROP_SLOT_SQL, { values: [name], timeoutMs: TIMEOUT_MS });
   }
@@ -57,12 +57,12 @@ export async function ensureSlots(
  * `pg_replication_slot_advance`).
  */
 export function findSlotsToAdvance(
-  seen: readonly PhysicalSlotInfo[],
+  existing: readonly PhysicalSlotInfo[],
   positions: Readonly<Record<string, Lsn>>,
   replayedLsn: Lsn,
 ): Readonly<Record<string, Lsn>> {
   const moves = Object.entries(positions).flatMap(([server, position]) => {
-    const slot = seen.find(({ name }) => name === slotName(server));
+    const slot = existing.find(({ name }) => name === slotName(server));
     if (slot?.restartLsn == null || slot.active || slot.lost) return [];
     const target = compareLsn(position, replayedLsn) < 0 ? position : replayedLsn;
     return lagBytes(target, slot.restartLsn) >= BEHIND_BYTES ? [[slot.name, target] as const] : [];

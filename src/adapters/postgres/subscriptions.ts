@@ -100,26 +100,26 @@ export interface SubscriptionsOutcome {
 }
 
 export async function ensureSubscriptions(
-  place: SubscriberContext,
+  context: SubscriberContext,
   wanted: DesiredSubscriptions,
 ): Promise<SubscriptionsOutcome> {
-  const connection = new LocalConnection(place.address);
+  const connection = new LocalConnection(context.address);
   const done: string[] = [];
   try {
-    await writeSubscriptionPassfiles(place, wanted);
+    await writeSubscriptionPassfiles(context, wanted);
     const present = await queryRows<ObservedSubscription>(connection, SUBSCRIPTIONS);
     const subscriptions: SubscriptionCheckResult[] = [];
     for (const spec of wanted.subscriptions) {
       const seen = present.find((each) => isSameSubscription(each, spec));
       subscriptions.push(
-        buildReport(spec, seen, await reconcileSubscription(place, wanted, { spec, seen, done })),
+        buildReport(spec, seen, await reconcileSubscription(context, wanted, { spec, seen, done })),
       );
     }
     const problems: string[] = [];
     for (const seen of present) {
-      const isOurs = seen.slot === subscriptionSlotName(place, seen);
+      const isOurs = seen.slot === subscriptionSlotName(context, seen);
       if (!isOurs || wanted.subscriptions.some((spec) => isSameSubscription(seen, spec))) continue;
-      const problem = await drop(place, seen, done);
+      const problem = await drop(context, seen, done);
       if (problem !== null) problems.push(problem);
     }
     return { subscriptions, problems, done };
@@ -133,7 +133,7 @@ type SubscriptionId = Pick<SubscriptionSpec, 'name' | 'database'>;
 const isSameSubscription = (one: SubscriptionId, other: SubscriptionId): boolean =>
   one.name === other.name && one.database === other.database;
 
-const SLOT_WORDS_MAX = 40;
+const SLOT_PREFIX_LENGTH_MAX = 40;
 const SLOT_DIGITS = 12;
 
 /**
@@ -149,7 +149,7 @@ export function subscriptionSlotName(
   const digest = createHash('sha256')
     .update(JSON.stringify([cluster, systemIdentifier, database, name]))
     .digest('hex');
-  return `${words.slice(0, SLOT_WORDS_MAX)}_${digest.slice(0, SLOT_DIGITS)}`;
+  return `${words.slice(0, SLOT_PREFIX_LENGTH_MAX)}_${digest.slice(0, SLOT_DIGITS)}`;
 }
 
 /**
@@ -158,14 +158,14 @@ export function subscriptionSlotName(
  * dropped.
  */
 export async function writeSubscriptionPassfiles(
-  place: Pick<SubscriberContext, 'passfile' | 'cluster' | 'systemIdentifier'>,
+  context: Pick<SubscriberContext, 'passfile' | 'cluster' | 'systemIdentifier'>,
   { subscriptions, passwordOf }: Pick<DesiredSubscriptions, 'subscriptions' | 'passwordOf'>,
 ): Promise<void> {
   for (const spec of subscriptions) {
     const password = passwordOf(spec.from.passwordSecret);
     if (password === null) continue;
     await writeDurably(
-      passfilePath(place, subscriptionSlotName(place, spec)),
+      passfilePath(context, subscriptionSlotName(context, spec)),
       passwordLine(password),
     );
   }
@@ -214,12 +214,12 @@ interface ReconcileInput {
 
 /** Reconciles one subscription and checks that it is replicating. */
 async function reconcileSubscription(
-  place: SubscriberContext,
+  context: SubscriberContext,
   { isSynchronous, passwordOf, wordsOf }: DesiredSubscriptions,
   { spec, seen, done }: ReconcileInput,
 ): Promise<ReconcileResult> {
   const { name, database, publications, from } = spec;
-  const slot = subscriptionSlotName(place, spec);
+  const slot = subscriptionSlotName(context, spec);
   const foreign = describeUnmanagedSubscription({ slot }, seen);
   if (foreign !== null) return { problem: foreign };
   if (passwordOf(from.passwordSecret) === null) {
@@ -227,12 +227,12 @@ async function reconcileSubscription(
       problem: `the Docker secret ${from.passwordSecret} is not mounted in the container yet`,
     };
   }
-  const passfile = passfilePath(place, slot);
-  const connection = renderPublisherConninfo(from, { ...place, passfile, slot });
+  const passfile = passfilePath(context, slot);
+  const connection = renderPublisherConninfo(from, { ...context, passfile, slot });
   const wanted = { name, database, publications, slot, connection, isSynchronous };
   try {
-    const publisher = await queryPublisher(wanted, place.binDirectory);
-    return await applySubscriptionChange(place, wanted, {
+    const publisher = await queryPublisher(wanted, context.binDirectory);
+    return await applySubscriptionChange(context, wanted, {
       seen,
       done,
       publisher,
@@ -264,9 +264,9 @@ async function applySubscriptionChange(
     const [tables = NO_TABLES] = await queryRows<SubscriberTableState>(connection, TABLES, values);
     const change = planSubscriptionChange(wanted, seen, { publisher, tables, majorVersion });
     await runStatements(connection, change.statements, done);
-    const trouble = seen === undefined ? null : detectSubscriptionStall(seen, { publisher, words });
+    const stall = seen === undefined ? null : detectSubscriptionStall(seen, { publisher, words });
     const lag = publisher.slot === null ? {} : { lagBytes: publisher.slot.lagBytes };
-    return { ...(trouble ?? { problem: change.problem }), tables, ...lag };
+    return { ...(stall ?? { problem: change.problem }), tables, ...lag };
   } finally {
     connection.close();
   }
@@ -299,20 +299,20 @@ async function runStatements(
  * what to do.
  */
 async function drop(
-  place: SubscriberContext,
+  context: SubscriberContext,
   seen: ObservedSubscription,
   done: string[],
 ): Promise<string | null> {
   const { name, database, publications, connection: conninfo } = seen;
   const slot = seen.slot ?? '';
-  const connection = new LocalConnection({ ...place.address, database });
+  const connection = new LocalConnection({ ...context.address, database });
   try {
     const publisher = await queryPublisher(
       { connection: conninfo, publications, slot },
-      place.binDirectory,
+      context.binDirectory,
     );
     await runStatements(connection, dropStatements(seen, publisher), done);
-    await rm(passfilePath(place, slot), { force: true });
+    await rm(passfilePath(context, slot), { force: true });
     return null;
   } catch (error) {
     return describeDropFailure({ name, database, slot }, errorMessage(error));

@@ -34,7 +34,7 @@ export interface Tablespace {
  * Whether an entry in a tablespace location is PostgreSQL's version-specific subdirectory. Other
  * entries do not belong to PostgreSQL.
  */
-export const isTablespaceFolder = (name: string): boolean => FILES.test(name);
+export const isTablespaceVersionDirectory = (name: string): boolean => FILES.test(name);
 
 /** Lists the tablespaces stored outside the data directory. */
 export async function linkedTablespaces(dataDirectory: string): Promise<readonly Tablespace[]> {
@@ -236,7 +236,9 @@ async function moveOut(dataDirectory: string, { oid, location }: Tablespace): Pr
  * it is renamed rather than deleted.
  */
 async function moveFiles(from: string, to: string): Promise<void> {
-  const names = (await readdir(from).catch(fallbackIfMissing([]))).filter(isTablespaceFolder);
+  const names = (await readdir(from).catch(fallbackIfMissing([]))).filter(
+    isTablespaceVersionDirectory,
+  );
   for (const name of names) {
     const target = join(to, name);
     if ((await entryKind(target)) !== null) {

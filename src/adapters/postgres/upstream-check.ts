@@ -260,7 +260,7 @@ async function withConnection<T>(
   work: (client: Client) => Promise<T>,
 ): Promise<T> {
   const { client } = await connectWithFallback('replication', {
-    open: async (entrance) => ({ client: await connect({ ...config, ...entrance }) }),
+    open: async (target) => ({ client: await connect({ ...config, ...target }) }),
     leave: (session) => disconnect(session.client),
   });
   try {

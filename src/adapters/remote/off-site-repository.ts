@@ -16,7 +16,7 @@ import {
 import { parseOffSiteSecret } from '../../core/remote/secret';
 import { type RemoteSpec } from '../../core/remote/spec';
 import { type KeyState } from '../../core/remote/store-index';
-import { FolderStore } from './folder-store';
+import { FileSystemStore } from './file-system-store';
 import { type ObjectStore } from './object-store';
 import { S3Store } from './s3-store';
 import {
@@ -147,6 +147,6 @@ export async function openOffSiteRepository({
     throw new OperatingError('transient', 'RemoteSecretMissing', message, error);
   });
   const keys = parseOffSiteSecret(text);
-  const store = spec.s3 === undefined ? new FolderStore(volume) : new S3Store(spec.s3, keys);
+  const store = spec.s3 === undefined ? new FileSystemStore(volume) : new S3Store(spec.s3, keys);
   return new OffSiteRepository(store, keys.encryption);
 }

@@ -47,22 +47,22 @@ interface Page {
 
 export class S3Store implements ObjectStore {
   readonly #client: S3;
-  readonly #place: S3Location;
+  readonly #location: S3Location;
   readonly #prefix: string;
   readonly #backoffMs: number;
   #supportsConditionalWrites = true;
 
-  constructor(place: S3Location, keys: OffSiteCredentials, timing = S3_TIMING) {
+  constructor(location: S3Location, keys: OffSiteCredentials, timing = S3_TIMING) {
     if (keys.accessKeyId === null || keys.secretAccessKey === null) {
       const message =
         'could not open the S3 store: the secret lacks `access-key-id` or `secret-access-key`. Create a new secret with both and update `archive.remote.secret`';
       throw new OperatingError('refused', 'RemoteSecretUnusable', message);
     }
-    const prefix = (place.prefix ?? '').replace(/^\/+|\/+$/g, '');
+    const prefix = (location.prefix ?? '').replace(/^\/+|\/+$/g, '');
     this.#prefix = prefix === '' ? '' : `${prefix}/`;
-    this.#place = place;
+    this.#location = location;
     this.#backoffMs = timing.backoffMs;
-    this.#client = loadS3Client().createClient(place, keys, timing);
+    this.#client = loadS3Client().createClient(location, keys, timing);
   }
 
   async list(prefix: string, signal: AbortSignal): Promise<readonly string[]> {
@@ -70,7 +70,11 @@ export class S3Store implements ObjectStore {
   }
 
   async *listPages(prefix: string, signal: AbortSignal): AsyncGenerator<readonly ListedObject[]> {
-    const query = { Bucket: this.#place.bucket, Prefix: this.#prefix + prefix, MaxKeys: PAGE_SIZE };
+    const query = {
+      Bucket: this.#location.bucket,
+      Prefix: this.#prefix + prefix,
+      MaxKeys: PAGE_SIZE,
+    };
     const visited = new Set<string>();
     let cursor: Cursor | null = {};
     while (cursor !== null) {
@@ -143,7 +147,7 @@ export class S3Store implements ObjectStore {
   }
 
   #object(name: string): { readonly Bucket: string; readonly Key: string } {
-    return { Bucket: this.#place.bucket, Key: this.#prefix + name };
+    return { Bucket: this.#location.bucket, Key: this.#prefix + name };
   }
 
   /** Retries transient failures with exponential backoff and jitter. */
@@ -155,7 +159,7 @@ export class S3Store implements ObjectStore {
         signal.throwIfAborted();
         if (error instanceof StalledError) stalls += 1;
         if (!isRetryable(error) || attempt === MAX_ATTEMPTS || stalls === MAX_STALLS) {
-          const bucket = `bucket ${this.#place.bucket} at ${s3Endpoint(this.#place)}`;
+          const bucket = `bucket ${this.#location.bucket} at ${s3Endpoint(this.#location)}`;
           throw toS3RequestError(`${action} (${bucket})`, error);
         }
       }

@@ -20,7 +20,7 @@ export const chooseApiVersion = (minimum: unknown): string =>
 /** Queries the supported versions (`GET /version`) once per client. */
 export class ApiVersionNegotiator {
   readonly #modem: Dockerode['modem'];
-  #agreed: Promise<void> | null = null;
+  #negotiation: Promise<void> | null = null;
 
   constructor(modem: Dockerode['modem']) {
     this.#modem = modem;
@@ -31,18 +31,18 @@ export class ApiVersionNegotiator {
    * the error.
    */
   async negotiate(signal?: AbortSignal): Promise<void> {
-    this.#agreed ??= this.#ask(signal);
-    await this.#agreed;
+    this.#negotiation ??= this.#queryVersion(signal);
+    await this.#negotiation;
   }
 
-  async #ask(signal: AbortSignal | undefined): Promise<void> {
+  async #queryVersion(signal: AbortSignal | undefined): Promise<void> {
     const minimum = await new Promise((resolve, reject) => {
       const options = { method: 'GET', path: '/version', statusCodes: { 200: true } };
       const bounds = signal === undefined ? {} : { abortSignal: signal };
       this.#modem.dial({ ...options, ...bounds }, (error, answer) => {
         const hasAnswered = error === null || (error as { statusCode?: number }).statusCode != null;
         // Docker did not respond, so retry on the next call.
-        if (!hasAnswered) this.#agreed = null;
+        if (!hasAnswered) this.#negotiation = null;
         // The transport failed (ssh rejected a host key, for example). Fail now instead of
         // connecting again.
         if (error instanceof OperatingError) reject(error);

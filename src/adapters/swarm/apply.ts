@@ -107,13 +107,13 @@ async function updateService(
   authFor: RegistryAuth,
 ): Promise<void> {
   const path = `/services/${id}`;
-  const { Spec: seen } = (await docker.get(path)) as { readonly Spec: DesiredServiceSpec };
+  const { Spec: current } = (await docker.get(path)) as { readonly Spec: DesiredServiceSpec };
   const wanted = await withIds(docker, spec);
   // An update replaces the whole service spec, so omitted fields would be lost.
-  const next = mergeUserSettings(wanted, seen);
-  const isReplaced = diffServiceSpec(wanted, seen).some(replacesContainer);
+  const next = mergeUserSettings(wanted, current);
+  const isReplaced = diffServiceSpec(wanted, current).some(replacesContainer);
   const body = isReplaced ? await withRotation(docker, next) : next;
-  const registryAuth = authFor(imageOf(next)) ?? fallbackAuth(imageOf(seen), imageOf(next));
+  const registryAuth = authFor(imageOf(next)) ?? fallbackAuth(imageOf(current), imageOf(next));
   const options = { query: { version }, registryAuth, timeoutMs: SERVICE_TIMEOUT_MS };
   await docker.post(`${path}/update`, { ...options, body });
 }
@@ -135,10 +135,10 @@ const replacesContainer = (difference: string): boolean =>
  * left as the administrator configured it.
  */
 async function withRotation(docker: Docker, spec: DesiredServiceSpec): Promise<DesiredServiceSpec> {
-  const { LoggingDriver: usual } = (await docker.get('/info')) as {
+  const { LoggingDriver: defaultDriver } = (await docker.get('/info')) as {
     readonly LoggingDriver?: string;
   };
-  return usual === ROTATING_LOG_DRIVER ? withLogRotation(spec) : spec;
+  return defaultDriver === ROTATING_LOG_DRIVER ? withLogRotation(spec) : spec;
 }
 
 async function removeNetwork(

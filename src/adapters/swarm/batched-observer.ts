@@ -51,8 +51,8 @@ export class BatchedSwarmObserver {
     this.#pendingBatch = null;
     const [first, ...others] = clusters;
     if (first === undefined || others.length > 0) return await this.#observeAll();
-    const seen = await this.#ports.one(first);
-    return () => seen;
+    const snapshot = await this.#ports.one(first);
+    return () => snapshot;
   }
 
   #recent(sinceMs: number): Promise<SwarmSnapshotLookup> {
@@ -61,12 +61,12 @@ export class BatchedSwarmObserver {
   }
 
   async #observeAll(): Promise<SwarmSnapshotLookup> {
-    const look = { sinceMs: this.#ports.nowMs(), sight: this.#ports.all() };
-    this.#last = look;
+    const observation = { sinceMs: this.#ports.nowMs(), sight: this.#ports.all() };
+    this.#last = observation;
     try {
-      return await look.sight;
+      return await observation.sight;
     } catch (error) {
-      if (this.#last === look) this.#last = null;
+      if (this.#last === observation) this.#last = null;
       throw error;
     }
   }

@@ -143,13 +143,13 @@ const emptyToNull = (text: string | undefined): string | null =>
  * interval indicates skew.
  */
 export function estimateClockSkewMs(
-  theirsMs: number,
+  daemonTimeMs: number,
   askedMs: number,
   answeredMs: number,
 ): number | null {
-  if (Number.isNaN(theirsMs)) return null;
-  if (theirsMs > answeredMs) return theirsMs - answeredMs;
-  return theirsMs < askedMs ? theirsMs - askedMs : 0;
+  if (Number.isNaN(daemonTimeMs)) return null;
+  if (daemonTimeMs > answeredMs) return daemonTimeMs - answeredMs;
+  return daemonTimeMs < askedMs ? daemonTimeMs - askedMs : 0;
 }
 
 const SERVICE_LABEL = 'com.docker.swarm.service.name';
@@ -216,14 +216,14 @@ interface NodeDetails extends DockerNodeResponse {
 
 function toNodeDiagnostics(node: NodeDetails): NodeDiagnostics {
   const { Platform: platform, Engine: engine } = node.Description;
-  const seen = parseDockerNode(node);
+  const observed = parseDockerNode(node);
   const memoryBytes = node.Description.Resources?.MemoryBytes;
   const kind = [platform?.OS, platform?.Architecture].filter(Boolean).join('/');
   return {
-    ...seen,
+    ...observed,
     // A node has no hostname until it has reported to a manager.
-    hostname: emptyToNull(seen.hostname) ?? seen.id,
-    reachability: seen.isManager ? (node.ManagerStatus?.Reachability ?? 'unknown') : null,
+    hostname: emptyToNull(observed.hostname) ?? observed.id,
+    reachability: observed.isManager ? (node.ManagerStatus?.Reachability ?? 'unknown') : null,
     engineVersion: emptyToNull(engine?.EngineVersion),
     platform: emptyToNull(kind),
     ...(memoryBytes === undefined ? {} : { memoryBytes }),

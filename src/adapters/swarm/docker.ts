@@ -191,7 +191,7 @@ export function dockerConnectionOptions({ address, certificates }: DockerEndpoin
   }
 }
 
-function tls(folder: string): Pick<Dockerode.DockerOptions, 'ca' | 'cert' | 'key'> {
-  const read = (name: string): Buffer => readFileSync(join(folder, name));
+function tls(directory: string): Pick<Dockerode.DockerOptions, 'ca' | 'cert' | 'key'> {
+  const read = (name: string): Buffer => readFileSync(join(directory, name));
   return { ca: read('ca.pem'), cert: read('cert.pem'), key: read('key.pem') };
 }

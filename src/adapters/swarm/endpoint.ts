@@ -28,7 +28,7 @@ export function findDockerEndpoint(environment: Environment = process.env): Dock
   const { DOCKER_HOST: host } = environment;
   if (host !== undefined && host !== '') {
     const isTls = (environment['DOCKER_TLS_VERIFY'] ?? '') !== '';
-    const certificates = environment['DOCKER_CERT_PATH'] ?? configFolder(environment);
+    const certificates = environment['DOCKER_CERT_PATH'] ?? configDirectory(environment);
     return { address: withScheme(host), certificates: isTls ? certificates : null };
   }
   const context = environment['DOCKER_CONTEXT'] ?? currentContext(environment);
@@ -36,18 +36,18 @@ export function findDockerEndpoint(environment: Environment = process.env): Dock
   return { address: defaultSocket(), certificates: null };
 }
 
-function configFolder(environment: Environment): string {
+function configDirectory(environment: Environment): string {
   return environment['DOCKER_CONFIG'] ?? join(homedir(), '.docker');
 }
 
 function currentContext(environment: Environment): string {
-  const file = join(configFolder(environment), 'config.json');
+  const file = join(configDirectory(environment), 'config.json');
   if (!existsSync(file)) return '';
   return (readJson(file) as { currentContext?: string }).currentContext ?? '';
 }
 
 function endpointOfContext(name: string, environment: Environment): DockerEndpoint {
-  const contexts = join(configFolder(environment), 'contexts');
+  const contexts = join(configDirectory(environment), 'contexts');
   const id = createHash('sha256').update(name).digest('hex');
   const file = join(contexts, 'meta', id, 'meta.json');
   if (!existsSync(file)) {

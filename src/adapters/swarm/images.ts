@@ -47,8 +47,8 @@ export class ImageClient {
   /** Returns null if the image does not exist. */
   async find(name: string): Promise<ImageInfo | null> {
     try {
-      const seen = (await this.#docker.get(`/images/${name}/json`)) as ImageResponse;
-      const { Created: createdAt = '', RootFS: files, Config: config } = seen;
+      const response = (await this.#docker.get(`/images/${name}/json`)) as ImageResponse;
+      const { Created: createdAt = '', RootFS: files, Config: config } = response;
       return { createdAt, layers: files?.Layers ?? [], environment: config?.Env ?? [] };
     } catch (error) {
       if (hasErrorCode(error, 'NotFound')) return null;
@@ -135,13 +135,13 @@ export interface SwarmNodeRef {
 
 /** Parses newline-delimited JSON. */
 async function* parseMessages(answer: Readable): DockerProgressStream {
-  let begun = '';
+  let partialLine = '';
   for await (const part of answer.setEncoding('utf8') as AsyncIterable<string>) {
-    const lines = `${begun}${part}`.split('\n');
-    begun = lines.pop() ?? '';
+    const lines = `${partialLine}${part}`.split('\n');
+    partialLine = lines.pop() ?? '';
     for (const line of lines) if (line.trim() !== '') yield JSON.parse(line) as DockerMessage;
   }
-  if (begun.trim() !== '') yield JSON.parse(begun) as DockerMessage;
+  if (partialLine.trim() !== '') yield JSON.parse(partialLine) as DockerMessage;
 }
 
 // ── Docker API responses ─────────────────────────────────────────────────────────────────────────

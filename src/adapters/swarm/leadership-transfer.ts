@@ -30,9 +30,9 @@ export async function transferSwarmLeadership(docker: Docker, id: string): Promi
   const nodes = (await docker.get('/nodes')) as readonly NodeResponse[];
   const managers = nodes.filter(({ Spec: { Role } }) => Role === 'manager');
   const areAllReachable = managers.every(
-    ({ ManagerStatus: seen }) => seen?.Reachability === 'reachable',
+    ({ ManagerStatus: status }) => status?.Reachability === 'reachable',
   );
-  const lead = managers.find(({ ManagerStatus: seen }) => seen?.Leader === true);
+  const lead = managers.find(({ ManagerStatus: status }) => status?.Leader === true);
   if (!areAllReachable || lead?.ID !== id) {
     const message =
       'could not transfer the Swarm leadership: the Swarm leader has changed or a manager is unreachable';

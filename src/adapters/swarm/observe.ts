@@ -35,7 +35,7 @@ export async function observeAllClusters(
   const servicesOf = groupBy(services, ({ Spec: spec }) => spec.Labels?.[CLUSTER_LABEL] ?? '');
   const secretsOf = groupBy(secrets, ({ Spec: spec }) => spec.Labels?.[CLUSTER_LABEL] ?? '');
   const tasksOfService = groupBy(tasks, ({ ServiceID: id }) => id);
-  const seen = (cluster: string): ObservedSwarm => {
+  const snapshotForCluster = (cluster: string): ObservedSwarm => {
     const own = servicesOf.get(cluster) ?? [];
     return buildSnapshot({
       ...rest,
@@ -46,8 +46,8 @@ export async function observeAllClusters(
   };
   // Convert eagerly so that Docker's much larger responses are not retained.
   const clusters = [...new Set([...servicesOf.keys(), ...secretsOf.keys()])];
-  const known = new Map(clusters.map((cluster) => [cluster, seen(cluster)]));
-  const unknown = seen('');
+  const known = new Map(clusters.map((cluster) => [cluster, snapshotForCluster(cluster)]));
+  const unknown = snapshotForCluster('');
   return (cluster) => known.get(cluster) ?? unknown;
 }
 

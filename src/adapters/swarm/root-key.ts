@@ -82,9 +82,9 @@ export async function finishRootKeyRotation(
     return true;
   }
   const present = await findSecret(docker, ROOT_KEY_SECRET);
-  const isMade = present?.mark === mark;
-  if (present !== null && !isMade) await docker.delete(`/secrets/${present.id}`);
-  const id = isMade ? present.id : await createSecret(docker, ROOT_KEY_SECRET, text);
+  const isAlreadyStored = present?.mark === mark;
+  if (present !== null && !isAlreadyStored) await docker.delete(`/secrets/${present.id}`);
+  const id = isAlreadyStored ? present.id : await createSecret(docker, ROOT_KEY_SECRET, text);
   const named = { id, name: ROOT_KEY_SECRET };
   await changeService(docker, containerId, (spec) => withOnlyRootKey(spec, named));
   return false;
@@ -137,8 +137,9 @@ export async function ensureNextRootKey(docker: Docker): Promise<string> {
     await findSecret(docker, ROOT_KEY_SECRET),
     await findSecret(docker, NEXT_ROOT_KEY_SECRET),
   ];
-  const isOver = next !== null && present?.mark !== next.mark;
-  if (next === null || isOver) return await ensureSecret(docker, NEXT_ROOT_KEY_SECRET);
+  const isPreviousRotationFinished = next !== null && present?.mark !== next.mark;
+  if (next === null || isPreviousRotationFinished)
+    return await ensureSecret(docker, NEXT_ROOT_KEY_SECRET);
   const text =
     'The operators are still cleaning up after the previous root key rotation. Try again in a minute.';
   throw new OperatingError('transient', 'KeyNotSettled', text);

@@ -137,6 +137,6 @@ async function writeSecret(path: string, text: string | Buffer): Promise<void> {
   await writeFile(path, text, { mode: 0o600 });
 }
 
-async function openssl(...words: readonly string[]): Promise<void> {
-  await run('openssl', words);
+async function openssl(...args: readonly string[]): Promise<void> {
+  await run('openssl', args);
 }

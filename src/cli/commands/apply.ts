@@ -73,13 +73,13 @@ export async function run(ports: CliPorts, options: ApplyOptions): Promise<ExitC
  * when it is applied.
  */
 function validateFiles(ports: CliPorts, files: readonly string[]): boolean {
-  const faulty = files
+  const invalidFiles = files
     .filter((file) => file !== '-')
     .map((file) => validateClusterFile(file, []))
     .filter(({ findings }) => hasErrors(findings));
-  for (const each of faulty) printFindings(ports.output, each);
-  if (faulty.length > 0) ports.output.note('No files were applied.');
-  return faulty.length === 0;
+  for (const each of invalidFiles) printFindings(ports.output, each);
+  if (invalidFiles.length > 0) ports.output.note('No files were applied.');
+  return invalidFiles.length === 0;
 }
 
 /**
@@ -93,9 +93,9 @@ async function watch(ports: CliPorts, options: ApplyOptions, file: string): Prom
     const stamp = await readFileStamp(file);
     // The file may be missing or partly written while an editor saves it, so wait until it is
     // unchanged between two polls.
-    const isStill = stamp !== null && stamp === before;
+    const isUnchanged = stamp !== null && stamp === before;
     before = stamp;
-    if (!isStill || stamp === applied) continue;
+    if (!isUnchanged || stamp === applied) continue;
     applied = stamp;
     try {
       const result = await apply(ports, options, file);

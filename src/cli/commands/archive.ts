@@ -25,10 +25,10 @@ export async function pause(
   const servers = await selectServers(ports, cluster, server);
   const length = formatDuration(forMs);
   if (forMs === 0 || forMs > ARCHIVE_PAUSE_MAX_MS) {
-    const most = formatDuration(ARCHIVE_PAUSE_MAX_MS);
+    const maxDuration = formatDuration(ARCHIVE_PAUSE_MAX_MS);
     throw commandError(
       'PauseLength',
-      `The pause duration must be greater than 0s and at most ${most}.`,
+      `The pause duration must be greater than 0s and at most ${maxDuration}.`,
     );
   }
   const { user: by, output } = ports;

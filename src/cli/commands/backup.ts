@@ -156,8 +156,8 @@ export function formatBackups(status: Status, now: Date): string {
     ...(backupUnderWay === null ? [] : ['', wrapText(backupUnderWay, 0)]),
   ];
   if (known.length === 0) {
-    const words = `Cluster ${cluster} has no backups. Take one with: pgswarm backup ${cluster}`;
-    return [words, ...below].join('\n');
+    const text = `Cluster ${cluster} has no backups. Take one with: pgswarm backup ${cluster}`;
+    return [text, ...below].join('\n');
   }
   const rows = known.map((each) => [
     each.id,
@@ -173,7 +173,7 @@ export function formatBackups(status: Status, now: Date): string {
   const retentionNotes = known.flatMap(({ id, retention }) =>
     retention === null ? [] : [wrapText(`${id} ${retention}`, 2)],
   );
-  const remarks = known.flatMap((each) => backupRemarks(each).map((words) => wrapText(words, 2)));
+  const remarks = known.flatMap((each) => backupRemarks(each).map((text) => wrapText(text, 2)));
   // Verification errors can span several lines, so they are printed below the table.
   const problems = known.flatMap(({ id, problem }) =>
     problem === null ? [] : [wrapText(`${id} failed verification ${problem}`, 2)],
@@ -191,8 +191,8 @@ export function formatBackups(status: Status, now: Date): string {
  */
 function backupRemarks({ id, because, partly }: BackupStatus): readonly string[] {
   const [, ...remarks] = because.split('; ');
-  const words = [...remarks, ...(partly === undefined ? [] : [partly])].join('; ');
-  return words === '' ? [] : [`${id}: ${words}`];
+  const text = [...remarks, ...(partly === undefined ? [] : [partly])].join('; ');
+  return text === '' ? [] : [`${id}: ${text}`];
 }
 
 function formatSchedules(schedules: readonly ScheduleStatus[]): string {

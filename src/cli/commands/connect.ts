@@ -129,11 +129,11 @@ function listEndpointAddresses(
   if (endpoint?.nodes !== undefined) {
     return endpointNodes(endpoint.nodes, swarm).map(({ address }) => `${address}:${port}`);
   }
-  const places = servers.flatMap(({ name }) => {
+  const addresses = servers.flatMap(({ name }) => {
     const address = status.servers.find((each) => each.name === name)?.address ?? null;
     return address === null ? [] : [`${address.slice(0, address.lastIndexOf(':'))}:${port}`];
   });
-  return [...new Set(places)];
+  return [...new Set(addresses)];
 }
 
 async function resolveLogin(
@@ -143,11 +143,11 @@ async function resolveLogin(
 ): Promise<Pick<Credentials, 'owner' | 'database'>> {
   const { operator } = ports.connect();
   const { owner } = postgres;
-  const usual =
+  const defaults =
     as === undefined
       ? { ...postgres, owner: loginName(owner, state.logins?.[owner]) }
       : await queryLeaderWithRetry(ports, async () => await operator.credentials(cluster, as));
-  return { owner: usual.owner, database: database ?? usual.database };
+  return { owner: defaults.owner, database: database ?? defaults.database };
 }
 
 async function fetchPassword(

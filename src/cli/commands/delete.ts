@@ -32,23 +32,23 @@ export async function run(
   options: DeleteOptions,
 ): Promise<ExitCode> {
   const { store } = ports.connect();
-  const known = await loadCluster(ports, cluster);
-  if (known.view.state.paused !== null) {
+  const loaded = await loadCluster(ports, cluster);
+  if (loaded.view.state.paused !== null) {
     throw commandError(
       'Paused',
       `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
     );
   }
   const removeVolumes = options.volumes === true;
-  if (removeVolumes) await assertArchivesNotMounted(store, known);
+  if (removeVolumes) await assertArchivesNotMounted(store, loaded);
   const access = ports.connect();
   const network = applicationNetworkName(cluster);
   if (options.yes !== true) {
     const users = (await access.attachedTo(network)) ?? [];
-    const served =
+    const usageWarning =
       users.length === 0 ? '' : ` The following services use the cluster: ${users.join(', ')}.`;
     await confirm(ports, {
-      warning: deletionWarning(known, removeVolumes) + served,
+      warning: deletionWarning(loaded, removeVolumes) + usageWarning,
       word: cluster,
     });
   }
@@ -57,7 +57,7 @@ export async function run(
   });
   await waitForDeletion(ports, cluster);
   ports.output.print(`Cluster ${cluster} deleted.`);
-  ports.output.print(formatVolumeSummary(known, removeVolumes));
+  ports.output.print(formatVolumeSummary(loaded, removeVolumes));
   const users = await access.attachedTo(network);
   if (users !== null) {
     const who = users.length === 0 ? 'containers' : users.join(', ');
@@ -89,12 +89,12 @@ async function assertArchivesNotMounted(
 function deletionWarning({ view, status }: LoadedCluster, removeVolumes: boolean): string {
   const servers = view.servers.map(({ name }) => name).join(', ');
   const isShared = view.spec.sharedStorage !== undefined;
-  const fate = removeVolumes
+  const dataWarning = removeVolumes
     ? isShared
       ? 'Its archive will be permanently deleted. The data on shared storage will be kept.'
       : 'All of its data and its archive will be permanently deleted.'
     : 'Its volumes will be kept.';
-  return `The cluster ${view.spec.cluster} (${status.phase}; servers ${servers}) will be stopped and deleted. ${fate}`;
+  return `The cluster ${view.spec.cluster} (${status.phase}; servers ${servers}) will be stopped and deleted. ${dataWarning}`;
 }
 
 async function markForDeletion(
@@ -163,7 +163,7 @@ function formatVolumeSummary({ view }: LoadedCluster, areRemoved: boolean): stri
   const { sharedStorage } = view.spec;
   const isGone = ({ nodeName }: ServerView): boolean => areRemoved && nodeName !== null;
   const volumesOf = ({ name }: ServerView): string => namesOfVolumes(view.spec, name).join(' ');
-  const folder = dirname(serverDataLocation(view.spec, 'x'));
+  const directory = dirname(serverDataLocation(view.spec, 'x'));
   const gone = view.servers
     .filter(isGone)
     .map((server) => `  ${server.nodeName ?? ''}: ${volumesOf(server)}`);
@@ -181,7 +181,7 @@ function formatVolumeSummary({ view }: LoadedCluster, areRemoved: boolean): stri
           ...kept,
           RETAINED_VOLUMES_HINT,
         ]),
-    ...(sharedStorage === undefined ? [] : [`The data remains on shared storage in ${folder}`]),
+    ...(sharedStorage === undefined ? [] : [`The data remains on shared storage in ${directory}`]),
   ].join('\n');
 }
 

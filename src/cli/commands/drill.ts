@@ -33,8 +33,8 @@ export async function run(
   if (server !== undefined) requireServer(spec, server);
   const isRemote = remote ?? spec.backup.drill?.remote ?? false;
   if (isRemote && spec.archive.remote === undefined) {
-    const words = `Cannot run an off-site restore drill: spec.archive.remote is not set for ${cluster}.`;
-    throw commandError('RemoteMissing', words);
+    const message = `Cannot run an off-site restore drill: spec.archive.remote is not set for ${cluster}.`;
+    throw commandError('RemoteMissing', message);
   }
   const request: ScratchRestoreRequest = {
     kind: 'drill',

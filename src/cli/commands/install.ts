@@ -147,10 +147,10 @@ async function createOrUpdateService(
   ports: CliPorts,
   request: DeploymentRequest,
 ): Promise<DeploymentResult> {
-  const seen = await ports.connect().installation().service();
-  return seen === null
+  const currentService = await ports.connect().installation().service();
+  return currentService === null
     ? await createOperatorService(ports, request)
-    : await updateOperatorService(ports, request, seen);
+    : await updateOperatorService(ports, request, currentService);
 }
 
 async function createOperatorService(
@@ -164,13 +164,13 @@ async function createOperatorService(
   const auth = logins.authFor(name);
   const image = await resolveImageDigest(ports, name, auth);
   const secrets = await installation.secrets();
-  const wanted = requireValidService(
+  const desired = requireValidService(
     initialOperatorService(name),
     { ...request.choices, image },
     secrets,
   );
   await installation.ensureNetwork(request.mtu);
-  const complete = await logins.addToService(wanted, secrets);
+  const complete = await logins.addToService(desired, secrets);
   const after = withRootKey(complete, await installation.rootKey(secrets));
   await installation.create(after, auth);
   return { before: null, after, known: new Set() };
@@ -179,10 +179,10 @@ async function createOperatorService(
 async function updateOperatorService(
   ports: CliPorts,
   request: DeploymentRequest,
-  seen: OperatorServiceState,
+  currentService: OperatorServiceState,
 ): Promise<DeploymentResult> {
   const installation = ports.connect().installation();
-  const { spec: before } = seen;
+  const { spec: before } = currentService;
   const name = request.name ?? serviceImage(before);
   const logins = await findRegistryLogins(ports, name);
   const auth = logins.authFor(name);
@@ -190,18 +190,22 @@ async function updateOperatorService(
   const secrets = await installation.secrets();
   const chosen = requireValidService(before, { ...request.choices, ...image }, secrets);
   if (request.mtu !== undefined) await installation.ensureNetwork(request.mtu);
-  const wanted = await logins.addToService(chosen, secrets);
+  const desired = await logins.addToService(chosen, secrets);
   const needsRestart =
-    request.isUpgrade === true && isSame(before, wanted) && (await isOutdated(ports, wanted));
-  const after = needsRestart ? withForcedRestart(wanted) : wanted;
+    request.isUpgrade === true && isSame(before, desired) && (await isOutdated(ports, desired));
+  const after = needsRestart ? withForcedRestart(desired) : desired;
   if (isSame(before, after)) return { before, after, known: new Set() };
   const known = new Set((await installation.tasks()).map(({ id }) => id));
   // Mount the root key in the same update. Otherwise the leading operator would add it, which would
   // restart all operators a second time.
   const complete = withRootKey(after, secrets[ROOT_KEY_SECRET]);
   // Keep the credentials that Swarm stores with the service, unless the registry has changed.
-  const isElsewhere = imageRegistry(serviceImage(before)) !== imageRegistry(name);
-  await installation.update(seen, complete, auth ?? (isElsewhere ? NO_CREDENTIALS : null));
+  const hasRegistryChanged = imageRegistry(serviceImage(before)) !== imageRegistry(name);
+  await installation.update(
+    currentService,
+    complete,
+    auth ?? (hasRegistryChanged ? NO_CREDENTIALS : null),
+  );
   return { before, after, known };
 }
 
@@ -210,9 +214,9 @@ function requireValidService(
   choices: InstallationOptions,
   secrets: SecretIdsByName,
 ): ServiceSpec {
-  const wanted = applyInstallationOptions(before, choices, secrets);
-  if (wanted.kind === 'problem') throw commandError('ChoiceRefused', wanted.message);
-  return wanted.spec;
+  const desired = applyInstallationOptions(before, choices, secrets);
+  if (desired.kind === 'problem') throw commandError('ChoiceRefused', desired.message);
+  return desired.spec;
 }
 
 const isSame = (before: ServiceSpec | null, after: ServiceSpec): boolean =>

@@ -44,14 +44,14 @@ export async function run(
   server: string,
   options: PromoteOptions,
 ): Promise<ExitCode> {
-  const known = await loadClusterWithReports(ports, cluster);
-  requireServer(known.view.spec, server);
-  assertCanPromote(known.view, server);
-  if (known.view.state.primary === server) return withdrawPendingRequest(ports, known, server);
-  const warning = promotionWarning(known.view, server, options);
+  const loaded = await loadClusterWithReports(ports, cluster);
+  requireServer(loaded.view.spec, server);
+  assertCanPromote(loaded.view, server);
+  if (loaded.view.state.primary === server) return withdrawPendingRequest(ports, loaded, server);
+  const warning = promotionWarning(loaded.view, server, options);
   if (warning !== null && options.yes !== true) await confirm(ports, { warning, word: server });
   else if (warning !== null) ports.output.note(warning);
-  for (const sentence of describeSwitchoverLosses(known.view, server)) {
+  for (const sentence of describeSwitchoverLosses(loaded.view, server)) {
     ports.output.note(wrapText(sentence, 0));
   }
   const request: PromotionRequest = {
@@ -65,7 +65,7 @@ export async function run(
     verb: 'promote',
     message: `${request.by} requested the promotion of ${server}${describeRequestFlags(request)}`,
     grant: (state) => {
-      assertCanPromote({ ...known.view, state }, server);
+      assertCanPromote({ ...loaded.view, state }, server);
       return setPromotionRequest(state, request);
     },
   });
@@ -123,8 +123,8 @@ function promotionWarning(
   const target = view.servers.find(({ name }) => name === server);
   if (target === undefined) return null;
   const loss = options.acceptDataLoss === true ? lossWarning(view, target) : [];
-  const death = options.primaryIsDead === true ? splitBrainWarning(view) : [];
-  const sentences = [...loss, ...death];
+  const splitBrain = options.primaryIsDead === true ? splitBrainWarning(view) : [];
+  const sentences = [...loss, ...splitBrain];
   return sentences.length === 0
     ? null
     : sentences.map((each) => wrapText(each, 2).replace(/^ /, '-')).join('\n');
@@ -163,16 +163,16 @@ async function waitUntilPrimary(
   { request, seconds }: PromotionWait,
 ): Promise<LoadedCluster> {
   const { to } = request;
-  const patience = createGracePeriodFilter(ports);
+  const afterGracePeriod = createGracePeriodFilter(ports);
   try {
     return await waitForCluster(ports, {
       cluster,
       seconds,
       missed: `${to} to become the primary of ${cluster}`,
       isReached: ({ view }) => view.state.primary === to && view.state.change === null,
-      refused: (known) =>
-        findAbortedSwitchover(known, to) ??
-        patience(findPromotionBlocker(known), getServerState(known.status, to)),
+      refused: (loaded) =>
+        findAbortedSwitchover(loaded, to) ??
+        afterGracePeriod(findPromotionBlocker(loaded), getServerState(loaded.status, to)),
     });
   } catch (error) {
     if (await withdrawRequest(ports, cluster, request))
@@ -201,9 +201,9 @@ async function waitForSynchronousStandbys(
       missed: 'synchronous standbys to reconnect',
       refused: () => null,
     },
-    isReached: (known: LoadedCluster): boolean => {
-      last = known;
-      return areCommitsUnblocked(known);
+    isReached: (loaded: LoadedCluster): boolean => {
+      last = loaded;
+      return areCommitsUnblocked(loaded);
     },
   };
   return await waitForCluster(ports, goal).catch((error: unknown) => {

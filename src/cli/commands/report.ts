@@ -21,8 +21,8 @@ export async function run(
   const { files, missing } = await collectSupportBundle(ports, cluster);
   const name = `pgswarm-report-${cluster}-${stamp(now())}`;
   const file = options.output ?? `${name}.tar.gz`;
-  const inFolder = files.map(({ path, text }) => ({ path: `${name}/${path}`, text }));
-  const packed = gzipSync(await createTarArchive(inFolder, now()));
+  const archiveEntries = files.map(({ path, text }) => ({ path: `${name}/${path}`, text }));
+  const packed = gzipSync(await createTarArchive(archiveEntries, now()));
   write(file, packed);
   for (const each of missing) output.note(`Could not collect ${each}`);
   output.print(`${file}: ${files.length} files, ${formatByteCount(packed.length)}`);

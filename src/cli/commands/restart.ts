@@ -84,7 +84,7 @@ async function waitUntilDone(
   cluster: string,
   { id, servers, seconds }: RollingRestart & { readonly seconds: number },
 ): Promise<void> {
-  const patience = createGracePeriodFilter(ports);
+  const afterGracePeriod = createGracePeriodFilter(ports);
   const refused = ({ view, status }: LoadedCluster): BlockingProblem | null => {
     const { restart } = view.state;
     const rolledBack = findSettingsRollback(view, id);
@@ -96,7 +96,7 @@ async function waitUntilDone(
       problem === null
         ? null
         : { ...problem, message: `${problem.message}; ${RESTART_BLOCKED_MESSAGE}` };
-    return patience(why, current === undefined ? '' : getServerState(status, current.name));
+    return afterGracePeriod(why, current === undefined ? '' : getServerState(status, current.name));
   };
   try {
     await waitForCluster(ports, {

@@ -112,13 +112,13 @@ async function accept(
   }
   const { view } = await loadCluster(ports, cluster);
   const server = view.servers.find(({ name }) => name === view.state.restore?.server);
-  const seen = server?.report?.restored ?? null;
+  const progress = server?.report?.restored ?? null;
   await submitRequest(ports, cluster, {
     verb: 'restore',
     message: `${ports.user} accepted the restore`,
     grant: (state) => {
       assertRestored(state);
-      if (seen?.state !== 'reached' || seen.id !== state.restore?.current?.id) {
+      if (progress?.state !== 'reached' || progress.id !== state.restore?.current?.id) {
         const sentence = `Cannot accept the restore: the recovery target has not been reached. See: pgswarm why ${cluster}`;
         throw commandError('NotRestored', sentence);
       }

@@ -2,7 +2,7 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { FolderStore } from '../../adapters/remote/folder-store';
+import { FileSystemStore } from '../../adapters/remote/file-system-store';
 import { OffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { S3Store } from '../../adapters/remote/s3-store';
 import { errorMessage } from '../../core/errors';
@@ -55,7 +55,7 @@ export async function run(
   const keys = parseOffSiteSecret(secret);
   const store =
     file === undefined
-      ? new FolderStore(options.directory ?? '')
+      ? new FileSystemStore(options.directory ?? '')
       : new S3Store(readBucketSettings(file, output), keys);
   const remote = new OffSiteRepository(store, keys.encryption);
   const directory = await mkdtemp(join(tmpdir(), 'pgswarm-backups-'));

@@ -86,14 +86,15 @@ async function waitUntilDone(
   image: string,
   seconds: number,
 ): Promise<LoadedCluster> {
-  const patience = createGracePeriodFilter(ports);
+  const afterGracePeriod = createGracePeriodFilter(ports);
   try {
     return await waitForCluster(ports, {
       cluster,
       seconds,
       missed: `all servers of ${cluster} to run ${image}`,
-      isReached: (known) => isDone(known, image),
-      refused: ({ status }) => patience(findBlockingCondition(status), status.decision.because),
+      isReached: (loaded) => isDone(loaded, image),
+      refused: ({ status }) =>
+        afterGracePeriod(findBlockingCondition(status), status.decision.because),
     });
   } catch (error) {
     throw addStillRunningHint(error, cluster);

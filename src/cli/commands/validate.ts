@@ -37,8 +37,8 @@ interface ValidationInputs {
 async function loadValidationContext(ports: CliPorts): Promise<ValidationInputs> {
   try {
     const access = ports.connect();
-    const asked = [listExistingClusters(access.store), access.observe(NO_CLUSTER)] as const;
-    const [others, around] = await Promise.all(asked);
+    const queries = [listExistingClusters(access.store), access.observe(NO_CLUSTER)] as const;
+    const [others, around] = await Promise.all(queries);
     return { others, around };
   } catch (error) {
     if (!(error instanceof OperatingError) || error.code !== 'DockerUnreachable') {

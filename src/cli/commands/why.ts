@@ -18,18 +18,18 @@ export async function run(
   cluster: string,
   { output: format }: WhyOptions = {},
 ): Promise<ExitCode> {
-  const known = await loadCluster(ports, cluster);
+  const loaded = await loadCluster(ports, cluster);
   const { output } = ports;
   if (format !== undefined) {
-    output.print(serializeOutput(buildExplanation(known), format));
+    output.print(serializeOutput(buildExplanation(loaded), format));
     return EXIT_SUCCESS;
   }
   output.print(output.paint('strong', wrapText('Eligible for switchover:', 0)));
-  for (const line of serverLines(known, output)) output.print(line);
-  for (const line of failoverLines(known, output)) output.print(line);
+  for (const line of serverLines(loaded, output)) output.print(line);
+  for (const line of failoverLines(loaded, output)) output.print(line);
   output.print('');
-  for (const line of decisionLines(known, output)) output.print(line);
-  if (known.silence !== null) output.note(`\n${wrapText(known.silence, 0)}`);
+  for (const line of decisionLines(loaded, output)) output.print(line);
+  if (loaded.silence !== null) output.note(`\n${wrapText(loaded.silence, 0)}`);
   return EXIT_SUCCESS;
 }
 
@@ -68,8 +68,8 @@ function serverLines({ status }: LoadedCluster, { paint }: CliOutput): readonly 
 }
 
 /** Lists the failover candidates, best first, then the rejected servers with their reasons. */
-function failoverLines(known: LoadedCluster, { paint }: CliOutput): readonly string[] {
-  const { view } = known;
+function failoverLines(loaded: LoadedCluster, { paint }: CliOutput): readonly string[] {
+  const { view } = loaded;
   const { state } = view;
   if (state.primary === null || view.servers.length < 2) return [];
   const { fit, rejected } = evaluateCandidates(view);
@@ -86,7 +86,7 @@ function failoverLines(known: LoadedCluster, { paint }: CliOutput): readonly str
       ),
     ),
     ...rejected.map(({ server, because }) => row(server, paint('warn', 'no'), because)),
-    ...leaseLines(known).map((line) => wrapText(line, 2)),
+    ...leaseLines(loaded).map((line) => wrapText(line, 2)),
   ];
 }
 
@@ -102,19 +102,21 @@ function leaseLines({ view, status: { lease, cluster } }: LoadedCluster): readon
   }
   const left = `${((lease.leftMs ?? 0) / 1000).toFixed(1)} s`;
   if (view.primary?.asPrimary == null) {
-    const isOver = lease.leftMs === null || lease.leftMs === 0;
-    return isOver
+    const hasExpired = lease.leftMs === null || lease.leftMs === 0;
+    return hasExpired
       ? []
       : [`No standby can be promoted until the lease of ${primary} expires in ${left}.`];
   }
   const { peers, ttlMs, leftMs, maySkip = 0 } = lease;
   const needed = peers.length - maySkip;
-  const who = maySkip === 0 ? peers.join(' and ') : `${needed} of ${peers.join(', ')}`;
-  const alone =
-    peers.length === 0 ? 'because no standby could replace it' : `as long as it can reach ${who}`;
+  const requiredPeers = maySkip === 0 ? peers.join(' and ') : `${needed} of ${peers.join(', ')}`;
+  const condition =
+    peers.length === 0
+      ? 'because no standby could replace it'
+      : `as long as it can reach ${requiredPeers}`;
   const rest = leftMs === null ? '' : ` (${left} remaining)`;
   return [
-    `${primary} holds a ${formatDuration(ttlMs)} lease${rest}. If no operator is reachable, ${primary} keeps accepting writes ${alone}.`,
+    `${primary} holds a ${formatDuration(ttlMs)} lease${rest}. If no operator is reachable, ${primary} keeps accepting writes ${condition}.`,
   ];
 }
 

@@ -116,10 +116,10 @@ const describeRequestError = (error: unknown): string =>
     : errorMessage(error);
 
 function parseResponse(status: number, text: string): unknown {
-  const isGood = status >= 200 && status < 300;
+  const isSuccess = status >= 200 && status < 300;
   try {
     const answer = JSON.parse(text) as { readonly message?: string; readonly code?: string };
-    if (isGood) return answer;
+    if (isSuccess) return answer;
     const kind = status < 500 ? 'refused' : 'transient';
     throw new OperatingError(kind, answer.code ?? 'OperatorError', answer.message ?? text);
   } catch (error) {

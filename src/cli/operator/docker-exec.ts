@@ -99,13 +99,13 @@ export class DockerExec {
     const Tty = options.Tty ?? false;
     // The connection stays open even if Docker rejects the request, and an open connection would
     // prevent this process from exiting. Abort it explicitly on failure.
-    const refused = new AbortController();
-    const hijacked = { hijack: true, stdin: true, abortSignal: refused.signal };
+    const abortController = new AbortController();
+    const hijacked = { hijack: true, stdin: true, abortSignal: abortController.signal };
     try {
       const exec = await container.exec({ ...attached, ...options });
       return { exec, stream: await exec.start({ ...hijacked, Tty }) };
     } catch (error) {
-      refused.abort();
+      abortController.abort();
       throw dockerError(
         error,
         'Could not run `docker exec` in the operator container',

@@ -26,13 +26,13 @@ export async function showDockerProgress(
   const show = createProgressPrinter(ports);
   let step: string | null = null;
   let layers = NO_LAYERS;
-  let said: readonly string[] = [];
+  let outputLines: readonly string[] = [];
   for await (const message of messages) {
     if (message.error !== undefined)
-      throw reportFailure(ports, attempt, { step, said, ...message });
+      throw reportFailure(ports, attempt, { step, said: outputLines, ...message });
     const next = parseBuildStep(message);
     step = next ?? step;
-    said = next === null ? withLines(said, message.stream) : [];
+    outputLines = next === null ? withLines(outputLines, message.stream) : [];
     layers = next === null ? updateLayerProgress(layers, message) : NO_LAYERS;
     const sentence = [step, formatTransferProgress(layers)]
       .filter((part) => part !== null)
@@ -41,9 +41,9 @@ export async function showDockerProgress(
   }
 }
 
-function withLines(said: readonly string[], text = ''): readonly string[] {
+function withLines(outputLines: readonly string[], text = ''): readonly string[] {
   const lines = text.split('\n').filter((line) => line.trim() !== '' && !line.startsWith(' --->'));
-  return [...said, ...lines].slice(-LINES_KEPT);
+  return [...outputLines, ...lines].slice(-LINES_KEPT);
 }
 
 interface Failure {
@@ -53,12 +53,12 @@ interface Failure {
 }
 
 function reportFailure({ output }: CliPorts, attempt: string, failure: Failure): Error {
-  const { step, said, error = '' } = failure;
-  for (const line of said) output.note(`  ${line.trimEnd()}`);
+  const { step, said: outputLines, error = '' } = failure;
+  for (const line of outputLines) output.note(`  ${line.trimEnd()}`);
   // Docker's error repeats the step's command, which can be very long. Keep only the exit code.
   const code = /returned a non-zero code: (\d+)/.exec(error)?.[1];
   const why = code === undefined ? error : `${step ?? 'a step'} failed with exit code ${code}`;
-  const all = [...said, error].join('\n');
+  const all = [...outputLines, error].join('\n');
   const hint = HINTS.find(([pattern]) => pattern.test(all))?.[1] ?? '';
   return commandError('DockerFailed', `Could not ${attempt}: ${why.replace(/\.?$/, '.')}${hint}`);
 }

@@ -14,18 +14,18 @@ const STDERR = 2;
  * several chunks is delivered in several calls.
  */
 export function readFrames(
-  found: (stream: FrameStream, bytes: Buffer) => void,
+  onPayload: (stream: FrameStream, bytes: Buffer) => void,
 ): (chunk: Buffer) => void {
   let header = Buffer.alloc(0);
-  let left = 0;
+  let remainingBytes = 0;
   let stream: FrameStream = 'stdout';
   return (chunk) => {
     let rest = chunk;
     while (rest.length > 0) {
-      if (left > 0) {
-        found(stream, rest.subarray(0, left));
-        const taken = Math.min(left, rest.length);
-        left -= taken;
+      if (remainingBytes > 0) {
+        onPayload(stream, rest.subarray(0, remainingBytes));
+        const taken = Math.min(remainingBytes, rest.length);
+        remainingBytes -= taken;
         rest = rest.subarray(taken);
         continue;
       }
@@ -34,7 +34,7 @@ export function readFrames(
       rest = rest.subarray(missing);
       if (header.length < HEADER_BYTES) return;
       stream = header[0] === STDERR ? 'stderr' : 'stdout';
-      left = header.readUInt32BE(4);
+      remainingBytes = header.readUInt32BE(4);
       header = Buffer.alloc(0);
     }
   };

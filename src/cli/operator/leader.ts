@@ -20,13 +20,13 @@ const RETRY_INTERVAL_MS = 500;
  */
 export async function queryLeaderWithRetry<T>(
   ports: CliPorts,
-  question: () => Promise<T>,
+  sendRequest: () => Promise<T>,
 ): Promise<T> {
   const deadlineMs = ports.clock.monotonicMs() + LEADER_TIMEOUT_MS;
   const show = createProgressPrinter(ports);
   for (;;) {
     try {
-      return await question();
+      return await sendRequest();
     } catch (error) {
       // Also retry `stale` errors, which can occur when the operator's container has just been
       // removed.
@@ -44,8 +44,8 @@ export async function loadClusterWithReports(
   ports: CliPorts,
   cluster: string,
 ): Promise<LoadedCluster> {
-  const known = await loadCluster(ports, cluster);
-  if (known.silence === null) return known;
+  const loaded = await loadCluster(ports, cluster);
+  if (loaded.silence === null) return loaded;
   await queryLeaderWithRetry(ports, () => ports.connect().operator.cluster(cluster));
   return await loadCluster(ports, cluster);
 }

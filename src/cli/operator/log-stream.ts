@@ -22,15 +22,15 @@ export async function followLog(
     silentMs = IDLE_TIMEOUT_MS,
     ...options
   }: Omit<LogOptions, 'signal'> & { readonly silentMs?: number },
-  found: (line: string) => void,
+  onLine: (line: string) => void,
 ): Promise<void> {
-  const lines = splitLines(found);
-  const silence = new AbortController();
-  const ended = AbortSignal.any([signal, silence.signal]);
+  const lines = splitLines(onLine);
+  const idleAbort = new AbortController();
+  const ended = AbortSignal.any([signal, idleAbort.signal]);
   const timer = options.isFollowed
     ? null
     : setTimeout(() => {
-        silence.abort();
+        idleAbort.abort();
       }, silentMs);
   try {
     const stream = await connect().serviceLog(service, { ...options, signal: ended });
@@ -46,7 +46,7 @@ export async function followLog(
     if (timer !== null) clearTimeout(timer);
   }
   lines.flush();
-  if (silence.signal.aborted) output.note(`${service}: ${INCOMPLETE_LOG_WARNING}`);
+  if (idleAbort.signal.aborted) output.note(`${service}: ${INCOMPLETE_LOG_WARNING}`);
 }
 
 /** Returns the last `tail` lines of the log, unformatted. */

@@ -46,19 +46,19 @@ const connectToDaemon = (address: string): Docker =>
 function supportBundleQueries(docker: Docker, cluster: string): readonly SupportBundleQuery[] {
   const ofCluster = { filters: { label: [`${CLUSTER_LABEL}=${cluster}`] } };
   const ofOperator = { filters: { name: [OPERATOR_SERVICE] } };
-  const ask = (path: string, query?: object) => (): Promise<unknown> =>
+  const createQuery = (path: string, query?: object) => (): Promise<unknown> =>
     docker.get(path, query === undefined ? {} : { query: { ...query } });
   return [
-    { name: 'version', collect: ask('/version') },
-    { name: 'info', collect: ask('/info') },
-    { name: 'nodes', collect: ask('/nodes') },
-    { name: 'services', collect: ask('/services', ofCluster) },
-    { name: 'tasks', collect: ask('/tasks', ofCluster) },
-    { name: 'networks', collect: ask('/networks', ofCluster) },
-    { name: 'operator-service', collect: ask('/services', ofOperator) },
+    { name: 'version', collect: createQuery('/version') },
+    { name: 'info', collect: createQuery('/info') },
+    { name: 'nodes', collect: createQuery('/nodes') },
+    { name: 'services', collect: createQuery('/services', ofCluster) },
+    { name: 'tasks', collect: createQuery('/tasks', ofCluster) },
+    { name: 'networks', collect: createQuery('/networks', ofCluster) },
+    { name: 'operator-service', collect: createQuery('/services', ofOperator) },
     {
       name: 'operator-tasks',
-      collect: ask('/tasks', { filters: { service: [OPERATOR_SERVICE] } }),
+      collect: createQuery('/tasks', { filters: { service: [OPERATOR_SERVICE] } }),
     },
   ];
 }

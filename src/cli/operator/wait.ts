@@ -34,19 +34,19 @@ export async function waitForOperators(ports: CliPorts, wait: RolloutWaitOptions
   const { clock } = ports;
   const startedMs = clock.monotonicMs();
   const show = createProgressPrinter(ports);
-  const patience = createGracePeriodFilter(ports);
+  const afterGracePeriod = createGracePeriodFilter(ports);
   let runningSinceMs: number | null = null;
   for (;;) {
-    const { progress, trouble } = await pollRollout(ports, wait);
+    const { progress, trouble: taskError } = await pollRollout(ports, wait);
     const nowMs = clock.monotonicMs();
-    if (progress.kind === 'stopped') throw rolloutStoppedError(progress, trouble, wait);
+    if (progress.kind === 'stopped') throw rolloutStoppedError(progress, taskError, wait);
     runningSinceMs = progress.kind === 'running' ? (runningSinceMs ?? nowMs) : null;
     if (runningSinceMs !== null && nowMs - runningSinceMs >= STABILITY_PERIOD_MS) return;
     show(progress.sentence);
-    const refused = trouble === null ? null : { reason: 'OperatorsFail', message: trouble };
+    const refused = taskError === null ? null : { reason: 'OperatorsFail', message: taskError };
     // Fail only if the same error persists. During a normal rollout, each node briefly reports an
     // error while its new operator waits for the old operator to release the port.
-    const problem = patience(refused, trouble ?? '');
+    const problem = afterGracePeriod(refused, taskError ?? '');
     if (problem !== null) throw rolloutStuckError(problem.message, wait);
     if (nowMs - startedMs >= wait.seconds * 1000) {
       const text = `Timed out after ${wait.seconds} s waiting for the operators to start: ${progress.sentence}. ${ROLLOUT_CONTINUES_HINT}`;
@@ -76,8 +76,8 @@ async function pollRollout(
     const tasks = await installation.tasks();
     const progress = getRolloutProgress(service, tasks);
     if (progress.kind === 'stopped') return { progress, trouble: findTaskError(tasks, known) };
-    const isGoingBack = service.update?.state === 'rollback_started';
-    return { progress, trouble: isGoingBack ? null : findUnresolvedTaskError(tasks, known) };
+    const isRollingBack = service.update?.state === 'rollback_started';
+    return { progress, trouble: isRollingBack ? null : findUnresolvedTaskError(tasks, known) };
   } catch (error) {
     // Swarm can briefly lose its leader, especially while the managers are busy.
     if (!(error instanceof OperatingError) || error.kind !== 'transient') throw error;
@@ -93,10 +93,10 @@ const ROLLBACK_HINT = 'Roll back with: docker service rollback pgswarm_operator'
 
 function rolloutStoppedError(
   { outcome }: Extract<RolloutProgress, { kind: 'stopped' }>,
-  trouble: string | null,
+  taskError: string | null,
   wait: RolloutWaitOptions,
 ): OperatingError {
-  const why = trouble ?? 'no reason reported';
+  const why = taskError ?? 'no reason reported';
   const text =
     outcome === 'rolled back'
       ? `Could not start the new operators (${why}). Swarm rolled back the update.`
@@ -104,21 +104,21 @@ function rolloutStoppedError(
   return commandError('OperatorsFail', `${text} ${remedyFor(why, wait)}`);
 }
 
-function rolloutStuckError(trouble: string, wait: RolloutWaitOptions): OperatingError {
-  const way = wait.isFirst ? '' : ` ${ROLLBACK_HINT}.`;
-  const text = `Could not start an operator (${trouble}). Swarm will keep retrying.${way}`;
-  return commandError('OperatorsFail', `${text} ${remedyFor(trouble, wait)}`);
+function rolloutStuckError(taskError: string, wait: RolloutWaitOptions): OperatingError {
+  const rollbackHint = wait.isFirst ? '' : ` ${ROLLBACK_HINT}.`;
+  const text = `Could not start an operator (${taskError}). Swarm will keep retrying.${rollbackHint}`;
+  return commandError('OperatorsFail', `${text} ${remedyFor(taskError, wait)}`);
 }
 
-function remedyFor(trouble: string, { image }: RolloutWaitOptions): string {
-  if (/no such image/i.test(trouble)) {
+function remedyFor(taskError: string, { image }: RolloutWaitOptions): string {
+  if (/no such image/i.test(taskError)) {
     const login = isLocalImage(image)
       ? ''
       : ` If the registry is private, log in first: ${dockerLoginCommand(image)}`;
     return `Copy the image to every manager (pgswarm image load ${image}), or use an image from a registry.${login}`;
   }
-  if (/bind source path does not exist/.test(trouble))
+  if (/bind source path does not exist/.test(taskError))
     return 'The mounted directory must exist on every manager.';
-  if (/port already in use/.test(trouble)) return 'Choose a port that is free on every manager.';
+  if (/port already in use/.test(taskError)) return 'Choose a port that is free on every manager.';
   return 'See: docker service logs pgswarm_operator';
 }

@@ -126,9 +126,9 @@ const bundleEntry = (path: string, collect: () => Promise<unknown>): BundleEntry
   collect,
 });
 
-async function unlessTransient<T>(look: () => Promise<T>): Promise<T | null> {
+async function unlessTransient<T>(query: () => Promise<T>): Promise<T | null> {
   try {
-    return await look();
+    return await query();
   } catch (error) {
     if (error instanceof OperatingError && error.kind === 'transient') return null;
     throw error;
@@ -136,9 +136,9 @@ async function unlessTransient<T>(look: () => Promise<T>): Promise<T | null> {
 }
 
 /** Memoizes a query so that several files share its result. */
-function once<T>(look: () => Promise<T>): () => Promise<T> {
-  let seen: Promise<T> | null = null;
-  return () => (seen ??= look());
+function once<T>(query: () => Promise<T>): () => Promise<T> {
+  let cached: Promise<T> | null = null;
+  return () => (cached ??= query());
 }
 
 /** Runs a command and captures its output. */

@@ -7,7 +7,7 @@ const TONES: Readonly<Record<string, TextStyle>> = { error: 'bad', warn: 'warn',
 const OMITTED_FIELDS: readonly string[] = ['cluster', 'server', 'component', 'node'];
 
 /** Splits a stream of chunks into lines. `flush` emits a final unterminated line. */
-export function splitLines(found: (line: string) => void): {
+export function splitLines(onLine: (line: string) => void): {
   readonly push: (chunk: Buffer) => void;
   readonly flush: () => void;
 } {
@@ -16,12 +16,12 @@ export function splitLines(found: (line: string) => void): {
     push: (chunk) => {
       rest = Buffer.concat([rest, chunk]);
       for (let end = rest.indexOf('\n'); end >= 0; end = rest.indexOf('\n')) {
-        found(rest.subarray(0, end).toString());
+        onLine(rest.subarray(0, end).toString());
         rest = rest.subarray(end + 1);
       }
     },
     flush: () => {
-      if (rest.length > 0) found(rest.toString());
+      if (rest.length > 0) onLine(rest.toString());
       rest = Buffer.alloc(0);
     },
   };

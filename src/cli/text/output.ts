@@ -74,10 +74,10 @@ export const escapeControlCharacters = (text: string): string =>
 /** Ctrl-C and Ctrl-D produce an empty answer. */
 async function askTerminal(question: string): Promise<string> {
   const prompt = createInterface({ input: process.stdin, output: process.stderr });
-  const left = new AbortController();
-  for (const event of ['SIGINT', 'close']) prompt.once(event, () => left.abort());
+  const abortController = new AbortController();
+  for (const event of ['SIGINT', 'close']) prompt.once(event, () => abortController.abort());
   try {
-    return await prompt.question(question, { signal: left.signal });
+    return await prompt.question(question, { signal: abortController.signal });
   } catch (error) {
     ignoreAbort(error);
     return '';
@@ -134,10 +134,10 @@ export function formatTable(
     .join('\n');
 }
 
-function wrappedColumnWidth(widths: readonly number[], wide: number, least: number): number {
+function wrappedColumnWidth(widths: readonly number[], wide: number, minWidth: number): number {
   const others = widths.reduce((sum, width, column) => (column === wide ? sum : sum + width), 0);
   const own = widths[wide] ?? 0;
-  return Math.min(own, Math.max(least + GAP, wrapWidth() + GAP - others));
+  return Math.min(own, Math.max(minWidth + GAP, wrapWidth() + GAP - others));
 }
 
 /** Formats each row as a paragraph, using the value in the first column as its title. */

@@ -11,9 +11,9 @@ export function createProgressPrinter({ output, clock }: CliPorts): (sentence: s
   let shownAtMs = -Infinity;
   return (sentence) => {
     const nowMs = clock.monotonicMs();
-    const isNews = maskNumbers(sentence) !== maskNumbers(shown);
-    const isOlder = sentence !== shown && nowMs - shownAtMs >= REPEAT_MS;
-    if (!isNews && !isOlder) return;
+    const isNewMessage = maskNumbers(sentence) !== maskNumbers(shown);
+    const isRefreshDue = sentence !== shown && nowMs - shownAtMs >= REPEAT_MS;
+    if (!isNewMessage && !isRefreshDue) return;
     const prefix = `${formatElapsed(nowMs - startedMs)}  `;
     output.note(prefix + sentence.trimEnd().replaceAll('\n', `\n${' '.repeat(prefix.length)}`));
     shown = sentence;

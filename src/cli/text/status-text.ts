@@ -111,9 +111,9 @@ const connectionsText = ({ cluster, servers }: Status): readonly string[] =>
   servers.flatMap(({ name, connections }) => {
     const { used = 0, allowed = Infinity } = connections ?? {};
     if (used < CONNECTION_USAGE_THRESHOLD * allowed) return [];
-    const way =
+    const hint =
       used < allowed ? '' : `; superusers can still connect: pgswarm psql ${cluster} --superuser`;
-    return [`connections: ${used} of ${allowed} in use on ${name}${way}`];
+    return [`connections: ${used} of ${allowed} in use on ${name}${hint}`];
   });
 
 /**
@@ -182,20 +182,20 @@ function archivesText({ servers }: Status): readonly string[] {
     archive?.behindMs == null ? [] : [{ name, behindMs: archive.behindMs }],
   );
   if (known.length === 0) return [];
-  const late = known.filter(({ behindMs }) => behindMs > ARCHIVE_LAG_THRESHOLD_MS);
+  const lagging = known.filter(({ behindMs }) => behindMs > ARCHIVE_LAG_THRESHOLD_MS);
   const current = `less than ${seconds(ARCHIVE_LAG_THRESHOLD_MS)} behind`;
   // An idle server on shared storage has no WAL to archive.
   const unknown = servers.filter(
     ({ archive, state }) => archive?.behindMs == null && state !== 'ready to take over',
   );
-  if (late.length + unknown.length === 0) return [`archives: all are ${current}`];
-  const words = [
-    ...(late.length === 0
+  if (lagging.length + unknown.length === 0) return [`archives: all are ${current}`];
+  const phrases = [
+    ...(lagging.length === 0
       ? known.map(({ name }) => `${name} is ${current}`)
-      : late.map(({ name, behindMs }) => `${name} is ${seconds(behindMs)} behind`)),
+      : lagging.map(({ name, behindMs }) => `${name} is ${seconds(behindMs)} behind`)),
     ...unknown.map(({ name }) => `the lag of ${name} is unknown`),
   ];
-  return [`archives: ${words.join(', ')}`];
+  return [`archives: ${phrases.join(', ')}`];
 }
 
 function offSiteText({ offSite }: Status): readonly string[] {

@@ -40,8 +40,12 @@ export function updateUnarchivedSamples(
   const last = before.at(-1);
   const isNew = end !== null && (last === undefined || compareLsn(end.lsn, last.lsn) > 0);
   const all = isNew ? [...before, { lsn: end.lsn, atMs: nowMs }] : before;
-  const left = all.filter(({ lsn }) => archivedLsn === null || compareLsn(lsn, archivedLsn) > 0);
-  return left.length > SAMPLES_MAX ? left.filter((_, index) => index % 2 === 0) : left;
+  const unarchived = all.filter(
+    ({ lsn }) => archivedLsn === null || compareLsn(lsn, archivedLsn) > 0,
+  );
+  return unarchived.length > SAMPLES_MAX
+    ? unarchived.filter((_, index) => index % 2 === 0)
+    : unarchived;
 }
 
 /** The age of the oldest unarchived WAL, or 0 if everything is archived. */
@@ -54,7 +58,8 @@ export const archiveLagMs = ([oldest]: readonly WalPositionSample[], nowMs: numb
  * is archived, because recovery cannot find the new timeline without that file.
  */
 export const isOpenSegmentObsolete = (
-  begun: WalFile,
+  openSegment: WalFile,
   timeline: number,
   has: (file: WalFile) => boolean,
-): boolean => has(begun) || (begun.timeline < timeline && has({ kind: 'history', timeline }));
+): boolean =>
+  has(openSegment) || (openSegment.timeline < timeline && has({ kind: 'history', timeline }));

@@ -146,14 +146,14 @@ export function lineageMismatchReason(
   { id, timeline, stopLsn }: BaseBackup,
   lineage: TimelineLineage,
 ): string | null {
-  const stretch = timelineRanges(lineage).find((each) => each.timeline === timeline);
-  if (stretch === undefined) {
+  const timelineRange = timelineRanges(lineage).find((each) => each.timeline === timeline);
+  if (timelineRange === undefined) {
     return `backup ${id} was taken on timeline ${timeline}, which is not an ancestor of timeline ${lineage.timeline}`;
   }
-  if (stretch.endLsn === null || compareLsn(stopLsn, stretch.endLsn) <= 0) return null;
+  if (timelineRange.endLsn === null || compareLsn(stopLsn, timelineRange.endLsn) <= 0) return null;
   return (
     `backup ${id} ends at ${stopLsn} on timeline ${timeline}, but timeline ${lineage.timeline} ` +
-    `forked off earlier, at ${stretch.endLsn}`
+    `forked off earlier, at ${timelineRange.endLsn}`
   );
 }
 

@@ -92,8 +92,8 @@ export function chooseBackup(request: RestoreRequest, archive: RestorableArchive
   const walEndsAtLsn = walEndLowerBound(segments, chosen, archive);
   const { caveat } = verdict;
   const { backup, untilLsn, hole } = chosen;
-  const way = { timeline, segments, walEndsAtLsn, reach: { untilLsn, hole } };
-  return { kind: 'chosen', backup, ...way, caveat, older };
+  const replayPath = { timeline, segments, walEndsAtLsn, reach: { untilLsn, hole } };
+  return { kind: 'chosen', backup, ...replayPath, caveat, older };
 }
 
 /**
@@ -200,11 +200,11 @@ function checkReachability(
 ): Verdict {
   const { untilLsn, hole } = reach;
   const { point } = target;
-  const asked = describeTarget(target);
+  const targetText = describeTarget(target);
   const end = describeEnd(reach, context.archive);
   const unreachable = {
     kind: 'unreachable',
-    because: `the recovery target (${asked}) is unreachable: ${end}`,
+    because: `the recovery target (${targetText}) is unreachable: ${end}`,
   } as const;
   switch (point.kind) {
     case 'immediate':
@@ -217,10 +217,10 @@ function checkReachability(
     case 'time':
       if (hadPassedLsn(Date.parse(point.time), untilLsn, context)) return unreachable;
       if (hadNotPassedLsn(Date.parse(point.time), untilLsn, context)) return reachable();
-      return reachable(`the recovery target (${asked}) may be unreachable: ${end}`);
+      return reachable(`the recovery target (${targetText}) may be unreachable: ${end}`);
     case 'xid':
     case 'name':
-      return reachable(`the recovery target (${asked}) may be unreachable: ${end}`);
+      return reachable(`the recovery target (${targetText}) may be unreachable: ${end}`);
   }
 }
 

@@ -13,14 +13,14 @@ export function segmentsInLineage(
   lineage: TimelineLineage,
   segmentBytes: number,
 ): SegmentInventory {
-  const stretches = timelineRanges(lineage).map(({ timeline, fromLsn, endLsn }) => ({
+  const ranges = timelineRanges(lineage).map(({ timeline, fromLsn, endLsn }) => ({
     timeline,
     from: segmentNumberAt(fromLsn, segmentBytes),
     to:
       endLsn === null ? maxSegmentNumber(segmentBytes) : segmentNumberAt(endLsn, segmentBytes) - 1,
   }));
   // A timeline that starts and ends within one segment has no segment of its own.
-  return mergeInventories(stretches.filter(({ from, to }) => from <= to));
+  return mergeInventories(ranges.filter(({ from, to }) => from <= to));
 }
 
 /**

@@ -32,9 +32,9 @@ export interface IncompleteArchive {
  */
 export function findMissingWalFiles(archive: IncompleteArchive): readonly WalFile[] {
   const { segmentBytes, own, peers } = archive;
-  const way = segmentsInLineage(newestLineage(archive.histories), segmentBytes);
-  const histories = peers.flatMap((theirs) =>
-    Object.keys(theirs.histories).map((timeline): WalFile => ({
+  const lineageSegments = segmentsInLineage(newestLineage(archive.histories), segmentBytes);
+  const histories = peers.flatMap((peer) =>
+    Object.keys(peer.histories).map((timeline): WalFile => ({
       kind: 'history',
       timeline: Number(timeline),
     })),
@@ -48,7 +48,7 @@ export function findMissingWalFiles(archive: IncompleteArchive): readonly WalFil
   // on this order to detect progress.
   const ranges = mergeInventories(...peers.map((each) => each.ranges));
   const segments = subtractInventory(
-    intersectInventories(findMissingSegments(own, ranges, 0), way),
+    intersectInventories(findMissingSegments(own, ranges, 0), lineageSegments),
     unwanted,
   ).flatMap(({ timeline, from, to }) =>
     Array.from({ length: to - from + 1 }, (_, index): WalFile => {

@@ -108,14 +108,16 @@ const timeText = (ms: number): string => new Date(ms).toISOString();
 function describeGaps({ gaps, hole }: RecoveryWindow, segmentBytes: number): string | null {
   const missing = (range: SegmentRange): string =>
     `missing: ${describeSegmentRange(range, segmentBytes)}`;
-  const words = gaps.map(
+  const descriptions = gaps.map(
     ({ fromLsn, toLsn, hole: range }) =>
       `points between ${fromLsn} and ${toLsn} are not recoverable (${missing(range)})`,
   );
-  if (hole !== null) words.push(`later points are not recoverable (${missing(hole)})`);
-  if (words.length === 0) return null;
-  const told = words.slice(-GAPS_DESCRIBED_MAX).join('; ');
-  return words.length > GAPS_DESCRIBED_MAX ? `${words.length} gaps, most recently: ${told}` : told;
+  if (hole !== null) descriptions.push(`later points are not recoverable (${missing(hole)})`);
+  if (descriptions.length === 0) return null;
+  const recent = descriptions.slice(-GAPS_DESCRIBED_MAX).join('; ');
+  return descriptions.length > GAPS_DESCRIBED_MAX
+    ? `${descriptions.length} gaps, most recently: ${recent}`
+    : recent;
 }
 
 /** Prefers the highest timeline, then windows without gaps, then the highest end LSN. */

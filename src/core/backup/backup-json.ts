@@ -16,11 +16,11 @@ type Raw<T> = Readonly<Partial<Record<keyof T, unknown>>>;
 const isText: Check = (value) => typeof value === 'string' && value !== '';
 const isTextOrNull: Check = (value) => value === null || isText(value);
 const isCount: Check = (value) => Number.isSafeInteger(value) && Number(value) >= 0;
-const isMoment: Check = (value) => typeof value === 'string' && !Number.isNaN(Date.parse(value));
+const isTimestamp: Check = (value) => typeof value === 'string' && !Number.isNaN(Date.parse(value));
 const oneOf =
-  (...words: readonly string[]): Check =>
+  (...allowed: readonly string[]): Check =>
   (value) =>
-    words.includes(value as string);
+    allowed.includes(value as string);
 
 const CHECKS: Readonly<Record<keyof Backup, Check>> = {
   id: isText,
@@ -33,8 +33,8 @@ const CHECKS: Readonly<Record<keyof Backup, Check>> = {
   systemIdentifier: isText,
   postgresVersion: isText,
   wal: (value) => value === null || isWal(value),
-  startedAt: isMoment,
-  stoppedAt: isMoment,
+  startedAt: isTimestamp,
+  stoppedAt: isTimestamp,
   bytes: isCount,
   because: (value) => typeof value === 'string',
   spec: () => true,
@@ -49,9 +49,9 @@ export function parseBackup(text: string): Backup | string {
   const because = unsupportedFormatReason(value);
   if (because !== null) return because;
   const fields = Object.keys(CHECKS) as (keyof Backup)[];
-  const wrong = fields.filter((field) => !CHECKS[field](value[field]));
-  return wrong.length > 0
-    ? `missing or invalid fields: ${wrong.join(', ')}`
+  const invalidFields = fields.filter((field) => !CHECKS[field](value[field]));
+  return invalidFields.length > 0
+    ? `missing or invalid fields: ${invalidFields.join(', ')}`
     : stripFormatVersion(value as unknown as Backup, '');
 }
 
@@ -59,7 +59,7 @@ export function parseBackup(text: string): Backup | string {
 export function parseVerification(text: string): BackupVerification | null {
   const value = parseObject<BackupVerification>(text);
   if (value === null || unsupportedFormatReason(value) !== null) return null;
-  if (!isMoment(value.at) || !isTextOrNull(value.problem)) return null;
+  if (!isTimestamp(value.at) || !isTextOrNull(value.problem)) return null;
   return stripFormatVersion(value as unknown as BackupVerification, '');
 }
 

@@ -39,12 +39,12 @@ const NO_COPIES = 'an off-site restore drill requires an off-site destination';
 
 function checkName(at: string, { name }: ScheduleDraft, first: Map<string, string>): Finding[] {
   if (name === undefined) return [];
-  const twin = first.get(name);
-  if (twin === undefined) {
+  const duplicatePath = first.get(name);
+  if (duplicatePath === undefined) {
     first.set(name, at);
     return [];
   }
-  const message = `schedule ${name} is already declared at ${twin}`;
+  const message = `schedule ${name} is already declared at ${duplicatePath}`;
   return [errorAt(`${at}.name`, message, 'give each schedule a unique name')];
 }
 

@@ -98,12 +98,12 @@ export function splitSuperuserEntries(
   list: string,
   superusers: readonly string[],
 ): { readonly superusers: readonly string[]; readonly others: readonly string[] } {
-  const theirs = new Set(superusers);
+  const superuserEntries = new Set(superusers);
   const entries = list.split('\n').flatMap((line) => {
     const entry = parseTocEntry(line);
     return entry === undefined
       ? []
-      : [{ line, isTheirs: theirs.has(entry) || /^BLOB/.test(entry) }];
+      : [{ line, isTheirs: superuserEntries.has(entry) || /^BLOB/.test(entry) }];
   });
   const linesOf = (isWanted: boolean): readonly string[] =>
     entries.flatMap(({ line, isTheirs }) => (isTheirs === isWanted ? [line] : []));

@@ -38,11 +38,12 @@ export function validateBackupFileList(value: unknown): BackupFileList | string 
     return 'the "directories" or "files" array is missing';
   if (!files.every(isListedFile))
     return 'a file entry lacks a valid path, size or SHA-256 checksum';
-  const strange = [...files.map(({ path }) => path), ...(directories as readonly unknown[])].find(
-    (path) => typeof path !== 'string' || !isSafeRelativePath(path),
-  );
-  if (strange !== undefined)
-    return `path ${JSON.stringify(strange)} is outside the backup directory`;
+  const unsafePath = [
+    ...files.map(({ path }) => path),
+    ...(directories as readonly unknown[]),
+  ].find((path) => typeof path !== 'string' || !isSafeRelativePath(path));
+  if (unsafePath !== undefined)
+    return `path ${JSON.stringify(unsafePath)} is outside the backup directory`;
   return { directories: directories as readonly string[], files };
 }
 

@@ -67,15 +67,15 @@ export function snapshotWalRanges(
   stopLsn: Lsn,
   lineage: TimelineLineage,
 ): readonly BackupWalRange[] | null {
-  const way = timelineRanges(lineage);
-  const first = way.findIndex((stretch) => stretch.timeline === timeline);
+  const ranges = timelineRanges(lineage);
+  const first = ranges.findIndex((timelineRange) => timelineRange.timeline === timeline);
   if (first < 0) return null;
-  return way
+  return ranges
     .slice(first)
-    .map((stretch, index) => ({
-      timeline: stretch.timeline,
-      startLsn: index === 0 ? startLsn : stretch.fromLsn,
-      stopLsn: stretch.endLsn === null ? stopLsn : earlier(stretch.endLsn, stopLsn),
+    .map((timelineRange, index) => ({
+      timeline: timelineRange.timeline,
+      startLsn: index === 0 ? startLsn : timelineRange.fromLsn,
+      stopLsn: timelineRange.endLsn === null ? stopLsn : earlier(timelineRange.endLsn, stopLsn),
     }))
     .filter((range, index) => index === 0 || compareLsn(range.startLsn, range.stopLsn) < 0);
 }

@@ -48,31 +48,33 @@ export function buildBackupStatuses({ servers }: ClusterView): readonly BackupSt
   );
   const ids = [...new Set(copies.map(({ backup }) => backup.id))].toSorted();
   return ids.flatMap((id) => {
-    const those = copies.filter(({ backup }) => backup.id === id);
-    const [first] = those;
+    const backupCopies = copies.filter(({ backup }) => backup.id === id);
+    const [first] = backupCopies;
     if (first === undefined) return [];
     const { verification: _, ...summary } = first.backup;
-    const fates = new Set(those.flatMap(({ backup }) => backup.retention ?? []));
-    const verified = those.flatMap(({ backup }) =>
+    const retentionDecisions = new Set(
+      backupCopies.flatMap(({ backup }) => backup.retention ?? []),
+    );
+    const verified = backupCopies.flatMap(({ backup }) =>
       backup.verification?.problem === null ? backup.verification.at : [],
     );
-    const wrong = those.find(({ backup }) => backup.verification?.problem != null);
-    const partly = those.find(({ backup }) => backup.verification?.partly !== undefined);
-    const unconfirmed = those.filter(
+    const failedCopy = backupCopies.find(({ backup }) => backup.verification?.problem != null);
+    const partly = backupCopies.find(({ backup }) => backup.verification?.partly !== undefined);
+    const unconfirmed = backupCopies.filter(
       ({ report }) => report === null || backupListStaleness(report) !== null,
     );
     return {
       ...summary,
-      retention: fates.size === 0 ? null : [...fates].join('; '),
-      on: those.map(({ name }) => name).toSorted(),
+      retention: retentionDecisions.size === 0 ? null : [...retentionDecisions].join('; '),
+      on: backupCopies.map(({ name }) => name).toSorted(),
       ...(unconfirmed.length === 0
         ? {}
         : { unconfirmedOn: unconfirmed.map(({ name }) => name).toSorted() }),
       verifiedAt: verified.toSorted()[0] ?? null,
       problem:
-        wrong === undefined
+        failedCopy === undefined
           ? null
-          : `on ${wrong.name}: ${wrong.backup.verification?.problem ?? ''}`,
+          : `on ${failedCopy.name}: ${failedCopy.backup.verification?.problem ?? ''}`,
       ...(partly === undefined ? {} : { partly: partly.backup.verification?.partly ?? '' }),
     };
   });
@@ -80,16 +82,16 @@ export function buildBackupStatuses({ servers }: ClusterView): readonly BackupSt
 
 export const buildScheduleStatuses = ({ spec, state }: ClusterView): readonly ScheduleStatus[] =>
   spec.backup.schedules.map(({ name, schedule, timeZone, suspend }) => {
-    const followed = state.schedules[name];
+    const scheduleState = state.schedules[name];
     const failure = state.scheduleFailures?.find((each) => each.schedule === name);
     return {
       name,
       schedule,
       timeZone,
       suspended: suspend,
-      nextDueAt: followed?.nextDueAt ?? null,
-      lastDueAt: followed?.last?.dueAt ?? null,
-      lastBegunAt: followed?.last?.at ?? null,
+      nextDueAt: scheduleState?.nextDueAt ?? null,
+      lastDueAt: scheduleState?.last?.dueAt ?? null,
+      lastBegunAt: scheduleState?.last?.at ?? null,
       ...(failure && { failure }),
     };
   });

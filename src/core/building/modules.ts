@@ -28,10 +28,10 @@ export function layOutPackages(
   for (const { at, user } of users) {
     for (const name of user.needs) {
       const needed = find(name, user.folder);
-      const seen = findVisiblePackage(at, name, places);
-      if (seen === needed.folder) continue;
+      const visibleDirectory = findVisiblePackage(at, name, places);
+      if (visibleDirectory === needed.folder) continue;
       // Hoist the package to the top level, or nest it if a different version is already visible.
-      const path = `${seen === undefined ? '' : at}${MODULES}${name}`;
+      const path = `${visibleDirectory === undefined ? '' : at}${MODULES}${name}`;
       places.set(path, needed.folder);
       users.push({ at: `${path}/`, user: needed });
     }

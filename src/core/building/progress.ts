@@ -21,8 +21,9 @@ const STEP_WIDTH = 60;
 export function parseBuildStep({ stream = '' }: DockerMessage): string | null {
   const [, number, count, text = ''] = STEP.exec(stream) ?? [];
   if (number === undefined) return null;
-  const words = text.replaceAll(/\s+/g, ' ').trim();
-  const short = words.length > STEP_WIDTH ? `${words.slice(0, STEP_WIDTH)}…` : words;
+  const instruction = text.replaceAll(/\s+/g, ' ').trim();
+  const short =
+    instruction.length > STEP_WIDTH ? `${instruction.slice(0, STEP_WIDTH)}…` : instruction;
   return `step ${number} of ${count ?? ''}: ${short}`;
 }
 

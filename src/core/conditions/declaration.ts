@@ -20,8 +20,8 @@ import {
 
 type NamedObjects = readonly { readonly name: string }[];
 
-const findMissingNames = (wanted: NamedObjects, seen: NamedObjects): readonly string[] =>
-  wanted.map(({ name }) => name).filter((name) => !seen.some((each) => each.name === name));
+const findMissingNames = (wanted: NamedObjects, existing: NamedObjects): readonly string[] =>
+  wanted.map(({ name }) => name).filter((name) => !existing.some((each) => each.name === name));
 
 const failIfMissing = (reason: string, names: readonly string[]): Verdict | null =>
   names.length === 0 ? null : failedVerdict(reason, `missing Swarm objects: ${names.join(', ')}`);

@@ -146,10 +146,10 @@ export const checkOffSiteCopy: ConditionCheck = (view) => {
   if (view.spec.archive.remote === undefined) {
     return notConfiguredVerdict('no off-site copy is configured');
   }
-  const trouble = findOffSiteProblem(view);
-  if (trouble === null) return passedVerdict('the off-site copy is restorable and up to date');
-  const { reason, because } = trouble;
-  if (!('isUnknown' in trouble)) return failedVerdict(reason, because);
+  const problem = findOffSiteProblem(view);
+  if (problem === null) return passedVerdict('the off-site copy is restorable and up to date');
+  const { reason, because } = problem;
+  if (!('isUnknown' in problem)) return failedVerdict(reason, because);
   return reason === 'ServersTooOld'
     ? inactiveVerdict('NotReported', because)
     : unknownVerdict(reason, because);

@@ -49,10 +49,10 @@ function defineCheck<Question extends keyof DiagnosticData>(
     about,
     look: (examined) => {
       const known: Partial<Record<keyof DiagnosticData, unknown>> = {};
-      for (const question of needs) {
-        const answer = examined[question];
+      for (const inputName of needs) {
+        const answer = examined[inputName];
         if ('unknown' in answer) return { unknown: answer.unknown };
-        known[question] = answer.value;
+        known[inputName] = answer.value;
       }
       return { findings: find(known as Pick<DiagnosticData, Question>) };
     },
@@ -61,8 +61,8 @@ function defineCheck<Question extends keyof DiagnosticData>(
 
 const CHECKS: readonly DoctorCheck[] = [
   defineCheck('Swarm membership', ['engine'], ({ engine }) => {
-    const trouble = checkSwarmMembership(engine);
-    return trouble === null ? [] : [trouble];
+    const problem = checkSwarmMembership(engine);
+    return problem === null ? [] : [problem];
   }),
   defineCheck('container security options', ['engine', 'operator'], checkSecurityOptions),
   defineCheck('the number of managers', ['nodes'], checkManagerCount),
@@ -118,10 +118,10 @@ export function runDoctorChecks(examined: DiagnosticResults): readonly DoctorFin
  * Skipped checks are reported as an error, because the operators and the CLI rely on the same
  * Docker requests that failed here.
  */
-const skippedChecksFinding = (because: string, abouts: readonly string[]): DoctorFinding => ({
+const skippedChecksFinding = (because: string, subjects: readonly string[]): DoctorFinding => ({
   severity: 'error',
   code: 'NotAnswered',
-  what: `A Docker request failed, so these checks were skipped: ${joinWithAnd(abouts)}.`,
+  what: `A Docker request failed, so these checks were skipped: ${joinWithAnd(subjects)}.`,
   why: because,
   remedy: null,
 });

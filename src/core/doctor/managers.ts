@@ -16,11 +16,11 @@ const namesOf = (nodes: readonly NodeDiagnostics[]): readonly string[] =>
 /** The Raft quorum is a majority of all members, including those that are down. */
 const quorumSize = (number: number): number => Math.floor(number / 2) + 1;
 
-export function checkManagerCount(seen: Nodes): DoctorFinding[] {
-  const managers = namesOf(managersOf(seen));
+export function checkManagerCount(inputs: Nodes): DoctorFinding[] {
+  const managers = namesOf(managersOf(inputs));
   const { length: number } = managers;
   if (number === 0 || number % 2 === 1)
-    return number === 1 ? [singleManagerFinding(seen, managers)] : [];
+    return number === 1 ? [singleManagerFinding(inputs, managers)] : [];
   if (number === 2) {
     return [
       {
@@ -28,7 +28,7 @@ export function checkManagerCount(seen: Nodes): DoctorFinding[] {
         code: 'TwoManagers',
         what: `The Swarm has two managers, ${joinWithAnd(managers)}, and loses quorum if either fails.`,
         why: 'Quorum requires more than half of the managers, so two managers are less reliable than one. Failover is not possible without quorum.',
-        remedy: `Add a third manager${promotionHint(seen, 1)}, or demote one of the two: \`docker node demote ${managers[1] ?? 'NODE'}\`.`,
+        remedy: `Add a third manager${promotionHint(inputs, 1)}, or demote one of the two: \`docker node demote ${managers[1] ?? 'NODE'}\`.`,
       },
     ];
   }
@@ -43,40 +43,40 @@ export function checkManagerCount(seen: Nodes): DoctorFinding[] {
   ];
 }
 
-const singleManagerFinding = (seen: Nodes, managers: readonly string[]): DoctorFinding => ({
+const singleManagerFinding = (inputs: Nodes, managers: readonly string[]): DoctorFinding => ({
   severity: 'warning',
   code: 'OneManager',
   what: `The Swarm has one manager, ${joinWithAnd(managers)}.`,
   why: 'If the only manager fails, neither changes nor failovers are possible.',
-  remedy: `To tolerate a manager failure, add two more managers${promotionHint(seen, 2)}.`,
+  remedy: `To tolerate a manager failure, add two more managers${promotionHint(inputs, 2)}.`,
 });
 
 /** Suggests a command that promotes workers or, if there are too few workers, adds new managers. */
 function promotionHint({ nodes }: Nodes, wanted: number): string {
-  const able = nodes.filter(({ isManager, state }) => !isManager && state === 'ready');
-  return able.length < wanted
+  const readyWorkers = nodes.filter(({ isManager, state }) => !isManager && state === 'ready');
+  return readyWorkers.length < wanted
     ? ' (`docker swarm join-token manager` prints the join command)'
-    : `: \`docker node promote ${namesOf(able.slice(0, wanted)).join(' ')}\``;
+    : `: \`docker node promote ${namesOf(readyWorkers.slice(0, wanted)).join(' ')}\``;
 }
 
-export function checkManagerReachability(seen: Nodes): DoctorFinding[] {
-  const managers = managersOf(seen);
-  const away = managers.filter(({ reachability }) => reachability !== 'reachable');
-  if (away.length === 0) return [];
-  const names = joinWithAnd(namesOf(away));
-  const spare = managers.length - away.length - quorumSize(managers.length);
+export function checkManagerReachability(inputs: Nodes): DoctorFinding[] {
+  const managers = managersOf(inputs);
+  const unreachable = managers.filter(({ reachability }) => reachability !== 'reachable');
+  if (unreachable.length === 0) return [];
+  const names = joinWithAnd(namesOf(unreachable));
+  const spare = managers.length - unreachable.length - quorumSize(managers.length);
   const left =
     spare > 0
       ? `the Swarm can tolerate the loss of ${spare} more`
       : 'the Swarm will lose quorum if another manager fails';
-  const [first] = namesOf(away);
+  const [first] = namesOf(unreachable);
   return [
     {
       severity: 'warning',
       code: 'ManagersUnreachable',
-      what: `${singularOrPlural(away.length, 'Manager', 'Managers')} ${names} cannot be reached by the other managers.`,
+      what: `${singularOrPlural(unreachable.length, 'Manager', 'Managers')} ${names} cannot be reached by the other managers.`,
       why: `Quorum requires ${quorumSize(managers.length)} of ${managers.length} managers, so ${left}.`,
-      remedy: `Restart the unreachable ${singularOrPlural(away.length, 'manager', 'managers')}. A permanently lost manager counts toward the quorum size until you remove it: \`docker node demote ${first ?? 'NODE'}\`, then \`docker node rm ${first ?? 'NODE'}\`.`,
+      remedy: `Restart the unreachable ${singularOrPlural(unreachable.length, 'manager', 'managers')}. A permanently lost manager counts toward the quorum size until you remove it: \`docker node demote ${first ?? 'NODE'}\`, then \`docker node rm ${first ?? 'NODE'}\`.`,
     },
   ];
 }
@@ -93,12 +93,12 @@ export function checkSwarmLeaderPlacement({
   });
   const lead = findSwarmLeaderOnPrimaryNode(nodes, new Set(primaries.map(({ nodeId }) => nodeId)));
   if (lead === null) return [];
-  const theirs = primaries.filter(({ nodeId }) => nodeId === lead.id);
+  const colocatedPrimaries = primaries.filter(({ nodeId }) => nodeId === lead.id);
   return [
     {
       severity: 'note',
       code: 'PrimaryBesideSwarmLead',
-      what: `${lead.hostname} is the Swarm leader and also hosts the primary of ${joinWithAnd(theirs.map(({ cluster }) => cluster))}.`,
+      what: `${lead.hostname} is the Swarm leader and also hosts the primary of ${joinWithAnd(colocatedPrimaries.map(({ cluster }) => cluster))}.`,
       why: 'If this node fails, failover must wait for a Swarm leader election, which takes 10 to 20 s.',
       remedy: 'Run `pgswarm install --move-swarm-lead` to move the Swarm leader elsewhere.',
     },
@@ -111,20 +111,20 @@ const IDLE: Readonly<Record<string, string>> = { drain: 'drained', pause: 'pause
 
 /** Swarm schedules new tasks only on active nodes, even for global services. */
 export function checkManagerAvailability(
-  seen: Nodes & { readonly engine: EngineDiagnostics },
+  inputs: Nodes & { readonly engine: EngineDiagnostics },
 ): DoctorFinding[] {
-  const managers = managersOf(seen);
+  const managers = managersOf(inputs);
   const idle = managers.filter(({ availability }) => availability !== 'active');
   const [first, ...others] = idle;
   if (first === undefined) return [];
-  const fit = managers.filter(
+  const activeManagers = managers.filter(
     ({ availability, state }) => availability === 'active' && state === 'ready',
   );
   const names = joinWithAnd(
     idle.map(({ hostname, availability }) => `${hostname} (${IDLE[availability] ?? availability})`),
   );
   const activate = `Activate the ${singularOrPlural(idle.length, 'manager', 'managers')}: ${[first, ...others].map(({ hostname }) => `\`docker node update --availability active ${hostname}\``).join(', ')}. To keep other services off the managers, use the constraint node.role==worker.`;
-  if (fit.length === 0) {
+  if (activeManagers.length === 0) {
     return [
       {
         severity: 'error',
@@ -140,7 +140,7 @@ export function checkManagerAvailability(
       severity: 'warning',
       code: 'IdleManagers',
       what: `No operator can start on ${singularOrPlural(idle.length, 'manager', 'managers')} ${names}.`,
-      why: `Swarm silently skips drained and paused nodes when scheduling tasks. ${consequence(seen.engine, idle, fit)}`,
+      why: `Swarm silently skips drained and paused nodes when scheduling tasks. ${consequence(inputs.engine, idle, activeManagers)}`,
       remedy: activate,
     },
   ];
@@ -149,12 +149,12 @@ export function checkManagerAvailability(
 function consequence(
   { nodeId, hostname }: EngineDiagnostics,
   idle: readonly NodeDiagnostics[],
-  fit: readonly NodeDiagnostics[],
+  activeManagers: readonly NodeDiagnostics[],
 ): string {
-  const [only] = fit.length === 1 ? fit : [];
+  const [only] = activeManagers.length === 1 ? activeManagers : [];
   const rest =
     only === undefined
-      ? `Operators can still run on ${joinWithAnd(namesOf(fit))}.`
+      ? `Operators can still run on ${joinWithAnd(namesOf(activeManagers))}.`
       : `If ${only.hostname} fails, no operator will be available to perform a failover.`;
   return idle.some(({ id }) => id === nodeId)
     ? `${rest} Commands that need an operator will fail when connected to ${hostname}.`

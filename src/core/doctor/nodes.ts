@@ -18,11 +18,11 @@ const groupDuplicateHostnames = ({ nodes }: Nodes): readonly (readonly NodeDiagn
     .map((name) => nodes.filter(({ hostname }) => hostname === name))
     .filter(({ length }) => length > 1);
 
-export function checkDuplicateHostnames(seen: Nodes): DoctorFinding[] {
-  return groupDuplicateHostnames(seen).map((nodes): DoctorFinding => {
+export function checkDuplicateHostnames(inputs: Nodes): DoctorFinding[] {
+  return groupDuplicateHostnames(inputs).map((nodes): DoctorFinding => {
     const hostname = nodes[0]?.hostname ?? '';
     const ready = nodes.filter(isReady);
-    const left = nodes.filter((node) => !isReady(node)).map(({ id }) => id);
+    const staleIds = nodes.filter((node) => !isReady(node)).map(({ id }) => id);
     if (ready.length > 1) {
       return {
         severity: 'warning',
@@ -38,26 +38,28 @@ export function checkDuplicateHostnames(seen: Nodes): DoctorFinding[] {
       code: 'NodesLeft',
       what: `${hostname} has ${nodes.length} entries in the Swarm, of which ${ready.length === 0 ? 'none' : 'one'} is ready.`,
       why: 'Stale entries usually remain after a machine leaves and rejoins the Swarm.',
-      remedy: `Remove the stale entries: \`docker node rm ${left.join(' ')}\`.`,
+      remedy: `Remove the stale entries: \`docker node rm ${staleIds.join(' ')}\`.`,
     };
   });
 }
 
 /** Reports nodes that are not ready, except unreachable managers, which have their own check. */
-export function checkNodeReadiness(seen: Nodes): DoctorFinding[] {
-  const double = new Set(groupDuplicateHostnames(seen).flat());
-  const away = seen.nodes.filter(
+export function checkNodeReadiness(inputs: Nodes): DoctorFinding[] {
+  const duplicates = new Set(groupDuplicateHostnames(inputs).flat());
+  const notReady = inputs.nodes.filter(
     (node) =>
-      !isReady(node) && !double.has(node) && (!node.isManager || node.reachability === 'reachable'),
+      !isReady(node) &&
+      !duplicates.has(node) &&
+      (!node.isManager || node.reachability === 'reachable'),
   );
-  if (away.length === 0) return [];
+  if (notReady.length === 0) return [];
   return [
     {
       severity: 'warning',
       code: 'NodesAway',
-      what: `${joinWithAnd(away.map(({ hostname, state }) => `${hostname} is ${state}`))}.`,
+      what: `${joinWithAnd(notReady.map(({ hostname, state }) => `${hostname} is ${state}`))}.`,
       why: 'Swarm cannot run tasks on a node that is not ready.',
-      remedy: `Check that Docker is running on the affected ${singularOrPlural(away.length, 'node', 'nodes')} and that ports 2377/tcp, 7946/tcp, 7946/udp and 4789/udp are open between all nodes.`,
+      remedy: `Check that Docker is running on the affected ${singularOrPlural(notReady.length, 'node', 'nodes')} and that ports 2377/tcp, 7946/tcp, 7946/udp and 4789/udp are open between all nodes.`,
     },
   ];
 }

@@ -23,18 +23,18 @@ const INSTALL = 'pgswarm install';
 const operatorService = (services: readonly ServiceDiagnostics[]): ServiceDiagnostics | null =>
   services.find(({ name }) => name === OPERATOR_SERVICE) ?? null;
 
-export function checkOperatorDeployment(seen: OperatorCheckInputs): DoctorFinding[] {
-  const service = operatorService(seen.services);
-  if (service === null) return [notDeployed(seen)];
-  const fit = seen.nodes.filter(
+export function checkOperatorDeployment(inputs: OperatorCheckInputs): DoctorFinding[] {
+  const service = operatorService(inputs.services);
+  if (service === null) return [notDeployed(inputs)];
+  const activeManagers = inputs.nodes.filter(
     ({ isManager, state, availability }) =>
       isManager && state === 'ready' && availability === 'active',
   );
-  const running = fit.filter(({ id }) => isRunning(seen.tasks, service, id));
-  const missing = fit.filter((node) => !running.includes(node));
-  const images = describeRunningImages(seen, service);
+  const running = activeManagers.filter(({ id }) => isRunning(inputs.tasks, service, id));
+  const missing = activeManagers.filter((node) => !running.includes(node));
+  const images = describeRunningImages(inputs, service);
   return [
-    ...(missing.length === 0 ? [] : [notRunning(seen, service, missing, running.length === 0)]),
+    ...(missing.length === 0 ? [] : [notRunning(inputs, service, missing, running.length === 0)]),
     ...(images.length < 2 ? [] : [mixedImagesFinding(images)]),
   ];
 }
@@ -162,17 +162,17 @@ export function checkServerStartup({
             task.nodeId === id &&
             ['ready', 'running'].includes(task.desiredState),
         );
-        const trouble =
+        const problem =
           isWanted && state === 'ready' ? describeTaskProblem(tasks, service, id) : null;
         // A task without an error is still starting.
-        if (trouble?.includes(', ') !== true) return [];
+        if (problem?.includes(', ') !== true) return [];
         return [
           {
             severity: 'warning',
             code: 'ServerNotStarted',
-            what: `The container of ${service.name} is not running on ${hostname}: ${trouble}.`,
+            what: `The container of ${service.name} is not running on ${hostname}: ${problem}.`,
             why: 'Swarm will keep trying to start the container.',
-            remedy: isImageError(trouble)
+            remedy: isImageError(problem)
               ? missingImageHint(service.image)
               : `For details, run \`docker service ps --no-trunc ${service.name}\`.`,
           },

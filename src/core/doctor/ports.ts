@@ -62,9 +62,9 @@ function listPortOwners({
 
 const isWanted = (desiredState: string): boolean => ['ready', 'running'].includes(desiredState);
 
-export function checkPortConflicts(seen: PortCheckInputs): DoctorFinding[] {
-  const { nodes, clusters } = seen;
-  const holders = listPortOwners(seen);
+export function checkPortConflicts(inputs: PortCheckInputs): DoctorFinding[] {
+  const { nodes, clusters } = inputs;
+  const holders = listPortOwners(inputs);
   if (clusters.length === 0) return checkDefaultPort(holders);
   return clusters.flatMap(({ cluster, servers }) =>
     servers.flatMap(({ name, port, node: selector }): DoctorFinding[] => {

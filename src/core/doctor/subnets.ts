@@ -38,15 +38,20 @@ function listManagedNetworks({ networks, clusters }: SubnetCheckInputs): readonl
       : [{ name: CONTROL_NETWORK, cluster: null, subnet: control, isMade: true }]),
     ...clusters.map(({ cluster, network }) => {
       const name = networkName(cluster);
-      const made = subnetOf(name);
-      return { name, cluster, subnet: made ?? network.subnet, isMade: made !== undefined };
+      const actualSubnet = subnetOf(name);
+      return {
+        name,
+        cluster,
+        subnet: actualSubnet ?? network.subnet,
+        isMade: actualSubnet !== undefined,
+      };
     }),
   ];
 }
 
-export function checkSubnetOverlaps(seen: SubnetCheckInputs): DoctorFinding[] {
-  const { nodes, networks } = seen;
-  const ours = listManagedNetworks(seen);
+export function checkSubnetOverlaps(inputs: SubnetCheckInputs): DoctorFinding[] {
+  const { nodes, networks } = inputs;
+  const ours = listManagedNetworks(inputs);
   const free = findFreeSubnet(listOccupiedSubnets(ours, { nodes, networks }), { nodes });
   return ours.flatMap((own, index) => {
     const names = ours.slice(index).map(({ name }) => name);

@@ -245,8 +245,8 @@ function checkStandbyData(
   { state }: ClusterView,
 ): PromotionBlocker | null {
   if (asStandby === null) {
-    const doing = report?.busy ?? report?.postgres.state ?? 'unknown';
-    const because = `the server is not running as a standby (state: ${doing})`;
+    const activity = report?.busy ?? report?.postgres.state ?? 'unknown';
+    const because = `the server is not running as a standby (state: ${activity})`;
     // A former primary cannot start as a standby until it has compared its WAL with the current
     // primary's.
     const isFormer = report?.postgres.state === 'stopped' && !report.postgres.standbySignal;

@@ -119,8 +119,8 @@ function isPeer(server: ServerView, view: ClusterView): boolean {
   const { name, spec, lastSeenMs } = server;
   const { state, nowMs, situation, primary } = view;
   if (name === state.primary || !isCandidate(name, spec, view)) return false;
-  const heardMs = lastSeenMs ?? situation.observation.leadingSinceMs;
-  const isGone = primary?.asPrimary != null && nowMs - heardMs > PEER_SILENCE_MAX_MS;
+  const lastContactMs = lastSeenMs ?? situation.observation.leadingSinceMs;
+  const isGone = primary?.asPrimary != null && nowMs - lastContactMs > PEER_SILENCE_MAX_MS;
   return !isGone && (isKnownPeer(name, view) || isReceivingPrimaryData(server, view));
 }
 
@@ -131,8 +131,10 @@ function isPeer(server: ServerView, view: ClusterView): boolean {
  */
 function isKnownPeer(name: string, { state, primary }: ClusterView): boolean {
   const obeys = primary?.report?.obeys;
-  const told = obeys?.term === state.term ? obeys.contract : null;
-  return [state.contract, told].some((contract) => contract?.peers.includes(name) === true);
+  const reportedContract = obeys?.term === state.term ? obeys.contract : null;
+  return [state.contract, reportedContract].some(
+    (contract) => contract?.peers.includes(name) === true,
+  );
 }
 
 const isCandidate = (name: string, spec: ServerSpec, view: ClusterView): boolean =>

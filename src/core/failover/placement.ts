@@ -26,11 +26,11 @@ export function trackTopologyStability(
  * holds the IDs of the nodes that host the primary of any cluster.
  */
 export function findBetterLeaderNode(
-  own: string,
+  ownHostname: string,
   nodes: readonly ObservedNode[],
   primaryNodes: ReadonlySet<string>,
 ): string | null {
-  const [here, twin] = nodes.filter(({ hostname }) => hostname === own);
+  const [here, twin] = nodes.filter(({ hostname }) => hostname === ownHostname);
   // If two nodes share the host name, the operator cannot tell which one it runs on.
   if (here === undefined || twin !== undefined || !primaryNodes.has(here.id)) return null;
   const free = nodes.filter(

@@ -81,8 +81,8 @@ export function detectPrimaryFailure(view: ClusterView): PrimaryFailure | null {
     // has the most WAL.
     return detectUnusablePrimary(view, primary) ?? USER_REQUESTED;
   }
-  const untaken = detectFailedTakeover(view, primary);
-  if (untaken !== null) return untaken;
+  const takeoverFailure = detectFailedTakeover(view, primary);
+  if (takeoverFailure !== null) return takeoverFailure;
   if (spec.failover.mode === 'manual') return null;
   const reason = detectUnreachablePrimary(view, primary);
   return reason === null ? detectUnusablePrimary(view, primary) : { reason };
@@ -127,8 +127,8 @@ function isFailoverRequested(view: ClusterView): boolean {
 /** Whether the primary has confirmed that it is stopped by `pgswarm fence`. */
 function isFenceConfirmed({ primary, state }: ClusterView): boolean {
   const { obeys, postgres } = primary?.report ?? {};
-  const isTold = obeys?.task === 'stop' && state.fenced.includes(primary?.name ?? '');
-  return isTold && postgres?.state === 'stopped';
+  const hasStopInstruction = obeys?.task === 'stop' && state.fenced.includes(primary?.name ?? '');
+  return hasStopInstruction && postgres?.state === 'stopped';
 }
 
 function detectUnreachablePrimary(
@@ -193,9 +193,9 @@ function detectUnusablePrimary(
   // guarantees that no commits will be lost.
   const isFull = problem?.reason === 'DataVolumeFull' && state.sync.guaranteed !== null;
   if (downMs(view) < (isFull ? 0 : UNUSABLE_MAX_MS)) return null;
-  const words = problem?.message ?? `PostgreSQL is ${postgres.state}`;
+  const detail = problem?.message ?? `PostgreSQL is ${postgres.state}`;
   // Earlier operators parse this prefix in the stored reason, so its wording must not change.
-  return { reason: `it cannot run: ${words}`, cause: 'unusable' };
+  return { reason: `it cannot run: ${detail}`, cause: 'unusable' };
 }
 
 const hasPrimaryTask = ({ term }: ClusterState, { obeys }: Report): boolean =>

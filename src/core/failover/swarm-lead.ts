@@ -56,11 +56,11 @@ export function planSwarmLeaderMove(
   primaryNodes: ReadonlySet<string>,
   { mayBegin, now }: { readonly mayBegin: boolean; readonly now: string },
 ): SwarmLeaderMove | null {
-  const left = nodes.find(
+  const demoted = nodes.find(
     ({ isManager, labels }) =>
       !isManager && labels[SWARM_LEADER_LABEL]?.startsWith(MOVING) === true,
   );
-  if (left !== undefined) return { kind: 'finish', node: left };
+  if (demoted !== undefined) return { kind: 'finish', node: demoted };
   if (!mayBegin) return null;
   const isRecent = nodes.some(({ labels }) => {
     const [, at = ''] = labels[SWARM_LEADER_LABEL]?.split(' ') ?? [];

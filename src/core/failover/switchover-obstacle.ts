@@ -69,8 +69,8 @@ export function switchoverObstacle(
 function obstacleOnSharedStorage(view: ClusterView, target: ServerView): SwitchoverObstacle | null {
   const because = sharedTakeoverObstacle(target, view);
   if (because !== null) return { reason: 'TargetNotReady', because };
-  const isLong = slowCopyReason(target);
-  if (isLong !== null) return { reason: 'CopyTooLong', because: isLong };
+  const copyObstacle = slowCopyReason(target);
+  if (copyObstacle !== null) return { reason: 'CopyTooLong', because: copyObstacle };
   return transientObstacle(view, target);
 }
 

@@ -118,7 +118,7 @@ const removeGitSettings: ServiceSpecEdit = (spec) => {
     .reduce((each, name) => setEnvVariable(name, null)(each), without);
 };
 
-const FOLDER = '/run/secrets/';
+const SECRETS_DIRECTORY = '/run/secrets/';
 
 /**
  * Mounts the default secret, unless it does not exist or the user has already configured a file.
@@ -129,7 +129,10 @@ function withSecret(file: GitFile, secrets: SecretIdsByName): ServiceSpecEdit {
   if (id === undefined) return leaveServiceUnchanged;
   return (spec) =>
     getEnvVariable(spec, file) === null
-      ? setEnvVariable(file, `${FOLDER}${name}`)(withMountedSecret(spec, name, id, 0o444))
+      ? setEnvVariable(
+          file,
+          `${SECRETS_DIRECTORY}${name}`,
+        )(withMountedSecret(spec, name, id, 0o444))
       : spec;
 }
 
@@ -138,7 +141,9 @@ function withoutSecret(file: GitFile): ServiceSpecEdit {
     const path = getEnvVariable(spec, file);
     if (path === null) return spec;
     const { Secrets: all } = spec.TaskTemplate.ContainerSpec;
-    const left = (all ?? []).filter(({ File: at }) => `${FOLDER}${at?.Name ?? ''}` !== path);
+    const left = (all ?? []).filter(
+      ({ File: at }) => `${SECRETS_DIRECTORY}${at?.Name ?? ''}` !== path,
+    );
     return setEnvVariable(file, null)(withContainerSpec(spec, { Secrets: left }));
   };
 }
@@ -151,8 +156,8 @@ export function validateGitOptions(
   choices: GitInstallationOptions,
 ): string | null {
   const { git: address, gitWebhook, gitBranch, gitPath, gitPoll, gitStatus } = choices;
-  const given = [address, gitBranch, gitPath, gitPoll, gitWebhook, gitStatus];
-  if (given.every((each) => each === undefined || each === false)) return null;
+  const values = [address, gitBranch, gitPath, gitPoll, gitWebhook, gitStatus];
+  if (values.every((each) => each === undefined || each === false)) return null;
   const missing = missingSecret(spec, choices);
   if (missing !== null) return missing;
   const parsed = parseGitSettings(Object.fromEntries(getServiceEnvironment(spec)));

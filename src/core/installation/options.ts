@@ -90,7 +90,8 @@ export function applyInstallationOptions(
     setEnvVariable(SECRETS, allowed(choices.allowSecrets)),
   ];
   const spec = changes.reduce((each, change) => change(each), before);
-  const message = folderProblem(choices) ?? validateGitOptions(spec, choices) ?? portProblem(spec);
+  const message =
+    validateWatchDirectory(choices) ?? validateGitOptions(spec, choices) ?? portProblem(spec);
   return message === null ? { kind: 'service', spec } : { kind: 'problem', message };
 }
 
@@ -149,7 +150,7 @@ function watch(folder: string | false | undefined): ServiceSpecEdit {
 
 // ── validation ───────────────────────────────────────────────────────────────────────────────
 
-function folderProblem({ watch: folder }: InstallationOptions): string | null {
+function validateWatchDirectory({ watch: folder }: InstallationOptions): string | null {
   if (folder === undefined || folder === false || folder.startsWith('/')) return null;
   return `${folder} is not an absolute path. Specify a directory that exists on every manager, such as /etc/pgswarm/clusters.`;
 }

@@ -31,16 +31,16 @@ type ReportsAndSwarm = Pick<Observation, 'reports' | 'swarm'>;
 export function recordContainerExit(
   before: ContainerExits,
   taskId: string,
-  seen: ReportsAndSwarm,
+  observed: ReportsAndSwarm,
   { connected }: InstanceConnections,
   nowMs: number,
 ): ContainerExits {
-  if (seen.swarm === null || !isTaskTerminated(seen.swarm, taskId)) return before;
-  const known = before[taskId] ?? { endedAtMs: seen.swarm.seenAtMs, isMistaken: false };
-  const isConnected = connected.includes(findTaskReport(taskId, seen)?.report.bootId ?? '');
+  if (observed.swarm === null || !isTaskTerminated(observed.swarm, taskId)) return before;
+  const known = before[taskId] ?? { endedAtMs: observed.swarm.seenAtMs, isMistaken: false };
+  const isConnected = connected.includes(findTaskReport(taskId, observed)?.report.bootId ?? '');
   const signs = [
-    lastReportAtMs(taskId, seen),
-    lastStreamingAtMs(taskId, seen) - CONNECTION_LINGER_MS,
+    lastReportAtMs(taskId, observed),
+    lastStreamingAtMs(taskId, observed) - CONNECTION_LINGER_MS,
     isConnected ? nowMs - CONNECTION_LINGER_MS : -Infinity,
   ];
   const isMistaken = known.isMistaken || Math.max(...signs) > known.endedAtMs;
@@ -52,18 +52,18 @@ export function recordContainerExit(
 export function mayContainerBeRunning(
   endings: ContainerExits,
   taskId: string,
-  seen: ReportsAndSwarm,
+  observed: ReportsAndSwarm,
   { connected, hungUpAtMs }: InstanceConnections,
   nowMs: number,
 ): boolean {
-  const bootId = findTaskReport(taskId, seen)?.report.bootId ?? '';
+  const bootId = findTaskReport(taskId, observed)?.report.bootId ?? '';
   if (connected.includes(bootId)) return true;
   const ending = endings[taskId];
-  if (ending === undefined || !isTaskTerminated(seen.swarm, taskId)) return false;
+  if (ending === undefined || !isTaskTerminated(observed.swarm, taskId)) return false;
   if (ending.isMistaken) return true;
-  const reportedAtMs = lastReportAtMs(taskId, seen);
-  const brokenOffAtMs = hungUpAtMs[bootId];
-  const hasHungUp = brokenOffAtMs !== undefined && brokenOffAtMs >= reportedAtMs;
+  const reportedAtMs = lastReportAtMs(taskId, observed);
+  const disconnectedAtMs = hungUpAtMs[bootId];
+  const hasHungUp = disconnectedAtMs !== undefined && disconnectedAtMs >= reportedAtMs;
   return !hasHungUp && nowMs - Math.max(ending.endedAtMs, reportedAtMs) < SILENT_MS;
 }
 
@@ -73,15 +73,15 @@ const findTaskReport = (
 ): ReportsAndSwarm['reports'][string] | undefined =>
   Object.values(reports).find(({ report }) => report.taskId === taskId);
 
-const lastReportAtMs = (taskId: string, seen: ReportsAndSwarm): number =>
-  findTaskReport(taskId, seen)?.seenAtMs ?? -Infinity;
+const lastReportAtMs = (taskId: string, observed: ReportsAndSwarm): number =>
+  findTaskReport(taskId, observed)?.seenAtMs ?? -Infinity;
 
 /** The time of the latest report from a standby that streams from this container. */
-function lastStreamingAtMs(taskId: string, seen: ReportsAndSwarm): number {
-  const own = findTaskReport(taskId, seen)?.report.server;
-  const fed = Object.values(seen.reports).filter(({ report: { postgres } }) => {
+function lastStreamingAtMs(taskId: string, observed: ReportsAndSwarm): number {
+  const own = findTaskReport(taskId, observed)?.report.server;
+  const downstreamReports = Object.values(observed.reports).filter(({ report: { postgres } }) => {
     const receiver = postgres.state === 'standby' ? postgres.receiver : null;
     return receiver?.status === 'streaming' && receiver.host === own;
   });
-  return Math.max(-Infinity, ...fed.map(({ seenAtMs }) => seenAtMs));
+  return Math.max(-Infinity, ...downstreamReports.map(({ seenAtMs }) => seenAtMs));
 }

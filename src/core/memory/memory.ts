@@ -182,10 +182,10 @@ const reportsAndSwarm = ({
 });
 
 function withContainerExits(memory: ClusterMemoryState, nowMs: number): ClusterMemoryState {
-  const seen = reportsAndSwarm(memory);
+  const observed = reportsAndSwarm(memory);
   const endings = memory.leases.reduce(
     (all, { taskId }) =>
-      taskId === null ? all : recordContainerExit(all, taskId, seen, memory.contacts, nowMs),
+      taskId === null ? all : recordContainerExit(all, taskId, observed, memory.contacts, nowMs),
     memory.endings,
   );
   return endings === memory.endings ? memory : { ...memory, endings };

@@ -24,12 +24,12 @@ export function withReport(before: Reports, report: Report, seenAtMs: number): R
   if (sequenced === before) return before;
   const { server } = report;
   const settled = serializeStableFields(report);
-  const isNews = before.settled[server] !== settled;
+  const hasChanged = before.settled[server] !== settled;
   return {
     ...sequenced,
     newest: { ...before.newest, [server]: { report, seenAtMs } },
-    settled: isNews ? { ...before.settled, [server]: settled } : before.settled,
-    news: before.news + (isNews ? 1 : 0),
+    settled: hasChanged ? { ...before.settled, [server]: settled } : before.settled,
+    news: before.news + (hasChanged ? 1 : 0),
   };
 }
 

@@ -77,8 +77,8 @@ export interface InstanceMetricsInput {
 
 type InstanceSample = MetricSample<keyof typeof instanceMetricFamilies>;
 
-export function collectInstanceSamples(seen: InstanceMetricsInput): readonly InstanceSample[] {
-  const { postgres, obeys, archive } = seen.report;
+export function collectInstanceSamples(input: InstanceMetricsInput): readonly InstanceSample[] {
+  const { postgres, obeys, archive } = input.report;
   const { role, timeline, position, received } = extractRunningState(postgres);
   return [
     ...buildEnumSamples(
@@ -90,13 +90,13 @@ export function collectInstanceSamples(seen: InstanceMetricsInput): readonly Ins
       {},
       {
         pgswarm_instance_up: role !== null,
-        pgswarm_instance_healthy: seen.isHealthy,
+        pgswarm_instance_healthy: input.isHealthy,
         pgswarm_instance_term: obeys?.term ?? null,
         pgswarm_instance_timeline: timeline,
         pgswarm_instance_wal_position_bytes: bytesOf(position),
         pgswarm_instance_wal_received_position_bytes: bytesOf(received),
-        pgswarm_instance_lease_left_seconds: msToSeconds(seen.leaseLeftMs),
-        pgswarm_instance_leader_silence_seconds: msToSeconds(seen.contactAgeMs),
+        pgswarm_instance_lease_left_seconds: msToSeconds(input.leaseLeftMs),
+        pgswarm_instance_leader_silence_seconds: msToSeconds(input.contactAgeMs),
         pgswarm_instance_archive_waiting_files: archive?.waiting ?? null,
       },
     ),

@@ -49,13 +49,16 @@ interface ManagedGrants {
  * their statements can refer to any declared role. New roles have no password. If a user has set a
  * managed role to `NOLOGIN`, that setting is preserved.
  */
-export function roleStatements(role: RoleSpec, seen: ObservedRole | undefined): readonly string[] {
+export function roleStatements(
+  role: RoleSpec,
+  observed: ObservedRole | undefined,
+): readonly string[] {
   const [name, limit] = [quoted(role.name), `connection limit ${role.connectionLimit}`];
-  if (seen === undefined) return [`create role ${name} login ${limit}`];
-  const isNew = !seen.settings.some((setting) => setting.startsWith(`${GRANTS_SETTING}=`));
+  if (observed === undefined) return [`create role ${name} login ${limit}`];
+  const isNew = !observed.settings.some((setting) => setting.startsWith(`${GRANTS_SETTING}=`));
   return [
-    ...(isNew && !seen.canLogin ? [`alter role ${name} login`] : []),
-    ...(seen.connectionLimit === role.connectionLimit ? [] : [`alter role ${name} ${limit}`]),
+    ...(isNew && !observed.canLogin ? [`alter role ${name} login`] : []),
+    ...(observed.connectionLimit === role.connectionLimit ? [] : [`alter role ${name} ${limit}`]),
   ];
 }
 
@@ -65,13 +68,13 @@ export function roleStatements(role: RoleSpec, seen: ObservedRole | undefined): 
  */
 export function rolePrivilegeStatements(
   role: RoleSpec,
-  seen: ObservedRole | undefined,
+  observed: ObservedRole | undefined,
 ): readonly string[] {
   const name = quoted(role.name);
-  const present = parseObservedSettings(seen);
+  const present = parseObservedSettings(observed);
   const before = parseManagedGrants(present.get(GRANTS_SETTING));
-  const groups = seen?.memberOf ?? [];
-  const attributes = replicationAttributes(role, seen, before);
+  const groups = observed?.memberOf ?? [];
+  const attributes = replicationAttributes(role, observed, before);
   const wanted = byLowerCase(role.settings);
   // Memberships that existed before they were declared were granted by a user. Do not record them
   // as pgswarm's grants, so that pgswarm never revokes them.
@@ -101,12 +104,12 @@ export function rolePrivilegeStatements(
  */
 function replicationAttributes(
   role: RoleSpec,
-  seen: ObservedRole | undefined,
+  observed: ObservedRole | undefined,
   before: ManagedGrants,
 ): { readonly statements: readonly string[]; readonly given: Partial<ManagedGrants> } {
   const present = {
-    replication: seen?.canReplicate === true,
-    bypassrls: seen?.canBypassRls === true,
+    replication: observed?.canReplicate === true,
+    bypassrls: observed?.canBypassRls === true,
   };
   const all = ['replication', 'bypassrls'] as const;
   const alter = `alter role ${quoted(role.name)}`;
@@ -134,7 +137,7 @@ function settingStatements(
   subject: string,
   { wanted, present, given }: Settings,
 ): readonly string[] {
-  const note = JSON.stringify(given);
+  const grantsJson = JSON.stringify(given);
   return [
     ...parseManagedGrants(present.get(GRANTS_SETTING))
       .settings.filter((setting) => !wanted.has(setting) && present.has(setting))
@@ -142,16 +145,16 @@ function settingStatements(
     ...[...wanted]
       .filter(([setting, value]) => !isSame(setting, value, present.get(setting)))
       .map(([setting, value]) => `alter ${subject} set ${assignment(setting, value)}`),
-    ...(present.get(GRANTS_SETTING) === note
+    ...(present.get(GRANTS_SETTING) === grantsJson
       ? []
-      : [`alter ${subject} set ${GRANTS_SETTING} = ${quoteSqlLiteral(note)}`]),
+      : [`alter ${subject} set ${GRANTS_SETTING} = ${quoteSqlLiteral(grantsJson)}`]),
   ];
 }
 
 /** Lowercases the names, because PostgreSQL reports some in mixed case, such as `DateStyle`. */
 const parseObservedSettings = (
-  seen: { readonly settings: readonly string[] } | undefined,
-): ReadonlyMap<string, string> => new Map((seen?.settings ?? []).map(splitSetting));
+  observed: { readonly settings: readonly string[] } | undefined,
+): ReadonlyMap<string, string> => new Map((observed?.settings ?? []).map(splitSetting));
 
 const byLowerCase = (settings: Readonly<Record<string, string>>): ReadonlyMap<string, string> =>
   new Map(Object.entries(settings).map(([setting, value]) => [setting.toLowerCase(), value]));
@@ -163,9 +166,9 @@ const byLowerCase = (settings: Readonly<Record<string, string>>): ReadonlyMap<st
  */
 export function databaseSettingStatements(
   { name, settings = {} }: DatabaseSpec,
-  seen: ObservedDatabase | undefined,
+  observed: ObservedDatabase | undefined,
 ): readonly string[] {
-  const [wanted, present] = [byLowerCase(settings), parseObservedSettings(seen)];
+  const [wanted, present] = [byLowerCase(settings), parseObservedSettings(observed)];
   if (wanted.size === 0 && !present.has(GRANTS_SETTING)) return [];
   const given: ManagedGrants = { memberOf: [], settings: [...wanted.keys()].toSorted() };
   return settingStatements(`database ${quoted(name)}`, { wanted, present, given });
@@ -173,16 +176,16 @@ export function databaseSettingStatements(
 
 export function databaseStatements(
   database: DatabaseSpec,
-  seen: ObservedDatabase | undefined,
+  observed: ObservedDatabase | undefined,
 ): readonly string[] {
   const [name, owner] = [quoted(database.name), quoted(database.owner)];
   const limit = `connection limit ${database.connectionLimit}`;
-  if (seen === undefined) {
+  if (observed === undefined) {
     return [`create database ${name} owner ${owner} ${limit}${localeClause(database.locale)}`];
   }
   return [
-    ...(seen.owner === database.owner ? [] : [`alter database ${name} owner to ${owner}`]),
-    ...(seen.connectionLimit === database.connectionLimit
+    ...(observed.owner === database.owner ? [] : [`alter database ${name} owner to ${owner}`]),
+    ...(observed.connectionLimit === database.connectionLimit
       ? []
       : [`alter database ${name} ${limit}`]),
   ];
@@ -204,10 +207,11 @@ function localeClause(locale: string | undefined): string {
  */
 export function describeLocaleMismatch(
   { name, locale }: DatabaseSpec,
-  seen: ObservedDatabase | undefined,
+  observed: ObservedDatabase | undefined,
 ): string | null {
-  if (seen === undefined || locale === undefined || isSameLocale(locale, seen.locale)) return null;
-  return `database ${name} has locale ${seen.locale} instead of ${locale}, and PostgreSQL cannot change the locale of an existing database. Load a dump into a new database, or declare the current locale`;
+  if (observed === undefined || locale === undefined || isSameLocale(locale, observed.locale))
+    return null;
+  return `database ${name} has locale ${observed.locale} instead of ${locale}, and PostgreSQL cannot change the locale of an existing database. Load a dump into a new database, or declare the current locale`;
 }
 
 /** ICU spells `de_DE` as `de-DE`, and libc spells `C.UTF-8` as `C.utf8`. */
@@ -225,19 +229,19 @@ export const extensionStatements = (
 ): readonly string[] =>
   extensions.flatMap((extension) => {
     const [name = '', version] = extension.split('=');
-    const seen = present.find((each) => each.name === name);
-    if (seen === undefined) {
+    const observed = present.find((each) => each.name === name);
+    if (observed === undefined) {
       const exactly = version === undefined ? '' : ` version ${quoteSqlLiteral(version)}`;
       return [`create extension ${quoted(name)}${exactly} cascade`];
     }
-    if (version === undefined || version === seen.version) return [];
+    if (version === undefined || version === observed.version) return [];
     return [`alter extension ${quoted(name)} update to ${quoteSqlLiteral(version)}`];
   });
 
 /** Parses `GRANTS_SETTING` defensively, because a role can change its own settings. */
-function parseManagedGrants(note: string | undefined): ManagedGrants {
+function parseManagedGrants(grantsJson: string | undefined): ManagedGrants {
   try {
-    const { memberOf, settings, replication, bypassrls } = JSON.parse(note ?? '{}') as Record<
+    const { memberOf, settings, replication, bypassrls } = JSON.parse(grantsJson ?? '{}') as Record<
       keyof ManagedGrants,
       unknown
     >;

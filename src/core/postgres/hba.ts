@@ -71,9 +71,9 @@ function checkLine(at: string, line: string): Finding[] {
       'a rule must not contain a line break or other control character, or end with a backslash';
     return [errorAt(at, message, 'write each rule as a separate list item')];
   }
-  const words = tokenize(line);
-  if (words === null) return [errorAt(at, 'unterminated quoted string', 'add the missing "')];
-  return checkWords(at, words);
+  const tokens = tokenize(line);
+  if (tokens === null) return [errorAt(at, 'unterminated quoted string', 'add the missing "')];
+  return checkTokens(at, tokens);
 }
 
 /**
@@ -81,7 +81,7 @@ function checkLine(at: string, line: string): Finding[] {
  * unterminated quote.
  */
 function tokenize(line: string): string[] | null {
-  const words: string[] = [];
+  const tokens: string[] = [];
   let word = '';
   let isQuoted = false;
   for (const character of line) {
@@ -90,16 +90,16 @@ function tokenize(line: string): string[] | null {
     const isSpace = character === ' ' || character === '\t';
     if (!isSpace || isQuoted) word += character;
     else if (word !== '') {
-      words.push(word);
+      tokens.push(word);
       word = '';
     }
   }
   if (isQuoted) return null;
-  return word === '' ? words : [...words, word];
+  return word === '' ? tokens : [...tokens, word];
 }
 
-function checkWords(at: string, words: readonly string[]): Finding[] {
-  const [type, database, user, ...rest] = words;
+function checkTokens(at: string, tokens: readonly string[]): Finding[] {
+  const [type, database, user, ...rest] = tokens;
   if (type === undefined) return [errorAt(at, 'this line contains no rule', FORMAT_HINT)];
   if (type.startsWith('include')) {
     const message =

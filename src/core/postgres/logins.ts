@@ -46,9 +46,13 @@ const NOTHING: LoginChange = { statements: [], problem: null };
 export function planLoginChange(
   role: string,
   login: LoginRotation,
-  { seen, verifier }: { readonly seen: readonly ObservedRole[]; readonly verifier: () => string },
+  {
+    seen: observed,
+    verifier,
+  }: { readonly seen: readonly ObservedRole[]; readonly verifier: () => string },
 ): LoginChange {
-  const find = (name: string): ObservedRole | undefined => seen.find((each) => each.name === name);
+  const find = (name: string): ObservedRole | undefined =>
+    observed.find((each) => each.name === name);
   const base = find(role);
   if (base === undefined) return NOTHING;
   const [present, former] = [nameOf(role, login.number), nameOf(role, login.number - 1)];
@@ -71,8 +75,8 @@ export function planLoginChange(
   };
 }
 
-const isForeign = (seen: ObservedRole | undefined, role: string): boolean =>
-  seen !== undefined && valueOf(seen, BASE_ROLE_SETTING) !== role;
+const isForeign = (observed: ObservedRole | undefined, role: string): boolean =>
+  observed !== undefined && valueOf(observed, BASE_ROLE_SETTING) !== role;
 
 const valueOf = ({ settings }: ObservedRole, name: string): string | undefined =>
   settings.find((each) => each.startsWith(`${name}=`))?.slice(name.length + 1);
@@ -87,7 +91,7 @@ function enableLoginStatements(
   { role, name, number }: LoginIdentity,
   {
     base,
-    seen,
+    seen: observed,
     verifier,
   }: {
     readonly base: ObservedRole;
@@ -96,19 +100,20 @@ function enableLoginStatements(
   },
 ): readonly string[] {
   const isSecond = name !== role;
-  const isNew = seen === undefined || valueOf(seen, ROTATION_NUMBER_SETTING) !== String(number);
+  const isNew =
+    observed === undefined || valueOf(observed, ROTATION_NUMBER_SETTING) !== String(number);
   return [
-    ...(seen === undefined
+    ...(observed === undefined
       ? [`create role ${quoteSqlIdentifier(name)} in role ${quoteSqlIdentifier(role)}`]
       : []),
-    ...(isSecond ? syncSettingStatements(base, name, seen) : []),
+    ...(isSecond ? syncSettingStatements(base, name, observed) : []),
     ...(isNew
       ? [
           `alter role ${quoteSqlIdentifier(name)} login password '${verifier()}'`,
           roleSettingStatement(name, ROTATION_NUMBER_SETTING, String(number)),
         ]
       : []),
-    ...(isSecond ? changedAttributes(base, seen) : []).map(
+    ...(isSecond ? changedAttributes(base, observed) : []).map(
       (attribute) => `alter role ${quoteSqlIdentifier(name)} ${attribute}`,
     ),
   ];
@@ -169,9 +174,12 @@ function changedAttributes(base: ObservedRole, login: ObservedRole | undefined):
 function disableLoginStatements(
   role: string,
   name: string,
-  seen: ObservedRole | undefined,
+  observed: ObservedRole | undefined,
 ): readonly string[] {
-  if (seen === undefined || valueOf(seen, ROTATION_NUMBER_SETTING) === LOGIN_DISABLED_MARKER)
+  if (
+    observed === undefined ||
+    valueOf(observed, ROTATION_NUMBER_SETTING) === LOGIN_DISABLED_MARKER
+  )
     return [];
   return [
     `alter role ${quoteSqlIdentifier(name)} password null`,

@@ -38,40 +38,43 @@ export function planPublicationChange(
   { name, database }: Pick<PublicationSpec, 'name' | 'database'>,
   wanted: PublicationSpec | undefined,
   {
-    seen,
+    seen: observed,
     given,
   }: { readonly seen: ObservedPublication | undefined; readonly given: readonly string[] },
 ): PublicationChange {
   const others = given.filter((each) => each !== name);
-  const noted = (names: readonly string[]): string =>
+  const recordOwnership = (names: readonly string[]): string =>
     `alter database ${quoteSqlIdentifier(database)} set ${MANAGED_PUBLICATIONS_SETTING} = ${quoteSqlLiteral(JSON.stringify(names))}`;
   if (wanted === undefined) {
-    const drop = seen === undefined ? [] : [`drop publication ${quoteSqlIdentifier(name)}`];
-    return { statements: [...drop, noted(others)], given: others };
+    const drop = observed === undefined ? [] : [`drop publication ${quoteSqlIdentifier(name)}`];
+    return { statements: [...drop, recordOwnership(others)], given: others };
   }
-  if (seen === undefined) {
+  if (observed === undefined) {
     const now = [...others, name].toSorted();
-    const note = given.includes(name) ? [] : [noted(now)];
+    const note = given.includes(name) ? [] : [recordOwnership(now)];
     return { statements: [...createStatements(wanted), ...note], given: now };
   }
-  return { statements: alterStatements(wanted, seen), given };
+  return { statements: alterStatements(wanted, observed), given };
 }
 
 const createStatements = (wanted: PublicationSpec): readonly string[] => [
   `create publication ${quoteSqlIdentifier(wanted.name)} for ${contentsOf(wanted) ?? 'all tables'} with (${publishOf(wanted)})`,
 ];
 
-function alterStatements(wanted: PublicationSpec, seen: ObservedPublication): readonly string[] {
+function alterStatements(
+  wanted: PublicationSpec,
+  observed: ObservedPublication,
+): readonly string[] {
   const name = quoteSqlIdentifier(wanted.name);
   const contents = contentsOf(wanted);
   // PostgreSQL cannot alter a publication to or from FOR ALL TABLES.
-  if (seen.hasAllTables !== (contents === null)) {
+  if (observed.hasAllTables !== (contents === null)) {
     return [`drop publication ${name}`, ...createStatements(wanted)];
   }
-  const isSame = contents === null || hasContents(wanted, seen);
+  const isSame = contents === null || hasContents(wanted, observed);
   return [
     ...(isSame ? [] : [`alter publication ${name} set ${contents}`]),
-    ...(hasSameElements(wanted.publish, seen.publish)
+    ...(hasSameElements(wanted.publish, observed.publish)
       ? []
       : [`alter publication ${name} set (${publishOf(wanted)})`]),
   ];
@@ -91,14 +94,14 @@ function contentsOf({ tables, schemas }: PublicationSpec): string | null {
   return parts.length === 0 ? null : parts.join(', ');
 }
 
-function hasContents({ tables, schemas }: PublicationSpec, seen: ObservedPublication): boolean {
+function hasContents({ tables, schemas }: PublicationSpec, observed: ObservedPublication): boolean {
   const wanted = tables.map((table) => formatTableName(parseTable(table)));
-  const present = seen.tables.map(formatTableName);
-  const own = seen.tables.filter(({ isInherited }) => !isInherited).map(formatTableName);
+  const present = observed.tables.map(formatTableName);
+  const own = observed.tables.filter(({ isInherited }) => !isInherited).map(formatTableName);
   return (
     wanted.every((table) => present.includes(table)) &&
     own.every((table) => wanted.includes(table)) &&
-    hasSameElements(schemas, seen.schemas)
+    hasSameElements(schemas, observed.schemas)
   );
 }
 

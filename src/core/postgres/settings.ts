@@ -83,8 +83,8 @@ export function defaultParameters(machine: ServerEnvironment): Parameters {
 export function slotWalMegabytes(volumeBytes: number): number {
   const share = (part: number): number => Math.floor((volumeBytes * part) / MEGABYTE);
   // If the size is unknown, assume there is enough disk space.
-  const most = volumeBytes === 0 ? Infinity : share(SLOT_WAL_SHARE_MAX);
-  return Math.min(Math.max(share(SLOT_WAL_VOLUME_FRACTION), SLOT_WAL_MEGABYTES_MIN), most);
+  const maxMegabytes = volumeBytes === 0 ? Infinity : share(SLOT_WAL_SHARE_MAX);
+  return Math.min(Math.max(share(SLOT_WAL_VOLUME_FRACTION), SLOT_WAL_MEGABYTES_MIN), maxMegabytes);
 }
 
 /** The log line prefix that `log-line.ts` parses. */
@@ -411,20 +411,20 @@ export const parseSynchronizedStandbySlots = (text: string): readonly string[] =
  * Renders `pgswarm-summaries.conf`, which can temporarily disable WAL summarization (see
  * `summaries.ts`).
  */
-export const renderWalSummaryConfig = (isLeftOut: boolean): string =>
+export const renderWalSummaryConfig = (isDisabled: boolean): string =>
   joinConfigLines([
     GENERATED_FILE_HEADER,
-    ...renderParameterLines(isLeftOut ? { summarize_wal: 'off' } : {}),
+    ...renderParameterLines(isDisabled ? { summarize_wal: 'off' } : {}),
   ]);
 
 /**
  * Renders `pgswarm-load.conf`, which makes new transactions read-only when disk space for WAL runs
  * out. Sessions can override this, because freeing space requires writes.
  */
-export const renderReadOnlyConfig = (isRefused: boolean): string =>
+export const renderReadOnlyConfig = (isReadOnly: boolean): string =>
   joinConfigLines([
     GENERATED_FILE_HEADER,
-    ...renderParameterLines(isRefused ? { default_transaction_read_only: 'on' } : {}),
+    ...renderParameterLines(isReadOnly ? { default_transaction_read_only: 'on' } : {}),
   ]);
 
 /**
@@ -486,7 +486,8 @@ export function renderConnection(
     user: REPLICATION_ROLE,
     passfile: machine.passfile,
     application_name: applicationName,
-    // With TLS, SCRAM channel binding prevents man-in-the-middle attacks (RFC 5802).
+    // TLS prevents only passive eavesdropping here, because the certificate is not verified and
+    // channel binding is not required. See docs/manual/security.md.
     sslmode: upstream.isEncrypted === true ? 'require' : 'prefer',
     // Require SCRAM, so that a server impersonating the upstream cannot ask for the cleartext
     // password.
@@ -520,10 +521,10 @@ export function renderClientToolConninfo(
     options: sessionOptions('replication', machine.majorVersion),
     ...(database === undefined ? {} : { dbname: database }),
   };
-  const words = Object.entries(more).map(
+  const pairs = Object.entries(more).map(
     ([name, value]) => `${name}=${quoteConnectionValue(value)}`,
   );
-  return [renderConnection(upstream, machine, applicationName), ...words].join(' ');
+  return [renderConnection(upstream, machine, applicationName), ...pairs].join(' ');
 }
 
 /** Renders configuration lines, sorted by name. */

@@ -89,8 +89,8 @@ export interface SubscriptionChange {
 const FAILOVER_SINCE = 17;
 
 export function planSubscriptionChange(
-  wanted: DesiredSubscription,
-  seen: ObservedSubscription | undefined,
+  desired: DesiredSubscription,
+  observed: ObservedSubscription | undefined,
   {
     publisher,
     tables,
@@ -108,42 +108,42 @@ export function planSubscriptionChange(
       'a cluster cannot subscribe to itself: the publisher must be a different cluster',
     );
   }
-  const unknown = wanted.publications.filter((each) => !publisher.publications.includes(each));
+  const unknown = desired.publications.filter((each) => !publisher.publications.includes(each));
   if (unknown.length > 0) {
     // Check explicitly, because PostgreSQL only warns about a missing publication. Replication
     // would then fail on every change made before the publication is created.
     return blockedChange(`the publisher has no publication ${unknown.join(', ')}`);
   }
-  const problem = tablesProblem(wanted, tables) ?? rowSecurityProblem(publisher, tables);
-  if (seen !== undefined) {
-    const isDue = seen.isEnabled && problem === null;
+  const problem = tablesProblem(desired, tables) ?? rowSecurityProblem(publisher, tables);
+  if (observed !== undefined) {
+    const isDue = observed.isEnabled && problem === null;
     return {
-      statements: alterStatements(wanted, seen, isDue ? { publisher, tables } : null),
+      statements: alterStatements(desired, observed, isDue ? { publisher, tables } : null),
       problem,
     };
   }
   if (problem !== null) return { statements: [], problem };
   if (publisher.slot?.isLost === true) {
-    const statement = `SELECT pg_drop_replication_slot(${quoteSqlLiteral(wanted.slot)})`;
+    const statement = `SELECT pg_drop_replication_slot(${quoteSqlLiteral(desired.slot)})`;
     return blockedChange(
       `could not create the replication slot: an invalidated slot with the same name exists. Run on the publisher: ${statement}`,
     );
   }
   if (publisher.slot?.isActive === true) {
     return blockedChange(
-      `replication slot ${wanted.slot} on the publisher is in use by another consumer`,
+      `replication slot ${desired.slot} on the publisher is in use by another consumer`,
     );
   }
   const hasFailover =
     majorVersion >= FAILOVER_SINCE && Math.floor(publisher.version / 10_000) >= FAILOVER_SINCE;
   const options = [
-    `slot_name = ${quoteSqlLiteral(wanted.slot).trim()}`,
+    `slot_name = ${quoteSqlLiteral(desired.slot).trim()}`,
     // Reuse a slot left by an interrupted attempt. No table depends on it yet.
     ...(publisher.slot === null ? [] : ['create_slot = false']),
     ...(hasFailover ? ['failover = true'] : []),
-    `synchronous_commit = ${commitOf(wanted)}`,
+    `synchronous_commit = ${commitOf(desired)}`,
   ];
-  const create = `create subscription ${quoteSqlIdentifier(wanted.name)} connection ${quoteSqlLiteral(wanted.connection).trim()} publication ${formatPublications(wanted)} with (${options.join(', ')})`;
+  const create = `create subscription ${quoteSqlIdentifier(desired.name)} connection ${quoteSqlLiteral(desired.connection).trim()} publication ${formatPublications(desired)} with (${options.join(', ')})`;
   return { statements: [create], problem: null };
 }
 
@@ -183,24 +183,24 @@ const formatPublications = ({ publications }: DesiredSubscription): string =>
  * subscribed tables to compare, or is null if the subscription cannot be refreshed now.
  */
 function alterStatements(
-  wanted: DesiredSubscription,
-  seen: ObservedSubscription,
+  desired: DesiredSubscription,
+  observed: ObservedSubscription,
   refreshing: {
     readonly publisher: ObservedPublisher;
     readonly tables: SubscriberTableState;
   } | null,
 ): readonly string[] {
-  const alter = `alter subscription ${quoteSqlIdentifier(wanted.name)}`;
+  const alter = `alter subscription ${quoteSqlIdentifier(desired.name)}`;
   return [
-    ...(seen.connection === wanted.connection
+    ...(observed.connection === desired.connection
       ? []
-      : [`${alter} connection ${quoteSqlLiteral(wanted.connection).trim()}`]),
-    ...(seen.synchronousCommit === commitOf(wanted)
+      : [`${alter} connection ${quoteSqlLiteral(desired.connection).trim()}`]),
+    ...(observed.synchronousCommit === commitOf(desired)
       ? []
-      : [`${alter} set (synchronous_commit = ${commitOf(wanted)})`]),
-    ...(hasSameElements(seen.publications, wanted.publications)
+      : [`${alter} set (synchronous_commit = ${commitOf(desired)})`]),
+    ...(hasSameElements(observed.publications, desired.publications)
       ? []
-      : [`${alter} set publication ${formatPublications(wanted)} with (refresh = false)`]),
+      : [`${alter} set publication ${formatPublications(desired)} with (refresh = false)`]),
     ...(refreshing === null || hasSameTables(refreshing) ? [] : [`${alter} refresh publication`]),
   ];
 }
@@ -220,15 +220,15 @@ const hasSameTables = ({
  */
 export function describeUnmanagedSubscription(
   { slot }: Pick<DesiredSubscription, 'slot'>,
-  seen: ObservedSubscription | undefined,
+  observed: ObservedSubscription | undefined,
 ): string | null {
-  if (seen === undefined || seen.slot === slot) return null;
+  if (observed === undefined || observed.slot === slot) return null;
   return 'the existing subscription was created manually or restored from another cluster. Drop it, and pgswarm will recreate it';
 }
 
 /** Returns why replication is stalled, or null if changes are arriving. */
 export function detectSubscriptionStall(
-  seen: ObservedSubscription,
+  observed: ObservedSubscription,
   {
     publisher,
     words,
@@ -239,19 +239,21 @@ export function detectSubscriptionStall(
   },
 ): SubscriptionStall | null {
   const { slot } = publisher;
-  if (!seen.isEnabled) {
-    const statement = `ALTER SUBSCRIPTION ${quoteSqlIdentifier(seen.name)} ENABLE`;
+  if (!observed.isEnabled) {
+    const statement = `ALTER SUBSCRIPTION ${quoteSqlIdentifier(observed.name)} ENABLE`;
     return permanentStall(`the subscription is disabled. To enable it, run: ${statement}`);
   }
   if (slot === null || slot.isLost) {
-    const what = `replication slot ${seen.slot ?? ''} ${slot === null ? 'no longer exists' : 'was invalidated'} on the publisher`;
-    const way =
-      slot === null ? withoutSlot(seen.name) : `DROP SUBSCRIPTION ${quoteSqlIdentifier(seen.name)}`;
+    const what = `replication slot ${observed.slot ?? ''} ${slot === null ? 'no longer exists' : 'was invalidated'} on the publisher`;
+    const dropSql =
+      slot === null
+        ? withoutSlot(observed.name)
+        : `DROP SUBSCRIPTION ${quoteSqlIdentifier(observed.name)}`;
     return permanentStall(
-      `${what}, so the subscriber has missed changes. To resynchronize it, ${formatResyncHint(way)}`,
+      `${what}, so the subscriber has missed changes. To resynchronize it, ${formatResyncHint(dropSql)}`,
     );
   }
-  if (slot.isActive && seen.hasWorker && words === null) return null;
+  if (slot.isActive && observed.hasWorker && words === null) return null;
   // This may be transient, because every change of primary briefly interrupts the connection.
   return { problem: words ?? NO_WORKER, mayPass: true };
 }
@@ -326,10 +328,10 @@ export function renderPublisherConninfo(
     majorVersion,
   }: { readonly passfile: string; readonly slot: string; readonly majorVersion: number },
 ): string {
-  const places = hosts.map(parseHostPort);
+  const addresses = hosts.map(parseHostPort);
   return formatConninfo({
-    host: places.map(({ host }) => host).join(','),
-    port: places.map(({ port }) => port).join(','),
+    host: addresses.map(({ host }) => host).join(','),
+    port: addresses.map(({ port }) => port).join(','),
     user,
     dbname: database,
     passfile,

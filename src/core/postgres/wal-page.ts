@@ -28,8 +28,8 @@ export function trimTrailingPageHeader(lsn: Lsn): Lsn {
   if (position % SEGMENT_BYTES_MIN === HEADER_BYTES.long) {
     return formatLsn(position - HEADER_BYTES.long);
   }
-  const isBehindHeader = position % BigInt(PAGE_BYTES) === HEADER_BYTES.short;
-  return isBehindHeader ? formatLsn(position - HEADER_BYTES.short) : lsn;
+  const isAfterHeader = position % BigInt(PAGE_BYTES) === HEADER_BYTES.short;
+  return isAfterHeader ? formatLsn(position - HEADER_BYTES.short) : lsn;
 }
 
 /** Fields of `XLogPageHeaderData` (access/xlog_internal.h). */
@@ -76,13 +76,15 @@ export interface UpstreamWalBytes {
  * Data beyond the end of the upstream's WAL counts as a difference, because no other server writes
  * on that timeline. WAL beyond the upstream's timeline switch is handled in `timelines.ts`.
  */
-export function findWalDivergence(own: WalBytes, theirs: UpstreamWalBytes): Lsn | null {
+export function findWalDivergence(own: WalBytes, upstream: UpstreamWalBytes): Lsn | null {
   const start = lsnBytes(own.startLsn);
   const lengthTo = (lsn: Lsn): number => Math.max(0, Number(lsnBytes(lsn) - start));
-  const left = theirs.leftAtLsn === null ? Infinity : lengthTo(theirs.leftAtLsn);
+  const left = upstream.leftAtLsn === null ? Infinity : lengthTo(upstream.leftAtLsn);
   const bytes = own.bytes.subarray(0, Math.min(own.bytes.length, left));
-  const written = lengthTo(theirs.endLsn);
-  const at = bytes.findIndex((byte, index) => byte !== (index < written ? theirs.bytes[index] : 0));
+  const written = lengthTo(upstream.endLsn);
+  const at = bytes.findIndex(
+    (byte, index) => byte !== (index < written ? upstream.bytes[index] : 0),
+  );
   // Trailing zeros only mean that the WAL has not been received yet.
   const isWritten = at >= 0 && bytes.subarray(at).some((byte) => byte !== 0);
   return isWritten ? formatLsn(start + BigInt(at)) : null;

@@ -9,10 +9,10 @@ export function checkOffSiteSpec({ archive }: SpecDraft): Finding[] {
   if (remote === undefined) return [];
   // Check which keys are present, regardless of their values. An invalid destination still counts
   // as specified, and its error is reported separately.
-  const places = ['s3', 'volume'].filter((name) => name in remote);
-  if (places.length !== 1) {
+  const destinations = ['s3', 'volume'].filter((name) => name in remote);
+  if (destinations.length !== 1) {
     const message =
-      places.length === 0
+      destinations.length === 0
         ? 'no off-site destination is specified'
         : 'only one off-site destination is allowed';
     return [errorAt(AT, message, 'specify either `s3` or `volume`')];

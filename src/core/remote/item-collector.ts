@@ -28,15 +28,19 @@ export class ItemCollector {
     }
     this.#pending.delete(key);
     const whole = { run, parts: pending.parts };
-    const seen = this.#items.get(item);
-    if (seen === undefined) this.#items.set(item, { runs: NO_RUNS, whole });
-    else this.#items.set(item, { ...seen, alternatives: [...(seen.alternatives ?? []), whole] });
+    const existing = this.#items.get(item);
+    if (existing === undefined) this.#items.set(item, { runs: NO_RUNS, whole });
+    else
+      this.#items.set(item, {
+        ...existing,
+        alternatives: [...(existing.alternatives ?? []), whole],
+      });
   }
 
   finish(): StoredItems {
     for (const { item, run, indexes } of this.#pending.values()) {
-      const seen = this.#items.get(item) ?? { runs: NO_RUNS, whole: null };
-      this.#items.set(item, { ...seen, runs: new Map(seen.runs).set(run, indexes) });
+      const existing = this.#items.get(item) ?? { runs: NO_RUNS, whole: null };
+      this.#items.set(item, { ...existing, runs: new Map(existing.runs).set(run, indexes) });
     }
     return this.#items;
   }

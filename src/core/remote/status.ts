@@ -65,11 +65,11 @@ export function offSiteStatus(view: ClusterView): { readonly offSite?: OffSiteSt
   if (view.spec.archive.remote === undefined) return {};
   const uploader = findUploader(view);
   const remote = uploader?.report?.remote;
-  const trouble = findOffSiteProblem(view)?.because ?? null;
+  const detectedProblem = findOffSiteProblem(view)?.because ?? null;
   if (uploader === undefined || remote === undefined) {
-    return { offSite: { server: null, ...UNKNOWN, problem: trouble } };
+    return { offSite: { server: null, ...UNKNOWN, problem: detectedProblem } };
   }
-  const problem = remote.problem?.message ?? trouble;
+  const problem = remote.problem?.message ?? detectedProblem;
   const contents = contentsOf(view, uploader, remote);
   return { offSite: { server: uploader.name, ...UNKNOWN, ...contents, problem } };
 }

@@ -117,10 +117,10 @@ export class StoreIndex {
   }
 
   /** Returns the sorted names under a prefix such as `BACKUPS_PREFIX`, with the prefix removed. */
-  listIds(folder: string): readonly string[] {
+  listIds(prefix: string): readonly string[] {
     return [...this.metadata]
-      .filter((entry) => entry.startsWith(folder))
-      .map((entry) => entry.slice(folder.length))
+      .filter((entry) => entry.startsWith(prefix))
+      .map((entry) => entry.slice(prefix.length))
       .toSorted();
   }
 

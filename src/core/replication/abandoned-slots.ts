@@ -22,9 +22,9 @@ function isAbsent(
   { name, lastSeenMs }: ServerView,
   { primary, situation, nowMs }: ClusterView,
 ): boolean {
-  const heardMs = lastSeenMs ?? situation.observation.leadingSinceMs;
+  const lastContactMs = lastSeenMs ?? situation.observation.leadingSinceMs;
   const isConnected = primary?.asPrimary?.standbys.some(({ server }) => server === name) === true;
-  return !isConnected && nowMs - heardMs > ABSENT_AFTER_MS;
+  return !isConnected && nowMs - lastContactMs > ABSENT_AFTER_MS;
 }
 
 const nameOf = ({ name }: ServerView): string => name;

@@ -266,8 +266,8 @@ function checkCurrentUpstream(view: ClusterView, name: string, brokenForMs: numb
   // Count only the time during which the cluster had a primary. While there is no primary, a
   // different upstream would not deliver WAL either.
   const { obeyingSinceMs } = view.situation.observation;
-  const thereForMs = obeyingSinceMs === null ? 0 : view.nowMs - obeyingSinceMs;
-  return Math.min(brokenForMs, thereForMs) >= RECONNECT_TIMEOUT_MS
+  const primaryAvailableMs = obeyingSinceMs === null ? 0 : view.nowMs - obeyingSinceMs;
+  return Math.min(brokenForMs, primaryAvailableMs) >= RECONNECT_TIMEOUT_MS
     ? `${name} is not streaming from its own upstream`
     : null;
 }
@@ -294,11 +294,13 @@ function checkUpstreamConnection(
 ): string | null {
   const feed = view.situation.observation.feeds?.[server.name];
   if (feed === undefined) return null;
-  const flaw = `no WAL was received from ${upstream}; the connection will be retried later`;
+  const rejection = `no WAL was received from ${upstream}; the connection will be retried later`;
   if (feed.from === upstream) {
-    return !feed.isStreaming && view.nowMs - feed.sinceMs >= RECONNECT_TIMEOUT_MS ? flaw : null;
+    return !feed.isStreaming && view.nowMs - feed.sinceMs >= RECONNECT_TIMEOUT_MS
+      ? rejection
+      : null;
   }
-  return isInBackoff(feed, upstream, view.nowMs) ? flaw : null;
+  return isInBackoff(feed, upstream, view.nowMs) ? rejection : null;
 }
 
 const isInBackoff = ({ failure }: UpstreamConnection, upstream: string, nowMs: number): boolean =>

@@ -20,8 +20,8 @@ export function nextPendingReclone({ state, servers }: ClusterView): PendingRecl
 
 /** The id of the reclone request that this standby should carry out now, or null. */
 export function activeRecloneId(view: ClusterView, { name }: ServerView): string | null {
-  const asked = nextPendingReclone(view);
-  return asked?.name === name && recloneDelayReason(asked, view) === null ? asked.id : null;
+  const pending = nextPendingReclone(view);
+  return pending?.name === name && recloneDelayReason(pending, view) === null ? pending.id : null;
 }
 
 /** Why a requested reclone must wait; null if it can proceed. */

@@ -34,15 +34,15 @@ export function buildReplicationStatus(
   { servers, primary }: ClusterView,
   { name }: Pick<ServerView, 'name'>,
 ): ReplicationStatus | null {
-  const [seen] = servers.flatMap(({ name: from, asPrimary, asStandby }) => {
+  const [connection] = servers.flatMap(({ name: from, asPrimary, asStandby }) => {
     const { standbys = [] } = asPrimary ?? asStandby ?? {};
     const standby = standbys.find(({ server }) => server === name);
     if (standby === undefined) return [];
     const end = (asPrimary ?? primary?.asPrimary)?.lsn ?? asStandby?.receivedLsn ?? null;
     return [{ from, standby, end }];
   });
-  if (seen === undefined) return null;
-  const { from, standby, end } = seen;
+  if (connection === undefined) return null;
+  const { from, standby, end } = connection;
   const { state, syncState } = standby;
   return {
     from,

@@ -70,32 +70,33 @@ function standbysAwaited(view: ClusterView, primary: ServerView): readonly Serve
   const isSettling = rows === undefined || isReconnecting(view);
   // Do not wait for cascading standbys. They are promoted only if they have all WAL or the user
   // accepts the loss.
-  const distant = cascadingStandbys(view);
+  const cascading = cascadingStandbys(view);
   const others = view.servers.filter(
     (each) =>
       each.name !== primary.name &&
       !isDelayed(each.spec) &&
-      !distant.includes(each) &&
+      !cascading.includes(each) &&
       each.report?.strayLsn === undefined,
   );
-  const near = others.filter(
+  const directStandbys = others.filter(
     ({ name, asStandby }) =>
       rows?.some((row) => row.server === name && row.state === 'streaming') === true ||
       (isSettling && asStandby !== null),
   );
-  const members = near.filter(({ name }) => wanted?.names.includes(name));
-  if (wanted === null || members.length >= wanted.number) return near;
+  const members = directStandbys.filter(({ name }) => wanted?.names.includes(name));
+  if (wanted === null || members.length >= wanted.number) return directStandbys;
   // Too few synchronous standbys are streaming. Commits wait for the missing ones, so subscribers
   // must too.
-  return others.filter((each) => near.includes(each) || wanted.names.includes(each.name));
+  return others.filter((each) => directStandbys.includes(each) || wanted.names.includes(each.name));
 }
 
 /** Whether subscribers may have changes that `server` lacks, based on the primary's last report. */
 export function mayBeBehindSubscribers(view: ClusterView, server: string): boolean {
   const awaited = view.primary?.lastReport?.subscribersAwait;
   // A user who sets this parameter controls which standbys the subscribers wait for.
-  const isUsers = userParameters(view.spec.postgres)['synchronized_standby_slots'] !== undefined;
-  return awaited !== undefined && !isUsers && !awaited.includes(slotName(server));
+  const isUserManaged =
+    userParameters(view.spec.postgres)['synchronized_standby_slots'] !== undefined;
+  return awaited !== undefined && !isUserManaged && !awaited.includes(slotName(server));
 }
 
 /**
@@ -124,10 +125,10 @@ export function outdatedSlots(
 ): Pick<Extract<Task, { kind: 'standby' }>, 'outdatedSlots'> {
   if (view.primary?.asPrimary == null || !supportsLogicalSlots(server)) return {};
   const present = slotsOf(view.primary).filter(isUsableFailoverSlot);
-  const there = slotsOf(server);
-  const isAnyMissing = present.some((slot) => !there.some(({ name }) => name === slot.name));
+  const standbySlots = slotsOf(server);
+  const isAnyMissing = present.some((slot) => !standbySlots.some(({ name }) => name === slot.name));
   const shouldDrop = isAnyMissing ? isFormerPrimarySlot : isOutdated;
-  const names = there
+  const names = standbySlots
     .filter((own) => present.some((slot) => shouldDrop(own, slot)))
     .map(({ name }) => name);
   return names.length === 0 ? {} : { outdatedSlots: names };

@@ -40,9 +40,9 @@ export function eligibleSyncStandbys(
   primary: string | null,
 ): readonly ServerView[] {
   const standbys = servers.filter((each) => each.name !== primary && !isDelayed(each.spec));
-  const sound = standbys.filter(({ report }) => report?.strayLsn === undefined);
+  const consistent = standbys.filter(({ report }) => report?.strayLsn === undefined);
   const mustWait = spec.replication.synchronous?.durability === 'required';
-  return sound.length === 0 && mustWait ? standbys : sound;
+  return consistent.length === 0 && mustWait ? standbys : consistent;
 }
 
 export function toSyncCandidate(

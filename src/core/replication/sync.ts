@@ -82,9 +82,9 @@ export function failoverQuorum(
     return { isEnough: false, missing: 'no standby is known to have every commit yet' };
   }
   const { number, names } = guaranteed;
-  const silent = names.filter((name) => !answered.includes(name));
+  const unresponsive = names.filter((name) => !answered.includes(name));
   const needed = Math.max(names.length - number + 1, 1);
-  if (names.length - silent.length >= needed) return { isEnough: true, missing: '' };
+  if (names.length - unresponsive.length >= needed) return { isEnough: true, missing: '' };
   const who =
     needed === names.length ? names.join(' and ') : describeSyncSet({ number: needed, names });
   const where =
@@ -93,7 +93,7 @@ export function failoverQuorum(
       : `a commit may exist on only ${describeSyncSet(guaranteed)}`;
   return {
     isEnough: false,
-    missing: `${where}, so failover requires a response from ${who}; missing: ${silent.join(', ')}`,
+    missing: `${where}, so failover requires a response from ${who}; missing: ${unresponsive.join(', ')}`,
   };
 }
 
@@ -111,8 +111,8 @@ export function canAcknowledgeCommits(
     // A cascading standby does not acknowledge commits to the primary.
     return obeys?.term === term && follows === undefined ? (postgres ?? null) : null;
   };
-  const seen = inTerm(primary);
-  const rows = seen?.state === 'primary' ? seen.standbys : [];
+  const observed = inTerm(primary);
+  const rows = observed?.state === 'primary' ? observed.standbys : [];
   const following = wanted.names.filter((name) => {
     const own = inTerm(name);
     const isStreaming = own?.state === 'standby' && own.receiver?.status === 'streaming';
@@ -222,21 +222,21 @@ export type SyncObservation = Pick<
 export function nextSyncStep(
   sync: SyncState,
   target: SyncSet | null,
-  seen: SyncObservation,
+  observed: SyncObservation,
 ): SyncStep {
   const { wanted, guaranteed, barrier } = sync;
-  if (seen.syncNames !== renderSyncNames(wanted)) return { kind: 'await-reload' };
+  if (observed.syncNames !== renderSyncNames(wanted)) return { kind: 'await-reload' };
   if (!isSameSyncSet(target, wanted))
     return { kind: 'change', next: transitionalSyncState(target, guaranteed) };
   if (wanted === null || isSameSyncSet(wanted, guaranteed)) return { kind: 'steady' };
   if (barrier === null) {
-    return seen.isSyncInForce
-      ? { kind: 'barrier', next: { ...sync, barrier: seen.lsn } }
+    return observed.isSyncInForce
+      ? { kind: 'barrier', next: { ...sync, barrier: observed.lsn } }
       : { kind: 'await-reload' };
   }
   const behind = wanted.names.filter(
     (name) =>
-      !seen.standbys.some(
+      !observed.standbys.some(
         ({ server, state, flushedLsn }) =>
           server === name &&
           state === 'streaming' &&

@@ -78,10 +78,10 @@ export const isInLineage = (
   lineage: TimelineLineage,
 ): boolean =>
   timelineRanges(lineage).some(
-    (stretch) =>
-      stretch.timeline === timeline &&
-      compareLsn(stretch.fromLsn, lsn) <= 0 &&
-      (stretch.endLsn === null || compareLsn(lsn, stretch.endLsn) <= 0),
+    (range) =>
+      range.timeline === timeline &&
+      compareLsn(range.fromLsn, lsn) <= 0 &&
+      (range.endLsn === null || compareLsn(lsn, range.endLsn) <= 0),
   );
 
 /**
@@ -144,7 +144,7 @@ export function findForkPoint(
   other: TimelineLineage,
 ): ForkPoint | 'endless' | 'unrelated' {
   const [a, b] = [timelineRanges(one), timelineRanges(other)];
-  const shared = a.filter((stretch, index) => isSameStart(stretch, b[index])).length;
+  const shared = a.filter((range, index) => isSameStart(range, b[index])).length;
   const last = a[shared - 1];
   if (last === undefined) return 'unrelated';
   const endLsn = earlier(last.endLsn, b[shared - 1]?.endLsn ?? null);

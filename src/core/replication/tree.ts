@@ -45,11 +45,11 @@ export function nearestUsableUpstream(
   tree: ReplicationTree,
   rejectionReason: (upstream: string) => string | null,
 ): UpstreamChoice {
-  const flaws: string[] = [];
+  const rejections: string[] = [];
   for (const upstream of ancestorStandbys(server, tree)) {
-    const flaw = rejectionReason(upstream);
-    if (flaw === null) return { server: upstream, because: flaws.join('; ') || null };
-    flaws.push(flaw);
+    const rejection = rejectionReason(upstream);
+    if (rejection === null) return { server: upstream, because: rejections.join('; ') || null };
+    rejections.push(rejection);
   }
-  return { server: tree.primary, because: flaws.join('; ') || null };
+  return { server: tree.primary, because: rejections.join('; ') || null };
 }

@@ -54,10 +54,12 @@ export function restartDelayReason(view: ClusterView, server: string): string | 
     return `${server} has not yet replayed the WAL record that lowers the primary's limits`;
   }
   if (hasLowerLimitsThanPrimary(view, server)) return null;
-  const away = others.find((each) => !isReplicatingAsDeclared(each, view));
-  if (away !== undefined) return `${away.name} is not replicating from the primary`;
-  const going = others.find((each) => isBeingReplaced(each, view));
-  if (going !== undefined) return `the container of ${going.name} is being replaced`;
+  const notReplicating = others.find((each) => !isReplicatingAsDeclared(each, view));
+  if (notReplicating !== undefined)
+    return `${notReplicating.name} is not replicating from the primary`;
+  const beingReplaced = others.find((each) => isBeingReplaced(each, view));
+  if (beingReplaced !== undefined)
+    return `the container of ${beingReplaced.name} is being replaced`;
   const { synchronous } = spec.replication;
   if (server === state.primary || synchronous?.durability !== 'required') return null;
   const left = others.filter((each) => !isDelayed(each.spec)).length;

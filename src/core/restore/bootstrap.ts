@@ -69,14 +69,14 @@ export function checkBootstrap(
  */
 function checkNames(source: SourceDraft): Finding[] {
   const [from, server, volume] = ['from', 'server', 'volume'].map((name) => name in source);
-  const write =
+  const hint =
     'specify either the source cluster and server (`from` and `server`) or the archive `volume`';
   if (volume === true) {
     if (from !== true && server !== true) return [];
-    return [errorAt(AT, '`volume` cannot be combined with `from` or `server`', write)];
+    return [errorAt(AT, '`volume` cannot be combined with `from` or `server`', hint)];
   }
   if (from === true && server === true) return [];
-  return [errorAt(AT, 'the source archive is not fully specified', write)];
+  return [errorAt(AT, 'the source archive is not fully specified', hint)];
 }
 
 function checkRemoteSource(source: SourceDraft, archive: SpecDraft['archive']): Finding[] {

@@ -77,13 +77,13 @@ export const extractLimitSettings = (text: string): string =>
 function raisedLimits(settings: RestoreSettings): Readonly<Record<string, string>> {
   const parameters = userParameters(settings);
   const slots = Number(parameters['max_replication_slots'] ?? 0);
-  const places = LIMIT_PARAMETERS.flatMap((name) => {
+  const raised = LIMIT_PARAMETERS.flatMap((name) => {
     const [wanted, needed] = [effectiveLimit(parameters, name), settings.limits[name]];
     const isLow = wanted !== null && needed !== undefined && wanted < needed;
     return isLow ? [[name, String(needed)] as const] : [];
   });
   return {
-    ...Object.fromEntries(places),
+    ...Object.fromEntries(raised),
     ...(slots < ORIGINS_MIN ? { max_replication_slots: String(ORIGINS_MIN) } : {}),
   };
 }

@@ -68,15 +68,15 @@ export interface RecoveryObservation {
   readonly damaged?: SegmentInventory;
 }
 
-export function evaluateRecovery(seen: RecoveryObservation): RecoveryResult {
-  const { log, replayed, target } = seen;
+export function evaluateRecovery(observation: RecoveryObservation): RecoveryResult {
+  const { log, replayed, target } = observation;
   const restoredTo = {
     lsn: maxLsn([replayed.lsn, log.redoDoneLsn, log.progressLsn]),
     at: log.lastTransactionAt ?? replayed.at,
     timeline: replayed.timeline,
   };
-  const end = endOf(seen);
-  const problem = problemOf(seen, restoredTo);
+  const end = endOf(observation);
+  const problem = problemOf(observation, restoredTo);
   const done = `restored to ${describeTarget(target)}${describePosition(restoredTo)}`;
   return { end, restoredTo, message: problem?.message ?? done, problem };
 }
@@ -104,29 +104,32 @@ function endOf({ end, log }: RecoveryObservation): RecoveryEnd {
 }
 
 function problemOf(
-  seen: RecoveryObservation,
+  observation: RecoveryObservation,
   restoredTo: RecoveredPosition,
 ): RecoveryProblem | null {
-  const { end, log, target } = seen;
-  if (end === 'exited') return log.isShutDownAtTarget ? null : failureOf(seen, restoredTo);
+  const { end, log, target } = observation;
+  if (end === 'exited') return log.isShutDownAtTarget ? null : failureOf(observation, restoredTo);
   // PostgreSQL also pauses if its settings are too low for hot standby.
   if (end === 'paused' && log.stop === null) return tooLow(log);
   if (target.point.kind !== 'latest') return null;
-  return detectPrematureEnd(seen, restoredTo);
+  return detectPrematureEnd(observation, restoredTo);
 }
 
 // ── failures ─────────────────────────────────────────────────────────────────────────────────
 
 interface KnownFailure {
   readonly pattern: RegExp;
-  readonly problem: (seen: RecoveryObservation, restoredTo: RecoveredPosition) => RecoveryProblem;
+  readonly problem: (
+    observation: RecoveryObservation,
+    restoredTo: RecoveredPosition,
+  ) => RecoveryProblem;
 }
 
 const FAILURES: readonly KnownFailure[] = [
   {
     pattern: /recovery ended before configured recovery target was reached/,
-    problem: (seen, restoredTo) =>
-      detectPrematureEnd(seen, restoredTo) ?? notReached(seen, restoredTo),
+    problem: (observation, restoredTo) =>
+      detectPrematureEnd(observation, restoredTo) ?? notReached(observation, restoredTo),
   },
   {
     pattern: /requested recovery stop point is before consistent recovery point/,
@@ -134,17 +137,20 @@ const FAILURES: readonly KnownFailure[] = [
   },
   {
     pattern: /WAL ends before (end of online backup|consistent recovery point)/,
-    problem: (seen, restoredTo) => {
+    problem: (observation, restoredTo) => {
       const what = 'WAL written during the backup';
-      return damagedWalProblem(seen, restoredTo) ?? missingWalProblem(seen, restoredTo, what);
+      return (
+        damagedWalProblem(observation, restoredTo) ??
+        missingWalProblem(observation, restoredTo, what)
+      );
     },
   },
   {
     pattern:
       /could not locate (a valid|required|the) ?checkpoint record|could not find redo location/,
-    problem: (seen, restoredTo) =>
-      damagedWalProblem(seen, restoredTo) ??
-      missingWalProblem(seen, restoredTo, 'WAL at the start of the backup'),
+    problem: (observation, restoredTo) =>
+      damagedWalProblem(observation, restoredTo) ??
+      missingWalProblem(observation, restoredTo, 'WAL at the start of the backup'),
   },
   {
     pattern: /could not restore file "([^"]+)" from archive/,
@@ -157,7 +163,8 @@ const FAILURES: readonly KnownFailure[] = [
   },
   {
     pattern: /archive file "[^"]*" has wrong size/,
-    problem: (seen, restoredTo) => damagedWalProblem(seen, restoredTo) ?? genericFailure(seen),
+    problem: (observation, restoredTo) =>
+      damagedWalProblem(observation, restoredTo) ?? genericFailure(observation),
   },
   {
     pattern:
@@ -172,10 +179,13 @@ const FAILURES: readonly KnownFailure[] = [
   { pattern: /insufficient parameter settings/, problem: ({ log }) => tooLow(log) },
 ];
 
-function failureOf(seen: RecoveryObservation, restoredTo: RecoveredPosition): RecoveryProblem {
-  const words = seen.log.failure ?? '';
-  const known = FAILURES.find(({ pattern }) => pattern.test(words));
-  return known?.problem(seen, restoredTo) ?? genericFailure(seen);
+function failureOf(
+  observation: RecoveryObservation,
+  restoredTo: RecoveredPosition,
+): RecoveryProblem {
+  const failureText = observation.log.failure ?? '';
+  const known = FAILURES.find(({ pattern }) => pattern.test(failureText));
+  return known?.problem(observation, restoredTo) ?? genericFailure(observation);
 }
 
 const genericFailure = ({ log }: RecoveryObservation): RecoveryProblem => ({
@@ -188,15 +198,15 @@ const genericFailure = ({ log }: RecoveryObservation): RecoveryProblem => ({
  * WAL without raising an error.
  */
 function detectPrematureEnd(
-  seen: RecoveryObservation,
+  observation: RecoveryObservation,
   restoredTo: RecoveredPosition,
 ): RecoveryProblem | null {
   const problem =
-    (endsInPadding(seen) ? null : damagedWalProblem(seen, restoredTo)) ??
-    (isEarly(seen, restoredTo) ? missingWalProblem(seen, restoredTo) : null);
-  const { redoDoneLsn: lsn } = seen.log;
+    (endsInPadding(observation) ? null : damagedWalProblem(observation, restoredTo)) ??
+    (isEarly(observation, restoredTo) ? missingWalProblem(observation, restoredTo) : null);
+  const { redoDoneLsn: lsn } = observation.log;
   if (problem === null || lsn === null) return problem;
-  const hint = formatAcceptLossHint({ lsn, timeline: seen.target.timeline }, false);
+  const hint = formatAcceptLossHint({ lsn, timeline: observation.target.timeline }, false);
   return { ...problem, message: `${problem.message}. ${hint}` };
 }
 
@@ -243,31 +253,31 @@ const isEarly = (
  * Returns the next segment that recovery needed. It may be on a later timeline than the last
  * segment read.
  */
-function nextNeeded(seen: RecoveryObservation, { lsn }: RecoveredPosition): Segment | null {
-  const { log, target, segmentBytes, histories = {} } = seen;
+function nextNeeded(observation: RecoveryObservation, { lsn }: RecoveredPosition): Segment | null {
+  const { log, target, segmentBytes, histories = {} } = observation;
   const last = parseSegment(log.lastRestored ?? '', segmentBytes);
   const lineage =
     typeof target.timeline === 'number' ? findLineage(target.timeline, histories) : null;
   if (lineage === null) return last === null ? null : { ...last, number: last.number + 1 };
-  const way = segmentsInLineage(lineage, segmentBytes);
-  if (last !== null) return firstFrom(way, last.number + 1);
+  const lineageSegments = segmentsInLineage(lineage, segmentBytes);
+  if (last !== null) return firstFrom(lineageSegments, last.number + 1);
   // Only the backup's own WAL was read, so the archive did not supply the backup's last segment.
-  return lsn === null ? null : firstFrom(way, segmentNumberBefore(lsn, segmentBytes));
+  return lsn === null ? null : firstFrom(lineageSegments, segmentNumberBefore(lsn, segmentBytes));
 }
 
-function firstFrom(way: SegmentInventory, number: number): Segment | null {
-  const [range] = segmentsStartingAt(way, number);
+function firstFrom(lineageSegments: SegmentInventory, number: number): Segment | null {
+  const [range] = segmentsStartingAt(lineageSegments, number);
   return range === undefined ? null : { timeline: range.timeline, number: range.from };
 }
 
 function missingWalProblem(
-  seen: RecoveryObservation,
+  observation: RecoveryObservation,
   restoredTo: RecoveredPosition,
   what = 'WAL before the target',
 ): RecoveryProblem {
-  const next = nextNeeded(seen, restoredTo);
-  const name = next === null ? '' : formatSegmentName(next, seen.segmentBytes);
-  if (next !== null && containsSegment(seen.damaged ?? [], next)) {
+  const next = nextNeeded(observation, restoredTo);
+  const name = next === null ? '' : formatSegmentName(next, observation.segmentBytes);
+  if (next !== null && containsSegment(observation.damaged ?? [], next)) {
     return {
       reason: 'WalDamaged',
       message:

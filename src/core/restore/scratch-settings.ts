@@ -33,9 +33,9 @@ export function parseMinimumSettings(text: string): MinimumSettings {
 /** Takes the maximum of each setting. */
 export const mergeMinimumSettings = (
   minimums: MinimumSettings,
-  seen: MinimumSettings,
+  observed: MinimumSettings,
 ): MinimumSettings =>
-  Object.entries(seen).reduce(
+  Object.entries(observed).reduce(
     (before, [name, value]) => ({ ...before, [name]: Math.max(before[name] ?? 0, value) }),
     minimums,
   );

@@ -37,12 +37,12 @@ interface DropOperation {
  * gaps, and extend at least to the stop point.
  */
 export function checkStopPoint(
-  marks: readonly WalEvent[],
+  events: readonly WalEvent[],
   stop: RecoveryStopPoint,
 ): StopPointSafety {
-  const replayed = marks.filter((mark) => isReplayed(mark.lsn, stop));
-  const [first] = findDropOperations(marks)
-    .filter((each) => isReplayed(each.fromLsn, stop) && isUnderWay(each, replayed))
+  const replayed = events.filter((event) => isReplayed(event.lsn, stop));
+  const [first] = findDropOperations(events)
+    .filter((each) => isReplayed(each.fromLsn, stop) && isInProgress(each, replayed))
     .toSorted((a, b) => compareLsn(a.fromLsn, b.fromLsn));
   if (first !== undefined) return { kind: 'half done', what: first.what, beforeLsn: first.fromLsn };
   return coversOpenTransactions(replayed) ? { kind: 'whole' } : { kind: 'unknown' };
@@ -50,33 +50,33 @@ export function checkStopPoint(
 
 /** Counts the commits between two stop points. */
 export const countCommitsBetween = (
-  marks: readonly WalEvent[],
+  events: readonly WalEvent[],
   from: RecoveryStopPoint,
   to: RecoveryStopPoint,
 ): number =>
-  marks.filter(
-    (mark) =>
-      mark.kind === 'end' &&
-      mark.isCommit &&
-      !isReplayed(mark.lsn, from) &&
-      isReplayed(mark.lsn, to),
+  events.filter(
+    (event) =>
+      event.kind === 'end' &&
+      event.isCommit &&
+      !isReplayed(event.lsn, from) &&
+      isReplayed(event.lsn, to),
   ).length;
 
 const isReplayed = (lsn: Lsn, stop: RecoveryStopPoint): boolean =>
   compareLsn(lsn, stop.lsn) < (stop.isIncluded ? 1 : 0);
 
-function findDropOperations(marks: readonly WalEvent[]): readonly DropOperation[] {
+function findDropOperations(events: readonly WalEvent[]): readonly DropOperation[] {
   // DROP DATABASE updates the catalog row in place immediately before deleting it.
   const changed = new Map<string, Lsn>();
-  return marks.flatMap((mark): readonly DropOperation[] => {
-    if (mark.kind === 'changed in place') changed.set(mark.row, mark.lsn);
-    if (mark.kind === 'tablespace dropped') {
-      const { xid, lsn } = mark;
+  return events.flatMap((event): readonly DropOperation[] => {
+    if (event.kind === 'changed in place') changed.set(event.row, event.lsn);
+    if (event.kind === 'tablespace dropped') {
+      const { xid, lsn } = event;
       return [{ what: 'DROP TABLESPACE', xid, fromLsn: lsn, sinceLsn: lsn }];
     }
-    const fromLsn = mark.kind === 'deleted' ? changed.get(mark.row) : undefined;
-    if (mark.kind !== 'deleted' || fromLsn === undefined) return [];
-    return [{ what: 'DROP DATABASE', xid: mark.xid, fromLsn, sinceLsn: mark.lsn }];
+    const fromLsn = event.kind === 'deleted' ? changed.get(event.row) : undefined;
+    if (event.kind !== 'deleted' || fromLsn === undefined) return [];
+    return [{ what: 'DROP DATABASE', xid: event.xid, fromLsn, sinceLsn: event.lsn }];
   });
 }
 
@@ -84,12 +84,12 @@ function findDropOperations(marks: readonly WalEvent[]): readonly DropOperation[
  * Whether the drop is still in progress after the replayed events. A drop that was interrupted by a
  * crash is not considered in progress, because the original server was left in the same state.
  */
-const isUnderWay = ({ xid, sinceLsn }: DropOperation, replayed: readonly WalEvent[]): boolean =>
+const isInProgress = ({ xid, sinceLsn }: DropOperation, replayed: readonly WalEvent[]): boolean =>
   !replayed.some(
-    (mark) =>
-      compareLsn(mark.lsn, sinceLsn) > 0 &&
-      ((mark.kind === 'end' && mark.xid === xid) ||
-        (mark.kind === 'running' && !mark.xids.includes(xid))),
+    (event) =>
+      compareLsn(event.lsn, sinceLsn) > 0 &&
+      ((event.kind === 'end' && event.xid === xid) ||
+        (event.kind === 'running' && !event.xids.includes(xid))),
   );
 
 /**
@@ -100,9 +100,9 @@ function coversOpenTransactions(replayed: readonly WalEvent[]): boolean {
   const at = replayed.findLastIndex(({ kind }) => kind === 'running');
   const last = replayed[at];
   if (last?.kind !== 'running') return false;
-  const ended = replayed.slice(at).flatMap((mark) => (mark.kind === 'end' ? [mark.xid] : []));
+  const ended = replayed.slice(at).flatMap((event) => (event.kind === 'end' ? [event.xid] : []));
   const open = last.xids.filter((xid) => !ended.includes(xid));
   return replayed.some(
-    (mark) => mark.kind === 'running' && !open.some((xid) => mark.xids.includes(xid)),
+    (event) => event.kind === 'running' && !open.some((xid) => event.xids.includes(xid)),
   );
 }

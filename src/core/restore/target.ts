@@ -64,14 +64,14 @@ const EXAMPLE_TIME = '2026-11-21T17:14:59Z';
 
 /** Returns the target or all validation errors. `at` is the target's path in the document. */
 export function parseTarget(document: TargetDocument, at = 'spec.target'): ParsedTarget {
-  const given = POINTS.filter((name) => document[name] !== undefined);
-  const points = given.map((name) => parsePoint(name, document, fieldPath(at, name)));
+  const specified = POINTS.filter((name) => document[name] !== undefined);
+  const points = specified.map((name) => parsePoint(name, document, fieldPath(at, name)));
   const timeline = parseTimeline(document.timeline, fieldPath(at, 'timeline'));
-  const action = parseAction(document, given, fieldPath(at, 'action'));
+  const action = parseAction(document, specified, fieldPath(at, 'action'));
   const parts = [...points, timeline, action];
   const findings = [
-    ...checkNumber(given, at),
-    ...checkExclusive(document, given, fieldPath(at, 'exclusive')),
+    ...checkNumber(specified, at),
+    ...checkExclusive(document, specified, fieldPath(at, 'exclusive')),
     ...parts.flatMap((part) => (isFinding(part) ? [part] : [])),
   ];
   const [point] = points;
@@ -110,20 +110,20 @@ export const withLatestTarget = <Target extends RestoreTarget>(target: Target): 
  */
 export function describeTarget({ point, isExclusive, timeline }: RestoreTarget): string {
   const side = isExclusive ? 'just before ' : '';
-  const way = typeof timeline === 'number' ? ` on timeline ${timeline}` : '';
+  const timelineSuffix = typeof timeline === 'number' ? ` on timeline ${timeline}` : '';
   switch (point.kind) {
     case 'time':
-      return `${side}${point.time}${way}`;
+      return `${side}${point.time}${timelineSuffix}`;
     case 'lsn':
-      return `${side}LSN ${point.lsn}${way}`;
+      return `${side}LSN ${point.lsn}${timelineSuffix}`;
     case 'xid':
-      return `${side}transaction ${point.xid}${way}`;
+      return `${side}transaction ${point.xid}${timelineSuffix}`;
     case 'name':
-      return `restore point ${quoteForMessage(point.name)}${way}`;
+      return `restore point ${quoteForMessage(point.name)}${timelineSuffix}`;
     case 'immediate':
-      return `the end of the backup${way}`;
+      return `the end of the backup${timelineSuffix}`;
     case 'latest':
-      return `the end of the WAL${way}`;
+      return `the end of the WAL${timelineSuffix}`;
   }
 }
 
@@ -150,10 +150,10 @@ function pointParameters(point: RestorePoint): Readonly<Record<string, string>> 
 
 type PointName = (typeof POINTS)[number];
 
-function checkNumber(given: readonly PointName[], at: string): Finding[] {
-  if (given.length === 1) return [];
-  if (given.length === 0) return [errorAt(at, 'no recovery target is specified', CHOICE)];
-  const message = `${given.length} recovery targets are specified: ${given.join(', ')}`;
+function checkNumber(specified: readonly PointName[], at: string): Finding[] {
+  if (specified.length === 1) return [];
+  if (specified.length === 0) return [errorAt(at, 'no recovery target is specified', CHOICE)];
+  const message = `${specified.length} recovery targets are specified: ${specified.join(', ')}`;
   return [errorAt(at, message, 'specify exactly one recovery target')];
 }
 
@@ -188,9 +188,9 @@ const FRACTION_DIGITS_MAX = 6;
 
 function parseTime(text: string, at: string): RestorePoint | Finding {
   const [, date, time, seconds = '00', fraction = '', zone] = TIME.exec(text.trim()) ?? [];
-  const write = `use an ISO 8601 timestamp with a time zone, such as ${EXAMPLE_TIME}`;
+  const formatHint = `use an ISO 8601 timestamp with a time zone, such as ${EXAMPLE_TIME}`;
   if (date === undefined || time === undefined) {
-    return errorAt(at, `invalid timestamp ${quoteForMessage(text)}`, write);
+    return errorAt(at, `invalid timestamp ${quoteForMessage(text)}`, formatHint);
   }
   if (zone === undefined) {
     const message = `timestamp ${quoteForMessage(text)} is ambiguous because it has no time zone`;
@@ -202,7 +202,7 @@ function parseTime(text: string, at: string): RestorePoint | Finding {
   }
   const moment = toUtc(`${date}T${time}:${seconds}`, zone);
   if (moment === null)
-    return errorAt(at, `timestamp ${quoteForMessage(text)} is out of range`, write);
+    return errorAt(at, `timestamp ${quoteForMessage(text)} is out of range`, formatHint);
   // Zone offsets are whole minutes, so the fraction is unchanged.
   return { kind: 'time', time: `${moment}${fraction === '' ? '' : `.${fraction}`}Z` };
 }
@@ -234,10 +234,10 @@ const XID_MIN = 3n;
 const XID_MAX = 2n ** 64n - 1n;
 const EPOCH = 2n ** 32n;
 
-function parseXid(given: string | number, at: string): RestorePoint | Finding {
-  const text = String(given).trim();
+function parseXid(specified: string | number, at: string): RestorePoint | Finding {
+  const text = String(specified).trim();
   const hint = 'use the number shown by pg_current_xact_id() or pg_waldump, such as 731';
-  if (typeof given === 'number' && !Number.isSafeInteger(given)) {
+  if (typeof specified === 'number' && !Number.isSafeInteger(specified)) {
     return errorAt(
       at,
       `invalid transaction ID ${text}`,
@@ -270,14 +270,14 @@ function parseName(name: string, at: string): RestorePoint | Finding {
 
 function checkExclusive(
   { exclusive }: TargetDocument,
-  given: readonly PointName[],
+  specified: readonly PointName[],
   at: string,
 ): Finding[] {
-  const [point] = given;
+  const [point] = specified;
   if (
     exclusive !== true ||
     point === undefined ||
-    given.some((name) => WITH_EXCLUSIVE.includes(name))
+    specified.some((name) => WITH_EXCLUSIVE.includes(name))
   ) {
     return [];
   }
@@ -293,20 +293,23 @@ function checkExclusive(
 
 const TIMELINE_MAX = 2 ** 32 - 1;
 
-function parseTimeline(given: string | number = 'latest', at: string): TargetTimeline | Finding {
-  if (given === 'latest' || given === 'current') return given;
-  const number = /^\d{1,10}$/.test(String(given)) ? Number(given) : 0;
+function parseTimeline(
+  specified: string | number = 'latest',
+  at: string,
+): TargetTimeline | Finding {
+  if (specified === 'latest' || specified === 'current') return specified;
+  const number = /^\d{1,10}$/.test(String(specified)) ? Number(specified) : 0;
   if (number >= 1 && number <= TIMELINE_MAX) return number;
   const hint = 'use latest, current, or a timeline number such as 2';
-  return errorAt(at, `invalid timeline ${quoteForMessage(String(given))}`, hint);
+  return errorAt(at, `invalid timeline ${quoteForMessage(String(specified))}`, hint);
 }
 
 function parseAction(
   { action }: TargetDocument,
-  given: readonly PointName[],
+  specified: readonly PointName[],
   at: string,
 ): TargetAction | Finding {
-  const isLatest = given.includes('latest');
+  const isLatest = specified.includes('latest');
   // Like PostgreSQL, pause at an explicit target by default, so that the user can inspect the data.
   const wanted = action ?? (isLatest ? 'promote' : 'pause');
   const known = ACTIONS.find((each) => each === wanted);

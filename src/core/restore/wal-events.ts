@@ -54,44 +54,44 @@ export const parseRecordLsn = (line: string): Lsn | null => normalizeLsn(RECORD.
  * can stop.
  */
 export function parseWalEvent(line: string): WalEvent | null {
-  const [, manager, xid = '', position, words = ''] = RECORD.exec(line) ?? [];
+  const [, manager, xid = '', position, description = ''] = RECORD.exec(line) ?? [];
   const lsn = normalizeLsn(position);
   if (lsn === null) return null;
   switch (manager) {
     case 'Transaction':
-      return endOf(words, lsn, xid);
+      return endOf(description, lsn, xid);
     case 'XLOG':
-      return pointOf(words, lsn);
+      return pointOf(description, lsn);
     case 'Standby':
-      return words.startsWith('RUNNING_XACTS')
-        ? { kind: 'running', lsn, xids: parseRunningXids(words) }
+      return description.startsWith('RUNNING_XACTS')
+        ? { kind: 'running', lsn, xids: parseRunningXids(description) }
         : null;
     case 'Tablespace':
-      return words.startsWith('DROP') ? { kind: 'tablespace dropped', lsn, xid } : null;
+      return description.startsWith('DROP') ? { kind: 'tablespace dropped', lsn, xid } : null;
     case 'Heap':
-      return rowOf(words, lsn, xid);
+      return rowOf(description, lsn, xid);
     default:
       return null;
   }
 }
 
-function endOf(words: string, lsn: Lsn, own: string): WalEvent | null {
-  const [, verb, prepared, date, time] = END.exec(words) ?? [];
+function endOf(description: string, lsn: Lsn, own: string): WalEvent | null {
+  const [, verb, prepared, date, time] = END.exec(description) ?? [];
   if (date === undefined || time === undefined) return null;
   const isCommit = verb === 'COMMIT';
   return { kind: 'end', lsn, xid: prepared ?? own, at: `${date}T${time}Z`, isCommit };
 }
 
-function pointOf(words: string, lsn: Lsn): WalEvent | null {
-  const name = /^RESTORE_POINT (.*)$/.exec(words)?.[1];
+function pointOf(description: string, lsn: Lsn): WalEvent | null {
+  const name = /^RESTORE_POINT (.*)$/.exec(description)?.[1];
   if (name !== undefined) return { kind: 'name', lsn, name };
   // A shutdown checkpoint or end-of-recovery record implies that no DROP is still in progress.
-  const isStart = /^(CHECKPOINT_SHUTDOWN|END_OF_RECOVERY)/.test(words);
+  const isStart = /^(CHECKPOINT_SHUTDOWN|END_OF_RECOVERY)/.test(description);
   return isStart ? { kind: 'running', lsn, xids: [] } : null;
 }
 
-function rowOf(words: string, lsn: Lsn, xid: string): WalEvent | null {
-  const [, verb, offset, relation, block] = SHARED_ROW.exec(words) ?? [];
+function rowOf(description: string, lsn: Lsn, xid: string): WalEvent | null {
+  const [, verb, offset, relation, block] = SHARED_ROW.exec(description) ?? [];
   if (relation === undefined) return null;
   const row = `${relation} ${block ?? ''} ${offset ?? ''}`;
   return verb === 'DELETE'
@@ -99,8 +99,8 @@ function rowOf(words: string, lsn: Lsn, xid: string): WalEvent | null {
     : { kind: 'changed in place', lsn, row };
 }
 
-const parseRunningXids = (words: string): readonly string[] =>
-  /\d xacts: ([\d ]+)/.exec(words)?.[1]?.trim().split(' ') ?? [];
+const parseRunningXids = (description: string): readonly string[] =>
+  /\d xacts: ([\d ]+)/.exec(description)?.[1]?.trim().split(' ') ?? [];
 
 /** Removes pg_waldump's zero padding to match the server's LSN format. */
 const normalizeLsn = (lsn: string | undefined): Lsn | null =>

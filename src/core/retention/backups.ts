@@ -59,8 +59,8 @@ export function planRetention(
     const isInUse = archive.inUse.includes(each.backup.id);
     if (isInUse) return keepDecision(each.backup, 'in use');
     return isUsableBackup(each)
-      ? judgeUsable(each.backup, reach, { rules, nowMs })
-      : judgeUnusable(each, reach, { rules, nowMs });
+      ? decideUsableBackup(each.backup, reach, { rules, nowMs })
+      : decideUnusableBackup(each, reach, { rules, nowMs });
   });
   const backups = withChains(verdicts, archive.backups);
   const { maxAgeMs, walWithoutBackup } = rules;
@@ -77,7 +77,7 @@ interface RetentionContext {
   readonly nowMs: number;
 }
 
-function judgeUsable(
+function decideUsableBackup(
   backup: BaseBackup,
   reach: readonly BackupReplayRange[],
   { rules, nowMs }: RetentionContext,
@@ -100,16 +100,16 @@ function judgeUsable(
   return deleteDecision(backup, expiryReason(rules));
 }
 
-function judgeUnusable(
+function decideUnusableBackup(
   { backup, because }: Extract<BackupReplayRange, { kind: 'unusable' }>,
   reach: readonly BackupReplayRange[],
-  occasion: RetentionContext,
+  context: RetentionContext,
 ): BackupRetentionDecision {
-  const { keep, maxAgeMs } = occasion.rules;
+  const { keep, maxAgeMs } = context.rules;
   if (keep === null && maxAgeMs === null) return keepDecision(backup, NO_RULE);
   const oldest = reach
     .filter(isUsableBackup)
-    .find((each) => judgeUsable(each.backup, reach, occasion).verdict === 'keep');
+    .find((each) => decideUsableBackup(each.backup, reach, context).verdict === 'keep');
   if (oldest === undefined) return keepDecision(backup, `no backup is usable: ${because}`);
   return backup.stoppedAtMs > oldest.backup.stoppedAtMs
     ? keepDecision(backup, `unusable now, but may become usable: ${because}`)

@@ -35,16 +35,16 @@ export const hasRetentionRules = ({ keep, maxAgeMs }: RetentionSpec): boolean =>
 export function decideBackupRetention(
   archive: PrunableArchive,
   inUse: readonly string[],
-  occasion: { readonly rules: RetentionSpec; readonly nowMs: number },
+  context: { readonly rules: RetentionSpec; readonly nowMs: number },
 ): readonly BackupRetentionDecision[] {
-  const verdicts = judgeAll(archive, inUse, occasion);
+  const verdicts = judgeAll(archive, inUse, context);
   if (!archive.backups.some(isCorrupt)) return verdicts;
   // A corrupt backup does not count toward the retention rules. It is still kept if the rules would
   // retain it once it has been repaired.
   const repaired = judgeAll(
     { ...archive, backups: assumeBackupsRepaired(archive.backups) },
     inUse,
-    occasion,
+    context,
   );
   return verdicts.map((each, index) =>
     each.verdict === 'delete' && repaired[index]?.verdict === 'keep'
@@ -164,11 +164,11 @@ function judgeUncounted(
 ): BackupRetentionDecision {
   const { id } = backup;
   if (!hasRetentionRules(rules)) return { id, verdict: 'keep', because: NO_RULE };
-  const isYounger = (each: BackupSummary): boolean => endMs(each) > endMs(backup);
+  const isNewer = (each: BackupSummary): boolean => endMs(each) > endMs(backup);
   const alike = backups.filter(
     ({ method }) => isPhysicalBackup(method) === isPhysicalBackup(backup.method),
   );
-  const staying = alike.filter((each) =>
+  const retained = alike.filter((each) =>
     judged.some((verdict) => verdict.id === each.id && verdict.verdict === 'keep'),
   );
   // An incremental backup with a different parent is not a safe replacement, because its chain may
@@ -176,8 +176,8 @@ function judgeUncounted(
   const isAsGood = (each: BackupSummary): boolean =>
     !isDamaged(each) && (each.parent === null || each.parent === backup.parent);
   const canDelete = isDamaged(backup)
-    ? staying.length > 0 && staying.every(isYounger)
-    : alike.some((each) => isYounger(each) && isAsGood(each));
+    ? retained.length > 0 && retained.every(isNewer)
+    : alike.some((each) => isNewer(each) && isAsGood(each));
   const hasIncrements = backups.some(({ parent }) => parent === id);
   if (hasIncrements || !canDelete)
     return { id, verdict: 'keep', because: 'not counted toward the retention policy' };

@@ -46,16 +46,16 @@ interface WalRequirement {
 /** Computes the deletion limit for each timeline that has WAL. */
 export function decideWalRetention(
   archive: WalRetentionInput,
-  staying: RetainedBackupSet,
+  retained: RetainedBackupSet,
 ): readonly WalRetentionDecision[] {
   const timelines = [...new Set(archive.inventory.map(({ timeline }) => timeline))];
   if (archive.backups.length === 0) {
-    return timelines.map((timeline) => withoutBackup(timeline, archive, staying.maxAgeMs));
+    return timelines.map((timeline) => withoutBackup(timeline, archive, retained.maxAgeMs));
   }
-  if (!staying.isAnyUsable) {
+  if (!retained.isAnyUsable) {
     return timelines.map((timeline) => retainAllWal(timeline, 'no backup is usable'));
   }
-  const needs = staying.kept.flatMap((backup) => neededBy(backup, archive));
+  const needs = retained.kept.flatMap((backup) => neededBy(backup, archive));
   return timelines.map((timeline) => {
     const first = lowest(needs.filter(({ range }) => range.timeline === timeline));
     if (first === null) return decideUnreachableTimeline(timeline, archive);
@@ -69,10 +69,10 @@ export function decideWalRetention(
 function neededBy(backup: BaseBackup, archive: WalRetentionInput): readonly WalRequirement[] {
   const { segmentBytes, histories, inventory } = archive;
   const first = segmentNumberAt(backup.startLsn, segmentBytes);
-  const ways = timelinesOf(backup, histories)
+  const lineages = timelinesOf(backup, histories)
     .flatMap((timeline) => findLineage(timeline, histories) ?? [])
     .filter((lineage) => lineageMismatchReason(backup, lineage) === null);
-  const ranges = ways.flatMap((way) =>
+  const ranges = lineages.flatMap((way) =>
     segmentsStartingAt(segmentsInLineage(way, segmentBytes), first),
   );
   // If no lineage is known, assume that the backup could need any timeline.
@@ -81,7 +81,7 @@ function neededBy(backup: BaseBackup, archive: WalRetentionInput): readonly WalR
     from: first,
     to: maxSegmentNumber(segmentBytes),
   }));
-  return (ways.length === 0 ? anywhere : ranges).map((range) => ({ id: backup.id, range }));
+  return (lineages.length === 0 ? anywhere : ranges).map((range) => ({ id: backup.id, range }));
 }
 
 const timelinesOf = (backup: BaseBackup, histories: TimelineHistories): readonly number[] => [

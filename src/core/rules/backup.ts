@@ -69,8 +69,8 @@ export const backupRules: readonly Rule[] = [
     because: ({ begun, request }, view) => {
       if (begun === null) return `a backup is waiting for ${describeBackupBlocker(view, request)}`;
       const work = view.servers.find(({ name }) => name === begun.server)?.report?.backup ?? null;
-      const words = work?.id === begun.order.id ? work.words : 'not started yet';
-      return `${begun.server} is taking backup ${begun.order.id}: ${words} (requested at ${request.at})`;
+      const progress = work?.id === begun.order.id ? work.words : 'not started yet';
+      return `${begun.server} is taking backup ${begun.order.id}: ${progress} (requested at ${request.at})`;
     },
   }),
   rule<BackupProblem>({
@@ -117,9 +117,9 @@ export function chooseBackupServer(
   const all = view.servers.filter(
     (server) => canTakeBackup(server, view) && !isDelayed(server.spec),
   );
-  const equipped = all.filter(isPreferred);
-  const able = equipped.length > 0 ? equipped : all;
-  return able.find(({ asStandby }) => asStandby !== null) ?? able[0] ?? null;
+  const preferred = all.filter(isPreferred);
+  const candidates = preferred.length > 0 ? preferred : all;
+  return candidates.find(({ asStandby }) => asStandby !== null) ?? candidates[0] ?? null;
 }
 
 /** Describes what a pending backup is waiting for. */

@@ -102,14 +102,14 @@ function rolloutDelayReason(view: ClusterView, rolloutStart: RolloutStart): stri
   const { state, situation, generation } = view;
   const { rollouts } = state;
   if (findRejections(view).length > 0) return 'a server rejected the new settings';
-  const untold = view.servers.find((each) => !hasCurrentSettings(view, each));
-  if (untold !== undefined) return `${untold.name} has not received the new settings yet`;
+  const outdated = view.servers.find((each) => !hasCurrentSettings(view, each));
+  if (outdated !== undefined) return `${outdated.name} has not received the new settings yet`;
   if (state.backup?.begun != null) return 'a backup is being taken';
   if (state.load?.begun != null) return 'a dump is being loaded';
-  const isEnough =
+  const isBackingOff =
     rollouts?.generation === generation &&
     Date.parse(situation.now) - Date.parse(rollouts.since) < rolloutBackoffMs(rollouts.count);
-  if (isEnough) {
+  if (isBackingOff) {
     return `the change has not taken effect after ${rollouts.count} rolling restarts`;
   }
   return whyNotInPlace(view, rolloutStart) ?? restartDelayReason(view, rolloutStart.server);
@@ -121,10 +121,10 @@ function rolloutDelayReason(view: ClusterView, rolloutStart: RolloutStart): stri
  */
 function whyNotInPlace(view: ClusterView, { server, primary }: RolloutStart): string | null {
   if (server !== view.state.primary || primary !== 'last') return null;
-  const kept = findFencedSuccessor(view)?.name;
-  if (kept === undefined) return null;
+  const fencedStandby = findFencedSuccessor(view)?.name;
+  if (fencedStandby === undefined) return null;
   const { cluster } = view.spec;
-  return `a switchover is not possible while ${kept} is fenced; run pgswarm unfence ${cluster} ${kept}, or restart ${server} in place with pgswarm restart ${cluster} ${server}`;
+  return `a switchover is not possible while ${fencedStandby} is fenced; run pgswarm unfence ${cluster} ${fencedStandby}, or restart ${server} in place with pgswarm restart ${cluster} ${server}`;
 }
 
 /** A server's pending restarts are known only after it has received the current settings. */
@@ -132,8 +132,12 @@ function hasCurrentSettings(
   { generation }: ClusterView,
   { report, asPrimary, asStandby }: ServerView,
 ): boolean {
-  const told = report?.settings?.generation;
-  return told === undefined || told === generation || (asPrimary ?? asStandby) === null;
+  const appliedGeneration = report?.settings?.generation;
+  return (
+    appliedGeneration === undefined ||
+    appliedGeneration === generation ||
+    (asPrimary ?? asStandby) === null
+  );
 }
 
 const isClusterIdle = ({ state, primary }: ClusterView): boolean =>
@@ -144,11 +148,11 @@ const isClusterIdle = ({ state, primary }: ClusterView): boolean =>
   primary?.asPrimary != null;
 
 function rolloutStart(view: ClusterView): (RestartPlan & { readonly because: string }) | null {
-  const need = isClusterIdle(view) ? planRollingRestart(view) : null;
-  const [first] = need?.servers ?? [];
-  if (need === null || first === undefined || findPrimaryDrift(view) !== null) return null;
-  if (rolloutDelayReason(view, { server: first, primary: need.primary }) !== null) return null;
-  return { ...need, because: `${need.parameters.join(', ')} changed` };
+  const plan = isClusterIdle(view) ? planRollingRestart(view) : null;
+  const [first] = plan?.servers ?? [];
+  if (plan === null || first === undefined || findPrimaryDrift(view) !== null) return null;
+  if (rolloutDelayReason(view, { server: first, primary: plan.primary }) !== null) return null;
+  return { ...plan, because: `${plan.parameters.join(', ')} changed` };
 }
 
 // ── the primary's container ──────────────────────────────────────────────────────────────────
@@ -193,12 +197,12 @@ function describePendingRestarts(view: ClusterView, pending: readonly ServerView
     (server) =>
       `${server.name} needs a restart to apply ${pendingRestartParameters(server).join(', ')}`,
   );
-  const need = planRollingRestart(view);
-  const [server] = need?.servers ?? [];
+  const plan = planRollingRestart(view);
+  const [server] = plan?.servers ?? [];
   const why =
-    need === null || server === undefined
+    plan === null || server === undefined
       ? null
-      : rolloutDelayReason(view, { server, primary: need.primary });
+      : rolloutDelayReason(view, { server, primary: plan.primary });
   return [
     ...each,
     ...(needsManualRestart(view) ? [manualRestartHint(view)] : []),

@@ -92,12 +92,12 @@ function describeMissingChanges(
   { at, server, measured }: DataLoss,
 ): string {
   const subscription = `SUBSCRIPTION ${quoteSqlIdentifier(name)}`;
-  const way = formatResyncHint(`DROP ${subscription}`);
+  const resyncHint = formatResyncHint(`DROP ${subscription}`);
   const cause =
     measured === null
       ? `${server} may have confirmed changes to the publisher that were lost at ${at}; the loss is unknown until ${server} rejoins`
       : `${server} confirmed changes to the publisher that were lost at ${at}`;
-  return `subscription ${name} may be missing changes: ${cause}. To resynchronize it, connect to database ${database}, run \`ALTER ${subscription} DISABLE\`, ${way}`;
+  return `subscription ${name} may be missing changes: ${cause}. To resynchronize it, connect to database ${database}, run \`ALTER ${subscription} DISABLE\`, ${resyncHint}`;
 }
 
 export const databaseRules: readonly Rule[] = [

@@ -28,7 +28,7 @@ export const diskSpaceRules: readonly Rule[] = [
       [
         `data volume ${serverDataLocation(view.spec, server.name)} on ${server.nodeName ?? 'its node'}: ${describeSpace(room)}`,
         ...serversWithAbandonedSlots(view, server).map(
-          (away) => `WAL is no longer retained for the unreachable server ${away}`,
+          (absentServer) => `WAL is no longer retained for the unreachable server ${absentServer}`,
         ),
         ...(room.stage === 'full' ? ['new transactions are read-only'] : []),
       ].join(', '),

@@ -22,8 +22,8 @@ function dueImage({ state, spec, situation, primary }: ClusterView): string | nu
   const { image, now } = situation;
   const isConcerned = spec.image === null && state.image !== undefined;
   if (window === undefined || !isConcerned || isSameImage(state.image, image)) return null;
-  const isAtRest = state.change === null && state.restart === null && state.restore === null;
-  return isAtRest && primary?.asPrimary != null && isInUpdateWindow(window, now) ? image : null;
+  const isIdle = state.change === null && state.restart === null && state.restore === null;
+  return isIdle && primary?.asPrimary != null && isInUpdateWindow(window, now) ? image : null;
 }
 
 export const imageRules: readonly Rule[] = [

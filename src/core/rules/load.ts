@@ -49,8 +49,8 @@ export const dumpLoadRules: readonly Rule[] = [
     because: ({ request, begun }, { primary }) => {
       if (begun === null) return `waiting for a primary to load ${describeDumpLoad(request)}`;
       const work = primary?.report?.load ?? null;
-      const words = work?.id === request.at ? work.words : 'not started yet';
-      return `${begun.server} is loading ${describeDumpLoad(request)}: ${words}`;
+      const progress = work?.id === request.at ? work.words : 'not started yet';
+      return `${begun.server} is loading ${describeDumpLoad(request)}: ${progress}`;
     },
   }),
 ];

@@ -84,14 +84,14 @@ function describeRestartWait(name: string, view: ClusterView): string {
     : `the restart of ${name} is postponed: ${why}`;
 }
 
-function describeRecloneProgress(asked: PendingReclone, view: ClusterView): string {
-  const { name, server } = asked;
-  const reason = recloneDelayReason(asked, view);
+function describeRecloneProgress(pending: PendingReclone, view: ClusterView): string {
+  const { name, server } = pending;
+  const reason = recloneDelayReason(pending, view);
   if (reason !== null) return `the reclone of ${name} is postponed: ${reason}`;
   const report = server?.report ?? null;
   if (report?.problem != null) return `${name}: ${report.problem.message}`;
   if (report?.busy != null) return `${name} is ${report.busy}`;
-  return report?.reclonedFor === asked.id
+  return report?.reclonedFor === pending.id
     ? `${name} was recloned but is not replicating from the primary yet`
     : `waiting for ${name} to start recloning`;
 }
@@ -160,9 +160,9 @@ export const maintenanceRules: readonly Rule[] = [
     section: 'maintenance',
     about: 'Clears a reclone request that has completed or no longer applies.',
     when: (view) => {
-      const asked = nextPendingReclone(view);
-      const why = asked === null ? null : describeRecloneOutcome(asked, view);
-      return asked === null || why === null ? null : { name: asked.name, why };
+      const pending = nextPendingReclone(view);
+      const why = pending === null ? null : describeRecloneOutcome(pending, view);
+      return pending === null || why === null ? null : { name: pending.name, why };
     },
     because: ({ why }) => why,
     steps: ({ name, why }, view) =>

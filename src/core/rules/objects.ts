@@ -21,7 +21,7 @@ import { isImageMissing } from '../servers/unresponsive';
 import {
   type ServiceDrift,
   findServiceDrifts,
-  isWorkingPrimary,
+  isHealthyPrimary,
   wasRecentlyUpdated,
   isBeingReplaced,
 } from '../swarm/drift';
@@ -48,25 +48,25 @@ const isRestartRequested = ({ name }: ServerView, { state }: ClusterView): boole
 
 /** The next service that may be updated now. Servers are updated one at a time. */
 function nextUpdate(view: ClusterView): ServiceDrift | null {
-  const asked = findServiceDrifts(view).find(({ server }) => isRestartRequested(server, view));
-  if (asked !== undefined) return asked;
+  const requested = findServiceDrifts(view).find(({ server }) => isRestartRequested(server, view));
+  if (requested !== undefined) return requested;
   const [drift] = findServiceDrifts(view);
   if (drift === undefined) return null;
   // A new leading operator has no reports yet and would consider every server down.
   if (view.state.systemIdentifier !== null && !hasReportGraceElapsed(view)) return null;
   if (hasEndpointWithOldKey(view)) return null;
-  if (isWorkingPrimary(drift.server, view) && !isPrimaryRestartingInPlace(view)) return null;
+  if (isHealthyPrimary(drift.server, view) && !isPrimaryRestartingInPlace(view)) return null;
   const others = view.servers.filter((server) => server !== drift.server);
-  const isInTheWay = drift.server.report === null ? wasRecentlyUpdated : isStartingOrReplaced;
-  return others.some((server) => isInTheWay(server, view)) ? null : drift;
+  const blocksUpdate = drift.server.report === null ? wasRecentlyUpdated : isStartingOrReplaced;
+  return others.some((server) => blocksUpdate(server, view)) ? null : drift;
 }
 
 /** Whether the service exists but PostgreSQL is not up yet or its container is being replaced. */
 function isStartingOrReplaced(server: ServerView, view: ClusterView): boolean {
   if (view.state.systemIdentifier === null || server.service === null) return false;
-  const isAtWork =
+  const isOperational =
     server.asPrimary !== null || server.asStandby !== null || isIdleOnSharedStorage(server, view);
-  return !isAtWork || isBeingReplaced(server, view);
+  return !isOperational || isBeingReplaced(server, view);
 }
 
 interface FailedImagePull {
@@ -191,8 +191,8 @@ export const swarmObjectRules: readonly Rule[] = [
     section: 'objects',
     about: "The cluster's subnet overlaps another network, so Swarm cannot allocate its addresses.",
     when: findOverlappingNetwork,
-    because: (rival, view) =>
-      `${view.spec.network.subnet} overlaps ${rival.subnets.join(', ')}, the subnet of the network ${rival.name}: ${overlapHint(view)}`,
+    because: (overlapping, view) =>
+      `${view.spec.network.subnet} overlaps ${overlapping.subnets.join(', ')}, the subnet of the network ${overlapping.name}: ${overlapHint(view)}`,
     condition: notReady('SubnetTaken'),
     // Later rules are blocked because no server can start without the network.
     blocks: true,
@@ -314,11 +314,11 @@ export const swarmObjectRules: readonly Rule[] = [
       const services = [...desired.services, ...(desired.endpoints?.services ?? [])];
       const names = new Set(services.map(({ name }) => name));
       // A mistyped node name must not remove an endpoint that clients are using.
-      const isToStay = (name: string): boolean =>
+      const mustKeep = (name: string): boolean =>
         isEndpoint(name) && findEndpointNodeProblem(view) !== null;
       return (
         view.swarm?.services.find(
-          ({ name }) => !names.has(name) && !isReliedOn(name, view) && !isToStay(name),
+          ({ name }) => !names.has(name) && !isReliedOn(name, view) && !mustKeep(name),
         ) ?? null
       );
     },

@@ -172,8 +172,8 @@ export const restoreRules: readonly Rule[] = [
       const found = attemptWithDecision(view, 'undo');
       if (found === null) return null;
       const { lastSeenMs, report } = found.server;
-      const heardMs = lastSeenMs ?? view.situation.observation.leadingSinceMs;
-      const isGone = report === null && view.nowMs - heardMs > SILENCE_MAX_MS;
+      const lastContactMs = lastSeenMs ?? view.situation.observation.leadingSinceMs;
+      const isGone = report === null && view.nowMs - lastContactMs > SILENCE_MAX_MS;
       return hasAppliedDecision(found) || isGone ? found : null;
     },
     because: ({ server }) =>

@@ -126,8 +126,8 @@ export interface StateUpdate {
 
 export const stateUpdateSteps = (
   next: ClusterState,
-  words: Pick<StateUpdate, 'summary' | 'message'>,
-): readonly StateUpdate[] => [{ kind: 'next-record', next, ...words }];
+  text: Pick<StateUpdate, 'summary' | 'message'>,
+): readonly StateUpdate[] => [{ kind: 'next-record', next, ...text }];
 
 function recordStep(
   id: string,

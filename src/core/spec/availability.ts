@@ -95,11 +95,11 @@ function checkPriorities(spec: SpecDraft): Finding[] {
   return Object.keys(spec.failover?.priorities ?? {})
     .filter((name) => !names.includes(name))
     .map((name) => {
-      const meant = findClosestMatch(name, names);
+      const suggestion = findClosestMatch(name, names);
       const hint =
-        meant === null
+        suggestion === null
           ? `specify a declared server: ${[...names].sort().join(', ')}`
-          : `did you mean \`${meant}\`?`;
+          : `did you mean \`${suggestion}\`?`;
       const at = fieldPath('spec.failover.priorities', name);
       return errorAt(at, `unknown server ${quoteForMessage(name)}`, hint);
     });
@@ -109,8 +109,8 @@ function checkCandidates(spec: SpecDraft): Finding[] {
   const { primary, failover } = spec;
   const standbys = namesOf(spec)?.filter((name) => name !== primary) ?? [];
   if (primary === undefined || standbys.length === 0 || modeOf(spec) !== 'automatic') return [];
-  const late = delayedStandbyNames(spec);
-  if (standbys.every((name) => late.includes(name))) {
+  const delayed = delayedStandbyNames(spec);
+  if (standbys.every((name) => delayed.includes(name))) {
     return [
       warningAt(
         'spec.servers',
@@ -119,7 +119,7 @@ function checkCandidates(spec: SpecDraft): Finding[] {
       ),
     ];
   }
-  const ready = standbys.filter((name) => !late.includes(name));
+  const ready = standbys.filter((name) => !delayed.includes(name));
   if (ready.some((name) => failover?.priorities?.[name] !== 0)) return [];
   return [
     warningAt(

@@ -96,10 +96,10 @@ function checkServers(spec: SpecDraft, cluster: string | undefined): Finding[] {
   return listServerEntries(spec).flatMap(({ at, server: { name, node, port } }) => {
     const findings = [...checkLabels(at, node), ...checkPort(`${at}.port`, port)];
     if (name === undefined) return findings;
-    const twin = first.get(name);
-    if (twin === undefined) first.set(name, at);
+    const duplicatePath = first.get(name);
+    if (duplicatePath === undefined) first.set(name, at);
     else {
-      const message = `server ${name} is already declared at ${twin}`;
+      const message = `server ${name} is already declared at ${duplicatePath}`;
       findings.push(errorAt(`${at}.name`, message, 'give each server a unique name'));
     }
     return [...findings, ...checkNameLength(at, name, cluster)];
@@ -167,8 +167,8 @@ function checkPortConflicts(
   nodes: readonly ObservedNode[],
 ): Finding[] {
   const taken = new Map<string, string>();
-  const take = (place: PortBinding | null, owner: string): void => {
-    if (place !== null) taken.set(place.key, owner);
+  const take = (binding: PortBinding | null, owner: string): void => {
+    if (binding !== null) taken.set(binding.key, owner);
   };
   for (const { cluster, servers = [], endpoint } of others) {
     for (const { name, node, port } of servers) {
@@ -185,23 +185,23 @@ function checkPortConflicts(
     const own = spec.endpoint?.nodes?.map((name) =>
       name === undefined ? {} : parseNodeSelector(name),
     );
-    const places = (own ?? listServerEntries(spec).map(({ server: { node } }) => node)).map(
+    const bindings = (own ?? listServerEntries(spec).map(({ server: { node } }) => node)).map(
       (node) => resolvePortBinding(node, port, nodes),
     );
-    const place = places.find((each) => each !== null && taken.has(each.key)) ?? null;
-    if (place === null) return [];
-    const message = `port ${port} on ${place.node} is already used by ${taken.get(place.key) ?? ''}`;
+    const binding = bindings.find((each) => each !== null && taken.has(each.key)) ?? null;
+    if (binding === null) return [];
+    const message = `port ${port} on ${binding.node} is already used by ${taken.get(binding.key) ?? ''}`;
     return [errorAt(`spec.endpoint.${field}`, message, 'use a different port')];
   });
   const servers = listServerEntries(spec).flatMap(({ at, server: { name, node, port } }) => {
-    const place = resolvePortBinding(node, port, nodes);
-    if (place === null) return [];
-    const owner = taken.get(place.key);
+    const binding = resolvePortBinding(node, port, nodes);
+    if (binding === null) return [];
+    const owner = taken.get(binding.key);
     if (owner === undefined) {
-      taken.set(place.key, name === undefined ? at : `server ${name}`);
+      taken.set(binding.key, name === undefined ? at : `server ${name}`);
       return [];
     }
-    const message = `port ${port ?? DEFAULTS.servers.port} on ${place.node} is already used by ${owner}`;
+    const message = `port ${port ?? DEFAULTS.servers.port} on ${binding.node} is already used by ${owner}`;
     return [errorAt(`${at}.port`, message, 'use a different port or node')];
   });
   return [...servers, ...endpoints];
@@ -242,11 +242,12 @@ function resolvePortBinding(
 function selectorOf({ hostname, id, labels = {} }: Draft<NodeChoice>): NodeSelector | null {
   if (hostname !== undefined) return { hostname };
   if (id !== undefined) return { id };
-  const given = Object.entries(labels).flatMap(([name, value]) =>
+  const definedEntries = Object.entries(labels).flatMap(([name, value]) =>
     value === undefined ? [] : [[name, value] as const],
   );
-  if (given.length === 0 || given.length < Object.keys(labels).length) return null;
-  return { labels: Object.fromEntries(given.toSorted(([a], [b]) => (a < b ? -1 : 1))) };
+  if (definedEntries.length === 0 || definedEntries.length < Object.keys(labels).length)
+    return null;
+  return { labels: Object.fromEntries(definedEntries.toSorted(([a], [b]) => (a < b ? -1 : 1))) };
 }
 
 function checkPrimary(spec: SpecDraft): Finding[] {
@@ -296,20 +297,20 @@ function checkSubnet(
   const parsed = parseSubnet(text);
   if (parsed.kind === 'problem') return [errorAt(at, parsed.message, parsed.hint)];
   const { subnet } = parsed;
-  const isInForce = others.some((each) => each.cluster === cluster && each.subnet === text);
+  const isCurrentSubnet = others.some((each) => each.cluster === cluster && each.subnet === text);
   const taken = listUsedSubnets(cluster, others, context);
-  const another = `choose an unused private range, such as ${findFreeSubnet(taken, context)}`;
+  const freeSubnetHint = `choose an unused private range, such as ${findFreeSubnet(taken, context)}`;
   return [
-    ...checkRange(at, subnet, another),
+    ...checkRange(at, subnet, freeSubnetHint),
     ...checkSize(at, subnet, spec.servers?.length ?? 1),
     // If the cluster already uses this subnet, skip the check against Docker's networks, because
     // the servers are already running in it.
-    ...listUsedSubnets(cluster, others, isInForce ? EMPTY_VALIDATION_CONTEXT : context)
+    ...listUsedSubnets(cluster, others, isCurrentSubnet ? EMPTY_VALIDATION_CONTEXT : context)
       .filter((each) => subnetsOverlap(subnet, each.subnet))
       .map((each) =>
-        errorAt(at, `${text} overlaps ${formatSubnet(each.subnet)}, ${each.what}`, another),
+        errorAt(at, `${text} overlaps ${formatSubnet(each.subnet)}, ${each.what}`, freeSubnetHint),
       ),
-    ...(isInForce ? [] : checkMachines(at, subnet, context, another)),
+    ...(isCurrentSubnet ? [] : checkMachines(at, subnet, context, freeSubnetHint)),
   ];
 }
 
@@ -317,22 +318,22 @@ function checkMachines(
   at: string,
   subnet: Subnet,
   context: ValidationContext,
-  another: string,
+  freeSubnetHint: string,
 ): Finding[] {
   const node = findNodeInSubnet(subnet, context);
   if (node === undefined) return [];
   const message = `${formatSubnet(subnet)} contains ${node.address}, the address of node ${node.hostname}, so the servers cannot communicate with that node`;
-  return [warningAt(at, message, another)];
+  return [warningAt(at, message, freeSubnetHint)];
 }
 
-function checkRange(at: string, subnet: Subnet, another: string): Finding[] {
+function checkRange(at: string, subnet: Subnet, freeSubnetHint: string): Finding[] {
   const text = formatSubnet(subnet);
   if (UNUSABLE.some((unusable) => subnetsOverlap(subnet, unusable))) {
-    return [errorAt(at, `${text} contains reserved addresses`, another)];
+    return [errorAt(at, `${text} contains reserved addresses`, freeSubnetHint)];
   }
   if (PRIVATE.some((outer) => containsSubnet(outer, subnet))) return [];
   const message = `${text} is not a private range, so the servers cannot reach the public hosts that use these addresses`;
-  return [warningAt(at, message, another)];
+  return [warningAt(at, message, freeSubnetHint)];
 }
 
 function checkSize(at: string, subnet: Subnet, servers: number): Finding[] {
@@ -367,7 +368,7 @@ const HBA_WORDS = ['sameuser', 'samerole', 'samegroup'];
 function checkPostgres(spec: SpecDraft): Finding[] {
   const { database, owner, parameters, hba } = spec.postgres ?? {};
   const at = 'spec.postgres';
-  const given = Object.entries(parameters ?? {}).flatMap(([name, value]) =>
+  const definedEntries = Object.entries(parameters ?? {}).flatMap(([name, value]) =>
     value === undefined ? [] : [[name, value] as const],
   );
   return [
@@ -375,7 +376,7 @@ function checkPostgres(spec: SpecDraft): Finding[] {
     ...checkReservedName(`${at}.owner`, owner, [...RESERVED_OWNERS, ...HBA_WORDS]),
     ...checkParameters(
       fieldPath(at, 'parameters'),
-      Object.fromEntries(given),
+      Object.fromEntries(definedEntries),
       spec.servers?.length ?? 1,
     ),
     ...checkHba(`${at}.hba`, hba ?? []),

@@ -49,12 +49,12 @@ function retentionTightened(
 function protectionReduced(before: Spec, after: Spec): readonly SpecChangeConsequence[] {
   const isSafe = ({ replication: { synchronous } }: Spec): boolean =>
     synchronous?.durability === 'required';
-  const isWatched = ({ failover }: Spec): boolean => failover.mode === 'automatic';
+  const hasAutomaticFailover = ({ failover }: Spec): boolean => failover.mode === 'automatic';
   return [
     ...(isSafe(before) && !isSafe(after)
       ? [reversibleConsequence('after this change, a failover may lose acknowledged commits')]
       : []),
-    ...(isWatched(before) && !isWatched(after)
+    ...(hasAutomaticFailover(before) && !hasAutomaticFailover(after)
       ? [
           reversibleConsequence(
             `after this change, no standby is promoted automatically if ${after.primary} fails`,

@@ -87,10 +87,12 @@ export function computeClusterEstimates(
 ): ClusterEstimates {
   const successors = successorsOf(spec);
   const isAutomatic = spec.failover.mode === 'automatic' && successors.length > 0;
-  const isApart = successors.some(({ node }) => !isSameNode(node, primaryOf(spec)?.node));
+  const hasCandidateOnOtherNode = successors.some(
+    ({ node }) => !isSameNode(node, primaryOf(spec)?.node),
+  );
   return {
-    outages: isAutomatic ? outagesOf(spec, isApart) : [],
-    caveat: caveatOf(spec, successors, isApart),
+    outages: isAutomatic ? outagesOf(spec, hasCandidateOnOtherNode) : [],
+    caveat: caveatOf(spec, successors, hasCandidateOnOtherNode),
     loss: estimateLoss(spec, isAutomatic),
     wal: estimateWalSpace(spec, dataVolumeBytes),
     archive: estimateArchiveSpace(spec),
@@ -118,8 +120,10 @@ const isSameNode = (a: ServerSpec['node'], b: ServerSpec['node'] | undefined): b
  * operator rarely fail together, because operator leadership is moved away from nodes that run a
  * primary.
  */
-function outagesOf(spec: Spec, isApart: boolean): readonly DowntimeEstimate[] {
-  const faults: readonly Fault[] = isApart ? ['container', 'node', 'swarmLeader'] : ['container'];
+function outagesOf(spec: Spec, hasCandidateOnOtherNode: boolean): readonly DowntimeEstimate[] {
+  const faults: readonly Fault[] = hasCandidateOnOtherNode
+    ? ['container', 'node', 'swarmLeader']
+    : ['container'];
   return faults.map((fault) => estimateDowntime(spec, fault));
 }
 
@@ -154,10 +158,10 @@ function nodeLost({ failover, sharedStorage }: Spec): DurationRange {
 /** In the worst case, Swarm does not report the exit and failover waits for the lease to expire. */
 function containerEnded(spec: Spec): DurationRange {
   const { failover } = spec;
-  const heardMs = (ms: number): number => Math.max(ms, failover.delayMs);
+  const detectionMs = (ms: number): number => Math.max(ms, failover.delayMs);
   return {
-    bestMs: heardMs(EXIT_DETECTION_DURATION.bestMs) + PROMOTION_DURATION.bestMs,
-    typicalMs: heardMs(EXIT_DETECTION_DURATION.typicalMs) + PROMOTION_DURATION.typicalMs,
+    bestMs: detectionMs(EXIT_DETECTION_DURATION.bestMs) + PROMOTION_DURATION.bestMs,
+    typicalMs: detectionMs(EXIT_DETECTION_DURATION.typicalMs) + PROMOTION_DURATION.typicalMs,
     worstMs: nodeLost(spec).worstMs,
   };
 }
@@ -195,13 +199,17 @@ const plus = (a: DurationRange, b: DurationRange): DurationRange => ({
   worstMs: a.worstMs + b.worstMs,
 });
 
-function caveatOf(spec: Spec, successors: readonly ServerSpec[], isApart: boolean): string | null {
+function caveatOf(
+  spec: Spec,
+  successors: readonly ServerSpec[],
+  hasCandidateOnOtherNode: boolean,
+): string | null {
   const { primary, cluster, failover } = spec;
   if (successors.length === 0) return `no standby is eligible to replace ${primary}`;
   if (failover.mode === 'manual') {
     return `no standby is promoted automatically (failover.mode is manual); use: pgswarm promote ${cluster} SERVER`;
   }
-  if (isApart) return null;
+  if (hasCandidateOnOtherNode) return null;
   return `all failover candidates are on the same node as ${primary}, so none can take over if that node fails`;
 }
 
@@ -220,8 +228,8 @@ function estimateLoss(spec: Spec, isAutomatic: boolean): DataLossEstimate {
     return { bytesMax: null, because: describeSharedStorageLoss(spec) };
   }
   const { synchronous } = spec.replication;
-  const alone = lossOfAsynchronous(spec, isAutomatic);
-  if (synchronous === null) return alone;
+  const asynchronousLoss = lossOfAsynchronous(spec, isAutomatic);
+  if (synchronous === null) return asynchronousLoss;
   const { number, durability } = synchronous;
   const awaited = number === 1 ? 'a standby' : `${number} standbys`;
   const uncovered = describeUnprotectedCommits(spec);
@@ -236,8 +244,8 @@ function estimateLoss(spec: Spec, isAutomatic: boolean): DataLossEstimate {
   return durability === 'required'
     ? { bytesMax: 0, because }
     : {
-        ...alone,
-        because: `${because} as long as a standby is streaming; otherwise, ${alone.because}`,
+        ...asynchronousLoss,
+        because: `${because} as long as a standby is streaming; otherwise, ${asynchronousLoss.because}`,
       };
 }
 
@@ -245,9 +253,9 @@ function lossOfAsynchronous({ failover }: Spec, isAutomatic: boolean): DataLossE
   if (!isAutomatic) {
     return { bytesMax: 0, because: 'no standby is promoted until a user accepts any data loss' };
   }
-  const unheard = formatDuration(leaseTimes(failover.ttlMs).goneAtMs);
+  const partitionWindow = formatDuration(leaseTimes(failover.ttlMs).goneAtMs);
   const known = `up to ${formatSize(failover.lagBytesMax)} of WAL (failover.maxLag)`;
-  const because = `${known}, plus up to ${unheard} of commits if a network partition isolates the primary`;
+  const because = `${known}, plus up to ${partitionWindow} of commits if a network partition isolates the primary`;
   return { bytesMax: null, because };
 }
 

@@ -80,15 +80,18 @@ export function simulateParameterChange(
     .map((name) => name.toLowerCase())
     .filter((name) => parameterRequiresRestart(name, version));
   const lowered = changed.filter((name) => isLowered(name, before, after));
-  const seenThen = ([server, seen]: [string, ReceivedReport]): [string, ReceivedReport] => {
-    const { postgres } = seen.report;
-    if (!('pendingRestart' in postgres)) return [server, seen];
+  const simulateReport = ([server, received]: [string, ReceivedReport]): [
+    string,
+    ReceivedReport,
+  ] => {
+    const { postgres } = received.report;
+    if (!('pendingRestart' in postgres)) return [server, received];
     const pendingRestart = [...new Set([...postgres.pendingRestart, ...changed])].toSorted();
     const heldBack = server === state?.primary ? [] : lowered;
     const settings = { heldBack, refused: null };
-    const report = { ...seen.report, settings, postgres: { ...postgres, pendingRestart } };
-    return [server, { ...seen, report }];
+    const report = { ...received.report, settings, postgres: { ...postgres, pendingRestart } };
+    return [server, { ...received, report }];
   };
-  const reports = Object.fromEntries(Object.entries(observation.reports).map(seenThen));
+  const reports = Object.fromEntries(Object.entries(observation.reports).map(simulateReport));
   return { ...situation, observation: { ...observation, reports } };
 }

@@ -74,10 +74,10 @@ export function checkParameterValues(
 ): Finding[] {
   return Object.entries(parameters).flatMap(([name, value]) => {
     if (name.includes('.')) return [];
-    const wrong = checkParameter(name.toLowerCase(), formatParameterValue(value), version, forms);
-    if (wrong === null) return [];
-    const finding = wrong.isPerhaps === true ? warningAt : errorAt;
-    return [finding(fieldPath(path, name), wrong.message, wrong.hint)];
+    const problem = checkParameter(name.toLowerCase(), formatParameterValue(value), version, forms);
+    if (problem === null) return [];
+    const finding = problem.isPerhaps === true ? warningAt : errorAt;
+    return [finding(fieldPath(path, name), problem.message, problem.hint)];
   });
 }
 
@@ -100,8 +100,8 @@ function checkParameter(
     };
   }
   const names = Object.keys(forms).filter((each) => isIn(forms[each], version));
-  const meant = findClosestMatch(name, names);
-  if (meant !== null) return { message, hint: `did you mean ${meant}?` };
+  const suggestion = findClosestMatch(name, names);
+  if (suggestion !== null) return { message, hint: `did you mean ${suggestion}?` };
   return { message, hint: 'check the parameter name in the PostgreSQL manual', isPerhaps: true };
 }
 
@@ -169,8 +169,8 @@ function checkEnum(name: string, text: string, values: readonly string[]): Param
     ...(HIDDEN_ENUM_VALUES[value] ?? []),
   ]);
   if (known.includes(word)) return null;
-  const meant = findClosestMatch(text, values);
-  const hint = `use ${meant ?? `one of ${values.join(', ')}`}`;
+  const suggestion = findClosestMatch(text, values);
+  const hint = `use ${suggestion ?? `one of ${values.join(', ')}`}`;
   return { message: `invalid value ${quoteForMessage(text)} for ${name}`, hint };
 }
 
@@ -255,11 +255,12 @@ function wrongUnit(
     };
   }
   const word = written.toLowerCase();
-  const meant = units.find(
+  const suggestion = units.find(
     (each) => each.toLowerCase() === word || SPELLINGS[each]?.includes(word) === true,
   );
   const message = `invalid value ${quoteForMessage(text)} for ${name}: unknown unit ${written}`;
-  const hint = meant === undefined ? `use one of ${units.join(', ')}` : `use ${digits}${meant}`;
+  const hint =
+    suggestion === undefined ? `use one of ${units.join(', ')}` : `use ${digits}${suggestion}`;
   return { message, hint };
 }
 

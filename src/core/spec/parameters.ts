@@ -161,20 +161,22 @@ export function checkParameters(
   return Object.entries(parameters).flatMap(([name, value]) => {
     const at = fieldPath(path, name);
     const plain = name.toLowerCase();
-    const twin = written.get(plain);
+    const earlierName = written.get(plain);
     written.set(plain, name);
     return [
-      ...(twin === undefined ? checkName(at, name) : [duplicateParameterError(at, name, twin)]),
+      ...(earlierName === undefined
+        ? checkName(at, name)
+        : [duplicateParameterError(at, name, earlierName)]),
       ...checkText(at, formatParameterValue(value)),
       ...checkValue(at, plain, formatParameterValue(value), servers),
     ];
   });
 }
 
-const duplicateParameterError = (at: string, name: string, twin: string): Finding =>
+const duplicateParameterError = (at: string, name: string, earlierName: string): Finding =>
   errorAt(
     at,
-    `${quoteForMessage(name)} is the same parameter as ${quoteForMessage(twin)}, because parameter names are case-insensitive`,
+    `${quoteForMessage(name)} is the same parameter as ${quoteForMessage(earlierName)}, because parameter names are case-insensitive`,
     'remove the duplicate',
   );
 
@@ -236,8 +238,8 @@ function checkValue(at: string, name: string, text: string, servers: number): Fi
   return [];
 }
 
-function checkCount(at: string, name: string, text: string, least: number): Finding[] {
-  const hint = `use ${least} or more, or remove this parameter`;
+function checkCount(at: string, name: string, text: string, minimum: number): Finding[] {
+  const hint = `use ${minimum} or more, or remove this parameter`;
   if (!/^\d{1,9}$/.test(text)) {
     return [
       errorAt(
@@ -247,6 +249,8 @@ function checkCount(at: string, name: string, text: string, least: number): Find
       ),
     ];
   }
-  if (Number(text) >= least) return [];
-  return [errorAt(at, `${name} ${text} is too small: this cluster needs at least ${least}`, hint)];
+  if (Number(text) >= minimum) return [];
+  return [
+    errorAt(at, `${name} ${text} is too small: this cluster needs at least ${minimum}`, hint),
+  ];
 }

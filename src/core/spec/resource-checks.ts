@@ -50,20 +50,22 @@ type Parameters = Readonly<Record<string, string | number | boolean | undefined>
  * pgswarm adjusts this parameter automatically.
  */
 function checkBuffers(limit: number, parameters: Parameters): Finding[] {
-  const [name = 'shared_buffers', given] =
+  const [name = 'shared_buffers', sharedBuffers] =
     Object.entries(parameters).find(([each]) => each.toLowerCase() === 'shared_buffers') ?? [];
   const at = fieldPath('spec.postgres.parameters', name);
-  const usual = `typical values for this limit are \`shared_buffers: ${share(limit, 0.25)}\` and \`effective_cache_size: ${share(limit, 0.75)}\``;
-  if (given === undefined) {
+  const hint = `typical values for this limit are \`shared_buffers: ${share(limit, 0.25)}\` and \`effective_cache_size: ${share(limit, 0.75)}\``;
+  if (sharedBuffers === undefined) {
     const message =
       'shared_buffers is not set, so PostgreSQL uses 128MB regardless of the memory limit';
-    return [warningAt(at, message, usual)];
+    return [warningAt(at, message, hint)];
   }
   // A value without a unit is a number of 8 kB pages.
-  const parsed = parseSize(typeof given === 'number' ? `${given * 8}kB` : String(given));
+  const parsed = parseSize(
+    typeof sharedBuffers === 'number' ? `${sharedBuffers * 8}kB` : String(sharedBuffers),
+  );
   if (parsed.kind === 'problem' || parsed.value <= limit / 2) return [];
-  const message = `${String(given)} is more than half of the memory limit, so PostgreSQL may run out of memory and be killed`;
-  return [warningAt(at, message, usual)];
+  const message = `${String(sharedBuffers)} is more than half of the memory limit, so PostgreSQL may run out of memory and be killed`;
+  return [warningAt(at, message, hint)];
 }
 
 const share = (limit: number, part: number): string =>

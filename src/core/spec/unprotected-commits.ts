@@ -51,6 +51,6 @@ function sessionsWith(
  * role app (synchronous_commit)`. Returns null if all commits are protected.
  */
 export function describeUnprotectedCommits(spec: Spec): string | null {
-  const whose = listUnprotectedSessions(spec);
-  return whose.length === 0 ? null : `commits of ${whose.join(' and ')} (synchronous_commit)`;
+  const sessions = listUnprotectedSessions(spec);
+  return sessions.length === 0 ? null : `commits of ${sessions.join(' and ')} (synchronous_commit)`;
 }

@@ -46,16 +46,16 @@ function checkUpstream(server: NamedServer, servers: readonly NamedServer[]): Fi
     const hint = `specify a different server, or remove this field so that ${name} streams from the primary`;
     return [errorAt(at, `${name} cannot be its own upstream`, hint)];
   }
-  const above = servers.find((other) => other.name === upstream);
-  if (above === undefined) {
-    const meant = findClosestMatch(upstream, others);
+  const upstreamServer = servers.find((other) => other.name === upstream);
+  if (upstreamServer === undefined) {
+    const suggestion = findClosestMatch(upstream, others);
     const hint =
-      meant === null
+      suggestion === null
         ? `specify a declared server: ${others.join(', ')}`
-        : `did you mean \`${meant}\`?`;
+        : `did you mean \`${suggestion}\`?`;
     return [errorAt(at, `unknown server ${quoteForMessage(upstream)}`, hint)];
   }
-  if (!above.isDelayed) return [];
+  if (!upstreamServer.isDelayed) return [];
   const message = `${upstream} is a delayed standby and cannot be an upstream`;
   const hint = `specify a streaming standby without \`applyDelay\`, or remove this field so that ${name} streams from the primary`;
   return [errorAt(at, message, hint)];
@@ -90,11 +90,11 @@ function checkDirect(spec: SpecDraft, servers: readonly NamedServer[]): Finding[
   const direct = standbys.filter(
     ({ name }) => ancestorStandbys(name, { primary, servers }).length === 0,
   );
-  const able = direct.filter(({ name }) => failover?.priorities?.[name] !== 0);
+  const candidates = direct.filter(({ name }) => failover?.priorities?.[name] !== 0);
   const number = replication?.synchronous?.number ?? 1;
-  if (direct.length === standbys.length || able.length >= number) return [];
+  if (direct.length === standbys.length || candidates.length >= number) return [];
   const needed = number === 1 ? 'one failover candidate' : `${number} failover candidates`;
-  const who = able.map(({ name }) => name).join(' and ') || 'none';
+  const who = candidates.map(({ name }) => name).join(' and ') || 'none';
   const message = `\`upstream\` is ignored on all servers, because at least ${needed} must stream directly from ${primary} (configured to do so: ${who})`;
   const hint = `remove \`upstream\` from enough failover candidates${number > 1 ? ', or use a smaller `replication.synchronous.number`' : ''}`;
   return [warningAt('spec.servers', message, hint)];

@@ -15,11 +15,11 @@ export type NetworkIds = Readonly<Record<string, string>>;
  */
 export function diffServiceSpec(
   desired: DesiredServiceSpec,
-  seen: unknown,
+  actual: unknown,
   networkIds: NetworkIds = {},
 ): readonly string[] {
   const wanted = flattenToFacts(desired, ROOT, networkIds);
-  const found = new Map(flattenToFacts(seen, ROOT, networkIds).map((fact) => [fact.path, fact]));
+  const found = new Map(flattenToFacts(actual, ROOT, networkIds).map((fact) => [fact.path, fact]));
   const wantedPaths = new Set(wanted.map(({ path }) => path));
   const changed = wanted
     // A missing mount is one difference, not one for each of its fields.
@@ -160,7 +160,7 @@ function flattenToFacts(value: unknown, place: Place, networkIds: NetworkIds): r
   return Object.entries(value).flatMap(([field, each]) =>
     flattenToFacts(
       each,
-      { ...place, field, words: [...place.words, wordFor(place, field)] },
+      { ...place, field, words: [...place.words, displayNameFor(place, field)] },
       networkIds,
     ),
   );
@@ -182,7 +182,7 @@ function itemFacts(
   });
 }
 
-const wordFor = (parent: Place, field: string): string =>
+const displayNameFor = (parent: Place, field: string): string =>
   DISPLAY_NAMES[`${parent.field}.${field}`] ?? DISPLAY_NAMES[field] ?? field;
 
 const pathOf = (words: readonly string[]): string => words.filter((word) => word !== '').join(' ');

@@ -13,7 +13,7 @@ export interface ServiceDrift {
 }
 
 /** A leftover bootstrap mount does not justify a restart. The next update removes it. */
-const SOURCE_LEFT = describeUnexpectedMount(SOURCE_PATH);
+const LEFTOVER_SOURCE_MOUNT = describeUnexpectedMount(SOURCE_PATH);
 
 /** The services that differ from their desired spec, with standbys before the primary. */
 export function findServiceDrifts(view: ClusterView): readonly ServiceDrift[] {
@@ -33,7 +33,7 @@ function driftOf(server: ServerView, view: ClusterView): ServiceDrift | null {
   const desired = view.desired?.services.find((service) => service.server === server.name);
   if (desired === undefined || server.service === null) return null;
   const paths = differencesOf(desired, server.service, view.swarm?.networks ?? []);
-  const isSame = paths.every((path) => path === SOURCE_LEFT);
+  const isSame = paths.every((path) => path === LEFTOVER_SOURCE_MOUNT);
   return isSame ? null : { server, seen: server.service, desired, paths };
 }
 
@@ -83,7 +83,7 @@ export const hasServiceDrifted = (server: ServerView, view: ClusterView): boolea
  */
 export function findPrimaryDrift(view: ClusterView): ServiceDrift | null {
   const [drift] = findServiceDrifts(view);
-  return drift !== undefined && isWorkingPrimary(drift.server, view) ? drift : null;
+  return drift !== undefined && isHealthyPrimary(drift.server, view) ? drift : null;
 }
 
 /**
@@ -91,7 +91,7 @@ export function findPrimaryDrift(view: ClusterView): ServiceDrift | null {
  * wait, because the update may fix it. A primary that is not reporting counts as healthy while its
  * Swarm task is running.
  */
-export const isWorkingPrimary = (server: ServerView, { primary }: ClusterView): boolean =>
+export const isHealthyPrimary = (server: ServerView, { primary }: ClusterView): boolean =>
   server === primary &&
   (server.asPrimary !== null || (server.report === null && server.task?.state === 'running'));
 
@@ -105,15 +105,15 @@ export function wasRecentlyUpdated(
   { name }: ServerView,
   { situation, state, nowMs }: ClusterView,
 ): boolean {
-  const made = situation.observation.updates?.[name];
-  const isRecent = made !== undefined && nowMs - made.atMs < REPLACED_WITHIN_MS;
+  const lastUpdate = situation.observation.updates?.[name];
+  const isRecent = lastUpdate !== undefined && nowMs - lastUpdate.atMs < REPLACED_WITHIN_MS;
   return isRecent && state.systemIdentifier !== null;
 }
 
 /** Whether the container is still running but about to be replaced. */
 export function isBeingReplaced(server: ServerView, view: ClusterView): boolean {
   const { name, report } = server;
-  const made = view.situation.observation.updates?.[name];
-  const isOld = made !== undefined && report?.bootId === made.bootId;
+  const lastUpdate = view.situation.observation.updates?.[name];
+  const isOld = lastUpdate !== undefined && report?.bootId === lastUpdate.bootId;
   return report?.isLeaving === true || (isOld && wasRecentlyUpdated(server, view));
 }

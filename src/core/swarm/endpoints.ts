@@ -174,10 +174,10 @@ const SERVERS = 'PGSWARM_SERVERS=';
  * the list only to discover the other servers, so updating it is not worth a restart that would
  * disconnect clients.
  */
-export function preserveServerList(desired: DesiredService, seen: unknown): DesiredService {
+export function preserveServerList(desired: DesiredService, actual: unknown): DesiredService {
   const { TaskTemplate: template } = desired.spec;
   const wanted = environmentOf(template.ContainerSpec);
-  const present = environmentOf((seen as typeof desired.spec).TaskTemplate.ContainerSpec).find(
+  const present = environmentOf((actual as typeof desired.spec).TaskTemplate.ContainerSpec).find(
     (each) => each.startsWith(SERVERS),
   );
   const isEnough = namesIn(present).some((name) => namesIn(listIn(wanted)).includes(name));

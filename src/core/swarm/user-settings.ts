@@ -46,11 +46,11 @@ const REPLACED_FIELDS: ReadonlySet<string> = new Set(['Mode', 'LogDriver']);
 /**
  * Merges the desired service into the existing one. Both must refer to networks and secrets by ID.
  */
-export function mergeUserSettings(ours: DesiredServiceSpec, seen: unknown): DesiredServiceSpec {
+export function mergeUserSettings(ours: DesiredServiceSpec, actual: unknown): DesiredServiceSpec {
   return mergeField(
     '',
     ours,
-    withoutPreviousSpecSettings(seen as DesiredServiceSpec),
+    withoutPreviousSpecSettings(actual as DesiredServiceSpec),
   ) as DesiredServiceSpec;
 }
 
@@ -86,16 +86,16 @@ function withItems(
  * Removes the settings that came from the previous spec. The merge restores those that are still
  * declared.
  */
-function withoutPreviousSpecSettings(seen: DesiredServiceSpec): Fields {
-  const former = (seen.Labels[MANAGED_SETTINGS_LABEL] ?? '').split(' ');
-  const { TaskTemplate: template } = seen;
+function withoutPreviousSpecSettings(actual: DesiredServiceSpec): Fields {
+  const former = (actual.Labels[MANAGED_SETTINGS_LABEL] ?? '').split(' ');
+  const { TaskTemplate: template } = actual;
   const { Resources, LogDriver, ...task } = template as Fields;
   const { Ulimits, ...container } = template.ContainerSpec;
   const limits = ((Ulimits ?? []) as readonly Fields[]).filter(
     ({ Name }) => !former.includes(`ulimits.${String(Name)}`),
   );
   return {
-    ...seen,
+    ...actual,
     TaskTemplate: {
       ...task,
       ...(Resources === undefined || former.includes('resources') ? {} : { Resources }),

@@ -25,8 +25,8 @@ export function resolveFailureTargets(
 ): FailureTargetsResult {
   const servers = new Set<string>();
   const nodes = new Set<string>();
-  for (const given of names) {
-    const [, kind, name = given] = FORM.exec(given) ?? [];
+  for (const argument of names) {
+    const [, kind, name = argument] = FORM.exec(argument) ?? [];
     const server = kind === 'node' ? undefined : view.servers.find((each) => each.name === name);
     const node = kind === 'server' ? undefined : nodeOf(view, name);
     if (server !== undefined && node !== undefined) {
@@ -50,7 +50,7 @@ function unknownNameMessage({ servers, swarm }: ClusterView, name: string): stri
     ...servers.map((each) => each.name),
     ...(swarm?.nodes ?? []).map(({ hostname }) => hostname),
   ];
-  const meant = findClosestMatch(name, known);
-  const question = meant === null ? '' : ` Did you mean ${meant}?`;
+  const suggestion = findClosestMatch(name, known);
+  const question = suggestion === null ? '' : ` Did you mean ${suggestion}?`;
   return `No server or node is named ${name}.${question} Valid names: ${known.join(', ')}.`;
 }

@@ -144,11 +144,11 @@ function afterDecision(before: ClusterSnapshot, { steps }: Decision): ClusterSna
 function advanceTime(situation: ClusterSnapshot, lost: FailureTargets): ClusterSnapshot {
   const { observation } = situation;
   const nowMs = situation.nowMs + TICK_MS;
-  const reports = Object.entries(observation.reports).map(([server, seen]) => {
-    if (lost.servers.includes(server)) return [server, seen];
-    const { promiseLeftMs } = seen.report;
+  const reports = Object.entries(observation.reports).map(([server, received]) => {
+    if (lost.servers.includes(server)) return [server, received];
+    const { promiseLeftMs } = received.report;
     const leftMs = promiseLeftMs === null ? null : Math.max(0, promiseLeftMs - TICK_MS);
-    return [server, { report: { ...seen.report, promiseLeftMs: leftMs }, seenAtMs: nowMs }];
+    return [server, { report: { ...received.report, promiseLeftMs: leftMs }, seenAtMs: nowMs }];
   });
   const { swarm } = observation;
   return {
@@ -171,10 +171,10 @@ function afterInstances(situation: ClusterSnapshot, lost: FailureTargets): Clust
   const view = buildClusterView(situation, state);
   const reports = { ...observation.reports };
   for (const server of view.servers) {
-    const seen = reports[server.name];
-    if (server.report === null || seen === undefined) continue;
+    const received = reports[server.name];
+    if (server.report === null || received === undefined) continue;
     if (lost.servers.includes(server.name)) continue;
-    reports[server.name] = { ...seen, report: applyAssignment(view, server, seen.report) };
+    reports[server.name] = { ...received, report: applyAssignment(view, server, received.report) };
   }
   return { ...situation, observation: { ...observation, reports } };
 }

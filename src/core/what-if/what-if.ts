@@ -80,7 +80,7 @@ export function predictFailureImpact(
   situation: ClusterSnapshot,
   state: ClusterState,
   lost: FailureTargets,
-  surroundings: OperatorPlacement,
+  operatorPlacement: OperatorPlacement,
 ): FailurePrediction {
   const nodes = situation.observation.swarm?.nodes ?? [];
   const gone = nodes.filter(({ id }) => lost.nodes.includes(id));
@@ -91,7 +91,7 @@ export function predictFailureImpact(
     primary: state.primary,
     managers,
     isSwarmLeaderLost: gone.some(({ isSwarmLeader }) => isSwarmLeader === true),
-    isLeadingOperatorLost: gone.some(({ hostname }) => hostname === surroundings.leadingNode),
+    isLeadingOperatorLost: gone.some(({ hostname }) => hostname === operatorPlacement.leadingNode),
   };
   const isPrimaryLost = state.primary !== null && lost.servers.includes(state.primary);
   const end =
@@ -161,12 +161,12 @@ function predictDataLoss({ sync }: ClusterState, { state, spec }: ClusterView): 
         : `possibly ${uncovered}; all other acknowledged commits are replicated to ${place}`;
     return { knownBytes, because };
   }
-  const unheard = formatDuration(leaseTimes(spec.failover.ttlMs).goneAtMs);
+  const isolationTime = formatDuration(leaseTimes(spec.failover.ttlMs).goneAtMs);
   const known =
     knownBytes === 0 ? 'none at the current replication lag' : `${formatSize(knownBytes)} of WAL`;
   return {
     knownBytes,
-    because: `${known}; an isolated primary can also keep acknowledging commits for up to ${unheard}, and those commits would be lost`,
+    because: `${known}; an isolated primary can also keep acknowledging commits for up to ${isolationTime}, and those commits would be lost`,
   };
 }
 
@@ -204,8 +204,10 @@ function describeBlockingSyncSet({ state, servers }: ClusterView): string | null
   const standbys = servers.filter(
     ({ name, asStandby }) => name !== state.primary && asStandby !== null,
   );
-  const there = standbys.filter(({ name }) => wanted?.names.includes(name) === true);
-  return wanted === null || there.length >= wanted.number ? null : describeSyncSet(wanted);
+  const availableStandbys = standbys.filter(({ name }) => wanted?.names.includes(name) === true);
+  return wanted === null || availableStandbys.length >= wanted.number
+    ? null
+    : describeSyncSet(wanted);
 }
 
 // ── the primary survives ─────────────────────────────────────────────────────────────────────
@@ -258,12 +260,12 @@ function withoutOperator(
   managers: ManagerQuorum,
   lost: FailureTargets,
 ): Verdict {
-  const few = describeManagerQuorum(managers);
+  const quorumText = describeManagerQuorum(managers);
   const name = primary ?? '';
   if (contract === null) {
     return {
       outcome: 'goes-on',
-      because: `${few}; ${name} does not require a lease`,
+      because: `${quorumText}; ${name} does not require a lease`,
       ...NO_CHANGE,
     };
   }
@@ -276,10 +278,10 @@ function withoutOperator(
         : `it can still reach ${left.join(' and ')}`;
     return {
       outcome: 'goes-on',
-      because: `${few}; ${name} keeps accepting writes because ${who}`,
+      because: `${quorumText}; ${name} keeps accepting writes because ${who}`,
       ...NO_CHANGE,
     };
   }
-  const because = `${few}; ${name} can neither renew its lease nor reach ${missing}, so it fences itself before the lease expires`;
+  const because = `${quorumText}; ${name} can neither renew its lease nor reach ${missing}, so it fences itself before the lease expires`;
   return { outcome: 'stops', because, ...NO_CHANGE };
 }

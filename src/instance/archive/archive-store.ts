@@ -83,7 +83,7 @@ export class ArchiveStore {
   /** WAL subdirectories whose creation has already been synced to disk. */
   readonly #folders = new Set<string>();
   /** The latest operation on each file, used to serialize access to that file. */
-  readonly #busy = new Map<string, Promise<unknown>>();
+  readonly #fileOperations = new Map<string, Promise<unknown>>();
   /** Writes in progress in `incoming`. */
   readonly #writing = new Set<Promise<void>>();
   #puts = 0;
@@ -290,7 +290,7 @@ export class ArchiveStore {
     try {
       const sha256 = await writeSynced(temporary, from, compression);
       const stored = { file, hash: truncateFileHash(sha256), compression };
-      await this.#ensureFolder(walSubdirectory(file));
+      await this.#ensureSubdirectory(walSubdirectory(file));
       await rename(temporary, this.#pathOf(stored));
       await syncDirectory(dirname(this.#pathOf(stored)));
       this.#catalogue.add(stored);
@@ -342,7 +342,7 @@ export class ArchiveStore {
     const { segmentBytes } = this.#options;
     const path = this.#pathOf(stored);
     const because = await extractWalFile({ path, stored, destination, segmentBytes }).catch(
-      async (error: unknown) => await this.#ifDisappeared(error, path),
+      async (error: unknown) => await this.#describeMissingFile(error, path),
     );
     if (because === null) return true;
     await this.#reject(stored, because);
@@ -352,7 +352,7 @@ export class ArchiveStore {
   async #verify(stored: StoredFile): Promise<boolean> {
     const path = this.#pathOf(stored);
     const because = await findWalFileDamage(path, stored).catch(
-      async (error: unknown) => await this.#ifDisappeared(error, path),
+      async (error: unknown) => await this.#describeMissingFile(error, path),
     );
     if (because !== null) {
       // A file that is not in the catalogue was either deleted by retention or is still being
@@ -365,7 +365,7 @@ export class ArchiveStore {
     return because === null;
   }
 
-  async #ifDisappeared(error: unknown, path: string): Promise<string> {
+  async #describeMissingFile(error: unknown, path: string): Promise<string> {
     const isMissing = getErrno(error) === 'ENOENT' && !(await pathExists(path));
     if (isMissing && (await pathExists(this.directory))) return DISAPPEARED;
     throw error;
@@ -385,13 +385,13 @@ export class ArchiveStore {
   async #quarantine(stored: StoredFile): Promise<void> {
     this.#catalogue.remove(stored);
     if (this.#options.isReadOnly === true) return;
-    const aside = join(this.directory, CORRUPT, renderStoredFile(stored));
+    const quarantinePath = join(this.directory, CORRUPT, renderStoredFile(stored));
     // Ignore a failed rename. The corruption is reported anyway, and a read-only volume must still
     // serve its other files.
-    await rename(this.#pathOf(stored), aside).catch(() => undefined);
+    await rename(this.#pathOf(stored), quarantinePath).catch(() => undefined);
   }
 
-  async #ensureFolder(folder: string): Promise<void> {
+  async #ensureSubdirectory(folder: string): Promise<void> {
     if (this.#folders.has(folder)) return;
     const wal = join(this.directory, WAL);
     // Do not create parent directories. If `wal` has disappeared, the volume no longer holds the
@@ -404,13 +404,13 @@ export class ArchiveStore {
   }
 
   async #withFileLock<T>(name: string, work: () => Promise<T>): Promise<T> {
-    const before = this.#busy.get(name) ?? Promise.resolve();
-    const mine = before.then(work, work);
-    this.#busy.set(name, mine);
+    const before = this.#fileOperations.get(name) ?? Promise.resolve();
+    const operation = before.then(work, work);
+    this.#fileOperations.set(name, operation);
     try {
-      return await mine;
+      return await operation;
     } finally {
-      if (this.#busy.get(name) === mine) this.#busy.delete(name);
+      if (this.#fileOperations.get(name) === operation) this.#fileOperations.delete(name);
     }
   }
 

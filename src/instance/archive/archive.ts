@@ -133,12 +133,12 @@ export class Archive implements WalRetentionPort {
   readonly #peers: PeerArchives;
   readonly #histories: TimelineHistoryCache;
   readonly #repair: ArchiveRepairer;
-  #parts: ArchiveComponents | null = null;
+  #components: ArchiveComponents | null = null;
   #compression: Compression = DEFAULTS.archive.compression;
   #server: Server | null = null;
   #workers: readonly SupervisedWorker[] = [];
   #isStopping = false;
-  readonly #shipped = new ArchiveReplayTracker();
+  readonly #replayTracker = new ArchiveReplayTracker();
   #inventoryCache: { readonly revision: string; readonly segments: SegmentInventory } | null = null;
   #space: VolumeSpace | null = null;
   readonly #growth = new GrowthRateEstimator(GROWTH_KNOWN_AFTER_MS);
@@ -170,12 +170,12 @@ export class Archive implements WalRetentionPort {
     await mkdir(timelineHistoryDirectory(socket), { mode: 0o700 });
     this.#server = await openWalSocket(
       this.#options.socket,
-      async (question, gone) => await this.#handleWalRequest(question, gone),
+      async (request, disconnectSignal) => await this.#handleWalRequest(request, disconnectSignal),
     );
   }
 
   close(): void {
-    this.#parts?.restorer.stopPrefetching();
+    this.#components?.restorer.stopPrefetching();
     this.#server?.close();
   }
 
@@ -185,17 +185,21 @@ export class Archive implements WalRetentionPort {
    */
   startWorkers(supervisor: Supervisor, walEnd: () => WalEnd | null): void {
     this.#walEnd = walEnd;
-    const isEnabled = (): boolean => this.#parts !== null;
-    const upkeep = {
+    const isEnabled = (): boolean => this.#components !== null;
+    const maintenanceSchedule = {
       intervalMs: MAINTENANCE_INTERVAL_MS,
       maxBackoffMs: MAINTENANCE_INTERVAL_MS,
       isEnabled,
     };
     this.#workers = [
-      supervisor.start({ name: 'archive-maintenance', ...upkeep, run: () => this.#inspect() }),
+      supervisor.start({
+        name: 'archive-maintenance',
+        ...maintenanceSchedule,
+        run: () => this.#inspect(),
+      }),
       supervisor.start({
         name: 'archive-repair',
-        ...upkeep,
+        ...maintenanceSchedule,
         run: ({ signal }) => this.repair(signal),
       }),
       supervisor.start({
@@ -204,7 +208,7 @@ export class Archive implements WalRetentionPort {
         maxBackoffMs: OPEN_SEGMENT_INTERVAL_MS,
         stallAfterMs: OPEN_SEGMENT_STALL_MS,
         isEnabled,
-        run: async () => await this.#parts?.following.follow(walEnd()),
+        run: async () => await this.#components?.following.follow(walEnd()),
       }),
     ];
     // The scrubber is not in `#workers`, because being woken by `prepare` would make it exceed its
@@ -221,7 +225,7 @@ export class Archive implements WalRetentionPort {
           progress();
           return !signal.aborted && isDue();
         };
-        await this.#parts?.scrub.run({ nowMs: performance.now(), mayContinue });
+        await this.#components?.scrub.run({ nowMs: performance.now(), mayContinue });
       },
     });
   }
@@ -231,7 +235,7 @@ export class Archive implements WalRetentionPort {
    * nothing. PostgreSQL closes its last segment after its archiver has been told to exit.
    */
   async finish(): Promise<void> {
-    const parts = this.#parts;
+    const parts = this.#components;
     if (parts === null || this.isPaused) return;
     const { walDirectory, log } = this.#options;
     const putAll = (async (): Promise<void> => {
@@ -254,15 +258,15 @@ export class Archive implements WalRetentionPort {
    * the request in every response.
    */
   pause(forMs: number | null): void {
-    if (forMs === null) this.#parts?.archiver.resume();
-    else this.#parts?.archiver.pause(forMs);
+    if (forMs === null) this.#components?.archiver.resume();
+    else this.#components?.archiver.pause(forMs);
   }
 
   /**
    * Briefly defers archiving during a role change, leaving the CPU to PostgreSQL and its clients.
    */
   deferBackgroundWork(stage: RoleChangeStage | null): void {
-    this.#parts?.archiver.deferBackgroundWork(stage);
+    this.#components?.archiver.deferBackgroundWork(stage);
   }
 
   /**
@@ -286,17 +290,17 @@ export class Archive implements WalRetentionPort {
 
   /** True while a role change is in progress and no hashing or compression may start. */
   get isQuiet(): boolean {
-    return this.#parts?.archiver.isQuiet === true;
+    return this.#components?.archiver.isQuiet === true;
   }
 
   /** The archived part of the open segment, or null if there is none. */
   get segmentInUse(): OpenSegmentArchiver['segment'] {
-    return this.#parts?.following.segment ?? null;
+    return this.#components?.following.segment ?? null;
   }
 
   /** Returns a reader for the local archive, or null until `use` has been called. */
   async stored(): Promise<WalArchiveReader | null> {
-    const parts = this.#parts;
+    const parts = this.#components;
     if (parts === null) return null;
     await parts.store.open();
     const { revision } = parts.store;
@@ -311,38 +315,38 @@ export class Archive implements WalRetentionPort {
   }
 
   get isPaused(): boolean {
-    return this.#parts !== null && this.#parts.archiver.state.pausedForMs !== null;
+    return this.#components !== null && this.#components.archiver.state.pausedForMs !== null;
   }
 
   /**
    * The rate, in bytes per second, at which WAL accumulates on the data volume while archiving is
    * failing or paused. Null if archiving works or the rate is unknown.
    */
-  get walPilingUp(): number | null {
-    if (this.#parts === null) return null;
-    const { failure, pausedForMs, bytesPerSecond } = this.#parts.archiver.state;
+  get walBacklogGrowthRate(): number | null {
+    if (this.#components === null) return null;
+    const { failure, pausedForMs, bytesPerSecond } = this.#components.archiver.state;
     return failure === null && pausedForMs === null ? null : bytesPerSecond;
   }
 
   /** The LSN up to which PostgreSQL has certainly replayed archived WAL, or null if unknown. */
   get shippedLsn(): Lsn | null {
-    return this.#shipped.lsn(this.#parts?.database.segmentBytes ?? null);
+    return this.#replayTracker.lsn(this.#components?.database.segmentBytes ?? null);
   }
 
   /** Approximate recovery position: the start of the most recently requested segment. */
-  get askedLsn(): Lsn | null {
-    return this.#shipped.askedLsn(this.#parts?.database.segmentBytes ?? null);
+  get requestedLsn(): Lsn | null {
+    return this.#replayTracker.requestedLsn(this.#components?.database.segmentBytes ?? null);
   }
 
   /** The database system whose WAL is archived, or null until `use` has been called. */
   get database(): DatabaseSystem | null {
-    return this.#parts?.database ?? null;
+    return this.#components?.database ?? null;
   }
 
   /** Sets the compression method for new files. Existing files are not recompressed. */
   set compression(compression: Compression) {
     this.#compression = compression;
-    if (this.#parts !== null) this.#parts.store.compression = compression;
+    if (this.#components !== null) this.#components.store.compression = compression;
   }
 
   /**
@@ -350,7 +354,7 @@ export class Archive implements WalRetentionPort {
    * unusable, in which case the next archiving attempt reports the error.
    */
   use(database: DatabaseSystem): void {
-    this.#parts = this.#assemble(database);
+    this.#components = this.#createComponents(database);
     this.#histories.forget();
     this.#repair.keepFrom(null);
     this.#inventoryCache = null;
@@ -364,7 +368,7 @@ export class Archive implements WalRetentionPort {
    * start.
    */
   async prepare(): Promise<void> {
-    const parts = this.#parts;
+    const parts = this.#components;
     if (parts === null) return;
     parts.following.reset();
     const prepared = (async (): Promise<void> => {
@@ -387,7 +391,7 @@ export class Archive implements WalRetentionPort {
   stopping(isStopping: boolean): void {
     if (isStopping === this.#isStopping) return;
     this.#isStopping = isStopping;
-    this.#parts?.archiver.stopping(isStopping);
+    this.#components?.archiver.stopping(isStopping);
     setMarkerFile(shutdownMarkerPath(this.#options.socket), isStopping, this.#options.log);
   }
 
@@ -411,12 +415,12 @@ export class Archive implements WalRetentionPort {
    * Sets or clears a reason for withholding archived WAL. While any reason is set, PostgreSQL is
    * told that the requested WAL does not exist.
    */
-  withhold(isWithheld: boolean, why: WithholdReason = 'detached'): void {
+  withhold(isWithheld: boolean, reason: WithholdReason = 'detached'): void {
     const { socket, log } = this.#options;
-    if (isWithheld) this.#withheld.add(why);
-    else this.#withheld.delete(why);
+    if (isWithheld) this.#withheld.add(reason);
+    else this.#withheld.delete(reason);
     setMarkerFile(promotionMarkerPath(socket), this.#withheld.size > 0, log);
-    if (isWithheld) this.#parts?.restorer.abortPeerRequests();
+    if (isWithheld) this.#components?.restorer.abortPeerRequests();
   }
 
   /** Sets the target timeline for replay. Null selects the latest timeline. */
@@ -426,8 +430,8 @@ export class Archive implements WalRetentionPort {
 
   /** Archives a file that PostgreSQL does not pass to `archive_command`. */
   async put(file: WalFile, path: string): Promise<void> {
-    if (this.#parts === null) throw new Error('the WAL archive has not been opened yet');
-    await this.#parts.store.put(file, path);
+    if (this.#components === null) throw new Error('the WAL archive has not been opened yet');
+    await this.#components.store.put(file, path);
   }
 
   /** Waits for PostgreSQL to archive a file. Returns false on timeout. */
@@ -435,17 +439,17 @@ export class Archive implements WalRetentionPort {
     const file = parseWalFile(name);
     const deadlineMs = performance.now() + maxMs;
     while (file !== null && performance.now() < deadlineMs) {
-      if (this.#parts?.store.has(file) === true) return true;
+      if (this.#components?.store.has(file) === true) return true;
       await pause(ARCHIVED_POLL_MS);
     }
     return false;
   }
 
   report(): ArchiveReport | null {
-    if (this.#parts === null) return null;
-    const { archiver, following, database, store } = this.#parts;
+    if (this.#components === null) return null;
+    const { archiver, following, database, store } = this.#components;
     const { lastArchived: last, waiting, pausedForMs } = archiver.state;
-    const failure = archiver.state.failure ?? following.trouble;
+    const failure = archiver.state.failure ?? following.failure;
     return {
       last: last === null ? null : buildLastArchivedReport(last, database, following.copied),
       failure: failure === null ? null : { ...failure, forMs: Date.now() - failure.sinceMs },
@@ -466,11 +470,11 @@ export class Archive implements WalRetentionPort {
   // ── for peers ────────────────────────────────────────────────────────────────────────────
 
   holdings(): ArchivedWalInventory | null {
-    if (this.#parts === null) return null;
-    const { systemIdentifier } = this.#parts.database;
+    if (this.#components === null) return null;
+    const { systemIdentifier } = this.#components.database;
     return {
       systemIdentifier,
-      ranges: this.#inventory(this.#parts),
+      ranges: this.#inventory(this.#components),
       histories: this.#histories.own,
     };
   }
@@ -480,7 +484,7 @@ export class Archive implements WalRetentionPort {
    * has been called.
    */
   async contents(): Promise<AvailableWal | null> {
-    const parts = this.#parts;
+    const parts = this.#components;
     if (parts === null) return null;
     const { store, database } = parts;
     await store.open();
@@ -500,12 +504,12 @@ export class Archive implements WalRetentionPort {
 
   /** Segments that failed verification and have not been replaced. */
   damaged(): SegmentInventory {
-    return this.#parts?.store.losses.segments('damaged') ?? [];
+    return this.#components?.store.losses.segments('damaged') ?? [];
   }
 
   /** Fetches a file from the local archive or from a peer. Returns false if no server has it. */
   async bring(file: WalFile, path: string): Promise<boolean> {
-    const parts = this.#parts;
+    const parts = this.#components;
     if (parts === null) throw new Error('the WAL archive has not been opened yet');
     if (await parts.store.get(file, path)) return true;
     const answer = await this.#createPeerFetcher(parts.database)(
@@ -522,7 +526,7 @@ export class Archive implements WalRetentionPort {
   async recoverySource(
     options: Omit<RecoverySourceOptions, 'store' | 'fetchFromPeer'>,
   ): Promise<RecoverySource> {
-    const parts = this.#parts;
+    const parts = this.#components;
     if (parts === null) throw new Error('the WAL archive has not been opened yet');
     const fetchFromPeer = this.#createPeerFetcher(parts.database);
     return await openRecoverySource({ ...options, store: parts.store, fetchFromPeer });
@@ -530,8 +534,9 @@ export class Archive implements WalRetentionPort {
 
   async open(name: string, systemIdentifier: string): Promise<ArchivedFile | null> {
     const file = parseWalFile(name);
-    if (file === null || this.#parts?.database.systemIdentifier !== systemIdentifier) return null;
-    const found = this.#parts.store.locate(file);
+    if (file === null || this.#components?.database.systemIdentifier !== systemIdentifier)
+      return null;
+    const found = this.#components.store.locate(file);
     if (found === null) return null;
     const { size: bytes } = await stat(found.path);
     const stream = createReadStream(found.path);
@@ -541,7 +546,7 @@ export class Archive implements WalRetentionPort {
   // ── for retention ────────────────────────────────────────────────────────────────────────
 
   async retained(): Promise<LocalWalInventory | null> {
-    const parts = this.#parts;
+    const parts = this.#components;
     if (parts === null) return null;
     await parts.store.open();
     await this.#histories.read(parts.store);
@@ -564,13 +569,13 @@ export class Archive implements WalRetentionPort {
     signal: AbortSignal,
     progress?: () => void,
   ): Promise<number> {
-    if (this.#parts?.database.systemIdentifier !== systemIdentifier) return 0;
-    return await discardWal(this.#parts.store, { segmentBytes, verdicts, signal, progress });
+    if (this.#components?.database.systemIdentifier !== systemIdentifier) return 0;
+    return await discardWal(this.#components.store, { segmentBytes, verdicts, signal, progress });
   }
 
   // ── for PostgreSQL ───────────────────────────────────────────────────────────────────────
 
-  #assemble(database: DatabaseSystem): ArchiveComponents {
+  #createComponents(database: DatabaseSystem): ArchiveComponents {
     const { volume, walDirectory, spoolDirectory, meter, log } = this.#options;
     const { segmentBytes } = database;
     const store = new ArchiveStore({
@@ -610,16 +615,19 @@ export class Archive implements WalRetentionPort {
       await this.#peers.fetch(file, { database, destination }, signal);
   }
 
-  async #handleWalRequest(question: WalRequest, gone: AbortSignal): Promise<WalResponse> {
-    if (this.#parts === null)
+  async #handleWalRequest(
+    request: WalRequest,
+    disconnectSignal: AbortSignal,
+  ): Promise<WalResponse> {
+    if (this.#components === null)
       return retryLaterResponse('the instance manager has not opened the WAL archive yet');
-    const { archiver, restorer } = this.#parts;
-    if (question.verb !== 'archive') {
-      this.#shipped.recordRequest(question.file);
-      return await restorer.restore(question, gone);
+    const { archiver, restorer } = this.#components;
+    if (request.verb !== 'archive') {
+      this.#replayTracker.recordRequest(request.file);
+      return await restorer.restore(request, disconnectSignal);
     }
-    const answer = await archiver.archive(question.file, question.path);
-    if (answer.kind === 'done') await this.#histories.learnIfPossible(question.file, question.path);
+    const answer = await archiver.archive(request.file, request.path);
+    if (answer.kind === 'done') await this.#histories.learnIfPossible(request.file, request.path);
     return answer;
   }
 
@@ -630,7 +638,7 @@ export class Archive implements WalRetentionPort {
    * because it matters most when the archive volume is failing.
    */
   async #inspect(): Promise<void> {
-    const parts = this.#parts;
+    const parts = this.#components;
     if (parts === null) return;
     try {
       // There is no data directory during a clone or a restore.
@@ -650,7 +658,7 @@ export class Archive implements WalRetentionPort {
 
   /** Fetches files that this archive lacks from the peers. Throws if a running peer is unreachable. */
   async repair(signal: AbortSignal): Promise<void> {
-    const parts = this.#parts;
+    const parts = this.#components;
     if (parts === null) return;
     const errors = await this.#peers.refresh(parts.database);
     if (!this.isPaused && !parts.archiver.isQuiet) {
@@ -666,11 +674,11 @@ export class Archive implements WalRetentionPort {
   #trackGap(parts: ArchiveComponents): void {
     const { store, database } = parts;
     const inventory = this.#inventory(parts);
-    const elsewhere = this.#peers.holdings.map(({ ranges }) => ranges);
+    const peerInventories = this.#peers.holdings.map(({ ranges }) => ranges);
     const gap = findGap({
       segmentBytes: database.segmentBytes,
       inventory,
-      known: mergeInventories(inventory, store.losses.segments(), ...elsewhere),
+      known: mergeInventories(inventory, store.losses.segments(), ...peerInventories),
       backups: this.#options.backups(),
       histories: this.#histories.all,
       hasHistory: (timeline) => store.has({ kind: 'history', timeline }),

@@ -87,7 +87,7 @@ export class Archiver {
   readonly #jobs = new Map<string, Promise<void>>();
   /** Files that were `.ready` at the last scan and have no job yet. */
   readonly #ahead = new Map<string, WalFile>();
-  readonly #answered = new Set<string>();
+  readonly #acknowledged = new Set<string>();
   /** Callbacks that answer the pending requests by telling PostgreSQL's archiver to exit. */
   readonly #pendingRequests = new Set<() => void>();
   #running = 0;
@@ -226,12 +226,12 @@ export class Archiver {
 
   async #store(file: WalFile, path: string): Promise<void> {
     const { store, meter, segmentBytes } = this.#options;
-    const beganMs = performance.now();
+    const startedAtMs = performance.now();
     this.#running += 1;
     try {
       await store.put(file, path);
       const bytes = file.kind === 'segment' ? segmentBytes : 0;
-      meter?.archived(bytes, performance.now() - beganMs);
+      meter?.archived(bytes, performance.now() - startedAtMs);
     } catch (error) {
       meter?.archiveFailed();
       throw error;
@@ -262,8 +262,8 @@ export class Archiver {
       this.#noteWaiting(ready.length);
       for (const file of ready) {
         const name = renderWalFile(file);
-        const isDealtWith = this.#jobs.has(name) || this.#answered.has(name);
-        if (!isDealtWith) this.#ahead.set(name, file);
+        const isHandled = this.#jobs.has(name) || this.#acknowledged.has(name);
+        if (!isHandled) this.#ahead.set(name, file);
       }
     } catch {
       // PostgreSQL requests each file anyway, and any error is reported then.
@@ -293,10 +293,10 @@ export class Archiver {
   #noteArchived(file: WalFile): void {
     const { log, onChange, segmentBytes } = this.#options;
     const name = renderWalFile(file);
-    this.#answered.add(name);
-    const [oldest] = this.#answered;
-    if (this.#answered.size > ACKNOWLEDGED_FILES_MAX && oldest !== undefined)
-      this.#answered.delete(oldest);
+    this.#acknowledged.add(name);
+    const [oldest] = this.#acknowledged;
+    if (this.#acknowledged.size > ACKNOWLEDGED_FILES_MAX && oldest !== undefined)
+      this.#acknowledged.delete(oldest);
     if (this.#failure !== null) log.info('WAL archiving recovered', { file: name });
     this.#failure = null;
     this.#lastArchived = { file: name, atMs: Date.now() };

@@ -25,9 +25,9 @@ export class WalCatalogue {
     const catalogue = new WalCatalogue();
     const folders = await readdir(directory);
     for (let at = 0; at < folders.length; at += READ_CONCURRENCY) {
-      const some = folders.slice(at, at + READ_CONCURRENCY);
+      const batch = folders.slice(at, at + READ_CONCURRENCY);
       await Promise.all(
-        some.map(async (each) => await catalogue.#readFolder(directory, each, isReadOnly)),
+        batch.map(async (each) => await catalogue.#readFolder(directory, each, isReadOnly)),
       );
     }
     return catalogue;
@@ -53,9 +53,9 @@ export class WalCatalogue {
    * more.
    */
   find(file: WalFile): readonly StoredFile[] {
-    const beginning = `${renderWalFile(file)}-`;
+    const prefix = `${renderWalFile(file)}-`;
     return (this.#folders.get(walSubdirectory(file)) ?? [])
-      .filter((name) => name.startsWith(beginning))
+      .filter((name) => name.startsWith(prefix))
       .flatMap((name) => parseStoredFile(name) ?? []);
   }
 

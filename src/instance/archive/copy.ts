@@ -12,7 +12,7 @@ import { FilterProcess, isFilterExitError, type FilterCommand } from './filters'
  */
 const CHUNK_BYTES = 1024 * 1024;
 /** Size of the buffer pool, enough for peak concurrency. Additional buffers are freed. */
-const SPARES_MAX = 4;
+const BUFFER_POOL_SIZE = 4;
 
 export interface FileDigest {
   /** SHA-256, in hexadecimal digits. */
@@ -92,8 +92,8 @@ async function copy({ from, to, filter }: FileCopyOptions, onRead: ChunkHandler)
  * the errno.
  */
 async function assertWritable(to: FileHandle): Promise<void> {
-  const chunk = takeSpare();
-  await writeWhole(to, chunk).finally(() => spares.push(chunk));
+  const chunk = acquireBuffer();
+  await writeWhole(to, chunk).finally(() => bufferPool.push(chunk));
 }
 
 /** Handles short writes, which are most likely on a nearly full volume. */
@@ -103,14 +103,14 @@ async function writeWhole(to: FileHandle, chunk: Buffer): Promise<void> {
   }
 }
 
-const spares: Buffer[] = [];
+const bufferPool: Buffer[] = [];
 
 /**
  * Yields a file's chunks from offset 0, reading one chunk ahead. A chunk is valid only until the
  * next one is requested.
  */
 async function* readChunks(file: FileHandle): AsyncGenerator<Buffer> {
-  let [ready, next] = [takeSpare(), takeSpare()];
+  let [ready, next] = [acquireBuffer(), acquireBuffer()];
   let position = 0;
   const read = (into: Buffer): Promise<number> => {
     const bytes = file.read(into, 0, CHUNK_BYTES, position).then(({ bytesRead }) => bytesRead);
@@ -131,9 +131,9 @@ async function* readChunks(file: FileHandle): AsyncGenerator<Buffer> {
   } finally {
     // The pending read must finish before its buffer is reused or the file is closed.
     await reading.catch(() => undefined);
-    spares.push(ready, next);
-    spares.length = Math.min(spares.length, SPARES_MAX);
+    bufferPool.push(ready, next);
+    bufferPool.length = Math.min(bufferPool.length, BUFFER_POOL_SIZE);
   }
 }
 
-const takeSpare = (): Buffer => spares.pop() ?? Buffer.allocUnsafeSlow(CHUNK_BYTES);
+const acquireBuffer = (): Buffer => bufferPool.pop() ?? Buffer.allocUnsafeSlow(CHUNK_BYTES);

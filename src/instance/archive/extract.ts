@@ -16,21 +16,19 @@ export interface WalExtractionOptions {
 }
 
 /** Returns null on success, or a description of the corruption. */
-export async function extractWalFile(expansion: WalExtractionOptions): Promise<string | null> {
-  const { path, stored, destination } = expansion;
-  await assertDecompressorInstalled(expansion);
+export async function extractWalFile(options: WalExtractionOptions): Promise<string | null> {
+  const { path, stored, destination } = options;
+  await assertDecompressorInstalled(options);
   const temporary = `${destination}.new`;
   const from = await open(path, 'r');
   try {
-    const because = await decompressTo(temporary, from, expansion);
-    if (because === null) await rename(temporary, destination);
-    return because;
+    const corruption = await decompressTo(temporary, from, options);
+    if (corruption === null) await rename(temporary, destination);
+    return corruption;
   } catch (error) {
     if (isFilterExitError(error))
       return `${stored.compression} could not decompress the file: ${errorMessage(error)}`;
-    throw getErrno(error) === null || isReadError(error)
-      ? error
-      : extractionError(expansion, error);
+    throw getErrno(error) === null || isReadError(error) ? error : extractionError(options, error);
   } finally {
     await from.close();
     await rm(temporary, { force: true });
@@ -80,6 +78,6 @@ function extractionError(
   { path, destination }: WalExtractionOptions,
   error: unknown,
 ): OperatingError {
-  const words = `could not extract ${path} to ${destination}: ${errorMessage(error)}. Check the free disk space at the destination and the kernel log.`;
-  return new OperatingError('transient', 'WalFileNotWritten', words, error);
+  const message = `could not extract ${path} to ${destination}: ${errorMessage(error)}. Check the free disk space at the destination and the kernel log.`;
+  return new OperatingError('transient', 'WalFileNotWritten', message, error);
 }

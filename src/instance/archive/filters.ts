@@ -91,10 +91,10 @@ export class FilterProcess {
   async done(): Promise<void> {
     const end = await this.#ended;
     if (end === 0) return;
-    const words =
+    const detail =
       this.#stderr.trim() || (end instanceof Error ? end.message : `exited with status ${end}`);
     const code = typeof end === 'number' ? 'FilterRefused' : 'FilterFailed';
-    throw new OperatingError('transient', code, `${this.#name}: ${words}`);
+    throw new OperatingError('transient', code, `${this.#name}: ${detail}`);
   }
 
   kill(): void {

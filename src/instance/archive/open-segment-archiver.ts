@@ -59,7 +59,7 @@ export class OpenSegmentArchiver {
     return this.#copied;
   }
 
-  get trouble(): ArchivingFailure | null {
+  get failure(): ArchivingFailure | null {
     return this.#failure;
   }
 
@@ -99,12 +99,12 @@ export class OpenSegmentArchiver {
     if (end !== null && !isPaused && !archiver.isQuiet) await this.#copy(end, this.#observed);
   }
 
-  async #copy(end: WalEnd, seen: TimestampedWalPosition | null): Promise<void> {
+  async #copy(end: WalEnd, observed: TimestampedWalPosition | null): Promise<void> {
     try {
       await this.#options.store.open();
       await this.#archiveHistories(end.timeline);
       await this.#segment.follow(end);
-      if (this.#segment.end?.lsn === end.lsn) this.#copied = seen;
+      if (this.#segment.end?.lsn === end.lsn) this.#copied = observed;
       // Do not wait for PostgreSQL's archiver, which sleeps for up to a minute after a failure.
       else await this.#options.archiver.goAhead();
       this.#failure = null;

@@ -109,8 +109,8 @@ export class PeerArchives {
         );
       }
       await pipeline(answer.stream, createWriteStream(path, { mode: 0o600 }), { signal });
-      const flaw = await extractWalFile({ path, stored, destination, segmentBytes });
-      if (flaw !== null) throw new OperatingError('transient', 'FileCorrupt', flaw);
+      const corruption = await extractWalFile({ path, stored, destination, segmentBytes });
+      if (corruption !== null) throw new OperatingError('transient', 'FileCorrupt', corruption);
       return 'fetched';
     } catch (error) {
       answer.stream.destroy();

@@ -44,10 +44,10 @@ export async function openRecoverySource(options: RecoverySourceOptions): Promis
     mayAskPeers: () => true,
   });
   await restorer.open();
-  const server = await openWalSocket(socket, async (question, gone) =>
-    question.verb === 'archive'
+  const server = await openWalSocket(socket, async (request, disconnectSignal) =>
+    request.verb === 'archive'
       ? retryLaterResponse('WAL archiving is disabled for temporary database copies')
-      : await restorer.restore(question, gone),
+      : await restorer.restore(request, disconnectSignal),
   );
   return {
     restoreCommand: `exec ${command} ${socket} recover "%f" "%p"`,

@@ -26,8 +26,9 @@ export async function computeArchiveRecoveryWindow(
   if (report.points === null || report.points.latest.at !== null) return report;
   const { earliest, latest } = report.points;
   const number = segmentNumberBefore(latest.lsn, contents.segmentBytes);
-  const onWay = segmentsInLineage(lineage, contents.segmentBytes);
-  const { timeline } = onWay.find(({ from, to }) => from <= number && number <= to) ?? lineage;
+  const lineageRanges = segmentsInLineage(lineage, contents.segmentBytes);
+  const { timeline } =
+    lineageRanges.find(({ from, to }) => from <= number && number <= to) ?? lineage;
   const segment = formatSegmentName({ timeline, number }, contents.segmentBytes);
   const atMs = await store.storedAtMs({ kind: 'segment', timeline, segment });
   const at = atMs === null ? null : new Date(atMs).toISOString();

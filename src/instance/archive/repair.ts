@@ -56,10 +56,10 @@ export class ArchiveRepairer {
    * Stops after a few seconds, so that the peers' listings stay fresh and archiving has priority.
    * Throws if a missing file could not be fetched, after trying the other files.
    */
-  async run(place: RepairTarget, own: SegmentInventory, signal: AbortSignal): Promise<void> {
-    const { store, database } = place;
+  async run(target: RepairTarget, own: SegmentInventory, signal: AbortSignal): Promise<void> {
+    const { store, database } = target;
     const { peers, histories } = this.#options;
-    const lacking = findMissingWalFiles({
+    const missing = findMissingWalFiles({
       segmentBytes: database.segmentBytes,
       own,
       histories: histories.all,
@@ -68,15 +68,15 @@ export class ArchiveRepairer {
     }).filter((file) => !store.has(file) && (file.kind === 'history' || this.#floors !== null));
     const untilMs = performance.now() + REPAIR_MAX_MS;
     const unavailable: string[] = [];
-    for (const file of lacking) {
+    for (const file of missing) {
       // Skip segments that this server may be about to archive itself.
       if (file.kind !== 'history' && !this.#previouslyMissing.has(renderWalFile(file))) continue;
       if (signal.aborted || performance.now() > untilMs) break;
       if ((await store.space()).freeBytes < FREE_BYTES_MIN) break;
-      const answer = await this.#fetchFile(file, place, createTimeoutSignal(FETCH_MAX_MS, signal));
+      const answer = await this.#fetchFile(file, target, createTimeoutSignal(FETCH_MAX_MS, signal));
       if (answer === 'unreachable') unavailable.push(renderWalFile(file));
     }
-    this.#previouslyMissing = new Set(lacking.map(renderWalFile));
+    this.#previouslyMissing = new Set(missing.map(renderWalFile));
     const [first] = unavailable;
     if (first === undefined) return;
     const message = `could not fetch the missing WAL file ${first} from the archive of another server`;

@@ -13,14 +13,18 @@ import { type Lsn } from '../../core/postgres/lsn';
 
 export class ArchiveReplayTracker {
   /** The names requested for the current segment number, on any timeline. */
-  #asked: readonly string[] = [];
+  #requested: readonly string[] = [];
   #awaited: string | null = null;
 
   recordRequest(file: WalFile): void {
     if (file.kind !== 'segment') return;
     const name = renderWalFile(file);
-    if (this.#asked.includes(name)) this.#awaited = name;
-    else this.#asked = [...this.#asked.filter((each) => isSameSegmentNumber(each, name)), name];
+    if (this.#requested.includes(name)) this.#awaited = name;
+    else
+      this.#requested = [
+        ...this.#requested.filter((each) => isSameSegmentNumber(each, name)),
+        name,
+      ];
   }
 
   /** Start of the segment that PostgreSQL last waited for, or null if it has not waited yet. */
@@ -29,8 +33,8 @@ export class ArchiveReplayTracker {
   }
 
   /** Start of the most recently requested segment, or null before the first request. */
-  askedLsn(segmentBytes: number | null): Lsn | null {
-    return startOf(this.#asked.at(-1) ?? null, segmentBytes);
+  requestedLsn(segmentBytes: number | null): Lsn | null {
+    return startOf(this.#requested.at(-1) ?? null, segmentBytes);
   }
 }
 

@@ -79,13 +79,13 @@ export class WalRestorer {
   #ahead: readonly WalFile[] = [];
   readonly #running = new Set<Promise<void>>();
   #idle: NodeJS.Timeout | undefined;
-  #asking = new AbortController();
+  #peerRequestController = new AbortController();
   #peerFiles = 0;
   /**
    * The last segment that was given the short timeout because it already exists in pg_wal. If
    * PostgreSQL requests it again, the copy in pg_wal was unusable.
    */
-  #leftToPostgres = '';
+  #lastPgWalFallback = '';
   #lastError: { readonly words: string; readonly atMs: number } | null = null;
 
   constructor(options: WalRestorerOptions) {
@@ -104,9 +104,11 @@ export class WalRestorer {
     const isSegment = file.kind === 'segment';
     // A `recover` request always gets the full timeout, because that kind of recovery treats a
     // missing segment as the end of WAL.
-    const isLeft =
-      isSegment && verb === 'restore' && (await this.#isLeftToPostgres(renderWalFile(file), path));
-    const limitMs = isSegment && !isLeft ? SEGMENT_MAX_MS : SHORT_TIMEOUT_MS;
+    const isInPgWal =
+      isSegment &&
+      verb === 'restore' &&
+      (await this.#canFallBackToPgWal(renderWalFile(file), path));
+    const limitMs = isSegment && !isInPgWal ? SEGMENT_MAX_MS : SHORT_TIMEOUT_MS;
     const answer = await this.#fetchFile(file, path, { limitMs, gone });
     if (answer.kind === 'done') {
       this.#prefetchAfter(file);
@@ -120,8 +122,8 @@ export class WalRestorer {
 
   /** Aborts pending peer requests before a promotion or a shutdown. */
   abortPeerRequests(): void {
-    this.#asking.abort();
-    this.#asking = new AbortController();
+    this.#peerRequestController.abort();
+    this.#peerRequestController = new AbortController();
   }
 
   /** Stops prefetching and empties the spool. */
@@ -138,7 +140,7 @@ export class WalRestorer {
     await Promise.all(this.#running);
   }
 
-  async #fetchFile(file: WalFile, path: string, patience: RequestLimits): Promise<WalResponse> {
+  async #fetchFile(file: WalFile, path: string, limits: RequestLimits): Promise<WalResponse> {
     if (await this.#spool.take(renderWalFile(file), path)) return SUCCESS_RESPONSE;
     let localError: string | null = null;
     try {
@@ -146,7 +148,7 @@ export class WalRestorer {
     } catch (error) {
       localError = errorMessage(error);
     }
-    const answer = await this.#requestPromises(file, path, patience);
+    const answer = await this.#fetchFromPeers(file, path, limits);
     if (answer === 'fetched') return SUCCESS_RESPONSE;
     if (localError !== null) return retryLaterResponse(localError);
     return answer === 'absent'
@@ -156,7 +158,7 @@ export class WalRestorer {
         );
   }
 
-  async #requestPromises(
+  async #fetchFromPeers(
     file: WalFile,
     path: string,
     { limitMs, gone }: RequestLimits,
@@ -166,7 +168,7 @@ export class WalRestorer {
     // Use a unique path, so that a download that finishes after its timeout never reaches
     // PostgreSQL.
     const received = this.#spool.pathOf(`${renderWalFile(file)}.peer${this.#peerFiles}`);
-    const signal = createTimeoutSignal(limitMs, gone, this.#asking.signal);
+    const signal = createTimeoutSignal(limitMs, gone, this.#peerRequestController.signal);
     const fetching = this.#options.fetchFromPeer(file, received, signal).catch(unreachable);
     const answer = await Promise.race([fetching, aborted(signal)]);
     if (answer !== 'fetched') return answer;
@@ -178,9 +180,10 @@ export class WalRestorer {
    * a start for which all WAL is local. If the local file turns out to be a recycled segment,
    * PostgreSQL repeats the request.
    */
-  async #isLeftToPostgres(name: string, path: string): Promise<boolean> {
-    if (name === this.#leftToPostgres || !(await hasFile(join(dirname(path), name)))) return false;
-    this.#leftToPostgres = name;
+  async #canFallBackToPgWal(name: string, path: string): Promise<boolean> {
+    if (name === this.#lastPgWalFallback || !(await hasFile(join(dirname(path), name))))
+      return false;
+    this.#lastPgWalFallback = name;
     return true;
   }
 
@@ -198,11 +201,11 @@ export class WalRestorer {
       const inSpool = this.#spool.names;
       const next = this.#ahead.find((file) => !inSpool.includes(renderWalFile(file)));
       if (next === undefined) return;
-      const bringing = this.#prefetchFile(next).finally(() => {
-        this.#running.delete(bringing);
+      const prefetching = this.#prefetchFile(next).finally(() => {
+        this.#running.delete(prefetching);
         this.#prefetch();
       });
-      this.#running.add(bringing);
+      this.#running.add(prefetching);
     }
   }
 
@@ -212,21 +215,21 @@ export class WalRestorer {
   }
 
   async #prefetchFile(file: WalFile): Promise<void> {
-    const isThere = await this.#spool.fill(
+    const wasFetched = await this.#spool.fill(
       renderWalFile(file),
       async (path) => await this.#find(file, path),
     );
     // Replay cannot continue past a missing segment, so stop prefetching there.
     const at = this.#ahead.indexOf(file);
-    if (!isThere && at >= 0) this.#ahead = this.#ahead.slice(0, at);
+    if (!wasFetched && at >= 0) this.#ahead = this.#ahead.slice(0, at);
   }
 
   async #find(file: WalFile, path: string): Promise<boolean> {
     const { belongs, store } = this.#options;
     if (!belongs(file)) return false;
     if (store.has(file) && (await store.get(file, path))) return true;
-    const patience = { limitMs: SEGMENT_MAX_MS, gone: this.#asking.signal };
-    return (await this.#requestPromises(file, path, patience)) === 'fetched';
+    const limits = { limitMs: SEGMENT_MAX_MS, gone: this.#peerRequestController.signal };
+    return (await this.#fetchFromPeers(file, path, limits)) === 'fetched';
   }
 
   #deduplicateError(words: string): WalResponse {

@@ -37,7 +37,7 @@ type Store = Pick<ArchiveStore, 'folders' | 'filesIn' | 'has' | 'verify'>;
 
 export class ArchiveScrubber {
   readonly #store: Store;
-  readonly #seen = new Map<string, Fingerprints>();
+  readonly #fingerprints = new Map<string, Fingerprints>();
   readonly #modified = new Map<string, LocatedWalFile>();
   readonly #unreadable = new Map<string, { file: LocatedWalFile; error: unknown }>();
   /**
@@ -85,7 +85,7 @@ export class ArchiveScrubber {
    * Records the attributes of each file in a directory. Returns false if the run was interrupted.
    */
   async #statFolder(folder: string, files: LocatedWalFile[], run: ScrubRun): Promise<boolean> {
-    const before = this.#seen.get(folder);
+    const before = this.#fingerprints.get(folder);
     const paths = Uint32Array.from(files, ({ path }) => crc32(path));
     const attributes = new Uint32Array(files.length);
     for (const [index, file] of files.entries()) {
@@ -96,8 +96,8 @@ export class ArchiveScrubber {
         return 0;
       });
     }
-    if (files.length === 0) this.#seen.delete(folder);
-    else this.#seen.set(folder, { paths, attributes });
+    if (files.length === 0) this.#fingerprints.delete(folder);
+    else this.#fingerprints.set(folder, { paths, attributes });
     return true;
   }
 
@@ -131,7 +131,7 @@ export class ArchiveScrubber {
     if (!mayContinue()) return;
     const pass = this.#checksumPass;
     if (pass.files.length + pass.folders.length === 0 && nowMs >= pass.dueAtMs) {
-      const folders = [...this.#seen.keys()].concat(this.#statPass.folders);
+      const folders = [...this.#fingerprints.keys()].concat(this.#statPass.folders);
       pass.folders = [...new Set(folders)].toSorted();
       // Start the first pass at a random directory. Progress is not persisted, so frequent restarts
       // would otherwise leave some directories unchecked.

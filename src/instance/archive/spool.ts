@@ -27,14 +27,14 @@ export class WalSpool {
   }
 
   /** Fetches a file into the spool using the callback, and returns whether the fetch succeeded. */
-  async fill(name: string, bring: (path: string) => Promise<boolean>): Promise<boolean> {
+  async fill(name: string, fetchFile: (path: string) => Promise<boolean>): Promise<boolean> {
     // A failed prefetch is retried when PostgreSQL requests the file, and any error is reported
     // then.
-    const bringing = bring(this.pathOf(name)).catch(() => false);
-    this.#files.set(name, bringing);
-    const isThere = await bringing;
-    if (this.#files.get(name) === bringing && !isThere) this.#files.delete(name);
-    return isThere;
+    const fetching = fetchFile(this.pathOf(name)).catch(() => false);
+    this.#files.set(name, fetching);
+    const wasFetched = await fetching;
+    if (this.#files.get(name) === fetching && !wasFetched) this.#files.delete(name);
+    return wasFetched;
   }
 
   /**
@@ -42,17 +42,17 @@ export class WalSpool {
    * not in the spool.
    */
   async take(name: string, destination: string): Promise<boolean> {
-    const bringing = this.#files.get(name);
-    if (bringing === undefined || !(await bringing)) return false;
+    const fetching = this.#files.get(name);
+    if (fetching === undefined || !(await fetching)) return false;
     this.#files.delete(name);
     return await moveFile(this.pathOf(name), destination);
   }
 
   async keepOnly(names: readonly string[]): Promise<void> {
-    for (const [name, bringing] of [...this.#files]) {
+    for (const [name, fetching] of [...this.#files]) {
       if (names.includes(name)) continue;
       this.#files.delete(name);
-      await bringing;
+      await fetching;
       // A new fetch of the same file may have started in the meantime.
       if (!this.#files.has(name)) await rm(this.pathOf(name), { force: true });
     }

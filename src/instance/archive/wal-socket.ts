@@ -67,12 +67,12 @@ export async function openWalSocket(path: string, answer: WalRequestHandler): Pr
 }
 
 function serve(socket: Socket, answer: WalRequestHandler): void {
-  const gone = new AbortController();
+  const disconnected = new AbortController();
   let text = '';
   socket.setEncoding('utf8');
   // The client may have been killed. A `close` event follows.
   socket.on('error', () => undefined);
-  socket.once('close', () => gone.abort());
+  socket.once('close', () => disconnected.abort());
   socket.on('data', (part: string) => {
     text += part;
     const end = text.indexOf('\n');
@@ -80,19 +80,21 @@ function serve(socket: Socket, answer: WalRequestHandler): void {
     socket.removeAllListeners('data');
     // Discard further input, but keep reading to detect a disconnect.
     socket.resume();
-    void answerLine(text.slice(0, end), answer, gone.signal).then((line) => socket.end(line));
+    void answerLine(text.slice(0, end), answer, disconnected.signal).then((line) =>
+      socket.end(line),
+    );
   });
 }
 
 async function answerLine(
   line: string,
   answer: WalRequestHandler,
-  gone: AbortSignal,
+  disconnected: AbortSignal,
 ): Promise<string> {
   const request = parseWalRequest(line);
   if (request === null) return `1 invalid request: ${JSON.stringify(line)}\n`;
   try {
-    return formatWalResponse(request.verb, await answer(request, gone));
+    return formatWalResponse(request.verb, await answer(request, disconnected));
   } catch (error) {
     return formatWalResponse(request.verb, retryLaterResponse(errorMessage(error)));
   }
@@ -108,6 +110,6 @@ export function parseWalRequest(line: string): WalRequest | null {
 }
 
 export function formatWalResponse(verb: WalOperation, answer: WalResponse): string {
-  const words = answer.kind === 'later' ? answer.because.replaceAll('\n', ' ') : '';
-  return `${STATUS[verb][answer.kind]} ${words}\n`;
+  const message = answer.kind === 'later' ? answer.because.replaceAll('\n', ' ') : '';
+  return `${STATUS[verb][answer.kind]} ${message}\n`;
 }

@@ -85,9 +85,8 @@ export class BackupSession {
    * automatically, but no longer holds the slot.
    */
   async #checkSession(): Promise<boolean> {
-    const looking =
-      this.#queryRow<Record<'isHeld' | 'isStandby', boolean>>(BACKUP_SESSION_STATE_SQL);
-    const { isHeld, isStandby } = await looking.catch((error: unknown) => {
+    const query = this.#queryRow<Record<'isHeld' | 'isStandby', boolean>>(BACKUP_SESSION_STATE_SQL);
+    const { isHeld, isStandby } = await query.catch((error: unknown) => {
       throw this.#connectionLostError(error);
     });
     if (isHeld) return isStandby;

@@ -66,7 +66,7 @@ interface ActiveBackup {
 }
 
 /** Reports list only the newest backups. Older ones remain on the volume. */
-const SHOWN_MAX = 50;
+const REPORTED_BACKUPS_MAX = 50;
 const INTERVAL_MS = 15_000;
 /**
  * The stall timeout is long because no progress is reported while a large backup is deleted or a
@@ -85,7 +85,7 @@ export class BackupManager {
   #work: BackupTaskProgress | null = null;
   /** The backups on this volume, oldest first. */
   #listed: readonly BackupSummary[] = [];
-  #others: readonly string[] = [];
+  #peerNames: readonly string[] = [];
   /** Listings can overlap. These sequence numbers keep an older one from replacing a newer one. */
   readonly #listings = { started: 0, published: 0 };
   /** The explanation of the retention decision, by backup ID. */
@@ -124,11 +124,11 @@ export class BackupManager {
   }
 
   setPeers(others: readonly string[]): void {
-    this.#others = others;
+    this.#peerNames = others;
   }
 
-  setRetentionContext(guidance: RetentionContext): void {
-    this.#retention.setContext(guidance);
+  setRetentionContext(context: RetentionContext): void {
+    this.#retention.setContext(context);
   }
 
   // ── for peers ────────────────────────────────────────────────────────────────────────────
@@ -196,7 +196,7 @@ export class BackupManager {
     const { work: load } = this.#loads;
     return {
       backup: this.#work,
-      backups: withInheritedDamage(this.#listed).slice(-SHOWN_MAX),
+      backups: withInheritedDamage(this.#listed).slice(-REPORTED_BACKUPS_MAX),
       load,
     };
   }
@@ -279,7 +279,7 @@ export class BackupManager {
   }
 
   /** Runs each worker once and waits for it. Retention frees disk space before copying starts. */
-  async lookAfter(): Promise<void> {
+  async runWorkersOnce(): Promise<void> {
     const { catalogue, discovery, retention, repair, copy } = this.#workers;
     for (const worker of [catalogue, discovery, retention, repair, copy]) await worker.runOnce();
   }
@@ -299,7 +299,7 @@ export class BackupManager {
       retention: start(
         'backup-retention',
         (run) => this.#applyRetention(run),
-        () => this.#retention.isGuided && !this.#isTaking,
+        () => this.#retention.hasPolicy && !this.#isBackupRunning,
       ),
       copy: start(
         'backup-copy',
@@ -322,7 +322,7 @@ export class BackupManager {
       },
       repair: start(
         'backup-repair',
-        async (run) => await (await this.#open()).peerBackups.repair(this.#others, run),
+        async (run) => await (await this.#open()).peerBackups.repair(this.#peerNames, run),
         () => !this.#options.wal.isPaused,
       ),
     };
@@ -343,7 +343,7 @@ export class BackupManager {
 
   async #discover(run: WorkerRun): Promise<void> {
     const { peerBackups } = await this.#open();
-    await peerBackups.discover(this.#others, run);
+    await peerBackups.discover(this.#peerNames, run);
   }
 
   async #applyRetention(run: WorkerRun): Promise<void> {
@@ -361,11 +361,11 @@ export class BackupManager {
   }
 
   get #mayCopy(): boolean {
-    return this.#retention.isGuided && !this.#isTaking && !this.#options.wal.isPaused;
+    return this.#retention.hasPolicy && !this.#isBackupRunning && !this.#options.wal.isPaused;
   }
 
   /** Whether a backup is being taken or verified. */
-  get #isTaking(): boolean {
+  get #isBackupRunning(): boolean {
     return this.#active !== null && this.#work?.state === 'running';
   }
 

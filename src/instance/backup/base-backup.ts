@@ -46,10 +46,10 @@ const CONFIGURATION_FILES = [
 /** pg_basebackup streams both the WAL and the timeline history that replay needs. */
 export async function writeBaseBackup(
   directory: string,
-  taking: BackupContext,
+  context: BackupContext,
 ): Promise<BackupOutput> {
-  const { order, source } = taking;
-  await runBaseBackup(join(directory, BACKUP_DATA_DIRECTORY), taking);
+  const { order, source } = context;
+  await runBaseBackup(join(directory, BACKUP_DATA_DIRECTORY), context);
   await saveConfigurationFiles(source.dataDirectory, directory);
   const manifest = parseManifest(
     await readFile(join(directory, BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE), 'utf8'),
@@ -63,8 +63,8 @@ export async function writeBaseBackup(
 }
 
 /** Runs pg_basebackup, which syncs its own output to disk. */
-async function runBaseBackup(directory: string, taking: BackupContext): Promise<void> {
-  const { order, source, catalogue, signal, onProgress, parent, attempted } = taking;
+async function runBaseBackup(directory: string, context: BackupContext): Promise<void> {
+  const { order, source, catalogue, signal, onProgress, parent, attempted } = context;
   const { machine, binDirectory } = source;
   const upstream = {
     server: machine.server,
@@ -78,8 +78,8 @@ async function runBaseBackup(directory: string, taking: BackupContext): Promise<
     const progress = parseBaseBackupProgress(line);
     if (progress === null) return;
     onProgress(progress);
-    void checkWalSpaceReserve(catalogue.directory, attempted).then((trouble) => {
-      if (trouble !== null) shortage.abort(trouble);
+    void checkWalSpaceReserve(catalogue.directory, attempted).then((spaceError) => {
+      if (spaceError !== null) shortage.abort(spaceError);
     });
   };
   const commandLine = baseBackupArguments({

@@ -95,7 +95,7 @@ export class BackupCatalogue {
    * Caches the file list of each backup that is being sent to a peer, because a peer requests
    * thousands of files per backup.
    */
-  readonly #served = new Map<
+  readonly #fileListCache = new Map<
     string,
     { paths: ReadonlyMap<string, BackupFileEntry>; expiry: NodeJS.Timeout }
   >();
@@ -215,7 +215,7 @@ export class BackupCatalogue {
       await rename(this.folderOf(id), removed);
       this.#unsavedDamage.delete(id);
       this.#intactAtMs.delete(id);
-      await this.#syncNames();
+      await this.#syncDirectories();
     } finally {
       this.#removing.delete(id);
     }
@@ -268,7 +268,7 @@ export class BackupCatalogue {
       `${JSON.stringify(withFormatVersion(backup), null, 2)}\n`,
     );
     await rename(directory, this.folderOf(backup.id));
-    await this.#syncNames();
+    await this.#syncDirectories();
     return { ...backup, verification: null };
   }
 
@@ -298,7 +298,7 @@ export class BackupCatalogue {
   async markIntact(id: string): Promise<void> {
     this.#intactAtMs.set(id, performance.now());
     this.#unsavedDamage.delete(id);
-    this.#served.delete(id);
+    this.#fileListCache.delete(id);
     await rm(join(this.folderOf(id), DAMAGED), { force: true });
   }
 
@@ -321,15 +321,15 @@ export class BackupCatalogue {
 
   /** Looks up a path in the backup's file list. Returns null if the path is not listed. */
   async findFileEntry(id: string, path: string): Promise<BackupFileEntry | null> {
-    let served = this.#served.get(id);
+    let served = this.#fileListCache.get(id);
     if (served === undefined) {
       const paths = new Map<string, BackupFileEntry>();
       for (const file of (await this.readFileList(id)).files) {
         if (paths.set(file.path, file).size % PATHS_PER_TURN === 0) await nextTurn();
       }
-      const expiry = setTimeout(() => this.#served.delete(id), FORGET_AFTER_MS).unref();
+      const expiry = setTimeout(() => this.#fileListCache.delete(id), FORGET_AFTER_MS).unref();
       served = { paths, expiry };
-      this.#served.set(id, served);
+      this.#fileListCache.set(id, served);
     }
     served.expiry.refresh();
     return served.paths.get(path) ?? null;
@@ -346,7 +346,7 @@ export class BackupCatalogue {
       await rename(this.#incoming(name), this.#incoming(removed));
       await rm(this.#incoming(removed), { recursive: true, force: true, maxRetries: 3 });
     }
-    await this.#syncNames();
+    await this.#syncDirectories();
     await syncDirectory(this.#directory);
   }
 
@@ -416,7 +416,7 @@ export class BackupCatalogue {
     else this.#leases.delete(id);
   }
 
-  async #syncNames(): Promise<void> {
+  async #syncDirectories(): Promise<void> {
     await syncDirectory(join(this.#directory, BACKUPS));
     await syncDirectory(join(this.#directory, INCOMING));
   }

@@ -200,7 +200,7 @@ export class BackupCopier {
       signal.throwIfAborted();
       const list = await this.#signedList(options);
       return await this.#catalogue.withWorkDirectory('copy', id, (directory) =>
-        this.#fill(directory, list, options),
+        this.#downloadBackup(directory, list, options),
       );
     } catch (error) {
       signal.throwIfAborted();
@@ -213,7 +213,7 @@ export class BackupCopier {
    * Downloads a backup into `directory` and commits it. The full file list is downloaded as a file,
    * so that it is not subject to the response size limit.
    */
-  async #fill(
+  async #downloadBackup(
     directory: string,
     signed: BackupFileList,
     options: BackupPullOptions,

@@ -7,7 +7,7 @@ import { copyFile, mkdir, open, readdir, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type BackupProgress } from '../../core/backup/base-backup';
-import { isTablespaceFolder } from '../../adapters/postgres/tablespaces';
+import { isTablespaceVersionDirectory } from '../../adapters/postgres/tablespaces';
 import { isExcludedFromSnapshot } from '../../core/backup/snapshot';
 import { OperatingError } from '../../core/errors';
 
@@ -93,7 +93,7 @@ export class FileCopier {
   readonly #options: Omit<CopyOptions, 'from' | 'to'>;
   readonly #total: number;
   readonly #startedMs = performance.now();
-  #clones = true;
+  #useReflinks = true;
   #done = 0;
   #read = 0;
   #reportedAtMs = -Infinity;
@@ -107,13 +107,13 @@ export class FileCopier {
   async copy(from: string, to: string): Promise<boolean> {
     this.#options.signal.throwIfAborted();
     try {
-      if (this.#clones) this.#clones = await this.#clone(from, to);
-      if (!this.#clones) await this.#write(from, to);
+      if (this.#useReflinks) this.#useReflinks = await this.#clone(from, to);
+      if (!this.#useReflinks) await this.#write(from, to);
       return true;
     } catch (error) {
       // Confirm that the source is missing, because ENOENT could also refer to the destination
       // directory.
-      if (isGone(error) && (await unlessGone(stat(from))) === null) return false;
+      if (isMissingFileError(error) && (await nullIfMissing(stat(from))) === null) return false;
       throw error;
     }
   }
@@ -127,7 +127,7 @@ export class FileCopier {
       throw error;
     }
     this.#done += (await stat(to)).size;
-    await this.#pause();
+    await this.#reportProgressAndThrottle();
     return true;
   }
 
@@ -148,7 +148,7 @@ export class FileCopier {
           at += bytesRead;
           this.#done += bytesRead;
           this.#read += bytesRead;
-          await this.#pause();
+          await this.#reportProgressAndThrottle();
         }
       } finally {
         await copy.close();
@@ -158,7 +158,7 @@ export class FileCopier {
     }
   }
 
-  async #pause(): Promise<void> {
+  async #reportProgressAndThrottle(): Promise<void> {
     const { bytesPerSecondMax: rate, signal, onProgress } = this.#options;
     signal.throwIfAborted();
     const nowMs = performance.now();
@@ -180,21 +180,22 @@ interface DirectoryTree {
 }
 
 /** Lists the tree, parents before children. Skips sockets. */
-async function scanTree(root: string, below: string): Promise<DirectoryTree> {
+async function scanTree(root: string, subdirectory: string): Promise<DirectoryTree> {
   const directories: string[] = [];
   const files: DirectoryTree['files'][number][] = [];
-  const entries = await unlessGone(readdir(join(root, below), { withFileTypes: true }));
+  const entries = await nullIfMissing(readdir(join(root, subdirectory), { withFileTypes: true }));
   for (const entry of entries ?? []) {
-    const path = join(below, entry.name);
+    const path = join(subdirectory, entry.name);
     if (isExcludedFromSnapshot(path)) continue;
-    if (dirname(below) === TABLESPACES && !isTablespaceFolder(entry.name)) continue;
-    if (entry.isDirectory() || (entry.isSymbolicLink() && below === TABLESPACES)) {
+    if (dirname(subdirectory) === TABLESPACES && !isTablespaceVersionDirectory(entry.name))
+      continue;
+    if (entry.isDirectory() || (entry.isSymbolicLink() && subdirectory === TABLESPACES)) {
       const inner = await scanTree(root, path);
       directories.push(path, ...inner.directories);
       // Spreading a large directory into arguments would overflow the stack.
       for (const file of inner.files) files.push(file);
     } else if (entry.isFile()) {
-      const found = await unlessGone(stat(join(root, path)));
+      const found = await nullIfMissing(stat(join(root, path)));
       if (found !== null) files.push({ path, bytes: found.size });
     } else if (entry.isSymbolicLink()) {
       await assertNotDirectoryLink(root, path);
@@ -208,21 +209,21 @@ async function scanTree(root: string, below: string): Promise<DirectoryTree> {
  * a linked directory holds data and is rejected.
  */
 async function assertNotDirectoryLink(root: string, path: string): Promise<void> {
-  const found = await unlessGone(stat(join(root, path)));
+  const found = await nullIfMissing(stat(join(root, path)));
   if (found?.isDirectory() !== true) return;
   const message = `could not copy the data directory: ${path} is a symbolic link to a directory, whose contents would be omitted. Replace the link with the directory itself`;
   throw new OperatingError('refused', 'LinkFound', message);
 }
 
 const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
-const isGone = (error: unknown): boolean => codeOf(error) === 'ENOENT';
+const isMissingFileError = (error: unknown): boolean => codeOf(error) === 'ENOENT';
 const isReflinkUnsupported = (error: unknown): boolean => CANNOT_CLONE.includes(codeOf(error));
 
-async function unlessGone<T>(effect: Promise<T>): Promise<T | null> {
+async function nullIfMissing<T>(effect: Promise<T>): Promise<T | null> {
   try {
     return await effect;
   } catch (error) {
-    if (isGone(error)) return null;
+    if (isMissingFileError(error)) return null;
     throw error;
   }
 }

@@ -16,13 +16,16 @@ export interface DiskSpaceRequirement {
 }
 
 /** Throws `NoRoom`, with the sizes and a hint, if there is not enough free space. */
-export async function requireDiskSpace(path: string, wanted: DiskSpaceRequirement): Promise<void> {
+export async function requireDiskSpace(
+  path: string,
+  requirement: DiskSpaceRequirement,
+): Promise<void> {
   const free = await freeBytes(path);
-  const needed = wanted.bytes + RESERVE_BYTES;
+  const needed = requirement.bytes + RESERVE_BYTES;
   if (free >= needed) return;
   const message =
-    `${wanted.what}: not enough disk space on ${wanted.where} ` +
-    `(about ${megabytes(needed)} MB required, ${megabytes(free)} MB free). ${wanted.advice}`;
+    `${requirement.what}: not enough disk space on ${requirement.where} ` +
+    `(about ${megabytes(needed)} MB required, ${megabytes(free)} MB free). ${requirement.advice}`;
   throw new OperatingError('refused', 'NoRoom', message);
 }
 

@@ -37,8 +37,8 @@ interface DatabaseRow extends DumpedDatabase {
  * Writes a dump. Each database is dumped from its own snapshot, so the dumps are not consistent
  * across databases.
  */
-export async function writeDump(directory: string, taking: BackupContext): Promise<BackupOutput> {
-  const { source, order, signal, onProgress } = taking;
+export async function writeDump(directory: string, context: BackupContext): Promise<BackupOutput> {
+  const { source, order, signal, onProgress } = context;
   const { binDirectory, machine } = source;
   const data = join(directory, BACKUP_DATA_DIRECTORY);
   await mkdir(data, { mode: 0o700 });
@@ -75,8 +75,8 @@ export async function writeDump(directory: string, taking: BackupContext): Promi
       dumped.push({ folder, name });
     } catch (error) {
       signal.throwIfAborted();
-      const isStillThere = (await listDatabases()).some((each) => isSame(each, { folder, name }));
-      if (isStillThere) throw error;
+      const stillExists = (await listDatabases()).some((each) => isSame(each, { folder, name }));
+      if (stillExists) throw error;
       // The database was dropped or renamed concurrently. Continue with the others.
       await rm(join(data, folder), { recursive: true, force: true });
     }
@@ -93,7 +93,7 @@ function describeOmissions(
   standby: string | null,
   unlogged: readonly OmittedRelations[],
 ): Pick<BackupOutput, 'remark'> {
-  const without = seen.flatMap(({ name, lacking }) =>
+  const skipped = seen.flatMap(({ name, lacking }) =>
     lacking === null ? [] : [`${name} (${lacking})`],
   );
   const relations = unlogged.map((each) => `${each.database} (${formatNameList(each)})`);
@@ -102,7 +102,7 @@ function describeOmissions(
     ...(relations.length === 0
       ? []
       : [`omitted the data of unlogged relations in ${relations.join(', ')}`]),
-    ...(without.length === 0 ? [] : [`skipped databases: ${without.join(', ')}`]),
+    ...(skipped.length === 0 ? [] : [`skipped databases: ${skipped.join(', ')}`]),
   ];
   return remarks.length === 0 ? {} : { remark: remarks.join('; ') };
 }

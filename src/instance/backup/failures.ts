@@ -133,17 +133,17 @@ export function explainBackupFailure(error: unknown, attempted: string): unknown
   const isExplained = error instanceof OperatingError && error.code !== 'ProgramFailed';
   const isAbort = error instanceof Error && error.name === 'AbortError';
   if (isExplained || isAbort) return error;
-  const words = summarizeProgramErrors(errorMessage(error));
+  const summary = summarizeProgramErrors(errorMessage(error));
   // Classify the complete output except for SQL statements, in which a table name could match any
   // pattern.
   const causes = errorLines(errorMessage(error)).filter((line) => !STATEMENT.test(line));
   const known = KNOWN_FAILURES.find(({ pattern }) => causes.some((line) => pattern.test(line)));
   if (known === undefined) {
-    const failure = new OperatingError('transient', 'ProgramFailed', words, error);
+    const failure = new OperatingError('transient', 'ProgramFailed', summary, error);
     return explainFailure(failure, { attempted, otherwise: 'BackupFailed' });
   }
   const { kind, reason, advice } = known;
-  return new OperatingError(kind, reason, `${attempted}: ${words} (${advice})`, error);
+  return new OperatingError(kind, reason, `${attempted}: ${summary} (${advice})`, error);
 }
 
 /**

@@ -35,12 +35,12 @@ export async function hashFiles(
   const hashed = new Map<string, BackupFileEntry>();
   for (let at = 0; at < paths.length; at += HASH_BATCH_SIZE) {
     signal.throwIfAborted();
-    const some = paths.slice(at, at + HASH_BATCH_SIZE);
+    const batch = paths.slice(at, at + HASH_BATCH_SIZE);
     // With `--zero`, sha256sum does not escape file names.
-    const names = ['--zero', '--', ...some.map((path) => join(folder, path))];
+    const names = ['--zero', '--', ...batch.map((path) => join(folder, path))];
     const output = await runProgram('sha256sum', names, { binDirectory: '', signal });
     const sums = output.split('\0').map((line) => line.slice(0, 64));
-    for (const [index, path] of some.entries()) {
+    for (const [index, path] of batch.entries()) {
       const { size: bytes } = await stat(join(folder, path));
       hashed.set(path, { path, bytes, sha256: sums[index] ?? '' });
     }
@@ -54,12 +54,12 @@ interface DirectoryTree {
 }
 
 /** Lists the tree in sorted order. Rejects symlinks, because a backup must be self-contained. */
-async function walk(folder: string, below: string): Promise<DirectoryTree> {
+async function walk(folder: string, subdirectory: string): Promise<DirectoryTree> {
   const directories: string[] = [];
   const files: string[] = [];
-  const entries = await readdir(join(folder, below), { withFileTypes: true });
+  const entries = await readdir(join(folder, subdirectory), { withFileTypes: true });
   for (const entry of entries.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
-    const path = join(below, entry.name);
+    const path = join(subdirectory, entry.name);
     if (entry.isDirectory()) {
       const inner = await walk(folder, path);
       directories.push(path, ...inner.directories);

@@ -35,7 +35,7 @@ export interface DumpLoadOptions {
   readonly machine: ServerEnvironment;
   readonly binDirectory: string;
   readonly signal: AbortSignal;
-  readonly onProgress: (words: string) => void;
+  readonly onProgress: (message: string) => void;
 }
 
 const TIMEOUT_MS = 60_000;
@@ -82,12 +82,12 @@ export async function loadDump(
       timeoutMs,
     });
     if (order.replace && halfDropped.length > 0) await drop(connection, order.database);
-    const isThere = await exists(connection, order.database);
-    if (isThere && !order.replace) {
+    const databaseExists = await exists(connection, order.database);
+    if (databaseExists && !order.replace) {
       refuse('DatabaseExists', 'the database already exists. Use --replace to overwrite it');
     }
-    const restoring = { ...options, folder, backup: await catalogue.get(order.backup) };
-    await (isThere ? replace : loadNewDatabase)(connection, order, restoring);
+    const context = { ...options, folder, backup: await catalogue.get(order.backup) };
+    await (databaseExists ? replace : loadNewDatabase)(connection, order, context);
   } catch (error) {
     signal.throwIfAborted();
     throw explainBackupFailure(error, attempted);
@@ -156,16 +156,16 @@ async function restore(
 async function loadNewDatabase(
   connection: LocalConnection,
   order: DumpLoadInstruction,
-  restoring: DumpRestoreContext,
+  context: DumpRestoreContext,
 ): Promise<void> {
   try {
-    await restore(connection, order.database, restoring);
+    await restore(connection, order.database, context);
   } catch (error) {
-    restoring.signal.throwIfAborted();
+    context.signal.throwIfAborted();
     const explained = explainBackupFailure(error, errorPrefix(order));
-    const isLeft =
+    const isPartiallyLoaded =
       explained instanceof OperatingError && (await exists(connection, order.database));
-    if (!isLeft) throw explained;
+    if (!isPartiallyLoaded) throw explained;
     const message = `${explained.message}. The database was partially loaded. Retry with --replace`;
     throw new OperatingError(explained.kind, explained.code, message, error);
   }
@@ -178,9 +178,9 @@ async function loadNewDatabase(
 async function replace(
   connection: LocalConnection,
   { id, database }: DumpLoadInstruction,
-  restoring: DumpRestoreContext,
+  context: DumpRestoreContext,
 ): Promise<void> {
-  const kept = replacedDatabaseName(id);
+  const renamedDatabase = replacedDatabaseName(id);
   const run = async (text: string): Promise<void> => {
     await connection.query(text, { timeoutMs: TIMEOUT_MS });
   };
@@ -188,33 +188,33 @@ async function replace(
     await run(`alter database ${quoteName(database)} allow_connections true`);
   };
   await assertNoLogicalReplication(connection, database);
-  restoring.onProgress('terminating sessions in the existing database');
+  context.onProgress('terminating sessions in the existing database');
   await run(`alter database ${quoteName(database)} allow_connections false`);
   try {
     await connection.query(TERMINATE_SESSIONS_SQL, { values: [database], timeoutMs: TIMEOUT_MS });
     // A session may have created a subscription or slot since the first check.
     await assertNoLogicalReplication(connection, database);
-    await run(`alter database ${quoteName(database)} rename to ${quoteName(kept)}`);
+    await run(`alter database ${quoteName(database)} rename to ${quoteName(renamedDatabase)}`);
   } catch (error) {
     await open();
     throw error;
   }
   try {
-    await restore(connection, database, restoring);
+    await restore(connection, database, context);
   } catch (error) {
     try {
-      await dropRestoredSubscriptions(connection, { ...restoring.machine, database });
+      await dropRestoredSubscriptions(connection, { ...context.machine, database });
       await drop(connection, database);
-      await run(`alter database ${quoteName(kept)} rename to ${quoteName(database)}`);
+      await run(`alter database ${quoteName(renamedDatabase)} rename to ${quoteName(database)}`);
       await open();
     } catch (rollbackError) {
-      const message = `could not load database ${database}: ${summarizeProgramErrors(errorMessage(error))}. The rollback also failed: ${errorMessage(rollbackError)}. The previous database was kept as ${kept}, with ALLOW_CONNECTIONS false`;
+      const message = `could not load database ${database}: ${summarizeProgramErrors(errorMessage(error))}. The rollback also failed: ${errorMessage(rollbackError)}. The previous database was kept as ${renamedDatabase}, with ALLOW_CONNECTIONS false`;
       throw new OperatingError('refused', 'OldDatabaseKept', message, error);
     }
     throw error;
   }
-  await drop(connection, kept).catch((error: unknown) => {
-    const message = `the dump was loaded, but the previous database could not be dropped: ${errorMessage(error)}. To remove it manually, run: drop database ${kept}`;
+  await drop(connection, renamedDatabase).catch((error: unknown) => {
+    const message = `the dump was loaded, but the previous database could not be dropped: ${errorMessage(error)}. To remove it manually, run: drop database ${renamedDatabase}`;
     throw new OperatingError('refused', 'OldDatabaseKept', message);
   });
 }

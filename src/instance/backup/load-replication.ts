@@ -27,12 +27,12 @@ export async function assertNoLogicalReplication(
     const rows = await connection.query<{ name: string }>(query, { values: [database], timeoutMs });
     return rows.map(({ name }) => name);
   };
-  const obstacle = describeReplicationConflict(
+  const conflict = describeReplicationConflict(
     database,
     await names(SUBSCRIPTIONS),
     await names(SLOTS),
   );
-  if (obstacle !== null) throw new OperatingError('refused', 'DatabaseReplicated', obstacle);
+  if (conflict !== null) throw new OperatingError('refused', 'DatabaseReplicated', conflict);
 }
 
 /** Drops the disabled subscriptions that pg_restore created, without contacting their publishers. */

@@ -89,7 +89,7 @@ export class PeerBackups {
       try {
         await this.copies.pull({ peer, id, signal, onProgress: progress });
       } catch (error) {
-        const failure = unlessDown(`copy backup ${id} from ${peer}`, error);
+        const failure = collectPeerFailure(`copy backup ${id} from ${peer}`, error);
         failures.set(id, [...(failures.get(id) ?? []), ...failure]);
         continue;
       }
@@ -127,7 +127,7 @@ export class PeerBackups {
         await this.#options.onCopied();
         return [];
       } catch (error) {
-        failures.push(...unlessDown(`repair backup ${id} from ${peer}`, error));
+        failures.push(...collectPeerFailure(`repair backup ${id} from ${peer}`, error));
       }
     }
     return failures;
@@ -141,7 +141,7 @@ export class PeerBackups {
     const failures: OperatingError[] = [];
     const request = <T>(action: string, send: (limit: AbortSignal) => Promise<T>) =>
       runWithTimeout(REQUEST_TIMEOUT_MS, [signal], send).catch((error: unknown) => {
-        failures.push(...unlessDown(action, error));
+        failures.push(...collectPeerFailure(action, error));
         return null;
       });
     const describe = async (id: string): Promise<Offer | null> =>
@@ -170,7 +170,7 @@ export class PeerBackups {
  * Wraps the error from a peer request. The error is ignored if the peer has no running container,
  * because the `ServersReady` condition already reports that.
  */
-function unlessDown(action: string, error: unknown): readonly OperatingError[] {
+function collectPeerFailure(action: string, error: unknown): readonly OperatingError[] {
   const code = error instanceof OperatingError ? error.code : WORKER_FAILED;
   if (code === 'PeerUnknown') return [];
   return [

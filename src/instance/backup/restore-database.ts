@@ -63,10 +63,15 @@ async function restore(
   { address, binDirectory, signal, isNice }: RestoreOptions,
 ): Promise<void> {
   const user = password === undefined ? 'postgres' : DUMP_LOADER_ROLE;
-  const way = [`--host=${address.socketDirectory}`, `--port=${address.port}`];
+  const connectionArguments = [`--host=${address.socketDirectory}`, `--port=${address.port}`];
   await runPostgresClient(
     'pg_restore',
-    [...restoreArguments(directory, part), ...way, `--username=${user}`, '--no-password'],
+    [
+      ...restoreArguments(directory, part),
+      ...connectionArguments,
+      `--username=${user}`,
+      '--no-password',
+    ],
     {
       binDirectory,
       ...(signal === undefined ? {} : { signal }),
@@ -100,7 +105,7 @@ async function restoreRows(directory: string, options: RestoreOptions): Promise<
       await restore(directory, password === undefined ? part : { ...part, password }, options);
     };
     await write('superusers', parts.superusers);
-    await withRowsRole(connection, database, (password) =>
+    await withLoaderRole(connection, database, (password) =>
       writeAsOwners(connection, parts.others, (lines) => write('others', lines, password)),
     );
   } finally {
@@ -141,7 +146,7 @@ async function writeAsOwners(
  * Runs `use` with a temporary role. If an interrupted restore left the role behind and it cannot be
  * dropped, the role is reused.
  */
-async function withRowsRole(
+async function withLoaderRole(
   connection: LocalConnection,
   database: string,
   use: (password: string) => Promise<void>,
@@ -149,7 +154,7 @@ async function withRowsRole(
   const run = async (text: string): Promise<void> => {
     await connection.query(text, { timeoutMs: TIMEOUT_MS });
   };
-  const ask = async <Row extends object>(text: string): Promise<readonly Row[]> =>
+  const query = async <Row extends object>(text: string): Promise<readonly Row[]> =>
     await connection.query<Row>(text, { timeoutMs: TIMEOUT_MS });
   const password = randomBytes(PASSWORD_BYTES).toString('hex');
   const end = async (): Promise<void> => {
@@ -162,21 +167,21 @@ async function withRowsRole(
       if ((error as { code?: unknown }).code !== DEPENDENT_OBJECTS_STILL_EXIST) throw error;
     }
   };
-  const isThere = async (): Promise<boolean> =>
-    (await ask(`select from pg_roles where rolname = '${DUMP_LOADER_ROLE}'`)).length > 0;
-  if (await isThere()) await end();
-  const [limit] = await ask<{ limit: number }>(CONNECTION_LIMIT_SQL);
-  const verb = (await isThere()) ? 'alter' : 'create';
+  const roleExists = async (): Promise<boolean> =>
+    (await query(`select from pg_roles where rolname = '${DUMP_LOADER_ROLE}'`)).length > 0;
+  if (await roleExists()) await end();
+  const [limit] = await query<{ limit: number }>(CONNECTION_LIMIT_SQL);
+  const verb = (await roleExists()) ? 'alter' : 'create';
   await run(
     `${verb} role ${DUMP_LOADER_ROLE} login bypassrls password '${scramVerifier(password)}'`,
   );
   try {
-    for (const { owner } of await ask<{ owner: string }>(TABLE_OWNERS_SQL)) {
+    for (const { owner } of await query<{ owner: string }>(TABLE_OWNERS_SQL)) {
       await run(`grant ${quoteName(owner)} to ${DUMP_LOADER_ROLE}`);
     }
-    const mayEnter = `select from pg_database where datname = current_database()
+    const connectPrivilegeSql = `select from pg_database where datname = current_database()
       and has_database_privilege('${DUMP_LOADER_ROLE}', oid, 'connect')`;
-    if ((await ask(mayEnter)).length === 0) {
+    if ((await query(connectPrivilegeSql)).length === 0) {
       await run(`grant connect on database ${quoteName(database)} to ${DUMP_LOADER_ROLE}`);
     }
     const isLimited = limit !== undefined && limit.limit !== -1;

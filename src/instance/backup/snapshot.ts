@@ -35,15 +35,15 @@ const LABEL = 'backup_label';
  */
 export async function writeSnapshot(
   directory: string,
-  taking: BackupContext,
+  context: BackupContext,
 ): Promise<BackupOutput> {
-  const { source, signal } = taking;
+  const { source, signal } = context;
   const { binDirectory } = source;
   const data = join(directory, BACKUP_DATA_DIRECTORY);
   await mkdir(data, { mode: 0o700 });
-  const ranges = await copyRunningServer(data, taking);
+  const ranges = await copyRunningServer(data, context);
   await saveConfigurationFiles(source.dataDirectory, directory);
-  const known = await writeManifest(data, ranges, taking);
+  const known = await writeManifest(data, ranges, context);
   await runProgram('initdb', ['--sync-only', '-D', data], { binDirectory, signal });
   const { wal } = parseManifest(await readFile(join(data, BACKUP_MANIFEST_FILE), 'utf8'));
   return { wal, format: 'plain', compression: 'none', known };
@@ -51,9 +51,9 @@ export async function writeSnapshot(
 
 async function copyRunningServer(
   data: string,
-  taking: BackupContext,
+  context: BackupContext,
 ): Promise<readonly BackupWalRange[]> {
-  const { order, source, catalogue, signal, attempted, onProgress } = taking;
+  const { order, source, catalogue, signal, attempted, onProgress } = context;
   const { binDirectory, dataDirectory, machine } = source;
   const session = new BackupSession(machine, attempted);
   const end = (): void => session.close();
@@ -63,11 +63,11 @@ async function copyRunningServer(
     if (problem !== null) throw problem;
   };
   const { bytesPerSecondMax } = order;
-  const places = { from: dataDirectory, to: data, bytesPerSecondMax, signal };
+  const copyOptions = { from: dataDirectory, to: data, bytesPerSecondMax, signal };
   try {
     await session.begin(`pgswarm ${order.id}`);
     await copyDataDirectory({
-      ...places,
+      ...copyOptions,
       isControlWhole: async (directory) => await isControlFileValid(directory, binDirectory),
       onProgress: async (progress) => {
         onProgress(progress);
@@ -78,7 +78,7 @@ async function copyRunningServer(
     const ended = await session.end();
     await writeDurably(join(data, LABEL), ended.label);
     await importTablespaceMap(data, ended.tablespaceMap);
-    return await copyWal(ended, { ...places, onProgress: assertFreeSpace }, binDirectory);
+    return await copyWal(ended, { ...copyOptions, onProgress: assertFreeSpace }, binDirectory);
   } finally {
     signal.removeEventListener('abort', end);
     session.close();
@@ -136,8 +136,8 @@ async function writeManifest(
   const { systemIdentifier } = catalogue;
   const { majorVersion } = source.machine;
   const text = renderManifest({ majorVersion, systemIdentifier, files: dated, wal });
-  const seal = renderManifestChecksum(createHash('sha256').update(text).digest('hex'));
-  await writeDurably(join(data, BACKUP_MANIFEST_FILE), `${text}${seal}`);
+  const checksumLine = renderManifestChecksum(createHash('sha256').update(text).digest('hex'));
+  await writeDurably(join(data, BACKUP_MANIFEST_FILE), `${text}${checksumLine}`);
   return new Map(
     files.map((file) => {
       const path = join(BACKUP_DATA_DIRECTORY, file.path);

@@ -54,28 +54,30 @@ export async function verifyDump(
   const { catalogue, machine } = options;
   const source = new LocalConnection(machine);
   try {
-    const parameters = await parametersOf(source);
-    const lacking = await findSpaceShortage(source, options);
+    const parameters = await readRestoreParameters(source);
+    const spaceShortage = await findSpaceShortage(source, options);
     const socketDirectory = join(machine.socketDirectory, 'trial');
     const address = { socketDirectory, port: PORT, database: 'template1' };
     const scratchRestore = {
       ...options,
       address,
       data: join(directory, BACKUP_DATA_DIRECTORY),
-      isWhole: lacking === null,
+      isWhole: spaceShortage === null,
     };
     const problem = await catalogue.withWorkDirectory(
       'verify',
       backup.id,
       async (into) => await withServer(join(into, 'pgdata'), scratchRestore, parameters),
     );
-    return lacking === null ? { problem } : { problem, partly: lacking };
+    return spaceShortage === null ? { problem } : { problem, partly: spaceShortage };
   } finally {
     source.close();
   }
 }
 
-async function parametersOf(source: LocalConnection): Promise<Readonly<Record<string, string>>> {
+async function readRestoreParameters(
+  source: LocalConnection,
+): Promise<Readonly<Record<string, string>>> {
   const rows = await source.query<{ name: string; value: string }>(RESTORE_PARAMETERS_SQL, {
     timeoutMs: TIMEOUT_MS,
   });
@@ -110,12 +112,21 @@ async function withServer(
 ): Promise<string | null> {
   const { binDirectory, signal, address } = scratchRestore;
   const { socketDirectory } = address;
-  const making = ['--username=postgres', '--encoding=UTF8', '--locale=C.UTF-8', '--auth=peer'];
-  await runProgram('initdb', ['-D', directory, ...making, '--no-instructions', '--no-sync'], {
-    binDirectory,
-    signal,
-    isNice: true,
-  });
+  const initdbArguments = [
+    '--username=postgres',
+    '--encoding=UTF8',
+    '--locale=C.UTF-8',
+    '--auth=peer',
+  ];
+  await runProgram(
+    'initdb',
+    ['-D', directory, ...initdbArguments, '--no-instructions', '--no-sync'],
+    {
+      binDirectory,
+      signal,
+      isNice: true,
+    },
+  );
   await writeDurably(
     join(directory, MAIN_CONFIG_FILE),
     renderDumpVerificationSettings(socketDirectory, parameters),
@@ -123,18 +134,18 @@ async function withServer(
   await writeDurably(join(directory, HBA_FILE), renderScratchServerHba([]));
   await rm(socketDirectory, { recursive: true, force: true });
   await mkdir(socketDirectory, { mode: 0o700 });
-  const words: string[] = [];
+  const output: string[] = [];
   const postmaster = new Postmaster({
     directory,
     binDirectory,
     isNice: true,
-    onLog: ({ message }) => words.push(message),
+    onLog: ({ message }) => output.push(message),
   });
   const end = (): void => void postmaster.kill();
   signal.addEventListener('abort', end, { once: true });
   try {
     if ((await postmaster.ready()) === null) {
-      const message = `could not start a temporary server to verify the dump: ${words.slice(-3).join('; ')}`;
+      const message = `could not start a temporary server to verify the dump: ${output.slice(-3).join('; ')}`;
       throw new OperatingError('transient', 'TrialFailed', message);
     }
     return await restoreAll(scratchRestore);
@@ -178,10 +189,10 @@ async function restoreGlobals(scratchRestore: ScratchRestore): Promise<string | 
     file,
     withInPlaceTablespaces((await readText(join(data, GLOBALS_FILE))) ?? ''),
   );
-  const complaints: string[] = [];
+  const errors: string[] = [];
   const onLine = (line: string): void => {
     if (/ERROR:/.test(line) && !EXPECTED.test(line)) {
-      complaints.push(line.replace(/^.*ERROR: */, ''));
+      errors.push(line.replace(/^.*ERROR: */, ''));
     }
   };
   await runPostgresClient(
@@ -191,11 +202,11 @@ async function restoreGlobals(scratchRestore: ScratchRestore): Promise<string | 
       '--quiet',
       '--dbname=template1',
       `--file=${file}`,
-      ...connectionOf(scratchRestore),
+      ...buildConnectionArguments(scratchRestore),
     ],
     { binDirectory, signal, onLine },
   );
-  return complaints.length === 0 ? null : complaints.join('; ').slice(0, ERROR_SUMMARY_MAX_LENGTH);
+  return errors.length === 0 ? null : errors.join('; ').slice(0, ERROR_SUMMARY_MAX_LENGTH);
 }
 
 async function restoreOne(
@@ -219,14 +230,14 @@ async function restoreOne(
     return null;
   } catch (error) {
     signal.throwIfAborted();
-    const words = errorMessage(error);
-    const isAnswer = error instanceof OperatingError && error.code === 'ProgramFailed';
-    if (!isAnswer || ENVIRONMENT_FAILURE.test(words)) throw error;
-    return summarizeProgramErrors(words);
+    const output = errorMessage(error);
+    const isProgramError = error instanceof OperatingError && error.code === 'ProgramFailed';
+    if (!isProgramError || ENVIRONMENT_FAILURE.test(output)) throw error;
+    return summarizeProgramErrors(output);
   }
 }
 
-const connectionOf = ({ address }: ScratchRestore): readonly string[] => [
+const buildConnectionArguments = ({ address }: ScratchRestore): readonly string[] => [
   `--host=${address.socketDirectory}`,
   `--port=${address.port}`,
   '--username=postgres',

@@ -130,8 +130,8 @@ export async function compareWithManifest(
     for (const range of parseManifestWalRanges(manifest)) await readWal(directory, range, options);
     return null;
   } catch (error) {
-    const isAnswer = error instanceof OperatingError && /^pg_\w+: /.test(error.message);
-    if (!isAnswer || signal.aborted) throw error;
+    const isProgramError = error instanceof OperatingError && /^pg_\w+: /.test(error.message);
+    if (!isProgramError || signal.aborted) throw error;
     return summarizeProgramErrors(error.message);
   }
 }

@@ -32,8 +32,8 @@ export class HeartbeatSender {
   readonly #ports: HeartbeatSenderPorts;
   readonly #stop = new AbortController();
   #digest: string | null = null;
-  #isPoked = false;
-  #poke: () => void = () => undefined;
+  #isWakeRequested = false;
+  #wake: () => void = () => undefined;
   #onAnswer: () => void = () => undefined;
   #hasContact: boolean | null = null;
   #beatAtMs = elapsedMs();
@@ -59,18 +59,18 @@ export class HeartbeatSender {
 
   /** Sends heartbeats until `stop` is called. */
   async run(): Promise<void> {
-    await Promise.all([this.#beatAlways(), this.#watchAlways()]);
+    await Promise.all([this.#runHeartbeatLoop(), this.#runWatchLoop()]);
   }
 
   /** Sends a report immediately, or right after the one in flight. */
   beatNow(): void {
-    this.#isPoked = true;
-    this.#poke();
+    this.#isWakeRequested = true;
+    this.#wake();
   }
 
   stop(): void {
     this.#stop.abort();
-    this.#poke();
+    this.#wake();
   }
 
   /** Sends one report and returns the delay until the next, even if the request fails. */
@@ -102,17 +102,17 @@ export class HeartbeatSender {
     return this.#everyMs;
   }
 
-  async #beatAlways(): Promise<void> {
+  async #runHeartbeatLoop(): Promise<void> {
     while (!this.#isStopped) {
-      this.#isPoked = false;
-      const waitMs = await this.#unlessLate(this.beat());
+      this.#isWakeRequested = false;
+      const waitMs = await this.#awaitWithinInterval(this.beat());
       this.#onAnswer();
       await this.#wait(waitMs);
     }
   }
 
   /** Waits at most one heartbeat interval for the response, then lets the next report go out. */
-  async #unlessLate(beat: Promise<number>): Promise<number> {
+  async #awaitWithinInterval(beat: Promise<number>): Promise<number> {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<number>((resolve) => {
       timer = setTimeout(() => runAfterPendingIo(() => resolve(0)), HEARTBEAT_MS);
@@ -121,17 +121,17 @@ export class HeartbeatSender {
   }
 
   async #wait(milliseconds: number): Promise<void> {
-    if (this.#isPoked || this.#isStopped) return;
+    if (this.#isWakeRequested || this.#isStopped) return;
     await new Promise<void>((resolve) => {
       const timer = setTimeout(resolve, milliseconds);
-      this.#poke = () => {
+      this.#wake = () => {
         clearTimeout(timer);
         resolve();
       };
     });
   }
 
-  async #watchAlways(): Promise<void> {
+  async #runWatchLoop(): Promise<void> {
     let retryMs = WATCH_RETRY_MS;
     while (!this.#isStopped) {
       const isWatched = this.#digest !== null && (await this.#watch(this.#digest));
@@ -153,9 +153,9 @@ export class HeartbeatSender {
     const { cluster, server, bootId } = identity;
     const askedAtMs = elapsedMs();
     try {
-      const news = await control.watch({ cluster, server, bootId, digest }, this.#stop.signal);
-      if (news !== null) {
-        this.#accept(news, askedAtMs);
+      const response = await control.watch({ cluster, server, bootId, digest }, this.#stop.signal);
+      if (response !== null) {
+        this.#accept(response, askedAtMs);
         this.beatNow();
         return true;
       }

@@ -53,19 +53,20 @@ type LeaseStatus = 'unlimited' | 'granted' | 'over';
 export class LeaseKeeper {
   readonly #ports: LeaseKeeperPorts;
   /** The term and contract of the last primary assignment, or null if there has been none. */
-  #told: { readonly term: number; readonly contract: LeaseContract | null } | null = null;
+  #primaryAssignment: { readonly term: number; readonly contract: LeaseContract | null } | null =
+    null;
   #isPrimary = false;
   #deadlineMs = -Infinity;
   /** The deadline from operator leases alone, excluding peer promises. */
   #grantedUntilMs = -Infinity;
   #timer: NodeJS.Timeout | null = null;
-  #nextAskMs = 0;
-  #isAsking = false;
+  #nextRequestAtMs = 0;
+  #isRequestingPromises = false;
   /** Whether the last extension came from peer promises. */
   #isFailsafe = false;
   #watchdogLostAtMs: number | null = null;
   #isFencing = false;
-  #outlook: LeaseStatus = 'over';
+  #leaseStatus: LeaseStatus = 'over';
 
   constructor(ports: LeaseKeeperPorts) {
     this.#ports = ports;
@@ -75,10 +76,10 @@ export class LeaseKeeper {
   answered({ assignment, leaseMs }: HeartbeatResponse, sentAtMs: number): void {
     const { task, term } = assignment;
     this.#isPrimary = task.kind === 'primary';
-    if (task.kind === 'primary') this.#tell(term, task.contract);
+    if (task.kind === 'primary') this.#setPrimaryAssignment(term, task.contract);
     // A primary that is stopping for a switchover also gets a lease, so that it can shut down
     // cleanly.
-    if (leaseMs !== null && this.#told?.term === term) {
+    if (leaseMs !== null && this.#primaryAssignment?.term === term) {
       this.#grantedUntilMs = Math.max(this.#grantedUntilMs, sentAtMs + leaseMs);
       this.#extend(sentAtMs, leaseMs);
       this.#isFailsafe = false;
@@ -88,10 +89,10 @@ export class LeaseKeeper {
 
   /** Whether PostgreSQL may be started as primary, or promoted, now. */
   get mayBegin(): boolean {
-    if (!this.#isPrimary || this.#told === null || this.#isFencing) return false;
-    if (this.#told.contract === null) return true;
+    if (!this.#isPrimary || this.#primaryAssignment === null || this.#isFencing) return false;
+    if (this.#primaryAssignment.contract === null) return true;
     if (!this.#ports.watchdog.isAlive) return false;
-    return elapsedMs() + START_MARGIN_MS < this.#fenceAtMs(this.#told.contract);
+    return elapsedMs() + START_MARGIN_MS < this.#fenceAtMs(this.#primaryAssignment.contract);
   }
 
   /** Time until the deadline; null when there is none. */
@@ -110,7 +111,7 @@ export class LeaseKeeper {
     const { postgres, watchdog } = this.#ports;
     if (contract === null || !postgres.mayWrite) watchdog.release();
     else this.#watch(contract);
-    this.#noteOutlook();
+    this.#updateLeaseStatus();
   }
 
   close(): void {
@@ -118,10 +119,11 @@ export class LeaseKeeper {
     this.#ports.watchdog.close();
   }
 
-  #tell(term: number, contract: LeaseContract | null): void {
+  #setPrimaryAssignment(term: number, contract: LeaseContract | null): void {
     // A lease is valid only in its own term.
     const isNew =
-      this.#told?.term !== term || (this.#told.contract === null) !== (contract === null);
+      this.#primaryAssignment?.term !== term ||
+      (this.#primaryAssignment.contract === null) !== (contract === null);
     if (isNew) {
       this.#deadlineMs = contract === null ? Infinity : -Infinity;
       this.#grantedUntilMs = -Infinity;
@@ -130,12 +132,12 @@ export class LeaseKeeper {
       this.#grantedUntilMs = Math.min(this.#grantedUntilMs, latestMs);
       this.#deadlineMs = Math.min(this.#deadlineMs, this.#grantedUntilMs);
     }
-    this.#told = { term, contract };
+    this.#primaryAssignment = { term, contract };
     if (contract !== null) this.#ports.peers.prepare(contract.peers);
   }
 
   get #contract(): LeaseContract | null {
-    return this.#told?.contract ?? null;
+    return this.#primaryAssignment?.contract ?? null;
   }
 
   /** Never shortens the deadline, because earlier grants remain valid. */
@@ -143,7 +145,10 @@ export class LeaseKeeper {
     this.#deadlineMs = Math.max(this.#deadlineMs, askedAtMs + leaseMs);
     const contract = this.#contract;
     if (contract === null) return;
-    this.#nextAskMs = Math.min(askedAtMs + SILENCE_MS, this.#fenceAtMs(contract) - ASK_BEFORE_MS);
+    this.#nextRequestAtMs = Math.min(
+      askedAtMs + SILENCE_MS,
+      this.#fenceAtMs(contract) - ASK_BEFORE_MS,
+    );
   }
 
   #watch(contract: LeaseContract): void {
@@ -159,8 +164,9 @@ export class LeaseKeeper {
       this.#fence(contract);
       return;
     }
-    if (this.#isPrimary && nowMs >= this.#nextAskMs) void this.#ask(contract);
-    const nextMs = this.#isPrimary && !this.#isAsking ? this.#nextAskMs : Infinity;
+    if (this.#isPrimary && nowMs >= this.#nextRequestAtMs) void this.#requestPromises(contract);
+    const nextMs =
+      this.#isPrimary && !this.#isRequestingPromises ? this.#nextRequestAtMs : Infinity;
     this.#timer = setTimeout(
       () => runAfterPendingIo(() => this.refresh()),
       Math.max(1, Math.min(nextMs, fenceAtMs) - nowMs),
@@ -213,13 +219,13 @@ export class LeaseKeeper {
     );
   }
 
-  async #ask(contract: LeaseContract): Promise<void> {
-    if (this.#isAsking || this.#isFencing || this.#told === null) return;
-    this.#isAsking = true;
+  async #requestPromises(contract: LeaseContract): Promise<void> {
+    if (this.#isRequestingPromises || this.#isFencing || this.#primaryAssignment === null) return;
+    this.#isRequestingPromises = true;
     const { peers, identity, log } = this.#ports;
-    const { term } = this.#told;
+    const { term } = this.#primaryAssignment;
     const askedAtMs = elapsedMs();
-    this.#nextAskMs = askedAtMs + ASK_AGAIN_MS;
+    this.#nextRequestAtMs = askedAtMs + ASK_AGAIN_MS;
     const request = {
       cluster: identity.cluster,
       from: identity.server,
@@ -233,7 +239,8 @@ export class LeaseKeeper {
         contract.peers,
         skipped,
       );
-      const isSame = this.#told.term === term && !invalidatesPromises(contract, this.#contract);
+      const isSame =
+        this.#primaryAssignment.term === term && !invalidatesPromises(contract, this.#contract);
       if (isPromised && this.#isPrimary && isSame) {
         this.#extend(askedAtMs, contract.ttlMs);
         if (!this.#isFailsafe) {
@@ -256,15 +263,15 @@ export class LeaseKeeper {
     } catch (error) {
       log.warn('Could not request a lease extension from the standbys', { error: String(error) });
     } finally {
-      this.#isAsking = false;
+      this.#isRequestingPromises = false;
       this.refresh();
     }
   }
 
-  #noteOutlook(): void {
-    const outlook = this.#contract === null ? 'unlimited' : this.mayBegin ? 'granted' : 'over';
-    if (outlook === this.#outlook) return;
-    this.#outlook = outlook;
+  #updateLeaseStatus(): void {
+    const status = this.#contract === null ? 'unlimited' : this.mayBegin ? 'granted' : 'over';
+    if (status === this.#leaseStatus) return;
+    this.#leaseStatus = status;
     this.#ports.onChange();
   }
 }

@@ -43,34 +43,34 @@ export function planRestart(
 }
 
 export function planSlotAdvance({
-  slots: seen,
+  slots: observedSlots,
   positions,
   postgres,
 }: LocalFacts): readonly InstanceAction[] {
-  if (seen === null || postgres.state !== 'standby') return [];
-  const to = findSlotsToAdvance(seen, positions, postgres.replayedLsn);
+  if (observedSlots === null || postgres.state !== 'standby') return [];
+  const to = findSlotsToAdvance(observedSlots, positions, postgres.replayedLsn);
   return Object.keys(to).length === 0 ? [] : [{ kind: 'advance-slots', to }];
 }
 
 /** Advances the primary's slots for cascaded standbys, which no walsender advances. */
 export function planIdleSlotAdvance(
-  { slots: seen, positions, postgres }: LocalFacts,
+  { slots: observedSlots, positions, postgres }: LocalFacts,
   idle: readonly string[],
 ): readonly InstanceAction[] {
-  if (seen === null || postgres.state !== 'primary') return [];
-  const unused = seen.filter(({ name }) => idle.includes(name));
+  if (observedSlots === null || postgres.state !== 'primary') return [];
+  const unused = observedSlots.filter(({ name }) => idle.includes(name));
   const to = findSlotsToAdvance(unused, positions, postgres.lsn);
   return Object.keys(to).length === 0 ? [] : [{ kind: 'advance-slots', to }];
 }
 
 /** `idle` lists the slots whose standbys are not expected to reconnect soon. */
 export function planSlotXminRelease(
-  { slots: seen }: LocalFacts,
+  { slots: observedSlots }: LocalFacts,
   idle: readonly string[] = [],
 ): readonly InstanceAction[] {
   const isKeeping = ({ name, keepsRows, hasRows }: PhysicalSlotInfo): boolean =>
     keepsRows || (hasRows === true && idle.includes(name));
-  const keeping = seen?.filter(isKeeping).map(({ name }) => name) ?? [];
+  const keeping = observedSlots?.filter(isKeeping).map(({ name }) => name) ?? [];
   return keeping.length === 0 ? [] : [{ kind: 'release-rows', slots: keeping }];
 }
 
@@ -83,11 +83,11 @@ export function planCheckpoint(
 }
 
 export function planSlotAction(
-  { slots: seen }: LocalFacts,
+  { slots: observedSlots }: LocalFacts,
   wanted: readonly string[],
 ): readonly InstanceAction[] {
-  if (seen === null) return [];
-  const { create, drop } = planSlotChanges(wanted, seen);
+  if (observedSlots === null) return [];
+  const { create, drop } = planSlotChanges(wanted, observedSlots);
   return create.length + drop.length === 0 ? [] : [{ kind: 'ensure-slots', slots: wanted }];
 }
 
@@ -96,16 +96,18 @@ export function planSlotAction(
  * because PostgreSQL would wait for them forever and some versions reject their names.
  */
 export function planSynchronizedSlotsUpdate(
-  { awaited: known, slots: seen, logicalSlots }: LocalFacts,
+  { awaited: known, slots: observedSlots, logicalSlots }: LocalFacts,
   { subscribersAwait: wanted }: Pick<Extract<Task, { kind: 'primary' }>, 'subscribersAwait'>,
 ): readonly InstanceAction[] {
   // Keep the setting while failover slots exist. The operator may not know about them yet, and
   // PostgreSQL must drop synchronized copies first.
   const isEarly = wanted === undefined && logicalSlots.some(({ failover }) => failover);
-  if (seen === null || isEarly) return [];
-  const there = wanted?.filter((name) => seen.some((slot) => slot.name === name && !slot.lost));
-  const isKnown = JSON.stringify(there ?? null) === JSON.stringify(known);
-  return isKnown ? [] : [{ kind: 'set-awaited', slots: there ?? null }];
+  if (observedSlots === null || isEarly) return [];
+  const existingSlots = wanted?.filter((name) =>
+    observedSlots.some((slot) => slot.name === name && !slot.lost),
+  );
+  const isKnown = JSON.stringify(existingSlots ?? null) === JSON.stringify(known);
+  return isKnown ? [] : [{ kind: 'set-awaited', slots: existingSlots ?? null }];
 }
 
 export function planOutdatedSlotRemoval(

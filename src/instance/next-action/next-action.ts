@@ -113,8 +113,8 @@ function planIdleActions(
   isOutdated: boolean,
 ): readonly InstanceAction[] {
   if (isRunning(postgres)) return [{ kind: 'stop' }];
-  const isThere = volume.kind === 'tagged' && postgres.state === 'stopped';
-  return isThere && isOutdated ? [{ kind: 'discard-data' }] : [];
+  const isDataPresent = volume.kind === 'tagged' && postgres.state === 'stopped';
+  return isDataPresent && isOutdated ? [{ kind: 'discard-data' }] : [];
 }
 
 /** Whether a restored copy is in place although the task needs the original data. */
@@ -143,19 +143,21 @@ function planRestoreActions(
   { id, ...order }: InPlaceRestoreRequest,
 ): readonly InstanceAction[] {
   const { postgres, marks, isSecluded } = facts;
-  const isThere = marks.restored === id;
+  const isDataPresent = marks.restored === id;
   switch (postgres.state) {
     case 'stopped':
-      if (isThere && facts.missed === id) return [];
+      if (isDataPresent && facts.missed === id) return [];
       return [
-        isThere ? { kind: 'start-restored', id } : { kind: 'restore', order: { id, ...order } },
+        isDataPresent
+          ? { kind: 'start-restored', id }
+          : { kind: 'restore', order: { id, ...order } },
       ];
     case 'primary':
-      return isThere && isSecluded ? planReconfiguration(facts) : [{ kind: 'stop' }];
+      return isDataPresent && isSecluded ? planReconfiguration(facts) : [{ kind: 'stop' }];
     case 'standby':
     case 'starting':
     case 'unknown':
-      return isThere && isSecluded ? [] : [{ kind: 'stop' }];
+      return isDataPresent && isSecluded ? [] : [{ kind: 'stop' }];
     case 'stopping':
       return [];
   }
@@ -166,7 +168,7 @@ function planRestoreActions(
  * because starting it could cause split-brain.
  */
 function planWithoutAssignment({ volume, marks, postgres }: LocalFacts): readonly InstanceAction[] {
-  const isWhole = !marks.isHalfRewound && marks.strayLsn === undefined;
-  const isStandby = postgres.state === 'stopped' && postgres.standbySignal && isWhole;
+  const isIntact = !marks.isHalfRewound && marks.strayLsn === undefined;
+  const isStandby = postgres.state === 'stopped' && postgres.standbySignal && isIntact;
   return volume.kind === 'tagged' && isStandby ? [{ kind: 'start-standby', upstream: null }] : [];
 }

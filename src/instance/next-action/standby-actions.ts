@@ -30,7 +30,7 @@ export function planStandbyActions(
 ): readonly InstanceAction[] {
   const { upstream: assigned } = task;
   const upstream =
-    streamingSource(assigned).address === facts.misledBy ? byName(assigned) : assigned;
+    streamingSource(assigned).address === facts.misledBy ? withoutAddress(assigned) : assigned;
   return [
     ...planRequestedReclone(facts, task, upstream),
     ...planForCurrentState(facts, task, upstream),
@@ -196,10 +196,10 @@ function planUpstreamChange(
   if (known === null || !isSameUpstream(known, upstream)) return [{ kind: 'follow', upstream }];
   const [from, to] = [streamingSource(known), streamingSource(upstream)];
   if (isOutOfReach && from.address !== undefined && from.address === to.address) {
-    return [{ kind: 'follow', upstream: byName(upstream), misledBy: from.address }];
+    return [{ kind: 'follow', upstream: withoutAddress(upstream), misledBy: from.address }];
   }
-  const isThere = to.address === undefined || to.address === from.address;
-  return isThere ? [] : [{ kind: 'follow', upstream }];
+  const isSameAddress = to.address === undefined || to.address === from.address;
+  return isSameAddress ? [] : [{ kind: 'follow', upstream }];
 }
 
 /**
@@ -216,7 +216,7 @@ function isSameUpstream(known: Upstream, upstream: Upstream): boolean {
 }
 
 /** Drops the fixed address, so that the host name is resolved for each connection. */
-function byName(upstream: Upstream): Upstream {
+function withoutAddress(upstream: Upstream): Upstream {
   if (upstream.through !== undefined) {
     const { address: _, ...source } = upstream.through;
     return { ...upstream, through: source };

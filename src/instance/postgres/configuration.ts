@@ -25,31 +25,31 @@ import { dataDirectory } from '../volume/volume';
 
 /** Writes the assigned settings, runs `use` to test them, and returns them on success. */
 export async function applyAssignedSettings(
-  performer: ActionDependencies<'archive' | 'environment' | 'machine' | 'state'>,
+  context: ActionDependencies<'archive' | 'environment' | 'machine' | 'state'>,
   use: () => Promise<void>,
 ): Promise<InstanceSettings> {
-  const { environment, machine, state } = performer;
+  const { environment, machine, state } = context;
   const settings = getAssignedSettings(state);
   const directory = dataDirectory(environment.dataVolume);
-  performer.archive.compression = settings.archive.compression;
+  context.archive.compression = settings.archive.compression;
   const limits = await loadPrimaryLimits(directory, environment.binDirectory);
   const text = renderSettings(settings, machine, limits);
   if (text !== state.values.refused?.text) {
-    await validateAndWriteSettings(performer, directory, text);
+    await validateAndWriteSettings(context, directory, text);
     state.set({ refused: null });
   }
   state.set({ heldBack: Object.keys(limitsRequiredByPrimary(settings, machine, limits)) });
-  await writeHba(directory, await renderAssignedHba(performer), use);
+  await writeHba(directory, await renderAssignedHba(context), use);
   return settings;
 }
 
 export async function reconfigurePostgres(
-  performer: ActionDependencies<'archive' | 'environment' | 'machine' | 'postgres' | 'state'>,
+  context: ActionDependencies<'archive' | 'environment' | 'machine' | 'postgres' | 'state'>,
 ): Promise<void> {
-  const { environment, postgres, state } = performer;
+  const { environment, postgres, state } = context;
   let settings: InstanceSettings;
   try {
-    settings = await applyAssignedSettings(performer, async () => {
+    settings = await applyAssignedSettings(context, async () => {
       if (acceptsConnections(postgres.report)) await checkHba(postgres.connection);
     });
   } catch (error) {
@@ -98,7 +98,7 @@ export async function startWithPreviousSettings(
   { starting, signal }: Start,
 ): Promise<void> {
   const directory = dataDirectory(environment.dataVolume);
-  const startRaised = async (): Promise<void> => {
+  const startWithRaisedLimits = async (): Promise<void> => {
     await raiseLimitsToMatchPrimary(
       directory,
       await loadPrimaryLimits(directory, environment.binDirectory),
@@ -106,7 +106,7 @@ export async function startWithPreviousSettings(
     await starting({ hasOtherSettings: true });
   };
   if (await hasFormerSettings(error, directory)) {
-    await startRaised();
+    await startWithRaisedLimits();
     return;
   }
   const isSuspect = error instanceof OperatingError && SETTINGS_FAILURE_CODES.includes(error.code);
@@ -120,7 +120,7 @@ export async function startWithPreviousSettings(
   const message = `${error.message}; the server is running with its previous settings`;
   state.set({ refused: { text, problem: { reason: 'SettingsRolledBack', message } } });
   try {
-    await startRaised();
+    await startWithRaisedLimits();
   } catch (failure) {
     // An abort only ends the wait. PostgreSQL keeps starting with the previous settings.
     if (signal.aborted) throw failure;
@@ -142,12 +142,12 @@ export const loadPrimaryLimits = async (
 
 /** Allows superuser logins from the operators' networks. */
 export async function allowSuperuserLogins(
-  performer: ActionDependencies<'environment' | 'postgres' | 'state'>,
+  context: ActionDependencies<'environment' | 'postgres' | 'state'>,
 ): Promise<void> {
-  const { environment, postgres, state } = performer;
+  const { environment, postgres, state } = context;
   state.set({ superusersFrom: await findOperatorNetworks(environment.operators) });
   const directory = dataDirectory(environment.dataVolume);
-  await writeHba(directory, await renderAssignedHba(performer), async () => {
+  await writeHba(directory, await renderAssignedHba(context), async () => {
     await postgres.reload();
   });
 }

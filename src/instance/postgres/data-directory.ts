@@ -112,11 +112,11 @@ export async function removeFallbackSettings(directory: string): Promise<void> {
  */
 export async function restoreSettings(directory: string): Promise<string | null> {
   const path = join(directory, SETTINGS_FILE);
-  const present = await readText(path);
+  const current = await readText(path);
   const kept = await readText(join(directory, KEPT_SETTINGS_FILE));
-  if (kept === null || present === kept) return null;
+  if (kept === null || current === kept) return null;
   await writeDurably(path, kept);
-  return present;
+  return current;
 }
 
 /** Raises the limits in a standby's settings to those of its primary. */
@@ -125,10 +125,10 @@ export async function raiseLimitsToMatchPrimary(
   primary: HotStandbyLimits,
 ): Promise<void> {
   const path = join(directory, SETTINGS_FILE);
-  const present = await readText(path);
-  if (present === null) return;
-  const raised = raiseToPrimaryLimits(primary, present);
-  if (raised !== present) await writeDurably(path, raised);
+  const current = await readText(path);
+  if (current === null) return;
+  const raised = raiseToPrimaryLimits(primary, current);
+  if (raised !== current) await writeDurably(path, raised);
 }
 
 /** Whether the server has ever been given settings. */

@@ -13,7 +13,7 @@ const POLL_MS = 1000;
  * Inspection is delayed by this long after a start or promotion, because other work has priority
  * then.
  */
-const SETTLES_MS = 5000;
+const INITIAL_DELAY_MS = 5000;
 const CHECK_INTERVAL_MS = 60_000;
 /** Shorter interval while a collation problem exists, so that the user soon sees it resolved. */
 const PROBLEM_CHECK_INTERVAL_MS = 10_000;
@@ -21,7 +21,7 @@ const PROBLEM_CHECK_INTERVAL_MS = 10_000;
  * The pause after an inspection is at least this multiple of its duration. This limits the load
  * when there are many databases or the machine is busy.
  */
-const SHARE = 10;
+const PAUSE_FACTOR = 10;
 
 export interface DatabaseInspectorOptions {
   readonly state: LocalState;
@@ -45,7 +45,7 @@ export class DatabaseInspector implements Worker {
     const { report } = this.#options.postgres;
     if (report.state !== this.#role) {
       this.#role = report.state;
-      this.#dueAtMs = performance.now() + SETTLES_MS;
+      this.#dueAtMs = performance.now() + INITIAL_DELAY_MS;
     }
     return report.state === 'primary' || (report.state === 'standby' && report.isWarm !== true);
   }
@@ -62,6 +62,6 @@ export class DatabaseInspector implements Worker {
     if (role !== this.#role) return;
     const nowMs = performance.now();
     const everyMs = contents.collations.length > 0 ? PROBLEM_CHECK_INTERVAL_MS : CHECK_INTERVAL_MS;
-    this.#dueAtMs = nowMs + Math.max(everyMs, SHARE * (nowMs - beganAtMs));
+    this.#dueAtMs = nowMs + Math.max(everyMs, PAUSE_FACTOR * (nowMs - beganAtMs));
   }
 }

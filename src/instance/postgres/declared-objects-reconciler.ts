@@ -73,15 +73,15 @@ export class DeclaredObjectsReconciler implements Worker {
     const { machine, secrets, state, log } = this.#options;
     const { roles = [], databases = [], logins = {} } = settings;
     if (roles.length + databases.length + Object.keys(logins).length === 0) return;
-    const own = await this.#ownPasswords(roles);
+    const own = await this.#readPasswordSecrets(roles);
     const passwordOf = (role: string, number?: number): string =>
       own.get(role) ?? deriveRolePassword(secrets.control, role, number);
-    const isLeftAlone = ({ name, passwordSecret }: RoleSpec): boolean =>
+    const shouldSkipPassword = ({ name, passwordSecret }: RoleSpec): boolean =>
       Object.hasOwn(logins, name) || (passwordSecret !== undefined && !own.has(name));
     const { done, ...declared } = await reconcileDeclaredObjects(machine, {
       // Skip passwords that were changed with `pgswarm password`, and passwords whose secret will
       // not be mounted until the container is replaced.
-      roles: roles.map((role) => (isLeftAlone(role) ? { ...role, password: 'none' } : role)),
+      roles: roles.map((role) => (shouldSkipPassword(role) ? { ...role, password: 'none' } : role)),
       databases,
       passwordOf,
     });
@@ -97,7 +97,7 @@ export class DeclaredObjectsReconciler implements Worker {
   }
 
   /** Passwords by role name, omitting roles whose secret is not yet mounted. */
-  async #ownPasswords(roles: readonly RoleSpec[]): Promise<ReadonlyMap<string, string>> {
+  async #readPasswordSecrets(roles: readonly RoleSpec[]): Promise<ReadonlyMap<string, string>> {
     const { secretsDirectory } = this.#options;
     const found = await Promise.all(
       roles

@@ -175,8 +175,8 @@ export class LocalPostgres {
    * null.
    */
   get silence(): Problem | null {
-    const words = this.#phase === 'running' ? this.#observer.silence : null;
-    return words === null ? null : explainQueryFailure(words);
+    const detail = this.#phase === 'running' ? this.#observer.silence : null;
+    return detail === null ? null : explainQueryFailure(detail);
   }
 
   /**
@@ -184,13 +184,13 @@ export class LocalPostgres {
    * reason is unknown.
    */
   get streamProblem(): Problem | null {
-    const words = this.#streamFailures.findPersistentError(
+    const detail = this.#streamFailures.findPersistentError(
       performance.now(),
       this.#observer.isStreaming,
     );
-    if (words === null) return null;
+    if (detail === null) return null;
     const { code, message } = explainFailure(
-      new OperatingError('transient', 'ProgramFailed', words),
+      new OperatingError('transient', 'ProgramFailed', detail),
       { attempted: 'could not stream WAL from the upstream', otherwise: 'NotStreaming' },
     ) as OperatingError;
     return { reason: code, message };
@@ -253,7 +253,7 @@ export class LocalPostgres {
     this.#fences.throwIfAnySince(fences);
     const delayMs = hasOtherSettings ? 0 : restartDelayMs(this.#crashes);
     await sleep(delayMs, undefined, { signal: abort });
-    await this.#provideTablespaces();
+    await this.#createMissingTablespaceDirectories();
     await killServerProcesses(directory);
     await removeStalePidFile(directory);
     await removeLeftOverSocketLock(address);
@@ -268,7 +268,7 @@ export class LocalPostgres {
     this.#isStopWanted = false;
     this.#messages.clear();
     this.#streamFailures.clear();
-    const onLog = (entry: LogEntry): void => this.#read(entry);
+    const onLog = (entry: LogEntry): void => this.#handleLogEntry(entry);
     const onMessage = (entry: LogEntry): void => {
       if (isStreamFailure(entry) || isStreamEnd(entry)) this.#observer.expectStreamEnd();
     };
@@ -283,10 +283,13 @@ export class LocalPostgres {
     this.#fences.throwIfAnySince(fences);
     if (!postmaster.hasExited) return;
     await this.#ended;
-    throw explainFailure(new OperatingError('transient', 'ProgramFailed', this.#messages.ofStart), {
-      attempted: 'could not start PostgreSQL',
-      otherwise: 'StartFailed',
-    });
+    throw explainFailure(
+      new OperatingError('transient', 'ProgramFailed', this.#messages.startupError),
+      {
+        attempted: 'could not start PostgreSQL',
+        otherwise: 'StartFailed',
+      },
+    );
   }
 
   /** Whether the server is stopped and its control data could not be read. */
@@ -300,20 +303,20 @@ export class LocalPostgres {
   }
 
   /** Creates missing tablespace directories, without which the server would exit again. */
-  async #provideTablespaces(): Promise<void> {
+  async #createMissingTablespaceDirectories(): Promise<void> {
     const { missingDirectories: wanted } = this.#messages;
     const [missing] = await createTablespaceDirectories(this.#options.directory, wanted);
     if (missing === undefined) return;
-    const words = `directory "${missing}" does not exist`;
-    throw explainFailure(new OperatingError('transient', 'ProgramFailed', words), {
+    const detail = `directory "${missing}" does not exist`;
+    throw explainFailure(new OperatingError('transient', 'ProgramFailed', detail), {
       attempted: 'could not replay CREATE TABLESPACE',
       otherwise: 'StartFailed',
     });
   }
 
   /** The log messages since the last start that explain why the server exited. */
-  get lastWords(): string {
-    return this.#messages.ofStart;
+  get exitLogMessages(): string {
+    return this.#messages.startupError;
   }
 
   /**
@@ -335,14 +338,14 @@ export class LocalPostgres {
     }
     this.#isStopWanted = true;
     const { report } = this;
-    if (report.state === 'primary') await this.#endSubscribers();
+    if (report.state === 'primary') await this.#disconnectSubscribers();
     this.#enter('stopping');
     if (report.state === 'primary') void this.#watchLastWrite(postmaster, report.lsn);
     await stopPostmaster(postmaster, limits, this.#options.log);
     await this.#ended;
   }
 
-  async #endSubscribers(): Promise<void> {
+  async #disconnectSubscribers(): Promise<void> {
     if (this.rare?.logicalSlots.some(({ active }) => active) !== true) return;
     await disconnectSubscribers(this.connection).catch((error: unknown) => {
       this.#options.log.info('Could not disconnect logical replication subscribers', {
@@ -538,18 +541,18 @@ export class LocalPostgres {
     // A failed start is reported as a persistent problem, not as an interruption.
     if (this.#readyAtMs === Infinity) return;
     const how = exit.signal === null ? `exit code ${exit.code ?? 0}` : `signal ${exit.signal}`;
-    const words = this.#messages.takeCrash() ?? how;
-    this.#options.onInterruption?.('Crashed', `exited unexpectedly: ${words}`);
+    const detail = this.#messages.takeCrash() ?? how;
+    this.#options.onInterruption?.('Crashed', `exited unexpectedly: ${detail}`);
   }
 
-  #read(entry: LogEntry): void {
+  #handleLogEntry(entry: LogEntry): void {
     const { severity, level, message, fields } = entry;
     const nowMs = performance.now();
     this.#messages.add(entry);
     this.subscriptionWords.add(entry, nowMs);
     if (isCrashRestartMessage(entry)) {
-      const words = this.#messages.takeCrash() ?? 'a server process crashed';
-      this.#options.onInterruption?.('SessionsEnded', `terminated all sessions: ${words}`);
+      const detail = this.#messages.takeCrash() ?? 'a server process crashed';
+      this.#options.onInterruption?.('SessionsEnded', `terminated all sessions: ${detail}`);
     }
     if (isStreamFailure(entry)) this.#streamFailures.add(message, nowMs);
     if (this.#repeated.has(entry, nowMs)) return;

@@ -30,7 +30,7 @@ const RECHECK_DELAY_MS = 1_000;
  * Subscription errors are reported only after this delay, which exceeds the interruption caused by
  * a change of primary on either side.
  */
-const LASTING_MS = 15_000;
+const ERROR_REPORT_DELAY_MS = 15_000;
 
 export interface LogicalReplicationReconcilerOptions {
   readonly cluster: string;
@@ -65,8 +65,8 @@ export class LogicalReplicationReconciler implements Worker {
   isEnabled(): boolean {
     const { state, postgres } = this.#options;
     const { assignment } = state.values;
-    const wanted = assignment?.settings.logical;
-    if (wanted === undefined) return false;
+    const desired = assignment?.settings.logical;
+    if (desired === undefined) return false;
     if (postgres.report.state === 'standby') return true;
     // A restored copy that has not been accepted must not consume the replication slots that the
     // original data uses.
@@ -83,14 +83,14 @@ export class LogicalReplicationReconciler implements Worker {
 
   async run(): Promise<void> {
     const { report } = this.#options.postgres;
-    const wanted = this.#options.state.values.assignment?.settings.logical;
-    if (wanted === undefined) return;
+    const desired = this.#options.state.values.assignment?.settings.logical;
+    if (desired === undefined) return;
     let pauseMs = RECONCILE_INTERVAL_MS;
-    if (report.state === 'standby') await this.#prepare(wanted, report.systemIdentifier);
+    if (report.state === 'standby') await this.#prepare(desired, report.systemIdentifier);
     if (report.state === 'primary') {
-      const isChanged = await this.#reconcile(wanted, report.systemIdentifier);
+      const isChanged = await this.#reconcile(desired, report.systemIdentifier);
       if (isChanged) pauseMs = RECHECK_DELAY_MS;
-      else if (this.#isNothingLeft(wanted)) pauseMs = Infinity;
+      else if (this.#hasNothingToReconcile(desired)) pauseMs = Infinity;
     }
     this.#dueAtMs = performance.now() + pauseMs;
   }
@@ -99,42 +99,42 @@ export class LogicalReplicationReconciler implements Worker {
    * Returns true if no publications or subscriptions are declared and no problem remains. This is
    * the case in most clusters, which then need no polling until the spec changes.
    */
-  #isNothingLeft({ publications, subscriptions }: LogicalSettings): boolean {
+  #hasNothingToReconcile({ publications, subscriptions }: LogicalSettings): boolean {
     const { logical } = this.#options.state.values;
     return publications.length + subscriptions.length === 0 && logical?.problem === null;
   }
 
   /** Writes the subscription passwords on a standby, because it may be promoted at any time. */
-  async #prepare(wanted: LogicalSettings, systemIdentifier: string): Promise<void> {
+  async #prepare(desired: LogicalSettings, systemIdentifier: string): Promise<void> {
     const { cluster, machine, state } = this.#options;
     // Results from an earlier term as primary would be stale after the next promotion.
     if (state.values.logical !== null) state.set({ logical: null });
-    const passwords = await this.#passwords(wanted);
+    const passwords = await this.#passwords(desired);
     const passwordOf = (secret: string): string | null => passwords.get(secret) ?? null;
     await writeSubscriptionPassfiles(
       { cluster, passfile: machine.passfile, systemIdentifier },
-      { subscriptions: wanted.subscriptions, passwordOf },
+      { subscriptions: desired.subscriptions, passwordOf },
     );
   }
 
   /** Returns whether anything was changed. */
-  async #reconcile(wanted: LogicalSettings, systemIdentifier: string): Promise<boolean> {
+  async #reconcile(desired: LogicalSettings, systemIdentifier: string): Promise<boolean> {
     const { machine, state, postgres, log } = this.#options;
     // pg_restore creates publications last, and fails if they already exist.
     const published =
-      wanted.publications.length > 0 && this.#options.isLoading()
+      desired.publications.length > 0 && this.#options.isLoading()
         ? {
             done: [],
             withoutIdentity: [],
             problems: ['publications are not reconciled while a dump is being loaded'],
           }
-        : await ensurePublications(machine, wanted.publications);
-    const passwords = await this.#passwords(wanted);
+        : await ensurePublications(machine, desired.publications);
+    const passwords = await this.#passwords(desired);
     const subscribed = await ensureSubscriptions(
       { ...this.#options, ...machine, address: machine, systemIdentifier },
       {
-        subscriptions: wanted.subscriptions,
-        isSynchronous: wanted.isSynchronous === true,
+        subscriptions: desired.subscriptions,
+        isSynchronous: desired.isSynchronous === true,
         passwordOf: (secret) => passwords.get(secret) ?? null,
         wordsOf: (name) => postgres.subscriptionWords.of(name, performance.now()),
       },
@@ -146,11 +146,11 @@ export class LogicalReplicationReconciler implements Worker {
     const subscriptions = this.#hideTransientProblems(subscribed.subscriptions);
     const tables = published.withoutIdentity;
     const withoutIdentity = { count: tables.length, names: tables.slice(0, LISTED_NAMES_MAX) };
-    state.set({ logical: { of: wanted, problem, subscriptions, withoutIdentity } });
+    state.set({ logical: { of: desired, problem, subscriptions, withoutIdentity } });
     return done.length > 0;
   }
 
-  /** Hides transient problems until they have lasted for `LASTING_MS`. */
+  /** Hides transient problems until they have lasted for `ERROR_REPORT_DELAY_MS`. */
   #hideTransientProblems(
     found: readonly SubscriptionCheckResult[],
   ): LogicalReplicationReport['subscriptions'] {
@@ -164,7 +164,7 @@ export class LogicalReplicationReconciler implements Worker {
     );
     return found.map(({ mayPass, ...each }) => {
       const sinceMs = this.#failingSince.get(keyOf({ mayPass, ...each })) ?? nowMs;
-      return mayPass && nowMs - sinceMs < LASTING_MS ? { ...each, problem: null } : each;
+      return mayPass && nowMs - sinceMs < ERROR_REPORT_DELAY_MS ? { ...each, problem: null } : each;
     });
   }
 

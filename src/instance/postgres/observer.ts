@@ -15,7 +15,7 @@ import { wakePostmaster, logStandbySnapshot, SlotSyncAccelerator } from './slot-
 
 const OBSERVE_EVERY_MS = 1000;
 /** Interval for slowly changing facts. Changes made by pgswarm trigger an immediate refresh. */
-const RARE_EVERY_MS = 3000;
+const DETAILS_INTERVAL_MS = 3000;
 /** Poll quickly for this long after a standby starts, to report promptly that it is streaming. */
 const SETTLING_MS = 5000;
 const SETTLING_POLL_MS = 10;
@@ -50,9 +50,9 @@ export class PostgresObserver {
   readonly #provision: () => InitialDatabase | null;
   readonly #slotCopies: SlotSyncAccelerator;
   #running: RunningServerReport | null = null;
-  #rare: ServerDetails | null = null;
-  #rareDueAtMs = 0;
-  #rareBeganAtMs = 0;
+  #details: ServerDetails | null = null;
+  #detailsDueAtMs = 0;
+  #detailsQueriedAtMs = 0;
   /** When the last reload is assumed to have reached all processes. */
   #reloadedAtMs = 0;
   /** The highest timeline observed since the server started. */
@@ -65,7 +65,7 @@ export class PostgresObserver {
   #lastNotified = '';
   #notifiedAtMs = -Infinity;
   /** The latest query error, and when the failures began. */
-  #silence: { readonly words: string; readonly sinceMs: number } | null = null;
+  #queryFailure: { readonly words: string; readonly sinceMs: number } | null = null;
   #streamEndsAtMs = -Infinity;
   #everyMs = OBSERVE_EVERY_MS;
   /**
@@ -94,12 +94,12 @@ export class PostgresObserver {
   }
 
   get rare(): ServerDetails | null {
-    return this.#rare;
+    return this.#details;
   }
 
   /** The latest error if polls have been failing for `SILENT_MS`, otherwise null. */
   get silence(): string | null {
-    const { words, sinceMs } = this.#silence ?? { words: null, sinceMs: Infinity };
+    const { words, sinceMs } = this.#queryFailure ?? { words: null, sinceMs: Infinity };
     return performance.now() - sinceMs < SILENT_MS ? null : words;
   }
 
@@ -118,7 +118,7 @@ export class PostgresObserver {
     this.#run = new AbortController();
     this.#beganAtMs = performance.now();
     this.#lastNotified = '';
-    this.#rareDueAtMs = 0;
+    this.#detailsDueAtMs = 0;
     this.#timeline = 0;
     this.#receivedLsn = null;
     this.#upstreamLsn = null;
@@ -130,55 +130,55 @@ export class PostgresObserver {
     this.#run.abort();
     this.#wake();
     this.connection.close();
-    this.#silence = null;
+    this.#queryFailure = null;
     this.#running = null;
-    this.#rare = null;
+    this.#details = null;
   }
 
   async observe(): Promise<void> {
     try {
-      const rare = performance.now() >= this.#rareDueAtMs ? await this.#observeRarely() : null;
-      const running = await observeServer(this.connection, this.#rare?.pendingRestart ?? []);
+      const rare = performance.now() >= this.#detailsDueAtMs ? await this.#observeDetails() : null;
+      const running = await observeServer(this.connection, this.#details?.pendingRestart ?? []);
       if (rare !== null) this.#slotCopies.accelerate(running, rare);
       // PostgreSQL loses the received timeline when the walreceiver exits, e.g. if the upstream
       // dies.
       this.#timeline = Math.max(this.#timeline, running.timeline);
-      const { freeBytes, connections } = this.#rare ?? {};
-      const seen = {
+      const { freeBytes, connections } = this.#details ?? {};
+      const observed = {
         ...running,
         ...(freeBytes === undefined ? {} : { freeBytes }),
         ...(connections === undefined ? {} : { connections }),
       };
       this.#running = {
-        ...seen,
+        ...observed,
         timeline: this.#timeline,
         ...this.#trackStandbyLsns(running),
         ...this.#providedOn(running),
       };
-      this.#silence = null;
+      this.#queryFailure = null;
       if (!this.#shouldNotify()) return;
     } catch (error) {
-      this.#silence = {
+      this.#queryFailure = {
         words: errorMessage(error),
-        sinceMs: this.#silence?.sinceMs ?? performance.now(),
+        sinceMs: this.#queryFailure?.sinceMs ?? performance.now(),
       };
       if (this.#running !== null && !this.#run.signal.aborted) {
         this.#log.warn('Could not query PostgreSQL', { error: errorMessage(error) });
       }
       this.#running = null;
       this.#lastNotified = '';
-      this.#rareDueAtMs = 0;
+      this.#detailsDueAtMs = 0;
     }
     this.#onChange();
   }
 
-  async #observeRarely(): Promise<ServerDetails> {
+  async #observeDetails(): Promise<ServerDetails> {
     const beganAtMs = performance.now();
     // Set before the query, so that a concurrent reload can schedule an earlier refresh.
-    this.#rareDueAtMs = beganAtMs + RARE_EVERY_MS;
+    this.#detailsDueAtMs = beganAtMs + DETAILS_INTERVAL_MS;
     const rare = await observeServerDetails(this.connection, this.#directory, this.#provision());
-    this.#rare = rare;
-    this.#rareBeganAtMs = beganAtMs;
+    this.#details = rare;
+    this.#detailsQueriedAtMs = beganAtMs;
     return rare;
   }
 
@@ -186,11 +186,11 @@ export class PostgresObserver {
    * Rate-limits notifications for unchanged results, which would be expensive during fast polling.
    */
   #shouldNotify(): boolean {
-    const told = JSON.stringify([this.#running, this.#rare, this.hasSeenReload]);
+    const fingerprint = JSON.stringify([this.#running, this.#details, this.hasSeenReload]);
     const nowMs = performance.now();
-    if (told === this.#lastNotified && nowMs - this.#notifiedAtMs < OBSERVE_EVERY_MS / 2)
+    if (fingerprint === this.#lastNotified && nowMs - this.#notifiedAtMs < OBSERVE_EVERY_MS / 2)
       return false;
-    this.#lastNotified = told;
+    this.#lastNotified = fingerprint;
     this.#notifiedAtMs = nowMs;
     return true;
   }
@@ -210,20 +210,20 @@ export class PostgresObserver {
   }
 
   #providedOn({ state }: RunningServerReport): Pick<PrimaryReport, 'isProvided'> | null {
-    const isProvided = this.#rare?.isProvided;
+    const isProvided = this.#details?.isProvided;
     return state !== 'primary' || isProvided === undefined ? null : { isProvided };
   }
 
   /** Refreshes all observations, including those that are normally polled less often. */
   async observeAll(): Promise<void> {
-    this.#rareDueAtMs = 0;
+    this.#detailsDueAtMs = 0;
     await this.observe();
   }
 
   /** Schedules a full observation for when a reload has taken effect. */
   expectReload(): void {
     this.#reloadedAtMs = performance.now() + RELOAD_SETTLES_MS;
-    this.#rareDueAtMs = this.#reloadedAtMs;
+    this.#detailsDueAtMs = this.#reloadedAtMs;
     this.#wake();
   }
 
@@ -235,7 +235,7 @@ export class PostgresObserver {
 
   /** Whether the server details have been refreshed since the last reload. */
   get hasSeenReload(): boolean {
-    return this.#rareBeganAtMs >= this.#reloadedAtMs;
+    return this.#detailsQueriedAtMs >= this.#reloadedAtMs;
   }
 
   async #observeUntilEnded(ended: AbortSignal): Promise<void> {

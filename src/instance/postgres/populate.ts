@@ -25,11 +25,11 @@ import { type DataDirectoryCommitter, type CloneRequest } from '../rejoin/reclon
 import { createStagingDirectory, commitStagingDirectory, openVolume } from '../volume/volume';
 
 export async function cloneFromUpstream(
-  performer: ActionDependencies<'environment' | 'machine' | 'postgres' | 'secrets' | 'state'>,
+  context: ActionDependencies<'environment' | 'machine' | 'postgres' | 'secrets' | 'state'>,
   { from, because = '', commit }: CloneRequest,
   signal: AbortSignal,
 ): Promise<void> {
-  const { machine, secrets, state } = performer;
+  const { machine, secrets, state } = context;
   const inspectUpstream = async (): Promise<readonly string[]> => {
     await prepareUpstream(from, secrets.replication);
     return await listUpstreamTablespaces(from, secrets.replication);
@@ -39,31 +39,31 @@ export async function cloneFromUpstream(
     throw explainFailure(error, { attempted, otherwise: 'CloneFailed' });
   });
   const write = async (options: NewDataDirectoryOptions): Promise<void> => {
-    const onProgress = (words: string): void =>
-      options.onProgress(because === '' ? words : `${words}: ${because}`);
+    const onProgress = (progress: string): void =>
+      options.onProgress(because === '' ? progress : `${progress}: ${because}`);
     await cloneDirectory(from, tablespaces, { ...options, onProgress });
     await writeUpstreamConfig(options.directory, from, machine);
     await writeStandbySignal(options.directory);
   };
-  await populateDataDirectory(performer, signal, write, commit);
+  await populateDataDirectory(context, signal, write, commit);
   state.set({ upstream: from });
 }
 
 /** Fails early, because data created with the wrong major version would have to be discarded. */
-function requireVersion(wanted: number | undefined, present: number): void {
-  if (wanted === undefined || wanted === present) return;
-  const text = `spec.postgres.version requires PostgreSQL ${wanted}, but this image contains PostgreSQL ${present}. Build a matching image (pgswarm image build --postgres ${wanted}) and set it in spec.image`;
+function requireVersion(required: number | undefined, installed: number): void {
+  if (required === undefined || required === installed) return;
+  const text = `spec.postgres.version requires PostgreSQL ${required}, but this image contains PostgreSQL ${installed}. Build a matching image (pgswarm image build --postgres ${required}) and set it in spec.image`;
   throw new OperatingError('refused', 'VersionMismatch', text);
 }
 
 /** Populates a staging directory, which remains disposable until `commit`. */
 export async function populateDataDirectory(
-  performer: ActionDependencies<'environment' | 'machine' | 'postgres' | 'state'>,
+  context: ActionDependencies<'environment' | 'machine' | 'postgres' | 'state'>,
   signal: AbortSignal,
   write: (options: NewDataDirectoryOptions) => Promise<void>,
   commit: DataDirectoryCommitter,
 ): Promise<void> {
-  const { environment, machine, postgres, state } = performer;
+  const { environment, machine, postgres, state } = context;
   const { binDirectory, dataVolume, cluster, server } = environment;
   const settings = getAssignedSettings(state);
   requireVersion(settings.version, machine.majorVersion);
@@ -80,7 +80,7 @@ export async function populateDataDirectory(
     await removeFallbackSettings(directory);
     await writeHba(
       directory,
-      await renderAssignedHba(performer),
+      await renderAssignedHba(context),
       async () => await Promise.resolve(),
     );
     const { systemIdentifier } = await readControlData(directory, binDirectory);

@@ -24,8 +24,8 @@ export class RepeatedMessageFilter {
     const backend = fields['backend'] ?? '';
     if (backend !== 'startup' && !isStreamFailure(entry)) return false;
     const key = `${backend} ${level} ${message}`;
-    const saidAtMs = this.#loggedAtMs.get(key);
-    if (saidAtMs !== undefined && nowMs - saidAtMs < SILENCE_MS) return true;
+    const loggedAtMs = this.#loggedAtMs.get(key);
+    if (loggedAtMs !== undefined && nowMs - loggedAtMs < SILENCE_MS) return true;
     this.#loggedAtMs.delete(key);
     this.#loggedAtMs.set(key, nowMs);
     const [oldest] = this.#loggedAtMs.keys();

@@ -36,22 +36,22 @@ export async function reconcileRoles({ machine, secrets, state }: RoleDependenci
     // `logins` setting instead.
     const isChanged = Object.hasOwn(settings.logins ?? {}, owner);
     const passwords = { replication, owner: isChanged ? null : secrets.owner };
-    const seen = await ensureRoles(connection, { owner, database, passwords, endpoints });
-    state.set({ rolesEnsured: settings, isPasswordChanged: seen.isPasswordChanged });
+    const result = await ensureRoles(connection, { owner, database, passwords, endpoints });
+    state.set({ rolesEnsured: settings, isPasswordChanged: result.isPasswordChanged });
   } finally {
     connection.close();
   }
 }
 
 export function createRolesWorker(
-  provided: RoleDependencies & { readonly postgres: LocalPostgres },
+  dependencies: RoleDependencies & { readonly postgres: LocalPostgres },
 ): Worker {
-  const { state, postgres } = provided;
+  const { state, postgres } = dependencies;
   return {
     name: 'roles',
     intervalMs: RECONCILE_INTERVAL_MS,
     maxBackoffMs: RECONCILE_INTERVAL_MS,
     isEnabled: () => postgres.report.state === 'primary' && state.values.rolesEnsured !== null,
-    run: () => reconcileRoles(provided),
+    run: () => reconcileRoles(dependencies),
   };
 }

@@ -52,7 +52,7 @@ export class FailureLogCollector {
    * `create_tablespace_directories`).
    */
   get missingDirectories(): readonly string[] {
-    return this.#sinceStart.flatMap((words) => MISSING_DIRECTORY.exec(words)?.[1] ?? []);
+    return this.#sinceStart.flatMap((line) => MISSING_DIRECTORY.exec(line)?.[1] ?? []);
   }
 
   /** Returns and clears the message about the crashed process. Null if there was no crash. */
@@ -63,7 +63,7 @@ export class FailureLogCollector {
   }
 
   /** The cause of a failed start. */
-  get ofStart(): string {
+  get startupError(): string {
     return this.#sinceStart.join('; ') || 'PostgreSQL exited without logging an error';
   }
 }

@@ -30,7 +30,7 @@ export class SlotSyncAccelerator {
   readonly #options: SlotSyncAcceleratorOptions;
   #slots = '';
   #untilMs = -Infinity;
-  #isAsking = false;
+  #isQueryRunning = false;
 
   constructor(options: SlotSyncAcceleratorOptions) {
     this.#options = options;
@@ -45,19 +45,20 @@ export class SlotSyncAccelerator {
       this.#slots = '';
       if (slotCopier != null) wake(slotCopier);
       const hasUpstream = running.receiver?.status === 'streaming';
-      if (lacksSlotCopier === true && hasUpstream) this.#ask(this.#options.connect);
+      if (lacksSlotCopier === true && hasUpstream) this.#runInBackground(this.#options.connect);
       return;
     }
     const slots = logicalSlots.flatMap(({ name, failover }) => (failover ? [name] : [])).join(' ');
     if (slots !== this.#slots) this.#untilMs = performance.now() + ACCELERATION_PERIOD_MS;
     this.#slots = slots;
-    if (slots !== '' && performance.now() <= this.#untilMs) this.#ask(this.#options.logSnapshot);
+    if (slots !== '' && performance.now() <= this.#untilMs)
+      this.#runInBackground(this.#options.logSnapshot);
   }
 
-  #ask(what: () => Promise<void>): void {
-    if (this.#isAsking) return;
-    this.#isAsking = true;
-    void what().finally(() => (this.#isAsking = false));
+  #runInBackground(query: () => Promise<void>): void {
+    if (this.#isQueryRunning) return;
+    this.#isQueryRunning = true;
+    void query().finally(() => (this.#isQueryRunning = false));
   }
 }
 

@@ -37,7 +37,7 @@ const STUCK_POLL_MS = 200;
  * Creates directories for all of the upstream's tablespaces at once, because later WAL may refer to
  * other tablespaces that are also missing.
  */
-async function provideTablespacesOf(
+async function createUpstreamTablespaceDirectories(
   { environment, secrets, log }: ActionDependencies<'environment' | 'log' | 'secrets'>,
   upstream: Upstream,
 ): Promise<void> {
@@ -70,7 +70,7 @@ async function fetchTimelineHistory(
 }
 
 export async function startStandby(
-  performer: ActionDependencies<
+  context: ActionDependencies<
     | 'archive'
     | 'backups'
     | 'environment'
@@ -85,17 +85,17 @@ export async function startStandby(
   { upstream, isAligned }: Extract<InstanceAction, { kind: 'start-standby' }>,
   signal: AbortSignal,
 ): Promise<void> {
-  const { environment, postgres, state } = performer;
-  const noted =
-    isAligned === true && upstream !== null ? fetchTimelineHistory(performer, upstream) : undefined;
-  if (upstream !== null) await configureUpstream(performer, upstream);
+  const { environment, postgres, state } = context;
+  const historyFetched =
+    isAligned === true && upstream !== null ? fetchTimelineHistory(context, upstream) : undefined;
+  if (upstream !== null) await configureUpstream(context, upstream);
   await writeStandbySignal(dataDirectory(environment.dataVolume));
   const known =
     upstream === null ? null : clearComparisonResult(getRejoinState(state.values.rejoin, upstream));
   state.set({ rejoin: known !== null && hasRejoinFindings(known) ? known : null });
-  if (isAligned !== true && !(await verifyWalBeforeStandbyStart(performer, upstream, signal)))
-    return;
-  if (upstream !== null && postgres.lacksDirectory) await provideTablespacesOf(performer, upstream);
+  if (isAligned !== true && !(await verifyWalBeforeStandbyStart(context, upstream, signal))) return;
+  if (upstream !== null && postgres.lacksDirectory)
+    await createUpstreamTablespaceDirectories(context, upstream);
   // Earlier failures do not apply to this start.
   postgres.forgetStreamFailures();
   const stuck = new AbortController();
@@ -103,8 +103,8 @@ export async function startStandby(
     if (postgres.streamProblem !== null) stuck.abort();
   }, STUCK_POLL_MS);
   try {
-    await startPostgres(performer, AbortSignal.any([signal, stuck.signal]), {
-      ...(noted === undefined ? {} : { beforehand: noted }),
+    await startPostgres(context, AbortSignal.any([signal, stuck.signal]), {
+      ...(historyFetched === undefined ? {} : { beforehand: historyFetched }),
     });
   } catch (error) {
     if (stuck.signal.aborted && !signal.aborted) return;
@@ -124,7 +124,7 @@ export async function startStandby(
  * Rejected settings are retried and reported once the server is running.
  */
 export async function startPostgres(
-  performer: ActionDependencies<
+  context: ActionDependencies<
     'archive' | 'backups' | 'environment' | 'log' | 'machine' | 'postgres' | 'room' | 'state'
   >,
   signal: AbortSignal,
@@ -133,16 +133,16 @@ export async function startPostgres(
     ...options
   }: { readonly isSecluded?: boolean; readonly beforehand?: Promise<void> } = {},
 ): Promise<void> {
-  const { environment, postgres, archive, state } = performer;
-  await performer.room.beforeStart();
-  await openArchive(performer);
+  const { environment, postgres, archive, state } = context;
+  await context.room.beforeStart();
+  await openArchive(context);
   archive.withhold(false);
   const directory = dataDirectory(environment.dataVolume);
   const isPrimary = options.isSecluded !== true && !(await hasStandbySignal(directory));
   const { task } = state.values.assignment ?? {};
   const isAboutToChange = task?.kind === 'standby' && task.isRoleChanging === true;
   await writeRecoveryConfig(directory, { isPrimary, isAboutToChange });
-  await clearStaleTimelineWal(performer);
+  await clearStaleTimelineWal(context);
   const starting = async (how = {}): Promise<void> => {
     await beforehand;
     await postgres.start(signal, { ...options, ...how });
@@ -164,11 +164,11 @@ export async function startPostgres(
   state.noteRestart();
   try {
     if (state.values.assignment === null) await starting();
-    else state.set({ settingsApplied: await applyAssignedSettings(performer, starting) });
+    else state.set({ settingsApplied: await applyAssignedSettings(context, starting) });
   } catch (error) {
     // The previous settings would let clients connect to a copy that must stay isolated.
     if (options.isSecluded === true) throw error;
-    await startWithPreviousSettings(performer, error, { starting, signal });
+    await startWithPreviousSettings(context, error, { starting, signal });
   }
   await saveFallbackSettings(directory);
 }

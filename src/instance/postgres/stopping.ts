@@ -61,7 +61,7 @@ async function stopsBy(
  */
 export class FencingTracker {
   #count = 0;
-  #underWay = 0;
+  #inProgress = 0;
 
   get count(): number {
     return this.#count;
@@ -69,16 +69,16 @@ export class FencingTracker {
 
   async during(fence: () => Promise<void>): Promise<void> {
     this.#count += 1;
-    this.#underWay += 1;
+    this.#inProgress += 1;
     try {
       await fence();
     } finally {
-      this.#underWay -= 1;
+      this.#inProgress -= 1;
     }
   }
 
   throwIfAnySince(count: number): void {
-    if (count === this.#count && this.#underWay === 0) return;
+    if (count === this.#count && this.#inProgress === 0) return;
     const message = 'the operation was aborted because PostgreSQL was fenced';
     throw new OperatingError('stale', 'Fenced', message);
   }

@@ -28,7 +28,7 @@ export interface SuperuserAccessOptions {
 export class SuperuserAccess {
   readonly #options: SuperuserAccessOptions;
   /** Updates pg_hba.conf to allow the login. */
-  #admit: () => Promise<void> = async () => {
+  #updateHba: () => Promise<void> = async () => {
     await Promise.resolve();
   };
 
@@ -36,30 +36,30 @@ export class SuperuserAccess {
     this.#options = options;
   }
 
-  setHbaUpdater(admit: () => Promise<void>): void {
-    this.#admit = admit;
+  setHbaUpdater(updateHba: () => Promise<void>): void {
+    this.#updateHba = updateHba;
   }
 
   async open({ id, by }: SuperuserLoginRequest): Promise<void> {
     const { address, secrets, log } = this.#options;
     const connection = new LocalConnection(address);
-    const ask = async (text: string): Promise<readonly object[]> =>
+    const query = async (text: string): Promise<readonly object[]> =>
       await connection.query(text, { timeoutMs: TIMEOUT_MS });
     try {
-      if ((await ask('select where pg_is_in_recovery()')).length > 0) {
+      if ((await query('select where pg_is_in_recovery()')).length > 0) {
         const message = 'This server is a standby. Only the primary can grant a superuser login.';
         throw new OperatingError('transient', 'NotPrimary', message);
       }
-      const isThere = await ask(`select from pg_roles where rolname = '${SUPERUSER_ROLE}'`);
+      const existingRoles = await query(`select from pg_roles where rolname = '${SUPERUSER_ROLE}'`);
       const verifier = scramVerifier(deriveSuperuserPassword(secrets.control, id));
-      const [end] = (await ask("select (now() + interval '10 min')::text as at")) as [
+      const [end] = (await query("select (now() + interval '10 min')::text as at")) as [
         { readonly at: string },
       ];
-      await ask(
-        `${isThere.length > 0 ? 'alter' : 'create'} role ${SUPERUSER_ROLE} superuser login
+      await query(
+        `${existingRoles.length > 0 ? 'alter' : 'create'} role ${SUPERUSER_ROLE} superuser login
           connection limit -1 password '${verifier}' valid until '${end.at}'`,
       );
-      await this.#admit();
+      await this.#updateHba();
       log.warn('Granted a temporary superuser login, valid for ten minutes', { by });
     } finally {
       connection.close();

@@ -55,7 +55,7 @@ export class WalConsistencyMonitor implements Worker {
   readonly #options: WalConsistencyMonitorOptions;
   #comparedAtMs = -Infinity;
   #before: { readonly replayedLsn: Lsn; readonly isStreaming: boolean } | null = null;
-  #unproven: UnverifiedPage | null = null;
+  #unverifiedPage: UnverifiedPage | null = null;
 
   constructor(options: WalConsistencyMonitorOptions) {
     this.#options = options;
@@ -66,7 +66,7 @@ export class WalConsistencyMonitor implements Worker {
    */
   async begin(own: StandbyWal | null): Promise<void> {
     const page = own === null ? null : await readLastWalPage(own.wal, own.timeline, null);
-    this.#unproven =
+    this.#unverifiedPage =
       own === null || page === null
         ? null
         : { own, page, replayedLsn: null, isStreamedOver: false };
@@ -100,11 +100,11 @@ export class WalConsistencyMonitor implements Worker {
   }
 
   #noteReplay({ receiver, replayedLsn }: StandbyReport): void {
-    if (this.#unproven === null || this.#unproven.isStreamedOver) return;
-    this.#unproven =
+    if (this.#unverifiedPage === null || this.#unverifiedPage.isStreamedOver) return;
+    this.#unverifiedPage =
       receiver === null
-        ? { ...this.#unproven, replayedLsn }
-        : { ...this.#unproven, isStreamedOver: true };
+        ? { ...this.#unverifiedPage, replayedLsn }
+        : { ...this.#unverifiedPage, isStreamedOver: true };
   }
 
   #isDue(report: StandbyReport): boolean {
@@ -127,10 +127,10 @@ export class WalConsistencyMonitor implements Worker {
     const { segmentBytes } = await readControlFields(directory, binDirectory);
     const history = parseTimelineHistory((await readText(join(path, historyFile(timeline)))) ?? '');
     const own = { wal: { path, segmentBytes: Number(segmentBytes) }, timeline, history };
-    const followed = await loadUpstreamContext(upstream, secrets.replication);
+    const upstreamContext = await loadUpstreamContext(upstream, secrets.replication);
     const strayLsn =
-      (await this.#strayAtStart(followed)) ??
-      (await findWalMismatchBefore(replayedLsn, own, followed));
+      (await this.#strayAtStart(upstreamContext)) ??
+      (await findWalMismatchBefore(replayedLsn, own, upstreamContext));
     // The server may have been stopped or promoted during the comparison.
     if (strayLsn === null || this.#options.postgres.report.state !== 'standby') return;
     log.warn('This standby has replayed WAL that its upstream never wrote', {
@@ -141,12 +141,12 @@ export class WalConsistencyMonitor implements Worker {
     state.set({ marks: await readVolumeMarkers(dataVolume) });
   }
 
-  async #strayAtStart(followed: UpstreamContext): Promise<Lsn | null> {
-    const unproven = this.#unproven;
-    if (unproven === null || unproven.replayedLsn === null) return null;
-    const { page, replayedLsn, own } = unproven;
-    const strayLsn = await findWalMismatchInPage(page, replayedLsn, own, followed);
-    this.#unproven = null;
+  async #strayAtStart(upstreamContext: UpstreamContext): Promise<Lsn | null> {
+    const unverifiedPage = this.#unverifiedPage;
+    if (unverifiedPage === null || unverifiedPage.replayedLsn === null) return null;
+    const { page, replayedLsn, own } = unverifiedPage;
+    const strayLsn = await findWalMismatchInPage(page, replayedLsn, own, upstreamContext);
+    this.#unverifiedPage = null;
     return strayLsn;
   }
 }

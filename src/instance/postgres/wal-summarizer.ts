@@ -40,7 +40,7 @@ export class WalSummarizerController implements Worker {
   readonly #options: WalSummarizerControllerOptions;
   #isPromoting = false;
   #before: WalSummarizerState | null = null;
-  #staying: NodeJS.Timeout | null = null;
+  #wakeTimer: NodeJS.Timeout | null = null;
 
   constructor(options: WalSummarizerControllerOptions) {
     this.#options = options;
@@ -48,25 +48,25 @@ export class WalSummarizerController implements Worker {
 
   /** Keeps waking the summarizer before a possible promotion, so that its backlog stays small. */
   async stayAwake(isWanted: boolean): Promise<void> {
-    this.#letSleep();
+    this.#stopWaking();
     if (!isWanted || !this.#hasSummaries) return;
     const { pid } = await this.#queryStatus();
     const untilMs = performance.now() + STAY_AWAKE_MAX_MS;
-    this.#staying = setInterval(() => {
+    this.#wakeTimer = setInterval(() => {
       if (performance.now() < untilMs) wake(pid);
-      else this.#letSleep();
+      else this.#stopWaking();
     }, STAY_AWAKE_EVERY_MS).unref();
   }
 
-  #letSleep(): void {
-    if (this.#staying !== null) clearInterval(this.#staying);
-    this.#staying = null;
+  #stopWaking(): void {
+    if (this.#wakeTimer !== null) clearInterval(this.#wakeTimer);
+    this.#wakeTimer = null;
   }
 
   /** Keeps waking the summarizer during a promotion, or disables it if it cannot catch up. */
   async whilePromoting(promote: () => Promise<void>): Promise<void> {
     this.#isPromoting = true;
-    this.#letSleep();
+    this.#stopWaking();
     const pid = await this.#prepare().catch((error: unknown) => {
       this.#options.log.warn('Could not query the WAL summarizer', { error: errorMessage(error) });
       return null;

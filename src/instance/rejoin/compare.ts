@@ -40,14 +40,12 @@ const MISSING_SEGMENT = /requested WAL segment ([0-9A-F]{24})/;
 
 /** Runs the comparison and stores the result, which determines the rejoin method. */
 export async function runUpstreamComparison(
-  performer: ActionDependencies<
-    'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'
-  >,
+  context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'>,
   { upstream, suspicion }: Extract<InstanceAction, { kind: 'compare' }>,
   signal: AbortSignal,
 ): Promise<void> {
-  const { state } = performer;
-  const standing = await compareWithUpstream(performer, upstream, suspicion, signal);
+  const { state } = context;
+  const standing = await compareWithUpstream(context, upstream, suspicion, signal);
   const before = getRejoinState(state.values.rejoin, upstream);
   state.set({ rejoin: applyComparisonResult({ ...before, suspicion }, standing) });
 }
@@ -57,33 +55,31 @@ export async function runUpstreamComparison(
  * is fixed. Throws if the upstream is unreachable or not yet primary.
  */
 export async function compareWithUpstream(
-  performer: ActionDependencies<
-    'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'
-  >,
+  context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'>,
   upstream: Upstream,
   suspicion: string | null,
   signal: AbortSignal,
 ): Promise<UpstreamComparison> {
-  const { postgres, secrets } = performer;
-  const look = async (): Promise<UpstreamTimelineInfo> =>
+  const { postgres, secrets } = context;
+  const queryUpstream = async (): Promise<UpstreamTimelineInfo> =>
     await unlessAborted(signal, queryUpstreamOrExplain(upstream, secrets.replication));
-  const before = await look();
+  const before = await queryUpstream();
   const isStopped = postgres.report.state === 'stopped';
   if (!isStopped) await postgres.stop(STOP_LIMITS);
-  const own = await readLocalWal(performer);
-  const seen = isStopped ? before : await look();
+  const own = await readLocalWal(context);
+  const seen = isStopped ? before : await queryUpstream();
   const fork = findForkPoint(own, seen);
   if (fork === 'unrelated') throw noCommonTimelineError(upstream);
-  const strayLsn = await detectStrayWal(performer, own, {
+  const strayLsn = await detectStrayWal(context, own, {
     upstream,
     password: secrets.replication,
     seen,
   });
   if (strayLsn !== null) return { kind: 'stray', fromLsn: strayLsn };
   if (fork === 'endless') assertNotAhead(own, seen, upstream);
-  else if (await extendsPastFork(performer, own, fork, signal)) {
+  else if (await extendsPastFork(context, own, fork, signal)) {
     return { kind: 'diverged', fork };
-  } else await recordNoDataLoss(performer);
+  } else await recordNoDataLoss(context);
   const segment = MISSING_SEGMENT.exec(suspicion ?? '')?.[1];
   if (segment === undefined || (await upstreamHasSegment(upstream, secrets.replication, segment))) {
     return { kind: 'aligned' };
@@ -96,17 +92,17 @@ export async function compareWithUpstream(
  * there is none or the comparison is not possible.
  */
 export async function detectStrayWal(
-  performer: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'state'>,
+  context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'state'>,
   { control, ...lineage }: LocalWal,
-  followed: UpstreamContext,
+  upstreamContext: UpstreamContext,
 ): Promise<Lsn | null> {
-  const { log, postgres, state } = performer;
-  const { dataVolume } = performer.environment;
+  const { log, postgres, state } = context;
+  const { dataVolume } = context.environment;
   if (postgres.report.state !== 'stopped' || !postgres.report.standbySignal) return null;
   if (await hasBackupLabel(dataDirectory(dataVolume))) return null;
   try {
-    const own = { ...lineage, wal: await getWalDirectory(performer) };
-    const strayLsn = await findWalMismatchBefore(control.endLsn, own, followed);
+    const own = { ...lineage, wal: await getWalDirectory(context) };
+    const strayLsn = await findWalMismatchBefore(control.endLsn, own, upstreamContext);
     if (strayLsn === null) return null;
     await markStrayWal(dataVolume, strayLsn);
     state.set({ marks: await readVolumeMarkers(dataVolume) });
@@ -172,7 +168,7 @@ export async function createWalDumpSource(
  * was shut down cleanly.
  */
 async function extendsPastFork(
-  performer: ActionDependencies<'environment'>,
+  context: ActionDependencies<'environment'>,
   own: LocalWal,
   fork: ForkPoint,
   signal: AbortSignal,
@@ -180,7 +176,7 @@ async function extendsPastFork(
   const { timeline, control } = own;
   if (timeline !== fork.timeline || compareLsn(control.endLsn, fork.endLsn) > 0) return true;
   if (control.clusterState === 'shut down') return false;
-  const source = await createWalDumpSource(performer, own, signal);
+  const source = await createWalDumpSource(context, own, signal);
   const { ends } = await summarizeDivergedWal(rangesAfterFork(own, fork), {
     ...source,
     recordsMax: 1,

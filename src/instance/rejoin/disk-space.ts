@@ -20,17 +20,17 @@ const MEGABYTE = 1024 * 1024;
 /** Throws, with the sizes and a hint, if there is not enough free space. */
 export async function requireDataVolumeSpace(
   volume: string,
-  wanted: DataVolumeSpaceRequirement,
+  requirement: DataVolumeSpaceRequirement,
 ): Promise<void> {
   const { bavail, bsize } = await statfs(volume);
   const freeBytes = bavail * bsize;
-  const neededBytes = wanted.bytes + SPARE_BYTES;
+  const neededBytes = requirement.bytes + SPARE_BYTES;
   if (freeBytes >= neededBytes) return;
   const message =
-    `${wanted.what}: not enough disk space on the data volume ` +
+    `${requirement.what}: not enough disk space on the data volume ` +
     `(about ${megabytes(neededBytes)} MB required, ${megabytes(freeBytes)} MB free). ` +
-    `Nothing was changed. ${wanted.advice}`;
-  throw new OperatingError('refused', wanted.reason, message);
+    `Nothing was changed. ${requirement.advice}`;
+  throw new OperatingError('refused', requirement.reason, message);
 }
 
 /**

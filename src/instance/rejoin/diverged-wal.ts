@@ -50,12 +50,12 @@ export interface SaveDivergedWalOptions {
  */
 export async function saveDivergedWal(options: SaveDivergedWalOptions): Promise<Divergence | null> {
   const { volume, own, fork, source, term, now } = options;
-  const beyond = await summarizeDivergedWal(rangesAfterFork(own, fork), source);
-  if (beyond.isWhole && beyond.commits + beyond.prepared === 0) return null;
+  const summary = await summarizeDivergedWal(rangesAfterFork(own, fork), source);
+  if (summary.isWhole && summary.commits + summary.prepared === 0) return null;
   const known = await readLatestDivergence(volume);
-  if (known !== null && isSame(known, fork, beyond)) return known;
+  if (known !== null && isSame(known, fork, summary)) return known;
   const toLsn =
-    maxLsn([own.control.endLsn, ...beyond.ends.map(({ endLsn }) => endLsn)]) ?? fork.endLsn;
+    maxLsn([own.control.endLsn, ...summary.ends.map(({ endLsn }) => endLsn)]) ?? fork.endLsn;
   const name = `${stamp(now)}-tl${fork.timeline}-${fork.endLsn.replace('/', '-')}`;
   const divergence: Divergence = {
     term,
@@ -63,12 +63,12 @@ export async function saveDivergedWal(options: SaveDivergedWalOptions): Promise<
     fromLsn: fork.endLsn,
     toLsn,
     bytes: lagBytes(toLsn, fork.endLsn),
-    transactions: beyond.commits,
-    firstCommitAt: beyond.firstCommitAt,
-    lastCommitAt: beyond.lastCommitAt,
+    transactions: summary.commits,
+    firstCommitAt: summary.firstCommitAt,
+    lastCommitAt: summary.lastCommitAt,
     keptIn: join('diverged', name),
   };
-  await writeFolder(options, beyond, { name, divergence });
+  await writeFolder(options, summary, { name, divergence });
   return divergence;
 }
 

@@ -17,11 +17,11 @@ const UPSTREAM_MAX_MS = 2000;
 
 /** Clears old-timeline WAL from segments that were recycled under the new timeline's names. */
 export async function clearStaleTimelineWal(
-  performer: ActionDependencies<'archive' | 'environment' | 'log'>,
+  context: ActionDependencies<'archive' | 'environment' | 'log'>,
 ): Promise<void> {
-  const segments = await clearStaleWalPages(await getWalDirectory(performer));
+  const segments = await clearStaleWalPages(await getWalDirectory(context));
   if (segments.length === 0) return;
-  performer.log.info('Cleared stale WAL left over from a previous timeline', { segments });
+  context.log.info('Cleared stale WAL left over from a previous timeline', { segments });
 }
 
 /**
@@ -30,43 +30,43 @@ export async function clearStaleTimelineWal(
  * unreachable upstream does not block the start.
  */
 export async function verifyWalBeforeStandbyStart(
-  performer: ActionDependencies<
+  context: ActionDependencies<
     'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state' | 'strays'
   >,
   upstream: Upstream | null,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const { environment, log, postgres, secrets, state, strays } = performer;
+  const { environment, log, postgres, secrets, state, strays } = context;
   const { report } = postgres;
   if (report.state !== 'stopped' || report.control === null) return true;
   const { systemIdentifier } = report.control;
   const directory = dataDirectory(environment.dataVolume);
   // An assignment without an upstream means that the server is detached or about to be promoted.
-  const isTold = upstream !== null || state.values.assignment !== null;
-  const place = isTold ? upstream : await readUpstreamConfig(directory, systemIdentifier);
-  if (place === null || place.slot === null) return true;
-  const looking = loadUpstreamContext(place, secrets.replication);
-  const followed = await resultOrError(looking, createTimeoutSignal(UPSTREAM_MAX_MS, signal));
+  const isAssigned = upstream !== null || state.values.assignment !== null;
+  const source = isAssigned ? upstream : await readUpstreamConfig(directory, systemIdentifier);
+  if (source === null || source.slot === null) return true;
+  const query = loadUpstreamContext(source, secrets.replication);
+  const upstreamContext = await resultOrError(query, createTimeoutSignal(UPSTREAM_MAX_MS, signal));
   signal.throwIfAborted();
-  if (followed instanceof Error) {
-    const fields = { upstream: place.server, error: errorMessage(followed) };
+  if (upstreamContext instanceof Error) {
+    const fields = { upstream: source.server, error: errorMessage(upstreamContext) };
     log.info('Could not query the upstream; postponing the WAL consistency check', fields);
-    const own = (await hasBackupLabel(directory)) ? null : await readLocalWal(performer);
-    await strays.begin(own === null ? null : { ...own, wal: await getWalDirectory(performer) });
+    const own = (await hasBackupLabel(directory)) ? null : await readLocalWal(context);
+    await strays.begin(own === null ? null : { ...own, wal: await getWalDirectory(context) });
     return true;
   }
   await strays.begin(null);
-  return await verifyAgainstUpstream(performer, followed);
+  return await verifyAgainstUpstream(context, upstreamContext);
 }
 
 async function verifyAgainstUpstream(
-  performer: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'state'>,
-  followed: UpstreamContext,
+  context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'state'>,
+  upstreamContext: UpstreamContext,
 ): Promise<boolean> {
-  const { log } = performer;
-  const { upstream } = followed;
-  const own = await readLocalWal(performer);
-  const strayLsn = await detectStrayWal(performer, own, followed);
+  const { log } = context;
+  const { upstream } = upstreamContext;
+  const own = await readLocalWal(context);
+  const strayLsn = await detectStrayWal(context, own, upstreamContext);
   if (strayLsn !== null) {
     log.warn('This standby has replayed WAL that its upstream never wrote', {
       upstream: upstream.server,
@@ -75,10 +75,10 @@ async function verifyAgainstUpstream(
     return false;
   }
   try {
-    const isFresh = await hasBackupLabel(dataDirectory(performer.environment.dataVolume));
+    const isFresh = await hasBackupLabel(dataDirectory(context.environment.dataVolume));
     const replayedLsn = isFresh ? null : own.control.endLsn;
-    const wal = await getWalDirectory(performer);
-    const fromLsn = await clearMismatchedWalTail(replayedLsn, { ...own, wal }, followed);
+    const wal = await getWalDirectory(context);
+    const fromLsn = await clearMismatchedWalTail(replayedLsn, { ...own, wal }, upstreamContext);
     if (fromLsn !== null) log.info('Cleared stale WAL that the upstream never wrote', { fromLsn });
   } catch (error) {
     log.warn('Could not compare the last WAL page with the upstream', {
@@ -90,11 +90,11 @@ async function verifyAgainstUpstream(
 
 /** Returns the result, or an Error on failure or timeout. */
 async function resultOrError<T>(answer: Promise<T>, limit: AbortSignal): Promise<T | Error> {
-  const late = new Promise<Error>((resolve) => {
+  const timeout = new Promise<Error>((resolve) => {
     limit.addEventListener('abort', () => resolve(new Error('the request timed out')), {
       once: true,
     });
   });
   const failed = (error: unknown): Error => new Error(errorMessage(error), { cause: error });
-  return await Promise.race([answer.catch(failed), late]);
+  return await Promise.race([answer.catch(failed), timeout]);
 }

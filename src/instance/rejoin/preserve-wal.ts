@@ -7,28 +7,28 @@ import { recordNoDataLoss } from './lossless';
 
 /** The data directory must not be overwritten until this returns and the saved WAL is durable. */
 export async function preserveDivergedWal(
-  performer: ActionDependencies<'environment' | 'postgres' | 'state'>,
+  context: ActionDependencies<'environment' | 'postgres' | 'state'>,
   fork: ForkPoint,
   signal: AbortSignal,
 ): Promise<void> {
-  const { environment, state } = performer;
-  const own = await readLocalWal(performer);
+  const { environment, state } = context;
+  const own = await readLocalWal(context);
   const divergence = await saveDivergedWal({
     volume: environment.dataVolume,
     own,
     fork,
-    source: await createWalDumpSource(performer, own, signal),
-    term: termOf(performer),
+    source: await createWalDumpSource(context, own, signal),
+    term: getDivergedTerm(context),
     now: new Date(),
   });
-  if (divergence === null) await recordNoDataLoss(performer);
+  if (divergence === null) await recordNoDataLoss(context);
   else state.set({ divergence });
 }
 
 /**
  * The term of the diverged WAL: a former primary's own term, or the previous term for a standby.
  */
-function termOf({ postgres, state }: ActionDependencies<'postgres' | 'state'>): number {
+function getDivergedTerm({ postgres, state }: ActionDependencies<'postgres' | 'state'>): number {
   const { assignment, marks } = state.values;
   const before = (assignment?.term ?? 1) - 1;
   const wasPrimary = postgres.report.state === 'stopped' && !postgres.report.standbySignal;

@@ -36,23 +36,21 @@ const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };
 const GROWTH = 1.1;
 
 export async function reclone(
-  performer: ActionDependencies<
-    'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'
-  >,
+  context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'>,
   { upstream, because, requestId }: Extract<InstanceAction, { kind: 'reclone' }>,
   signal: AbortSignal,
   copy: (copying: CloneRequest) => Promise<void>,
 ): Promise<void> {
-  const { environment, state } = performer;
+  const { environment, state } = context;
   const { dataVolume } = environment;
   // Check the disk space first, so that the server is not stopped for a clone that cannot fit.
-  if (requestId !== undefined) await requireSpaceToReclone(performer, upstream);
+  if (requestId !== undefined) await requireSpaceToReclone(context, upstream);
   if (!state.values.marks.isHalfRewound) {
-    const standing = await tryCompareWithUpstream(performer, { upstream, requestId }, signal);
-    if (standing?.kind === 'diverged') await preserveDivergedWal(performer, standing.fork, signal);
+    const standing = await tryCompareWithUpstream(context, { upstream, requestId }, signal);
+    if (standing?.kind === 'diverged') await preserveDivergedWal(context, standing.fork, signal);
   }
-  await refuseSecondOldCopy(performer);
-  await requireSpaceToReclone(performer, upstream);
+  await refuseSecondOldCopy(context);
+  await requireSpaceToReclone(context, upstream);
   try {
     const commit = async (): Promise<void> => {
       await clearPrimaryTerm(dataVolume);
@@ -68,26 +66,24 @@ export async function reclone(
 
 /** Returns null if the comparison fails for a user-requested reclone, which proceeds regardless. */
 async function tryCompareWithUpstream(
-  performer: ActionDependencies<
-    'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'
-  >,
+  context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'>,
   { upstream, requestId }: { readonly upstream: Upstream; readonly requestId?: string | undefined },
   signal: AbortSignal,
 ): Promise<UpstreamComparison | null> {
   try {
-    return await compareWithUpstream(performer, upstream, null, signal);
+    return await compareWithUpstream(context, upstream, null, signal);
   } catch (error) {
     if (requestId === undefined || signal.aborted) throw error;
-    performer.log.warn('Could not check for diverged WAL; continuing with the requested reclone', {
+    context.log.warn('Could not check for diverged WAL; continuing with the requested reclone', {
       error: errorMessage(error),
     });
-    await performer.postgres.stop(STOP_LIMITS).catch(unlessEnded);
+    await context.postgres.stop(STOP_LIMITS).catch(ignoreUnreadableControlData);
     return null;
   }
 }
 
 /** Unreadable control data on a stopped server does not prevent a reclone. */
-function unlessEnded(error: unknown): void {
+function ignoreUnreadableControlData(error: unknown): void {
   if (!(error instanceof OperatingError) || error.code !== 'ControlDataUnreadable') throw error;
 }
 

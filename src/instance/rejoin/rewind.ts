@@ -44,24 +44,24 @@ const PERMANENT_FAILURE_CODES: readonly string[] = ['RewindFailed', 'RecoveryFai
  * aborted, because a leftover marker means that the data directory is unusable.
  */
 export async function rewind(
-  performer: ActionDependencies<
+  context: ActionDependencies<
     'archive' | 'environment' | 'log' | 'machine' | 'postgres' | 'secrets' | 'state'
   >,
   { upstream, because }: Extract<InstanceAction, { kind: 'rewind' }>,
   signal: AbortSignal,
 ): Promise<void> {
-  const { environment, machine, postgres, secrets, state } = performer;
+  const { environment, machine, postgres, secrets, state } = context;
   const directory = dataDirectory(environment.dataVolume);
   const what = `rewinding to follow ${upstream.server}`;
   state.set({ busy: `${what}: ${because}` });
   try {
     // Compare again, because the upstream may have been replaced while this action was waiting.
-    const standing = await compareWithUpstream(performer, upstream, null, signal);
+    const standing = await compareWithUpstream(context, upstream, null, signal);
     state.set({ rejoin: { ...getRejoinState(state.values.rejoin, upstream), standing } });
     if (standing.kind !== 'diverged') return;
-    await preserveDivergedWal(performer, standing.fork, signal);
-    await requireSpaceToRewind(performer, upstream);
-    await ensureCleanShutdown(performer);
+    await preserveDivergedWal(context, standing.fork, signal);
+    await requireSpaceToRewind(context, upstream);
+    await ensureCleanShutdown(context);
     if (machine.majorVersion < SEES_PROMOTION_SINCE) {
       await awaitCheckpoint(upstream, secrets.replication);
     }
@@ -69,13 +69,13 @@ export async function rewind(
     const locations = await listUpstreamTablespaces(upstream, secrets.replication);
     await createTablespaceDirectories(directory, locations);
     signal.throwIfAborted();
-    await rewindMarked(performer, upstream, {
+    await rewindMarked(context, upstream, {
       because,
       onProgress: (progress) => state.set({ busy: `${what}, ${progress}` }),
     });
     state.set({ rejoin: null });
   } catch (error) {
-    noteFailure(performer, upstream, error);
+    noteFailure(context, upstream, error);
     throw error;
   } finally {
     state.set({ marks: await readVolumeMarkers(environment.dataVolume), busy: null });
@@ -170,6 +170,6 @@ function noteFailure(
     (error instanceof RewindError && error.isHalfDone);
   if (!isDefinite) return;
   const known = getRejoinState(state.values.rejoin, upstream);
-  const words = errorMessage(error).replaceAll(/\s+/g, ' ');
-  state.set({ rejoin: { ...known, failed: { ...known.failed, rewind: words } } });
+  const message = errorMessage(error).replaceAll(/\s+/g, ' ');
+  state.set({ rejoin: { ...known, failed: { ...known.failed, rewind: message } } });
 }

@@ -37,10 +37,10 @@ export interface StandbyWal extends TimelineLineage {
 export async function findWalMismatchBefore(
   lsn: Lsn,
   own: StandbyWal,
-  followed: UpstreamContext,
+  upstreamContext: UpstreamContext,
 ): Promise<Lsn | null> {
   const page = await readLastWalPage(own.wal, own.timeline, lsn);
-  return page === null ? null : await findWalMismatchInPage(page, lsn, own, followed);
+  return page === null ? null : await findWalMismatchInPage(page, lsn, own, upstreamContext);
 }
 
 /**
@@ -51,17 +51,20 @@ export async function findWalMismatchInPage(
   page: WalSegmentSlice,
   lsn: Lsn,
   { wal, ...lineage }: StandbyWal,
-  followed: UpstreamContext,
+  upstreamContext: UpstreamContext,
 ): Promise<Lsn | null> {
   const startLsn = positionOf(page, wal);
   const length = Math.max(0, Number(lsnBytes(lsn) - lsnBytes(startLsn)));
   const bytes = page.bytes.subarray(0, Math.min(length, page.bytes.length));
-  const theirs = await readUpstreamPage(page, { wal, ...lineage }, followed);
-  const parting = theirs === null ? null : findWalDivergence({ startLsn, bytes }, theirs);
+  const upstreamPage = await readUpstreamPage(page, { wal, ...lineage }, upstreamContext);
+  const divergenceLsn =
+    upstreamPage === null ? null : findWalDivergence({ startLsn, bytes }, upstreamPage);
   // A difference beyond the upstream's end of WAL does not count as stray WAL, because the upstream
   // itself may have lost WAL.
-  return parting !== null && theirs !== null && compareLsn(parting, theirs.endLsn) < 0
-    ? parting
+  return divergenceLsn !== null &&
+    upstreamPage !== null &&
+    compareLsn(divergenceLsn, upstreamPage.endLsn) < 0
+    ? divergenceLsn
     : null;
 }
 
@@ -73,22 +76,22 @@ export async function findWalMismatchInPage(
 export async function clearMismatchedWalTail(
   replayedLsn: Lsn | null,
   own: StandbyWal,
-  followed: UpstreamContext,
+  upstreamContext: UpstreamContext,
 ): Promise<Lsn | null> {
   const { wal, timeline } = own;
   const page = await readLastWalPage(wal, timeline, null);
   if (page === null) return null;
   const startLsn = positionOf(page, wal);
-  const theirs = await readUpstreamPage(page, own, followed);
+  const upstreamPage = await readUpstreamPage(page, own, upstreamContext);
   // Do not clear a page beyond the upstream's end of WAL. That case is reported as
   // `AheadOfUpstream` for the user to resolve.
-  if (theirs === null || compareLsn(theirs.endLsn, startLsn) <= 0) return null;
-  const parting = findWalDivergence({ startLsn, bytes: page.bytes }, theirs);
-  if (parting === null) return null;
-  if (replayedLsn !== null && compareLsn(parting, replayedLsn) < 0) return null;
-  const offset = Number(lsnBytes(parting) - lsnBytes(startLsn));
+  if (upstreamPage === null || compareLsn(upstreamPage.endLsn, startLsn) <= 0) return null;
+  const divergenceLsn = findWalDivergence({ startLsn, bytes: page.bytes }, upstreamPage);
+  if (divergenceLsn === null) return null;
+  if (replayedLsn !== null && compareLsn(divergenceLsn, replayedLsn) < 0) return null;
+  const offset = Number(lsnBytes(divergenceLsn) - lsnBytes(startLsn));
   await zeroRestOfPage(wal, page.segment, page.offset + offset);
-  return parting;
+  return divergenceLsn;
 }
 
 /** Queries the upstream, which must be a primary. */
@@ -113,9 +116,11 @@ async function readUpstreamPage(
   if (fork !== 'endless' && fork.timeline !== timeline) return null;
   const segment = formatSegmentName(page.segment, wal.segmentBytes);
   const { offset, bytes } = page;
-  const place = { segment, offset, length: bytes.length };
-  const theirs = await readUpstreamWal(upstream, password, place);
-  return theirs === null ? null : { ...theirs, leftAtLsn: fork === 'endless' ? null : fork.endLsn };
+  const range = { segment, offset, length: bytes.length };
+  const upstreamPage = await readUpstreamWal(upstream, password, range);
+  return upstreamPage === null
+    ? null
+    : { ...upstreamPage, leftAtLsn: fork === 'endless' ? null : fork.endLsn };
 }
 
 const positionOf = ({ segment, offset }: WalSegmentSlice, { segmentBytes }: WalDirectory): Lsn =>

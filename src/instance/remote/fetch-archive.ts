@@ -25,7 +25,7 @@ export interface ArchiveDownloadOptions {
   /** The download directory. Files left there by an earlier call are reused. */
   readonly directory: string;
   readonly signal: AbortSignal;
-  readonly onProgress: (words: string) => void;
+  readonly onProgress: (message: string) => void;
   readonly log: Pick<Log, 'warn'>;
   /** Receives the damaged objects by name, whether or not the download succeeds. */
   readonly damaged?: Map<string, UploadPart>;
@@ -50,14 +50,14 @@ const LOGGED_MAX = 10;
 
 export async function fetchArchive(
   order: BootstrapRestore,
-  fetching: ArchiveDownloadOptions,
+  options: ArchiveDownloadOptions,
 ): Promise<DownloadedArchive> {
-  fetching.onProgress(`searching the off-site store for cluster ${order.remoteOf ?? ''}`);
+  options.onProgress(`searching the off-site store for cluster ${order.remoteOf ?? ''}`);
   const startedMs = performance.now();
-  const fetched = await fetchWithRetries(order, fetching);
+  const fetched = await fetchWithRetries(order, options);
   const isFresh = performance.now() - startedMs < LISTING_FRESH_MS;
   if (isFresh || order.target.point.kind !== 'latest') return fetched;
-  return await fetchWithRetries(order, fetching);
+  return await fetchWithRetries(order, options);
 }
 
 /**
@@ -66,37 +66,35 @@ export async function fetchArchive(
  */
 async function fetchWithRetries(
   order: BootstrapRestore,
-  fetching: ArchiveDownloadOptions,
+  options: ArchiveDownloadOptions,
 ): Promise<DownloadedArchive> {
   let furthest = 0;
   const onParts = (done: number, total: number): void => {
     furthest = Math.max(furthest, done);
     const percent = Math.floor((100 * done) / total);
     const megabytes = Math.ceil((total * PART_BYTES) / 1024 ** 2);
-    fetching.onProgress(
-      `downloading from the off-site store: ${percent}% of about ${megabytes} MB`,
-    );
+    options.onProgress(`downloading from the off-site store: ${percent}% of about ${megabytes} MB`);
   };
   for (let attempt = 1; ; attempt += 1) {
     const before = furthest;
     try {
-      return await fetchOnce(order, fetching, onParts);
+      return await fetchOnce(order, options, onParts);
     } catch (error) {
-      fetching.signal.throwIfAborted();
+      options.signal.throwIfAborted();
       const isTransient = error instanceof OperatingError && error.kind === 'transient';
       const mayRelist = hasErrorCode(error, 'RemoteGone') && attempt < RELISTINGS_MAX;
       if (!mayRelist && !(isTransient && furthest > before)) throw error;
-      fetching.log.warn('Resuming the download after an error', { error: errorMessage(error) });
+      options.log.warn('Resuming the download after an error', { error: errorMessage(error) });
     }
   }
 }
 
 async function fetchOnce(
   order: BootstrapRestore,
-  fetching: ArchiveDownloadOptions,
+  options: ArchiveDownloadOptions,
   onProgress: DownloadOptions['onProgress'],
 ): Promise<DownloadedArchive> {
-  const { remote, directory, signal, damaged = new Map<string, UploadPart>() } = fetching;
+  const { remote, directory, signal, damaged = new Map<string, UploadPart>() } = options;
   const cluster = order.remoteOf ?? '';
   const readers = await StoreReader.openAll({ remote, cluster, directory, signal });
   const collect = (): void => {
@@ -105,7 +103,7 @@ async function fetchOnce(
     }
   };
   try {
-    return { ...(await fetchFrom(readers, order, fetching, onProgress).finally(collect)), damaged };
+    return { ...(await fetchFrom(readers, order, options, onProgress).finally(collect)), damaged };
   } catch (error) {
     throw addDamageDetails(error, damaged);
   }

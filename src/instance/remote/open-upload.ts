@@ -31,7 +31,7 @@ const PARTS_MAX = 50;
 const CONFIRM_EVERY_MS = 30_000;
 
 const compress = promisify(gzip);
-const expand = promisify(gunzip);
+const decompress = promisify(gunzip);
 
 export class OpenSegmentUploader {
   readonly #location: OffSiteLocation;
@@ -100,7 +100,7 @@ export class OpenSegmentUploader {
   async download(run: ItemUpload, work: WorkerRun): Promise<Buffer | null> {
     const pieces: Buffer[] = [];
     try {
-      for await (const part of this.#location.read(run, work)) pieces.push(await expand(part));
+      for await (const part of this.#location.read(run, work)) pieces.push(await decompress(part));
     } catch (error) {
       if (isUnreadableObjectError(error) || hasErrorCode(error, 'RemoteGone')) return null;
       throw error;

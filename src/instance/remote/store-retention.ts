@@ -35,12 +35,12 @@ export interface RetentionPass {
  */
 export async function applyOffSiteRetention(pass: RetentionPass): Promise<void> {
   const retention = new RetentionEnforcer({
-    wal: walOf(pass),
+    wal: createWalRetentionPort(pass),
     signal: pass.work.signal,
     log: pass.log,
   });
   retention.setContext(pass.guidance);
-  if (retention.hasRules) await retention.apply(catalogueOf(pass), []);
+  if (retention.hasRules) await retention.apply(createRetentionCatalogue(pass), []);
 }
 
 /**
@@ -54,7 +54,7 @@ export function listUnreadableBackups({ index, backups }: OffSiteLocation): read
     .filter((id) => !readable.has(id) && index.runs(BACKUPS_PREFIX + id).some(isComplete));
 }
 
-function catalogueOf({
+function createRetentionCatalogue({
   location,
   deletions,
   archive,
@@ -91,7 +91,7 @@ function catalogueOf({
   };
 }
 
-function walOf(pass: RetentionPass): WalRetentionPort {
+function createWalRetentionPort(pass: RetentionPass): WalRetentionPort {
   const { systemIdentifier, segmentBytes, histories } = pass.archive;
   const { inventory } = pass.location.index;
   const contents = { systemIdentifier, segmentBytes, inventory, everywhere: inventory };

@@ -79,7 +79,7 @@ export async function checkQuery(
   const options = ['-X', '-A', '-t', '-q', '-v', 'ON_ERROR_STOP=1', '-d', connection, '-c', text];
   const settings = { statement_timeout: String(QUERY_MAX_MS) };
   try {
-    await admit(server, role);
+    await grantReadAccess(server, role);
     const printed = (await run(server, 'psql', options, { signal, settings, kind: 'user' })).trim();
     const isGood = printed === expect.trim();
     const detail = isGood
@@ -93,7 +93,7 @@ export async function checkQuery(
 }
 
 /** These privileges apply only to the disposable copy. */
-async function admit(server: ServerUnderTest, role: string): Promise<void> {
+async function grantReadAccess(server: ServerUnderTest, role: string): Promise<void> {
   const name = quoteName(role);
   await queryDatabase(server, 'postgres', `grant pg_read_all_data to ${name}`);
   // A login event trigger could reject the connection. The setting does not exist before PostgreSQL
@@ -179,8 +179,8 @@ async function run(
   options: Pick<ClientOptions, 'signal' | 'settings' | 'kind'>,
 ): Promise<string> {
   const { socketDirectory, port } = address;
-  const where = ['-h', socketDirectory, '-p', String(port), '-U', 'postgres', '-w'];
-  return await runPostgresClient(name, [...where, ...programArguments], {
+  const connectionArguments = ['-h', socketDirectory, '-p', String(port), '-U', 'postgres', '-w'];
+  return await runPostgresClient(name, [...connectionArguments, ...programArguments], {
     binDirectory,
     ...options,
   });

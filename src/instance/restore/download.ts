@@ -23,14 +23,14 @@ export interface DownloadOptions {
   readonly onProgress: (done: number, total: number) => void;
 }
 
-const namesIn = async (folder: string): Promise<readonly string[]> =>
+const listDirectory = async (folder: string): Promise<readonly string[]> =>
   await readdir(folder).catch(fallbackIfMissing([]));
 
 export const listStartedBackupDownloads = async ({
   folder,
 }: StoreReader): Promise<readonly string[]> => [
-  ...(await namesIn(join(folder, 'backups'))),
-  ...(await namesIn(join(folder, 'parts'))),
+  ...(await listDirectory(join(folder, 'backups'))),
+  ...(await listDirectory(join(folder, 'parts'))),
 ];
 
 /** Removes the entries for which `isWanted` returns false, and returns the remaining names. */
@@ -38,7 +38,7 @@ export async function pruneDirectory(
   folder: string,
   isWanted: (name: string) => boolean,
 ): Promise<readonly string[]> {
-  const names = await namesIn(folder);
+  const names = await listDirectory(folder);
   for (const name of names) {
     if (!isWanted(name)) await rm(join(folder, name), { recursive: true, force: true });
   }
@@ -64,7 +64,7 @@ export async function downloadPlannedFiles(
   const segments = await missingSegments(folder, plan.segments);
   const total = count(plan.backups, plan.segments);
   let done = total - count(backups, segments);
-  for (const id of backups) done += (await namesIn(join(folder, 'parts', id))).length;
+  for (const id of backups) done += (await listDirectory(join(folder, 'parts', id))).length;
   await requireDiskSpace(folder, {
     what: 'could not download the backup and WAL',
     where: 'the archive volume',
@@ -90,7 +90,7 @@ export async function downloadPlannedFiles(
  */
 async function missingSegments(folder: string, wanted: readonly string[]): Promise<string[]> {
   const missing = new Set(wanted);
-  for (const group of await namesIn(join(folder, 'wal'))) {
+  for (const group of await listDirectory(join(folder, 'wal'))) {
     if (group === 'histories') continue;
     const itemOf = (name: string): string => `wal/${group}/${name}`;
     const kept = await pruneDirectory(join(folder, 'wal', group), (name) =>
@@ -112,7 +112,7 @@ async function downloadBackup(
   const pathOf = ({ run, index }: UploadPart): string => join(spool, `${run}-${index}`);
   await reader.withRun(item, async (run) => {
     const parts = listItemParts(item, run);
-    const present = new Set(await namesIn(spool));
+    const present = new Set(await listDirectory(spool));
     await forEachConcurrently(parts, async (part) => {
       if (present.has(basename(pathOf(part)))) return;
       await writeAtomically(pathOf(part), await reader.readPart(part));

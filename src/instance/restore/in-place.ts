@@ -42,10 +42,10 @@ export async function readRestoreState(volume: string): Promise<RestoreJournal |
 /** Completes interrupted steps. Call before any other use of the volume. */
 export async function resumeInterruptedRestore(volume: string): Promise<RestoreJournal | null> {
   for (let steps = 0; steps < STEPS_MAX; steps += 1) {
-    const note = await readRestoreState(volume);
-    const step = nextRestoreStep(await readdir(volume), note?.phase ?? null);
-    if (step === null) return note;
-    await executeStep(volume, step, note);
+    const journal = await readRestoreState(volume);
+    const step = nextRestoreStep(await readdir(volume), journal?.phase ?? null);
+    if (step === null) return journal;
+    await executeStep(volume, step, journal);
   }
   throw new Error(
     `the file operations of the in-place restore did not complete within ${STEPS_MAX} steps`,
@@ -59,21 +59,25 @@ export async function resumeInterruptedRestore(volume: string): Promise<RestoreJ
  */
 export async function restoreInPlace(
   volume: string,
-  note: Omit<RestoreJournal, 'phase'>,
+  journal: Omit<RestoreJournal, 'phase'>,
 ): Promise<RestoreJournal | null> {
   const filled = join(volume, RESTORE_FILE_NAMES.rubbish);
   await syncDirectory(filled);
   await rm(join(volume, RESTORE_FILE_NAMES.restored), { recursive: true, force: true });
   await executeStep(volume, { kind: 'rename', from: 'rubbish', to: 'restored' }, null);
-  await writeNote(volume, { ...note, phase: 'swapping' });
+  await writeJournal(volume, { ...journal, phase: 'swapping' });
   return await resumeInterruptedRestore(volume);
 }
 
 /**
  * Retargets recovery to the end of WAL, after all WAL turned out to precede the original target.
  */
-export async function retargetToEndOfWal(volume: string, note: RestoreJournal): Promise<void> {
-  await writeNote(volume, { ...note, target: withLatestTarget(note.target), isBehindAll: false });
+export async function retargetToEndOfWal(volume: string, journal: RestoreJournal): Promise<void> {
+  await writeJournal(volume, {
+    ...journal,
+    target: withLatestTarget(journal.target),
+    isBehindAll: false,
+  });
 }
 
 /** Rolls the volume back to its state before the restore. */
@@ -102,9 +106,9 @@ export async function clearRecoveryTarget(dataDirectory: string): Promise<void> 
   const text = await readText(path);
   if (text === null) return;
   const prepared = await readdir(join(dataDirectory, 'pg_twophase'));
-  const places = prepared.length === 0 ? '' : extractLimitSettings(text);
-  if (places === '') await rm(path, { force: true });
-  else await writeDurably(path, places);
+  const limitSettings = prepared.length === 0 ? '' : extractLimitSettings(text);
+  if (limitSettings === '') await rm(path, { force: true });
+  else await writeDurably(path, limitSettings);
   await syncDirectory(dataDirectory);
 }
 
@@ -138,20 +142,20 @@ export async function listUnarchivedWal(dataDirectory: string): Promise<readonly
 }
 
 async function enterPhase(volume: string, phase: RestorePhase): Promise<void> {
-  const note = await resumeInterruptedRestore(volume);
-  if (note === null) {
+  const journal = await resumeInterruptedRestore(volume);
+  if (journal === null) {
     const message =
       'could not accept or roll back the restore: no restore is in progress on this data volume';
     throw new OperatingError('refused', 'NotRestoring', message);
   }
-  await writeNote(volume, { ...note, phase });
+  await writeJournal(volume, { ...journal, phase });
   await resumeInterruptedRestore(volume);
 }
 
 async function executeStep(
   volume: string,
   step: RestoreStep,
-  note: RestoreJournal | null,
+  journal: RestoreJournal | null,
 ): Promise<void> {
   switch (step.kind) {
     case 'rename':
@@ -165,7 +169,7 @@ async function executeStep(
       await rm(join(volume, RESTORE_FILE_NAMES[step.name]), { recursive: true, force: true });
       break;
     case 'note restored':
-      if (note !== null) await writeNote(volume, { ...note, phase: 'restored' });
+      if (journal !== null) await writeJournal(volume, { ...journal, phase: 'restored' });
       return;
     case 'forget note':
       await rm(join(volume, RESTORE_FILE_NAMES.note), { force: true });
@@ -186,9 +190,9 @@ async function gatherOwnTablespaces(volume: string): Promise<void> {
     await moveTablespacesIntoDataDirectory(join(volume, RESTORE_FILE_NAMES.data));
 }
 
-async function writeNote(volume: string, note: RestoreJournal): Promise<void> {
+async function writeJournal(volume: string, journal: RestoreJournal): Promise<void> {
   await writeDurably(
     join(volume, RESTORE_FILE_NAMES.note),
-    `${JSON.stringify(withFormatVersion(note), null, 2)}\n`,
+    `${JSON.stringify(withFormatVersion(journal), null, 2)}\n`,
   );
 }

@@ -26,7 +26,7 @@ import { unpackBackupChain } from '../backup/unpack';
 import { compareWithManifest } from '../backup/verify';
 import { type ActionContext } from '../action-context';
 import { fetchArchive, addDamageDetails } from '../remote/fetch-archive';
-import { spoolFolder } from '../volume/volume';
+import { spoolDirectoryPath } from '../volume/volume';
 import { TablespaceWalRewriter } from './tablespace-wal-rewriter';
 import { planRestore, type RestorePlan } from './plan';
 import { restoreSourceError, SourceArchive } from './source-archive';
@@ -71,7 +71,7 @@ export function createRestoreInitializer(
   return async (options) => {
     const common = {
       ...options,
-      spoolDirectory: join(spoolFolder(environment.dataVolume), 'restore'),
+      spoolDirectory: join(spoolDirectoryPath(environment.dataVolume), 'restore'),
       parameters: libraries === undefined ? {} : { shared_preload_libraries: libraries },
       log,
     };
@@ -120,7 +120,7 @@ async function restoreDirectory(
   );
   log.info("Restoring from another cluster's archive", { source: describeSource(order), ...plan });
   try {
-    const recovery = await tryEach(plan, { archive, order, options });
+    const recovery = await tryEachBackup(plan, { archive, order, options });
     log.info('Restore completed', { ...recovery.restoredTo, words: recovery.message });
     for (const name of STALE_FILES) await rm(join(directory, name), { force: true });
     await runProgram('initdb', ['--sync-only', '-D', directory], { binDirectory, signal });
@@ -136,7 +136,7 @@ interface Attempt {
 }
 
 /** Falls back to an older backup if recovery from a newer one did not find the target. */
-async function tryEach(plan: RestorePlan, attempt: Attempt): Promise<RecoveryResult> {
+async function tryEachBackup(plan: RestorePlan, attempt: Attempt): Promise<RecoveryResult> {
   for (const [index, backup] of plan.backups.entries()) {
     const recovery = await restoreWith(backup, plan, attempt);
     const { problem } = recovery;
@@ -171,11 +171,11 @@ async function restoreWith(
   });
   const socket = join(machine.socketDirectory, 'source.sock');
   const { segments } = plan.wal;
-  const copied = new TablespaceWalRewriter(directory);
+  const walRewriter = new TablespaceWalRewriter(directory);
   const prepare = async (path: string, name: string): Promise<void> =>
-    await copied.prepare(path, name);
+    await walRewriter.prepare(path, name);
   try {
-    await copied.prepareAll();
+    await walRewriter.prepareAll();
     const recovery = await archive.withWalServer({ socket, segments, prepare }, async () => {
       return await server.recover(recoveryOrder(plan, socket, attempt), signal);
     });

@@ -17,7 +17,7 @@ import { type ScratchRestoreInstruction } from '../../core/restore/scratch-resto
 import { type Archive } from '../archive/archive';
 import { fetchArchive, addDamageDetails } from '../remote/fetch-archive';
 import { assertPrimaryPositionReached, retryUntilCaughtUp } from './catch-up';
-import { scratchFolder } from './scratch-copy';
+import { scratchRootDirectory } from './scratch-copy';
 import { restoreSourceError, SourceArchive } from './source-archive';
 
 export interface OffSiteSourceOptions extends Omit<OffSiteRepositoryOptions, 'spec'> {
@@ -36,7 +36,7 @@ interface DownloadContext {
   /** Receives the damaged objects by name. */
   readonly damaged: Map<string, UploadPart>;
   readonly signal: AbortSignal;
-  readonly onProgress: (words: string) => void;
+  readonly onProgress: (message: string) => void;
 }
 
 /** Downloads the archive, runs `work` on it, and deletes it. */
@@ -46,16 +46,16 @@ export async function withOffSiteSource<T>(
   { spec, primary, damaged, signal, onProgress }: DownloadContext,
   work: (source: SourceArchive) => Promise<T>,
 ): Promise<T> {
-  const { cluster, room, archive, log, ...place } = options;
+  const { cluster, room, archive, log, ...repositoryOptions } = options;
   if (spec === undefined) {
     const message = 'could not restore from the off-site store: spec.archive.remote is not set';
     throw new OperatingError('refused', 'RemoteMissing', message);
   }
   const order = { volume: '', remoteOf: cluster, target, backup };
-  const directory = join(scratchFolder(room), 'fetched');
-  const spoolDirectory = join(scratchFolder(room), 'fetched-wal');
+  const directory = join(scratchRootDirectory(room), 'fetched');
+  const spoolDirectory = join(scratchRootDirectory(room), 'fetched-wal');
   try {
-    const remote = await openOffSiteRepository({ ...place, spec });
+    const remote = await openOffSiteRepository({ ...repositoryOptions, spec });
     await retryUntilCaughtUp(async () => {
       const fetched = await fetchArchive(order, {
         remote,

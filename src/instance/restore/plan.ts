@@ -84,67 +84,73 @@ export async function planRestore(
     throw new OperatingError('transient', 'NoDatabase', message);
   }
   const evidence = [...(contents.evidence ?? []), ...walEvidenceFromBackups(backups)];
-  const world = { ...contents, backups: selectBaseBackups(backups), evidence };
+  const restorable = { ...contents, backups: selectBaseBackups(backups), evidence };
   try {
-    return await planWithin(world, request, sources);
+    return await planWithin(restorable, request, sources);
   } catch (error) {
     if (!(error instanceof OperatingError) || error.kind !== 'refused') throw error;
     // Fetch the list of damaged segments after planning, because the search for the target may have
     // found new damage.
     const damaged = archive.damaged?.() ?? [];
-    const starts = world.backups.map(({ startLsn }) =>
-      segmentNumberAt(startLsn, world.segmentBytes),
+    const starts = restorable.backups.map(({ startLsn }) =>
+      segmentNumberAt(startLsn, restorable.segmentBytes),
     );
     const note = describeDamagedWal(
       segmentsStartingAt(damaged, Math.min(...starts)),
-      world.segmentBytes,
+      restorable.segmentBytes,
     );
     throw note === '' ? error : new OperatingError('refused', error.code, error.message + note);
   }
 }
 
 async function planWithin(
-  world: ArchiveWithWalEvidence,
+  restorable: ArchiveWithWalEvidence,
   request: RestoreRequest,
   { records, completeUntilMs = null }: RestoreSources,
 ): Promise<RestorePlan> {
-  const choice = choose(request, world);
+  const choice = choose(request, restorable);
   const { kind } = request.target.point;
-  if (kind === 'latest') requireAllWal(request, choice, world);
-  if (records === undefined) return planOf(request, choice, world, choice.caveat);
-  const placed = await resolveRecoveryTarget(request, {
+  if (kind === 'latest') requireAllWal(request, choice, restorable);
+  if (records === undefined) return buildPlan(request, choice, restorable, choice.caveat);
+  const resolution = await resolveRecoveryTarget(request, {
     choice,
     records,
-    segmentBytes: world.segmentBytes,
+    segmentBytes: restorable.segmentBytes,
     completeUntilMs,
   });
-  if (placed.kind === 'refused') {
-    const because = describeUnreachableTarget(placed.because, request, world);
+  if (resolution.kind === 'refused') {
+    const because = describeUnreachableTarget(resolution.because, request, restorable);
     throw unreachable(request.target, because, 'TargetNotReached');
   }
-  if (kind === 'time' && placed.isBehindAll === true) requireAllWal(request, choice, world);
-  const plan = planOf(placed.request, choose(placed.request, world), world, placed.caveat);
-  return { ...plan, isBehindAll: placed.isBehindAll === true };
+  if (kind === 'time' && resolution.isBehindAll === true)
+    requireAllWal(request, choice, restorable);
+  const plan = buildPlan(
+    resolution.request,
+    choose(resolution.request, restorable),
+    restorable,
+    resolution.caveat,
+  );
+  return { ...plan, isBehindAll: resolution.isBehindAll === true };
 }
 
 function requireAllWal(
   request: RestoreRequest,
   choice: ChosenBackup,
-  world: ArchiveWithWalEvidence,
+  restorable: ArchiveWithWalEvidence,
 ): void {
-  const because = incompleteRestoreReason(request, choice, world);
+  const because = incompleteRestoreReason(request, choice, restorable);
   if (because === null) return;
   const message = `could not restore to ${describeTarget(request.target)}: ${because}`;
   throw new OperatingError('refused', 'WalMissing', message);
 }
 
-function choose(request: RestoreRequest, world: RestorableArchive): ChosenBackup {
-  const choice = chooseBackup(request, world);
+function choose(request: RestoreRequest, restorable: RestorableArchive): ChosenBackup {
+  const choice = chooseBackup(request, restorable);
   if (choice.kind === 'chosen') return choice;
   throw unreachable(request.target, choice.because);
 }
 
-function planOf(
+function buildPlan(
   { target }: RestoreRequest,
   choice: ChosenBackup,
   archive: RestorableArchive,
@@ -155,8 +161,8 @@ function planOf(
   const { segments, ...ends } = replayRange(target, choice, archive);
   const wal = { segmentBytes, segments, histories };
   const ids = [backup, ...older].map(({ id }) => id);
-  const way = { backups: ids, target: { ...target, timeline }, wal, ...ends };
-  return { ...way, reachableLsn: reach.untilLsn, caveat, isBehindAll: false };
+  const basePlan = { backups: ids, target: { ...target, timeline }, wal, ...ends };
+  return { ...basePlan, reachableLsn: reach.untilLsn, caveat, isBehindAll: false };
 }
 
 const unreachable = (

@@ -9,9 +9,9 @@ export interface PreviewOptions {
   readonly backup: string;
   readonly recovery: RecoveryRequest;
   readonly access: ScratchServerAccess;
-  readonly say: (words: string) => void;
+  readonly say: (description: string) => void;
   /** Called when the preview accepts connections. */
-  readonly onReady: (words: string, outcome: ScratchRestoreOutcome) => void;
+  readonly onReady: (description: string, outcome: ScratchRestoreOutcome) => void;
 }
 
 /**
@@ -23,12 +23,12 @@ export async function runPreview(
   signal: AbortSignal,
 ): Promise<ScratchRestoreOutcome> {
   const { copy, backup, access, say, onReady } = options;
-  const throwaway = new ScratchServer({ ...copy.options, access });
+  const server = new ScratchServer({ ...copy.options, access });
   try {
     const beganMs = performance.now();
     await copy.materialise(signal, say);
     const unpackedMs = performance.now();
-    const recovery = await throwaway.recover(options.recovery, signal);
+    const recovery = await server.recover(options.recovery, signal);
     const durations = {
       unpackMs: Math.round(unpackedMs - beganMs),
       recoverMs: Math.round(performance.now() - unpackedMs),
@@ -38,10 +38,10 @@ export async function runPreview(
     const outcome = { backup, restoredTo, durations, problem };
     if (end === 'failed' || end === 'shut down') return outcome;
     onReady(message, outcome);
-    await throwaway.ended(signal);
-    const words = 'the preview server exited unexpectedly. Check the log for the cause';
-    return { ...outcome, problem: { reason: 'PreviewEnded', message: words } };
+    await server.ended(signal);
+    const description = 'the preview server exited unexpectedly. Check the log for the cause';
+    return { ...outcome, problem: { reason: 'PreviewEnded', message: description } };
   } finally {
-    await throwaway.remove();
+    await server.remove();
   }
 }

@@ -27,19 +27,19 @@ export async function detectIncompleteReplay(
   { volume, binDirectory, archive }: ReplayContext,
   timeline: number | null,
 ): Promise<Pick<RestoreProgress, 'state' | 'remark'> | null> {
-  const note = await readRestoreState(volume);
-  if (note?.target.point.kind !== 'latest' || note.walEndsAtLsn === null) return null;
+  const journal = await readRestoreState(volume);
+  if (journal?.target.point.kind !== 'latest' || journal.walEndsAtLsn === null) return null;
   const directory = dataDirectory(volume);
   const history = await readFile(join(directory, 'pg_wal', historyFile(timeline ?? 0)), 'utf8');
   const end = parseTimelineHistory(history).at(-1);
   if (end === undefined) throw new Error('could not find the end of replay: empty history file');
-  if (end.endLsn === note.walEndsAtLsn) return null;
+  if (end.endLsn === journal.walEndsAtLsn) return null;
   const bytes = Number((await readControlFields(directory, binDirectory)).segmentBytes);
-  if (segmentNumberBefore(end.endLsn, bytes) >= segmentNumberBefore(note.walEndsAtLsn, bytes))
+  if (segmentNumberBefore(end.endLsn, bytes) >= segmentNumberBefore(journal.walEndsAtLsn, bytes))
     return null;
   const damaged = segmentsStartingAt(archive.damaged(), segmentNumberBefore(end.endLsn, bytes));
   const remark =
     `could not replay all WAL: replay ended at ${end.endLsn}, but the archive extends to ` +
-    `${note.walEndsAtLsn}${describeDamagedWal(damaged, bytes)}. ${formatAcceptLossHint({ timeline: end.timeline, lsn: end.endLsn })}`;
+    `${journal.walEndsAtLsn}${describeDamagedWal(damaged, bytes)}. ${formatAcceptLossHint({ timeline: end.timeline, lsn: end.endLsn })}`;
   return { state: 'ended', remark };
 }

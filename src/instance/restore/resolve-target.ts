@@ -33,10 +33,10 @@ interface ResolutionContext {
 
 export async function resolveRecoveryTarget(
   request: RestoreRequest,
-  place: ResolutionContext,
+  context: ResolutionContext,
 ): Promise<TargetResolution> {
   const { target } = request;
-  const { completeUntilMs: nowMs, choice, records } = place;
+  const { completeUntilMs: nowMs, choice, records } = context;
   if (target.point.kind === 'latest' || target.point.kind === 'immediate') {
     return { kind: 'placed', request, caveat: choice.caveat };
   }
@@ -48,14 +48,14 @@ export async function resolveRecoveryTarget(
   // The LSN of a transaction or named restore point is unknown, and may precede the newest backup.
   const backups = [choice.backup, ...choice.older];
   for (const [index, backup] of backups.entries()) {
-    const stretch = buildSearchRange(backup, backups[index - 1] ?? null, place);
-    const stop = await findRecoveryStopPoint(records, stretch, target);
+    const range = buildSearchRange(backup, backups[index - 1] ?? null, context);
+    const stop = await findRecoveryStopPoint(records, range, target);
     if (stop === null) continue;
-    const halfDone = await findUncommittedDestructiveOperation(records, stretch, stop);
-    if (halfDone !== null) return justBefore(halfDone, request, stop);
+    const unfinishedOperation = await findUncommittedDestructiveOperation(records, range, stop);
+    if (unfinishedOperation !== null) return justBefore(unfinishedOperation, request, stop);
     return { kind: 'placed', request: { ...request, backup: backup.id }, caveat: null };
   }
-  return resolveTargetPastEnd(request, place);
+  return resolveTargetPastEnd(request, context);
 }
 
 /** The WAL range to search: from the end of a backup to the end of the next newer one, if any. */
@@ -91,14 +91,17 @@ function justBefore(
 }
 
 /** Handles a target for which the WAL contains no stopping point. */
-function resolveTargetPastEnd(request: RestoreRequest, place: ResolutionContext): TargetResolution {
+function resolveTargetPastEnd(
+  request: RestoreRequest,
+  context: ResolutionContext,
+): TargetResolution {
   const { target } = request;
-  const { choice, segmentBytes, completeUntilMs } = place;
+  const { choice, segmentBytes, completeUntilMs } = context;
   const { untilLsn, hole } = choice.reach;
-  const asked = describeTarget(target);
+  const targetDescription = describeTarget(target);
   if (target.point.kind === 'xid' || target.point.kind === 'name') {
     const what = target.point.kind === 'xid' ? 'completed' : 'created';
-    const because = `${asked} was not found in the WAL: it was not ${what} between the oldest backup and ${untilLsn}`;
+    const because = `${targetDescription} was not found in the WAL: it was not ${what} between the oldest backup and ${untilLsn}`;
     return { kind: 'refused', because };
   }
   if (hole !== null && target.point.kind === 'lsn') {
@@ -106,12 +109,12 @@ function resolveTargetPastEnd(request: RestoreRequest, place: ResolutionContext)
     return { kind: 'placed', request, caveat, isBehindAll: true };
   }
   if (hole !== null) {
-    const because = `${asked} is unreachable: replay ends at ${untilLsn} because the archive is missing ${describeSegmentRange(hole, segmentBytes)}`;
+    const because = `${targetDescription} is unreachable: replay ends at ${untilLsn} because the archive is missing ${describeSegmentRange(hole, segmentBytes)}`;
     return { kind: 'refused', because };
   }
   if (target.point.kind === 'time' && completeUntilMs === null) {
     const because =
-      `the archive contains no commit after ${asked}, so earlier commits may also be missing. ` +
+      `the archive contains no commit after ${targetDescription}, so earlier commits may also be missing. ` +
       'Use the recovery target "latest" to replay all archived WAL';
     return { kind: 'refused', because };
   }

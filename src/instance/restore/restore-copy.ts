@@ -39,20 +39,20 @@ export type ConfigWriter = (directory: string) => Promise<void>;
 
 /** Replaces the data directory with a copy of a backup, configured for recovery to the target. */
 export async function restoreDataDirectory(
-  performer: ActionDependencies<
+  context: ActionDependencies<
     'archive' | 'backups' | 'environment' | 'machine' | 'postgres' | 'restoring' | 'state'
   >,
   { order }: Extract<InstanceAction, { kind: 'restore' }>,
   signal: AbortSignal,
   configure: ConfigWriter,
 ): Promise<void> {
-  const { environment, state, postgres, restoring, backups } = performer;
+  const { environment, state, postgres, restoring, backups } = context;
   const { dataVolume, binDirectory } = environment;
-  const onProgress = (words: string): void => state.set({ busy: `restoring: ${words}` });
+  const onProgress = (message: string): void => state.set({ busy: `restoring: ${message}` });
   try {
     if (state.values.marks.restored === null) {
       onProgress('archiving the remaining WAL');
-      await archiveRemainingWal(performer);
+      await archiveRemainingWal(context);
     }
     onProgress('verifying the backup');
     const plan = await restoring.plan(order, signal);
@@ -71,7 +71,7 @@ export async function restoreDataDirectory(
       await writeSyncStandbyConfig(directory, null);
       // Clear any upstream that the backup was configured with.
       await writeDurably(join(directory, UPSTREAM_FILE), '');
-      const settings = await settingsOfCopy(performer, directory, target);
+      const settings = await settingsOfCopy(context, directory, target);
       await prepareRecovery(directory, settings);
       signal.throwIfAborted();
     } catch (error) {
@@ -83,8 +83,8 @@ export async function restoreDataDirectory(
     }
     const { id, at: startedAt } = order;
     const { walEndsAtLsn, caveat, isBehindAll } = plan;
-    const course = { target, walEndsAtLsn, caveat, isBehindAll };
-    await restoreInPlace(dataVolume, { id, backup, startedAt, ...course });
+    const recoveryPlan = { target, walEndsAtLsn, caveat, isBehindAll };
+    await restoreInPlace(dataVolume, { id, backup, startedAt, ...recoveryPlan });
     state.set({ marks: await readVolumeMarkers(dataVolume), upstream: null, rejoin: null });
     await postgres.inspect();
   } finally {
@@ -108,9 +108,9 @@ async function settingsOfCopy(
 
 /** Reinstates the original data directory. */
 export async function discardRestoredData(
-  performer: ActionDependencies<'environment' | 'postgres' | 'state'>,
+  context: ActionDependencies<'environment' | 'postgres' | 'state'>,
 ): Promise<void> {
-  const { environment, state, postgres } = performer;
+  const { environment, state, postgres } = context;
   await rollBackRestore(environment.dataVolume);
   state.set({
     marks: await readVolumeMarkers(environment.dataVolume),
@@ -125,20 +125,20 @@ export async function discardRestoredData(
  * the copy is promoted, and throws if PostgreSQL exits.
  */
 export async function startRestoredServer(
-  performer: ActionDependencies<'environment' | 'machine' | 'postgres' | 'state'>,
+  context: ActionDependencies<'environment' | 'machine' | 'postgres' | 'state'>,
   { id }: Pick<Extract<InstanceAction, { kind: 'start-restored' }>, 'id'>,
   signal: AbortSignal,
   start: () => Promise<void>,
 ): Promise<void> {
-  const { environment, postgres, state } = performer;
-  const note = await readRestoreState(environment.dataVolume);
-  if (note !== null) {
+  const { environment, postgres, state } = context;
+  const journal = await readRestoreState(environment.dataVolume);
+  if (journal !== null) {
     // The replayed WAL may have raised limits such as `max_connections` above their values in the
     // backup. Update the settings so that recovery can resume.
     const directory = dataDirectory(environment.dataVolume);
     await writeDurably(
       join(directory, RESTORE_FILE),
-      await settingsOfCopy(performer, directory, note.target),
+      await settingsOfCopy(context, directory, journal.target),
     );
   }
   try {
@@ -153,15 +153,15 @@ export async function startRestoredServer(
   } catch (error) {
     if (!TARGET_NOT_REACHED.test(errorMessage(error))) throw error;
   }
-  if (TARGET_NOT_REACHED.test(postgres.lastWords)) {
-    if (note?.isBehindAll === true) {
-      await retargetToEndOfWal(environment.dataVolume, note);
-      await startRestoredServer(performer, { id }, signal, start);
+  if (TARGET_NOT_REACHED.test(postgres.exitLogMessages)) {
+    if (journal?.isBehindAll === true) {
+      await retargetToEndOfWal(environment.dataVolume, journal);
+      await startRestoredServer(context, { id }, signal, start);
       return;
     }
     state.set({ missed: id });
   }
-  const message = `PostgreSQL exited while recovering the restored data: ${postgres.lastWords}`;
+  const message = `PostgreSQL exited while recovering the restored data: ${postgres.exitLogMessages}`;
   throw new OperatingError('transient', 'RecoveryEnded', message);
 }
 

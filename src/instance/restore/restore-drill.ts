@@ -48,15 +48,15 @@ export async function runDrill(
   options: DrillOptions,
   signal: AbortSignal,
 ): Promise<DrillReport> {
-  const throwaway = new ScratchServer(options);
+  const scratchServer = new ScratchServer(options);
   const drill = new Drill(order);
   try {
-    await drill.run(throwaway, options, signal);
+    await drill.run(scratchServer, options, signal);
   } catch (error) {
     signal.throwIfAborted();
     drill.fail(problemOf(error));
   } finally {
-    await throwaway.remove();
+    await scratchServer.remove();
   }
   return drill.report;
 }
@@ -89,20 +89,25 @@ class Drill {
     this.#report = { ...this.#report, problem: this.#report.problem ?? problem };
   }
 
-  async run(throwaway: ScratchServer, options: DrillOptions, signal: AbortSignal): Promise<void> {
+  async run(
+    scratchServer: ScratchServer,
+    options: DrillOptions,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { dataDirectory } = options.scratch;
     await this.#timed('unpackMs', async () => await options.materialise(dataDirectory, signal));
     this.#report = { ...this.#report, bytes: await measureDirectorySize(dataDirectory) };
     const recovery = await this.#timed('recoverMs', async () => {
-      return await throwaway.recover(this.#recoveryOrder(), signal);
+      return await scratchServer.recover(this.#recoveryOrder(), signal);
     });
     this.#report = { ...this.#report, restoredTo: recovery.restoredTo };
     this.fail(recovery.problem);
     if (!isRunning(recovery)) return;
-    const server = { address: throwaway.address, binDirectory: options.binDirectory };
+    const server = { address: scratchServer.address, binDirectory: options.binDirectory };
     await this.#timed('checkMs', async () => {
-      for (const result of await checkTables(server, signal)) this.#note(result);
-      for (const query of this.#order.queries) this.#note(await checkQuery(server, query, signal));
+      for (const result of await checkTables(server, signal)) this.#recordCheck(result);
+      for (const query of this.#order.queries)
+        this.#recordCheck(await checkQuery(server, query, signal));
     });
   }
 
@@ -111,7 +116,7 @@ class Drill {
     return { ...this.#order, target: { ...this.#order.target, action: 'promote' } };
   }
 
-  #note(result: CheckResult): void {
+  #recordCheck(result: CheckResult): void {
     this.#report = { ...this.#report, checks: [...this.#report.checks, result] };
     const { name, detail, isGood } = result;
     if (!isGood) this.fail({ reason: 'CheckFailed', message: `${name} failed: ${detail}` });

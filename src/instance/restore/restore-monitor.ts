@@ -28,12 +28,12 @@ import { INVALID_DATABASES_SQL, RECOVERY_STATUS_SQL, type RecoveryStatusRow } fr
 import { type Worker } from '../workers/worker';
 
 export interface RestoreMonitorOptions {
-  readonly archive: Pick<Archive, 'contents' | 'bring' | 'askedLsn' | 'damaged'>;
+  readonly archive: Pick<Archive, 'contents' | 'bring' | 'requestedLsn' | 'damaged'>;
   /** A scratch directory for the segments that are searched. */
   readonly scratch: string;
   readonly binDirectory: string;
   readonly present: Pick<WalSwitcher, 'archive'>;
-  readonly backups: Pick<BackupManager, 'catalogue' | 'lookAfter' | 'ensureIntact'>;
+  readonly backups: Pick<BackupManager, 'catalogue' | 'runWorkersOnce' | 'ensureIntact'>;
   /** The data volume. */
   readonly volume: string;
   readonly postgres: { readonly connection: LocalConnection; readonly report: PostgresReport };
@@ -52,27 +52,27 @@ export class RestoreMonitor implements Worker {
   readonly intervalMs = WATCH_EVERY_MS;
   readonly maxBackoffMs = WATCH_EVERY_MS;
   readonly #options: RestoreMonitorOptions;
-  #asked: string | null = null;
+  #requestedId: string | null = null;
   #checkAbort: AbortController | null = null;
   /**
    * The backup that has already passed verification. It is remembered to avoid verifying it again
    * while the cluster is down.
    */
   #intact: { readonly id: string; readonly backup: string } | null = null;
-  #prospect: RestoreFeasibility | null = null;
+  #feasibility: RestoreFeasibility | null = null;
   #progress: RestoreProgress | null = null;
   /**
    * Caches the plan. A recovery target's position never changes, so the WAL is searched only once,
    * while the primary is still running.
    */
-  #found: { readonly id: string; readonly plan: RestorePlan } | null = null;
+  #cachedPlan: { readonly id: string; readonly plan: RestorePlan } | null = null;
 
   constructor(options: RestoreMonitorOptions) {
     this.#options = options;
   }
 
   report(): Pick<Report, 'prospect' | 'restored'> {
-    return { prospect: this.#prospect, restored: this.#restored() };
+    return { prospect: this.#feasibility, restored: this.#restored() };
   }
 
   #restored(): RestoreProgress | null {
@@ -81,14 +81,14 @@ export class RestoreMonitor implements Worker {
     if (id === null) return null;
     if (this.#progress?.id === id && isRunning) return this.#progress;
     const state = this.#options.missed() === id ? 'ended' : 'replaying';
-    return { id, state, lsn: this.#options.archive.askedLsn, lastCommitAt: null };
+    return { id, state, lsn: this.#options.archive.requestedLsn, lastCommitAt: null };
   }
 
   requestFeasibilityCheck(order: InPlaceRestoreRequest | null): void {
-    if (order?.id === this.#asked) return;
+    if (order?.id === this.#requestedId) return;
     this.#checkAbort?.abort();
-    this.#asked = order?.id ?? null;
-    if (order === null || order.id === this.#prospect?.id) return;
+    this.#requestedId = order?.id ?? null;
+    if (order === null || order.id === this.#feasibility?.id) return;
     this.#checkAbort = new AbortController();
     void this.#checkFeasibility(order, this.#checkAbort.signal);
   }
@@ -118,7 +118,7 @@ export class RestoreMonitor implements Worker {
         this.#intact = { id, backup };
         return plan;
       }
-      this.#found = null;
+      this.#cachedPlan = null;
     }
   }
 
@@ -133,7 +133,7 @@ export class RestoreMonitor implements Worker {
     const damage = describeDamage(backups.filter(({ method }) => method !== 'dump'));
     if (damage === null) return error;
     // The cached plan may name the damaged backup.
-    this.#found = null;
+    this.#cachedPlan = null;
     const message = `${error.message}. Note that ${damage}. Start a server that has an intact copy and retry, or restore the off-site copy into a new cluster`;
     return new OperatingError(error.kind, error.code, message, error);
   }
@@ -147,8 +147,8 @@ export class RestoreMonitor implements Worker {
       );
     }
     const catalogue = await backups.catalogue();
-    if (this.#found?.id === id) {
-      const { plan: found } = this.#found;
+    if (this.#cachedPlan?.id === id) {
+      const { plan: found } = this.#cachedPlan;
       const request = { target: found.target, backup: found.backups[0] ?? backup };
       return { ...(await planRestore(request, { archive, catalogue })), caveat: found.caveat };
     }
@@ -160,7 +160,7 @@ export class RestoreMonitor implements Worker {
         await planRestore({ target, backup }, { archive, catalogue, records, completeUntilMs }),
     );
     // Do not cache a plan that depends on the end of WAL, which is still advancing.
-    if (plan.target.point.kind !== 'latest' && !plan.isBehindAll) this.#found = { id, plan };
+    if (plan.target.point.kind !== 'latest' && !plan.isBehindAll) this.#cachedPlan = { id, plan };
     return plan;
   }
 
@@ -174,7 +174,8 @@ export class RestoreMonitor implements Worker {
           signal.throwIfAborted();
           if (error instanceof OperatingError && error.code === 'TargetNotReached') throw error;
           // The required backup may still have to be copied from a peer.
-          for (let looks = 0; looks < 2; looks += 1) await this.#options.backups.lookAfter();
+          for (let passes = 0; passes < 2; passes += 1)
+            await this.#options.backups.runWorkersOnce();
           return await this.plan(order, signal);
         },
       );
@@ -182,10 +183,10 @@ export class RestoreMonitor implements Worker {
       signal.throwIfAborted();
       const from = `from backup ${backups[0] ?? ''} on timeline ${target.timeline}`;
       const words = caveat === null ? from : `${from}; ${caveat}`;
-      this.#prospect = { id, isPossible: true, words };
+      this.#feasibility = { id, isPossible: true, words };
     } catch (error) {
       if (signal.aborted) return;
-      this.#prospect = { id, isPossible: false, words: errorMessage(error) };
+      this.#feasibility = { id, isPossible: false, words: errorMessage(error) };
     }
     this.#options.onChange();
   }
@@ -236,10 +237,10 @@ export class RestoreMonitor implements Worker {
     const before = JSON.stringify(this.#progress);
     const state = row.is_recovering ? 'replaying' : 'reached';
     const remark = state === 'reached' ? await this.#remark() : '';
-    const said = remark === '' ? {} : { remark };
+    const remarkField = remark === '' ? {} : { remark };
     const early =
       state === 'reached' ? await detectIncompleteReplay(this.#options, row.timeline) : null;
-    this.#progress = { id, state, lsn: row.lsn, lastCommitAt: row.at, ...said, ...early };
+    this.#progress = { id, state, lsn: row.lsn, lastCommitAt: row.at, ...remarkField, ...early };
     if (JSON.stringify(this.#progress) !== before) onChange();
   }
 }

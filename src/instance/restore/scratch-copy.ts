@@ -36,7 +36,10 @@ export interface ScratchCopy {
   readonly restoreCommand: string;
   readonly inspectArchive: NonNullable<RecoveryRequest['inspectArchive']>;
   /** Unpacks the backup into the data directory. */
-  readonly materialise: (signal: AbortSignal, say: (words: string) => void) => Promise<void>;
+  readonly materialise: (
+    signal: AbortSignal,
+    onProgress: (message: string) => void,
+  ) => Promise<void>;
 }
 
 interface CopyOrder {
@@ -49,20 +52,20 @@ interface CopyOrder {
 const NAME = 'copy';
 
 /** The parent directory of temporary copies. It is emptied when the instance manager starts. */
-export const scratchFolder = (volume: string): string => join(volume, 'scratch');
+export const scratchRootDirectory = (volume: string): string => join(volume, 'scratch');
 
 /** Runs `work` with a scratch directory and a WAL source for restoring the backup. */
 export async function withScratchCopy<T>(
-  place: ScratchCopyEnvironment,
+  environment: ScratchCopyEnvironment,
   { plan, lease, shouldVerify }: CopyOrder,
   work: (copy: ScratchCopy) => Promise<T>,
 ): Promise<T> {
-  const { volume, runDirectory, walCommand, binDirectory, log } = place;
-  const scratch = await createScratchDirectory(scratchFolder(volume), NAME);
+  const { volume, runDirectory, walCommand, binDirectory, log } = environment;
+  const scratch = await createScratchDirectory(scratchRootDirectory(volume), NAME);
   const socket = join(runDirectory, `${NAME}.wal`);
-  const copied = new TablespaceWalRewriter(scratch.dataDirectory);
-  const source: RecoverySource = await place.archive.recoverySource({
-    prepare: async (path, name) => await copied.prepare(path, name),
+  const walRewriter = new TablespaceWalRewriter(scratch.dataDirectory);
+  const source: RecoverySource = await environment.archive.recoverySource({
+    prepare: async (path, name) => await walRewriter.prepare(path, name),
     wal: plan.wal,
     socket,
     command: walCommand,
@@ -73,7 +76,10 @@ export async function withScratchCopy<T>(
     return await work({
       options: { scratch, socketDirectory, binDirectory, log },
       restoreCommand: source.restoreCommand,
-      inspectArchive: () => ({ histories: plan.wal.histories, damaged: place.archive.damaged() }),
+      inspectArchive: () => ({
+        histories: plan.wal.histories,
+        damaged: environment.archive.damaged(),
+      }),
       materialise: async (signal, onProgress) => {
         await createDataDirectoryFromBackup(lease.chain, scratch.dataDirectory, {
           binDirectory,
@@ -89,7 +95,7 @@ export async function withScratchCopy<T>(
           const message = `could not verify the backup against its manifest: ${damage}. Take a new backup`;
           throw new OperatingError('refused', 'BackupDamaged', message);
         }
-        await copied.prepareAll();
+        await walRewriter.prepareAll();
       },
     });
   } finally {

@@ -23,7 +23,7 @@ import { type BackupCatalogue, type BackupLease } from '../backup/catalogue';
 import { checkWalSpaceReserve } from '../backup/disk-space';
 import { assertPrimaryPositionReached, retryUntilCaughtUp } from './catch-up';
 import {
-  scratchFolder,
+  scratchRootDirectory,
   withScratchCopy,
   type ScratchCopy,
   type ScratchCopyEnvironment,
@@ -74,7 +74,7 @@ const TRUE = 't';
 export class ScratchRestoreRunner {
   readonly #options: ScratchRestoreRunnerOptions;
   #active: ActiveRestore | null = null;
-  #present: WalSwitcher | null = null;
+  #walSwitcher: WalSwitcher | null = null;
   #work: ScratchRestoreProgress | null = null;
   /** Serializes the restores, because they share one scratch directory. */
   #last: Promise<void>;
@@ -82,19 +82,21 @@ export class ScratchRestoreRunner {
   constructor(options: ScratchRestoreRunnerOptions) {
     this.#options = options;
     // Delete the leftovers of an earlier process in the background, without delaying startup.
-    this.#last = clearScratchDirectories(scratchFolder(options.volume)).catch((error: unknown) => {
-      options.log.warn('Could not remove a leftover temporary database copy', {
-        error: errorMessage(error),
-      });
-    });
+    this.#last = clearScratchDirectories(scratchRootDirectory(options.volume)).catch(
+      (error: unknown) => {
+        options.log.warn('Could not remove a leftover temporary database copy', {
+          error: errorMessage(error),
+        });
+      },
+    );
   }
 
   /**
    * Sets the WAL switcher, which ensures that previews and drills include all transactions
    * committed before they started.
    */
-  setWalSwitcher(present: WalSwitcher): void {
-    this.#present = present;
+  setWalSwitcher(walSwitcher: WalSwitcher): void {
+    this.#walSwitcher = walSwitcher;
   }
 
   report(): Pick<Report, 'rehearsal'> {
@@ -135,10 +137,12 @@ export class ScratchRestoreRunner {
     const { order, abort } = active;
     const { id, kind } = order;
     log.info('Restore drill or preview started', { id, kind });
-    const outcome = await this.#outcomeOf(active).catch((error: unknown): ScratchRestoreOutcome => {
-      const problem = problemOf(abort.signal.aborted ? abort.signal.reason : error);
-      return { backup: null, restoredTo: null, durations: ZERO_DURATIONS, problem };
-    });
+    const outcome = await this.#runRestore(active).catch(
+      (error: unknown): ScratchRestoreOutcome => {
+        const problem = problemOf(abort.signal.aborted ? abort.signal.reason : error);
+        return { backup: null, restoredTo: null, durations: ZERO_DURATIONS, problem };
+      },
+    );
     const words = outcome.problem?.message ?? `completed ${formatRestoreOutcome(outcome)}`;
     log.info('Restore drill or preview finished', { id, kind, words });
     const damage = active.damaged.size === 0 ? {} : { damage: damageReport(active.damaged) };
@@ -146,7 +150,7 @@ export class ScratchRestoreRunner {
     if (this.#active === active) this.#active = null;
   }
 
-  async #outcomeOf(active: ActiveRestore): Promise<ScratchRestoreOutcome> {
+  async #runRestore(active: ActiveRestore): Promise<ScratchRestoreOutcome> {
     const { archive, backups, volume, remote, log } = this.#options;
     const { order, settings, abort } = active;
     const watch = setInterval(() => void this.#checkDiskSpace(abort), SPACE_CHECK_INTERVAL_MS);
@@ -154,7 +158,7 @@ export class ScratchRestoreRunner {
       const primary = await this.#primaryPosition(active);
       if (order.isRemote !== true) {
         const catalogue = await backups.catalogue();
-        return await this.#tryEach(active, { archive, catalogue }, primary);
+        return await this.#tryEachBackup(active, { archive, catalogue }, primary);
       }
       return await withOffSiteSource(
         order,
@@ -167,7 +171,11 @@ export class ScratchRestoreRunner {
           onProgress: this.#progressReporter(order),
         },
         async (source) =>
-          await this.#tryEach(active, { archive: source, catalogue: source.catalogue }, primary),
+          await this.#tryEachBackup(
+            active,
+            { archive: source, catalogue: source.catalogue },
+            primary,
+          ),
       );
     } finally {
       clearInterval(watch);
@@ -177,10 +185,10 @@ export class ScratchRestoreRunner {
   /** The position that a drill must reach; null for a preview. */
   async #primaryPosition({ order, abort }: ActiveRestore): Promise<WalEnd | null> {
     if (order.kind !== 'drill') return null;
-    const present = this.#present;
-    if (present === null)
+    const walSwitcher = this.#walSwitcher;
+    if (walSwitcher === null)
       throw new Error('could not start the restore drill: the server is still starting');
-    return await retryUntilCaughtUp(async () => await present.position(), abort.signal);
+    return await retryUntilCaughtUp(async () => await walSwitcher.position(), abort.signal);
   }
 
   async #plan(
@@ -198,15 +206,15 @@ export class ScratchRestoreRunner {
       }, abort.signal);
     }
     const { volume, binDirectory } = this.#options;
-    const completeUntilMs = (await this.#present?.archive()) ?? null;
+    const completeUntilMs = (await this.#walSwitcher?.archive()) ?? null;
     return await withWalReader(
-      { archive: source.archive, scratch: scratchFolder(volume), binDirectory },
+      { archive: source.archive, scratch: scratchRootDirectory(volume), binDirectory },
       async (records) => await planRestore(order, { ...source, records, completeUntilMs }),
     );
   }
 
   /** Falls back to an older backup if the target may precede the newer one. */
-  async #tryEach(
+  async #tryEachBackup(
     active: ActiveRestore,
     source: Source,
     primary: WalEnd | null,
@@ -215,14 +223,14 @@ export class ScratchRestoreRunner {
     const { order, abort } = active;
     const plan = await this.#plan(active, source, primary);
     const shouldVerify = order.kind === 'drill';
-    const place = { ...this.#options, archive };
+    const environment = { ...this.#options, archive };
     let outcome: ScratchRestoreOutcome | null = null;
     for (const backup of plan.backups) {
       abort.signal.throwIfAborted();
       const lease = await catalogue.leaseChain(backup);
       outcome = null;
       try {
-        outcome = await withScratchCopy(place, { plan, lease, shouldVerify }, async (copy) =>
+        outcome = await withScratchCopy(environment, { plan, lease, shouldVerify }, async (copy) =>
           primary !== null
             ? await this.#drill(active, { plan, backup, copy }, primary)
             : await this.#preview(active, { plan, backup, copy }),
@@ -305,10 +313,11 @@ export class ScratchRestoreRunner {
     order: ScratchRestoreInstruction,
     { plan, copy }: Omit<Attempt, 'backup'>,
   ): RecoveryRequest {
-    const say = this.#progressReporter(order);
+    const reportProgress = this.#progressReporter(order);
     const { target, walEndsAtLsn, openEndLsn, isBehindAll } = plan;
     const { restoreCommand, inspectArchive } = copy;
-    const onProgress: RecoveryRequest['onProgress'] = ({ lsn }) => say(`replayed WAL up to ${lsn}`);
+    const onProgress: RecoveryRequest['onProgress'] = ({ lsn }) =>
+      reportProgress(`replayed WAL up to ${lsn}`);
     return {
       target,
       walEndsAtLsn,
@@ -327,9 +336,9 @@ export class ScratchRestoreRunner {
   /** Updates the reported status. Late updates from an earlier restore are ignored. */
   #setStatus(
     { id }: ScratchRestoreInstruction,
-    said: Pick<ScratchRestoreProgress, 'state' | 'words'> & Partial<ScratchRestoreProgress>,
+    status: Pick<ScratchRestoreProgress, 'state' | 'words'> & Partial<ScratchRestoreProgress>,
   ): void {
-    if (this.#active?.order.id === id) this.#work = { id, outcome: null, ...said };
+    if (this.#active?.order.id === id) this.#work = { id, outcome: null, ...status };
   }
 }
 

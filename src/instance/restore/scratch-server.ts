@@ -139,8 +139,8 @@ export class ScratchServer {
    * Replays up to the target, and returns when recovery has succeeded or failed. `end` shows
    * whether the server is still running. Throws if recovery could not be attempted or was aborted.
    */
-  async recover(asked: RecoveryRequest, signal: AbortSignal): Promise<RecoveryResult> {
-    let order = asked;
+  async recover(request: RecoveryRequest, signal: AbortSignal): Promise<RecoveryResult> {
+    let order = request;
     const { dataDirectory } = this.#options.scratch;
     await assertNoExternalPaths(dataDirectory);
     const label = (await readText(join(dataDirectory, 'backup_label'))) ?? '';
@@ -150,15 +150,15 @@ export class ScratchServer {
     let { minimums } = control;
     for (let starts = 1; ; starts += 1) {
       await this.#prepare(order, minimums);
-      const seen = await this.#run(order, control.segmentBytes, signal);
-      const recovery = this.#conclude(seen);
+      const observation = await this.#run(order, control.segmentBytes, signal);
+      const recovery = this.#conclude(observation);
       const isTooLow = recovery.problem?.reason === 'ParameterTooLow';
       const isMissed = recovery.problem?.reason === 'TargetNotReached';
       const isAtEnd = isMissed && order.isBehindAll === true;
       if (!(isTooLow || isAtEnd) || starts === STARTS_MAX) return recovery;
       if (isAtEnd) order = { ...order, target: withLatestTarget(order.target), isBehindAll: false };
       // These parameters were raised after the backup was taken. Replay resumes where it stopped.
-      minimums = mergeMinimumSettings(minimums, seen.log.tooLow);
+      minimums = mergeMinimumSettings(minimums, observation.log.tooLow);
       await this.stop();
     }
   }
@@ -329,11 +329,11 @@ export class ScratchServer {
    * Matches failures that `evaluateRecovery` does not recognize against the general PostgreSQL
    * errors.
    */
-  #conclude(seen: RecoveryObservation): RecoveryResult {
-    const recovery = evaluateRecovery(seen);
+  #conclude(observation: RecoveryObservation): RecoveryResult {
+    const recovery = evaluateRecovery(observation);
     if (recovery.problem?.reason !== 'RecoveryFailed') return recovery;
-    const words = new OperatingError('transient', 'ProgramFailed', recovery.problem.message);
-    const explained = explainFailure(words, {
+    const failure = new OperatingError('transient', 'ProgramFailed', recovery.problem.message);
+    const explained = explainFailure(failure, {
       attempted: 'could not replay WAL on the restored copy',
       otherwise: 'RecoveryFailed',
     }) as OperatingError;

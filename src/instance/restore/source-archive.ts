@@ -211,10 +211,10 @@ export class SourceArchive {
       prepare,
     });
     await restorer.open();
-    const server = await openWalSocket(socket, async (question, gone) =>
-      question.verb === 'archive'
+    const server = await openWalSocket(socket, async (request, disconnectSignal) =>
+      request.verb === 'archive'
         ? retryLaterResponse("the source cluster's archive is read-only")
-        : await restorer.restore(question, gone),
+        : await restorer.restore(request, disconnectSignal),
     );
     try {
       return await work();

@@ -44,28 +44,28 @@ const LOOKBACK_SEGMENTS_MAX = 256;
 /** Returns null if the WAL contains no stopping point for the target. */
 export async function findRecoveryStopPoint(
   records: WalReader,
-  stretch: WalSearchRange,
+  range: WalSearchRange,
   target: RestoreTarget,
 ): Promise<RecoveryStopPoint | null> {
   const { point, isExclusive } = target;
   const isIncluded = !isExclusive;
   switch (point.kind) {
     case 'time':
-      return await findTime(records, stretch, isBeyond(point.time, isExclusive));
+      return await findTime(records, range, isBeyond(point.time, isExclusive));
     case 'xid':
-      return await findMark(records, stretch, {
+      return await findMark(records, range, {
         managers: ['Transaction'],
         isMet: (mark) => mark.kind === 'end' && mark.xid === point.xid,
         isIncluded,
       });
     case 'name':
-      return await findMark(records, stretch, {
+      return await findMark(records, range, {
         managers: ['XLOG'],
         isMet: (mark) => mark.kind === 'name' && mark.name === point.name,
         isIncluded: true,
       });
     case 'lsn': {
-      const lsn = await firstFrom(records, stretch, point.lsn);
+      const lsn = await firstFrom(records, range, point.lsn);
       return lsn === null ? null : { lsn, isIncluded };
     }
     case 'immediate':
@@ -79,15 +79,15 @@ export async function findRecoveryStopPoint(
  */
 export async function findUncommittedDestructiveOperation(
   records: WalReader,
-  way: WalRecoveryPath,
+  recoveryPath: WalRecoveryPath,
   stop: RecoveryStopPoint,
 ): Promise<UncommittedDestructiveOperation | null> {
   let marks: readonly WalEvent[] = [];
   let found: Omit<UncommittedDestructiveOperation, 'commits'> | null = null;
-  const last = segmentNumberAt(stop.lsn, way.segmentBytes);
+  const last = segmentNumberAt(stop.lsn, recoveryPath.segmentBytes);
   for (let to = last; to >= 0 && to > last - LOOKBACK_SEGMENTS_MAX; to -= BATCH_SEGMENTS) {
     const from = Math.max(0, to - BATCH_SEGMENTS + 1);
-    const more = await records.marks(way, { from, to }, RELEVANT_RESOURCE_MANAGERS);
+    const more = await records.marks(recoveryPath, { from, to }, RELEVANT_RESOURCE_MANAGERS);
     marks = [...more, ...marks];
     for (;;) {
       const verdict = checkStopPoint(marks, stopBefore(found) ?? stop);
@@ -125,31 +125,31 @@ function withCommits(
  */
 async function findTime(
   records: WalReader,
-  stretch: WalSearchRange,
+  range: WalSearchRange,
   isMet: (mark: WalEvent) => boolean,
 ): Promise<RecoveryStopPoint | null> {
-  const first = segmentNumberAt(stretch.fromLsn, stretch.segmentBytes);
-  let [low, high] = [first, stretch.last + 1];
+  const first = segmentNumberAt(range.fromLsn, range.segmentBytes);
+  let [low, high] = [first, range.last + 1];
   while (high - low > 1) {
     const middle = Math.floor((low + high) / 2);
-    const end = await firstEnd(records, stretch, { from: middle, to: high - 1 });
+    const end = await firstEnd(records, range, { from: middle, to: high - 1 });
     if (end === null || isMet(end)) high = middle;
     else low = middle;
   }
   return await findMark(
     records,
-    { ...stretch, first: low },
+    { ...range, first: low },
     { managers: ['Transaction'], isMet, isIncluded: false },
   );
 }
 
 async function firstEnd(
   records: WalReader,
-  way: WalRecoveryPath,
+  recoveryPath: WalRecoveryPath,
   { from, to }: { readonly from: number; readonly to: number },
 ): Promise<WalEvent | null> {
   for (let number = from; number <= to; number += 1) {
-    const marks = await records.marks(way, { from: number, to: number }, ['Transaction']);
+    const marks = await records.marks(recoveryPath, { from: number, to: number }, ['Transaction']);
     const end = marks.find(({ kind }) => kind === 'end');
     if (end !== undefined) return end;
   }
@@ -159,14 +159,14 @@ async function firstEnd(
 /** Continues into later segments, because the rest of a segment is empty after a WAL switch. */
 async function firstFrom(
   records: WalReader,
-  { last, ...way }: WalSearchRange,
+  { last, ...recoveryPath }: WalSearchRange,
   from: Lsn,
 ): Promise<Lsn | null> {
-  const { segmentBytes } = way;
+  const { segmentBytes } = recoveryPath;
   const first = segmentNumberAt(from, segmentBytes);
   for (let number = first; number <= last; number += 1) {
     const start = number === first ? from : segmentStart(number, segmentBytes);
-    const lsn = await records.firstFrom(way, start);
+    const lsn = await records.firstFrom(recoveryPath, start);
     if (lsn !== null) return lsn;
   }
   return null;
@@ -180,14 +180,14 @@ interface SearchCriteria {
 
 async function findMark(
   records: WalReader,
-  stretch: WalSearchRange & { readonly first?: number },
+  range: WalSearchRange & { readonly first?: number },
   { managers, isMet, isIncluded }: SearchCriteria,
 ): Promise<RecoveryStopPoint | null> {
-  const { fromLsn, segmentBytes, last } = stretch;
-  const first = stretch.first ?? segmentNumberAt(fromLsn, segmentBytes);
+  const { fromLsn, segmentBytes, last } = range;
+  const first = range.first ?? segmentNumberAt(fromLsn, segmentBytes);
   for (let from = first; from <= last; from += BATCH_SEGMENTS) {
     const to = Math.min(from + BATCH_SEGMENTS - 1, last);
-    const marks = await records.marks(stretch, { from, to }, managers);
+    const marks = await records.marks(range, { from, to }, managers);
     const found = marks.find((mark) => compareLsn(mark.lsn, fromLsn) >= 0 && isMet(mark));
     if (found !== undefined) return { lsn: found.lsn, isIncluded };
   }

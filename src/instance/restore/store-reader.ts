@@ -203,13 +203,13 @@ export class StoreReader implements StoredDatabase {
     const destination = `${path}.text`;
     await this.withRun(stored.item, async (run) => {
       await writeFile(path, await buffer(this.read(stored.item, run)), { mode: 0o600 });
-      const flaw = await extractWalFile({
+      const corruption = await extractWalFile({
         path,
         stored,
         destination,
         segmentBytes: SEGMENT_BYTES_DEFAULT,
       });
-      if (flaw !== null) throw damaged(stored.item, flaw);
+      if (corruption !== null) throw damaged(stored.item, corruption);
       const history = parseTimelineHistory(await readFile(destination, 'utf8'));
       this.histories = { ...this.histories, [stored.file.timeline]: history };
       await rm(destination);

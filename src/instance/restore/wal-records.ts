@@ -74,7 +74,7 @@ export async function withWalReader<T>(
 export class WalRecordReader {
   readonly #options: WalRecordReaderOptions;
   /** Numbers of the cached segments, least recently used first. */
-  #held: readonly number[] = [];
+  #cachedSegments: readonly number[] = [];
 
   constructor(options: WalRecordReaderOptions) {
     this.#options = options;
@@ -85,21 +85,21 @@ export class WalRecordReader {
    * starts after the last gap.
    */
   async marks(
-    way: WalRecoveryPath,
+    recoveryPath: WalRecoveryPath,
     { from, to }: { readonly from: number; readonly to: number },
     managers: readonly WalResourceManager[],
   ): Promise<readonly WalEvent[]> {
     const marks: WalEvent[] = [];
-    const first = firstSegmentAfterGap(way, { from, to });
+    const first = firstSegmentAfterGap(recoveryPath, { from, to });
     if (first > to) return marks;
-    const endLsn = segmentEnd(to, way.segmentBytes);
+    const endLsn = segmentEnd(to, recoveryPath.segmentBytes);
     const options = [
       `--end=${formatLsn(lsnBytes(endLsn) + BEYOND_BYTES)}`,
       ...managers.map((name) => `--rmgr=${name}`),
     ];
     await this.#read(
-      way,
-      { from: first, to, startLsn: segmentStart(first, way.segmentBytes) },
+      recoveryPath,
+      { from: first, to, startLsn: segmentStart(first, recoveryPath.segmentBytes) },
       options,
       (line) => {
         const mark = parseWalEvent(line);
@@ -110,11 +110,11 @@ export class WalRecordReader {
   }
 
   /** The LSN of the first record at or after `lsn`, or null if there is none. */
-  async firstFrom(way: WalRecoveryPath, lsn: Lsn): Promise<Lsn | null> {
+  async firstFrom(recoveryPath: WalRecoveryPath, lsn: Lsn): Promise<Lsn | null> {
     let found: Lsn | null = null;
-    const segment = segmentNumberAt(lsn, way.segmentBytes);
+    const segment = segmentNumberAt(lsn, recoveryPath.segmentBytes);
     const range = { from: segment, to: segment, startLsn: lsn };
-    await this.#read(way, range, ['--limit=1'], (line) => {
+    await this.#read(recoveryPath, range, ['--limit=1'], (line) => {
       found ??= parseRecordLsn(line);
     });
     return found;
@@ -122,18 +122,19 @@ export class WalRecordReader {
 
   async close(): Promise<void> {
     await rm(this.#options.directory, { recursive: true, force: true });
-    this.#held = [];
+    this.#cachedSegments = [];
   }
 
   async #read(
-    way: WalRecoveryPath,
+    recoveryPath: WalRecoveryPath,
     { from, to, startLsn }: { readonly from: number; readonly to: number; readonly startLsn: Lsn },
     options: readonly string[],
     onLine: (line: string) => void,
   ): Promise<void> {
     const { directory, binDirectory } = this.#options;
     await mkdir(directory, { recursive: true, mode: 0o700 });
-    for (let number = from; number <= to + 1; number += 1) await this.#hold(way, number);
+    for (let number = from; number <= to + 1; number += 1)
+      await this.#cacheSegment(recoveryPath, number);
     const where = [`--path=${directory}`, `--timeline=${TIMELINE}`, `--start=${startLsn}`];
     await dumpWal([...where, ...options], { binDirectory }, onLine);
   }
@@ -142,18 +143,18 @@ export class WalRecordReader {
    * Fetches a segment into the cache. A missing segment is treated as the end of WAL rather than as
    * an error.
    */
-  async #hold(way: WalRecoveryPath, number: number): Promise<void> {
-    const { segmentBytes } = way;
-    const range = rangeOf(way, number);
+  async #cacheSegment(recoveryPath: WalRecoveryPath, number: number): Promise<void> {
+    const { segmentBytes } = recoveryPath;
+    const range = rangeOf(recoveryPath, number);
     if (range === undefined) return;
     const path = this.#pathOf(number, segmentBytes);
-    if (!this.#held.includes(number)) {
+    if (!this.#cachedSegments.includes(number)) {
       const name = formatSegmentName({ timeline: range.timeline, number }, segmentBytes);
       const file = parseWalFile(name);
       if (file === null || !(await this.#options.bring(file, path))) return;
     }
-    const held = [...this.#held.filter((each) => each !== number), number];
-    this.#held = held.slice(-CACHED_SEGMENTS_MAX);
+    const held = [...this.#cachedSegments.filter((each) => each !== number), number];
+    this.#cachedSegments = held.slice(-CACHED_SEGMENTS_MAX);
     for (const old of held.slice(0, -CACHED_SEGMENTS_MAX)) {
       await rm(this.#pathOf(old, segmentBytes), { force: true });
     }
@@ -168,10 +169,10 @@ const rangeOf = ({ segments }: WalRecoveryPath, number: number): SegmentRange | 
 
 /** The first segment number after the last gap in the range. */
 function firstSegmentAfterGap(
-  way: WalRecoveryPath,
+  recoveryPath: WalRecoveryPath,
   { from, to }: { readonly from: number; readonly to: number },
 ): number {
   let first = to + 1;
-  while (first > from && rangeOf(way, first - 1) !== undefined) first -= 1;
+  while (first > from && rangeOf(recoveryPath, first - 1) !== undefined) first -= 1;
   return first;
 }

@@ -96,34 +96,34 @@ export interface RetentionOptions {
 /**
  * After this long without a response, the leading operator and the primary may have been replaced.
  */
-const GUIDANCE_MAX_MS = 60_000;
+const CONTEXT_MAX_AGE_MS = 60_000;
 
 export class RetentionEnforcer {
   readonly #options: RetentionOptions;
-  #guidance: (RetentionContext & { readonly atMs: number }) | null = null;
+  #context: (RetentionContext & { readonly atMs: number }) | null = null;
   #obstacle: string | null = null;
 
   constructor(options: RetentionOptions) {
     this.#options = options;
   }
 
-  setContext(guidance: RetentionContext): void {
-    this.#guidance = { ...guidance, atMs: performance.now() };
+  setContext(context: RetentionContext): void {
+    this.#context = { ...context, atMs: performance.now() };
   }
 
   /** Whether the leader has sent the retention policy. */
-  get isGuided(): boolean {
-    return this.#guidance !== null;
+  get hasPolicy(): boolean {
+    return this.#context !== null;
   }
 
   /** Whether the policy has any rule that permits deletion. */
   get hasRules(): boolean {
-    return this.#guidance !== null && hasRetentionRules(this.#guidance.rules);
+    return this.#context !== null && hasRetentionRules(this.#context.rules);
   }
 
   /** The earlier of the local and operator clocks, so that a forward jump cannot expire backups. */
   get #nowMs(): number {
-    const { leaderMs = null, atMs = 0 } = this.#guidance ?? {};
+    const { leaderMs = null, atMs = 0 } = this.#context ?? {};
     const nowMs = Date.now();
     return leaderMs === null ? nowMs : Math.min(nowMs, leaderMs + performance.now() - atMs);
   }
@@ -135,7 +135,7 @@ export class RetentionEnforcer {
     run: WorkerRun = { signal: this.#options.signal, progress: () => undefined },
   ): Promise<RetentionResult> {
     const { here, listing, wanted, doomed } = await this.#evaluate(catalogue, offered);
-    const obstacle = this.#note(this.#obstacleTo(here, listing));
+    const obstacle = this.#logSuspension(this.#findSuspensionReason(here, listing));
     const expired = obstacle === null ? doomed.map(({ id }) => id) : [];
     // Publish the WAL cutoffs first, because WAL repair needs them and must not wait for backup
     // verification.
@@ -170,37 +170,40 @@ export class RetentionEnforcer {
   ): Promise<Verdicts> {
     const { wal } = this.#options;
     const here = await wal.retained();
-    if (here?.systemIdentifier !== catalogue.systemIdentifier || this.#guidance === null) {
+    if (here?.systemIdentifier !== catalogue.systemIdentifier || this.#context === null) {
       throw new OperatingError(
         'transient',
         'NoDatabase',
         'could not apply retention: the WAL archive or the retention policy is not available yet',
       );
     }
-    const { rules } = this.#guidance;
+    const { rules } = this.#context;
     const listing = await catalogue.list();
     const archive = { ...here, backups: listing.backups.map((each) => summarizeBackup(each)) };
-    const occasion = { rules, nowMs: this.#nowMs };
-    const own = decideBackupRetention(archive, catalogue.inUse, occasion);
+    const policy = { rules, nowMs: this.#nowMs };
+    const own = decideBackupRetention(archive, catalogue.inUse, policy);
     // A peer's backup may have been copied to this server since it was discovered, and must not be
     // counted twice.
     const missing = offered.filter(({ id }) => listing.backups.every((each) => each.id !== id));
     const all = { ...archive, backups: [...archive.backups, ...missing] };
-    const wanted = decideBackupRetention(all, catalogue.inUse, occasion).filter(isKept);
+    const wanted = decideBackupRetention(all, catalogue.inUse, policy).filter(isKept);
     // A backup that is about to be copied may depend on one that is otherwise no longer needed.
     const doomed = own.filter((each) => !isKept(each) && !wanted.some(({ id }) => id === each.id));
     return { here, listing, wanted, doomed };
   }
 
   /** Why deletion is currently suspended, or null if it is allowed. */
-  #obstacleTo({ histories }: LocalWalInventory, { broken }: BackupListing): string | null {
-    const { timeline = null, atMs = 0 } = this.#guidance ?? {};
+  #findSuspensionReason(
+    { histories }: LocalWalInventory,
+    { broken }: BackupListing,
+  ): string | null {
+    const { timeline = null, atMs = 0 } = this.#context ?? {};
     if (this.#options.wal.isPaused) return 'archiving is paused';
     const [unread] = broken;
     if (unread !== undefined) {
       return `backup ${unread.id} is unreadable (${unread.problem}). Remove its directory if the backup is no longer needed`;
     }
-    if (performance.now() - atMs > GUIDANCE_MAX_MS)
+    if (performance.now() - atMs > CONTEXT_MAX_AGE_MS)
       return 'the leading operator has not responded for over a minute';
     if (timeline === null)
       return 'this server is neither the primary nor replicating from the primary';
@@ -245,7 +248,7 @@ export class RetentionEnforcer {
       ...here,
       backups: backups.map((each) => summarizeBackup(each)),
     };
-    const { replayedLsn = null } = this.#guidance ?? {};
+    const { replayedLsn = null } = this.#context ?? {};
     const everywhere = { ...left, inventory: here.everywhere };
     wal.keepFrom(this.hasRules ? computeWalCutoffs(everywhere, replayedLsn) : []);
     if (!mayDelete || !this.hasRules || broken.length > 0) return;
@@ -260,7 +263,7 @@ export class RetentionEnforcer {
    * Logs each new reason for suspending retention once, provided that a retention rule is
    * configured.
    */
-  #note(obstacle: string | null): string | null {
+  #logSuspension(obstacle: string | null): string | null {
     const isNew = obstacle !== null && obstacle !== this.#obstacle && this.hasRules;
     if (isNew)
       this.#options.log.warn('Retention is suspended; no backups or WAL will be deleted', {

@@ -15,7 +15,7 @@ export interface IdleDirectoryCopyOptions {
   /** An empty directory. */
   readonly to: string;
   readonly signal: AbortSignal;
-  readonly onProgress: (words: string) => void;
+  readonly onProgress: (message: string) => void;
 }
 
 const ATTEMPTS_MAX = 20;

@@ -10,7 +10,7 @@ import {
   type ComponentReportFields,
   type AssignmentUpdate,
 } from '../instance-component';
-import { dataDirectory, spoolFolder } from '../volume/volume';
+import { dataDirectory, spoolDirectoryPath } from '../volume/volume';
 import { measureDataDirectorySize } from './copy-idle-directory';
 import { type SupervisedWorker, type Supervisor } from '../workers/supervisor';
 
@@ -27,7 +27,7 @@ export interface SharedStorageMonitorOptions {
 
 export class SharedStorageMonitor implements InstanceComponent {
   readonly #options: SharedStorageMonitorOptions;
-  #seen: SharedStorageReport | null = null;
+  #lastReport: SharedStorageReport | null = null;
   #holder: string | null = null;
   #measuredMs = -Infinity;
   readonly #worker: SupervisedWorker;
@@ -45,14 +45,14 @@ export class SharedStorageMonitor implements InstanceComponent {
   }
 
   report(): Partial<ComponentReportFields> {
-    return this.#seen === null ? {} : { shared: this.#seen };
+    return this.#lastReport === null ? {} : { shared: this.#lastReport };
   }
 
   follow({ assignment: { task } }: AssignmentUpdate): void {
     const holder = holderIn(task);
     if (holder === this.#holder) return;
     this.#holder = holder;
-    if (holder === null) this.#seen = null;
+    if (holder === null) this.#lastReport = null;
     this.#worker.wake();
   }
 
@@ -68,10 +68,10 @@ export class SharedStorageMonitor implements InstanceComponent {
     }
   }
 
-  #record(holder: string, seen: SharedStorageReport): void {
+  #record(holder: string, report: SharedStorageReport): void {
     if (holder !== this.#holder) return;
-    const isNew = JSON.stringify(seen) !== JSON.stringify(this.#seen);
-    this.#seen = seen;
+    const isNew = JSON.stringify(report) !== JSON.stringify(this.#lastReport);
+    this.#lastReport = report;
     if (isNew) this.#options.onChange();
   }
 
@@ -83,15 +83,15 @@ export class SharedStorageMonitor implements InstanceComponent {
     if (text === null) return NOTHING;
     const { volumeId } = JSON.parse(text) as { readonly volumeId: string };
     const isMeasured = performance.now() - this.#measuredMs < MEASURE_EVERY_MS;
-    if (this.#seen !== null && isMeasured) return { ...this.#seen, volumeId };
+    if (this.#lastReport !== null && isMeasured) return { ...this.#lastReport, volumeId };
     this.#measuredMs = performance.now();
     // Use a subdirectory, because other components keep files in the spool.
-    const probes = join(spoolFolder(dataVolume), 'probe');
+    const probes = join(spoolDirectoryPath(dataVolume), 'probe');
     await mkdir(probes, { recursive: true, mode: 0o700 });
-    const isAble = await supportsReflinks(tag, probes).finally(() =>
+    const hasReflinks = await supportsReflinks(tag, probes).finally(() =>
       rm(probes, { recursive: true }),
     );
-    const known = { volumeId, canClone: isAble };
+    const known = { volumeId, canClone: hasReflinks };
     try {
       return { ...known, bytes: await measureDataDirectorySize(dataDirectory(volume)) };
     } catch (error) {

@@ -19,11 +19,11 @@ import { copyIdleDataDirectory } from './copy-idle-directory';
  * former primary may still archive cannot be mistaken for this server's.
  */
 export async function takeOverSharedData(
-  performer: ActionDependencies<'environment' | 'machine' | 'postgres' | 'state'>,
+  context: ActionDependencies<'environment' | 'machine' | 'postgres' | 'state'>,
   { from, volumeId }: Extract<InstanceAction, { kind: 'take-over' }>,
   signal: AbortSignal,
 ): Promise<void> {
-  const { environment, machine } = performer;
+  const { environment, machine } = context;
   const source = dataDirectory(join(environment.sharedFolder ?? '', from));
   const write = async ({
     directory,
@@ -36,7 +36,7 @@ export async function takeOverSharedData(
     await writeStandbySignal(directory);
     await runProgram('initdb', ['--sync-only', '-D', directory], { binDirectory, signal });
   };
-  await populateDataDirectory(performer, signal, write, createVolumeCommitter(performer, volumeId));
+  await populateDataDirectory(context, signal, write, createVolumeCommitter(context, volumeId));
 }
 
 /** Marks archived WAL as `.ready` again, because it is only in the former primary's archive. */

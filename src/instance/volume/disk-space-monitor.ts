@@ -54,7 +54,7 @@ export class DiskSpaceMonitor implements Worker {
   #space: VolumeSpace | null = null;
   /** Whether the settings file makes transactions read-only by default. Null if unknown. */
   #isReadOnly: boolean | null = null;
-  #calmSinceMs: number | null = null;
+  #ampleSinceMs: number | null = null;
   #hasReserve = false;
 
   constructor(options: DiskSpaceMonitorOptions) {
@@ -79,7 +79,7 @@ export class DiskSpaceMonitor implements Worker {
       await this.#measure();
       if ((this.#space?.freeBytes ?? Infinity) < NEEDED_TO_START_BYTES) {
         this.#hasReserve = false;
-        this.#calmSinceMs = null;
+        this.#ampleSinceMs = null;
         if (await removeReserveFile(reserveFilePath(volume))) {
           log.warn('The data volume is full; released the reserved disk space to start PostgreSQL');
         }
@@ -112,9 +112,9 @@ export class DiskSpaceMonitor implements Worker {
     const rates = [walPilingUp(), this.#growth.bytesPerSecond(nowMs)];
     const known = rates.filter((rate) => rate !== null);
     const bytesPerSecond = known.length === 0 ? null : Math.max(...known);
-    const seen = { sizeBytes: blocks * bsize, freeBytes: bavail * bsize, bytesPerSecond };
+    const measurement = { sizeBytes: blocks * bsize, freeBytes: bavail * bsize, bytesPerSecond };
     const before = this.#space?.stage ?? 'ample';
-    this.#space = classifyVolumeSpace(seen, before);
+    this.#space = classifyVolumeSpace(measurement, before);
     if (this.#space.stage === before) return;
     this.#options.log.warn('The disk space status of the data volume changed', {
       before,
@@ -136,14 +136,14 @@ export class DiskSpaceMonitor implements Worker {
 
   /** Sets `default_transaction_read_only` on a full volume. Returns whether the file changed. */
   async #updateReadOnlyMode(): Promise<boolean> {
-    const isRefused = this.#space?.stage === 'full';
-    if (isRefused === this.#isReadOnly) return false;
+    const isFull = this.#space?.stage === 'full';
+    if (isFull === this.#isReadOnly) return false;
     const directory = dataDirectory(this.#options.volume);
     const isNew = await writeDurably(
       join(directory, READ_ONLY_CONFIG_FILE),
-      renderReadOnlyConfig(isRefused),
+      renderReadOnlyConfig(isFull),
     );
-    this.#isReadOnly = isRefused;
+    this.#isReadOnly = isFull;
     return isNew;
   }
 
@@ -153,10 +153,10 @@ export class DiskSpaceMonitor implements Worker {
     const bytes = reserveBytes(sizeBytes);
     const path = reserveFilePath(this.#options.volume);
     this.#hasReserve = await hasReserveFile(path, bytes);
-    const isCalm = freeBytes - bytes > freeSpaceThresholds(sizeBytes).tight;
-    if (this.#hasReserve || !isCalm) this.#calmSinceMs = null;
-    else if (this.#calmSinceMs === null) this.#calmSinceMs = performance.now();
-    else if (performance.now() - this.#calmSinceMs >= RESERVE_DELAY_MS) {
+    const hasAmpleSpace = freeBytes - bytes > freeSpaceThresholds(sizeBytes).tight;
+    if (this.#hasReserve || !hasAmpleSpace) this.#ampleSinceMs = null;
+    else if (this.#ampleSinceMs === null) this.#ampleSinceMs = performance.now();
+    else if (performance.now() - this.#ampleSinceMs >= RESERVE_DELAY_MS) {
       // Try only once. Rewriting is pointless on a file system that does not allocate the blocks.
       this.#hasReserve = true;
       await createReserveFile(path, bytes);

@@ -128,7 +128,7 @@ export const EMPTY_VOLUME_MARKERS: VolumeMarkers = {
 };
 
 export const reserveFilePath = (volume: string): string => join(volume, RESERVE);
-export const spoolFolder = (volume: string): string => join(volume, SPOOL);
+export const spoolDirectoryPath = (volume: string): string => join(volume, SPOOL);
 export const divergedWalDirectory = (volume: string): string => join(volume, DIVERGED);
 export const dataDirectory = (volume: string): string => join(volume, DATA);
 
@@ -261,11 +261,11 @@ export async function clearRewindMarker(volume: string): Promise<void> {
  * Replaces the data directory with the staging directory, whose content must be durable. The
  * request ID is committed with it, so that a crash cannot cause a second reclone.
  */
-export async function commitReclone(volume: string, madeFor: string | null): Promise<void> {
+export async function commitReclone(volume: string, requestId: string | null): Promise<void> {
   const note = join(volume, UNFINISHED, RECLONE_REQUEST_FILE);
   // The clone may have inherited this file from its source.
-  if (madeFor === null) await rm(note, { force: true });
-  else await writeDurably(note, `${madeFor}\n`);
+  if (requestId === null) await rm(note, { force: true });
+  else await writeDurably(note, `${requestId}\n`);
   await syncDirectory(join(volume, UNFINISHED));
   await renameDurably(volume, UNFINISHED, NEXT);
   await swapIn(volume);

@@ -261,16 +261,16 @@ export class ClusterController implements ClusterLoop {
   }
 
   /** Resolves when the server's assignment no longer matches the digest in the request. */
-  waitForChange(question: WatchRequest, signal: AbortSignal): Promise<void> {
-    return this.#instances.waitForChange(question, signal);
+  waitForChange(request: WatchRequest, signal: AbortSignal): Promise<void> {
+    return this.#instances.waitForChange(request, signal);
   }
 
   /**
    * Returns the new assignment after a long poll, or null if the server must send a heartbeat to
    * fetch it.
    */
-  changedAssignment(question: WatchRequest): HeartbeatResponse | null {
-    return this.#hasTakenOver ? this.#instances.changedAssignment(question) : null;
+  changedAssignment(request: WatchRequest): HeartbeatResponse | null {
+    return this.#hasTakenOver ? this.#instances.changedAssignment(request) : null;
   }
 
   /**
@@ -338,7 +338,7 @@ export class ClusterController implements ClusterLoop {
     const situation = this.#memory.situation();
     if (situation === null) return { hasSteps: false };
     const decision = decide(situation);
-    this.#recorder.decided(this.#memory.now, decision, situation);
+    this.#recorder.recordDecision(this.#memory.now, decision, situation);
     if (decision.rule !== this.#decision?.rule || decision.because !== this.#decision.because) {
       const { rule, because } = decision;
       const level = decision.steps.length > 0 || rule === 'steady' ? 'info' : 'debug';

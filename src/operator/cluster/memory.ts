@@ -62,7 +62,7 @@ export class ClusterMemory {
 
   take({ event, atMs, memory }: PendingMemoryUpdate): void {
     const before = this.#memory;
-    this.#ports.recorder.noted(before, event, atMs);
+    this.#ports.recorder.recordEvent(before, event, atMs);
     this.#memory = memory;
     if (memory.leases !== before.leases) this.#awaitLeases();
   }

@@ -50,15 +50,15 @@ export class PrimaryExitPoller {
   async #poll(server: string, signal: AbortSignal): Promise<void> {
     const { clock, heardAtMs, isPrimary, hasEnded, onEnded } = this.#ports;
     const sinceMs = clock.monotonicMs();
-    const isOpen = (): boolean =>
+    const shouldPoll = (): boolean =>
       !signal.aborted &&
       clock.monotonicMs() <= sinceMs + POLL_DURATION_MS &&
       isPrimary(server) &&
       (heardAtMs(server) ?? 0) <= sinceMs;
-    for (let pollMs = POLL_MS; isOpen(); pollMs *= POLL_GROWTH) {
+    for (let pollMs = POLL_MS; shouldPoll(); pollMs *= POLL_GROWTH) {
       // A failed query is not evidence that the container has exited.
       const isEnded = await hasEnded(server).catch(() => false);
-      if (isEnded && isOpen()) onEnded();
+      if (isEnded && shouldPoll()) onEnded();
       await sleep(isEnded ? POLL_AFTER_EXIT_MS : pollMs, undefined, { signal }).catch(ignoreAbort);
     }
   }

@@ -26,12 +26,12 @@ export class DecisionRecorder {
   #packed: readonly Promise<Buffer>[] = [];
 
   /** Records an event. `before` is the in-memory state before the event. */
-  noted(before: ClusterMemoryState, event: MemoryEvent, atMs: number): void {
+  recordEvent(before: ClusterMemoryState, event: MemoryEvent, atMs: number): void {
     this.#from ??= before;
     this.#entries.push({ atMs, event });
   }
 
-  decided(
+  recordDecision(
     memory: ClusterMemoryState,
     { rule, because, steps }: Decision,
     situation: ClusterSnapshot,
@@ -40,10 +40,10 @@ export class DecisionRecorder {
     const given = { now, newUid, leaderEpoch, image, fingerprints };
     this.#from ??= memory;
     this.#entries.push({ atMs, given, rule, because, steps: steps.length });
-    const isAsBefore = steps.length === 0 && rule === this.#rule;
+    const isUnchanged = steps.length === 0 && rule === this.#rule;
     this.#rule = rule;
-    this.#hasChanged ||= !isAsBefore;
-    if (isAsBefore || this.#entries.length >= ENTRIES_MAX) this.#startRecording(memory);
+    this.#hasChanged ||= !isUnchanged;
+    if (isUnchanged || this.#entries.length >= ENTRIES_MAX) this.#startRecording(memory);
   }
 
   /** Returns the recordings as gzipped JSON, oldest first. */

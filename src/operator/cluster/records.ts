@@ -74,8 +74,8 @@ export class ClusterRecords {
    * event is deferred. Deferring cannot cause another writer's update to be overwritten, because
    * every write uses compare-and-set.
    */
-  async refresh(isHurried = false): Promise<void> {
-    if (!this.#isStale && (isHurried || !this.#mayBeStale)) return;
+  async refresh(isTimeCritical = false): Promise<void> {
+    if (!this.#isStale && (isTimeCritical || !this.#mayBeStale)) return;
     this.#isStale = false;
     this.#mayBeStale = false;
     try {

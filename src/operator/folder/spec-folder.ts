@@ -21,7 +21,7 @@ const POLL_MS = 1_000;
  */
 const SETTLE_MS = 200;
 
-export interface SpecFolderPorts {
+export interface SpecDirectoryPorts {
   readonly log: Log;
   /** Reads and validates one file, including checks against the other clusters. */
   readonly validate: (
@@ -43,25 +43,25 @@ export interface ValidClusterFile {
 /** Skips hidden files, which editors create next to the file being edited. */
 const isClusterFile = (name: string): boolean => /^[^.].*\.ya?ml$/.test(name);
 
-export class SpecFolderWatcher {
-  readonly #folder: string;
-  readonly #ports: SpecFolderPorts;
+export class SpecDirectoryWatcher {
+  readonly #directory: string;
+  readonly #ports: SpecDirectoryPorts;
   /** The file stamp and content digest of each file when it was last processed, keyed by path. */
-  readonly #seen = new Map<string, { readonly stamp: string; readonly digest: string }>();
+  readonly #processedFiles = new Map<string, { readonly stamp: string; readonly digest: string }>();
   /** The stamps of modified files that are waiting for SETTLE_MS to pass, keyed by path. */
   readonly #unsettled = new Map<string, string>();
   #timer: NodeJS.Timeout | null = null;
   #isStopped = true;
 
-  constructor(folder: string, ports: SpecFolderPorts) {
-    this.#folder = folder;
+  constructor(folder: string, ports: SpecDirectoryPorts) {
+    this.#directory = folder;
     this.#ports = ports;
   }
 
   /** Starts watching. Existing files are applied unless their contents were applied before. */
   start(): void {
     this.#isStopped = false;
-    this.#seen.clear();
+    this.#processedFiles.clear();
     void this.#poll();
   }
 
@@ -71,25 +71,26 @@ export class SpecFolderWatcher {
   }
 
   async #poll(): Promise<void> {
-    let isMoving = false;
+    let isFileChanging = false;
     try {
-      const names = (await readdir(this.#folder)).filter(isClusterFile).sort();
+      const names = (await readdir(this.#directory)).filter(isClusterFile).sort();
       for (const name of names) {
-        if ((await this.#checkFile(join(this.#folder, name))) === 'moving') isMoving = true;
+        if ((await this.#checkFile(join(this.#directory, name))) === 'moving')
+          isFileChanging = true;
       }
     } catch (error) {
       this.#ports.log.warn('Could not read the watched directory', {
-        folder: this.#folder,
+        folder: this.#directory,
         message: errorMessage(error),
       });
     }
     if (this.#isStopped) return;
-    this.#timer = setTimeout(() => void this.#poll(), isMoving ? SETTLE_MS : POLL_MS);
+    this.#timer = setTimeout(() => void this.#poll(), isFileChanging ? SETTLE_MS : POLL_MS);
   }
 
   async #checkFile(path: string): Promise<'moving' | 'seen'> {
     const stamp = await readFileStamp(path);
-    const before = this.#seen.get(path);
+    const before = this.#processedFiles.get(path);
     if (stamp === null || before?.stamp === stamp) return 'seen';
     if (this.#unsettled.get(path) !== stamp) {
       this.#unsettled.set(path, stamp);
@@ -101,13 +102,13 @@ export class SpecFolderWatcher {
     const { spec, document, findings } = await this.#ports.validate(path);
     // The file was read twice. If it changed in between, the digest may not match the spec.
     if ((await readFileStamp(path)) !== stamp) return 'moving';
-    if (before?.digest !== digest) await this.#offer({ path, digest, spec, document }, findings);
-    this.#seen.set(path, { stamp, digest });
+    if (before?.digest !== digest) await this.#submit({ path, digest, spec, document }, findings);
+    this.#processedFiles.set(path, { stamp, digest });
     this.#unsettled.delete(path);
     return 'seen';
   }
 
-  async #offer(
+  async #submit(
     file: Omit<ValidClusterFile, 'spec'> & { readonly spec: Spec | null },
     findings: readonly Finding[],
   ): Promise<void> {
@@ -116,8 +117,8 @@ export class SpecFolderWatcher {
       this.#ports.refuse(path, document, formatFindings(findings));
       return;
     }
-    const isFirstLook = !this.#seen.has(path);
-    const applied = isFirstLook ? await this.#ports.appliedDigests(spec.cluster) : [];
+    const isFirstScan = !this.#processedFiles.has(path);
+    const applied = isFirstScan ? await this.#ports.appliedDigests(spec.cluster) : [];
     if (applied.includes(digest)) return;
     await this.#ports.accept({ ...file, spec });
   }

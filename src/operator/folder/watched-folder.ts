@@ -7,7 +7,7 @@ import { type SpecRecord } from '../../core/spec/spec';
 import { acceptSpec, listExistingClusters } from '../accept-spec';
 import { type Operator } from '../operator';
 import { type Clock, type Store, type Swarm } from '../../core/ports';
-import { SpecFolderWatcher } from './spec-folder';
+import { SpecDirectoryWatcher } from './spec-folder';
 
 interface FolderDependencies {
   readonly store: Store;
@@ -19,18 +19,18 @@ interface FolderDependencies {
 }
 
 /** Creates the watcher, or returns null if no directory is configured. */
-export function watchFolder(
-  folder: string | null,
+export function watchSpecDirectory(
+  directory: string | null,
   { store, swarm, operator, log, clock, allowed }: FolderDependencies,
-): SpecFolderWatcher | null {
-  if (folder === null || folder === '') return null;
-  return new SpecFolderWatcher(folder, {
+): SpecDirectoryWatcher | null {
+  if (directory === null || directory === '') return null;
+  return new SpecDirectoryWatcher(directory, {
     log,
     validate: async (path) => {
       const { document, findings } = readDocument(path);
       if (findings.length > 0) return { spec: null, document, findings };
-      const around = { ...(await swarm.observe(NO_CLUSTER)), allowed };
-      return validateDocument(document, await listExistingClusters(store), around);
+      const context = { ...(await swarm.observe(NO_CLUSTER)), allowed };
+      return validateDocument(document, await listExistingClusters(store), context);
     },
     appliedDigests: async (cluster) =>
       (await store.read<SpecRecord>(specRecordName(cluster)))?.value.appliedDigests ?? [],

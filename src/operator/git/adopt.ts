@@ -38,7 +38,7 @@ export async function adoptCurrentPrimaries(
   for (const record of records) {
     const { cluster } = record.spec;
     const isSettled = fates.some(
-      (fate) => fate.cluster === cluster && fate.outcome === 'unchanged',
+      (fileResult) => fileResult.cluster === cluster && fileResult.outcome === 'unchanged',
     );
     const adoption = isSettled ? planPrimaryAdoption(record, await ports.state(cluster)) : null;
     const file = files.find((each) => each.cluster === cluster);

@@ -18,7 +18,7 @@ export interface GitPollerPorts {
   readonly look: (signal: AbortSignal) => Promise<GitSyncResult>;
   readonly adopt: (round: GitSyncResult, signal: AbortSignal) => Promise<PrimaryAdoptionResult>;
   /** Reports a problem with the repository, which affects all clusters defined in it. */
-  readonly troubled: (trouble: SourceProblem) => void;
+  readonly troubled: (problem: SourceProblem) => void;
   /** Reports the per-cluster results of a successful poll. */
   readonly seen: (round: GitSyncResult, adopted: PrimaryAdoptionResult) => void;
   /** Publishes the outcome of a commit. Called only when the commit or its outcome changes. */
@@ -71,13 +71,13 @@ export class GitPoller {
     let races = 0;
     while (!signal.aborted) {
       this.#isPollRequested = false;
-      const begunMs = performance.now();
+      const startedMs = performance.now();
       const outcome = await this.#pollOnce(signal);
       failures = outcome === 'failed' ? failures + 1 : 0;
       races = outcome === 'moved' ? races + 1 : 0;
       if (races > 0 && races <= RACES_MAX) continue;
       await this.#waitForNextPoll(pollDelayMs(this.#ports.pollMs, failures), signal);
-      await sleep(begunMs + MIN_POLL_INTERVAL_MS - performance.now(), signal);
+      await sleep(startedMs + MIN_POLL_INTERVAL_MS - performance.now(), signal);
     }
   }
 
@@ -121,11 +121,13 @@ export class GitPoller {
 
   #reportOutcome(round: GitSyncResult): void {
     const { commit, fates } = round;
-    const isNews = (fate: FileSyncOutcome): boolean => fate.outcome !== 'unchanged';
+    const isNews = (fileResult: FileSyncOutcome): boolean => fileResult.outcome !== 'unchanged';
     // Leave `applied` outcomes out of the deduplication key. They become `unchanged` at the next
     // poll, which would change the key and report the same commit again.
-    const verdict = fates.filter((fate) => isNews(fate) && fate.outcome !== 'applied');
-    const key = JSON.stringify([commit.id, verdict]);
+    const notableOutcomes = fates.filter(
+      (fileResult) => isNews(fileResult) && fileResult.outcome !== 'applied',
+    );
+    const key = JSON.stringify([commit.id, notableOutcomes]);
     if (key === this.#reported) return;
     this.#reported = key;
     for (const { cluster, path, outcome, generation, message } of fates.filter(isNews)) {

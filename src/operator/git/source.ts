@@ -32,7 +32,7 @@ export interface GitSourceDependencies {
   readonly swarm: Pick<Swarm, 'observe'>;
   readonly operator: Pick<
     Operator,
-    'clusters' | 'refuseSpec' | 'troubleSource' | 'specRecord' | 'written'
+    'clusters' | 'refuseSpec' | 'setSourceProblem' | 'specRecord' | 'written'
   >;
   readonly log: Log;
   readonly clock: Pick<Clock, 'now'>;
@@ -56,7 +56,7 @@ export function createGitPoller(
     ...idle,
     log: dependencies.log,
     look: () => Promise.reject(problem),
-    troubled: (trouble) => reportSourceProblem(dependencies, trouble),
+    troubled: (sourceProblem) => reportSourceProblem(dependencies, sourceProblem),
   });
 }
 
@@ -81,7 +81,7 @@ function buildPoller(settings: GitSettings, dependencies: GitSourceDependencies)
     look: (signal) => syncRepository(ports, signal),
     adopt: (round, signal) =>
       adoptCurrentPrimaries({ repository, state, note: ports.note }, round, signal),
-    troubled: (trouble) => reportSourceProblem(dependencies, trouble),
+    troubled: (sourceProblem) => reportSourceProblem(dependencies, sourceProblem),
     seen: (round, adopted) => reportSyncResult(dependencies, round, adopted),
     report: (round) => void report(settings, log, round),
   });
@@ -144,11 +144,14 @@ async function markDeleted(
  * Reports a problem in the status of every cluster defined in Git. If no cluster is defined in Git,
  * the problem is reported for all clusters.
  */
-function reportSourceProblem({ operator }: GitSourceDependencies, trouble: SourceProblem): void {
+function reportSourceProblem(
+  { operator }: GitSourceDependencies,
+  sourceProblem: SourceProblem,
+): void {
   const all = operator.clusters();
   const followed = all.filter((cluster) => operator.specRecord(cluster)?.followed !== undefined);
   for (const cluster of followed.length > 0 ? followed : all) {
-    operator.troubleSource(cluster, trouble);
+    operator.setSourceProblem(cluster, sourceProblem);
   }
 }
 
@@ -160,11 +163,11 @@ function reportSyncResult(
   const names = operator.clusters();
   const common = summarizeUnmatchedFiles(round.fates, names);
   for (const cluster of names) {
-    const own = round.fates.filter((fate) => fate.cluster === cluster);
+    const own = round.fates.filter((fileResult) => fileResult.cluster === cluster);
     const refused = own.find(({ outcome }) => outcome === 'refused');
     operator.refuseSpec(cluster, refused?.message ?? null, 'git');
-    const trouble = own.find((fate) => fate.trouble !== null)?.trouble;
-    operator.troubleSource(cluster, trouble ?? adopted.troubles.get(cluster) ?? common);
+    const sourceProblem = own.find((fileResult) => fileResult.trouble !== null)?.trouble;
+    operator.setSourceProblem(cluster, sourceProblem ?? adopted.troubles.get(cluster) ?? common);
   }
 }
 
@@ -176,10 +179,16 @@ async function report(
   { commit, fates }: GitSyncResult,
 ): Promise<void> {
   if (statusUrl === null) return;
-  const files = fates.map(({ trouble: _, ...fate }) => fate);
-  const verdict: CommitStatus = { repository, branch, commit, ...summarizeOutcomes(fates), files };
+  const files = fates.map(({ trouble: _, ...fileResult }) => fileResult);
+  const commitStatus: CommitStatus = {
+    repository,
+    branch,
+    commit,
+    ...summarizeOutcomes(fates),
+    files,
+  };
   try {
-    await postCommitStatus(statusUrl, statusHeaderFile, verdict);
+    await postCommitStatus(statusUrl, statusHeaderFile, commitStatus);
   } catch (error) {
     const fields = { commit: shortCommitId(commit.id), message: errorMessage(error) };
     log.warn('Could not post the commit status', fields);
@@ -190,7 +199,7 @@ function summarizeOutcomes(
   fates: readonly FileSyncOutcome[],
 ): Pick<CommitStatus, 'state' | 'description'> {
   const of = (outcome: FileSyncOutcome['outcome']): readonly FileSyncOutcome[] =>
-    fates.filter((fate) => fate.outcome === outcome);
+    fates.filter((fileResult) => fileResult.outcome === outcome);
   const refused = of('refused').map(({ path }) => path);
   if (refused.length > 0) return { state: 'failure', ...line(`refused: ${refused.join(', ')}`) };
   const [held] = of('held');

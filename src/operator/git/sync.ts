@@ -88,8 +88,10 @@ export async function syncRepository(
     fates.push(...(await act(context, chooseGitSyncAction(head, cluster, known))));
   }
   const handledPaths = new Set(fates.map(({ path }) => path));
-  const strays = files.filter(({ cluster, path }) => cluster === null && !handledPaths.has(path));
-  return { commit, records, files, fates: [...fates, ...strays.map(rejectUnnamedFile)] };
+  const unnamedFiles = files.filter(
+    ({ cluster, path }) => cluster === null && !handledPaths.has(path),
+  );
+  return { commit, records, files, fates: [...fates, ...unnamedFiles.map(rejectUnnamedFile)] };
 }
 
 async function loadKnownCluster(
@@ -113,40 +115,45 @@ interface SyncContext {
   readonly signal: AbortSignal;
 }
 
-async function act(context: SyncContext, move: GitSyncAction): Promise<readonly FileSyncOutcome[]> {
+async function act(
+  context: SyncContext,
+  action: GitSyncAction,
+): Promise<readonly FileSyncOutcome[]> {
   const { ports, head, cluster, followed, signal } = context;
   signal.throwIfAborted();
-  switch (move.kind) {
+  switch (action.kind) {
     case 'settled':
       return followed === null
         ? []
         : [fileOutcome(context, followed.path, { outcome: 'unchanged' })];
     case 'take':
-      return [await applyFile(context, move)];
+      return [await applyFile(context, action)];
     case 'refuse':
-      return [await refuse(context, move.path, move.because ?? findingsAt(context, move.path))];
+      return [
+        await refuse(context, action.path, action.because ?? findingsAt(context, action.path)),
+      ];
     case 'hold': {
-      const { reason, because: message } = move;
+      const { reason, because: message } = action;
       await ports.note(cluster, 'git-held', message);
       const trouble = { reason, message };
       return [fileOutcome(context, followed?.path ?? '', { outcome: 'held', message, trouble })];
     }
     case 'delete':
-      await ports.note(cluster, 'git-delete', `${move.because} (${describe(head.commit)})`);
+      await ports.note(cluster, 'git-delete', `${action.because} (${describe(head.commit)})`);
       signal.throwIfAborted();
       await ports.remove(cluster, followed);
       return [
-        fileOutcome(context, followed?.path ?? '', { outcome: 'deleted', message: move.because }),
+        fileOutcome(context, followed?.path ?? '', { outcome: 'deleted', message: action.because }),
       ];
   }
 }
 
 async function applyFile(
   context: SyncContext,
-  move: GitSyncAction & { readonly kind: 'take' },
+  action: GitSyncAction & { readonly kind: 'take' },
 ): Promise<FileSyncOutcome> {
   const { ports, head, files, cluster, followed, signal } = context;
-  const { path, blob } = move.file;
+  const { path, blob } = action.file;
   const file = files.find((each) => each.path === path);
   if (file === undefined || file.findings.length > 0) {
     return refuse(context, path, findingsAt(context, path));
@@ -168,7 +175,7 @@ async function applyFile(
     return refuse(context, path, error.message);
   }
   const { outcome, generation } = accepted;
-  if (move.remark !== null) await ports.note(cluster, 'git-rewritten', move.remark);
+  if (action.remark !== null) await ports.note(cluster, 'git-rewritten', action.remark);
   if (outcome !== 'unchanged') {
     await ports.note(
       cluster,
@@ -177,7 +184,7 @@ async function applyFile(
     );
   }
   const result = outcome === 'unchanged' ? 'unchanged' : 'applied';
-  return fileOutcome(context, path, { outcome: result, generation, message: move.remark });
+  return fileOutcome(context, path, { outcome: result, generation, message: action.remark });
 }
 
 async function refuse(
@@ -186,8 +193,8 @@ async function refuse(
   because: string,
 ): Promise<FileSyncOutcome> {
   const { ports, head, cluster, signal } = context;
-  const isThere = head.files.some((file) => file.path === path);
-  const commit = isThere
+  const fileExists = head.files.some((file) => file.path === path);
+  const commit = fileExists
     ? await ports.repository.lastChange(head.commit.id, path, signal)
     : head.commit;
   const message = `${path}, ${describe(commit)}: ${because}`;

@@ -28,7 +28,7 @@ const ENTRIES_PER_PAGE = 1000;
 const CONCURRENT_READS = 4;
 const WRITE_ATTEMPTS = 5;
 
-export class FolderStore implements ObjectStore {
+export class FileSystemStore implements ObjectStore {
   readonly #root: string;
   /**
    * Temporary files found while listing. They are cleaned up only by `remove`, so that read
@@ -75,12 +75,13 @@ export class FolderStore implements ObjectStore {
           break;
         } catch (error) {
           // A concurrent `remove` can prune the directory while it is still empty.
-          if (codeOf(error) !== 'ENOENT' || attempt === WRITE_ATTEMPTS) throw error;
+          if (errorCode(error) !== 'ENOENT' || attempt === WRITE_ATTEMPTS) throw error;
         }
       }
       // Sync every parent directory. Each may have just been created, either by this call or by a
       // writer that crashed before syncing it.
-      for (const parent of [...parentsOf(name), '']) await syncDirectory(this.#path(parent));
+      for (const parent of [...parentDirectories(name), ''])
+        await syncDirectory(this.#path(parent));
     });
   }
 
@@ -96,7 +97,7 @@ export class FolderStore implements ObjectStore {
   async #nextPage(pending: string[], prefix: string): Promise<ListedObject[]> {
     const page: ListedObject[] = [];
     const visit = async (name: string): Promise<void> => {
-      const children = await childrenOf(this.#path(name));
+      const children = await listDirectory(this.#path(name));
       if (children === null) {
         if (TEMPORARY.test(name)) this.#temporaryFiles.add(name);
         else if (name.startsWith(prefix)) {
@@ -126,11 +127,11 @@ export class FolderStore implements ObjectStore {
     // Make each deletion durable before returning, because callers rely on the order of deletions
     // even after a crash.
     await syncDirectory(dirname(this.#path(name))).catch(fallbackIfMissing(undefined));
-    for (const parent of parentsOf(name)) {
+    for (const parent of parentDirectories(name)) {
       try {
         await rmdir(this.#path(parent)).catch(fallbackIfMissing(undefined));
       } catch (error) {
-        if (NOT_PRUNABLE.includes(codeOf(error))) return;
+        if (NOT_PRUNABLE.includes(errorCode(error))) return;
         throw error;
       }
     }
@@ -165,7 +166,7 @@ export class FolderStore implements ObjectStore {
     try {
       return await work();
     } catch (error) {
-      const [reason, hint] = diagnose(codeOf(error));
+      const [reason, hint] = diagnose(errorCode(error));
       const message = `could not ${action} on the off-site volume: ${errorMessage(error)}. ${hint}`;
       throw new OperatingError('transient', reason, message, error);
     }
@@ -178,7 +179,7 @@ export class FolderStore implements ObjectStore {
  */
 const NOT_PRUNABLE = ['ENOTEMPTY', 'EEXIST', 'EBUSY', 'ENOTDIR', 'EACCES', 'EPERM'];
 
-const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
+const errorCode = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
 
 function diagnose(code: string): readonly [reason: string, hint: string] {
   if (['ENOSPC', 'EDQUOT'].includes(code)) return ['RemoteFull', 'Free disk space on the volume'];
@@ -189,9 +190,9 @@ function diagnose(code: string): readonly [reason: string, hint: string] {
 }
 
 /** The directories between an object and the root, innermost first. */
-function parentsOf(name: string): readonly string[] {
+function parentDirectories(name: string): readonly string[] {
   const parent = dirname(name);
-  return ['.', '/'].includes(parent) ? [] : [parent, ...parentsOf(parent)];
+  return ['.', '/'].includes(parent) ? [] : [parent, ...parentDirectories(parent)];
 }
 
 /**
@@ -199,11 +200,11 @@ function parentsOf(name: string): readonly string[] {
  * exists. The `recursive` and `withFileTypes` options are avoided because they can also cause
  * ENOENT when just one entry is deleted during the call.
  */
-async function childrenOf(path: string): Promise<readonly string[] | null> {
+async function listDirectory(path: string): Promise<readonly string[] | null> {
   try {
     return await readdir(path).catch(fallbackIfMissing([]));
   } catch (error) {
-    if (codeOf(error) === 'ENOTDIR') return null;
+    if (errorCode(error) === 'ENOTDIR') return null;
     throw error;
   }
 }
@@ -224,7 +225,7 @@ async function createFile(path: string, content: Buffer): Promise<void> {
     await unlink(temporary).catch((error: unknown) => {
       // Uploads must succeed even on a volume that forbids deletion. Listings ignore the leftover
       // temporary file.
-      if (!['ENOENT', 'EACCES', 'EPERM'].includes(codeOf(error))) throw error;
+      if (!['ENOENT', 'EACCES', 'EPERM'].includes(errorCode(error))) throw error;
     });
   }
 }
@@ -237,8 +238,8 @@ async function publish(temporary: string, path: string): Promise<void> {
   try {
     await link(temporary, path);
   } catch (error) {
-    if (codeOf(error) === 'EEXIST') return;
-    if (!['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'].includes(codeOf(error))) throw error;
+    if (errorCode(error) === 'EEXIST') return;
+    if (!['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'].includes(errorCode(error))) throw error;
     if ((await stat(path).catch(fallbackIfMissing(null))) === null) await rename(temporary, path);
   }
 }
