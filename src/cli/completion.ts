@@ -50,8 +50,9 @@ async function findCandidates(
   if (command === undefined || rest.includes('--')) return [];
   const pendingOption = findValueOption(command, rest.at(-1));
   const positionalArgs = positionals(command, rest);
-  if (pendingOption !== undefined)
+  if (pendingOption !== undefined) {
     return optionValues(pendingOption, positionalArgs, current, names);
+  }
   if (current.startsWith('-')) return command.options.map(optionCandidate);
   const argument = argumentAt(command, positionalArgs.length);
   return argument === undefined ? [] : argumentValues(argument, positionalArgs, names);

@@ -9,11 +9,13 @@ export async function confirm(
 ): Promise<void> {
   output.note(warning);
   const answer = await output.ask(`Type ${word} to continue: `);
-  if (answer === null)
+  if (answer === null) {
     throw commandError(
       'NotConfirmed',
       'Cannot ask for confirmation without a terminal. Use --yes to confirm.',
     );
-  if (answer.trim() !== word)
+  }
+  if (answer.trim() !== word) {
     throw commandError('NotConfirmed', 'Cancelled. No changes were made.');
+  }
 }

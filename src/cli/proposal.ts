@@ -59,8 +59,9 @@ function staleFileWarnings(
   { appliedAt, source }: SpecRecord,
 ): readonly SpecChangeConsequence[] {
   const saved = file === '-' ? undefined : statSync(file, { throwIfNoEntry: false })?.mtime;
-  if (saved === undefined || saved.getTime() + CLOCK_SKEW_TOLERANCE_MS >= Date.parse(appliedAt))
+  if (saved === undefined || saved.getTime() + CLOCK_SKEW_TOLERANCE_MS >= Date.parse(appliedAt)) {
     return [];
+  }
   const text = `${file} is older than the current spec, which came from ${describeSpecSource(source)} at ${appliedAt}, and may revert that change. Update your copy of the file, or use --if-generation to specify the generation to replace`;
   return [{ isFinal: false, text }];
 }

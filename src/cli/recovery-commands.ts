@@ -1,5 +1,5 @@
 /** Defines the commands for WAL archiving, backups and restores. */
-import { Argument, Command, Option } from 'commander';
+import { Argument, type Command, Option } from 'commander';
 import { parseDurationOption, parseSecondsOption, parseSizeOption } from './arguments';
 import { createCommandWithHelp } from './text/describe';
 import { type ExitCode } from './exit';

@@ -46,8 +46,9 @@ export function checkInstanceHealth({
   if (heartAgeMs > HEARTBEAT_AGE_MAX_MS) return unhealthy('the heartbeat loop is stuck');
   const shouldRun = task?.kind === 'primary' || task?.kind === 'standby';
   const { state } = report.postgres;
-  if (!shouldRun || state === 'primary' || state === 'standby')
+  if (!shouldRun || state === 'primary' || state === 'standby') {
     return healthy(`PostgreSQL: ${state}`);
+  }
   return unhealthy(`PostgreSQL should be running as ${task.kind}, but its state is ${state}`);
 }
 

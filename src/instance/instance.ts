@@ -152,8 +152,9 @@ export class Instance {
     }
     const { report } = postgres;
     const clusterState = report.state === 'stopped' ? report.control?.clusterState : undefined;
-    if (clusterState === undefined || clusterState.startsWith('shut down') || !postgres.hasRun)
+    if (clusterState === undefined || clusterState.startsWith('shut down') || !postgres.hasRun) {
       return;
+    }
     const message = 'was not shut down cleanly: its container or node stopped unexpectedly';
     this.#state.interrupted('NotShutDown', message);
   }

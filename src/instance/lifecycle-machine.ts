@@ -137,8 +137,9 @@ export const lifecycleMachine = setup({
       invoke: {
         src: 'perform',
         input: ({ context }) => {
-          if (context.action === null)
+          if (context.action === null) {
             throw new Error('entered the "acting" state with no action selected');
+          }
           return { ports: context.ports, action: context.action, aborter: context.aborter };
         },
         onDone: { target: 'looking', actions: 'release' },

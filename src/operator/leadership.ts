@@ -228,8 +228,9 @@ export class LeaderElection {
     );
     this.#observed = { record: written, firstSeenMs: this.#nowMs() };
     // If leadership expired while the write was in flight, the renewal does not restore it.
-    if (this.#leadership !== null)
+    if (this.#leadership !== null) {
       this.#extendLeadership({ ...this.#leadership, renewedAtMs: startedMs });
+    }
   }
 
   async #takeOver(

@@ -19,8 +19,9 @@ export async function retryUntilSuccess<T>(log: Log, attempt: () => Promise<T>):
       return await attempt();
     } catch (error) {
       const message = errorMessage(error);
-      if (message !== lastError)
+      if (message !== lastError) {
         log.warn('Could not complete operator startup; retrying', { message });
+      }
       lastError = message;
       await pause(RETRY_MS);
     }

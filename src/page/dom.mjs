@@ -123,9 +123,9 @@ function patchChildren(live, target) {
       continue;
     }
     if (live.childNodes[index] !== match) live.insertBefore(match, live.childNodes[index] ?? null);
-    if (match instanceof Element && targetChild instanceof Element)
+    if (match instanceof Element && targetChild instanceof Element) {
       patchElement(match, targetChild);
-    else if (match.nodeValue !== targetChild.nodeValue) match.nodeValue = targetChild.nodeValue;
+    } else if (match.nodeValue !== targetChild.nodeValue) match.nodeValue = targetChild.nodeValue;
   }
   while (live.childNodes.length > all.length) live.lastChild?.remove();
 }

@@ -94,8 +94,9 @@ class Agent {
   async ask<T>(command: string): Promise<T> {
     this.#child.stdin.write(`${command}\n`);
     const line = await this.#answers.next();
-    if (line.done === true)
+    if (line.done === true) {
       throw new Error(`the container of the two servers exited:\n${this.#log}`);
+    }
     const answer = JSON.parse(line.value) as Answer<T>;
     if (!answer.ok) throw new Error(`${answer.error}\n${this.#log}`);
     return answer.value;

@@ -509,8 +509,9 @@ class World {
   async until(isReached: () => Promise<boolean> | boolean): Promise<void> {
     const deadlineMs = performance.now() + PATIENCE_MS;
     while (!(await isReached())) {
-      if (performance.now() > deadlineMs)
+      if (performance.now() > deadlineMs) {
         throw new Error(`timed out; current state: ${this.#shown()}`);
+      }
       await this.state();
       await new Promise((resolve) => setTimeout(resolve, 10));
     }

@@ -107,8 +107,9 @@ describe('an instance manager with PostgreSQL', () => {
     const filled = await leader.until('pg1', ({ volume }) => volume.kind === 'tagged');
     note('initialise', filled.atMs - beganAtMs);
     const { volume, postgres } = filled.report;
-    if (volume.kind !== 'tagged' || postgres.state !== 'stopped')
+    if (volume.kind !== 'tagged' || postgres.state !== 'stopped') {
       throw new Error('the volume was not initialised');
+    }
     systemIdentifier = volume.tag.systemIdentifier;
     expect(volume.tag).to.include({ cluster: CLUSTER, server: 'pg1', volumeId: 'v1' });
     expect(postgres.control?.systemIdentifier).to.equal(systemIdentifier);

@@ -94,8 +94,9 @@ export function round(situation: ClusterSnapshot): {
 /** Applies only the first step of the next decision, which must write the state record. */
 export function afterRecord(situation: ClusterSnapshot): ClusterSnapshot {
   const { steps, rule, because } = decide(situation);
-  if (steps[0]?.kind !== 'record')
+  if (steps[0]?.kind !== 'record') {
     throw new Error(`${rule} did not write the state record: ${because}`);
+  }
   return simulateStep(situation, steps[0]);
 }
 

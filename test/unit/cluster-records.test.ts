@@ -30,8 +30,9 @@ describe('the records of a cluster', () => {
       cluster: CLUSTER,
       store,
       assertLeading: () => {
-        if (!isLeading)
+        if (!isLeading) {
           throw new OperatingError('refused', 'NotLeading', 'another operator is the leader');
+        }
       },
       onKnown: () => undefined,
     });

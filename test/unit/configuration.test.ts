@@ -42,8 +42,9 @@ const LESS = { max_connections: '50' };
 const waiting = told(pair, MORE);
 const begun = (situation: ClusterSnapshot): ClusterState => {
   const [step] = decide(situation).steps;
-  if (step?.kind !== 'record')
+  if (step?.kind !== 'record') {
     throw new Error(`expected a state update: ${decide(situation).because}`);
+  }
   return step.next;
 };
 const REFUSED = { heldBack: [], refused: { reason: 'SettingsRolledBack', message: 'too much' } };

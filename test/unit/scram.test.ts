@@ -15,8 +15,9 @@ describe('a password verifier', () => {
   it('uses a new salt each time and still matches the password', () => {
     const [first, second] = [scramVerifier('secret'), scramVerifier('secret')];
     expect(first).not.to.equal(second);
-    for (const each of [first, second])
+    for (const each of [first, second]) {
       expect(verifierMatchesPassword(each, 'secret')).to.equal(true);
+    }
   });
 
   const others: readonly { readonly name: string; readonly stored: string | null }[] = [

@@ -104,12 +104,13 @@ export class ControlClient implements ControlPort {
     signal: AbortSignal,
   ): Promise<ControlResponse | null> {
     const leader = this.#leader;
-    if (leader === null)
+    if (leader === null) {
       throw new OperatingError(
         'transient',
         'NoLeader',
         'the address of the leading operator is not known',
       );
+    }
     const answer = await this.#exchange.ask(leader, {
       path: WATCH_PATH,
       body: JSON.stringify(request),

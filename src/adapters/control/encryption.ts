@@ -54,8 +54,9 @@ export function enablePskTls(server: Server, keysOf: (name: string) => SigningKe
     return key === null ? null : sessionKey(key);
   };
   const [serve] = server.listeners('connection') as ((socket: Socket) => void)[];
-  if (serve === undefined)
+  if (serve === undefined) {
     throw new Error('could not enable TLS: the server has no connection listener');
+  }
   server.removeListener('connection', serve);
   server.on('connection', (socket) => {
     const end = (): void => void socket.destroy();

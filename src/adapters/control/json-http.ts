@@ -64,11 +64,12 @@ export function withErrorHandling(
     } catch (error) {
       const path = request.url ?? '';
       if (!response.destroyed) logRequestFailure(log, path, error);
-      else
+      else {
         log.debug('The client disconnected before its request was completed', {
           path,
           message: errorMessage(error),
         });
+      }
       // If the headers were already sent, drop the connection so that the client can detect the
       // truncated response.
       if (response.headersSent) response.destroy();

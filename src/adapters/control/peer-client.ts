@@ -313,8 +313,9 @@ export class PeerClient {
       return this.#exchange.ask(endpoint, query);
     });
     const answer = await unlessAborted(signal, exchanged);
-    if (answer.status === OK)
+    if (answer.status === OK) {
       return { address, answer: JSON.parse(answer.body) as PromiseResponse };
+    }
     const text =
       answer.status === HTTP_MISDIRECTED_REQUEST
         ? `the address ${address} now belongs to a different server`

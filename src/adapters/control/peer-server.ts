@@ -143,8 +143,9 @@ async function handleEndpointRequest(
   { server, endpoints }: PeerServerPorts,
   { path, body, signal }: AuthenticatedRequest,
 ): Promise<JsonResponse> {
-  if (endpoints === undefined)
+  if (endpoints === undefined) {
     throw invalidRequestError('This server does not accept requests from endpoints.');
+  }
   const payload = (parseJsonBody(body) ?? {}) as Readonly<Record<string, unknown>>;
   const { known = null, isHeld } = payload;
   if (requireStringField(payload, 'to') !== server) {
@@ -168,8 +169,9 @@ async function handlePeerRequest(
 ): Promise<JsonResponse | FileResponse> {
   const payload = (parseJsonBody(body) ?? {}) as Readonly<Record<string, unknown>>;
   const { to } = payload;
-  if (!isString(to))
+  if (!isString(to)) {
     throw invalidRequestError('The request must name the target server in the `to` field.');
+  }
   if (to !== server) {
     return errorResponse(
       HTTP_MISDIRECTED_REQUEST,
@@ -217,8 +219,9 @@ async function serveArchivedFile(
 ): Promise<JsonResponse | FileResponse> {
   const file = requireStringField(payload, 'file');
   const found = await archive.open(file, requireStringField(payload, 'systemIdentifier'));
-  if (found === null)
+  if (found === null) {
     return errorResponse(404, 'NotArchived', `The file ${file} is not in this server's archive.`);
+  }
   const { stored, bytes, stream } = found;
   return { ...jsonResponse({ stored }), content: { bytes, stream } };
 }
@@ -229,8 +232,9 @@ async function serveBackupFile(
   path: string,
 ): Promise<JsonResponse | FileResponse> {
   const content = await backups.openFile(id, path);
-  if (content === null)
+  if (content === null) {
     return errorResponse(404, 'FileUnknown', `Backup ${id} does not contain the file ${path}.`);
+  }
   return { ...jsonResponse({ path }), content };
 }
 

@@ -168,8 +168,9 @@ export class SignedHttpClient {
     const before = this.#lastTransports.get(name);
     const isStillPlaintext = !way.isEncrypted && before?.way === way;
     const isRetried = isStillPlaintext && performance.now() - before.atMs >= TLS_RETRY_MS;
-    if (!isStillPlaintext || isRetried)
+    if (!isStillPlaintext || isRetried) {
       this.#lastTransports.set(name, { way, atMs: performance.now() });
+    }
   }
 
   /**

@@ -74,8 +74,9 @@ export interface DecodedDocument extends YamlParseResult {
 
 /** Decodes and parses a file's content. `bytes` is null if the file was too large to read. */
 export function decodeDocument(bytes: Buffer | null, path: string): DecodedDocument {
-  if (bytes === null || bytes.length > FILE_BYTES_MAX)
+  if (bytes === null || bytes.length > FILE_BYTES_MAX) {
     return { ...fileTooLargeResult(path), text: null };
+  }
   const encoding = detectEncoding(bytes);
   const text = decode(bytes, encoding);
   if (text !== null) {
@@ -212,13 +213,15 @@ function checkKind(document: unknown): Finding | null {
     return errorAt('document', 'the document must be a YAML mapping', hint);
   }
   const { kind } = document as { readonly kind?: unknown };
-  if (typeof kind !== 'string' || kind === KIND || findClosestMatch(kind, [KIND]) !== null)
+  if (typeof kind !== 'string' || kind === KIND || findClosestMatch(kind, [KIND]) !== null) {
     return null;
+  }
   const instead = Object.hasOwn(UNSUPPORTED_KIND_HINTS, kind)
     ? UNSUPPORTED_KIND_HINTS[kind]
     : undefined;
-  if (instead !== undefined)
+  if (instead !== undefined) {
     return errorAt('kind', `the kind ${kind} is not supported by this version of pgswarm`, instead);
+  }
   return errorAt('kind', `unknown kind ${quoteForMessage(kind)}`, `use \`kind: ${KIND}\``);
 }
 

@@ -65,8 +65,9 @@ function childSchema(schema: FieldSchema, key: string): FieldSchema | null {
 
 function shouldBeString(key: string, value: unknown, { type = [] }: FieldSchema): boolean {
   if (typeof value !== 'number' && typeof value !== 'boolean') return false;
-  if (type === 'string' || isTextParameter(key, loadParameterDefinitions()))
+  if (type === 'string' || isTextParameter(key, loadParameterDefinitions())) {
     return type.includes('string');
+  }
   return (
     typeof value === 'number' &&
     type.includes('string') &&

@@ -81,8 +81,9 @@ export function parseYaml(text: string, sourceName: string): YamlParseResult {
 function syntaxErrorResult(error: unknown, text: string, sourceName: string): YamlParseResult {
   const reason = error instanceof YAMLException ? error.reason : String(error);
   const mark = error instanceof YAMLException ? error.mark : undefined;
-  if (mark === undefined)
+  if (mark === undefined) {
     return problem(sourceName, `invalid YAML: ${reason}`, 'fix the syntax error');
+  }
   const lines = text.split(/\r\n|\r|\n/);
   const cause = diagnoseYamlError(lines, mark.line);
   const { line: number, column } = cause ?? mark;

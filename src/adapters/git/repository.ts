@@ -254,8 +254,9 @@ export class GitRepository {
    */
   async #sshCommand(): Promise<string> {
     const { repository, sshKeyFile, knownHostsFile } = this.#settings;
-    if (!isSshRepository(repository) || sshKeyFile === null || knownHostsFile === null)
+    if (!isSshRepository(repository) || sshKeyFile === null || knownHostsFile === null) {
       return 'false';
+    }
     const key = join(this.#directories.run, 'ssh-key');
     await writeFile(key, `${(await readSecret(sshKeyFile)).trimEnd()}\n`, { mode: 0o600 });
     await chmod(key, 0o600);

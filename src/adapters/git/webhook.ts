@@ -53,8 +53,9 @@ async function answer(ports: WebhookPorts, request: IncomingMessage): Promise<Js
   if (request.url?.split('?')[0] !== WEBHOOK_PATH) {
     return errorResponse(404, 'UnknownPath', `Send webhooks to ${WEBHOOK_PATH}.`);
   }
-  if (request.method !== 'POST')
+  if (request.method !== 'POST') {
     return errorResponse(405, 'NotPosted', 'Webhooks must use the POST method.');
+  }
   if (!(Number(request.headers['content-length']) <= BODY_BYTES_MAX)) {
     return errorResponse(
       413,

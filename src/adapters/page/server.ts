@@ -76,8 +76,9 @@ class PageHandler {
       else this.#askForToken(response, false);
     } else if (pathname === '/events') {
       if (isLoggedIn) await this.#stream(response, searchParams.get('cluster') ?? '');
-      else
+      else {
         sendText(response, 401, 'You are not logged in. Run `pgswarm page` to get a login link.');
+      }
     } else {
       this.#sendAsset(request, response, pathname);
     }

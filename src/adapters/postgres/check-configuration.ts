@@ -62,8 +62,9 @@ export async function checkSettings(
   try {
     requireMemory(Number(await readParameter(COMPUTED_PARAMETER)));
     const libraries = await sessionLibraries(text, readParameter);
-    if (libraries !== null)
+    if (libraries !== null) {
       await readParameter(COMPUTED_PARAMETER, '-c', `shared_preload_libraries=${libraries}`);
+    }
   } catch (error) {
     if (!(error instanceof OperatingError) || error.code !== 'ProgramFailed') throw error;
     // Errors raised before logging is initialized have no log prefix.

@@ -112,8 +112,9 @@ function describeReplayBlocker({
   is_paused: isPaused,
   blocker,
 }: ObservedRow): Pick<StandbyReport, 'heldBy'> {
-  if (isPaused === true)
+  if (isPaused === true) {
     return { heldBy: 'replay is paused; to resume it, run: select pg_wal_replay_resume()' };
+  }
   if (blocker === null) return {};
   const query = blocker.query.replaceAll(/\s+/g, ' ').slice(0, QUERY_SHOWN_MAX);
   const description = `process ${blocker.pid} of user ${blocker.user} is blocking replay (${query})`;

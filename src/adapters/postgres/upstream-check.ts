@@ -295,8 +295,9 @@ async function identify(
     'IDENTIFY_SYSTEM',
   );
   const found = rows[0]?.systemid ?? 'unknown';
-  if (rows[0] === undefined || found !== upstream.systemIdentifier)
+  if (rows[0] === undefined || found !== upstream.systemIdentifier) {
     throw identifierMismatchError(upstream, found);
+  }
   return { timeline: rows[0].timeline, lsn: rows[0].xlogpos };
 }
 

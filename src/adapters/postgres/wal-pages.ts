@@ -125,8 +125,9 @@ async function clearSegment(wal: WalDirectory, segment: Segment, sinceLsn: Lsn):
     const own = await countOwnPages(file, segment, place);
     const next = own * PAGE_BYTES;
     if (next === wal.segmentBytes) return null;
-    if ((await classifyPage(file, segment, { ...place, offset: next })) !== 'left over')
+    if ((await classifyPage(file, segment, { ...place, offset: next })) !== 'left over') {
       return null;
+    }
     if (own === 0) return true;
     await file.write(Buffer.alloc(wal.segmentBytes - next), 0, wal.segmentBytes - next, next);
     await file.sync();

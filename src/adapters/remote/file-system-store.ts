@@ -80,8 +80,9 @@ export class FileSystemStore implements ObjectStore {
       }
       // Sync every parent directory. Each may have just been created, either by this call or by a
       // writer that crashed before syncing it.
-      for (const parent of [...parentDirectories(name), ''])
+      for (const parent of [...parentDirectories(name), '']) {
         await syncDirectory(this.#path(parent));
+      }
     });
   }
 

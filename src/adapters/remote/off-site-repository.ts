@@ -120,8 +120,9 @@ export class OffSiteRepository {
 
   async putPart(base: string, part: UploadPart, bytes: Buffer, signal: AbortSignal): Promise<void> {
     const [key] = this.#keys;
-    if (key === undefined)
+    if (key === undefined) {
       throw new Error('could not encrypt the upload: no encryption key is available');
+    }
     const name = `${base}/${formatPartName(part)}`;
     await this.#store.put(name, encryptPart(key, name, bytes), signal);
   }

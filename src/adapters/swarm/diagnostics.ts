@@ -50,8 +50,9 @@ export async function captureQueryResult<T>(ask: () => Promise<T>): Promise<Diag
 
 export async function collectSwarmDiagnostics(docker: DockerReader): Promise<SwarmDiagnostics> {
   const info = await captureQueryResult(() => queryInfo(docker));
-  if ('unknown' in info)
+  if ('unknown' in info) {
     return { ...unknownSwarmObjects(info), engine: info, containers: info, machine: info };
+  }
   const { engine, address, folder } = info.value;
   const [containers, machine, swarm] = await Promise.all([
     captureQueryResult(() => queryContainers(docker)),

@@ -114,7 +114,7 @@ export class Docker {
         },
         (error, answer) => {
           if (error === null) resolve(answer);
-          else
+          else {
             reject(
               dockerError(
                 error,
@@ -122,6 +122,7 @@ export class Docker {
                 this.address,
               ),
             );
+          }
         },
       );
     });

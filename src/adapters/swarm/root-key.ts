@@ -138,8 +138,9 @@ export async function ensureNextRootKey(docker: Docker): Promise<string> {
     await findSecret(docker, NEXT_ROOT_KEY_SECRET),
   ];
   const isPreviousRotationFinished = next !== null && present?.mark !== next.mark;
-  if (next === null || isPreviousRotationFinished)
+  if (next === null || isPreviousRotationFinished) {
     return await ensureSecret(docker, NEXT_ROOT_KEY_SECRET);
+  }
   const text =
     'The operators are still cleaning up after the previous root key rotation. Try again in a minute.';
   throw new OperatingError('transient', 'KeyNotSettled', text);

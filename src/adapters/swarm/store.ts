@@ -94,8 +94,9 @@ export function createStore(docker: Docker): Store {
    */
   async function readBack<T>(id: string, written: Labels): Promise<StoredRecord<T>> {
     const config = (await docker.get(`/configs/${id}`)) as ConfigResponse;
-    if (config.Spec.Labels?.[PAYLOAD_LABEL] === written[PAYLOAD_LABEL])
+    if (config.Spec.Labels?.[PAYLOAD_LABEL] === written[PAYLOAD_LABEL]) {
       return parseRecord<T>(config);
+    }
     const text = `The record ${config.Spec.Name} was modified concurrently by another process.`;
     throw new OperatingError('stale', 'StaleVersion', text);
   }

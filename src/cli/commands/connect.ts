@@ -70,8 +70,9 @@ export async function run(
       ? CONNECTION_FORMATS[format]({ ...parts, hosts, isOneAddress: false })
       : CONNECTION_FORMATS[format]({ ...parts, hosts: [endpoint], isOneAddress: true }),
   );
-  if (others.length > 0)
+  if (others.length > 0) {
     ports.output.note(`The endpoint is also available at: ${others.join(', ')}`);
+  }
   return EXIT_SUCCESS;
 }
 

@@ -59,8 +59,9 @@ export async function run(
 
 function printResult(ports: CliPorts, result: ScratchRestoreResult, isRemote: boolean): ExitCode {
   const { problem, server: on } = result;
-  if (problem !== null)
+  if (problem !== null) {
     throw commandError(problem.reason, `Restore drill failed on ${on}: ${problem.message}`);
+  }
   ports.output.print(
     `${isRemote ? 'Off-site restore' : 'Restore'} drill passed: restored on ${on} ${formatRestoreOutcome(result)}.`,
   );

@@ -68,10 +68,11 @@ async function fetchEntries(
   since: string | null,
 ): Promise<readonly HistoryEntry[]> {
   const { entries, silence } = await loadEventHistory(ports, cluster, since);
-  if (silence !== null)
+  if (silence !== null) {
     ports.output.note(
       `Showing only recent events because the full history is unavailable: ${silence}`,
     );
+  }
   return entries;
 }
 

@@ -37,8 +37,9 @@ export async function build(
   options: ImageOptions,
   installed = locateInstalledProgram,
 ): Promise<ExitCode> {
-  if (name !== undefined)
+  if (name !== undefined) {
     throw commandError('NameMisplaced', `To set the name of the new image, use --tag ${name}`);
+  }
   const { output, connect, signal } = ports;
   const images = connect().images(signal);
   const recipe = await recipeFor(ports, images, options);
@@ -98,8 +99,9 @@ async function pullImage(ports: CliPorts, images: ImageClient, name: string): Pr
   ports.output.note(`Pulling ${name}.`);
   await showDockerProgress(ports, images.pull(name, await registryAuth(name)), `pull ${name}`);
   const image = await images.find(name);
-  if (image === null)
+  if (image === null) {
     throw commandError('ImageMissing', `Could not find image ${name} after pulling it.`);
+  }
   return image;
 }
 

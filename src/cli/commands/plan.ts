@@ -45,8 +45,9 @@ export async function run(ports: CliPorts, options: PlanOptions): Promise<ExitCo
     output.print(`\n${formatExpectations(planned.expected, output.paint)}`);
   }
   for (const { known } of plans) {
-    if (known.silence !== null)
+    if (known.silence !== null) {
       output.note(`\n${describeUnreachableOperator(known, known.silence)}`);
+    }
   }
   return plans.length === files.length ? EXIT_SUCCESS : EXIT_FAILURE;
 }
@@ -55,8 +56,9 @@ export async function run(ports: CliPorts, options: PlanOptions): Promise<ExitCo
 async function planFile(ports: CliPorts, file: string): Promise<FilePlan | null> {
   const proposal = await buildSpecProposal(ports, file);
   if (proposal === null) return null;
-  if (proposal.record.deletion !== null)
+  if (proposal.record.deletion !== null) {
     throw deletionInProgressError(proposal.record.spec.cluster);
+  }
   const known = await loadClusterWithSpec(ports, proposal.record);
   const before = (proposal.present ?? proposal.record.spec).postgres.parameters;
   const plan = forecast(simulateParameterChange(known.situation, before));

@@ -175,8 +175,9 @@ async function waitUntilPrimary(
         afterGracePeriod(findPromotionBlocker(loaded), getServerState(loaded.status, to)),
     });
   } catch (error) {
-    if (await withdrawRequest(ports, cluster, request))
+    if (await withdrawRequest(ports, cluster, request)) {
       throw withSentence(error, WITHDRAWN_MESSAGE);
+    }
     throw addStillRunningHint(error, cluster);
   }
 }

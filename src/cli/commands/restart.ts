@@ -36,8 +36,9 @@ export async function run(
     grant: (state) => {
       assertCanRestart(state, server);
       const servers = restartOrder(spec, state, server);
-      if (servers.length === 0)
+      if (servers.length === 0) {
         throw commandError('Fenced', 'Cannot restart PostgreSQL: all servers are fenced.');
+      }
       return recordRestartRequest(state, { id, servers });
     },
   });

@@ -208,16 +208,18 @@ function assertCanRestore({
       `Cannot restore ${cluster}: a switchover or failover is in progress. Retry when it has finished.`,
     );
   }
-  if (restore?.wanted != null || restore?.decision != null)
+  if (restore?.wanted != null || restore?.decision != null) {
     throw restoreInProgressError(cluster, restore);
+  }
 }
 
 function assertRestored({ cluster, restore }: ClusterState): void {
   if (restore?.current == null) {
     throw commandError('NotRestoring', `Cluster ${cluster} has no restore to accept.`);
   }
-  if (restore.wanted !== null || restore.decision === 'undo')
+  if (restore.wanted !== null || restore.decision === 'undo') {
     throw restoreInProgressError(cluster, restore);
+  }
 }
 
 function restoreInProgressError(cluster: string, { wanted, decision }: RestoreTask): Error {

@@ -114,8 +114,9 @@ async function changeOperators(
   let image = '';
   for (let attempt = 1; image === ''; attempt += 1) {
     const service = await installation.service();
-    if (service === null)
+    if (service === null) {
       throw commandError('NotInstalled', 'The operator service no longer exists.');
+    }
     try {
       await installation.update(service, change(service.spec), null);
       image = service.spec.TaskTemplate.ContainerSpec.Image;
@@ -149,8 +150,9 @@ async function pendingReason(ports: CliPorts, cluster: string): Promise<string |
   const { view, silence } = await loadCluster(ports, cluster);
   if (silence !== null) return silence;
   const { fingerprints } = view.situation;
-  if (fingerprints?.next === undefined)
+  if (fingerprints?.next === undefined) {
     return 'the leading operator has not loaded the new root key yet';
+  }
   if (view.state.key === fingerprints.next) return null;
   return keyRotationObstacle(view) ?? 'switching to the new root key';
 }

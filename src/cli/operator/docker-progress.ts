@@ -28,8 +28,9 @@ export async function showDockerProgress(
   let layers = NO_LAYERS;
   let outputLines: readonly string[] = [];
   for await (const message of messages) {
-    if (message.error !== undefined)
+    if (message.error !== undefined) {
       throw reportFailure(ports, attempt, { step, said: outputLines, ...message });
+    }
     const next = parseBuildStep(message);
     step = next ?? step;
     outputLines = next === null ? withLines(outputLines, message.stream) : [];

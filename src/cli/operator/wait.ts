@@ -71,8 +71,9 @@ async function pollRollout(
   const installation = ports.connect().installation();
   try {
     const service = await installation.service();
-    if (service === null)
+    if (service === null) {
       throw commandError('NotInstalled', 'The operator service no longer exists.');
+    }
     const tasks = await installation.tasks();
     const progress = getRolloutProgress(service, tasks);
     if (progress.kind === 'stopped') return { progress, trouble: findTaskError(tasks, known) };
@@ -117,8 +118,9 @@ function remedyFor(taskError: string, { image }: RolloutWaitOptions): string {
       : ` If the registry is private, log in first: ${dockerLoginCommand(image)}`;
     return `Copy the image to every manager (pgswarm image load ${image}), or use an image from a registry.${login}`;
   }
-  if (/bind source path does not exist/.test(taskError))
+  if (/bind source path does not exist/.test(taskError)) {
     return 'The mounted directory must exist on every manager.';
+  }
   if (/port already in use/.test(taskError)) return 'Choose a port that is free on every manager.';
   return 'See: docker service logs pgswarm_operator';
 }

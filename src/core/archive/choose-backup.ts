@@ -172,8 +172,9 @@ function noBackupReason({ target, backup: id }: RestoreRequest, window: Recovery
   const named = window.backups.find(({ backup }) => backup.id === id);
   if (id !== null && named === undefined) return `backup ${id} does not exist in the archive`;
   if (named?.kind === 'unusable') return `could not use backup ${id ?? ''}: ${named.because}`;
-  if (named !== undefined)
+  if (named !== undefined) {
     return `backup ${named.backup.id} ends after the recovery target (${describeTarget(target)})`;
+  }
   if (window.earliest !== null) {
     return `the recovery target (${describeTarget(target)}) is before the end of the oldest usable backup`;
   }

@@ -34,16 +34,19 @@ export function validateBackupFileList(value: unknown): BackupFileList | string 
   const because = unsupportedFormatReason(value);
   if (because !== null) return because;
   const { directories, files } = (value ?? {}) as Partial<Record<keyof BackupFileList, unknown>>;
-  if (!Array.isArray(directories) || !Array.isArray(files))
+  if (!Array.isArray(directories) || !Array.isArray(files)) {
     return 'the "directories" or "files" array is missing';
-  if (!files.every(isListedFile))
+  }
+  if (!files.every(isListedFile)) {
     return 'a file entry lacks a valid path, size or SHA-256 checksum';
+  }
   const unsafePath = [
     ...files.map(({ path }) => path),
     ...(directories as readonly unknown[]),
   ].find((path) => typeof path !== 'string' || !isSafeRelativePath(path));
-  if (unsafePath !== undefined)
+  if (unsafePath !== undefined) {
     return `path ${JSON.stringify(unsafePath)} is outside the backup directory`;
+  }
   return { directories: directories as readonly string[], files };
 }
 

@@ -21,8 +21,9 @@ export const checkReady: ConditionCheck = (view, context) => {
     return failedVerdict('Electing', `a failover from ${change.from} is in progress`);
   }
   const primary = view.primary ?? unlistedPrimary(view);
-  if (primary?.asPrimary == null)
+  if (primary?.asPrimary == null) {
     return failedVerdict('PrimaryUnknown', NO_PRIMARY_VERDICT.message);
+  }
   return writeObstacle(primary, context) ?? passedVerdict('the primary accepts writes');
 };
 
@@ -61,8 +62,9 @@ export const checkServersReady: ConditionCheck = (view) => {
 };
 
 export const checkSynchronous: ConditionCheck = ({ spec, state, primary }) => {
-  if (spec.replication.synchronous === null)
+  if (spec.replication.synchronous === null) {
     return notConfiguredVerdict('replication is asynchronous');
+  }
   if (primary?.asPrimary == null) return NO_PRIMARY_VERDICT;
   const { guaranteed } = state.sync;
   const streaming = primary.asPrimary.standbys.filter(

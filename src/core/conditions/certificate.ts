@@ -24,8 +24,9 @@ export const checkCertificateValid: ConditionCheck = (view) => {
   return (
     checkRunningServers(view, (report) => {
       const { server, certificateProblem: problem, certificateExpiresAt: expiresAt } = report;
-      if (problem !== undefined)
+      if (problem !== undefined) {
         return failedVerdict('CertificateUnusable', `${server}: ${problem}`);
+      }
       return expiresAt === undefined
         ? missingEvidenceVerdict(report, 'when its certificate expires')
         : null;

@@ -48,8 +48,9 @@ export const checkEndpointReady: ConditionCheck = ({ spec, swarm, desired }) => 
       .filter(({ service, state }) => service === name && state === 'running')
       .every(({ nodeId }) => swarm.nodes.find(({ id }) => id === nodeId)?.state === 'down'),
   );
-  if (stranded !== undefined)
+  if (stranded !== undefined) {
     return failedVerdict('EndpointDown', `the node that hosts ${stranded.name} is down`);
+  }
   return (
     failIfMissing('EndpointDown', findMissingNames(services, swarm.services)) ??
     passedVerdict('every endpoint is running')
@@ -110,8 +111,9 @@ export const checkSpecValid: ConditionCheck = (_, { specRefusal, objection }) =>
 
 export const checkGitSync: ConditionCheck = ({ situation: { record } }, { source }) => {
   if (source != null) return failedVerdict(source.reason, source.message);
-  if (record.followed === undefined)
+  if (record.followed === undefined) {
     return notConfiguredVerdict('the cluster is not managed from Git');
+  }
   // The spec record keeps its Git commit even after Git sync is disabled, so the commit does not
   // prove that the operator is polling the repository.
   return source === undefined

@@ -47,8 +47,9 @@ export const checkBackupRecent: ConditionCheck = (view) => {
     const manual = newest === undefined ? '' : `; the newest backup finished at ${newest}`;
     return notConfiguredVerdict(`no backup schedule is active${manual}`);
   }
-  if (newest !== undefined)
+  if (newest !== undefined) {
     return passedVerdict(`the newest backup finished at ${newest}; no scheduled backup is overdue`);
+  }
   if (view.state.lastBackup === null) return AWAITING_BACKUP;
   return (
     checkRunningServers(view, backupListStaleness) ??
@@ -82,8 +83,9 @@ function evaluateBestArchive(view: ClusterView): Verdict {
   const best = selectBestRecoveryWindow(
     readableArchives(view).flatMap(({ archive }) => archive?.window ?? []),
   );
-  if (best !== null && (best.points !== null || best.isDisturbed))
+  if (best !== null && (best.points !== null || best.isDisturbed)) {
     return evaluateWindow(view, best);
+  }
   return (
     checkRunningServers(view, (report) =>
       requireFreshMeasurement(report, ARCHIVE_CONTENTS_MEASUREMENT, report.archive?.window),

@@ -94,8 +94,9 @@ const CHECKS: readonly DoctorCheck[] = [
 
 /** Runs all checks and returns the findings, most severe first. */
 export function runDoctorChecks(examined: DiagnosticResults): readonly DoctorFinding[] {
-  if ('unknown' in examined.engine)
+  if ('unknown' in examined.engine) {
     return [dockerUnreachableFinding(examined.engine.unknown ?? '')];
+  }
   const results = CHECKS.map(({ about, look }) => ({ about, result: look(examined) }));
   const findings = results.flatMap(({ result }) => ('findings' in result ? result.findings : []));
   const missing = results.flatMap(({ about, result }) =>

@@ -19,8 +19,9 @@ const quorumSize = (number: number): number => Math.floor(number / 2) + 1;
 export function checkManagerCount(inputs: Nodes): DoctorFinding[] {
   const managers = namesOf(managersOf(inputs));
   const { length: number } = managers;
-  if (number === 0 || number % 2 === 1)
+  if (number === 0 || number % 2 === 1) {
     return number === 1 ? [singleManagerFinding(inputs, managers)] : [];
+  }
   if (number === 2) {
     return [
       {

@@ -84,8 +84,9 @@ const userColumn = (tokens: readonly Token[]): Column =>
 
 /** Quotes every name, because PgBouncer recognizes database keywords in the user column, too. */
 function nameColumn(tokens: readonly Token[], keywords: readonly string[]): Column {
-  if (tokens.some(({ text }) => text.startsWith('/')))
+  if (tokens.some(({ text }) => text.startsWith('/'))) {
     return unsupportedColumn('regular expressions');
+  }
   const names = tokens.map(({ text, isQuoted }) =>
     !isQuoted && keywords.includes(text) ? text : `"${text.replaceAll('"', '""')}"`,
   );

@@ -74,8 +74,9 @@ export function detectPrimaryFailure(view: ClusterView): PrimaryFailure | null {
   if (primary === null || state.change?.phase === 'electing') return null;
   // A primary that the user has fenced is replaced only on request.
   if (state.fenced.includes(primary.name)) return isFailoverRequested(view) ? USER_REQUESTED : null;
-  if (isRestoring(state))
+  if (isRestoring(state)) {
     return isDeclaredDead(state) ? { reason: 'a user declared the primary dead' } : null;
+  }
   if (isFailoverRequested(view)) {
     // Prefer the `unusable` cause, so that a primary that cannot run is not reinstated, even if it
     // has the most WAL.
@@ -96,8 +97,9 @@ export function detectPrimaryFailure(view: ClusterView): PrimaryFailure | null {
 function detectFailedTakeover(view: ClusterView, { report }: ServerView): PrimaryFailure | null {
   if (report?.obeys?.task !== 'take-over' || report.problem === null) return null;
   const sinceMs = view.situation.observation.phaseSinceMs ?? view.nowMs;
-  if (view.nowMs - sinceMs < UNUSABLE_MAX_MS || evaluateCandidates(view).fit.length === 0)
+  if (view.nowMs - sinceMs < UNUSABLE_MAX_MS || evaluateCandidates(view).fit.length === 0) {
     return null;
+  }
   return {
     reason: `could not take over the data on shared storage: ${report.problem.message}`,
     cause: 'unusable',
@@ -165,8 +167,9 @@ const canRuleOutPrimary = (view: ClusterView): boolean =>
 export function describeUnconfirmedPeers(view: ClusterView): string | null {
   const { state, spec, primary, situation, nowMs } = view;
   if (primary?.report !== null || state.change !== null || isRestoring(state)) return null;
-  if (state.contract === null || spec.failover.mode === 'manual' || !isLeaseExpired(view))
+  if (state.contract === null || spec.failover.mode === 'manual' || !isLeaseExpired(view)) {
     return null;
+  }
   if (nowMs - situation.observation.leadingSinceMs < LEADER_DISCOVERY_MS) return null;
   if (state.fenced.includes(primary.name) || isRuledOut(view)) return null;
   return currentFencingQuorum(view).missing || null;

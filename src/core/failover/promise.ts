@@ -41,8 +41,9 @@ export function answerPromiseRequest(
 
 function reasonToRefuse(request: PromiseRequest, self: PromiseResponderState): string | null {
   const { cluster, from, to, term, forMs } = request;
-  if (cluster !== self.cluster)
+  if (cluster !== self.cluster) {
     return `this server belongs to cluster ${self.cluster}, not ${cluster}`;
+  }
   if (to !== self.server) return `this server is ${self.server}, not ${to}`;
   if (from === self.server) return `${from} cannot extend its own lease`;
   if (!(forMs > 0 && forMs <= TTL_MAX_MS)) {
@@ -50,8 +51,9 @@ function reasonToRefuse(request: PromiseRequest, self: PromiseResponderState): s
   }
   // Refuse until the first assignment arrives, because the instance manager may have answered a
   // failover's roll call before it restarted.
-  if (self.task === null)
+  if (self.task === null) {
     return `${self.server} has just started and has not received an assignment from the operator`;
+  }
   if (self.term > term) {
     return `${self.server} is already in term ${self.term}, but ${from} was the primary in term ${term}`;
   }
@@ -60,8 +62,9 @@ function reasonToRefuse(request: PromiseRequest, self: PromiseResponderState): s
   }
   // The operator assumes that a server no longer extends the lease once it has answered the roll
   // call.
-  if (self.rollCall !== null)
+  if (self.rollCall !== null) {
     return `${self.server} cannot extend the lease because a failover has started`;
+  }
   return null;
 }
 

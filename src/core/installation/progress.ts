@@ -59,8 +59,9 @@ export function getRolloutProgress(
     const sentence = `${count}; waiting for the operators to create the root key and restart`;
     return { kind: 'waiting', sentence };
   }
-  if (update?.state === 'updating')
+  if (update?.state === 'updating') {
     return { kind: 'waiting', sentence: `${count}; waiting for Swarm to complete the update` };
+  }
   return { kind: 'running', sentence: count };
 }
 

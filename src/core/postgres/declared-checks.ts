@@ -33,8 +33,9 @@ export function checkRolesAndDatabases({
     }),
     ...roles.flatMap((role, index) =>
       (role?.memberOf ?? []).flatMap((group, place) => {
-        if (group === undefined || !(PRIVILEGED_ROLES.includes(group) || isInternalName(group)))
+        if (group === undefined || !(PRIVILEGED_ROLES.includes(group) || isInternalName(group))) {
           return [];
+        }
         const message = `membership in ${group} is too privileged to be granted in a cluster file`;
         const hint = 'remove this entry; a superuser can grant the membership manually';
         return [errorAt(`spec.roles[${index}].memberOf[${place}]`, message, hint)];
@@ -64,10 +65,11 @@ function checkNames(
     const at = `${path}[${index}].name`;
     const isDuplicate = seen.has(name);
     seen.add(name);
-    if (isDuplicate)
+    if (isDuplicate) {
       return [
         errorAt(at, `${quoteForMessage(name)} is declared more than once`, 'remove the duplicate'),
       ];
+    }
     if (name === first) {
       const message = `role ${quoteForMessage(name)} is already declared by \`spec.postgres.owner\``;
       return [errorAt(at, message, 'remove this entry')];

@@ -209,8 +209,9 @@ export function describeLocaleMismatch(
   { name, locale }: DatabaseSpec,
   observed: ObservedDatabase | undefined,
 ): string | null {
-  if (observed === undefined || locale === undefined || isSameLocale(locale, observed.locale))
+  if (observed === undefined || locale === undefined || isSameLocale(locale, observed.locale)) {
     return null;
+  }
   return `database ${name} has locale ${observed.locale} instead of ${locale}, and PostgreSQL cannot change the locale of an existing database. Load a dump into a new database, or declare the current locale`;
 }
 

@@ -147,8 +147,9 @@ function checkShadowedRule(at: string, database: string, user: string): Finding[
 
 function checkAddress(at: string, type: string, rest: readonly string[]): Finding[] {
   const [address, ...afterAddress] = rest;
-  if (address === undefined)
+  if (address === undefined) {
     return [errorAt(at, 'the address and authentication method are missing', FORMAT_HINT)];
+  }
   const isBare = isIpv4(address) || isIpv6(address);
   const [mask, ...afterMask] = afterAddress;
   if (isBare && mask !== undefined && (isIpv4(mask) || isIpv6(mask))) {
@@ -173,8 +174,9 @@ function checkAddress(at: string, type: string, rest: readonly string[]): Findin
 
 function checkMethod(at: string, type: string, rest: readonly string[]): Finding[] {
   const [method, ...options] = rest;
-  if (method === undefined)
+  if (method === undefined) {
     return [errorAt(at, 'the authentication method is missing', FORMAT_HINT)];
+  }
   const weakness = Object.hasOwn(WEAK, method) ? WEAK[method] : undefined;
   if (weakness !== undefined) return [errorAt(at, `${method} authentication ${weakness}`, SCRAM)];
   if (!STRONG.includes(method)) {

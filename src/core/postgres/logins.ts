@@ -179,8 +179,9 @@ function disableLoginStatements(
   if (
     observed === undefined ||
     valueOf(observed, ROTATION_NUMBER_SETTING) === LOGIN_DISABLED_MARKER
-  )
+  ) {
     return [];
+  }
   return [
     `alter role ${quoteSqlIdentifier(name)} password null`,
     roleSettingStatement(name, ROTATION_NUMBER_SETTING, LOGIN_DISABLED_MARKER),

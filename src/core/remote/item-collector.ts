@@ -30,11 +30,12 @@ export class ItemCollector {
     const whole = { run, parts: pending.parts };
     const existing = this.#items.get(item);
     if (existing === undefined) this.#items.set(item, { runs: NO_RUNS, whole });
-    else
+    else {
       this.#items.set(item, {
         ...existing,
         alternatives: [...(existing.alternatives ?? []), whole],
       });
+    }
   }
 
   finish(): StoredItems {

@@ -54,8 +54,9 @@ export function chooseUpstream(view: ClusterView, server: ServerView): UpstreamC
 /** The upstream that a standby should use once it is no longer a synchronous standby. */
 export function preferredUpstream(view: ClusterView, server: ServerView): UpstreamChoice {
   const tree = replicationTree(view);
-  if (ancestorStandbys(server.name, tree).length === 0)
+  if (ancestorStandbys(server.name, tree).length === 0) {
     return { server: tree.primary, because: null };
+  }
   const direct = directStreamingReason(view, server);
   if (direct !== null) return { server: tree.primary, because: direct };
   const next = nearestUsableUpstream(server.name, tree, (upstream) =>
@@ -253,16 +254,18 @@ function checkUpstreamStreaming(
 ): string | null {
   const feed = view.situation.observation.feeds?.[name];
   const forMs = view.nowMs - (feed?.sinceMs ?? view.nowMs);
-  if (isCurrentUpstream)
+  if (isCurrentUpstream) {
     return checkCurrentUpstream(view, name, feed?.isStreaming === false ? forMs : 0);
+  }
   return feed?.isStreaming === true && forMs >= UPSTREAM_STABILIZATION_MS
     ? null
     : `${name} must first stream for ${UPSTREAM_STABILIZATION_MS / 1000} s without interruption`;
 }
 
 function checkCurrentUpstream(view: ClusterView, name: string, brokenForMs: number): string | null {
-  if (isBlockingCommits(name, view))
+  if (isBlockingCommits(name, view)) {
     return `commits are waiting for ${name}, which is not streaming`;
+  }
   // Count only the time during which the cluster had a primary. While there is no primary, a
   // different upstream would not deliver WAL either.
   const { obeyingSinceMs } = view.situation.observation;

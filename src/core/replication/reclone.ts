@@ -51,12 +51,14 @@ export function describeRecloneOutcome(
   view: ClusterView,
 ): string | null {
   if (server === null) return `${name} is no longer in the spec`;
-  if (name === view.state.primary)
+  if (name === view.state.primary) {
     return `${name} has become the primary, so the reclone was cancelled`;
+  }
   const { report, volume } = server;
   if (report === null) return null;
-  if (volume?.kind === 'empty')
+  if (volume?.kind === 'empty') {
     return `the data volume of ${name} is empty and will be cloned from the primary`;
+  }
   const because = recloneUnsupportedReason(server, view);
   if (because !== null) return `${because}; the server's data was not changed`;
   if (report.reclonedFor !== id || !isReplicatingAsDeclared(server, view)) return null;

@@ -162,8 +162,9 @@ export function slotsAwaitingSync(view: ClusterView): readonly string[] {
   if (change?.phase !== 'checkpointing' || target === undefined || !hasSlotSync(view)) return [];
   const ageMs = view.nowMs - (view.situation.observation.phaseSinceMs ?? view.nowMs);
   const cannotSync = isDelayed(target.spec) || !supportsLogicalSlots(target);
-  if (cannotSync || ageMs > SLOT_SYNC_TIMEOUT_MS || view.primary?.report?.isLeaving === true)
+  if (cannotSync || ageMs > SLOT_SYNC_TIMEOUT_MS || view.primary?.report?.isLeaving === true) {
     return [];
+  }
   return slotsOf(view.primary)
     .filter((slot) => isUsableFailoverSlot(slot) && slot.active && !hasCopy(target, slot))
     .map(({ name }) => name);
@@ -211,8 +212,9 @@ export function missingSlotsSuffix(view: ClusterView, successor: string | null):
 export function describeSwitchoverLosses(view: ClusterView, successor: string): readonly string[] {
   const { protocol = 1, contents } = view.primary?.lastReport ?? {};
   const target = view.servers.find(({ name }) => name === successor);
-  if (protocol < MIN_PROTOCOL_LOGICAL_SLOTS || target === undefined)
+  if (protocol < MIN_PROTOCOL_LOGICAL_SLOTS || target === undefined) {
     return describeUnreplicatedObjects(contents);
+  }
   const tables =
     contents === undefined ? [] : describeUnreplicatedObjects({ ...contents, slots: [] });
   return [...tables, ...describeMissingSlots(view, target)];

@@ -226,8 +226,9 @@ export function nextSyncStep(
 ): SyncStep {
   const { wanted, guaranteed, barrier } = sync;
   if (observed.syncNames !== renderSyncNames(wanted)) return { kind: 'await-reload' };
-  if (!isSameSyncSet(target, wanted))
+  if (!isSameSyncSet(target, wanted)) {
     return { kind: 'change', next: transitionalSyncState(target, guaranteed) };
+  }
   if (wanted === null || isSameSyncSet(wanted, guaranteed)) return { kind: 'steady' };
   if (barrier === null) {
     return observed.isSyncInForce

@@ -55,11 +55,13 @@ export function restartDelayReason(view: ClusterView, server: string): string | 
   }
   if (hasLowerLimitsThanPrimary(view, server)) return null;
   const notReplicating = others.find((each) => !isReplicatingAsDeclared(each, view));
-  if (notReplicating !== undefined)
+  if (notReplicating !== undefined) {
     return `${notReplicating.name} is not replicating from the primary`;
+  }
   const beingReplaced = others.find((each) => isBeingReplaced(each, view));
-  if (beingReplaced !== undefined)
+  if (beingReplaced !== undefined) {
     return `the container of ${beingReplaced.name} is being replaced`;
+  }
   const { synchronous } = spec.replication;
   if (server === state.primary || synchronous?.durability !== 'required') return null;
   const left = others.filter((each) => !isDelayed(each.spec)).length;

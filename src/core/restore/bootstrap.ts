@@ -27,8 +27,9 @@ export function buildBootstrapRestore(source: RestoreSource): BootstrapRestore {
   const parsed = parseTarget(withPromoteAction(source.target));
   const { from, remote, backup = null } = source;
   const volume = remote === true ? '' : volumeOf(source);
-  if (parsed.kind === 'findings' || volume === undefined)
+  if (parsed.kind === 'findings' || volume === undefined) {
     throw new Error('spec.bootstrap.restore was not validated before use');
+  }
   const { target } = parsed;
   return { volume, target, backup, ...(remote === true ? { remoteOf: from ?? '' } : {}) };
 }

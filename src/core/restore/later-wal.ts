@@ -180,8 +180,9 @@ function mayBridgeGap(
   const { segmentBytes } = archive;
   const { hole } = choice.reach;
   const last = segmentNumberBefore(choice.backup.stopLsn, segmentBytes);
-  if (hole?.to !== last || containsSegment(archive.inventory, { ...hole, number: last }))
+  if (hole?.to !== last || containsSegment(archive.inventory, { ...hole, number: last })) {
     return false;
+  }
   const nextEnd = segmentEnd(last + 1, segmentBytes);
   if (compareLsn(choice.walEndsAtLsn ?? UNKNOWN_POSITION, nextEnd) < 0) return false;
   const bridged = { ...archive, inventory: mergeInventories(archive.inventory, [hole]) };

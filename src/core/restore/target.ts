@@ -201,8 +201,9 @@ function parseTime(text: string, at: string): RestorePoint | Finding {
     return errorAt(at, message, 'use at most six fractional digits');
   }
   const moment = toUtc(`${date}T${time}:${seconds}`, zone);
-  if (moment === null)
+  if (moment === null) {
     return errorAt(at, `timestamp ${quoteForMessage(text)} is out of range`, formatHint);
+  }
   // Zone offsets are whole minutes, so the fraction is unchanged.
   return { kind: 'time', time: `${moment}${fraction === '' ? '' : `.${fraction}`}Z` };
 }

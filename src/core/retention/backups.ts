@@ -94,8 +94,9 @@ function decideUsableBackup(
     const age = formatDuration(maxAgeMs);
     const isYoung = ({ stoppedAtMs }: BaseBackup): boolean => stoppedAtMs > nowMs - maxAgeMs;
     if (isYoung(backup)) return keepDecision(backup, `less than ${age} old`);
-    if (isYoung(next))
+    if (isYoung(next)) {
       return keepDecision(backup, `required to cover the start of the ${age} recovery window`);
+    }
   }
   return deleteDecision(backup, expiryReason(rules));
 }

@@ -179,8 +179,9 @@ function judgeUncounted(
     ? retained.length > 0 && retained.every(isNewer)
     : alike.some((each) => isNewer(each) && isAsGood(each));
   const hasIncrements = backups.some(({ parent }) => parent === id);
-  if (hasIncrements || !canDelete)
+  if (hasIncrements || !canDelete) {
     return { id, verdict: 'keep', because: 'not counted toward the retention policy' };
+  }
   const because = isDamaged(backup)
     ? 'damaged and older than all retained backups'
     : 'unverified and superseded by a newer backup';

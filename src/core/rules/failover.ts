@@ -41,8 +41,9 @@ import { findSubscriptionsAtRisk } from '../replication/lost-changes';
 function fencingEvidence(view: ClusterView, found: ActiveRoleChange | null): string | null {
   const { request, contract, primary } = view.state;
   const old = primary ?? '';
-  if (found !== null && confirmedStopReport(found.from, found.change) !== null)
+  if (found !== null && confirmedStopReport(found.from, found.change) !== null) {
     return `${old} has stopped`;
+  }
   if (haveActiveLeaseHoldersExited(view)) return `the container of ${old} has exited`;
   if (contract !== null && isLeaseExpired(view)) return `the lease of ${old} has expired`;
   return request?.primaryIsDead === true ? `${request.by} confirmed that ${old} is dead` : null;
@@ -169,8 +170,9 @@ export const failoverRules: readonly Rule[] = [
       'Collects the WAL positions again once the old primary can no longer write, because the earlier positions were not final.',
     when: (view) => {
       const found = election(view);
-      if (found === null || found.change.harmless !== null || shouldKeepOldPrimary(found, view))
+      if (found === null || found.change.harmless !== null || shouldKeepOldPrimary(found, view)) {
         return null;
+      }
       const harmless = fencingEvidence(view, found);
       return harmless === null ? null : { ...found, harmless };
     },

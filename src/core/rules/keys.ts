@@ -54,8 +54,13 @@ function findUnusedSecrets(view: ClusterView): readonly ObservedSecret[] | null 
     ),
   );
   const former = swarm.secrets.filter(({ name }) => KEY_SECRET.test(name) && !wanted.has(name));
-  if (former.length === 0 || describePendingServiceUpdate(view) !== null || isEndpointDrifted(view))
+  if (
+    former.length === 0 ||
+    describePendingServiceUpdate(view) !== null ||
+    isEndpointDrifted(view)
+  ) {
     return null;
+  }
   const used = JSON.stringify(swarm.services.map(({ spec }) => spec));
   const left = former.filter(({ name }) => !used.includes(`"${name}"`));
   return left.length === 0 ? null : left;

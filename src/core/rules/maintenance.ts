@@ -75,8 +75,9 @@ function describeRestartProgress({ name, server }: CurrentRestart, view: Cluster
 }
 
 function describeRestartWait(name: string, view: ClusterView): string {
-  if (needsSwitchoverBeforeRestart(view.state))
+  if (needsSwitchoverBeforeRestart(view.state)) {
     return `waiting for a switchover before restarting ${name}`;
+  }
   const isRollout = view.state.restart?.rollout !== undefined;
   const why = isRollout ? restartDelayReason(view, name) : null;
   return why === null

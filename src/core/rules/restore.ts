@@ -230,8 +230,9 @@ function progressText(found: RestoreAttempt, view: ClusterView): string {
   const command = `pgswarm restore ${view.spec.cluster}`;
   const commit = progress.lastCommitAt === null ? '' : `, last commit at ${progress.lastCommitAt}`;
   const where = `at ${progress.lsn ?? '?'}${commit}`;
-  if (progress.state === 'replaying')
+  if (progress.state === 'replaying') {
     return `${server.name} is replaying WAL up to ${point}: ${where}`;
+  }
   const remark = progress.remark === undefined ? '' : `; ${progress.remark}`;
   if (progress.state === 'ended') {
     return `${server.name} replayed all available WAL without reaching ${point}: ${where}${remark}; choose a different recovery target, or run: ${command} --undo`;

@@ -131,8 +131,9 @@ function describeStandbyProblem(server: ServerView, view: ClusterView): string {
   if (report.problem !== null) return `${server.name}: ${report.problem.message}`;
   if (report.busy !== null) return `${server.name} is ${report.busy}`;
   const primary = view.state.primary ?? 'the primary';
-  if (usesSharedStorage(view))
+  if (usesSharedStorage(view)) {
     return sharedTakeoverObstacle(server, view) ?? `${server.name} is ready`;
+  }
   if (server.asStandby === null) return `${server.name} is ${report.postgres.state}`;
   return isDelayed(server.spec)
     ? `${server.name} has fallen behind in replaying the WAL archived by ${primary} (replay LSN ${server.asStandby.replayedLsn})`

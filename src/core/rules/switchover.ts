@@ -41,8 +41,9 @@ function endOfWal({ from, change }: ActiveRoleChange): Lsn | null {
 }
 
 function hasReplayedTo(server: ServerView | null, lsn: Lsn, view: ClusterView): boolean {
-  if (usesSharedStorage(view))
+  if (usesSharedStorage(view)) {
     return server !== null && sharedTakeoverObstacle(server, view) === null;
+  }
   const standby = server?.asStandby;
   // Receiving the WAL is not enough, because blocked replay would stall the promotion indefinitely.
   return standby !== null && standby !== undefined && compareLsn(standby.replayedLsn, lsn) >= 0;

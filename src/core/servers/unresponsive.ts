@@ -6,8 +6,9 @@ import { hasReportGraceElapsed, type ServerView, type ClusterView } from '../sit
 /** A clause that names the unresponsive server and gives its status in Swarm. */
 export function describeUnresponsiveServer(server: ServerView, view: ClusterView): string {
   const where = server.nodeName === null ? '' : ` on ${server.nodeName}`;
-  if (server.taskError !== null)
+  if (server.taskError !== null) {
     return `${server.name}${where} is not running: ${adviceFor(server)}`;
+  }
   const age =
     server.lastSeenMs === null
       ? ''

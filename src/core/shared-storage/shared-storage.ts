@@ -29,8 +29,9 @@ export const volumeIdForTerm = ({ uid, term }: ClusterState, server: string): st
  * updated.
  */
 export function hasCopiedSharedData({ state, primary, spec }: ClusterView): boolean {
-  if (primary === null || !usesSharedStorage({ spec }) || sharedDataOwner(state) === primary.name)
+  if (primary === null || !usesSharedStorage({ spec }) || sharedDataOwner(state) === primary.name) {
     return false;
+  }
   const { volume } = primary;
   return volume?.kind === 'tagged' && volume.tag.volumeId === volumeIdForTerm(state, primary.name);
 }

@@ -176,8 +176,9 @@ function checkPortConflicts(
     }
     for (const node of endpoint?.nodes ?? servers.map((server) => server.node)) {
       for (const each of [endpoint?.port, endpoint?.readOnlyPort]) {
-        if (each != null)
+        if (each != null) {
           take(resolvePortBinding(node, each, nodes), `the endpoint of cluster ${cluster}`);
+        }
       }
     }
   }
@@ -245,8 +246,9 @@ function selectorOf({ hostname, id, labels = {} }: Draft<NodeChoice>): NodeSelec
   const definedEntries = Object.entries(labels).flatMap(([name, value]) =>
     value === undefined ? [] : [[name, value] as const],
   );
-  if (definedEntries.length === 0 || definedEntries.length < Object.keys(labels).length)
+  if (definedEntries.length === 0 || definedEntries.length < Object.keys(labels).length) {
     return null;
+  }
   return { labels: Object.fromEntries(definedEntries.toSorted(([a], [b]) => (a < b ? -1 : 1))) };
 }
 

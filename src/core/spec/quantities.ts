@@ -87,10 +87,11 @@ function parse(text: string, quantity: Quantity): ParsedQuantity {
   }
   const scale = 10 ** decimals.length;
   const value = Number(whole) * factor + (Number(decimals) * factor) / scale;
-  if (!Number.isInteger(value))
+  if (!Number.isInteger(value)) {
     return problem(
       `invalid ${quantity.noun} ${shown}: the value must be a multiple of ${format(1, quantity.units)}`,
     );
+  }
   if (!Number.isSafeInteger(value)) return problem(`${shown} is too large`);
   return { kind: 'value', value };
 }

@@ -27,8 +27,9 @@ export function parseSubnet(text: string): ParsedSubnet {
   if (octets.some((octet) => Number(octet) > 255 || String(Number(octet)) !== octet)) {
     return problem(`invalid IPv4 subnet ${shown}: each octet must be a number from 0 to 255`);
   }
-  if (prefix > 32)
+  if (prefix > 32) {
     return problem(`invalid IPv4 subnet ${shown}: the prefix length must be at most 32`);
+  }
   const address = octets.reduce((sum, octet) => sum * 256 + Number(octet), 0);
   const size = 2 ** (32 - prefix);
   const first = address - (address % size);

@@ -231,8 +231,9 @@ export class ArchiveStore {
 
   async #read(): Promise<void> {
     // Do not recreate a directory that has disappeared: a different file system may be mounted now.
-    if (this.#wasOpened && !(await pathExists(this.directory)))
+    if (this.#wasOpened && !(await pathExists(this.directory))) {
       throw archiveMissingError(this.directory);
+    }
     await Promise.allSettled(this.#writing);
     await assertSupportedArchiveFormat(this.directory);
     if (this.#options.isReadOnly !== true) await this.#prepare();

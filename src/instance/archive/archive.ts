@@ -164,8 +164,9 @@ export class Archive implements WalRetentionPort {
    */
   async listen(): Promise<void> {
     const { socket } = this.#options;
-    for (const mark of [shutdownMarkerPath(socket), promotionMarkerPath(socket)])
+    for (const mark of [shutdownMarkerPath(socket), promotionMarkerPath(socket)]) {
       await rm(mark, { force: true });
+    }
     await rm(timelineHistoryDirectory(socket), { recursive: true, force: true });
     await mkdir(timelineHistoryDirectory(socket), { mode: 0o700 });
     this.#server = await openWalSocket(
@@ -534,8 +535,9 @@ export class Archive implements WalRetentionPort {
 
   async open(name: string, systemIdentifier: string): Promise<ArchivedFile | null> {
     const file = parseWalFile(name);
-    if (file === null || this.#components?.database.systemIdentifier !== systemIdentifier)
+    if (file === null || this.#components?.database.systemIdentifier !== systemIdentifier) {
       return null;
+    }
     const found = this.#components.store.locate(file);
     if (found === null) return null;
     const { size: bytes } = await stat(found.path);
@@ -619,8 +621,9 @@ export class Archive implements WalRetentionPort {
     request: WalRequest,
     disconnectSignal: AbortSignal,
   ): Promise<WalResponse> {
-    if (this.#components === null)
+    if (this.#components === null) {
       return retryLaterResponse('the instance manager has not opened the WAL archive yet');
+    }
     const { archiver, restorer } = this.#components;
     if (request.verb !== 'archive') {
       this.#replayTracker.recordRequest(request.file);

@@ -295,8 +295,9 @@ export class Archiver {
     const name = renderWalFile(file);
     this.#acknowledged.add(name);
     const [oldest] = this.#acknowledged;
-    if (this.#acknowledged.size > ACKNOWLEDGED_FILES_MAX && oldest !== undefined)
+    if (this.#acknowledged.size > ACKNOWLEDGED_FILES_MAX && oldest !== undefined) {
       this.#acknowledged.delete(oldest);
+    }
     if (this.#failure !== null) log.info('WAL archiving recovered', { file: name });
     this.#failure = null;
     this.#lastArchived = { file: name, atMs: Date.now() };

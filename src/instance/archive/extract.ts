@@ -26,8 +26,9 @@ export async function extractWalFile(options: WalExtractionOptions): Promise<str
     if (corruption === null) await rename(temporary, destination);
     return corruption;
   } catch (error) {
-    if (isFilterExitError(error))
+    if (isFilterExitError(error)) {
       return `${stored.compression} could not decompress the file: ${errorMessage(error)}`;
+    }
     throw getErrno(error) === null || isReadError(error) ? error : extractionError(options, error);
   } finally {
     await from.close();

@@ -85,8 +85,9 @@ export class TimelineHistoryCache {
     const segment = parseSegment(renderWalFile(file), segmentBytes);
     if (segment === null) return true;
     const histories = this.all;
-    if (this.#target === null)
+    if (this.#target === null) {
       return isSegmentInLineage(segment, newestLineage(histories), segmentBytes);
+    }
     const { timeline, endLsn } = this.#target;
     // The restore plan does not rely on later WAL, so do not wait for an unreachable peer to supply
     // it.

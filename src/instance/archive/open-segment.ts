@@ -194,8 +194,9 @@ export class OpenSegmentCopier {
     for (const name of await readdir(folder)) {
       const file = parseWalFile(name);
       if (name === own) continue;
-      if (file !== null && !isOpenSegmentObsolete(file, timeline, (each) => store.has(each)))
+      if (file !== null && !isOpenSegmentObsolete(file, timeline, (each) => store.has(each))) {
         continue;
+      }
       await rm(join(folder, name), { force: true });
     }
   }
@@ -221,8 +222,9 @@ async function copyRange(
   const chunk = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, to - from));
   for (let at = from; at < to;) {
     const { bytesRead } = await source.read(chunk, 0, Math.min(chunk.length, to - at), at);
-    if (bytesRead === 0)
+    if (bytesRead === 0) {
       throw new Error(`could not copy WAL segment ${name}: unexpected end of file at offset ${at}`);
+    }
     for (let done = 0; done < bytesRead;) {
       done += (await target.write(chunk, done, bytesRead - done, at + done)).bytesWritten;
     }

@@ -115,8 +115,9 @@ export class PeerArchives {
     } catch (error) {
       answer.stream.destroy();
       const fields = { peer, file: name, error: errorMessage(error) };
-      if (!signal.aborted)
+      if (!signal.aborted) {
         this.#log.warn("Could not fetch a WAL file from a peer's archive", fields);
+      }
       return 'unreachable';
     } finally {
       await rm(path, { force: true });

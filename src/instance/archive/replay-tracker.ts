@@ -20,11 +20,12 @@ export class ArchiveReplayTracker {
     if (file.kind !== 'segment') return;
     const name = renderWalFile(file);
     if (this.#requested.includes(name)) this.#awaited = name;
-    else
+    else {
       this.#requested = [
         ...this.#requested.filter((each) => isSameSegmentNumber(each, name)),
         name,
       ];
+    }
   }
 
   /** Start of the segment that PostgreSQL last waited for, or null if it has not waited yet. */

@@ -181,8 +181,9 @@ export class WalRestorer {
    * PostgreSQL repeats the request.
    */
   async #canFallBackToPgWal(name: string, path: string): Promise<boolean> {
-    if (name === this.#lastPgWalFallback || !(await hasFile(join(dirname(path), name))))
+    if (name === this.#lastPgWalFallback || !(await hasFile(join(dirname(path), name)))) {
       return false;
+    }
     this.#lastPgWalFallback = name;
     return true;
   }

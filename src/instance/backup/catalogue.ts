@@ -361,11 +361,12 @@ export class BackupCatalogue {
       if (text === null) return { id, problem: `${BACKUP_METADATA_FILE} is missing` };
       const backup = parseBackup(text);
       if (typeof backup === 'string') return { id, problem: `${BACKUP_METADATA_FILE}: ${backup}` };
-      if (backup.id !== id)
+      if (backup.id !== id) {
         return {
           id,
           problem: `${BACKUP_METADATA_FILE} describes a different backup (${backup.id})`,
         };
+      }
       if (backup.systemIdentifier !== this.systemIdentifier) {
         return {
           id,

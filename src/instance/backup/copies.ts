@@ -236,8 +236,9 @@ export class BackupCopier {
 
   async #signedList({ peer, id, signal }: BackupPullOptions): Promise<BackupFileList> {
     const list = validateBackupFileList(await this.#peers.listFiles(peer, id, signal));
-    if (typeof list === 'string')
+    if (typeof list === 'string') {
       throw damagedCopyError(`the backup's file list is invalid: ${list}`);
+    }
     return list;
   }
 
@@ -248,8 +249,9 @@ export class BackupCopier {
     options: BackupPullOptions,
   ): Promise<string> {
     const file = signed.files.find(({ path }) => path === name);
-    if (file === undefined)
+    if (file === undefined) {
       throw damagedCopyError(`${name} is missing from the backup's file list`);
+    }
     await this.#copyFile(directory, file, options);
     return await readFile(join(directory, name), 'utf8');
   }
@@ -318,10 +320,12 @@ export class BackupCopier {
   /** Parses a backup's metadata file and checks its backup ID and system identifier. */
   #parseMetadata(id: string, description: string): Backup {
     const backup = parseBackup(description);
-    if (typeof backup === 'string')
+    if (typeof backup === 'string') {
       throw damagedCopyError(`${BACKUP_METADATA_FILE} is invalid: ${backup}`);
-    if (backup.id !== id)
+    }
+    if (backup.id !== id) {
       throw damagedCopyError(`${BACKUP_METADATA_FILE} describes a different backup (${backup.id})`);
+    }
     if (backup.systemIdentifier !== this.#catalogue.systemIdentifier) {
       throw damagedCopyError(
         `the backup belongs to a different database system (system identifier ${backup.systemIdentifier})`,

@@ -80,10 +80,11 @@ export async function copyDataDirectory(options: CopyDataOptions): Promise<void>
       throw new Error(`${from} is not a data directory: ${CONTROL} is missing`);
     }
     if (await isControlWhole(to)) return;
-    if (attempt === ATTEMPTS_MAX)
+    if (attempt === ATTEMPTS_MAX) {
       throw new Error(
         `could not get a consistent copy of ${CONTROL}: the file changed during every attempt`,
       );
+    }
     await rm(join(to, CONTROL));
   }
 }
@@ -187,8 +188,9 @@ async function scanTree(root: string, subdirectory: string): Promise<DirectoryTr
   for (const entry of entries ?? []) {
     const path = join(subdirectory, entry.name);
     if (isExcludedFromSnapshot(path)) continue;
-    if (dirname(subdirectory) === TABLESPACES && !isTablespaceVersionDirectory(entry.name))
+    if (dirname(subdirectory) === TABLESPACES && !isTablespaceVersionDirectory(entry.name)) {
       continue;
+    }
     if (entry.isDirectory() || (entry.isSymbolicLink() && subdirectory === TABLESPACES)) {
       const inner = await scanTree(root, path);
       directories.push(path, ...inner.directories);

@@ -108,8 +108,9 @@ async function prepare(options: TakeBackupOptions): Promise<Facts> {
   const refuse = (code: string, because: string): never => {
     throw new OperatingError('refused', code, `${errorPrefix(options)}: ${because}`);
   };
-  if (facts === undefined)
+  if (facts === undefined) {
     return refuse('BackupFailed', 'PostgreSQL did not return its system identifier and version');
+  }
   const { system_identifier: identifier } = facts;
   if (identifier !== catalogue.systemIdentifier) {
     const archive = `the archive belongs to database system ${catalogue.systemIdentifier}`;

@@ -178,8 +178,9 @@ export class HeartbeatSender {
     if (hasContact === this.#hasContact) return;
     this.#hasContact = hasContact;
     if (hasContact) this.#ports.log.info('Connected to the leading operator');
-    else
+    else {
       this.#ports.log.warn('Could not reach the leading operator', { error: errorMessage(error) });
+    }
   }
 }
 

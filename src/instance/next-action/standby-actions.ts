@@ -63,8 +63,9 @@ function planForCurrentState(
     case 'primary':
       return [{ kind: 'stop' }];
     case 'standby':
-      if (facts.marks.strayLsn !== undefined && !facts.isToLeave)
+      if (facts.marks.strayLsn !== undefined && !facts.isToLeave) {
         return [chooseRejoinAction(facts, upstream)];
+      }
       return [
         // Switchover preparation is time-critical, so it comes first.
         ...planSwitchoverPreparation(facts, task.isRoleChanging),
@@ -170,8 +171,9 @@ function planDivergenceCheck(
   upstream: Upstream,
 ): readonly InstanceAction[] {
   if (upstream.through !== undefined) return [];
-  if (streamProblem === null || !PERMANENT_STREAMING_FAILURES.includes(streamProblem.reason))
+  if (streamProblem === null || !PERMANENT_STREAMING_FAILURES.includes(streamProblem.reason)) {
     return [];
+  }
   return [{ kind: 'compare', upstream, suspicion: streamProblem.message }];
 }
 

@@ -88,8 +88,9 @@ export class DeclaredObjectsReconciler implements Worker {
     const changed = await ensureLogins(machine, logins, passwordOf);
     const problem = declared.problem ?? changed.problem;
     const passwordsChanged = [...declared.passwordsChanged, ...changed.passwordsChanged];
-    if (done.length > 0)
+    if (done.length > 0) {
       log.info('Updated roles and databases to match the cluster file', { done });
+    }
     if (problem !== null && problem !== state.values.declared?.problem) {
       log.warn('Could not reconcile a role or database declared in the cluster file', { problem });
     }

@@ -140,8 +140,9 @@ export class LogicalReplicationReconciler implements Worker {
       },
     );
     const done = [...published.done, ...subscribed.done];
-    if (done.length > 0)
+    if (done.length > 0) {
       log.info('Updated publications and subscriptions to match the cluster file', { done });
+    }
     const [problem = null] = [...published.problems, ...subscribed.problems];
     const subscriptions = this.#hideTransientProblems(subscribed.subscriptions);
     const tables = published.withoutIdentity;

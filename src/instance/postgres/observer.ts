@@ -188,8 +188,9 @@ export class PostgresObserver {
   #shouldNotify(): boolean {
     const fingerprint = JSON.stringify([this.#running, this.#details, this.hasSeenReload]);
     const nowMs = performance.now();
-    if (fingerprint === this.#lastNotified && nowMs - this.#notifiedAtMs < OBSERVE_EVERY_MS / 2)
+    if (fingerprint === this.#lastNotified && nowMs - this.#notifiedAtMs < OBSERVE_EVERY_MS / 2) {
       return false;
+    }
     this.#lastNotified = fingerprint;
     this.#notifiedAtMs = nowMs;
     return true;

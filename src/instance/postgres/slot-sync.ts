@@ -51,8 +51,9 @@ export class SlotSyncAccelerator {
     const slots = logicalSlots.flatMap(({ name, failover }) => (failover ? [name] : [])).join(' ');
     if (slots !== this.#slots) this.#untilMs = performance.now() + ACCELERATION_PERIOD_MS;
     this.#slots = slots;
-    if (slots !== '' && performance.now() <= this.#untilMs)
+    if (slots !== '' && performance.now() <= this.#untilMs) {
       this.#runInBackground(this.#options.logSnapshot);
+    }
   }
 
   #runInBackground(query: () => Promise<void>): void {

@@ -94,8 +94,9 @@ export async function startStandby(
     upstream === null ? null : clearComparisonResult(getRejoinState(state.values.rejoin, upstream));
   state.set({ rejoin: known !== null && hasRejoinFindings(known) ? known : null });
   if (isAligned !== true && !(await verifyWalBeforeStandbyStart(context, upstream, signal))) return;
-  if (upstream !== null && postgres.lacksDirectory)
+  if (upstream !== null && postgres.lacksDirectory) {
     await createUpstreamTablespaceDirectories(context, upstream);
+  }
   // Earlier failures do not apply to this start.
   postgres.forgetStreamFailures();
   const stuck = new AbortController();

@@ -109,9 +109,9 @@ export class WalSummarizerController implements Worker {
   async run(): Promise<void> {
     const [before, now] = [this.#before, await this.#queryStatus()];
     wake(now.pid);
-    if (before !== null && isSummarizerStuck(before, now))
+    if (before !== null && isSummarizerStuck(before, now)) {
       await this.#disable('the WAL summarizer has stalled');
-    else if (!now.isOn && canStartSummarizer(now)) await this.#enable();
+    } else if (!now.isOn && canStartSummarizer(now)) await this.#enable();
     this.#before = now;
   }
 

@@ -186,8 +186,9 @@ async function executeStep(
  */
 async function gatherOwnTablespaces(volume: string): Promise<void> {
   const shared = await linkedTablespaces(join(volume, RESTORE_FILE_NAMES.before));
-  if (shared.length === 0)
+  if (shared.length === 0) {
     await moveTablespacesIntoDataDirectory(join(volume, RESTORE_FILE_NAMES.data));
+  }
 }
 
 async function writeJournal(volume: string, journal: RestoreJournal): Promise<void> {

@@ -122,8 +122,9 @@ async function planWithin(
     const because = describeUnreachableTarget(resolution.because, request, restorable);
     throw unreachable(request.target, because, 'TargetNotReached');
   }
-  if (kind === 'time' && resolution.isBehindAll === true)
+  if (kind === 'time' && resolution.isBehindAll === true) {
     requireAllWal(request, choice, restorable);
+  }
   const plan = buildPlan(
     resolution.request,
     choose(resolution.request, restorable),

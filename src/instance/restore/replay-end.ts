@@ -35,8 +35,9 @@ export async function detectIncompleteReplay(
   if (end === undefined) throw new Error('could not find the end of replay: empty history file');
   if (end.endLsn === journal.walEndsAtLsn) return null;
   const bytes = Number((await readControlFields(directory, binDirectory)).segmentBytes);
-  if (segmentNumberBefore(end.endLsn, bytes) >= segmentNumberBefore(journal.walEndsAtLsn, bytes))
+  if (segmentNumberBefore(end.endLsn, bytes) >= segmentNumberBefore(journal.walEndsAtLsn, bytes)) {
     return null;
+  }
   const damaged = segmentsStartingAt(archive.damaged(), segmentNumberBefore(end.endLsn, bytes));
   const remark =
     `could not replay all WAL: replay ended at ${end.endLsn}, but the archive extends to ` +

@@ -106,8 +106,9 @@ class Drill {
     const server = { address: scratchServer.address, binDirectory: options.binDirectory };
     await this.#timed('checkMs', async () => {
       for (const result of await checkTables(server, signal)) this.#recordCheck(result);
-      for (const query of this.#order.queries)
+      for (const query of this.#order.queries) {
         this.#recordCheck(await checkQuery(server, query, signal));
+      }
     });
   }
 

@@ -174,8 +174,9 @@ export class RestoreMonitor implements Worker {
           signal.throwIfAborted();
           if (error instanceof OperatingError && error.code === 'TargetNotReached') throw error;
           // The required backup may still have to be copied from a peer.
-          for (let passes = 0; passes < 2; passes += 1)
+          for (let passes = 0; passes < 2; passes += 1) {
             await this.#options.backups.runWorkersOnce();
+          }
           return await this.plan(order, signal);
         },
       );

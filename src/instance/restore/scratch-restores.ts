@@ -186,8 +186,9 @@ export class ScratchRestoreRunner {
   async #primaryPosition({ order, abort }: ActiveRestore): Promise<WalEnd | null> {
     if (order.kind !== 'drill') return null;
     const walSwitcher = this.#walSwitcher;
-    if (walSwitcher === null)
+    if (walSwitcher === null) {
       throw new Error('could not start the restore drill: the server is still starting');
+    }
     return await retryUntilCaughtUp(async () => await walSwitcher.position(), abort.signal);
   }
 

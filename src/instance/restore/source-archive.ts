@@ -80,13 +80,15 @@ export class SourceArchive {
     options: SourceArchiveOptions,
   ): Promise<SourceArchive> {
     const names = await readdir(options.directory).catch((error: unknown) => {
-      if (getErrno(error) !== 'ENOENT')
+      if (getErrno(error) !== 'ENOENT') {
         throw restoreSourceError(order, 'SourceUnreadable', errorMessage(error));
+      }
       return [];
     });
     const identifiers = names.filter((name) => SYSTEM_IDENTIFIER.test(name));
-    if (identifiers.length === 0)
+    if (identifiers.length === 0) {
       throw restoreSourceError(order, 'SourceEmpty', NO_ARCHIVE_MESSAGE);
+    }
     const found: string[] = [];
     const newest: string[] = [];
     const broken: BrokenBackup[] = [];

@@ -190,8 +190,9 @@ export class StoreReader implements StoredDatabase {
       await this.withRun(item, async (run) => {
         const backup = parseBackup(await text(this.read(item, run)));
         if (typeof backup === 'string') throw damaged(item, backup);
-        if (backup.id !== id)
+        if (backup.id !== id) {
           throw damaged(item, `the metadata describes a different backup (${backup.id})`);
+        }
         this.backups.push(backup);
       });
     });

@@ -133,8 +133,9 @@ export class WalRecordReader {
   ): Promise<void> {
     const { directory, binDirectory } = this.#options;
     await mkdir(directory, { recursive: true, mode: 0o700 });
-    for (let number = from; number <= to + 1; number += 1)
+    for (let number = from; number <= to + 1; number += 1) {
       await this.#cacheSegment(recoveryPath, number);
+    }
     const where = [`--path=${directory}`, `--timeline=${TIMELINE}`, `--start=${startLsn}`];
     await dumpWal([...where, ...options], { binDirectory }, onLine);
   }

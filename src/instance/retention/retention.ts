@@ -203,10 +203,12 @@ export class RetentionEnforcer {
     if (unread !== undefined) {
       return `backup ${unread.id} is unreadable (${unread.problem}). Remove its directory if the backup is no longer needed`;
     }
-    if (performance.now() - atMs > CONTEXT_MAX_AGE_MS)
+    if (performance.now() - atMs > CONTEXT_MAX_AGE_MS) {
       return 'the leading operator has not responded for over a minute';
-    if (timeline === null)
+    }
+    if (timeline === null) {
       return 'this server is neither the primary nor replicating from the primary';
+    }
     const newest = newestLineage(histories).timeline;
     return newest === timeline
       ? null
@@ -265,10 +267,11 @@ export class RetentionEnforcer {
    */
   #logSuspension(obstacle: string | null): string | null {
     const isNew = obstacle !== null && obstacle !== this.#obstacle && this.hasRules;
-    if (isNew)
+    if (isNew) {
       this.#options.log.warn('Retention is suspended; no backups or WAL will be deleted', {
         obstacle,
       });
+    }
     this.#obstacle = obstacle;
     return obstacle;
   }

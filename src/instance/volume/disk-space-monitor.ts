@@ -127,8 +127,9 @@ export class DiskSpaceMonitor implements Worker {
   async #releaseSpaceIfFull({ blocks, bavail, bsize }: StatsFs): Promise<boolean> {
     const { volume, postgres, log } = this.#options;
     if (postgres.report.state === 'stopped' || bavail * bsize >= NEEDED_TO_END_BYTES) return false;
-    if (!(await shrinkReserveFile(reserveFilePath(volume), reserveBytes(blocks * bsize))))
+    if (!(await shrinkReserveFile(reserveFilePath(volume), reserveBytes(blocks * bsize)))) {
       return false;
+    }
     this.#hasReserve = false;
     log.warn('The data volume is full; released half of the reserved disk space');
     return true;

@@ -161,11 +161,12 @@ export async function readVolume(volume: string, owner: VolumeOwner): Promise<Vo
       return classifyByTag(await readText(join(volume, TAG)), owner);
     }
     const foreign = names.filter((name) => !KNOWN.includes(name));
-    if (foreign.length > 0)
+    if (foreign.length > 0) {
       return {
         kind: 'foreign',
         detail: `the volume contains unrecognized files: ${list(foreign)}`,
       };
+    }
     const rest = [TAG, OLD].filter((name) => names.includes(name));
     const isUnfinished = names.includes(UNFINISHED) && !names.includes(OLD);
     if (rest.length === 0 || isUnfinished) return { kind: 'empty' };
@@ -336,8 +337,9 @@ async function clearUnfinished(volume: string): Promise<void> {
 }
 
 function classifyByTag(text: string | null, owner: VolumeOwner): VolumeReport {
-  if (text === null)
+  if (text === null) {
     return { kind: 'foreign', detail: `the volume contains ${DATA}, but ${TAG} is missing` };
+  }
   const value = parseJson(text);
   const because = unsupportedFormatReason(value);
   if (because !== null) return { kind: 'unusable', detail: `${TAG}: ${because}` };

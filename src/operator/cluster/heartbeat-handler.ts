@@ -123,8 +123,9 @@ export class HeartbeatHandler {
   #validateReport(report: Report, view: ClusterView | null): void {
     const problem = findReportError(view, report.server);
     // If processing also fails without this report, the report is not the cause.
-    if (problem === null || findReportError(this.#ports.memory.view(), report.server) !== null)
+    if (problem === null || findReportError(this.#ports.memory.view(), report.server) !== null) {
       return;
+    }
     this.#refuse(report, problem);
   }
 

@@ -75,8 +75,9 @@ export class SpecDirectoryWatcher {
     try {
       const names = (await readdir(this.#directory)).filter(isClusterFile).sort();
       for (const name of names) {
-        if ((await this.#checkFile(join(this.#directory, name))) === 'moving')
+        if ((await this.#checkFile(join(this.#directory, name))) === 'moving') {
           isFileChanging = true;
+        }
       }
     } catch (error) {
       this.#ports.log.warn('Could not read the watched directory', {

@@ -13,8 +13,9 @@ const OUTSIDE = 'PGSWARM_BENCH_OUTSIDE';
 
 /** Reruns this program in new namespaces and returns its exit code, or null if already isolated. */
 export function rerunInNamespaces(): number | null {
-  if (process.getuid?.() !== 0)
+  if (process.getuid?.() !== 0) {
     throw new Error('root is required to create mount and network namespaces');
+  }
   const [outside, here] = [process.env[OUTSIDE], readlinkSync('/proc/self/ns/mnt')];
   if (outside !== undefined && outside !== here) return null;
   const again = [...process.execArgv, ...process.argv.slice(1)];

@@ -125,8 +125,9 @@ export class FakeLeader {
       timeoutMs,
     );
     const control = report.postgres.state === 'stopped' ? report.postgres.control : null;
-    if (control?.clusterState !== 'shut down')
+    if (control?.clusterState !== 'shut down') {
       throw new Error(`${primary} did not shut down cleanly`);
+    }
     await this.until(
       target,
       ({ postgres }) =>

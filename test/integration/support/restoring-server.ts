@@ -107,8 +107,9 @@ export class RestoringServer {
   async ask(order: InPlaceRestoreRequest): Promise<RestoreFeasibility> {
     const told = { settings: this.#settings, prospect: order };
     const { task } = this.leader.last('pg1')?.obeys ?? {};
-    if (task === 'restored')
+    if (task === 'restored') {
       throw new Error('cannot check a recovery target while a restore is assigned');
+    }
     this.leader.assign('pg1', primaryWith(), told);
     const { report } = await this.leader.until('pg1', ({ prospect }) => prospect?.id === order.id);
     return report.prospect!;

@@ -152,8 +152,9 @@ export class SimLocalPostgres implements PostgresPort {
   async promote(): Promise<void> {
     const fences = this.#fences;
     this.#throwIfFencedSince(fences);
-    if (this.#ended === null)
+    if (this.#ended === null) {
       throw new OperatingError('transient', 'NotRunning', 'PostgreSQL is stopped');
+    }
     this.#setMayWrite(true);
     this.#throwIfFencedSince(fences);
     const done = new Promise<void>((resolve) =>
