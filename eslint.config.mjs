@@ -94,9 +94,9 @@ export default defineConfig(
         'error',
         {
           selector:
-            "NewExpression[callee.name='Client']:not(:has(Property[key.name='types'][value.name='COLUMN_TYPES']))",
+            "NewExpression[callee.name='Client']:not(:has(Property[key.name='types'][value.name='COLUMN_TYPE_PARSERS']))",
           message:
-            'Pass `types: COLUMN_TYPES`, so that values do not depend on the PostgreSQL version.',
+            'Pass `types: COLUMN_TYPE_PARSERS`, so that values do not depend on the PostgreSQL version.',
         },
       ],
     },
