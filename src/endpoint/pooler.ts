@@ -159,7 +159,7 @@ export class Pooler {
         this.#applied = route;
         if (route.kind === 'open') this.#options.onLeft();
       } catch (error) {
-        this.#options.log.error('Could not update the routing in PgBouncer; retrying', {
+        this.#options.log.error('Could not update the PgBouncer routing configuration; retrying', {
           route: route.kind,
           error: errorMessage(error),
         });
@@ -226,7 +226,7 @@ export class Pooler {
     const { directory, port } = this.#options;
     this.#pauseConnection = await openAdminConsole({ directory, port });
     void previousConnection.end().catch((error: unknown) => {
-      this.#options.log.warn('Could not close a console connection', {
+      this.#options.log.warn('Could not close a connection to the PgBouncer admin console', {
         error: errorMessage(error),
       });
     });
@@ -253,9 +253,12 @@ export class Pooler {
         });
       });
     }
-    this.#options.log.info('Closed client sessions on a server that is no longer in use', {
-      count: staleConnections.length,
-    });
+    this.#options.log.info(
+      'Closed client sessions on a server that is no longer a routing target',
+      {
+        count: staleConnections.length,
+      },
+    );
   }
 }
 

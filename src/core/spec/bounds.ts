@@ -37,8 +37,8 @@ const DELAY: Range = {
 const FAILBACK_AFTER: Range = {
   minMs: 10_000,
   maxMs: 7 * 24 * HOUR_MS,
-  tooShort: 'the failback delay is too short to show that the recovered server is stable',
-  tooLong: 'the failback delay is too long and would cause an unexpected switchover',
+  tooShort: 'the failback delay is too short to confirm that the recovered server is stable',
+  tooLong: 'the failback delay is so long that the switchover could occur at an unexpected time',
   usual: '5m',
 };
 
@@ -49,7 +49,7 @@ const ARCHIVE_TIMEOUT: Range = {
   minMs: 1000,
   maxMs: 24 * HOUR_MS,
   tooShort: 'the timeout is too short and would fill the archive with nearly empty segments',
-  tooLong: 'the timeout is too long and would delay the archiving of complete segments excessively',
+  tooLong: 'the timeout is too long and could delay WAL archiving excessively',
   usual: '5m',
 };
 
@@ -57,7 +57,7 @@ const ARCHIVE_TIMEOUT: Range = {
 const RETENTION_AGE: Range = {
   minMs: HOUR_MS,
   maxMs: 100 * 365 * 24 * HOUR_MS,
-  tooShort: 'the retention period is too short to notice a mistake and recover from it',
+  tooShort: 'the retention period is too short to allow recovery from accidental changes',
   tooLong: 'the retention period is too long; omit `maxAge` if you need no age limit',
   usual: 'to keep everything',
 };
@@ -66,7 +66,7 @@ const RETENTION_AGE: Range = {
 const APPLY_DELAY: Range = {
   minMs: 1000,
   maxMs: 24 * 24 * HOUR_MS,
-  tooShort: 'the apply delay is too short to protect against mistakes',
+  tooShort: 'the apply delay is too short to protect against accidental changes',
   tooLong: 'the apply delay exceeds the supported maximum',
   usual: '0s',
 };

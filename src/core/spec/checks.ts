@@ -148,7 +148,7 @@ function checkServiceNames(
     others.flatMap((other) =>
       (other.servers ?? []).map(({ name }) => [
         serviceName(other.cluster, name),
-        `server ${name} of cluster ${other.cluster}`,
+        `server ${name} in cluster ${other.cluster}`,
       ]),
     ),
   );
@@ -172,12 +172,12 @@ function checkPortConflicts(
   };
   for (const { cluster, servers = [], endpoint } of others) {
     for (const { name, node, port } of servers) {
-      take(resolvePortBinding(node, port, nodes), `server ${name} of cluster ${cluster}`);
+      take(resolvePortBinding(node, port, nodes), `server ${name} in cluster ${cluster}`);
     }
     for (const node of endpoint?.nodes ?? servers.map((server) => server.node)) {
       for (const each of [endpoint?.port, endpoint?.readOnlyPort]) {
         if (each != null) {
-          take(resolvePortBinding(node, each, nodes), `the endpoint of cluster ${cluster}`);
+          take(resolvePortBinding(node, each, nodes), `the endpoint for cluster ${cluster}`);
         }
       }
     }
@@ -389,7 +389,7 @@ function checkVersion({ postgres }: SpecDraft, present: number | undefined): Fin
   const wanted = postgres?.version;
   if (wanted === undefined || present === undefined || wanted === present) return [];
   const message = `the major version cannot be changed: this cluster's data was initialized by PostgreSQL ${present}`;
-  const hint = `keep version ${present}; to move to ${wanted}, create a new cluster and load a dump of this cluster`;
+  const hint = `keep version ${present}, or migrate to version ${wanted} by loading a dump into a new cluster`;
   return [errorAt('spec.postgres.version', message, hint)];
 }
 

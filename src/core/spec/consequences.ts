@@ -57,7 +57,7 @@ function protectionReduced(before: Spec, after: Spec): readonly SpecChangeConseq
     ...(hasAutomaticFailover(before) && !hasAutomaticFailover(after)
       ? [
           reversibleConsequence(
-            `after this change, no standby is promoted automatically if ${after.primary} fails`,
+            `after this change, no standby will be promoted automatically if ${after.primary} fails`,
           ),
         ]
       : []),
@@ -71,7 +71,7 @@ function storageChanged(before: Spec, after: Spec): readonly SpecChangeConsequen
   if (!isChanged) return [];
   return [
     reversibleConsequence(
-      'pgswarm does not move data on shared storage: the new location must already contain the data, and Docker does not change the options of an existing volume',
+      'pgswarm does not move data on shared storage, so the new location must already contain the data. Note that Docker does not update the options of an existing volume',
     ),
   ];
 }
@@ -84,14 +84,14 @@ function serverChanged(server: ServerSpec, after: Spec): readonly SpecChangeCons
   if (now === undefined) {
     return [
       reversibleConsequence(
-        `the volumes of ${name} stay on its node until you remove them: ${volumes}`,
+        `the volumes for ${name} will remain on its node until you remove them: ${volumes}`,
       ),
     ];
   }
   if (JSON.stringify(now.node) === JSON.stringify(server.node)) return [];
   return [
     reversibleConsequence(
-      `the data of ${name} will not be moved: its volumes remain on the old node, and the server will use volumes on the new node`,
+      `the data on ${name} will not be moved: the existing volumes will remain on the old node, and the server will use separate volumes on the new node`,
     ),
   ];
 }

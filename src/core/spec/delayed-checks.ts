@@ -50,7 +50,7 @@ function checkPromotionSettings(server: ServerDraft, { primary, failover }: Spec
   const findings: Finding[] = [];
   if (name === primary) {
     const message = `${why}, so it is a delayed standby and cannot be the primary`;
-    const hint = 'choose a different primary, or remove the settings that delay this server';
+    const hint = "choose a different primary, or remove this server's delayed standby settings";
     findings.push(errorAt('spec.primary', message, hint));
   }
   if ((failover?.priorities?.[name] ?? 0) > 0) {

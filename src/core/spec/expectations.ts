@@ -207,7 +207,7 @@ function caveatOf(
   const { primary, cluster, failover } = spec;
   if (successors.length === 0) return `no standby is eligible to replace ${primary}`;
   if (failover.mode === 'manual') {
-    return `no standby is promoted automatically (failover.mode is manual); use: pgswarm promote ${cluster} SERVER`;
+    return `automatic failover is disabled (failover.mode is manual). To promote a standby, run: pgswarm promote ${cluster} SERVER`;
   }
   if (hasCandidateOnOtherNode) return null;
   return `all failover candidates are on the same node as ${primary}, so none can take over if that node fails`;
@@ -220,7 +220,7 @@ export function describeSharedStorageLoss(spec: Spec): string {
   const usual = hasUnflushedCommits(spec)
     ? 'recent commits made with synchronous_commit = off'
     : 'normally none (shared storage)';
-  return `${usual}; if the primary's machine is paused or its storage hangs for longer than the lease, commits that it acknowledges on resuming are lost without being reported`;
+  return `${usual}. If the primary's machine freezes or its storage hangs until the lease expires, any commits that the primary acknowledges after resuming are silently lost`;
 }
 
 function estimateLoss(spec: Spec, isAutomatic: boolean): DataLossEstimate {
@@ -251,7 +251,7 @@ function estimateLoss(spec: Spec, isAutomatic: boolean): DataLossEstimate {
 
 function lossOfAsynchronous({ failover }: Spec, isAutomatic: boolean): DataLossEstimate {
   if (!isAutomatic) {
-    return { bytesMax: 0, because: 'no standby is promoted until a user accepts any data loss' };
+    return { bytesMax: 0, because: 'a failover that would lose data requires user confirmation' };
   }
   const partitionWindow = formatDuration(leaseTimes(failover.ttlMs).goneAtMs);
   const known = `up to ${formatSize(failover.lagBytesMax)} of WAL (failover.maxLag)`;
@@ -266,7 +266,7 @@ function estimateWalSpace({ postgres }: Spec, volumeBytes: number | null): DiskS
   const parameters = userParameters(postgres);
   const own = parameters['max_wal_size'] ?? '1GB';
   const slots = parameters['max_slot_wal_keep_size'];
-  const usual = `${own} (max_wal_size); while a standby is disconnected,`;
+  const usual = `normally ${own} (max_wal_size); with a disconnected standby:`;
   if (slots !== undefined) {
     const bound = slots.trim() === '-1' ? 'unlimited' : slots;
     const sizes = [bytesOf(own), bytesOf(slots)];

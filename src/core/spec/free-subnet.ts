@@ -44,11 +44,15 @@ export function listUsedSubnets(
   return [
     ...others
       .filter((other) => other.cluster !== cluster)
-      .flatMap((other) => toUsedSubnets(other.subnet, `the subnet of cluster ${other.cluster}`)),
+      .flatMap((other) =>
+        toUsedSubnets(other.subnet, `the subnet used by cluster ${other.cluster}`),
+      ),
     ...networks
       .filter(({ name }) => !own.has(name))
       .flatMap(({ name, subnets }) =>
-        subnets.flatMap((subnet) => toUsedSubnets(subnet, `the subnet of Docker network ${name}`)),
+        subnets.flatMap((subnet) =>
+          toUsedSubnets(subnet, `the subnet used by Docker network ${name}`),
+        ),
       ),
   ];
 }

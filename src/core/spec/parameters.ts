@@ -17,9 +17,9 @@ const REMOVE = 'remove this parameter';
 const LOGS = 'remove this parameter, and read the log with `docker service logs`';
 const role = "each standby's upstream is reconfigured whenever the primary changes";
 const archive = "every server archives its WAL and restores WAL from the cluster's archives";
-const place = "the locations of a server's files are fixed";
+const place = 'file locations are fixed inside the container';
 const logs = "logs must go to the container's output in a format that pgswarm can parse";
-const recovery = 'standbys must remain in recovery indefinitely';
+const recovery = 'standbys must replay WAL continuously, without stopping at a recovery target';
 const crash =
   'disabling this parameter can cause silent data corruption after a crash or in a backup';
 const liveness = 'this parameter determines how quickly a failed server is detected';
@@ -74,7 +74,7 @@ const MANAGED_PARAMETERS: readonly ManagedParameter[] = [
   },
   {
     name: 'port',
-    reason: 'PostgreSQL always listens on 5432 in its container',
+    reason: 'PostgreSQL always listens on port 5432 inside its container',
     instead: "set the server's `port` under `spec.servers`",
   },
   {
@@ -251,6 +251,6 @@ function checkCount(at: string, name: string, text: string, minimum: number): Fi
   }
   if (Number(text) >= minimum) return [];
   return [
-    errorAt(at, `${name} ${text} is too small: this cluster needs at least ${minimum}`, hint),
+    errorAt(at, `${name} = ${text} is too low: this cluster needs at least ${minimum}`, hint),
   ];
 }

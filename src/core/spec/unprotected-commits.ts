@@ -52,5 +52,7 @@ function sessionsWith(
  */
 export function describeUnprotectedCommits(spec: Spec): string | null {
   const sessions = listUnprotectedSessions(spec);
-  return sessions.length === 0 ? null : `commits of ${sessions.join(' and ')} (synchronous_commit)`;
+  return sessions.length === 0
+    ? null
+    : `commits from ${sessions.join(' and ')} (because of synchronous_commit)`;
 }

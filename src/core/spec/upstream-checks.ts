@@ -95,7 +95,7 @@ function checkDirect(spec: SpecDraft, servers: readonly NamedServer[]): Finding[
   if (direct.length === standbys.length || candidates.length >= number) return [];
   const needed = number === 1 ? 'one failover candidate' : `${number} failover candidates`;
   const who = candidates.map(({ name }) => name).join(' and ') || 'none';
-  const message = `\`upstream\` is ignored on all servers, because at least ${needed} must stream directly from ${primary} (configured to do so: ${who})`;
-  const hint = `remove \`upstream\` from enough failover candidates${number > 1 ? ', or use a smaller `replication.synchronous.number`' : ''}`;
+  const message = `\`upstream\` is ignored on all servers, because at least ${needed} must stream directly from ${primary} (candidates configured to stream directly: ${who})`;
+  const hint = `remove \`upstream\` from failover candidates until this minimum is met${number > 1 ? ', or lower `replication.synchronous.number`' : ''}`;
   return [warningAt('spec.servers', message, hint)];
 }

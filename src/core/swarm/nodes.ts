@@ -20,7 +20,7 @@ export function resolveNode(
   const wanted = describeSelector(selector);
   if (node === undefined) {
     return {
-      problem: `No Swarm node has ${wanted}. The Swarm has ${describeNodes(nodes)}. ${REMEDY_NONE[kindOf(selector)]}`,
+      problem: `No Swarm node has ${wanted}. Known nodes: ${describeNodes(nodes)}. ${REMEDY_NONE[kindOf(selector)]}`,
     };
   }
   if (others.length > 0) {
@@ -34,7 +34,7 @@ export function resolveNode(
 type SelectorKind = 'hostname' | 'id' | 'labels';
 
 const REMEDY_NONE: Readonly<Record<SelectorKind, string>> = {
-  hostname: 'Correct the name, or join that machine to the Swarm.',
+  hostname: 'Correct the host name, or add the machine to the Swarm.',
   id: 'Use an ID listed by `docker node ls`.',
   labels: 'Label one node with `docker node update --label-add KEY=VALUE NODE`.',
 };
@@ -60,7 +60,7 @@ function matches(selector: NodeSelector, node: ObservedNode): boolean {
 
 function describeSelector(selector: NodeSelector): string {
   if ('hostname' in selector) return `the host name ${selector.hostname}`;
-  if ('id' in selector) return `the id ${selector.id}`;
+  if ('id' in selector) return `the ID ${selector.id}`;
   const labels = Object.entries(selector.labels).map(([name, value]) => `${name}=${value}`);
   return labels.length === 1 ? `the label ${labels.join()}` : `the labels ${labels.join(', ')}`;
 }

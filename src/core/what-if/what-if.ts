@@ -137,7 +137,7 @@ function predictFailover(
   const waiting =
     awaited === null
       ? ''
-      : `; commits then block until enough synchronous standbys are available (${awaited})`;
+      : `; after the promotion, commits block until enough synchronous standbys are available (${awaited})`;
   return {
     outcome: 'promoted',
     successor: primary.name,
@@ -166,7 +166,7 @@ function predictDataLoss({ sync }: ClusterState, { state, spec }: ClusterView): 
     knownBytes === 0 ? 'none at the current replication lag' : `${formatSize(knownBytes)} of WAL`;
   return {
     knownBytes,
-    because: `${known}; an isolated primary can also keep acknowledging commits for up to ${isolationTime}, and those commits would be lost`,
+    because: `${known}. If a network partition isolates the primary, it can keep acknowledging commits for up to ${isolationTime}, and those commits would be lost`,
   };
 }
 
@@ -189,7 +189,11 @@ function evaluateSurvivors(
   ]
     .map((each) =>
       lost.servers.includes(each.server)
-        ? { ...each, isFit: false, because: 'the server is lost in this simulation' }
+        ? {
+            ...each,
+            isFit: false,
+            because: 'the server is assumed to have failed in this simulation',
+          }
         : each,
     )
     .toSorted((a, b) => Number(b.isFit) - Number(a.isFit));
@@ -274,7 +278,7 @@ function withoutOperator(
     const left = contract.peers.filter((peer) => !lost.servers.includes(peer));
     const who =
       contract.peers.length === 0
-        ? 'no standby could replace it'
+        ? 'no standby is eligible for promotion'
         : `it can still reach ${left.join(' and ')}`;
     return {
       outcome: 'goes-on',

@@ -587,7 +587,10 @@ export class Archive implements WalRetentionPort {
       mayDiffer: (file) => file.kind === 'partial' || !this.#histories.belongs(file, segmentBytes),
       onCorrupt: (stored, because) => {
         const file = renderStoredFile(stored);
-        log.error('Removed a corrupt or missing WAL file from the archive', { file, because });
+        log.error('Dropped a WAL file from the archive because it is corrupt or missing on disk', {
+          file,
+          because,
+        });
       },
     });
     const restorer = new WalRestorer({

@@ -121,7 +121,7 @@ export class TimelineHistoryCache {
   async learnIfPossible(file: WalFile, path: string): Promise<void> {
     await this.load(file, path).catch((error: unknown) => {
       const fields = { file: renderWalFile(file), error: errorMessage(error) };
-      this.#options.log.warn('Could not load a timeline history file; retrying later', fields);
+      this.#options.log.warn('Could not load a timeline history file; will retry', fields);
     });
   }
 

@@ -79,7 +79,7 @@ export class ArchiveRepairer {
     this.#previouslyMissing = new Set(missing.map(renderWalFile));
     const [first] = unavailable;
     if (first === undefined) return;
-    const message = `could not fetch the missing WAL file ${first} from the archive of another server`;
+    const message = `could not fetch the missing WAL file ${first} from another server's archive`;
     throw new OperatingError('transient', 'PeerUnreachable', message);
   }
 

@@ -26,7 +26,7 @@ const GONE: VolumeProblem = {
 const DENIED: VolumeProblem = {
   kind: 'refused',
   code: 'ArchiveVolumeDenied',
-  words: `permission denied. Make the operating system user that runs PostgreSQL the owner of the volume (chown -R). ${RETRY_NOTE}`,
+  words: `permission denied. Change the volume's owner to the operating system user that runs PostgreSQL (chown -R). ${RETRY_NOTE}`,
 };
 
 const PROBLEMS_BY_ERRNO: Readonly<Record<string, VolumeProblem>> = {

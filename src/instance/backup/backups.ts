@@ -331,7 +331,7 @@ export class BackupManager {
   async #checkCatalogue(): Promise<void> {
     const [broken] = (await this.#refreshListing()).broken;
     if (broken === undefined) return;
-    const message = `could not read backup ${broken.id}: ${broken.problem}. Retention is suspended until you repair or remove its directory on the archive volume`;
+    const message = `could not read backup ${broken.id}: ${broken.problem}. The retention policy will not be enforced until you repair or remove this backup's directory on the archive volume`;
     throw new OperatingError('refused', 'BackupBroken', message);
   }
 

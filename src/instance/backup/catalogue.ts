@@ -315,7 +315,7 @@ export class BackupCatalogue {
     const text = await readText(join(this.folderOf(id), FILE_LIST_NAME));
     const list = text === null ? 'the file is missing' : await parseFileList(text);
     if (typeof list !== 'string') return list;
-    const message = `could not read ${FILE_LIST_NAME} of backup ${id}: ${list}`;
+    const message = `could not read ${FILE_LIST_NAME} for backup ${id}: ${list}`;
     throw new OperatingError('refused', 'BackupBroken', message);
   }
 

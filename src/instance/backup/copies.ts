@@ -270,7 +270,7 @@ export class BackupCopier {
 
   async #requireSpace({ files }: BackupFileList): Promise<void> {
     await requireDiskSpace(this.#catalogue.directory, {
-      what: 'could not store the copy',
+      what: 'could not store the backup copy',
       where: 'the archive volume',
       bytes: totalFileBytes(files),
       advice: 'Enlarge the volume, or retain fewer backups',

@@ -101,7 +101,7 @@ function describeOmissions(
     ...(standby === null ? [] : [standby]),
     ...(relations.length === 0
       ? []
-      : [`omitted the data of unlogged relations in ${relations.join(', ')}`]),
+      : [`omitted data from unlogged relations in ${relations.join(', ')}`]),
     ...(skipped.length === 0 ? [] : [`skipped databases: ${skipped.join(', ')}`]),
   ];
   return remarks.length === 0 ? {} : { remark: remarks.join('; ') };

@@ -22,7 +22,7 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
     kind: 'refused',
     reason: 'LockTableFull',
     advice:
-      'a dump locks every table; increase max_locks_per_transaction in spec.postgres.parameters',
+      'increase max_locks_per_transaction in spec.postgres.parameters, because pg_dump must lock every table',
   },
   {
     pattern: /standby was promoted during online backup/,
@@ -35,7 +35,7 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
     kind: 'transient',
     reason: 'WalGone',
     advice:
-      'more WAL was written during the backup than the server retains; retry the backup, or increase max_slot_wal_keep_size',
+      'WAL required by the backup was removed before the backup finished; retry the backup, or increase max_slot_wal_keep_size',
   },
   {
     pattern: /no space left on device|disk quota exceeded/i,
@@ -69,7 +69,7 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
     kind: 'refused',
     reason: 'SummariesMissing',
     advice:
-      'an incremental backup requires summarize_wal to have been enabled since before its parent backup; enable it in spec.postgres.parameters, then take a full backup',
+      'incremental backups require WAL summaries going back to the parent backup; enable summarize_wal in spec.postgres.parameters, then take a full backup',
   },
   {
     pattern: /conflict with recovery/,
@@ -81,7 +81,7 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
     pattern: /role "[^"]*" does not exist/,
     kind: 'refused',
     reason: 'RoleMissing',
-    advice: 'create the role first; its definition is in the file globals.sql in the backup',
+    advice: "create the missing role first, using the definition in the backup's globals.sql file",
   },
   {
     pattern: /is being accessed by other users/,
@@ -107,7 +107,8 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
     pattern: /manifest/,
     kind: 'refused',
     reason: 'ParentUnusable',
-    advice: 'this server cannot determine the changes since the parent backup; take a full backup',
+    advice:
+      'this server cannot determine which blocks have changed since the parent backup; take a full backup',
   },
   {
     pattern: /not supported by this build|could not set compression worker/,

@@ -54,7 +54,7 @@ export async function takeBackupWithFullFallback(
 }
 
 const FALLBACK_REASONS: Readonly<Record<string, string>> = {
-  SummariesMissing: 'the WAL summaries since the parent backup are incomplete',
+  SummariesMissing: 'WAL summaries do not cover the entire period since the parent backup',
   NothingReplayed: 'this standby has not replayed enough WAL since the parent backup',
   BackupUnknown: 'the parent backup no longer exists on this server',
 };

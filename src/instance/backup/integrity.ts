@@ -71,7 +71,7 @@ export class BackupIntegrityChecker {
     }
     const damage = describeDamage((await this.#catalogue.list()).backups);
     if (damage !== null) {
-      const message = `${damage}. The backup is repaired automatically if a running server has an intact copy. Otherwise, take a new backup and remove the directory of the damaged backup`;
+      const message = `${damage}. The backup will be repaired automatically if a running server has an intact copy. Otherwise, take a new backup and remove the damaged backup's directory`;
       throw new OperatingError('refused', 'BackupDamaged', message);
     }
     if (errors.length > 0) throw errors[0];

@@ -57,7 +57,7 @@ export async function loadDump(
   if (RESERVED_DATABASES.includes(order.database)) {
     refuse(
       'DatabaseInUse',
-      'pgswarm itself uses this database. Restore the objects that you need with pg_restore',
+      'this database is reserved for use by pgswarm. Use pg_restore to restore individual objects',
     );
   }
   const { socketDirectory, port } = options.machine;

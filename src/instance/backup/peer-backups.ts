@@ -123,7 +123,7 @@ export class PeerBackups {
         );
         if (!ids.includes(id)) continue;
         await this.copies.repair({ peer, id, signal, onProgress: progress });
-        this.#options.log.info('Repaired a damaged backup from a peer', { id, peer });
+        this.#options.log.info("Repaired a damaged backup using a peer's copy", { id, peer });
         await this.#options.onCopied();
         return [];
       } catch (error) {
@@ -145,7 +145,7 @@ export class PeerBackups {
         return null;
       });
     const describe = async (id: string): Promise<Offer | null> =>
-      await request(`read the metadata of backup ${id} on ${peer}`, async (limit) => {
+      await request(`read the metadata for backup ${id} from ${peer}`, async (limit) => {
         const backup = await this.copies.describe(peer, id, limit);
         progress();
         return { peer, backup: summarizeBackup({ ...backup, verification: null }), attempts: 0 };

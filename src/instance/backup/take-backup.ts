@@ -124,7 +124,7 @@ async function prepare(options: TakeBackupOptions): Promise<Facts> {
   }
   await requireDiskSpace(catalogue.directory, {
     what: errorPrefix(options),
-    where: `the archive volume of ${source.machine.server}`,
+    where: `the archive volume for ${source.machine.server}`,
     bytes: await bytesNeeded(options, Number(facts.database_bytes)),
     advice: 'Nothing was written. Enlarge the volume, or retain fewer backups',
   });
@@ -151,4 +151,4 @@ async function bytesNeeded(
 }
 
 const errorPrefix = ({ order, source }: TakeBackupOptions): string =>
-  `could not take backup ${order.id} of ${source.machine.server}`;
+  `could not take backup ${order.id} on ${source.machine.server}`;

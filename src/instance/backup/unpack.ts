@@ -74,7 +74,7 @@ export async function unpackBackupChain(
   const [full, ...increments] = chain;
   const last = chain.at(-1);
   if (full === undefined || last === undefined) throw new Error('there is no backup to unpack');
-  const ancestors = last === full ? '' : ` and its ancestors back to ${full.backup.id}`;
+  const ancestors = last === full ? '' : ` (based on full backup ${full.backup.id})`;
   const attempted = `could not unpack backup ${last.backup.id}${ancestors} into ${directory}`;
   try {
     requireChain(chain);
