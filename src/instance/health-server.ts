@@ -71,7 +71,7 @@ export function checkReplicaHealth(
   const { receivedLsn, replayedLsn } = postgres;
   const lagBytes = receivedLsn === null ? 0 : Number(lsnBytes(receivedLsn) - lsnBytes(replayedLsn));
   if (lagBytesMax === null || lagBytes <= lagBytesMax) return healthy('streaming standby');
-  return unhealthy(`replay lag of ${lagBytes} bytes exceeds the limit of ${lagBytesMax}`);
+  return unhealthy(`replay lag of ${lagBytes} bytes exceeds the limit of ${lagBytesMax} bytes`);
 }
 
 /** Starts the HTTP server. The caller must close it. */

@@ -186,7 +186,7 @@ export class Instance {
       rollCall: assignment?.rollCall ?? null,
     });
     if (!answer.promised) {
-      log.warn("Rejected a peer's request to extend its lease as primary", {
+      log.warn('Rejected a lease extension request from another server', {
         from: request.from,
         ...answer,
       });

@@ -344,7 +344,7 @@ function assemble(
       onKill: () =>
         state.interrupted(
           'ManagerHung',
-          'was killed by the watchdog: the instance manager did not stop it before its lease expired',
+          'was killed by the watchdog: the instance manager failed to stop PostgreSQL before the lease expired',
         ),
     }),
     perform: async (action, signal) =>

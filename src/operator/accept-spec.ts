@@ -76,7 +76,7 @@ async function trySubmit(store: Store, submission: SpecSubmission): Promise<Acce
   }
   const { generation, deletion } = present.value;
   if (deletion !== null) {
-    const message = `the cluster ${cluster} is being deleted; apply the file again after the deletion has finished`;
+    const message = `the cluster ${cluster} is being deleted. Wait for the deletion to finish, then reapply the cluster file`;
     throw new OperatingError('refused', 'BeingDeleted', message);
   }
   if (isSameSpec(present.value.spec, submission.spec)) {
@@ -90,7 +90,7 @@ async function trySubmit(store: Store, submission: SpecSubmission): Promise<Acce
 /** Throws if another operator has applied a commit since this submission was prepared. */
 function requireOrder({ commit }: SpecSubmission, present: SpecRecord | null): void {
   if (commit === undefined || isDeepStrictEqual(commit.after, present?.followed ?? null)) return;
-  const message = 'another commit was applied concurrently; retrying';
+  const message = 'another Git commit was applied concurrently; retrying';
   throw new OperatingError('stale', 'CommitOutrun', message);
 }
 
@@ -102,7 +102,7 @@ export function requireGeneration(
   if (replaces === undefined || replaces === present) return;
   const found =
     present === 0 ? 'the cluster does not exist' : `the current generation is ${present}`;
-  const message = `${cluster} is not at generation ${replaces}: ${found}. To see what the file would change, run: pgswarm plan`;
+  const message = `expected cluster ${cluster} to be at generation ${replaces}, but ${found}. To preview the changes, run: pgswarm plan`;
   throw new OperatingError('refused', 'GenerationChanged', message);
 }
 

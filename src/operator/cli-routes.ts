@@ -121,7 +121,7 @@ function roleCredentials(
   const declared = roles.find(({ name }) => name === role);
   if (declared === undefined) {
     const names = [postgres.owner, ...roles.map(({ name }) => name)].join(', ');
-    const message = `the role ${role} is not declared in the cluster file of ${cluster}; declared roles: ${names}`;
+    const message = `the role ${role} is not declared in the cluster file for ${cluster}; declared roles: ${names}`;
     throw new OperatingError('refused', 'UnknownRole', message);
   }
   const login = operator.controller(cluster).login(role);

@@ -76,8 +76,7 @@ export class FileJournal implements Journal {
 
   async read(cluster: string, since: string): Promise<readonly HistoryEntry[]> {
     let isAwaited = true;
-    const timeoutError = (): Error =>
-      new Error(`reading from the disk timed out after ${READ_MS / 1000} s`);
+    const timeoutError = (): Error => new Error(`disk read timed out after ${READ_MS / 1000} s`);
     try {
       const read = this.#enqueue(() => (isAwaited ? this.#entries(cluster) : NOTHING));
       const entries = await awaitWithTimeout(READ_MS, read, timeoutError);

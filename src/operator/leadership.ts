@@ -122,7 +122,7 @@ export class LeaderElection {
       await this.#withTimeout(store.update(record, releaseLeaderRecord(record.value, handedTo)));
     } catch (error) {
       // A follower will take over when the leadership expires.
-      log.info('Could not release the leadership', { message: errorMessage(error) });
+      log.info('Could not release the leader lease', { message: errorMessage(error) });
     }
   }
 
@@ -205,9 +205,7 @@ export class LeaderElection {
 
   async #handOverTo(node: string): Promise<void> {
     const period = this.#leadership;
-    this.#lose(
-      `Handing over leadership to the operator on ${node}, because that node is better suited to run the leader.`,
-    );
+    this.#lose(`Transferring leadership to the operator on preferred node ${node}.`);
     await this.#releaseRecord(period, node);
   }
 
@@ -269,7 +267,7 @@ export class LeaderElection {
       () => {
         // Timers can fire slightly early, so check the clock.
         if (this.isLeading()) this.#extendLeadership(period);
-        else this.#lose('The leadership expired before it could be renewed.');
+        else this.#lose('The leader lease expired before it could be renewed.');
       },
       remainingLeadershipMs(period, this.#nowMs(), this.#timing),
     );

@@ -198,9 +198,12 @@ const createSwarmLeaderMover = (docker: Docker, log: Log, isWanted: boolean): Sw
 /** Loads registry credentials for cluster services. An invalid secret only causes a warning. */
 const registryLogins = (log: Log): RegistryAuth =>
   loadMountedRegistryAuth((file) =>
-    log.warn('Ignoring a registry secret that is not a Docker config.json file with credentials', {
-      file,
-    }),
+    log.warn(
+      'Ignoring an invalid registry secret: expected a Docker config.json file containing credentials',
+      {
+        file,
+      },
+    ),
   );
 
 interface ListenOptions {

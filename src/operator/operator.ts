@@ -151,7 +151,7 @@ export class Operator {
     const controller = this.#controllers.get(cluster);
     if (controller !== undefined) return controller;
     if (this.#storedClusters?.has(cluster) !== false) {
-      const message = `the leading operator has not taken over the cluster ${cluster} yet`;
+      const message = `the leading operator has not started managing the cluster ${cluster} yet`;
       throw new OperatingError('transient', 'TakingOver', message);
     }
     const known = this.clusters().join(', ') || 'none';
@@ -306,7 +306,7 @@ export class Operator {
       // Remove only this controller. If leadership was lost and regained in the meantime, a new
       // controller may have replaced it.
       if (this.#controllers.get(cluster) === controller) this.#controllers.delete(cluster);
-      this.#ports.log.warn('Could not take over a cluster; retrying', {
+      this.#ports.log.warn('Could not start managing a cluster; retrying', {
         cluster,
         message: errorMessage(error),
       });

@@ -27,7 +27,7 @@ export async function requestSuperuserLogin({
   const key = controlKey({ control });
   const exchange = new SignedHttpClient(cluster, key);
   const id = randomUUID();
-  const attempted = `could not request a superuser login from ${primary}`;
+  const attempted = `could not request temporary superuser access from server ${primary}`;
   try {
     const at = { host: serviceName(cluster, primary), port: PEER_PORT };
     const body = JSON.stringify({ to: primary, id, by });

@@ -42,14 +42,14 @@ export class SwarmLeaderMover {
     try {
       if (move.kind === 'finish') await this.#ports.finish(id);
       else {
-        log.info('Transferring the Swarm leadership away from a node that runs a primary', {
+        log.info('Transferring Swarm leadership away from a node that hosts a primary', {
           node,
         });
         await this.#ports.move(id);
       }
       log.info('Promoted the node back to Swarm manager', { node });
     } catch (error) {
-      log.warn('Could not transfer the Swarm leadership', { node, message: errorMessage(error) });
+      log.warn('Could not transfer Swarm leadership', { node, message: errorMessage(error) });
     } finally {
       this.#isMoving = false;
     }

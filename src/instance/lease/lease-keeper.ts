@@ -197,7 +197,7 @@ export class LeaseKeeper {
     this.#isFencing = true;
     const { log, postgres, watchdog, onChange, onFence } = this.#ports;
     const because = watchdog.isAlive
-      ? 'neither the leading operator nor enough standbys renewed the lease in time'
+      ? 'the lease was not renewed in time by the leading operator or by a sufficient number of standbys'
       : 'the watchdog process is not running';
     const message = `was stopped after losing its lease as primary: ${because}`;
     onFence(watchdog.isAlive ? 'LeaseEnded' : 'GuardGone', message);
@@ -246,7 +246,7 @@ export class LeaseKeeper {
         if (!this.#isFailsafe) {
           const { peers: all } = contract;
           log.warn(
-            'The leading operator is unreachable; continuing as primary while enough standbys extend the lease',
+            'The leading operator is unreachable; this server will remain the primary as long as enough standbys extend its lease',
             {
               peers: all,
               needed: all.length - skipped,

@@ -49,7 +49,7 @@ export async function waitForSetting(
     });
     if (row?.value === value) return;
     if (performance.now() > deadlineMs) {
-      const message = `${name} is still '${row?.value ?? ''}' after a reload, expected '${value}'`;
+      const message = `parameter ${name} is still '${row?.value ?? ''}' after a configuration reload (expected '${value}')`;
       throw new OperatingError('transient', 'SettingNotInForce', message);
     }
     await sleep(POLL_MS);

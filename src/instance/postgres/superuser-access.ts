@@ -47,7 +47,8 @@ export class SuperuserAccess {
       await connection.query(text, { timeoutMs: TIMEOUT_MS });
     try {
       if ((await query('select where pg_is_in_recovery()')).length > 0) {
-        const message = 'This server is a standby. Only the primary can grant a superuser login.';
+        const message =
+          'Could not grant temporary superuser access because this server is not the primary.';
         throw new OperatingError('transient', 'NotPrimary', message);
       }
       const existingRoles = await query(`select from pg_roles where rolname = '${SUPERUSER_ROLE}'`);
@@ -60,7 +61,7 @@ export class SuperuserAccess {
           connection limit -1 password '${verifier}' valid until '${end.at}'`,
       );
       await this.#updateHba();
-      log.warn('Granted a temporary superuser login, valid for ten minutes', { by });
+      log.warn('Granted temporary superuser access for ten minutes', { by });
     } finally {
       connection.close();
     }

@@ -97,7 +97,7 @@ async function writeFolder(
     reason: 'NoRoomToKeepWal',
     what: `could not save the diverged WAL that exists only on this server (${divergence.transactions} transactions)`,
     bytes: parts.reduce((sum, { usedBytes }) => sum + usedBytes, 0),
-    advice: 'Free up disk space on the volume',
+    advice: 'Free up disk space on the data volume',
   });
   const folder = divergedWalDirectory(volume);
   const unfinished = join(folder, UNFINISHED);

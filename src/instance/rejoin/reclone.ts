@@ -99,7 +99,7 @@ async function refuseSecondOldCopy({
   const { marks } = state.values;
   if (!marks.hasOldCopy || (await hasStandbySignal(dataDirectory(environment.dataVolume)))) return;
   const message =
-    'could not reclone: the data volume already contains an earlier copy in pgdata.old, and the server has run as primary since that copy was set aside. ' +
+    'could not reclone: the data volume already contains a previous data directory, pgdata.old, and the server has run as primary since that directory was saved. ' +
     'Nothing was changed. Inspect pgdata and pgdata.old, and remove pgdata.old if it is no longer needed';
   throw new OperatingError('refused', 'OldCopyInTheWay', message);
 }

@@ -126,7 +126,7 @@ function findStartObstacle({ upstream, isHalfRewound, standing }: RejoinFacts): 
 
 function findRewindObstacle({ isHalfRewound, standing }: RejoinFacts): string | null {
   if (isHalfRewound) return 'an interrupted rewind cannot be retried';
-  return standing.kind === 'diverged' ? null : 'pg_rewind cannot fix this problem';
+  return standing.kind === 'diverged' ? null : 'pg_rewind can only repair a timeline divergence';
 }
 
 /** Ignores the slot, which belongs to this server and does not identify the upstream. */

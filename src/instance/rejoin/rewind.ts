@@ -52,7 +52,7 @@ export async function rewind(
 ): Promise<void> {
   const { environment, machine, postgres, secrets, state } = context;
   const directory = dataDirectory(environment.dataVolume);
-  const what = `rewinding to follow ${upstream.server}`;
+  const what = `rewinding the data directory to follow ${upstream.server}`;
   state.set({ busy: `${what}: ${because}` });
   try {
     // Compare again, because the upstream may have been replaced while this action was waiting.
@@ -154,9 +154,9 @@ async function requireSpaceToRewind(
   ];
   await requireDataVolumeSpace(dataVolume, {
     reason: 'NoRoomToRewind',
-    what: `could not rewind to follow ${upstream.server}`,
+    what: `could not rewind the data directory to follow ${upstream.server}`,
     bytes: walBytes + Math.max(dataBytes - baseBytes - tablespaceBytes, 0),
-    advice: 'Free up disk space on the volume',
+    advice: 'Free up disk space on the data volume',
   });
 }
 

@@ -90,7 +90,7 @@ export class MultipartUploader {
       // Compare the stored part with the source. An earlier attempt may have uploaded damaged data,
       // because a checksum error is detected only at the end of a file.
       if (!bytes.equals(await remote.getPart(base, part, work.signal))) {
-        const message = `could not resume the upload of ${part.item}: part ${part.index} in the store differs from the source. The upload will restart`;
+        const message = `could not resume uploading ${part.item}: previously uploaded part ${part.index} does not match the local data. The upload will restart`;
         throw new OperatingError('transient', 'RemoteDamaged', message);
       }
     }

@@ -55,18 +55,21 @@ export async function assertSameWalHistory(check: WalHistoryCheck): Promise<void
   requireSameTimelines(check);
   if (index.inventory.length + index.open.size + index.unreadable.size === 0) return;
   const lineage = findLineage(end.timeline, archive.histories());
-  if (lineage === null) throw notArchived(`the history of timeline ${end.timeline}`);
+  if (lineage === null) throw notArchived(`the history file for timeline ${end.timeline}`);
   const newest = newestSegment(location, lineage);
   const comparison = newest === undefined ? 'unknown' : await compare(newest, lineage, check);
   if (comparison === 'different' && newest !== undefined) {
-    throw conflict(location, `segment ${formatSegmentName(newest, segmentBytes)} differs`);
+    throw conflict(
+      location,
+      `WAL segment ${formatSegmentName(newest, segmentBytes)} differs from the local copy`,
+    );
   }
   // Version 0.2.0 wrote no ownership marker, so a location without a marker is accepted unless
   // there is evidence of a conflict.
   if (comparison === 'unknown' && !isOriginal && index.listIds(OWNER_MARKER_PREFIX).length > 0) {
     throw conflict(
       location,
-      "the newest WAL in the store could not be matched with this cluster's WAL",
+      'could not verify that the newest WAL in the off-site store belongs to this cluster',
     );
   }
 }
@@ -80,7 +83,7 @@ function requireSameTimelines({ location, archive, end }: WalHistoryCheck): void
       own === undefined
         ? file.timeline > end.timeline
         : [...location.index.hashes(entry)].some((hash) => hash !== own);
-    if (isForeign) throw conflict(location, `${entry} does not match`);
+    if (isForeign) throw conflict(location, `file ${entry} does not match the local archive`);
   }
 }
 
@@ -159,7 +162,7 @@ async function compareOpen(
     if (stored.length > writtenBytes || stored.compare(own, 0, length, 0, length) !== 0) {
       return 'different';
     }
-    if (own.length < stored.length) throw notArchived(`the end of segment ${name}`);
+    if (own.length < stored.length) throw notArchived(`the end of WAL segment ${name}`);
     result = 'same';
   }
   return result;
@@ -177,5 +180,5 @@ const notArchived = (what: string): OperatingError =>
   new OperatingError(
     'transient',
     'NotVerified',
-    `could not compare the off-site store with this cluster: ${what} is not in the local archive yet`,
+    `could not verify that the off-site WAL belongs to this cluster: ${what} is not in the local archive yet`,
   );

@@ -242,14 +242,18 @@ export class OffSiteSession {
       warnings.push(describeDamage(damaged));
     }
     if (example !== undefined && unreadable.size > damaged.length) {
-      warnings.push(`some files cannot be decrypted (${unreadable.size}, including ${example})`);
+      warnings.push(
+        `some files cannot be decrypted, such as ${example} (${unreadable.size} in total)`,
+      );
     }
     const [backup] = listUnreadableBackups(this.location);
     if (backup !== undefined) {
       warnings.push(`retention is suspended because backup ${backup} is unreadable`);
     }
     if ((this.#expiry.refusal ?? this.#cleanup.refusal) !== null) {
-      warnings.push('the store refuses deletions, so obsolete objects remain');
+      warnings.push(
+        'obsolete objects cannot be removed because the off-site store rejects delete requests',
+      );
     }
     return warnings;
   }

@@ -85,7 +85,7 @@ function createRetentionCatalogue({
       throw new OperatingError(
         'refused',
         'RemoteDenied',
-        deletions.refusal ?? 'deletion is suspended',
+        deletions.refusal ?? 'deletions from the off-site store are suspended',
       );
     },
   };

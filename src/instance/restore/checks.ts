@@ -124,7 +124,7 @@ async function readTables(
   database: string,
   signal: AbortSignal,
 ): Promise<CheckResult> {
-  const name = `read check of all tables in database ${database}`;
+  const name = `full scan of all tables in database ${database}`;
   const problems: string[] = [];
   const connection = new LocalConnection({ ...server.address, database });
   try {

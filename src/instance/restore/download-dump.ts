@@ -22,7 +22,7 @@ export async function downloadDump(
     ) ??
     refuse(
       'BackupUnknown',
-      'the store has no dump with this ID, or its description is unreadable. Omit --download and --to to list the store',
+      'the store has no dump with this ID, or the dump metadata is unreadable. To list the available dumps, run the command without the --download and --to options',
     );
   const item = `backups/${id}`;
   await reader.withRun(item, async (run) => {

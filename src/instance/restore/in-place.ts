@@ -48,7 +48,7 @@ export async function resumeInterruptedRestore(volume: string): Promise<RestoreJ
     await executeStep(volume, step, journal);
   }
   throw new Error(
-    `the file operations of the in-place restore did not complete within ${STEPS_MAX} steps`,
+    `the in-place restore did not finish its file operations within ${STEPS_MAX} steps`,
   );
 }
 

@@ -32,7 +32,10 @@ export async function detectIncompleteReplay(
   const directory = dataDirectory(volume);
   const history = await readFile(join(directory, 'pg_wal', historyFile(timeline ?? 0)), 'utf8');
   const end = parseTimelineHistory(history).at(-1);
-  if (end === undefined) throw new Error('could not find the end of replay: empty history file');
+  if (end === undefined)
+    throw new Error(
+      'could not determine where WAL replay ended: the timeline history file is empty',
+    );
   if (end.endLsn === journal.walEndsAtLsn) return null;
   const bytes = Number((await readControlFields(directory, binDirectory)).segmentBytes);
   if (segmentNumberBefore(end.endLsn, bytes) >= segmentNumberBefore(journal.walEndsAtLsn, bytes)) {

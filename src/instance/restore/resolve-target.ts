@@ -80,13 +80,14 @@ function justBefore(
     isExclusive: true,
   };
   const missing = {
-    0: 'no transactions were committed between these two positions',
-    1: '1 transaction committed between these two positions is not restored',
+    0: 'no transactions were committed between that LSN and the recovery target',
+    1: '1 transaction committed between that LSN and the recovery target is excluded from the restore',
   }[commits];
   const caveat =
     `a ${what} was in progress at the recovery target (LSN ${stop.lsn}) and had already destroyed data, ` +
     `so recovery stops just before that operation, at ${beforeLsn}; ` +
-    (missing ?? `${commits} transactions committed between these two positions are not restored`);
+    (missing ??
+      `${commits} transactions committed between that LSN and the recovery target are excluded from the restore`);
   return { kind: 'placed', request: { ...request, target }, caveat };
 }
 
@@ -114,7 +115,7 @@ function resolveTargetPastEnd(
   }
   if (target.point.kind === 'time' && completeUntilMs === null) {
     const because =
-      `the archive contains no commit after ${targetDescription}, so earlier commits may also be missing. ` +
+      `the archive contains no commit after ${targetDescription}, so it may not be complete up to that point. ` +
       'Use the recovery target "latest" to replay all archived WAL';
     return { kind: 'refused', because };
   }

@@ -197,7 +197,7 @@ export class ScratchServer {
     await rm(socketDirectory, { recursive: true, force: true });
     const { clusterState } = await readControlFields(scratch.dataDirectory, binDirectory);
     if (clusterState === 'shut down') return;
-    const message = `could not shut down the restored server cleanly: its database cluster state is "${clusterState}"`;
+    const message = `could not shut down the restored server cleanly: pg_controldata reports the state "${clusterState}"`;
     throw new OperatingError('transient', 'StopFailed', message);
   }
 

@@ -103,7 +103,7 @@ export class SourceArchive {
     const [only, ...others] = found;
     if (only === undefined) throw restoreSourceError(order, 'NoBackup', noBackup(order, broken));
     if (others.length === 0) return new SourceArchive(only, options);
-    const choice = `the archive contains backups of ${found.length} database systems (system identifiers ${found.join(', ')}). Specify a backup in spec.bootstrap.restore.backup. The newest backup of each system: ${newest.join(', ')}`;
+    const choice = `the archive contains backups from ${found.length} different clusters (system identifiers ${found.join(', ')}). Specify a backup in spec.bootstrap.restore.backup. Latest backup per cluster: ${newest.join(', ')}`;
     throw restoreSourceError(order, 'SourceAmbiguous', choice);
   }
 

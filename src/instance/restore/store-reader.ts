@@ -231,7 +231,10 @@ export class StoreReader implements StoredDatabase {
         if (hasErrorCode(error, 'RemoteGone')) continue;
         if (!isUnreadable(error)) throw error;
       }
-      this.unreadable.set(item, damaged(item, 'parts are missing').message);
+      this.unreadable.set(
+        item,
+        damaged(item, 'one or more parts are missing from the off-site store').message,
+      );
     }
   }
 

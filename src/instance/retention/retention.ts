@@ -174,7 +174,7 @@ export class RetentionEnforcer {
       throw new OperatingError(
         'transient',
         'NoDatabase',
-        'could not apply retention: the WAL archive or the retention policy is not available yet',
+        'could not remove expired backups and WAL: the WAL archive or the retention policy is not available yet',
       );
     }
     const { rules } = this.#context;

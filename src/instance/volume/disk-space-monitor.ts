@@ -116,7 +116,7 @@ export class DiskSpaceMonitor implements Worker {
     const before = this.#space?.stage ?? 'ample';
     this.#space = classifyVolumeSpace(measurement, before);
     if (this.#space.stage === before) return;
-    this.#options.log.warn('The disk space status of the data volume changed', {
+    this.#options.log.warn('Disk space status changed on the data volume', {
       before,
       ...this.#space,
     });

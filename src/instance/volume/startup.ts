@@ -40,7 +40,9 @@ export async function examineVolume(
       : { kind: 'unusable', detail: volumeProblem };
   if (isVolumeRejected(volume)) return { volume, remembered: NOTHING };
   const divergence = await readLatestDivergence(dataVolume).catch((error: unknown) => {
-    log.warn('Could not read the record of diverged WAL', { error: errorMessage(error) });
+    log.warn('Could not read the metadata for the saved diverged WAL', {
+      error: errorMessage(error),
+    });
     return null;
   });
   try {
@@ -74,14 +76,14 @@ export function createVolumeCheckWorker(
     isDue: () => performance.now() - startedAtMs >= RECHECK_EVERY_MS / 2,
     run: async () => {
       if (sharedFolder !== null && performance.now() - startedAtMs > REMOUNT_MS) {
-        log.info('The shared storage is unusable; exiting so that a new container can mount it');
+        log.info('The shared storage is unusable; exiting so that a new container can remount it');
         exit();
         return;
       }
       await access(dataVolume, constants.W_OK);
       if (isVolumeRejected(await readVolume(dataVolume, environment))) return;
       await readVolumeMarkers(dataVolume);
-      log.info('The data volume can be used now; exiting so that a new container can lock it');
+      log.info('The data volume is now available; exiting so that a new container can lock it');
       exit();
     },
   };

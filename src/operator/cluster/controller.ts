@@ -144,7 +144,7 @@ export class ClusterController implements ClusterLoop {
     const onSeen = (seen: Observation['swarm'] & object): void =>
       this.#memory.note({ kind: 'swarm', seen });
     const onFailure = (message: string): void =>
-      void this.#ports.log.warn('Could not read the state of Swarm', { cluster, message });
+      void this.#ports.log.warn('Could not read the Swarm state', { cluster, message });
     this.#swarm = new SwarmView({
       cluster,
       swarm,
@@ -342,7 +342,11 @@ export class ClusterController implements ClusterLoop {
     if (decision.rule !== this.#decision?.rule || decision.because !== this.#decision.because) {
       const { rule, because } = decision;
       const level = decision.steps.length > 0 || rule === 'steady' ? 'info' : 'debug';
-      this.#ports.log.log(level, 'Made a decision', { cluster: this.cluster, rule, because });
+      this.#ports.log.log(level, 'Reconciliation decision changed', {
+        cluster: this.cluster,
+        rule,
+        because,
+      });
       this.#ports.meter?.decided(rule);
     }
     const isRepeated = decision.rule === this.#decision?.rule;

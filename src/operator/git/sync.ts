@@ -223,7 +223,11 @@ const fileOutcome = (
 
 /** Rejects an invalid cluster file that cannot be attributed to any cluster. */
 function rejectUnnamedFile({ path, findings, document }: ParsedGitFile): FileSyncOutcome {
-  const unnamed = errorAt(`${path}: metadata.name`, 'the cluster has no name', 'set metadata.name');
+  const unnamed = errorAt(
+    `${path}: metadata.name`,
+    'the cluster file does not specify a cluster name',
+    'set metadata.name',
+  );
   const found = findings.length > 0 || extractClusterName(document) !== null ? findings : [unnamed];
   const message = formatFindings(found);
   const trouble = { reason: 'FileRefused', message };
