@@ -140,7 +140,7 @@ async function queryCredentialHelper(
   const { status, output } = await run(program, server, environment);
   if (status !== 0) {
     if (output.includes('credentials not found')) return null;
-    throw helperError(program, server, output.trim() || `the helper failed (${status})`);
+    throw helperError(program, server, output.trim() || `the credential helper failed (${status})`);
   }
   try {
     const { Username: username, Secret: secret } = JSON.parse(output) as HelperOutput;
@@ -149,7 +149,7 @@ async function queryCredentialHelper(
       : { username, password: secret, serveraddress: server };
   } catch {
     // Omit the helper's output, which could contain a password.
-    throw helperError(program, server, "the helper's output is not valid JSON");
+    throw helperError(program, server, 'the credential helper returned invalid JSON');
   }
 }
 

@@ -15,11 +15,14 @@ export function backupsCommand(ports: CliPorts, setExitCode: (code: ExitCode) =>
       '--key-file <FILE>',
       'list the backups in the off-site store, using the keys in this file',
     )
-    .option('-f, --file <FILE>', 'with --key-file: the cluster file that names the bucket')
-    .option('--directory <PATH>', 'with --key-file: where the off-site volume is mounted')
-    .option('--verify', 'with --key-file: read all dumps and every object that a restore needs')
-    .option('--download <DUMP>', 'with --key-file: download and decrypt this dump')
-    .option('--to <PATH>', 'with --download: the directory to create')
+    .option('-f, --file <FILE>', 'cluster file that specifies the bucket (requires --key-file)')
+    .option('--directory <PATH>', 'mount point of the off-site volume (requires --key-file)')
+    .option(
+      '--verify',
+      'verify all dumps and all objects needed for a restore (requires --key-file)',
+    )
+    .option('--download <DUMP>', 'download and decrypt the specified dump (requires --key-file)')
+    .option('--to <PATH>', 'directory to create for the downloaded dump (requires --download)')
     .action(async (cluster: string, options: StoreBackupsOptions) => {
       const isStore = Object.keys(options).some((name) => name !== 'output');
       const list = isStore ? lazyCommands.storeBackups().run : lazyCommands.backup().runBackups;

@@ -41,7 +41,7 @@ export function errorToResponse(error: unknown, component = 'operator'): JsonRes
   return errorResponse(
     500,
     'InternalError',
-    `An internal error occurred in the ${component}. See its log for details.`,
+    `An internal error occurred in the ${component}. See the ${component} log for details.`,
   );
 }
 

@@ -159,7 +159,7 @@ export class PeerClient {
         causes.push(errorMessage(error));
       }
     }
-    const message = `could not list the archive of ${peer}: ${causes.join('; ')}`;
+    const message = `could not list the archived files on ${peer}: ${causes.join('; ')}`;
     throw new OperatingError('transient', 'PeerUnreachable', message);
   }
 

@@ -152,7 +152,7 @@ async function handleEndpointRequest(
     return errorResponse(
       HTTP_MISDIRECTED_REQUEST,
       'OtherServer',
-      `The request reached ${server}, but is addressed to a different server.`,
+      `The request was received by ${server} but is intended for a different server.`,
     );
   }
   if (path !== ROUTE_PATH) {
@@ -176,7 +176,7 @@ async function handlePeerRequest(
     return errorResponse(
       HTTP_MISDIRECTED_REQUEST,
       'OtherServer',
-      `The request reached ${server}, but is addressed to ${to}.`,
+      `The request was received by ${server} but is intended for ${to}.`,
     );
   }
   switch (path) {

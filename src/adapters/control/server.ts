@@ -121,7 +121,7 @@ async function handleWatch(
 /** A cluster's key authorizes requests about that cluster only. */
 function requireSameCluster(cluster: string, payload: { readonly cluster: string } | null): void {
   if (payload?.cluster === cluster) return;
-  const text = `The request is signed with the key of cluster ${cluster}, but refers to a different cluster.`;
+  const text = `The request is signed with the key for cluster ${cluster} but refers to a different cluster.`;
   throw new OperatingError('refused', 'ForeignCluster', text);
 }
 

@@ -33,7 +33,7 @@ const KIND = 'PostgresCluster';
 /** Unsupported kinds that users may expect, each with the alternative to suggest. */
 const UNSUPPORTED_KIND_HINTS: Readonly<Record<string, string>> = {
   Backup: 'run `pgswarm backup`',
-  ScheduledBackup: `define the schedule under spec.backup.schedules in the ${KIND}`,
+  ScheduledBackup: `define the schedule under spec.backup.schedules in the ${KIND} document`,
   Restore: `use ${KIND}, the only supported kind`,
 };
 

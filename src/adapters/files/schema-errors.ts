@@ -143,7 +143,7 @@ function unknownField(place: readonly string[], schema: Schema, name: string): S
       : errorAt(
           path,
           `the field ${quoteForMessage(name)} is not supported by this version of pgswarm`,
-          `remove the field; instead, ${unsupportedHint}`,
+          `remove the field and ${unsupportedHint} instead`,
         );
   return { place: [...place, name], finding };
 }
@@ -172,10 +172,10 @@ function wrongValue(error: ErrorObject, schema: Schema): Explanation {
 
 function wrongNode(value: unknown): Explanation {
   const selectors = Object.keys(value as object);
-  const hint = 'specify exactly one of `hostname`, `id` and `labels`';
+  const hint = 'specify exactly one of `hostname`, `id` or `labels`';
   if (selectors.length === 0) return { message: 'no node is specified', hint };
   return {
-    message: `the node is specified in ${selectors.length} different ways: ${selectors.join(', ')}`,
+    message: `only one node selector is allowed, but found ${selectors.length}: ${selectors.join(', ')}`,
     hint,
   };
 }

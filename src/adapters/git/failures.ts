@@ -12,7 +12,7 @@ const KNOWN_ERRORS: readonly KnownGitError[] = [
   {
     pattern: /host key verification failed|remote host identification has changed/i,
     code: 'GitHostUnknown',
-    hint: "PGSWARM_GIT_KNOWN_HOSTS_FILE must contain the Git server's host key; to get it, run: ssh-keyscan HOST",
+    hint: "add the Git server's host key to the file specified by PGSWARM_GIT_KNOWN_HOSTS_FILE (use ssh-keyscan HOST to get the key)",
   },
   {
     pattern:
@@ -35,7 +35,7 @@ const KNOWN_ERRORS: readonly KnownGitError[] = [
     pattern:
       /\[rejected\]|non-fast-forward|fetch first|failed to update ref|cannot lock ref|stale info/i,
     code: 'GitOutrun',
-    hint: 'another commit was pushed concurrently; pgswarm will retry on top of it',
+    hint: 'the branch was updated concurrently; pgswarm will retry from the latest commit',
   },
   {
     pattern:

@@ -96,7 +96,7 @@ export class GitFileCache {
 }
 
 function sizeLimitError(): OperatingError {
-  const text = `the files that mention ${MARKERS.join(' or ')} exceed the total size limit of ${TEXT_BYTES_MAX / 1024 ** 2} MB; set PGSWARM_GIT_PATH to the directory that contains the cluster files`;
+  const text = `the combined size of the files containing ${MARKERS.join(' or ')} exceeds the limit of ${TEXT_BYTES_MAX / 1024 ** 2} MB; set PGSWARM_GIT_PATH to the directory that contains the cluster files`;
   return new OperatingError('transient', 'GitTooManyFiles', text);
 }
 

@@ -120,7 +120,7 @@ class PageHandler {
       sendText(
         response,
         503,
-        `The limit of ${STREAMS_MAX} connected browsers has been reached. Close the page in another browser and try again.`,
+        `Too many browser connections (the limit is ${STREAMS_MAX}). Close another pgswarm tab and try again.`,
       );
       return;
     }

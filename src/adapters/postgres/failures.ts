@@ -14,20 +14,20 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
     pattern: /(^|; )directory "[^"]*" does not exist/,
     reason: 'TablespaceMissing',
     advice:
-      'a tablespace uses this directory, but it is missing on this server; create it with postgres as its owner. ' +
+      'this tablespace directory is missing on the server. Create it and set its owner to postgres. ' +
       'Only directories inside the data volume are created automatically',
   },
   {
     pattern: /shared memory segment/,
     reason: 'SharedMemoryRefused',
     advice:
-      "a container's /dev/shm is limited to 64 MB by default, and only PostgreSQL writes to it",
+      "PostgreSQL may have run out of space in the container's /dev/shm, which is limited to 64 MB by default",
   },
   {
     pattern: /replication slot "[^"]*" does not exist/,
     reason: 'SlotMissing',
     advice:
-      'the upstream will create the slot when it is running as the primary and the spec lists this server',
+      'the replication slot will be created automatically if the upstream is the primary and this server is listed in the spec',
   },
   {
     pattern: /requested WAL segment .* has already been removed/,
@@ -38,7 +38,7 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     pattern: /can no longer (get changes|access)|invalidat/,
     reason: 'SlotLost',
-    advice: 'the upstream recreates the replication slot when it is running as the primary',
+    advice: 'the replication slot will be recreated automatically if the upstream is the primary',
   },
   {
     pattern:
@@ -51,7 +51,7 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
     pattern: /could not (locate|find) (a valid|required|the database|redo)|WAL ends before/,
     reason: 'RecoveryImpossible',
     advice:
-      'required WAL is missing from the data directory; a standby in this state will be cloned again',
+      'required WAL is missing from the data directory; if this server is a standby, it will be cloned again',
   },
   {
     pattern: /could not load .*pg_hba\.conf/,
@@ -61,7 +61,7 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     pattern: /No space left on device|disk full/i,
     reason: 'DataVolumeFull',
-    advice: 'the volume is full; free disk space on its file system',
+    advice: 'the volume is full; free up disk space',
   },
   {
     pattern: /Address already in use/,
@@ -73,7 +73,7 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
     pattern: /password authentication failed|no password supplied/,
     reason: 'PasswordRefused',
     advice:
-      'the upstream expects a different password; pgswarm updates the password once the upstream is running as the primary',
+      'the upstream rejected the replication password; pgswarm will reset the password automatically if the upstream is the primary',
   },
   {
     pattern: /no pg_hba\.conf entry|pg_hba\.conf rejects/,
@@ -107,7 +107,8 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     pattern: /recovery aborted because of insufficient parameter settings/,
     reason: 'ParameterTooLow',
-    advice: 'the primary uses a higher value; increase the parameter in spec.postgres.parameters',
+    advice:
+      'this parameter must be at least as high as on the primary; increase it in spec.postgres.parameters',
   },
   {
     pattern: /could not map anonymous shared memory|Cannot allocate memory|out of memory/i,

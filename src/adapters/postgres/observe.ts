@@ -117,7 +117,7 @@ function describeReplayBlocker({
   }
   if (blocker === null) return {};
   const query = blocker.query.replaceAll(/\s+/g, ' ').slice(0, QUERY_SHOWN_MAX);
-  const description = `process ${blocker.pid} of user ${blocker.user} is blocking replay (${query})`;
+  const description = `process ${blocker.pid} (user ${blocker.user}) is blocking WAL replay (${query})`;
   return {
     heldBy: `${description}; to terminate the process, run: select pg_terminate_backend(${blocker.pid})`,
   };

@@ -276,7 +276,7 @@ export async function rejectExternalTablespaces(
   if (foreign.length === 0) return;
   const places = foreign.map(({ location }) => location).join(', ');
   const message =
-    `${attempted}: the server has a tablespace in ${places}, outside its data volume. No changes were made. ` +
-    `Move the contents to a tablespace under ${join(volume, 'tablespaces')}`;
+    `${attempted}: the server has a tablespace outside its data volume, in ${places}. No changes were made. ` +
+    `Move all objects from that tablespace to one located under ${join(volume, 'tablespaces')}`;
   throw new OperatingError('refused', 'TablespaceOutside', message);
 }

@@ -62,7 +62,7 @@ export class FileSystemStore implements ObjectStore {
       return bytes;
     });
     if (content !== null) return content;
-    const message = `could not read "${name}" on the off-site volume: the file does not exist. Check that only pgswarm deletes files there`;
+    const message = `could not read "${name}" on the off-site volume: the file does not exist. Check that no other program is deleting files from the volume`;
     throw new OperatingError('transient', 'RemoteGone', message);
   }
 
@@ -183,9 +183,10 @@ const NOT_PRUNABLE = ['ENOTEMPTY', 'EEXIST', 'EBUSY', 'ENOTDIR', 'EACCES', 'EPER
 const errorCode = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
 
 function diagnose(code: string): readonly [reason: string, hint: string] {
-  if (['ENOSPC', 'EDQUOT'].includes(code)) return ['RemoteFull', 'Free disk space on the volume'];
+  if (['ENOSPC', 'EDQUOT'].includes(code))
+    return ['RemoteFull', 'Free up disk space on the volume'];
   if (['EACCES', 'EPERM'].includes(code)) {
-    return ['RemoteDenied', 'Check that user 999 has read and write access to the volume'];
+    return ['RemoteDenied', 'Check that UID 999 has read and write access to the volume'];
   }
   return ['RemoteFailed', 'Check that the volume is mounted correctly'];
 }

@@ -131,7 +131,7 @@ export class OffSiteRepository {
     const name = `${base}/${formatPartName(part)}`;
     const content = decryptPart(this.#keys, name, await this.#store.get(name, signal));
     if (content.length > 0 || isMarker(part.item)) return content;
-    const message = `could not use off-site object ${name}: its content is empty`;
+    const message = `could not use off-site object ${name}: the object is empty`;
     throw new OperatingError('refused', 'RemoteDamaged', message);
   }
 }

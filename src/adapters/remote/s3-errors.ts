@@ -36,12 +36,12 @@ const EXPIRED: Diagnosis = [
 const BUSY: Diagnosis = [
   'transient',
   'RemoteBusy',
-  'If this persists, check the health and rate limits of the store',
+  "If the problem persists, check the object store's status and rate limits",
 ];
 const FULL: Diagnosis = [
   'transient',
   'RemoteFull',
-  'Free up space in the store or raise its quota',
+  'Free up space in the object store or increase its quota',
 ];
 const REGION: Diagnosis = [
   'refused',
@@ -59,7 +59,7 @@ const INVALID: Diagnosis = ['transient', 'RemoteMisconfigured', ENDPOINT_HINT];
 const UNREACHABLE: Diagnosis = [
   'transient',
   'RemoteUnreachable',
-  'Check the endpoint, the network path from this node, and the proxy if one is configured',
+  'Check the endpoint URL, network connectivity from this node, and any proxy settings',
 ];
 const UNTRUSTED: Diagnosis = [
   'transient',
@@ -73,7 +73,7 @@ const BY_CODE: Readonly<Record<string, Diagnosis>> = {
   NoSuchKey: [
     'refused',
     'RemoteGone',
-    'Check that no lifecycle rule or other client deletes current objects',
+    'Check that objects are not being deleted by a lifecycle rule or another client',
   ],
   InvalidObjectState: [
     'refused',
@@ -106,7 +106,7 @@ const BY_STATUS: Readonly<Record<number, Diagnosis>> = {
   413: [
     'refused',
     'RemoteMisconfigured',
-    'Allow request bodies of 5 MB in the store and its reverse proxy',
+    'Configure the object store and any reverse proxy to accept request bodies of at least 5 MB',
   ],
   429: BUSY,
   501: UNSUPPORTED,

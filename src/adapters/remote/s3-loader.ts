@@ -25,6 +25,6 @@ export async function preloadS3Client(
     if (secret !== null && parseOffSiteSecret(secret).accessKeyId !== null) loadS3Client();
   } catch (error) {
     // PostgreSQL must start regardless. The off-site workers report the same error in a condition.
-    log.warn('Could not prepare the off-site store', { error: errorMessage(error) });
+    log.warn('Could not load the S3 client for off-site uploads', { error: errorMessage(error) });
   }
 }

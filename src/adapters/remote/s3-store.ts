@@ -55,7 +55,7 @@ export class S3Store implements ObjectStore {
   constructor(location: S3Location, keys: OffSiteCredentials, timing = S3_TIMING) {
     if (keys.accessKeyId === null || keys.secretAccessKey === null) {
       const message =
-        'could not open the S3 store: the secret lacks `access-key-id` or `secret-access-key`. Create a new secret with both and update `archive.remote.secret`';
+        'could not open the S3 store: the secret is missing `access-key-id` or `secret-access-key`. Create a new secret that contains both values and update `archive.remote.secret`';
       throw new OperatingError('refused', 'RemoteSecretUnusable', message);
     }
     const prefix = (location.prefix ?? '').replace(/^\/+|\/+$/g, '');
@@ -184,7 +184,9 @@ function nextCursor(page: ListObjectsV2Output, visited: Set<string>): Cursor | n
   const token = page.NextContinuationToken ?? '';
   const position = token === '' ? page.Contents?.at(-1)?.Key : token;
   if (position === undefined || visited.has(position)) {
-    throw new InvalidResponseError('the listing is incomplete and cannot be continued');
+    throw new InvalidResponseError(
+      'the bucket listing is truncated and has no usable continuation token',
+    );
   }
   visited.add(detach(position));
   return token === '' ? { StartAfter: position } : { ContinuationToken: token };

@@ -77,7 +77,7 @@ function watchProgress(
     isIdle = true;
     runAfterPendingIo(() => {
       if (isIdle) {
-        controller.abort(new StalledError(`timed out after ${idleMs / 1000} s without progress`));
+        controller.abort(new StalledError(`timed out after ${idleMs / 1000} s of inactivity`));
       }
     });
   }, idleMs);
@@ -119,6 +119,6 @@ function checkSuccess(request: Request, { headers }: Response, body: Buffer): vo
     throw new InvalidResponseError('the response is not a complete S3 listing');
   }
   if (body.length > 0 && headers['content-type']?.startsWith('text/html') === true) {
-    throw new InvalidResponseError('the response is an HTML page');
+    throw new InvalidResponseError('received an HTML page instead of an S3 response');
   }
 }

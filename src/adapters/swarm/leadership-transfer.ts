@@ -35,7 +35,7 @@ export async function transferSwarmLeadership(docker: Docker, id: string): Promi
   const lead = managers.find(({ ManagerStatus: status }) => status?.Leader === true);
   if (!areAllReachable || lead?.ID !== id) {
     const message =
-      'could not transfer the Swarm leadership: the Swarm leader has changed or a manager is unreachable';
+      'could not transfer Swarm leadership: the Swarm leader has changed or a manager is unreachable';
     throw new OperatingError('stale', 'ManagersChanged', message);
   }
   await setNodeRole(docker, lead, 'worker', formatMoveStartedLabel(new Date().toISOString()));

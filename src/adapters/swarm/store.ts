@@ -112,7 +112,7 @@ function encodePayload(name: string, value: unknown): Labels {
   const json = JSON.stringify(withFormatVersion(toStoredRecord(name, value) as object));
   const bytes = Buffer.byteLength(json);
   if (bytes <= PAYLOAD_BYTES_MAX) return { [PAYLOAD_LABEL]: json };
-  const text = `The record ${name} is ${bytes} bytes long, which exceeds the limit of ${PAYLOAD_BYTES_MAX} bytes for records in Swarm. Reduce the size of the spec.`;
+  const text = `The record ${name} is too large to store in Swarm (${bytes} bytes; the limit is ${PAYLOAD_BYTES_MAX} bytes). Reduce the size of the spec.`;
   throw new OperatingError('refused', 'RecordTooLarge', text);
 }
 

@@ -86,18 +86,18 @@ async function waitForJob(docker: Docker, service: string, step: RemoveVolumes):
         'The volumes may be in use by another container, for example if a new cluster was created from them';
       throw failure(
         step,
-        `the cleanup job on the server's node failed: ${detail}. ${advice}. If they are unused, remove them manually`,
+        `the cleanup job on the server's node failed: ${detail}. ${advice}. If the volumes are no longer needed, remove them manually`,
       );
     }
   }
   throw failure(
     step,
-    `the cleanup job on the server's node timed out after ${JOB_TIMEOUT_MS / 1000} s in state ${state}`,
+    `the cleanup job on the server's node timed out after ${JOB_TIMEOUT_MS / 1000} s (last state: ${state})`,
   );
 }
 
 function failure({ volumes, server }: RemoveVolumes, because: string): OperatingError {
-  const text = `Could not remove the volumes of ${server} (${volumes.join(', ')}): ${because}.`;
+  const text = `Could not remove the volumes for ${server} (${volumes.join(', ')}): ${because}.`;
   return new OperatingError('transient', 'VolumesNotRemoved', text);
 }
 

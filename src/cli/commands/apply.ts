@@ -156,7 +156,7 @@ async function waitIfRequested(
     return EXIT_SUCCESS;
   }
   if ((await ports.connect().operatorImage()) === null) {
-    const sentence = `The spec of ${applied.cluster} was saved, but the cluster cannot be created because pgswarm is not installed in this Swarm. Run: pgswarm install`;
+    const sentence = `The spec for ${applied.cluster} was saved, but the cluster cannot be created because pgswarm is not installed in this Swarm. Run: pgswarm install`;
     throw commandError('NotInstalled', sentence);
   }
   return waitUntilReady(ports, { ...applied, seconds: wait === true ? WAIT_SECONDS : wait });

@@ -40,7 +40,7 @@ export async function pause(
   });
   output.print(`Archiving is paused on ${servers.join(', ')} for ${length}, until ${until}.`);
   output.print(
-    'WAL accumulates on the data volume and is unavailable for recovery until archived.',
+    'WAL will accumulate on the data volume and cannot be used for recovery until it is archived.',
   );
   output.print(`Resume archiving early with: pgswarm archive resume ${cluster}`);
   return EXIT_SUCCESS;

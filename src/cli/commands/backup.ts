@@ -45,7 +45,7 @@ export async function runBackup(
     at: ports.now().toISOString(),
   };
   if (request.incremental && request.method !== 'base') {
-    throw commandError('MethodUnsuitable', 'Only a base backup can be incremental.');
+    throw commandError('MethodUnsuitable', 'Only base backups can be incremental.');
   }
   await submitRequest(ports, cluster, {
     verb: 'backup',
@@ -124,10 +124,7 @@ async function waitForBackup(
       const taken = buildBackupStatuses(view).filter(({ id }) => id === lastBackup.id);
       return { ...lastBackup, remarks: taken.flatMap(backupRemarks) };
     }
-    throw commandError(
-      'BackupUnknown',
-      'Could not find the result of the backup in the cluster state.',
-    );
+    throw commandError('BackupUnknown', 'Could not find the backup result in the cluster state.');
   } catch (error) {
     throw addStillRunningHint(error, cluster);
   }
@@ -161,7 +158,7 @@ export function formatBackups(status: Status, now: Date): string {
   }
   const rows = known.map((each) => [
     each.id,
-    each.parent === null ? each.method : `${each.method}, since ${each.parent}`,
+    each.parent === null ? each.method : `${each.method}, based on ${each.parent}`,
     formatByteCount(each.bytes),
     `${formatAge(each.stoppedAt, now)} ago`,
     each.on

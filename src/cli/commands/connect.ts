@@ -94,7 +94,7 @@ async function storeUriInSecret(
   const port = role === 'rw' ? endpoint?.port : endpoint?.readOnlyPort;
   if (port == null) {
     const field = role === 'rw' ? 'endpoint' : 'endpoint.readOnlyPort';
-    const sentence = `Could not create the secret: Swarm services connect through an endpoint, and ${cluster} has no matching endpoint port. Add \`spec.${field}\` to the cluster file.`;
+    const sentence = `Could not create the secret: ${cluster} has no endpoint port for this connection type, and Swarm services must connect through an endpoint. Add \`spec.${field}\` to the cluster file.`;
     throw commandError('NoEndpoint', sentence);
   }
   const password = await fetchPassword(ports, cluster, as);
@@ -102,7 +102,7 @@ async function storeUriInSecret(
   await ports.connect().createSecret(name, buildBaseUri({ owner, password, database, hosts }));
   ports.output.print(
     [
-      `# The Docker secret ${name} holds the URI. In your stack file:`,
+      `# The URI is stored in the Docker secret ${name}. Add the following to your stack file:`,
       'services:',
       `  ${owner.replaceAll('_', '-')}:`,
       `    networks: [${cluster}]`,
@@ -161,7 +161,7 @@ async function fetchPassword(
     operator.credentials(cluster, role),
   );
   if (isChanged !== true) return password;
-  const sentence = `pgswarm does not know the password of ${owner} because it was set with ALTER ROLE or comes from a Docker secret. Omit --with-password to print the URI without it.`;
+  const sentence = `pgswarm does not know the password for ${owner} because it was set with ALTER ROLE or comes from a Docker secret. Omit --with-password to print the URI without a password.`;
   throw commandError('PasswordChanged', sentence);
 }
 

@@ -80,7 +80,7 @@ async function assertArchivesNotMounted(
   for (const name of await listClusterNames(store)) {
     const volume = (await readSpec(store, name)).value.spec.bootstrap?.restore.volume;
     if (name === spec.cluster || volume === undefined || !archives.includes(volume)) continue;
-    const advice = `Remove \`bootstrap\` from the cluster file of ${name} and apply it, or delete ${spec.cluster} without --volumes`;
+    const advice = `Remove \`bootstrap\` from the cluster file for ${name} and reapply the file, or delete ${spec.cluster} without --volumes`;
     const text = `Cannot remove volume ${volume}: cluster ${name} was restored from it and still mounts it. ${advice}.`;
     throw commandError('VolumeInUse', text);
   }
@@ -91,9 +91,9 @@ function deletionWarning({ view, status }: LoadedCluster, removeVolumes: boolean
   const isShared = view.spec.sharedStorage !== undefined;
   const dataWarning = removeVolumes
     ? isShared
-      ? 'Its archive will be permanently deleted. The data on shared storage will be kept.'
-      : 'All of its data and its archive will be permanently deleted.'
-    : 'Its volumes will be kept.';
+      ? "The cluster's archive will be permanently deleted. The data on shared storage will be kept."
+      : "All of the cluster's data, including its archive, will be permanently deleted."
+    : "The cluster's volumes will be kept.";
   return `The cluster ${view.spec.cluster} (${status.phase}; servers ${servers}) will be stopped and deleted. ${dataWarning}`;
 }
 
@@ -186,4 +186,4 @@ function formatVolumeSummary({ view }: LoadedCluster, areRemoved: boolean): stri
 }
 
 const RETAINED_VOLUMES_HINT =
-  'Run these commands to delete the volumes permanently, or reapply the cluster file to reuse them.';
+  'Run these commands to delete the volumes permanently. To reuse the volumes instead, reapply the cluster file.';

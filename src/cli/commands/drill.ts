@@ -93,7 +93,7 @@ export function assertCanStartScratchRestore({
       ? `pgswarm drill ${cluster} --cancel`
       : `pgswarm restore ${cluster} --end-preview`;
   const what = kind === 'drill' ? 'A restore drill' : 'A preview';
-  const sentence = `${what} of ${cluster} is already running (requested by ${by} at ${at}). Stop it with: ${end}`;
+  const sentence = `${what} is already running for ${cluster} (requested by ${by} at ${at}). Stop it with: ${end}`;
   throw commandError('RehearsalUnderWay', sentence);
 }
 

@@ -77,7 +77,7 @@ async function recipeFor(
   if (found === undefined) {
     throw commandError(
       'VersionUnknown',
-      `Could not detect the PostgreSQL version of ${from}. Specify it explicitly, for example with --postgres 17.`,
+      `Could not detect the PostgreSQL version in image ${from}. Specify the version explicitly, for example with --postgres 17.`,
     );
   }
   if (postgres !== undefined && postgres !== found) {
@@ -168,7 +168,7 @@ export async function load(
   }
   const [first] = failed;
   if (first === undefined) return EXIT_SUCCESS;
-  const text = `Could not load ${image} on ${failed.join(', ')}. Specify how to reach each node (--to ada@${first}), or copy the image manually: docker save ${image} | ssh ${first} docker load`;
+  const text = `Could not load ${image} on ${failed.join(', ')}. Specify an SSH destination for each node (for example, --to ada@${first}), or copy the image manually: docker save ${image} | ssh ${first} docker load`;
   throw commandError('NotEverywhere', text);
 }
 

@@ -228,7 +228,7 @@ const serviceImage = (spec: ServiceSpec): string =>
 
 function describeRollout(before: ServiceSpec | null, after: ServiceSpec): string {
   const to = serviceImage(after);
-  if (before === null) return `Starting an operator on every manager with image ${to}.`;
+  if (before === null) return `Starting an operator on each manager, using image ${to}.`;
   const from = serviceImage(before);
   const what =
     from === to
@@ -275,8 +275,6 @@ async function cleanUpRegistryLogins({ output, connect }: CliPorts): Promise<voi
   try {
     await connect().installation().removeUnusedRegistrySecrets();
   } catch (error) {
-    output.note(
-      `Could not remove secrets with unused registry credentials: ${errorMessage(error)}`,
-    );
+    output.note(`Could not remove unused registry credential secrets: ${errorMessage(error)}`);
   }
 }

@@ -44,14 +44,14 @@ export async function run(
     const loss = replace
       ? ' The existing database will be replaced, its sessions will be terminated, and all changes made since the dump will be lost.'
       : '';
-    const warning = `This will load ${describeDumpLoad({ database, backup })} into ${status.primary ?? ''}, the primary of ${cluster}.${loss}`;
+    const warning = `This will load ${describeDumpLoad({ database, backup })} into the primary (${status.primary ?? ''}) of cluster ${cluster}.${loss}`;
     await confirm(ports, { warning, word: database });
   }
   const at = ports.now().toISOString();
   const request: LoadRequest = { backup, database, replace, by: ports.user, at };
   await submitRequest(ports, cluster, {
     verb: 'load',
-    message: `${ports.user} requested a load of ${describeDumpLoad(request)}`,
+    message: `${ports.user} requested that ${describeDumpLoad(request)} be loaded`,
     grant: (state) => {
       assertCanLoad(state);
       return recordLoadRequest(state, request);
@@ -82,8 +82,8 @@ function requireDump(
   if (primary === null || found.on.includes(primary)) return found;
   const hint =
     found.problem === null && found.isUnverified !== true
-      ? `Verified dumps are copied automatically. Retry later, and check for copy failures with: pgswarm status ${cluster}`
-      : `The dump will not be copied because it ${found.problem === null ? 'has not been verified' : `failed verification ${found.problem}`}. Take a new dump with: pgswarm backup ${cluster} --method dump. To try this dump anyway, first promote a server that has it.`;
+      ? `Verified dumps are copied to the primary automatically. Try again later, or check for copy failures with: pgswarm status ${cluster}`
+      : `The dump will not be copied to the primary because it ${found.problem === null ? 'has not been verified' : `failed verification ${found.problem}`}. Take a new dump with: pgswarm backup ${cluster} --method dump. To load the existing dump anyway, first promote a server that has a copy.`;
   const location = `${id} is stored on ${found.on.join(', ')} but not on the primary ${primary}`;
   throw commandError('BackupElsewhere', `Could not load the dump: ${location}. ${hint}`);
 }
@@ -108,7 +108,7 @@ function assertCanLoad({ cluster, primary, paused, load }: ClusterState): void {
   }
   if (load === null) return;
   const { by, at } = load.request;
-  const sentence = `A load of ${describeDumpLoad(load.request)} is already in progress (requested by ${by} at ${at}).`;
+  const sentence = `pgswarm is already loading ${describeDumpLoad(load.request)} (requested by ${by} at ${at}).`;
   throw commandError('LoadUnderWay', sentence);
 }
 
@@ -130,7 +130,7 @@ async function waitForLoad(
     if (lastLoad?.id === at) return lastLoad;
     throw commandError(
       'LoadUnknown',
-      'Could not find the result of the load in the cluster state.',
+      'Could not determine whether the dump was loaded: no result is recorded in the cluster state.',
     );
   } catch (error) {
     throw addStillRunningHint(error, cluster);

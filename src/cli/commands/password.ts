@@ -36,7 +36,7 @@ export async function run(
   const verb = rotate ? 'rotated the password' : 'revoked the previous password';
   await submitRequest(ports, cluster, {
     verb: 'password',
-    message: `${ports.user} ${verb} of role ${role}`,
+    message: `${ports.user} ${verb} for role ${role}`,
     grant: (state) =>
       rotate ? startRotation(state, { cluster, role }) : finishRotation(state, { cluster, role }),
   });
@@ -44,7 +44,7 @@ export async function run(
   ports.output.print(
     rotate
       ? `Role ${role} has a new password. Update all clients with the URI from: pgswarm connect ${cluster} --as ${role} --with-password\nThe previous password remains valid until you run: pgswarm password ${cluster} ${role} --finish`
-      : `The previous password of role ${role} has been revoked. Open sessions are not affected.`,
+      : `The previous password for role ${role} has been revoked. Existing sessions are not affected.`,
   );
   return EXIT_SUCCESS;
 }
@@ -52,7 +52,7 @@ export async function run(
 function describeRotation(cluster: string, role: string, login: LoginRotation | undefined): string {
   const again = `pgswarm password ${cluster} ${role}`;
   return login?.isOverlapping === true
-    ? `Both the new and the previous password of role ${role} are valid. Revoke the previous password with: ${again} --finish`
+    ? `Both the new and previous passwords for role ${role} are valid. Revoke the previous password with: ${again} --finish`
     : `Role ${role} has one valid password. Rotate it with: ${again} --rotate`;
 }
 
@@ -72,7 +72,7 @@ function startRotation(state: ClusterState, { cluster, role }: RotationTarget): 
 function finishRotation(state: ClusterState, { cluster, role }: RotationTarget): ClusterState {
   const login = state.logins?.[role];
   if (login === undefined) {
-    const sentence = `The password of role ${role} has not been rotated. Start a rotation with: pgswarm password ${cluster} ${role} --rotate`;
+    const sentence = `No password rotation is in progress for role ${role}. Start a rotation with: pgswarm password ${cluster} ${role} --rotate`;
     throw commandError('NothingToFinish', sentence);
   }
   return revokePreviousPassword(state, role);
@@ -81,18 +81,18 @@ function finishRotation(state: ClusterState, { cluster, role }: RotationTarget):
 function requireRole({ view: { spec } }: LoadedCluster, role: string): void {
   const secret = spec.roles?.find(({ name }) => name === role)?.passwordSecret;
   if (secret !== undefined) {
-    const sentence = `The password of role ${role} comes from the Docker secret ${secret}. To change it, create a new secret and update passwordSecret in the cluster file.`;
+    const sentence = `The password for role ${role} comes from the Docker secret ${secret}. To change the password, create a new secret and update passwordSecret in the cluster file.`;
     throw commandError('PasswordInSecret', sentence);
   }
   const names = [spec.postgres.owner, ...(spec.roles ?? []).map(({ name }) => name)];
   if (names.includes(role)) return;
-  const sentence = `pgswarm manages passwords only for the roles in the cluster file (${names.join(', ')}). Use ALTER ROLE to change the password of ${role}.`;
+  const sentence = `pgswarm manages passwords only for the roles in the cluster file (${names.join(', ')}). Use ALTER ROLE to change the password for ${role}.`;
   throw commandError('UnknownRole', sentence);
 }
 
 function requireVersion({ view: { primary, spec } }: LoadedCluster): void {
   if ((primary?.report?.protocol ?? 1) >= MIN_PROTOCOL_HANDOVER) return;
-  const sentence = `Cannot change the password: the primary is not responding or runs an older version of pgswarm. To upgrade it, run: pgswarm upgrade ${spec.cluster}`;
+  const sentence = `Cannot change the password: the primary is not responding or is running an older version of pgswarm. To upgrade, run: pgswarm upgrade ${spec.cluster}`;
   throw commandError('ServersTooOld', sentence);
 }
 
