@@ -55,10 +55,10 @@ export function chooseDatabase<Database extends StoredDatabase>(
   );
   const contents = databases.map(describeDatabase).join('; ');
   if (chosen === undefined) {
-    const what = backup === null ? 'a restorable backup' : `a restorable backup ${backup}`;
+    const what = backup === null ? 'a restorable backup' : `a restorable backup with ID ${backup}`;
     const hint = contents || 'check the bucket or volume, `prefix`, and the cluster name';
     const code = databases.some(hasUnreadableBackup) ? 'SourceUnreadable' : 'SourceEmpty';
-    return { code, because: `could not find ${what} of the source cluster: ${hint}` };
+    return { code, because: `could not find ${what} for the source cluster: ${hint}` };
   }
   // Reject the choice if another database has a newer backup. Otherwise, a key file that decrypts
   // only old backups would silently restore an earlier, deleted cluster with the same name.
@@ -187,7 +187,7 @@ function findConflict(files: readonly WalItem[]): DownloadRejection | null {
     return {
       code: 'SourceAmbiguous',
       because:
-        `the store has two different versions of ${name} (${other.item} and ${each.item}), so two ` +
+        `the store contains two different versions of ${name} (${other.item} and ${each.item}), which means that two ` +
         "clusters wrote to this directory. Identify the unwanted cluster's objects by their " +
         'modification times, and move them out of the store',
     };

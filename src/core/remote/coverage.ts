@@ -93,7 +93,10 @@ function intactCoverage(
       .findLast((id) => index.unreadable.has(BACKUPS_PREFIX + id));
     return unreadable === undefined
       ? blocked('NoBackup', 'the store contains no complete base backup')
-      : blocked('RemoteKeyMissing', `no key in the secret decrypts backup ${unreadable}`);
+      : blocked(
+          'RemoteKeyMissing',
+          `could not decrypt backup ${unreadable} with any key in the off-site secret`,
+        );
   }
   const lineage = findLineage(timeline, histories);
   const history = historyFile(timeline);
@@ -118,7 +121,7 @@ function intactCoverage(
 }
 
 const missing = (hole: SegmentRange, segmentBytes: number): OffSiteCoverage =>
-  blocked('WalMissing', `the store lacks ${describeSegmentRange(hole, segmentBytes)}`);
+  blocked('WalMissing', `the store is missing ${describeSegmentRange(hole, segmentBytes)}`);
 
 /**
  * Extends the recoverable range into the open segment, provided that it directly follows the last
@@ -137,7 +140,10 @@ function withOpenSegment(
     if (segment === null || !isSegmentInLineage(segment, lineage, segmentBytes)) continue;
     if (segment.number > next) {
       const name = formatSegmentName(segment, segmentBytes);
-      return blocked('WalMissing', `the store lacks WAL between ${endLsn} and segment ${name}`);
+      return blocked(
+        'WalMissing',
+        `the store is missing WAL between ${endLsn} and segment ${name}`,
+      );
     }
     if (segment.number === next) bytes = Math.max(...index.runs(entry).map(openBytes));
   }

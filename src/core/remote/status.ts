@@ -109,7 +109,10 @@ function findDrillProblem(view: ClusterView): OffSiteProblem | null {
 function findUploaderProblem(view: ClusterView): OffSiteProblem | null {
   const uploader = findUploader(view);
   if (uploader?.report == null) {
-    return unknown('UploaderSilent', 'the server that uploads the off-site copy is not reporting');
+    return unknown(
+      'UploaderSilent',
+      'the server responsible for off-site uploads is not reporting its status',
+    );
   }
   const { name, report } = uploader;
   if ((report.protocol ?? 1) < MIN_PROTOCOL_OFF_SITE) {
@@ -143,12 +146,13 @@ function findStoreProblem(
 ): OffSiteProblem | null {
   const { obstacle, restorableUntil } = store;
   if (isStale(store)) {
-    const because = `the off-site store was last listed ${duration(store.listingAgeMs)} ago`;
+    const because = `the off-site store's object listing was last refreshed ${duration(store.listingAgeMs)} ago`;
     return { reason: 'ListingStale', because };
   }
   if (obstacle !== null) {
     const { reason, message } = obstacle;
-    const hint = reason === 'NoBackup' ? `. To take one, run: pgswarm backup ${spec.cluster}` : '';
+    const hint =
+      reason === 'NoBackup' ? `. To take a backup, run: pgswarm backup ${spec.cluster}` : '';
     const because = `the off-site copy cannot be restored: ${message}${hint}`;
     const isTransient = reason === 'HistoryMissing' || reason === 'NotVerified';
     return isTransient ? unknown(reason, because) : { reason, because };

@@ -134,7 +134,7 @@ export function buildUpstreamStatus(view: ClusterView, server: ServerView): Upst
   const because =
     wanted.server === followed
       ? wanted.because
-      : `the standby is about to switch to ${wanted.server}`;
+      : `the standby is about to switch its upstream to ${wanted.server}`;
   return {
     server: followed,
     because:
@@ -212,7 +212,7 @@ function checkUpstreamHealth(
   const server = view.servers.find((each) => each.name === name);
   if (server === undefined) return `${name} is not in the spec`;
   if (isDelayed(server.spec)) return `${name} is a delayed standby`;
-  if (view.state.fenced.includes(name)) return `${name} is fenced by \`pgswarm fence\``;
+  if (view.state.fenced.includes(name)) return `${name} was fenced with \`pgswarm fence\``;
   // A new leading operator may not have received every server's report yet.
   if (server.report === null) {
     return isCurrentUpstream && !hasReportGraceElapsed(view) ? null : `${name} is not responding`;
@@ -222,7 +222,7 @@ function checkUpstreamHealth(
     return `${name} runs an earlier pgswarm version`;
   }
   if (server.report.strayLsn !== undefined) {
-    return `${name} has replayed WAL that its upstream never wrote`;
+    return `${name} has replayed WAL that diverges from its upstream's WAL`;
   }
   return (
     checkUpstreamPosition(view, server, isCurrentUpstream) ??
@@ -259,7 +259,7 @@ function checkUpstreamStreaming(
   }
   return feed?.isStreaming === true && forMs >= UPSTREAM_STABILIZATION_MS
     ? null
-    : `${name} must first stream for ${UPSTREAM_STABILIZATION_MS / 1000} s without interruption`;
+    : `${name} must stream for ${UPSTREAM_STABILIZATION_MS / 1000} s without interruption before it can serve as an upstream`;
 }
 
 function checkCurrentUpstream(view: ClusterView, name: string, brokenForMs: number): string | null {

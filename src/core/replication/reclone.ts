@@ -42,7 +42,7 @@ export function recloneUnsupportedReason(
   { spec }: ClusterView,
 ): string | null {
   if (report === null || (report.protocol ?? 1) >= MIN_PROTOCOL_RECLONE) return null;
-  return `${name} runs an earlier version of pgswarm that does not support recloning; first run: pgswarm upgrade ${spec.cluster}`;
+  return `${name} runs an earlier version of pgswarm that does not support recloning. To upgrade, run: pgswarm upgrade ${spec.cluster}`;
 }
 
 /** The outcome of a completed or obsolete request; null while it is pending. */
@@ -57,7 +57,7 @@ export function describeRecloneOutcome(
   const { report, volume } = server;
   if (report === null) return null;
   if (volume?.kind === 'empty') {
-    return `the data volume of ${name} is empty and will be cloned from the primary`;
+    return `${name} has an empty data volume and will be cloned from the primary`;
   }
   const because = recloneUnsupportedReason(server, view);
   if (because !== null) return `${because}; the server's data was not changed`;

@@ -79,7 +79,7 @@ export function failoverQuorum(
   answered: readonly string[],
 ): FailoverQuorum {
   if (guaranteed === null) {
-    return { isEnough: false, missing: 'no standby is known to have every commit yet' };
+    return { isEnough: false, missing: 'no standby has been confirmed to have all commits yet' };
   }
   const { number, names } = guaranteed;
   const unresponsive = names.filter((name) => !answered.includes(name));
@@ -90,10 +90,10 @@ export function failoverQuorum(
   const where =
     number >= names.length
       ? `every commit is replicated to ${names.join(' and ')}`
-      : `a commit may exist on only ${describeSyncSet(guaranteed)}`;
+      : `commits are only guaranteed to reach ${describeSyncSet(guaranteed)}`;
   return {
     isEnough: false,
-    missing: `${where}, so failover requires a response from ${who}; missing: ${unresponsive.join(', ')}`,
+    missing: `${where}, so failover requires a response from ${who} (no response from ${unresponsive.join(', ')})`,
   };
 }
 

@@ -51,7 +51,7 @@ export function restartDelayReason(view: ClusterView, server: string): string | 
     return 'the primary is not accepting writes';
   }
   if (isBehindLimits(view, server)) {
-    return `${server} has not yet replayed the WAL record that lowers the primary's limits`;
+    return `${server} has not yet replayed the WAL record that lowers max_connections or a similar limit`;
   }
   if (hasLowerLimitsThanPrimary(view, server)) return null;
   const notReplicating = others.find((each) => !isReplicatingAsDeclared(each, view));
@@ -60,14 +60,14 @@ export function restartDelayReason(view: ClusterView, server: string): string | 
   }
   const beingReplaced = others.find((each) => isBeingReplaced(each, view));
   if (beingReplaced !== undefined) {
-    return `the container of ${beingReplaced.name} is being replaced`;
+    return `the container for ${beingReplaced.name} is being replaced`;
   }
   const { synchronous } = spec.replication;
   if (server === state.primary || synchronous?.durability !== 'required') return null;
   const left = others.filter((each) => !isDelayed(each.spec)).length;
   return left >= synchronous.number
     ? null
-    : `restarting ${server} would block commits (synchronous.durability: required; standbys needed: ${synchronous.number}, remaining: ${left}); to restart anyway, run: pgswarm restart ${spec.cluster} ${server}`;
+    : `restarting ${server} would block commits because synchronous.durability is "required" (standbys needed: ${synchronous.number}, remaining: ${left}). To restart anyway, run: pgswarm restart ${spec.cluster} ${server}`;
 }
 
 /**

@@ -18,8 +18,8 @@ export function findDrillShortfall(
   return {
     reason: 'RestoreIncomplete',
     message:
-      `could not restore the latest commits: the copy ends at ${reached.lsn} on timeline ${reached.timeline}, ` +
+      `could not restore the latest commits: the restored copy ends at ${reached.lsn} on timeline ${reached.timeline}, ` +
       `but the primary was at ${primary.lsn} on timeline ${primary.timeline} when the drill started. ` +
-      'Check the conditions WalArchived and OffSiteCopy, then repeat the drill',
+      'Check the WalArchived and OffSiteCopy conditions, then repeat the drill',
   };
 }

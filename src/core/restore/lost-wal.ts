@@ -15,7 +15,7 @@ export function describeDamagedWal(damaged: SegmentInventory, segmentBytes: numb
     .slice(0, RANGES_NAMED_MAX)
     .map((each) => describeSegmentRange(each, segmentBytes));
   const more = damaged.length > RANGES_NAMED_MAX ? ', and more' : '';
-  return `. This archive has damaged WAL (${names.join(', ')}${more}); another copy of the archive may be intact`;
+  return `. This archive contains damaged WAL files (${names.join(', ')}${more}), but another copy of the archive may be intact`;
 }
 
 export const walEvidenceFromLostSegments = (

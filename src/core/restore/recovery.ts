@@ -233,7 +233,7 @@ function damagedWalProblem(
     reason: 'WalDamaged',
     message:
       `could not read WAL${file}: ${log.damage}. Recovery ${describeProgress(restoredTo)}. ` +
-      'Choose a target before the damage, or replace the file with an intact copy',
+      'Choose a recovery target before the damaged record, or replace the file with an intact copy',
   };
 }
 
@@ -313,11 +313,11 @@ function adviceFor(point: RestorePoint, { at }: RecoveredPosition): string {
     case 'xid':
       return 'The transaction either has not completed, or completed before the backup. In the latter case, use an earlier backup';
     case 'name':
-      return 'Check the name. If the restore point is older than the backup, use an earlier backup';
+      return 'Check the restore point name. If the restore point is older than the backup, use an earlier backup';
     case 'lsn':
     case 'immediate':
     case 'latest':
-      return 'Choose an earlier target, or the target "latest"';
+      return 'Choose an earlier recovery target, or use "latest"';
   }
 }
 
@@ -332,7 +332,7 @@ function tooLow({ tooLow: settings }: RecoveryLog): RecoveryProblem {
   const list = Object.entries(settings).map(([name, value]) => `${name} = ${value}`);
   return {
     reason: 'ParameterTooLow',
-    message: `recovery requires settings at least as high as on the original primary: ${list.join(', ')}`,
+    message: `recovery requires these parameters to be at least as high as on the original primary: ${list.join(', ')}`,
   };
 }
 

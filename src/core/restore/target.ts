@@ -172,7 +172,7 @@ function parsePoint(name: PointName, document: TargetDocument, at: string): Rest
       if (document[name] === true) return { kind: name };
       return errorAt(
         at,
-        `${name} can only be true`,
+        `${name} must be true if it is specified`,
         `set this field to true, or remove it and ${CHOICE}`,
       );
   }
@@ -323,7 +323,11 @@ function parseAction(
   }
   if (!isLatest || known === 'promote') return known;
   const message = `action ${known} cannot be combined with latest, because PostgreSQL always promotes at the end of the WAL`;
-  return errorAt(at, message, 'use the action promote, or specify an explicit recovery target');
+  return errorAt(
+    at,
+    message,
+    'set the action to "promote", or specify an explicit recovery target',
+  );
 }
 
 const isFinding = (part: object | string | number): part is Finding =>

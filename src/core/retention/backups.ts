@@ -113,7 +113,7 @@ function decideUnusableBackup(
     .find((each) => decideUsableBackup(each.backup, reach, context).verdict === 'keep');
   if (oldest === undefined) return keepDecision(backup, `no backup is usable: ${because}`);
   return backup.stoppedAtMs > oldest.backup.stoppedAtMs
-    ? keepDecision(backup, `unusable now, but may become usable: ${because}`)
+    ? keepDecision(backup, `currently unusable, but may become usable later: ${because}`)
     : deleteDecision(backup, `unusable and older than all retained usable backups: ${because}`);
 }
 

@@ -48,7 +48,11 @@ export function decideBackupRetention(
   );
   return verdicts.map((each, index) =>
     each.verdict === 'delete' && repaired[index]?.verdict === 'keep'
-      ? { id: each.id, verdict: 'keep', because: 'a damaged copy is awaiting repair' }
+      ? {
+          id: each.id,
+          verdict: 'keep',
+          because: 'retained until a damaged backup has been repaired',
+        }
       : each,
   );
 }

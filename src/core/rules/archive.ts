@@ -75,7 +75,7 @@ export const archiveRules: readonly Rule[] = [
       paused
         .map(({ server, leftMs }) => {
           const by = state.archivePauses[server]?.by;
-          return `archiving on ${server} is paused${by === undefined ? '' : ` by ${by}`} for another ${duration(leftMs)}`;
+          return `archiving on ${server} was paused${by === undefined ? '' : ` by ${by}`} and will resume in ${duration(leftMs)}`;
         })
         .concat(`to resume now, run: pgswarm archive resume ${spec.cluster}`)
         .join('; '),
@@ -93,7 +93,7 @@ export const archiveRules: readonly Rule[] = [
       return best?.isDisturbed === true ? best.because : null;
     },
     because: (missing, { spec }) =>
-      `the recovery window is incomplete: ${missing}; to start a new window, take a backup: pgswarm backup ${spec.cluster}`,
+      `the recovery window is incomplete: ${missing}. To start a new recovery window, run: pgswarm backup ${spec.cluster}`,
     condition: { type: 'RecoveryWindow', reason: 'WalMissing' },
   }),
   rule<OffSiteProblem>({

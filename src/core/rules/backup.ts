@@ -54,7 +54,7 @@ export const backupRules: readonly Rule[] = [
       const server = chooseBackupServer(view, backup.request);
       return server === null ? null : { server, order: orderFor(view, backup, server) };
     },
-    because: ({ server, order }) => `${server.name} can take backup ${order.id}`,
+    because: ({ server, order }) => `${server.name} is available to take backup ${order.id}`,
     steps: ({ server: { name }, order }, view) =>
       stateUpdateSteps(recordBackupStart(view.state, { server: name, order }), {
         summary: `take backup ${order.id} on ${name}`,

@@ -72,7 +72,7 @@ function whyUnknown(server: ServerView, view: ClusterView): string | null {
   const { name, report, asStandby } = server;
   if (report === null) return describeUnresponsiveServer(server, view);
   if (isRevertingRestore(report)) {
-    return `${name} is reverting to its original data because a restore was never accepted`;
+    return `${name} is reverting to its original data because an earlier in-place restore was not accepted`;
   }
   // Until the standby has read all its local WAL, its reported LSN may be too low.
   const isReading = asStandby !== null && highestReceivedLsn(server) === null;
@@ -102,7 +102,7 @@ function strayVolume(view: ClusterView): string | null {
   for (const server of view.servers) {
     const tag = serverVolumeTag(server);
     if (tag === null || (tag.cluster === view.spec.cluster && tag.server === server.name)) continue;
-    return `the data volume of ${server.name} belongs to server ${tag.server} of cluster ${tag.cluster}; attach the correct volume`;
+    return `the data volume attached to ${server.name} belongs to server ${tag.server} of cluster ${tag.cluster}; attach the correct volume`;
   }
   return null;
 }
@@ -177,16 +177,16 @@ function firstPrimaryText(
   { name }: ServerView,
   { spec: { bootstrap, cluster } }: ClusterView,
 ): string {
-  if (bootstrap === undefined) return `${name} was initialized and is the first primary`;
+  if (bootstrap === undefined) return `${name} was initialized as the cluster's first primary`;
   const from = describeBootstrapRestore(bootstrap.restore);
-  return `${name} was restored from ${from}, and is the first primary; the new cluster has no backup yet, so run: pgswarm backup ${cluster}`;
+  return `${name} was restored from ${from}, and is now the primary. To take the new cluster's first backup, run: pgswarm backup ${cluster}`;
 }
 
 export const bootstrapRules: readonly Rule[] = [
   rule<ServerView>({
     id: 'initialised',
     section: 'bootstrap',
-    about: 'Starts the first primary, in term 1, once its data directory is complete.',
+    about: 'Starts the first primary in term 1 once its data directory has been initialized.',
     when: (view) => {
       const server = view.servers.find(({ name }) => name === view.state.initialising);
       return server !== undefined && isNew(view) && serverVolumeTag(server) !== null
@@ -210,7 +210,7 @@ export const bootstrapRules: readonly Rule[] = [
     when: (view) => (isNew(view) ? findUnusableVolume(view) : null),
     because: ({ name, nodeName, volume }) => {
       const detail = volume?.kind === 'foreign' || volume?.kind === 'unusable' ? volume.detail : '';
-      return `could not use the data volume of ${name} on ${nodeName ?? 'its node'}: ${detail}`;
+      return `could not use the data volume for ${name} on ${nodeName ?? 'its node'}: ${detail}`;
     },
     condition: ({ volume }) =>
       notReady(volume?.kind === 'foreign' ? 'VolumeForeign' : 'VolumeUnusable'),

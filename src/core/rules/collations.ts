@@ -45,7 +45,7 @@ function describeMismatch({ server, seen }: ServerCollations, { primary }: Clust
       : `index scans may miss rows (${formatNameList(seen.indexes)})`;
   const hint =
     server === primary
-      ? `To fix this, run in that database: ${buildCollationRepairSql(seen)}`
+      ? `To fix this, connect to the affected database and run: ${buildCollationRepairSql(seen)}`
       : `Run ${server.name} with the same image as ${primary?.name ?? 'the primary'}`;
   return `${server.name}, database ${seen.database}: ${versions}; ${indexes}. ${hint}`;
 }

@@ -110,7 +110,7 @@ function rolloutDelayReason(view: ClusterView, rolloutStart: RolloutStart): stri
     rollouts?.generation === generation &&
     Date.parse(situation.now) - Date.parse(rollouts.since) < rolloutBackoffMs(rollouts.count);
   if (isBackingOff) {
-    return `the change has not taken effect after ${rollouts.count} rolling restarts`;
+    return `the configuration change has not taken effect after ${rollouts.count} rolling restarts`;
   }
   return whyNotInPlace(view, rolloutStart) ?? restartDelayReason(view, rolloutStart.server);
 }
@@ -124,7 +124,7 @@ function whyNotInPlace(view: ClusterView, { server, primary }: RolloutStart): st
   const fencedStandby = findFencedSuccessor(view)?.name;
   if (fencedStandby === undefined) return null;
   const { cluster } = view.spec;
-  return `a switchover is not possible while ${fencedStandby} is fenced; run pgswarm unfence ${cluster} ${fencedStandby}, or restart ${server} in place with pgswarm restart ${cluster} ${server}`;
+  return `a switchover is not possible while ${fencedStandby} is fenced. Run \`pgswarm unfence ${cluster} ${fencedStandby}\`, or restart ${server} in place with \`pgswarm restart ${cluster} ${server}\``;
 }
 
 /** A server's pending restarts are known only after it has received the current settings. */
@@ -249,13 +249,12 @@ export const configurationRules: readonly Rule[] = [
   rule<Update>({
     id: 'update-begin',
     section: 'configuration',
-    about:
-      "Starts updating the primary's service once the services of all other servers are up to date.",
+    about: "Starts updating the primary's Swarm service once all other servers are up to date.",
     when: (view) => {
       const update = updateOfPrimary(view);
       return update !== null && mayUpdate(view, update) ? update : null;
     },
-    because: ({ name, paths }) => `the service of ${name} needs an update: ${paths.join(', ')}`,
+    because: ({ name, paths }) => `the service for ${name} needs an update: ${paths.join(', ')}`,
     steps: ({ name, paths }, view) => {
       const because = `a service update is required (${paths.join(', ')})`;
       const rollout = { because, primary: primaryRestartStrategy(view) };
@@ -273,7 +272,7 @@ export const configurationRules: readonly Rule[] = [
     because: (update, view) => {
       const isSupervised = view.spec.update.primary === 'supervised';
       const why = isSupervised ? manualRestartHint(view) : whyNoUpdateYet(view, update);
-      return `the service of ${update.name} needs an update: ${update.paths.join(', ')}; ${why ?? ''}`;
+      return `the service for ${update.name} needs an update: ${update.paths.join(', ')}; ${why ?? ''}`;
     },
     condition: notApplied('UpdatePending'),
   }),

@@ -20,7 +20,10 @@ import { stateUpdateSteps, rule, type Rule } from './rule';
 function describeContract(contract: LeaseContract | null): string {
   if (contract === null) return 'no lease';
   const skipped = skippablePeerCount(contract);
-  const without = skipped === 0 ? '' : `, of which ${skipped} may be unreachable`;
+  const without =
+    skipped === 0
+      ? ''
+      : `; lease extensions tolerate ${skipped} unreachable ${skipped === 1 ? 'standby' : 'standbys'}`;
   return `${contract.ttlMs / 1000} s lease; failover candidates: ${contract.peers.join(', ') || 'none'}${without}`;
 }
 
@@ -59,18 +62,18 @@ export const leaseContractRules: readonly Rule[] = [
       'Clears `--primary-is-dead` and `--accept-data-loss` from a promotion request if the primary is still accepting writes.',
     when: (view) => (isSettled(view) ? findStaleForcedPromotion(view) : null),
     because: ({ to }, { state }) =>
-      `${state.primary ?? ''} is accepting writes, so ${to} can be promoted only without data loss`,
+      `${state.primary ?? ''} is still accepting writes, so promoting ${to} requires a normal switchover`,
     steps: ({ by, to }, view) =>
       stateUpdateSteps(clearPromotionForceFlags(view.state), {
-        summary: `require a lossless switchover to promote ${to}`,
-        message: `${view.state.primary ?? ''} is accepting writes, so --primary-is-dead and --accept-data-loss no longer apply to the request by ${by} to promote ${to}`,
+        summary: `clear the force options from the request to promote ${to}`,
+        message: `${view.state.primary ?? ''} is still accepting writes, so --primary-is-dead and --accept-data-loss were cleared from the request to promote ${to} (submitted by ${by})`,
       }),
   }),
   rule<{ next: LeaseContract | null }>({
     id: 'contract-narrow',
     section: 'contract',
     about:
-      'Records changes to the failover settings that must be stored before the primary applies them. These are removing a failover candidate, lengthening or disabling the lease, and allowing lease extensions while one standby is unreachable.',
+      'Records a change to the failover settings before the primary applies it. This order is required when removing a failover candidate, lengthening or disabling the lease, or allowing lease extensions while one standby is unreachable.',
     when: (view) => {
       const next = narrowLeaseContract(view);
       return isSettled(view) && !isSameContract(next, view.state.contract) ? { next } : null;

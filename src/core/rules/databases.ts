@@ -95,8 +95,8 @@ function describeMissingChanges(
   const resyncHint = formatResyncHint(`DROP ${subscription}`);
   const cause =
     measured === null
-      ? `${server} may have confirmed changes to the publisher that were lost at ${at}; the loss is unknown until ${server} rejoins`
-      : `${server} confirmed changes to the publisher that were lost at ${at}`;
+      ? `changes that ${server} had acknowledged to the publisher may have been lost at ${at}. This cannot be verified until ${server} rejoins the cluster`
+      : `changes that ${server} had acknowledged to the publisher were lost at ${at}`;
   return `subscription ${name} may be missing changes: ${cause}. To resynchronize it, connect to database ${database}, run \`ALTER ${subscription} DISABLE\`, ${resyncHint}`;
 }
 

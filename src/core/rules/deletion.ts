@@ -40,7 +40,7 @@ function describeRemainingTasks({ swarm }: ClusterView): string {
     const { hostname, state } = node;
     return state === 'ready'
       ? `${service} is stopping on ${hostname}`
-      : `could not stop ${service} because ${hostname} is ${state}; recover the node or, if it is permanently lost, run: docker node rm --force ${hostname}`;
+      : `could not stop ${service} because ${hostname} is ${state}. Bring the node back online or, if it is permanently lost, run: docker node rm --force ${hostname}`;
   });
   return left.join('; ');
 }
@@ -87,7 +87,7 @@ export const deletionRules: readonly Rule[] = [
     section: 'deletion',
     about: 'Removes the volumes if the user requested their deletion.',
     when: (view) => (isDeleted(view) && !isRunning(view) ? volumesLeft(view) : null),
-    because: ({ name }) => `the deletion request includes the volumes of ${name}`,
+    because: ({ name }) => `the deletion request includes the volumes for ${name}`,
     steps: ({ name, nodeId }, view) => [
       {
         kind: 'remove-volumes',

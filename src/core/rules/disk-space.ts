@@ -19,7 +19,7 @@ export const diskSpaceRules: readonly Rule[] = [
   filling({
     id: 'data-volume-filling',
     about:
-      'A data volume is filling up. The replication slots of unreachable servers are dropped first, and writes are rejected when the volume is full.',
+      'A data volume is filling up. pgswarm first drops the replication slots for unreachable servers, and blocks writes if the volume becomes full.',
     type: 'DataVolume',
     // All servers use the same shared storage, so its disk space is reported only for the primary.
     roomOf: ({ name, report }, view) =>
@@ -45,7 +45,7 @@ export const diskSpaceRules: readonly Rule[] = [
     id: 'slot-left',
     section: 'servers',
     about:
-      'An inactive logical replication slot on a standby retains a large amount of WAL or blocks slot synchronization. Such a slot usually dates from when the server was the primary.',
+      'An inactive logical replication slot on a standby is retaining a large amount of WAL or blocking slot synchronization. The slot is usually left over from when the server was the primary.',
     when: (view) => {
       const found = findLeftoverSlots(view);
       return found.length === 0 ? null : found;
@@ -54,7 +54,7 @@ export const diskSpaceRules: readonly Rule[] = [
       found
         .map(
           ({ server, slot, isInTheWay }) =>
-            `${server} retains ${formatSize(slot.keptBytes)} of WAL for the inactive logical replication slot ${slot.name}${isInTheWay ? ', which also blocks slot synchronization to this server' : ''}. If the slot is no longer needed, run on ${server}: select pg_drop_replication_slot('${slot.name}');`,
+            `${server} is retaining ${formatSize(slot.keptBytes)} of WAL for the inactive logical replication slot ${slot.name}${isInTheWay ? ', which also blocks slot synchronization to this server' : ''}. If the slot is no longer needed, connect to ${server} and run: select pg_drop_replication_slot('${slot.name}');`,
         )
         .join(' '),
     condition: { type: 'DataVolume', reason: 'SlotKeepsWal' },

@@ -128,7 +128,7 @@ export const endpointRules: readonly Rule[] = [
   rule<string>({
     id: 'endpoint-node-unresolved',
     section: 'endpoints',
-    about: "An endpoint's node selector matches no node, or more than one.",
+    about: "An endpoint's node selector does not match exactly one node.",
     when: findEndpointNodeProblem,
     because: (problem) => problem,
     condition: notReady('NodeUnresolved'),

@@ -44,8 +44,8 @@ function fencingEvidence(view: ClusterView, found: ActiveRoleChange | null): str
   if (found !== null && confirmedStopReport(found.from, found.change) !== null) {
     return `${old} has stopped`;
   }
-  if (haveActiveLeaseHoldersExited(view)) return `the container of ${old} has exited`;
-  if (contract !== null && isLeaseExpired(view)) return `the lease of ${old} has expired`;
+  if (haveActiveLeaseHoldersExited(view)) return `the container for ${old} has exited`;
+  if (contract !== null && isLeaseExpired(view)) return `the lease held by ${old} has expired`;
   return request?.primaryIsDead === true ? `${request.by} confirmed that ${old} is dead` : null;
 }
 
@@ -249,7 +249,7 @@ export const failoverRules: readonly Rule[] = [
     because: (found, view) => {
       const { change, judgement } = found;
       if (change.harmless === null) {
-        return `${change.from} may still accept writes: its lease has not expired, and its shutdown has not been confirmed`;
+        return `${change.from} may still be accepting writes: its lease has not expired, and its shutdown has not been confirmed`;
       }
       const missing = judgement.fit.length === 0 ? '' : describeMissingPeers(found, view);
       return missing === ''
@@ -266,7 +266,7 @@ export const failoverRules: readonly Rule[] = [
       'The primary has failed and no standby can be promoted without data loss. The failover waits for an eligible server or for manual intervention.',
     when: election,
     because: ({ change, judgement }, { spec }) =>
-      `${change.from} is unavailable (${change.reason}, ${change.startedAt}) and no standby can be promoted safely: ${describeRejections(judgement)}; waiting for ${change.from} or an eligible standby to return; to accept data loss, run: pgswarm promote ${spec.cluster} SERVER --accept-data-loss`,
+      `${change.from} is unavailable (${change.reason}, ${change.startedAt}) and no standby can be promoted safely: ${describeRejections(judgement)}. Waiting for ${change.from} or an eligible standby to return. To accept data loss, run: pgswarm promote ${spec.cluster} SERVER --accept-data-loss`,
     condition: { type: 'Ready', reason: 'NoCandidate' },
   }),
   rule<PrimaryFailure & { judgement: CandidateEvaluation }>({
@@ -286,7 +286,7 @@ export const failoverRules: readonly Rule[] = [
     id: 'failover-in-doubt',
     section: 'failover',
     about:
-      'The primary is unreachable and its lease has expired, but standbys may have extended the lease. Failover waits until enough standbys confirm that they have not.',
+      'The primary is unreachable and the lease granted by the operator has expired. Failover waits until enough standbys confirm that they have not extended the lease.',
     when: describeUnconfirmedPeers,
     because: (missing, view) => describeSplitBrainRisk(view, missing),
     condition: { type: 'Ready', reason: 'PrimaryUnknown' },

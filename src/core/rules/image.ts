@@ -32,7 +32,7 @@ export const imageRules: readonly Rule[] = [
     section: 'objects',
     about: "Records the servers' current image, so that upgrading the operator does not change it.",
     when: unrecordedImage,
-    because: (image) => `the servers run ${image}, which is not in the state record yet`,
+    because: (image) => `the servers' current image ${image} has not been recorded yet`,
     steps: (image, view) =>
       stateUpdateSteps(withImage(view.state, image), {
         summary: `pin the servers to their current image ${image}`,

@@ -74,7 +74,7 @@ export const keyRules: readonly Rule[] = [
       'The servers use a root key that this operator does not have, so the operator leaves their services and secrets unchanged.',
     when: (view) => (operatorHasActiveKey(view) ? null : true),
     because: (_, { spec }) =>
-      `the servers of ${spec.cluster} use a different root key than this operator; an operator with that key will take over once all operators are updated`,
+      `the servers in cluster ${spec.cluster} use a root key that this operator does not have. An operator with that key will take over once all operators are updated`,
     condition: { type: 'ObjectsReady', reason: 'KeysUnknown' },
   }),
   rule<string>({
@@ -123,7 +123,7 @@ export const keyRules: readonly Rule[] = [
   rule<readonly ObservedSecret[]>({
     id: 'secrets-remove',
     section: 'keys',
-    about: 'Removes the secrets of previous keys once no service uses them.',
+    about: 'Removes the secrets that contain the previous keys once no service uses them.',
     when: findUnusedSecrets,
     because: (left) =>
       `these secrets are no longer in use: ${left.map(({ name }) => name).join(', ')}`,

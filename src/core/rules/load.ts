@@ -14,7 +14,7 @@ export const dumpLoadRules: readonly Rule[] = [
   rule<LoadResult>({
     id: 'load-end',
     section: 'backup',
-    about: 'Records the result when loading a dump succeeds, fails or is interrupted.',
+    about: 'Records whether loading a dump succeeded, failed or was interrupted.',
     when: findLoadResult,
     because: describeResult,
     steps: (result, view) =>
@@ -34,7 +34,7 @@ export const dumpLoadRules: readonly Rule[] = [
       if (report?.postgres.state !== 'primary') return null;
       return { server: report.server, bootId: report.bootId, task };
     },
-    because: ({ server, task }) => `${server} can load ${describeDumpLoad(task.request)}`,
+    because: ({ server, task }) => `${server} is ready to load ${describeDumpLoad(task.request)}`,
     steps: ({ server, bootId, task }, view) =>
       stateUpdateSteps(recordLoadStart(view.state, { server, bootId }), {
         summary: `load ${describeDumpLoad(task.request)} on ${server}`,
@@ -44,10 +44,11 @@ export const dumpLoadRules: readonly Rule[] = [
   rule<LoadTask>({
     id: 'load-waits',
     section: 'backup',
-    about: 'A dump is being loaded, or the load is waiting for a primary.',
+    about: 'A dump is being loaded, or will be loaded once a primary is available.',
     when: ({ state }) => state.load,
     because: ({ request, begun }, { primary }) => {
-      if (begun === null) return `waiting for a primary to load ${describeDumpLoad(request)}`;
+      if (begun === null)
+        return `waiting for a primary to become available before loading ${describeDumpLoad(request)}`;
       const work = primary?.report?.load ?? null;
       const progress = work?.id === request.at ? work.words : 'not started yet';
       return `${begun.server} is loading ${describeDumpLoad(request)}: ${progress}`;
@@ -81,7 +82,7 @@ function interruptionReason(
 }
 
 const interruptedLoadHint = ({ database, replace, at }: LoadRequest): string =>
-  `the load may be incomplete, so check database ${database} and load the dump again` +
+  `the dump may have been only partially loaded, so check database ${database} and load the dump again` +
   (replace
     ? `; if database ${replacedDatabaseName(at)} exists, it contains the original data`
     : '');

@@ -70,7 +70,7 @@ export const lossRules: readonly Rule[] = [
       'Records the data lost in a failover or discarded by a restore, after a server has measured and saved the diverged WAL.',
     when: findUnrecordedDivergence,
     because: ({ server, divergence }) =>
-      `${server.name} has measured its diverged WAL: ${describeDivergence(divergence)}`,
+      `${server.name} has reported diverged WAL: ${describeDivergence(divergence)}`,
     steps: ({ server, divergence }, view) =>
       stateUpdateSteps(measured(view, server, divergence), {
         summary: `record the transactions that existed only on ${server.name}`,
@@ -80,7 +80,8 @@ export const lossRules: readonly Rule[] = [
   rule<DataLoss>({
     id: 'record-no-loss',
     section: 'contract',
-    about: 'The old primary has rejoined and verified that the failover lost none of its commits.',
+    about:
+      'The old primary has rejoined the cluster and verified that no commits were lost in the failover.',
     when: findDisprovenLoss,
     because: ({ server }) => `the primary has every commit from ${server}`,
     steps: (loss, { state }) =>

@@ -88,7 +88,7 @@ function describeRestartWait(name: string, view: ClusterView): string {
 function describeRecloneProgress(pending: PendingReclone, view: ClusterView): string {
   const { name, server } = pending;
   const reason = recloneDelayReason(pending, view);
-  if (reason !== null) return `the reclone of ${name} is postponed: ${reason}`;
+  if (reason !== null) return `recloning ${name} has been postponed: ${reason}`;
   const report = server?.report ?? null;
   if (report?.problem != null) return `${name}: ${report.problem.message}`;
   if (report?.busy != null) return `${name} is ${report.busy}`;
@@ -105,10 +105,10 @@ export const maintenanceRules: readonly Rule[] = [
     id: 'primary-fenced',
     section: 'maintenance',
     about:
-      'A user has fenced the primary. The cluster accepts no writes, and no standby is promoted automatically.',
+      'A user has fenced the primary. The cluster cannot accept writes, and no standby is promoted automatically.',
     when: (view) => (view.primary !== null && isFenced(view, view.primary) ? view.primary : null),
     because: ({ name }, { spec }) =>
-      `the primary ${name} is fenced, so the cluster accepts no writes; to start the server, run: pgswarm unfence ${spec.cluster} ${name}`,
+      `the cluster cannot accept writes because the primary ${name} is fenced. To start the server, run: pgswarm unfence ${spec.cluster} ${name}`,
     condition: { type: 'Ready', reason: 'Fenced' },
   }),
   rule<readonly ServerView[]>({

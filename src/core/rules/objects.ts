@@ -149,12 +149,12 @@ const overlapsClusterSubnet = (
 /** The remedy depends on whether the network exists, because its subnet cannot be changed. */
 function overlapHint(view: ClusterView): string {
   if (ownNetwork(view) !== undefined) {
-    return 'remove that network, or delete the cluster (the volumes are kept) and apply it again with a different subnet';
+    return 'remove the conflicting network, or delete the cluster (the volumes are kept) and reapply the cluster file with a different subnet';
   }
   const { cluster } = view.spec;
   const around = view.swarm ?? EMPTY_VALIDATION_CONTEXT;
   const free = findFreeSubnet(listUsedSubnets(cluster, [], around), around);
-  return `remove that network, or apply the cluster with a different subnet, such as ${free}`;
+  return `remove the conflicting network, or apply the cluster file with a different subnet, such as ${free}`;
 }
 
 const missingNetwork = (view: ClusterView): boolean =>
@@ -192,7 +192,7 @@ export const swarmObjectRules: readonly Rule[] = [
     about: "The cluster's subnet overlaps another network, so Swarm cannot allocate its addresses.",
     when: findOverlappingNetwork,
     because: (overlapping, view) =>
-      `${view.spec.network.subnet} overlaps ${overlapping.subnets.join(', ')}, the subnet of the network ${overlapping.name}: ${overlapHint(view)}`,
+      `subnet ${view.spec.network.subnet} overlaps the existing network ${overlapping.name} (${overlapping.subnets.join(', ')}): ${overlapHint(view)}`,
     condition: notReady('SubnetTaken'),
     // Later rules are blocked because no server can start without the network.
     blocks: true,
@@ -201,10 +201,10 @@ export const swarmObjectRules: readonly Rule[] = [
     id: 'network-differs',
     section: 'objects',
     about:
-      'The network exists with a different subnet or different options. Swarm cannot change a network that is in use.',
+      "The existing network's subnet or options differ from the spec. Swarm cannot change a network that is in use.",
     when: wrongNetwork,
     because: ({ name, differences }) =>
-      `the network ${name} ${differences.join('; it ')}; change the spec to match the network, or delete the cluster (the volumes are kept) and apply it again`,
+      `the network ${name} ${differences.join('; it ')}. Change the spec to match the network, or delete the cluster (the volumes are kept) and reapply the cluster file`,
     condition: notReady('NetworkDiffers'),
   }),
   rule<true>({
@@ -237,7 +237,7 @@ export const swarmObjectRules: readonly Rule[] = [
   rule<ServerView>({
     id: 'node-unresolved',
     section: 'objects',
-    about: "A server's node selector matches no node, or more than one.",
+    about: "A server's node selector does not match exactly one node.",
     when: (view) => view.servers.find(({ nodeProblem }) => nodeProblem !== null) ?? null,
     because: (server) => `${server.name}: ${server.nodeProblem ?? ''}`,
     condition: notReady('NodeUnresolved'),
@@ -275,7 +275,7 @@ export const swarmObjectRules: readonly Rule[] = [
       'Updates a service after a manual edit or a change to the spec or image. Servers are updated one at a time, standbys first.',
     when: nextUpdate,
     because: ({ server, paths }) =>
-      `the service of ${server.name} differs from the spec: ${paths.join(', ')}`,
+      `the service for ${server.name} differs from the spec: ${paths.join(', ')}`,
     steps: ({ seen, desired, paths }) => [
       {
         kind: 'update-service',

@@ -140,7 +140,7 @@ export const promotionRules: readonly Rule[] = [
         ? null
         : { ...found, timeline };
     },
-    because: ({ change }) => `${change.to ?? ''} accepts writes`,
+    because: ({ change }) => `${change.to ?? ''} is accepting writes`,
     steps: (found, view) => {
       const { change, timeline } = found;
       const { state, situation } = view;
@@ -196,7 +196,8 @@ export const promotionWaitRules: readonly Rule[] = [
   rule<ActiveRoleChange>({
     id: 'promotion-await',
     section: 'switchover',
-    about: 'The new primary is being promoted. All other changes to the cluster wait.',
+    about:
+      'The new primary is being promoted. All other changes to the cluster are deferred until the promotion completes.',
     when: (view) => findRoleChangeInPhase(view, 'promoting'),
     because: ({ change, to }) => {
       const problem = to?.report?.problem;

@@ -106,8 +106,8 @@ function findHandoverReason({ primary, swarm, state }: ClusterView): HandoverRea
   const urgent = (reason: string): HandoverReason => ({ reason, isUrgent: true, isForRoom });
   const node = swarm?.nodes.find(({ id }) => id === nodeId);
   if (node?.availability === 'drain') return urgent(`the node ${node.hostname} is drained`);
-  if (isForRoom) return urgent(`the data volume of ${name} is full`);
-  if (report?.isLeaving === true) return urgent(`the container of ${name} is shutting down`);
+  if (isForRoom) return urgent(`the data volume for ${name} is full`);
+  if (report?.isLeaving === true) return urgent(`the container for ${name} is shutting down`);
   if (!needsSwitchoverBeforeRestart(state)) return null;
   return { reason: restartSwitchoverReason(state), cause: 'turn', isUrgent: false, isForRoom };
 }
@@ -136,7 +136,7 @@ function obstacleOf(view: ClusterView, target: ServerView): SwitchoverObstacle |
     const nextMs = Date.parse(refusal.at) + retryAfterMs(refusal.attempts);
     if (Date.parse(view.situation.now) < nextMs) {
       const at = new Date(nextMs).toISOString();
-      const because = `the last attempt was aborted: ${refusal.because}; the switchover will be retried at ${at}, or when the spec changes`;
+      const because = `the last attempt was aborted: ${refusal.because}. The switchover will be retried at ${at}, or sooner if the spec changes`;
       return { reason: 'SwitchoverGivenUp', because };
     }
   }
@@ -147,13 +147,13 @@ function obstacleOf(view: ClusterView, target: ServerView): SwitchoverObstacle |
 function failbackHint({ declared, to }: PrimaryOverride, { spec, situation }: ClusterView): string {
   const { failback, failbackAfterMs } = spec.failover;
   if (failback === 'auto') {
-    return `; failback starts once ${declared} has been streaming for ${failbackAfterMs / 1000} s`;
+    return `. Failback will start once ${declared} has been streaming for ${failbackAfterMs / 1000} s`;
   }
   if (failback === 'adopt' && situation.record.source.kind === 'git') {
-    return `; the operator will commit the new primary to ${situation.record.source.path} (failback: adopt)`;
+    return `. The operator will update the primary in ${situation.record.source.path} and commit the change (failback: adopt)`;
   }
   const hint = failback === 'adopt' ? ' (failback: adopt requires a cluster managed from Git)' : '';
-  return `; set \`primary: ${to}\` in the cluster file to keep the current primary, or run \`pgswarm promote ${spec.cluster} ${declared}\` to switch back${hint}`;
+  return `. Set \`primary: ${to}\` in the cluster file to keep the current primary, or run \`pgswarm promote ${spec.cluster} ${declared}\` to switch back${hint}`;
 }
 
 export const switchoverRequestRules: readonly Rule[] = [
@@ -166,12 +166,12 @@ export const switchoverRequestRules: readonly Rule[] = [
       view.state.change === null && activeOverride(view) === null ? view.state.override : null,
     because: ({ declared }, { spec, state }) =>
       state.primary === spec.primary
-        ? `${spec.primary} is primary, as declared`
+        ? `the current primary ${spec.primary} matches the cluster file`
         : `the declared primary changed from ${declared} to ${spec.primary}`,
     steps: (_, view) =>
       stateUpdateSteps(clearPrimaryOverride(view.state), {
-        summary: 'resume enforcing the primary declared in the cluster file',
-        message: `the declared primary (${view.spec.primary}) is enforced again`,
+        summary: 'clear the failover override so that spec.primary applies again',
+        message: `the failover override was cleared, so spec.primary (${view.spec.primary}) applies again`,
       }),
   }),
   rule<Request>({
@@ -201,7 +201,7 @@ export const switchoverRequestRules: readonly Rule[] = [
   rule<Request & { obstacle: SwitchoverObstacle }>({
     id: 'switchover-refused',
     section: 'request',
-    about: 'A different primary is requested, but a switchover is not currently safe.',
+    about: 'A switchover has been requested but cannot be performed safely at the moment.',
     when: (view) => {
       const request = findSwitchoverRequest(view);
       return request?.obstacle == null ? null : { ...request, obstacle: request.obstacle };

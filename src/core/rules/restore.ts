@@ -167,7 +167,7 @@ export const restoreRules: readonly Rule[] = [
   rule<ActiveRestore>({
     id: 'restore-undone',
     section: 'restore',
-    about: 'Ends a restore that a user has undone, once the original data is back in place.',
+    about: 'Finishes undoing a restore once the original data is back in place.',
     when: (view) => {
       const found = attemptWithDecision(view, 'undo');
       if (found === null) return null;
@@ -184,8 +184,8 @@ export const restoreRules: readonly Rule[] = [
       stateUpdateSteps(
         endRestore(view.state, 'undone', 'the restore was undone', view.situation.now),
         {
-          summary: `start ${server.name} again as primary`,
-          message: `the restore was undone: ${server.name} continues with its original data`,
+          summary: `restart ${server.name} as primary`,
+          message: `the restore was undone: ${server.name} will use its original data`,
         },
       ),
   }),
@@ -235,7 +235,7 @@ function progressText(found: RestoreAttempt, view: ClusterView): string {
   }
   const remark = progress.remark === undefined ? '' : `; ${progress.remark}`;
   if (progress.state === 'ended') {
-    return `${server.name} replayed all available WAL without reaching ${point}: ${where}${remark}; choose a different recovery target, or run: ${command} --undo`;
+    return `${server.name} replayed all available WAL without reaching ${point}: ${where}${remark}. Choose a different recovery target, or run: ${command} --undo`;
   }
-  return `${server.name} is restored to ${point}: ${where}${remark}; inspect the data with pgswarm psql ${view.spec.cluster}, then run ${command} --accept or ${command} --undo, or choose a different recovery target`;
+  return `${server.name} has been restored to ${point}: ${where}${remark}. Inspect the data with \`pgswarm psql ${view.spec.cluster}\`. Then run \`${command} --accept\` or \`${command} --undo\`, or choose a different recovery target`;
 }

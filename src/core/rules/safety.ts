@@ -23,22 +23,22 @@ export const safetyRules: readonly Rule[] = [
     about:
       'Swarm has not responded recently. The operator does not create or change Swarm objects while their state is unknown.',
     when: ({ swarm }) => (swarm === null ? true : null),
-    because: () => 'Swarm is not responding; check docker node ls on a manager',
+    because: () => 'Swarm is not responding; run `docker node ls` on a manager to check the nodes',
     condition: { type: 'ObjectsReady', reason: 'SwarmUnknown' },
   }),
   rule<ServerView>({
     id: 'unlisted-primary-silent',
     section: 'safety',
     about:
-      'The primary is not accepting writes and has been removed from the spec. No standby is promoted until the primary is listed again.',
+      'The primary is not accepting writes and has been removed from the spec. No standby is promoted until the primary is added back to `spec.servers`.',
     when: (view) => {
       const unlisted = unlistedPrimary(view);
       return unlisted?.asPrimary === null && !isRestoring(view.state) ? unlisted : null;
     },
     because: ({ name, report }) =>
       report === null
-        ? `${name} is the primary and has not reported`
-        : `${name} is the primary and is ${report.busy ?? report.postgres.state}`,
+        ? `the primary ${name} has not reported its status`
+        : `the primary ${name} is ${report.busy ?? report.postgres.state}`,
     condition: { type: 'Ready', reason: 'PrimaryUnknown' },
   }),
   rule<string>({
@@ -48,7 +48,7 @@ export const safetyRules: readonly Rule[] = [
       'The current primary has been removed from the spec. The server keeps running, and the operator takes no action until the server is added back.',
     when: ({ primary, state }) => (primary === null ? state.primary : null),
     because: (name, { spec }) =>
-      `${name} is the primary but is missing from spec.servers; add it again, declare ${spec.primary} as primary, and remove ${name} after the switchover`,
+      `${name} is the primary but is missing from spec.servers. Add it back, declare ${spec.primary} as primary, and remove ${name} after the switchover`,
     condition: { type: 'SpecValid', reason: 'PrimaryNotAmongServers' },
     blocks: true,
   }),
@@ -60,7 +60,7 @@ export const safetyRules: readonly Rule[] = [
     when: ({ state: { change } }) =>
       change === null || (change.phase in PHASES && change.kind in KINDS) ? null : change,
     because: ({ kind, phase, from }) =>
-      `a newer pgswarm version started a ${kind} from ${from} (phase ${phase}) that this operator cannot continue; to upgrade the operator, run: pgswarm upgrade`,
+      `this operator cannot continue the ${kind} from ${from} (phase ${phase}), which was started by a newer pgswarm version. To upgrade the operator, run: pgswarm upgrade`,
     condition: { type: 'Ready', reason: 'ChangeUnknown' },
     blocks: true,
   }),

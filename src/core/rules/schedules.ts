@@ -67,7 +67,7 @@ export const scheduleRules: readonly Rule[] = [
         findDueSchedules(view).find(({ spec }) => chooseBackupServer(view, spec) !== null) ?? null
       );
     },
-    because: ({ spec, since }) => `schedule ${spec.name} has been due since ${since}`,
+    because: ({ spec, since }) => `a backup for schedule ${spec.name} has been due since ${since}`,
     steps: ({ spec, followed, since }, view) => {
       const { now } = view.situation;
       const due = countDueOccurrences(spec, since, now) ?? { at: since, count: 1 };
@@ -94,7 +94,7 @@ export const scheduleRules: readonly Rule[] = [
     about: 'A scheduled backup is due, but no server is available to take it.',
     when: (view) => (view.state.backup === null ? (findDueSchedules(view)[0] ?? null) : null),
     because: ({ spec, since }, view) =>
-      `schedule ${spec.name} has been due since ${since} and is waiting for ${describeBackupBlocker(view, spec)}`,
+      `a backup for schedule ${spec.name} has been due since ${since} and is waiting for ${describeBackupBlocker(view, spec)}`,
   }),
 ];
 

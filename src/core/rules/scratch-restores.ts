@@ -84,7 +84,8 @@ export const scratchRestoreRules: readonly Rule[] = [
       if (server === null || (isRemote && !supportsOffSiteDrills(server))) return null;
       return { server, order: orderFor(view, rehearsal) };
     },
-    because: ({ server, order }) => `${server.name} can run ${describeScratchRestore(order)}`,
+    because: ({ server, order }) =>
+      `${server.name} is available to run ${describeScratchRestore(order)}`,
     steps: ({ server: { name: server }, order }, view) =>
       stateUpdateSteps(
         recordScratchRestoreStart(view.state, { server, order, at: view.situation.now }),

@@ -33,11 +33,11 @@ export const serverRules: readonly Rule[] = [
       );
       return server === undefined ? null : serverVolumeTag(server);
     },
-    because: ({ server, volumeId }) => `the data volume of ${server} is ready (${volumeId})`,
+    because: ({ server, volumeId }) => `the data volume for ${server} is ready (${volumeId})`,
     steps: (tag, view) =>
       stateUpdateSteps(recordVolume(view.state, tag), {
-        summary: `register the data volume of ${tag.server}`,
-        message: `the data volume of ${tag.server} is ready`,
+        summary: `register the data volume for ${tag.server}`,
+        message: `the data volume for ${tag.server} is ready`,
       }),
   }),
   rule<{ server: ServerView; because: string }>({

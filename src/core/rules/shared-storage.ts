@@ -15,11 +15,11 @@ export const sharedStorageRules: readonly Rule[] = [
       'Records that the new primary has copied the data into its own directory on shared storage. The new primary can then accept writes.',
     when: (view) => (hasCopiedSharedData(view) ? view.state.primary : null),
     because: (primary, { state }) =>
-      `${primary} has copied the data directory of ${sharedDataOwner(state) ?? ''}`,
+      `${primary} has copied the data directory from ${sharedDataOwner(state) ?? ''}`,
     steps: (primary, { state }) =>
       stateUpdateSteps(setSharedDataOwner(state, primary, volumeIdForTerm(state, primary)), {
         summary: `start ${primary} with its copy of the data`,
-        message: `${primary} now holds the current data on the shared storage`,
+        message: `${primary} now owns the active data directory on shared storage`,
       }),
   }),
 ];

@@ -110,7 +110,7 @@ export const switchoverRules: readonly Rule[] = [
       stateUpdateSteps(
         abortSwitchover(view.state, change, { because: why, at: view.situation.now }),
         {
-          summary: `start ${change.from} again as primary`,
+          summary: `restart ${change.from} as primary`,
           message: `switchover to ${change.to} aborted: ${why}; ${change.from} remains the primary`,
         },
       ),
@@ -123,7 +123,7 @@ export const switchoverRules: readonly Rule[] = [
     because: (found) =>
       endOfWal(found) === null
         ? `${found.change.from} is stopping`
-        : `${found.to?.name ?? 'the target'} is replaying the end of ${found.change.from}'s WAL`,
+        : `${found.to?.name ?? 'the target'} is replaying the remaining WAL from ${found.change.from}`,
     condition: { type: 'Ready', reason: 'Stopping' },
     blocks: true,
   }),
@@ -162,7 +162,7 @@ export const switchoverRules: readonly Rule[] = [
       `${change.from} has completed its CHECKPOINT and ${change.to} has nearly caught up`,
     steps: ({ change }, view) =>
       stateUpdateSteps(stopOldPrimary(view.state, change), {
-        summary: `stop PostgreSQL on ${change.from}; write downtime starts`,
+        summary: `stop PostgreSQL on ${change.from} (write downtime starts here)`,
         message: `stopping ${change.from} so that ${change.to} can take over${missingSlotsSuffix(view, change.to)}`,
       }),
   }),
@@ -170,7 +170,7 @@ export const switchoverRules: readonly Rule[] = [
     id: 'switchover-await-checkpoint',
     section: 'switchover',
     about:
-      'The old primary runs a CHECKPOINT while it still accepts writes, to shorten its shutdown.',
+      'The old primary is running a CHECKPOINT to speed up its shutdown. It continues to accept writes in the meantime.',
     when: (view) => findRoleChangeInPhase(view, 'checkpointing'),
     because: ({ change, from }, view) => {
       if (from?.report?.checkpointedFor === change.id) {
@@ -199,7 +199,7 @@ function obstacleBeforeStop(found: ActiveRoleChange, view: ClusterView): string 
       : 'the CHECKPOINT took more than five minutes';
   }
   if (phaseAgeMs <= view.spec.switchover.timeoutMs || !hasReportGraceElapsed(view)) return null;
-  if (to === null) return 'the target is no longer in the spec';
+  if (to === null) return 'the switchover target is no longer in the spec';
   return switchoverObstacle(view, to)?.because ?? null;
 }
 

@@ -66,7 +66,7 @@ export const synchronousRules: readonly Rule[] = [
     id: 'sync-change',
     section: 'synchronous',
     about:
-      'Starts changing the synchronous standbys. The state record is updated first, with a durability guarantee that holds throughout the change.',
+      'Starts changing the set of synchronous standbys. The operator first records a durability guarantee that remains valid throughout the change.',
     when: (view) => nextOf(view, 'change'),
     because: ({ wanted }, { state }) =>
       `the synchronous standbys need to change from ${describeSyncSet(state.sync.wanted)} to ${describeSyncSet(wanted)}`,
@@ -83,7 +83,7 @@ export const synchronousRules: readonly Rule[] = [
     id: 'sync-barrier',
     section: 'synchronous',
     about:
-      "Records the primary's WAL position once the new synchronous standbys are in effect. They must reach this position before failover can rely on them.",
+      "Records the primary's WAL position once the new `synchronous_standby_names` is in effect. The new synchronous standbys must reach this position before failover can rely on them.",
     when: (view) => nextOf(view, 'barrier'),
     because: ({ wanted, barrier }) =>
       `commits after LSN ${barrier ?? ''} are replicated synchronously to ${describeSyncSet(wanted)}`,
@@ -156,7 +156,7 @@ export const synchronousRules: readonly Rule[] = [
       return state.primary !== null && (state.sync.wanted?.number ?? 0) < number ? number : null;
     },
     because: (number, { state }) =>
-      `commits wait for ${describeSyncSet(state.sync.wanted)}, but the spec requires ${number} synchronous ${number === 1 ? 'standby' : 'standbys'}; a failover may lose acknowledged commits until enough standbys are streaming`,
+      `commits currently wait for ${describeSyncSet(state.sync.wanted)}, but the spec requires ${number} synchronous ${number === 1 ? 'standby' : 'standbys'}. Until enough standbys are streaming, a failover may lose acknowledged commits`,
     condition: notSynchronous('SyncReduced'),
   }),
 ];

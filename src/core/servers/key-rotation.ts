@@ -42,6 +42,6 @@ export function keyRotationObstacle(view: ClusterView): string | null {
   if (primary?.asPrimary == null || state.change !== null) return 'no primary is accepting writes';
   const { isPasswordChanged, declared } = primary.report ?? {};
   return isPasswordChanged === undefined || declared?.isDone === false
-    ? `${primary.name} has not checked its database roles yet`
+    ? `${primary.name} has not reconciled its database roles yet`
     : null;
 }

@@ -30,7 +30,7 @@ function missingImageHint({ service, nodeName }: ServerView): string {
   const image = withoutDigest(readServiceImage(service ?? undefined) ?? '');
   const load = `pgswarm image load ${image}`;
   if (isLocalImage(image)) return `to copy the image to ${nodeName ?? 'the node'}, run: ${load}`;
-  return `for a private registry, run ${dockerLoginCommand(image)}, then pgswarm install; without a registry, run ${load}`;
+  return `if the image is in a private registry, run \`${dockerLoginCommand(image)}\` and then \`pgswarm install\`. If you do not use a registry, run \`${load}\``;
 }
 
 /** Hints for common Docker errors. */
@@ -42,7 +42,7 @@ const ADVICE: readonly (readonly [RegExp, (server: ServerView) => string])[] = [
       `port ${String(s.spec.port)} is already in use on ${s.nodeName ?? 'the node'}; free the port or assign a different port to the server`,
   ],
   [/no space left/i, (s) => `free up disk space on ${s.nodeName ?? 'the node'}`],
-  [/no suitable node/i, () => 'check with docker node ls that the node is ready and active'],
+  [/no suitable node/i, () => 'run `docker node ls` to check that the node is ready and active'],
 ];
 
 function adviceFor(server: ServerView): string {

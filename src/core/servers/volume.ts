@@ -26,7 +26,7 @@ export function volumeObstacle(server: ServerView, view: ClusterView): string | 
     case 'empty':
       return known === undefined
         ? null
-        : `the volume ${where} is empty, but should contain the data of ${server.name} (volume ID ${known.volumeId}); attach the original volume, or ${recloning}`;
+        : `the volume ${where} is empty, but should contain the data for ${server.name} (volume ID ${known.volumeId}). Attach the original volume, or ${recloning}`;
     case 'tagged':
       return tagObstacle(
         volume.tag,
@@ -51,7 +51,7 @@ function tagObstacle(
     return `the volume ${where} contains a different database cluster (system identifier ${tag.systemIdentifier}, expected ${state.systemIdentifier}); attach the correct volume`;
   }
   if (known !== null && tag.volumeId !== known) {
-    return `the volume ${where} has ID ${tag.volumeId}, expected ${known}; attach the original volume, or ${expected.recloning}`;
+    return `the volume ${where} has ID ${tag.volumeId}, but ${known} was expected. Attach the original volume, or ${expected.recloning}`;
   }
   return null;
 }

@@ -44,14 +44,14 @@ export function sharedTakeoverObstacle(
   const { state } = view;
   if (report === null) return `${name} is not responding`;
   if (volume?.kind === 'unusable' || volume?.kind === 'foreign') {
-    return `could not use the directory of ${name}: ${volume.detail}`;
+    return `could not use the shared storage directory for ${name}: ${volume.detail}`;
   }
   const holder = sharedDataOwner(state);
   if (holder === name || holder === null) return null;
   const { shared } = report;
   if (shared === undefined) return `${name} has not checked the shared storage yet`;
   if (shared.volumeId === state.volumes[holder]?.volumeId) return shared.problem ?? null;
-  return `${name} cannot find the data of ${holder}: the shared storage is not mounted on its node, or different storage is mounted`;
+  return `${name} cannot find ${holder}'s data directory: the shared storage is not mounted on the node, or the wrong storage is mounted`;
 }
 
 /**

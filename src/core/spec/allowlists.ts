@@ -63,7 +63,7 @@ export function checkAllowlists(
   const taken = (at: string, port: number | undefined): Finding[] =>
     port === undefined || !ports.includes(port)
       ? []
-      : [errorAt(at, `port ${port} is reserved for the operators`, 'use a different port')];
+      : [errorAt(at, `port ${port} is reserved for the pgswarm operator`, 'use a different port')];
   return [
     ...checkAllowlist('spec.image', image, { patterns: images, option: '--allow-images' }),
     ...checkAllowlist('spec.bootstrap.restore.volume', volume, {
@@ -104,7 +104,7 @@ function checkSecret(at: string, name: string | undefined, patterns: readonly st
       errorAt(
         at,
         `the secret name ${quoteForMessage(name)} is reserved by pgswarm`,
-        'use a secret that you created',
+        'create your own secret with a different name',
       ),
     ];
   }

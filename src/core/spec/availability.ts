@@ -54,7 +54,7 @@ function checkNumber({ servers, replication }: SpecDraft): Finding[] {
     warningAt(
       at,
       `${all} must acknowledge every commit, so all writes block whenever a standby is unavailable`,
-      'use a smaller number, add a server, or set `durability: preferred`',
+      'reduce `number`, add a server, or set `durability: preferred`',
     ),
   ];
 }
@@ -65,7 +65,7 @@ function tooMany(at: string, number: number, standbys: number): Finding {
   const hint =
     standbys === 0
       ? 'remove `replication.synchronous`, or add a server'
-      : `use ${standbys}${standbys === 1 ? '' : ' or less'}, or add servers`;
+      : `set \`number\` to ${standbys}${standbys === 1 ? '' : ' or less'}, or add servers`;
   return errorAt(at, message, hint);
 }
 
@@ -98,7 +98,7 @@ function checkPriorities(spec: SpecDraft): Finding[] {
       const suggestion = findClosestMatch(name, names);
       const hint =
         suggestion === null
-          ? `specify a declared server: ${[...names].sort().join(', ')}`
+          ? `specify one of the servers in spec.servers: ${[...names].sort().join(', ')}`
           : `did you mean \`${suggestion}\`?`;
       const at = fieldPath('spec.failover.priorities', name);
       return errorAt(at, `unknown server ${quoteForMessage(name)}`, hint);
