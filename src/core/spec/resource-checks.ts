@@ -39,7 +39,7 @@ function memoryOf(
   const parsed = parseSize(text);
   if (parsed.kind === 'problem') return { findings: [errorAt(at, parsed.message, parsed.hint)] };
   if (parsed.value >= MEMORY_MIN) return { bytes: parsed.value, findings: [] };
-  const message = 'the memory limit is too low to run PostgreSQL';
+  const message = 'this is not enough memory to run PostgreSQL';
   return { findings: [errorAt(at, message, 'use 256MB or more')] };
 }
 

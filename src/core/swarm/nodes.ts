@@ -20,7 +20,7 @@ export function resolveNode(
   const wanted = describeSelector(selector);
   if (node === undefined) {
     return {
-      problem: `No Swarm node has ${wanted}. Known nodes: ${describeNodes(nodes)}. ${REMEDY_NONE[kindOf(selector)]}`,
+      problem: `No Swarm node has ${wanted}. The Swarm has ${describeNodes(nodes)}. ${REMEDY_NONE[kindOf(selector)]}`,
     };
   }
   if (others.length > 0) {
