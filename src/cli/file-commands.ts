@@ -48,10 +48,10 @@ export function fileCommands(ports: CliPorts, setExitCode: (code: ExitCode) => v
       .option('--dry-run', 'validate the file without applying it')
       .option(
         '--if-generation <NUMBER>',
-        'apply only if the cluster is at this generation; 0 requires a new cluster',
+        'apply only if the cluster is at this generation; 0 means that it must not exist yet',
         parseCountOption,
       )
-      .option('-w, --watch', 'apply the file whenever it is saved, until Ctrl-C')
+      .option('-w, --watch', 'reapply the file whenever it changes, until interrupted')
       .action(async (files: string[], options: ApplyOptions, command: Command) => {
         const all = { ...options, file: requireFiles(files, options, command) };
         setExitCode(await lazyCommands.apply().run(ports, all));

@@ -23,7 +23,10 @@ export const installationCommands = (
 ): readonly Command[] => [
   createCommandWithHelp('image')
     .addArgument(new Argument('<ACTION>', 'build, push or load').choices(['build', 'push', 'load']))
-    .argument('[NAME]', 'image to push or load; defaults to the image that build creates')
+    .argument(
+      '[NAME]',
+      'image to push or load; defaults to the image created by pgswarm image build',
+    )
     .option(
       '--postgres <VERSION>',
       'build: major version of PostgreSQL; default 17',
@@ -63,7 +66,7 @@ export const installationCommands = (
       setExitCode(await lazyCommands.rootKey().run(ports, options));
     }),
   createCommandWithHelp('upgrade')
-    .argument('[CLUSTER]', 'upgrade the servers of this cluster')
+    .argument('[CLUSTER]', 'cluster whose servers to upgrade; omit to upgrade the operators')
     .option('--image <NAME>', 'image to upgrade to')
     .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 600)
     .action(async (cluster: string | undefined, options: UpgradeOptions) => {
@@ -80,13 +83,13 @@ const addInstallOptions = (install: Command): Command =>
   install
     .option(
       '--image <NAME>',
-      'operator image; defaults to the image that pgswarm image build creates',
+      'operator image; defaults to the image created by pgswarm image build',
     )
     .option('--page [PORT]', 'enable the web page; default port 7780', parsePortOption)
     .option('--no-page', 'disable the web page')
     .option('--git <REPOSITORY>', 'apply the cluster files in this Git repository')
     .option('--git-branch <BRANCH>', 'branch to track; default main')
-    .option('--git-path <PATH>', 'directory or file in the repository')
+    .option('--git-path <PATH>', 'path to the cluster file or directory within the repository')
     .option('--git-poll <DURATION>', 'polling interval for new commits; default 30s')
     .option('--git-webhook [PORT]', 'listen for webhooks; default port 7703', parsePortOption)
     .option('--no-git-webhook', 'disable the webhook listener')
@@ -104,7 +107,7 @@ const addInstallOptions = (install: Command): Command =>
     )
     .option(
       '--allow-sources <PATTERNS>',
-      'volumes that cluster files from Git or the watched directory may restore from',
+      'volumes allowed as restore sources in cluster files from Git or the watched directory',
     )
     .option(
       '--allow-secrets <PATTERNS>',

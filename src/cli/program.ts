@@ -120,7 +120,7 @@ function inspectionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comm
       .argument('<CLUSTER>', 'name of the cluster')
       .requiredOption(
         '--lose <NAMES>',
-        'nodes or servers, separated by commas; can be repeated',
+        'comma-separated nodes or servers to treat as failed; can be repeated',
         collectNameList,
       )
       .addOption(outputFormatOption('json', 'yaml'))
@@ -131,14 +131,17 @@ function inspectionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comm
       .argument('<CLUSTER>', 'name of the cluster')
       .addOption(sessionRoleOption())
       .option('--with-password', "include the role's password")
-      .option('--as <ROLE>', 'connect as this role from the cluster file; default: the owner')
+      .option(
+        '--as <ROLE>',
+        'role to connect as, declared in the cluster file; default: the database owner',
+      )
       .option('--database <NAME>', 'database to connect to')
       .addOption(
         new Option('--format <FORM>', 'format of the connection settings; default: uri').choices(
           Object.keys(CONNECTION_FORMATS),
         ),
       )
-      .option('--secret <NAME>', 'store the URI in a Docker secret, for services in the Swarm')
+      .option('--secret <NAME>', 'store the URI in a Docker secret for use by Swarm services')
       .option('--ca', 'print the CA certificate for sslmode=verify-full')
       .option('--direct', 'connect directly to the servers, bypassing the endpoint')
       .action(async (cluster: string, options: ConnectOptions) => {
@@ -173,7 +176,7 @@ function reportingCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comma
     backupsCommand(ports, setExitCode),
     createCommandWithHelp('logs')
       .argument('<CLUSTER>', 'name of the cluster')
-      .argument('[SERVER]', 'show only the log of this server')
+      .argument('[SERVER]', 'show logs for this server only')
       .option('-f, --follow', 'print new log lines until interrupted')
       .option('--tail <N>', 'number of recent lines to show per server', parseCountOption, 100)
       .action(async (cluster: string, server: string | undefined, options: LogsOptions) => {
@@ -207,7 +210,7 @@ function actionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Command[
       .addOption(
         new Option(
           '--superuser',
-          'connect as a superuser, even if all regular connections are in use',
+          'connect as a superuser, even if all regular connection slots are in use',
         ).conflicts('preview'),
       )
       .action(async (cluster: string, args: string[], options: PsqlOptions) => {
@@ -229,7 +232,12 @@ function actionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Command[
       )
       .option('--primary-is-dead', 'confirm that the old primary is no longer running')
       .option('--yes', 'do not ask for confirmation')
-      .option('--wait <SECONDS>', 'withdraw the request after this timeout', parseSecondsOption, 60)
+      .option(
+        '--wait <SECONDS>',
+        'how long to wait before cancelling the promotion request',
+        parseSecondsOption,
+        60,
+      )
       .action(async (cluster: string, server: string, options: PromoteOptions) => {
         setExitCode(await lazyCommands.promote().run(ports, cluster, server, options));
       }),

@@ -62,7 +62,7 @@ function staleFileWarnings(
   if (saved === undefined || saved.getTime() + CLOCK_SKEW_TOLERANCE_MS >= Date.parse(appliedAt)) {
     return [];
   }
-  const text = `${file} is older than the current spec, which came from ${describeSpecSource(source)} at ${appliedAt}, and may revert that change. Update your copy of the file, or use --if-generation to specify the generation to replace`;
+  const text = `${file} is older than the current spec, which came from ${describeSpecSource(source)} at ${appliedAt}. Applying the file may revert that change. Update your copy of the file, or use --if-generation to specify the generation to replace`;
   return [{ isFinal: false, text }];
 }
 

@@ -39,7 +39,11 @@ export function archiveCommands(ports: CliPorts, setExitCode: (code: ExitCode) =
       )
       .option('--incremental', "back up only the changes since the server's last backup")
       .option('--plain', 'store an uncompressed copy of the data directory')
-      .option('--max-rate <SIZE>', 'maximum read rate per second, such as 50MB', parseSizeOption)
+      .option(
+        '--max-rate <SIZE>',
+        'maximum amount of data to read per second, such as 50MB',
+        parseSizeOption,
+      )
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
       .option('--cancel', 'cancel the running backup')
       .action(async (cluster: string, options: BackupOptions) => {

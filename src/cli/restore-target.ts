@@ -18,7 +18,7 @@ export const addRecoveryTargetOptions = (command: Command): Command =>
     .option('--latest', 'replay all available WAL')
     .option('--exclusive', 'stop just before the recovery target')
     .option('--timeline <ID>', 'recover along this timeline instead of the latest')
-    .option('--backup <ID>', 'start from this backup');
+    .option('--backup <ID>', 'backup to restore from');
 
 /**
  * Parses the recovery target, or throws an error that lists all problems.

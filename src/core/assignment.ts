@@ -264,7 +264,7 @@ function taskFor(view: ClusterView, server: ServerView): Task {
   if (view.situation.record.deletion !== null) return wait('the cluster is being deleted');
   if (state.systemIdentifier === null) return bootstrapTask(view, server);
   if (state.fenced.includes(server.name)) {
-    return { kind: 'stop', because: 'the server is fenced by `pgswarm fence`' };
+    return { kind: 'stop', because: 'the server was fenced with `pgswarm fence`' };
   }
   const obstacle = volumeObstacle(server, view);
   if (obstacle !== null) return wait(obstacle);

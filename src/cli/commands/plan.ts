@@ -79,7 +79,7 @@ const deletionInProgressError = (cluster: string): Error =>
 function describeUnreachableOperator({ situation }: LoadedCluster, silence: string): string {
   const consequence =
     situation.state === null
-      ? 'The plan can only be executed once an operator is running.'
+      ? 'The plan cannot be executed until an operator is running.'
       : 'The plan may be incomplete because the state of the servers is unknown.';
   return `${silence}\n${consequence}`;
 }
@@ -112,7 +112,7 @@ function printPlan(ports: CliPorts, proposal: SpecProposal, plan: Forecast): voi
   if (plan.lines.length === 0 && isSteady(plan)) {
     const hasChanged = proposal.changes.length > 0;
     output.print(
-      hasChanged ? 'The change takes effect as soon as it is applied.' : 'Nothing to do.',
+      hasChanged ? 'The change will take effect as soon as it is applied.' : 'Nothing to do.',
     );
   }
   if (!isSteady(plan)) showWaiting(ports, plan);
@@ -127,7 +127,7 @@ function showWaiting(ports: CliPorts, { lines, end }: Forecast): void {
   print(
     lines.length === 0
       ? 'The operator cannot proceed yet:'
-      : '\nAfter these steps, the operator will wait:',
+      : '\nAfter these steps, the operator will have to wait because:',
   );
   for (const { rule, because } of end.findings) {
     print(wrapText(because, 2) + formatRuleSuffix(ports, rule));

@@ -95,7 +95,7 @@ function assertCanPromote(
     );
   }
   if (change !== null && change.phase !== 'electing') {
-    const sentence = `A ${change.kind} from ${change.from} to ${change.to ?? 'another server'} is already in progress in ${cluster}. Retry when it has finished.`;
+    const sentence = `Cluster ${cluster} already has a ${change.kind} in progress from ${change.from} to ${change.to ?? 'another server'}. Retry when it has finished.`;
     throw commandError('ChangeUnderWay', sentence);
   }
   if (fenced.includes(server)) {
@@ -146,7 +146,7 @@ function splitBrainWarning({ primary, state, spec }: ClusterView): readonly stri
   }
   return [
     `You are confirming that PostgreSQL on ${name} is down and will not restart. The operator will not verify this or wait for the lease to expire.`,
-    `If ${name} is still running behind a network partition, the result is split-brain: both primaries will accept writes, and the writes to ${name} will be lost.`,
+    `If ${name} is still running behind a network partition, this will cause split-brain: both primaries will accept writes, and the writes to ${name} will be lost.`,
   ];
 }
 
@@ -289,7 +289,9 @@ function printResult({ output }: CliPorts, { view }: LoadedCluster, server: stri
       : '';
   output.print(`${server} is now the primary of ${cluster}${facts}.`);
   if (spec.primary === server) {
-    output.print('The cluster file already declares this primary and needs no update.');
+    output.print(
+      'The cluster file already declares this primary, so you do not need to update it.',
+    );
     return;
   }
   output.print(`To make the change permanent, update the cluster file: primary: ${server}`);

@@ -29,7 +29,7 @@ export async function run(
   const { spec } = (await readSpec(store, cluster)).value;
   requireServer(spec, server);
   if (spec.sharedStorage !== undefined) {
-    const text = `Cannot reclone ${server}: all servers of ${cluster} use the same data directory on shared storage.`;
+    const text = `Cannot reclone ${server}: all servers in ${cluster} use the same data directory on shared storage.`;
     throw commandError('SharedStorage', text);
   }
   if (options.cancel === true) return await cancel(ports, cluster, server);
@@ -62,7 +62,7 @@ export async function run(
 function emptyVolumeRequest(server: string): UserRequest {
   return {
     verb: 'reclone',
-    message: `a user confirmed that the data of ${server} is lost and allowed a reclone`,
+    message: `a user confirmed that the data on ${server} is lost and approved a reclone`,
     grant: (state) => {
       assertCanReclone(state, server);
       assertVolumeRecorded(state, server);
@@ -92,7 +92,7 @@ async function cancel(ports: CliPorts, cluster: string, server: string): Promise
   ports.output.print(
     before === after
       ? `No reclone of ${server} is pending.`
-      : `Reclone cancelled. ${server} keeps its data unless the new copy has already replaced it.`,
+      : `Reclone cancelled. ${server} will keep its existing data unless the new copy has already replaced it.`,
   );
   return EXIT_SUCCESS;
 }
@@ -129,7 +129,7 @@ function assertVolumeRecorded(state: ClusterState | null, server: string): void 
   if (state?.volumes[server] === undefined) {
     throw commandError(
       'NothingKnown',
-      `No data volume is recorded for ${server}, so it will be cloned automatically.`,
+      `${server} does not need a reclone. It has no registered data volume yet and will be cloned automatically.`,
     );
   }
 }

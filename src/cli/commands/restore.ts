@@ -50,7 +50,7 @@ async function startRestore(
     throw commandError('SharedStorage', text);
   }
   if (yes !== true) {
-    const warning = `PostgreSQL will be stopped on all servers of ${cluster}. The current data will be kept, and applications cannot write, until you accept or undo the restore.`;
+    const warning = `PostgreSQL will be stopped on all servers in ${cluster}. Applications will be unable to write until you accept or undo the restore. The current data will be kept in the meantime.`;
     await confirm(ports, { warning, word: cluster });
   }
   const by = ports.user;

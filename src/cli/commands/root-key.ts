@@ -44,12 +44,12 @@ async function describeRotation(ports: CliPorts): Promise<string> {
   const { spec } = await requireOperatorService(ports);
   if (findNextRootKeySecret(spec) === undefined) {
     return findRootKeySecret(spec)?.SecretName === NEXT_ROOT_KEY_SECRET
-      ? 'The root key has been rotated. The operators will restart once more.'
+      ? 'The root key has been rotated. The operators will restart one more time to complete the rotation.'
       : 'No root key rotation is in progress. Start one with: pgswarm root-key --rotate';
   }
   const pending = await listPendingClusters(ports);
   return pending.length === 0
-    ? `Both root keys are valid, and all clusters use the new key. After updating the passwords of all clients, run: ${FINISH}`
+    ? `Both root keys are valid, and all clusters use the new key. After updating all clients with the new passwords, run: ${FINISH}`
     : `Both root keys are valid. These clusters do not use the new key yet:\n${pending.map(formatPendingCluster).join('\n')}`;
 }
 

@@ -42,7 +42,9 @@ export async function run(
 ): Promise<ExitCode> {
   const { keyFile, file, download, to } = options;
   if (keyFile === undefined || (file === undefined) === (options.directory === undefined)) {
-    output.note('To list an off-site store, specify --key-file and either --file or --directory.');
+    output.note(
+      'To list the backups in an off-site store, specify --key-file and either --file or --directory.',
+    );
     return EXIT_USAGE;
   }
   if ((download === undefined) !== (to === undefined)) {
@@ -91,14 +93,14 @@ function readBucketSettings(file: string, output: CliOutput): S3Location {
     printFindings(output, checked);
     throw commandError(
       'SpecInvalid',
-      `Could not list the store: ${file} is not a valid cluster file.`,
+      `Could not list the off-site backups: ${file} is not a valid cluster file.`,
     );
   }
   const bucket = checked.spec.archive.remote?.s3;
   if (bucket !== undefined) return bucket;
   throw commandError(
     'RemoteMissing',
-    `Could not list the store: ${file} has no archive.remote.s3. For a volume, mount it and use --directory instead of --file.`,
+    `Could not list the off-site backups: ${file} does not set archive.remote.s3. If the backups are on a volume, mount it and use --directory instead of --file.`,
   );
 }
 
@@ -126,13 +128,13 @@ function formatDatabaseListing(database: DatabaseListing, overallProblem: string
   const hidden = unreadable.length - UNREADABLE_SHOWN;
   const notes = [
     reaches === null
-      ? 'No backup can be recovered to the latest timeline.'
-      : `A restore from backup ${reaches.backup} reaches ${reaches.lsn} on timeline ${reaches.timeline}.`,
+      ? 'None of the backups can be used to recover to the latest timeline.'
+      : `Backup ${reaches.backup} can be recovered up to LSN ${reaches.lsn} on timeline ${reaches.timeline}.`,
     ...(reaches === null || problem === null || problem === overallProblem
       ? []
       : [`Problem: ${problem}`]),
     ...unreadable.slice(0, UNREADABLE_SHOWN).map((each) => `Unreadable: ${each.problem}`),
-    ...(hidden > 0 ? [`${hidden} more items are unreadable; -o json lists them all.`] : []),
+    ...(hidden > 0 ? [`${hidden} more items are unreadable. Use -o json to list them all.`] : []),
   ];
   return [
     `Database ${systemIdentifier}`,

@@ -30,7 +30,7 @@ export async function run(
   const { output } = ports;
   const { view } = await loadCluster(ports, cluster);
   if (view.spec.image !== null) {
-    const sentence = `The cluster file of ${cluster} pins the server image to ${view.spec.image}. To upgrade, change spec.image and apply the file.`;
+    const sentence = `The cluster file for ${cluster} pins the server image to ${view.spec.image}. To upgrade, change spec.image and apply the file.`;
     throw commandError('ImageDeclared', sentence);
   }
   const operatorImage = await ports.connect().operatorImage();
@@ -47,7 +47,7 @@ export async function run(
     isSameImage(before, image) &&
     !view.servers.some((each) => hasServiceDrifted(each, view))
   ) {
-    output.print(`The servers of ${cluster} are already running ${image}.`);
+    output.print(`The servers in ${cluster} are already running ${image}.`);
     return EXIT_SUCCESS;
   }
   await assertImagePostgresVersion(ports, image, view.spec);
@@ -70,7 +70,7 @@ export async function run(
   output.print(
     needsManualRestart(reached.view)
       ? `The standbys are running ${image}. The primary requires a manual restart (update.primary: supervised). Promote a standby, or run: pgswarm restart ${cluster} ${primary ?? ''}`
-      : `The servers of ${cluster} are running ${image}.`,
+      : `The servers in ${cluster} are running ${image}.`,
   );
   return EXIT_SUCCESS;
 }
@@ -91,7 +91,7 @@ async function waitUntilDone(
     return await waitForCluster(ports, {
       cluster,
       seconds,
-      missed: `all servers of ${cluster} to run ${image}`,
+      missed: `all servers in ${cluster} to run ${image}`,
       isReached: (loaded) => isDone(loaded, image),
       refused: ({ status }) =>
         afterGracePeriod(findBlockingCondition(status), status.decision.because),

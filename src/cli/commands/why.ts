@@ -105,7 +105,7 @@ function leaseLines({ view, status: { lease, cluster } }: LoadedCluster): readon
     const hasExpired = lease.leftMs === null || lease.leftMs === 0;
     return hasExpired
       ? []
-      : [`No standby can be promoted until the lease of ${primary} expires in ${left}.`];
+      : [`No standby can be promoted until the lease held by ${primary} expires in ${left}.`];
   }
   const { peers, ttlMs, leftMs, maySkip = 0 } = lease;
   const needed = peers.length - maySkip;
@@ -134,7 +134,12 @@ function decisionLines(
   );
   return [
     `${paint('strong', title)} ${paint('dim', `(${rule})`)}:`,
-    wrapText(isSteady && failures.length > 0 ? 'no automatic action applies' : because, 2),
+    wrapText(
+      isSteady && failures.length > 0
+        ? 'the operator has no automatic fix for the current problems'
+        : because,
+      2,
+    ),
     ...steps.map((step) => wrapText(`→ ${describeStep(step)}`, 4)),
     ...findings
       .filter((finding) => finding.rule !== rule)

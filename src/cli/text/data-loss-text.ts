@@ -32,10 +32,10 @@ function formatLoss(loss: DataLoss, now: Date): string {
   const when = `${lossHeading(loss)} in term ${term}, ${formatAge(at, now)} ago`;
   if (measured !== null) return `${when}: ${formatMeasuredLoss(server, measured)}`;
   if (loss.isGivenUp === true) {
-    return `${when}: any changes after the recovery target (amount unknown)`;
+    return `${when}: all changes made after the recovery target (amount unknown)`;
   }
   const size = estimatedBytes === null ? '' : `at least ${formatByteCount(estimatedBytes)}, `;
-  return `${when}: ${size}not yet measured on ${server}`;
+  return `${when}: ${size}exact amount not yet measured on ${server}`;
 }
 
 function lossHeading({ measured, isGivenUp, isUnacknowledged }: DataLoss): string {

@@ -27,7 +27,7 @@ export function formatExpectations(expected: ClusterEstimates, paint: TextStyler
       ...(caveat === null ? [] : [`failover: ${caveat}`]),
       `data loss on failover: ${lost}`,
       `WAL on each data volume: ${wal.because}`,
-      `usage of each archive volume: ${archive.because}`,
+      `disk usage per archive volume: ${archive.because}`,
     ].map((line) => `  ${wrapText(line, 4).trimStart()}`),
   ].join('\n');
 }

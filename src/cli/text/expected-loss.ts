@@ -23,11 +23,11 @@ export function describeExpectedLoss(view: ClusterView, target: ServerView): rea
   return [
     `${target.name} has received WAL up to ${received}.`,
     known === null
-      ? `The last LSN of ${primary} is unknown, so any amount of data may be lost.`
-      : `The last known LSN of ${primary} is ${known}, which is ${describeLsnGap(known, received)} of ${target.name}.`,
+      ? `The last LSN written by ${primary} is unknown, so the amount of data loss cannot be estimated.`
+      : `The last known LSN on ${primary} is ${known}, which is ${describeLsnGap(known, received)} of ${target.name}.`,
     `${describeLastReport(view, primary)} It may have accepted further writes.`,
     ...describeSyncGuarantee(view, target.name),
-    `Transactions that ${target.name} has not received will be lost. If ${primary} rejoins, any WAL it still has for them will be saved and listed by pgswarm status.`,
+    `Transactions that ${target.name} has not received will be lost. If ${primary} rejoins and still has the WAL for these transactions, that WAL will be saved and shown in pgswarm status.`,
   ];
 }
 
@@ -52,6 +52,6 @@ function describeSyncGuarantee({ state }: ClusterView, server: string): readonly
   return hasAll
     ? [`${server} has every acknowledged commit.`]
     : [
-        `Commits were acknowledged once they reached ${set.number} of ${set.names.join(', ')}, so some may be missing on ${server}.`,
+        `Each commit required confirmation from ${set.number} of the synchronous standbys (${set.names.join(', ')}), so some acknowledged commits may be missing on ${server}.`,
       ];
 }

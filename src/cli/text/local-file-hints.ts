@@ -17,7 +17,7 @@ export function loadFileHint(cluster: string, file: string, database: string): s
     if (file.endsWith('.sql.gz')) return `gzip -dc ${shellQuote(file)} | ${psql}`;
     return `pg_restore --no-owner --no-acl -f - ${shellQuote(file)} | ${psql}`;
   };
-  return `pgswarm load takes the id of a backup, not a file. To restore a local file into an existing database, run:\n  ${command()}`;
+  return `pgswarm load takes a backup ID, not a file. To restore a local file into an existing database, run:\n  ${command()}`;
 }
 
 /**

@@ -80,7 +80,7 @@ function remarks(status: Status, now: Date): readonly string[] {
     ...subscriptionsText(status),
     ...(status.unsafeSlots ?? []).map(
       ({ name, missingOn }) =>
-        `slot ${name}: not safe for failover, not synchronized to ${missingOn.join(', ')}`,
+        `slot ${name}: not safe for failover because it is not synchronized to ${missingOn.join(', ')}`,
     ),
     ...(status.backupUnderWay === null ? [] : [status.backupUnderWay]),
     ...(rehearsalUnderWay === null ? [] : [rehearsalUnderWay]),
@@ -150,7 +150,7 @@ const swarmLeadText = ({ swarmLead: node }: Status): readonly string[] =>
   node === undefined
     ? []
     : [
-        `failover: takes up to 20s longer if ${node} fails, because it is also the Swarm leader; avoid this with: pgswarm install --move-swarm-lead`,
+        `failover: takes up to 20s longer if ${node} fails, because that node is also the Swarm leader. To avoid this, run: pgswarm install --move-swarm-lead`,
       ];
 
 /** Shows the best recovery window among the servers' archives. */
@@ -193,7 +193,7 @@ function archivesText({ servers }: Status): readonly string[] {
     ...(lagging.length === 0
       ? known.map(({ name }) => `${name} is ${current}`)
       : lagging.map(({ name, behindMs }) => `${name} is ${seconds(behindMs)} behind`)),
-    ...unknown.map(({ name }) => `the lag of ${name} is unknown`),
+    ...unknown.map(({ name }) => `the lag on ${name} is unknown`),
   ];
   return [`archives: ${phrases.join(', ')}`];
 }

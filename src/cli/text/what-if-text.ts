@@ -41,7 +41,7 @@ export function formatSimulation(
   const { paint } = ports.output;
   const [tone, title] = TITLES[outcome.outcome];
   return [
-    wrapText(`If ${lostText(view, outcome)} were lost now:`, 0),
+    wrapText(`If ${lostText(view, outcome)} failed now:`, 0),
     '',
     paint(tone, title(outcome)),
     wrapText(outcome.because, 2),
@@ -58,7 +58,8 @@ function lostText({ spec, swarm, state }: ClusterView, { lost }: FailurePredicti
     const role = name === state.primary ? ', the primary' : '';
     return `server ${name}${role}`;
   });
-  const of = servers.length === 0 ? `no server of ${spec.cluster}` : servers.join(' and ');
+  const of =
+    servers.length === 0 ? `hosting no servers in cluster ${spec.cluster}` : servers.join(' and ');
   if (nodes.length === 0) return of;
   return `${nodes.map(({ hostname }) => `node ${hostname}`).join(' and ')} (${of})`;
 }
@@ -100,15 +101,15 @@ function facts(
     ...(gone ? [`Swarm: ${describeManagerQuorum(managers)}`] : []),
     ...(isSwarmLeaderLost
       ? [
-          'also affected: the Swarm leader; the cluster state cannot change until a new leader is elected',
+          'also affected: the Swarm leader (the cluster state cannot change until a new leader is elected)',
         ]
       : []),
     ...(isLeadingOperatorLost
-      ? ['also affected: the leading operator; another operator takes over within 7 s']
+      ? ['also affected: the leading operator (another operator would take over within 7 s)']
       : []),
     ...neighbours.map(({ cluster, server, isPrimary }) => {
       const role = isPrimary ? ' (primary)' : '';
-      return `also affected: ${server}${role} of cluster ${cluster}; see pgswarm simulate ${cluster}`;
+      return `also affected: ${server}${role} in cluster ${cluster}; see pgswarm simulate ${cluster}`;
     }),
   ];
 }

@@ -134,7 +134,7 @@ function brokenChainReason(backup: BaseBackup, backups: readonly BaseBackup[]): 
   if (isWhole) return null;
   const last = chain.at(-1) ?? backup;
   const builds = last === backup ? '' : `backup ${backup.id} depends on ${last.id}, and `;
-  return `${builds}the parent ${last.parent ?? ''} of incremental backup ${last.id} is missing`;
+  return `${builds}incremental backup ${last.id} requires parent backup ${last.parent ?? ''}, which is missing`;
 }
 
 /**

@@ -168,7 +168,7 @@ const hasUnknownPosition = ({ target }: RestoreRequest): boolean =>
 
 function noBackupReason({ target, backup: id }: RestoreRequest, window: RecoveryWindow): string {
   const newest = window.backups.at(-1);
-  if (newest === undefined) return 'the archive contains no backup';
+  if (newest === undefined) return 'the archive contains no backups';
   const named = window.backups.find(({ backup }) => backup.id === id);
   if (id !== null && named === undefined) return `backup ${id} does not exist in the archive`;
   if (named?.kind === 'unusable') return `could not use backup ${id ?? ''}: ${named.because}`;
@@ -179,7 +179,7 @@ function noBackupReason({ target, backup: id }: RestoreRequest, window: Recovery
     return `the recovery target (${describeTarget(target)}) is before the end of the oldest usable backup`;
   }
   const because = newest.kind === 'unusable' ? newest.because : '';
-  return `no backup can be recovered to timeline ${window.timeline}; the newest is unusable because ${because}`;
+  return `no backup can be used to recover to timeline ${window.timeline}. The newest backup is unusable because ${because}`;
 }
 
 type Verdict =
@@ -268,7 +268,7 @@ export function describeRecoveryWindow(
   { segmentBytes }: ArchiveContents,
 ): string {
   if (earliest === null || latestLsn === null) {
-    return `No point on timeline ${timeline} is recoverable`;
+    return `Point-in-time recovery is not possible on timeline ${timeline}`;
   }
   const moment = (atMs: number): string => new Date(atMs).toISOString();
   const holes = gaps.map(

@@ -110,13 +110,14 @@ function describeGaps({ gaps, hole }: RecoveryWindow, segmentBytes: number): str
     `missing: ${describeSegmentRange(range, segmentBytes)}`;
   const descriptions = gaps.map(
     ({ fromLsn, toLsn, hole: range }) =>
-      `points between ${fromLsn} and ${toLsn} are not recoverable (${missing(range)})`,
+      `cannot recover to a point between ${fromLsn} and ${toLsn} (${missing(range)})`,
   );
-  if (hole !== null) descriptions.push(`later points are not recoverable (${missing(hole)})`);
+  if (hole !== null)
+    descriptions.push(`cannot recover beyond a gap in the archived WAL (${missing(hole)})`);
   if (descriptions.length === 0) return null;
   const recent = descriptions.slice(-GAPS_DESCRIBED_MAX).join('; ');
   return descriptions.length > GAPS_DESCRIBED_MAX
-    ? `${descriptions.length} gaps, most recently: ${recent}`
+    ? `the archived WAL has ${descriptions.length} gaps. Most recent gaps: ${recent}`
     : recent;
 }
 

@@ -72,4 +72,4 @@ export const describeScheduleFailure = ({
   at,
   problem,
 }: ScheduleFailure): string =>
-  `the last backup of schedule ${schedule} (${id} on ${server}) failed at ${at}: ${problem}`;
+  `the last backup for schedule ${schedule} (${id} on ${server}) failed at ${at}: ${problem}`;

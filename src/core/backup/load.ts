@@ -100,16 +100,16 @@ export function describeReplicationConflict(
       .map((name) => `DROP SUBSCRIPTION ${quoteSqlIdentifier(name)}`)
       .join('; ');
     sentences.push(
-      `Remove declared subscriptions from spec.subscriptions and apply the file; drop any others in that database (${drop}).`,
+      `If a subscription is declared in spec.subscriptions, remove it and reapply the cluster file. Otherwise, drop it manually in that database (${drop}).`,
     );
   }
   if (slots.length > 0) {
     const drop = slots.map((name) => `pg_drop_replication_slot('${name}')`).join(', ');
     sentences.push(
-      `Remove the subscription that reads each slot, or stop its consumer and drop the slot (SELECT ${drop}).`,
+      `For each replication slot, either remove the subscription that uses it, or stop its consumer and drop the slot (SELECT ${drop}).`,
     );
   }
-  return `${sentences.join(' ')} Then repeat the load, truncate the subscribed tables on the subscriber, and subscribe again.`;
+  return `${sentences.join(' ')} Then retry the load, truncate the subscribed tables on the subscriber, and recreate the subscriptions.`;
 }
 
 /**

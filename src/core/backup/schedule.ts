@@ -32,7 +32,7 @@ export function validateCronExpression(schedule: string): string | null {
   }
   try {
     return nextOccurrence({ schedule, timeZone: 'UTC' }, FROM) === null
-      ? 'the expression never matches a date'
+      ? 'the cron expression does not match any date'
       : null;
   } catch (error) {
     return (error as Error).message.replace(/^Cron\w+: /, '');

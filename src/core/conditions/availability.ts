@@ -24,7 +24,7 @@ export const checkReady: ConditionCheck = (view, context) => {
   if (primary?.asPrimary == null) {
     return failedVerdict('PrimaryUnknown', NO_PRIMARY_VERDICT.message);
   }
-  return writeObstacle(primary, context) ?? passedVerdict('the primary accepts writes');
+  return writeObstacle(primary, context) ?? passedVerdict('the primary is accepting writes');
 };
 
 /** Explains why a running primary cannot commit, or returns null if it can. */
@@ -40,7 +40,7 @@ function writeObstacle({ name, report }: ServerView, { objection }: CheckContext
   }
   const worker = report?.workers?.find((each) => each.name === DATA_SPACE_MEASUREMENT.worker);
   return worker?.failure?.reason === WORKER_STALLED
-    ? failedVerdict('WritesBlocked', `the data volume of ${name} is not responding`)
+    ? failedVerdict('WritesBlocked', `the data volume on ${name} is not responding`)
     : null;
 }
 
@@ -57,7 +57,7 @@ export const checkServersReady: ConditionCheck = (view) => {
   return passedVerdict(
     usesSharedStorage(view)
       ? 'every standby is ready to take over'
-      : 'every standby is replicating as declared',
+      : 'all standbys are replicating as configured',
   );
 };
 
@@ -73,7 +73,7 @@ export const checkSynchronous: ConditionCheck = ({ spec, state, primary }) => {
   return streaming.length < spec.replication.synchronous.number
     ? unknownVerdict(
         'EvidenceMissing',
-        `${primary.name} has not confirmed its synchronous standbys`,
+        `${primary.name} has not confirmed that enough synchronous standbys are streaming`,
       )
     : passedVerdict(`every acknowledged commit is replicated to ${describeSyncSet(guaranteed)}`);
 };

@@ -77,7 +77,7 @@ export const checkUpToDate: ConditionCheck = (view) => {
   if (drift !== undefined) {
     return failedVerdict(
       'UpdatePending',
-      `the service of ${drift.server.name} needs an update: ${drift.paths.join(', ')}`,
+      `the service for ${drift.server.name} needs an update: ${drift.paths.join(', ')}`,
     );
   }
   const problem = checkRunningServers(view, ({ settings }, server) => {
@@ -92,7 +92,7 @@ export const checkUpToDate: ConditionCheck = (view) => {
       ? null
       : unknownVerdict(
           'EvidenceMissing',
-          `${server.name} has not confirmed generation ${view.generation}`,
+          `${server.name} has not confirmed that it applied generation ${view.generation} of the spec`,
         );
   });
   if (problem !== null) return problem;

@@ -53,7 +53,7 @@ export const SWARM_UNKNOWN_VERDICT = unknownVerdict(
 );
 export const NO_PRIMARY_VERDICT = unknownVerdict(
   SERVER_UNAVAILABLE,
-  'no running primary is reporting',
+  'there is no status report from a running primary',
 );
 
 /**

@@ -15,7 +15,7 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
     fallback: 'primary is not accepting writes',
     reasons: {
       AwaitingServers: 'waiting for the servers to start',
-      ChangeUnknown: 'role change requires a newer operator',
+      ChangeUnknown: 'change of primary requires a newer operator',
       DatabaseMissing: 'database has not been created yet',
       Deleting: 'cluster is being deleted',
       Electing: 'failover is in progress',
