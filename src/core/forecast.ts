@@ -33,7 +33,7 @@ const ROUNDS_MAX = 200;
  * switchover with a measured downtime.
  */
 const SWITCHOVER_GAP = 'about 0.4 s (measured: 0.3 to 1.8 s; no transaction is lost)';
-const IN_PLACE_GAP = 'as long as PostgreSQL takes to restart';
+const IN_PLACE_GAP = 'the duration of a PostgreSQL restart';
 const RESTART_GAP = "about 10 s (Swarm replaces the primary's container)";
 
 export function forecast(situation: ClusterSnapshot): Forecast {
@@ -62,7 +62,7 @@ export function forecast(situation: ClusterSnapshot): Forecast {
     }
   }
   throw new Error(
-    `could not compute a plan because the steps do not converge; last step: ${lines.at(-1)?.text ?? 'none'}`,
+    `could not compute a plan: the simulation did not reach a stable state (last step: ${lines.at(-1)?.text ?? 'none'})`,
   );
 }
 

@@ -48,7 +48,9 @@ export const checkBackupRecent: ConditionCheck = (view) => {
     return notConfiguredVerdict(`no backup schedule is active${manual}`);
   }
   if (newest !== undefined) {
-    return passedVerdict(`the newest backup finished at ${newest}; no scheduled backup is overdue`);
+    return passedVerdict(
+      `the newest backup finished at ${newest}, and no scheduled backup is overdue`,
+    );
   }
   if (view.state.lastBackup === null) return AWAITING_BACKUP;
   return (
@@ -74,7 +76,7 @@ export const checkRecoveryWindow: ConditionCheck = (view) => {
 
 function checkUnrepairedGap({ server, archive }: Report): Verdict | null {
   if (archive?.missingFile === undefined) return null;
-  const message = `the archive of ${server} has a gap that could not be repaired: WAL file ${archive.missingFile} is missing or damaged`;
+  const message = `could not repair a gap in the archive on ${server}: WAL file ${archive.missingFile} is missing or damaged`;
   return failedVerdict('ArchiveIncomplete', message);
 }
 
@@ -102,7 +104,10 @@ function evaluateWindow({ primary, state }: ClusterView, window: RecoveryWindowR
   if (because !== null) return unknownVerdict('WalMissing', gap);
   const timeline = primary?.asPrimary?.timeline ?? state.timeline;
   return timeline !== null && window.timeline < timeline
-    ? unknownVerdict('WalMissing', `no archive reaches the current timeline ${timeline}`)
+    ? unknownVerdict(
+        'WalMissing',
+        `no archive contains WAL from the current timeline (${timeline})`,
+      )
     : passedVerdict('the cluster can be restored to any point since the oldest backup');
 }
 
@@ -110,7 +115,8 @@ function withoutBaseBackup({ spec, state }: ClusterView): Verdict {
   const schedules = spec.backup.schedules.filter(
     ({ suspend, method }) => !suspend && method !== 'dump',
   );
-  if (schedules.length === 0) return notConfiguredVerdict('no base backup exists or is scheduled');
+  if (schedules.length === 0)
+    return notConfiguredVerdict('no base backup exists, and none is scheduled');
   const hasRun = schedules.some(({ name }) => state.schedules[name]?.last != null);
   return hasRun && state.lastBackup !== null
     ? unknownVerdict(

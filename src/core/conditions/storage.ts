@@ -24,21 +24,21 @@ export const checkWalArchived: ConditionCheck = (view) =>
     return behindMs !== undefined && behindMs > ARCHIVE_LAG_MAX_MS
       ? failedVerdict(
           'ArchiveBehind',
-          `the archive of ${report.server} is ${formatRoundedDuration(behindMs)} behind`,
+          `WAL archiving on ${report.server} is ${formatRoundedDuration(behindMs)} behind`,
         )
       : requireFreshMeasurement(report, ARCHIVE_LAG_MEASUREMENT, behindMs);
-  }) ?? passedVerdict('every running server archives its WAL');
+  }) ?? passedVerdict('WAL archiving is working on all running servers');
 
 export const checkDataVolume: ConditionCheck = (view) =>
   checkServers(
     usesSharedStorage(view) && view.primary !== null ? [view.primary] : view.servers,
     (report) => requireFreshMeasurement(report, DATA_SPACE_MEASUREMENT, report.dataVolume),
-  ) ?? passedVerdict('every data volume has free disk space');
+  ) ?? passedVerdict('all data volumes have enough free space');
 
 export const checkArchiveVolume: ConditionCheck = (view) =>
   checkRunningServers(view, (report) =>
     requireFreshMeasurement(report, ARCHIVE_CONTENTS_MEASUREMENT, report.archive?.room),
-  ) ?? passedVerdict('every archive volume in use has free disk space');
+  ) ?? passedVerdict('all archive volumes in use have enough free space');
 
 /** A warm standby accepts no connections, so it can neither be checked nor return wrong results. */
 export const checkCollations: ConditionCheck = (view) =>

@@ -52,7 +52,7 @@ interface Definition {
 }
 
 const CREATING = failedVerdict('Creating', 'the cluster is being created');
-const NO_DATA = inactiveVerdict('NoDataYet', 'there is no data yet');
+const NO_DATA = inactiveVerdict('NoDataYet', 'the cluster has no data yet');
 
 const DEFINITIONS: Readonly<Record<ConditionType, Definition>> = {
   Ready: { check: checkReady, whileCreating: CREATING },

@@ -15,7 +15,10 @@ export function collectWarnings(view: ClusterView): readonly Warning[] {
   const doubt = checkRunningServers(view, backupListStaleness);
   if (doubt !== null) {
     return [
-      { reason: 'BackupsUnknown', message: `No backup is known to exist: ${doubt.message}.` },
+      {
+        reason: 'BackupsUnknown',
+        message: `Could not determine whether a backup exists: ${doubt.message}.`,
+      },
     ];
   }
   const isDamaged = view.servers.some(({ report }) => report !== null && report.backups.length > 0);

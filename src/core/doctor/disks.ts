@@ -31,7 +31,7 @@ export function checkLogLimits({
   const unlimited = asked.filter(({ log }) => log !== null && isUnlimited(log));
   if (unlimited.length > 0) {
     const names = unlimited.map(({ service, name }) => service ?? name).toSorted();
-    const what = `The logs of ${joinWithAnd(names)} on ${hostname} have no size limit.`;
+    const what = `No log size limit is set for ${joinWithAnd(names)} on ${hostname}.`;
     return [{ severity: 'warning', code: 'LogsEndless', what, why: WHY, remedy: REMEDY }];
   }
   if (asked.length > 0 || loggingDriver !== DEFAULT_LOG_DRIVER) return [];
@@ -56,7 +56,7 @@ export function checkDiskSpace({
       severity: space.stage === 'full' ? 'error' : 'warning',
       code: 'DiskFilling',
       what: `The disk that holds ${disk.folder} on ${engine.hostname} is filling up: ${describeSpace(space)}.`,
-      why: 'Volumes are stored on this disk by default. Writes are stopped before PostgreSQL runs out of space for WAL.',
+      why: 'Volumes are stored on this disk by default. pgswarm will block writes before PostgreSQL runs out of space for WAL.',
       remedy: "Free up disk space. Run `docker system df` to see Docker's disk usage.",
     },
   ];

@@ -37,7 +37,7 @@ export function checkSwarmMembership(engine: EngineDiagnostics): DoctorFinding |
       'SwarmLocked',
       `The Swarm is locked on ${hostname}.`,
       'With autolock enabled, a restarted manager cannot rejoin the Swarm until it is unlocked.',
-      'Run `docker swarm unlock`; `docker swarm unlock-key` on another manager shows the key.',
+      'Run `docker swarm unlock`. To get the key, run `docker swarm unlock-key` on another manager.',
     );
   }
   if (swarmState === 'pending' || swarmState === 'error') {
@@ -69,7 +69,7 @@ export function checkSwarmMembership(engine: EngineDiagnostics): DoctorFinding |
     return errorFinding(
       'SwarmWithoutLeader',
       `Could not read the Swarm state on ${hostname}: ${swarmError}`,
-      'Swarm requires a quorum of more than half of its managers. Without quorum, neither changes nor failovers are possible.',
+      'Swarm requires a majority of its managers to be available. Without quorum, pgswarm cannot apply changes or perform a failover.',
       'Start the managers that are down. If they are permanently lost, run `docker swarm init --force-new-cluster` on a surviving manager.',
     );
   }
@@ -123,7 +123,7 @@ export function checkSecurityOptions({ engine, operator }: SecurityCheckInputs):
         severity: 'error',
         code: 'Rootless',
         what: `Docker on ${hostname} is running in rootless mode.`,
-        why: 'Rootless Docker does not support overlay networks, which servers and operators need to communicate.',
+        why: 'Rootless Docker does not support overlay networks, which are required for communication between servers and operators.',
         remedy:
           'Switch to the system Docker daemon (`sudo systemctl enable --now docker`, then `docker context use default`) and use it to create or join the Swarm.',
       },
@@ -148,6 +148,6 @@ const selinuxFinding = (hostname: string): DoctorFinding => ({
   severity: 'note',
   code: 'SocketLabelled',
   what: `SELinux on ${hostname} may deny the operators access to the Docker socket.`,
-  why: `The operators need ${SOCKET}. A stack file cannot exempt them from SELinux because Swarm ignores \`security_opt\`.`,
-  remedy: 'If the operators log "permission denied", adjust the policy on each manager.',
+  why: `The operators need access to ${SOCKET}. A stack file cannot exempt them from SELinux because Swarm ignores \`security_opt\`.`,
+  remedy: 'If the operators log "permission denied", adjust the SELinux policy on each manager.',
 });

@@ -27,7 +27,7 @@ export function checkManagerCount(inputs: Nodes): DoctorFinding[] {
       {
         severity: 'warning',
         code: 'TwoManagers',
-        what: `The Swarm has two managers, ${joinWithAnd(managers)}, and loses quorum if either fails.`,
+        what: `The Swarm has two managers, ${joinWithAnd(managers)}, and will lose quorum if either fails.`,
         why: 'Quorum requires more than half of the managers, so two managers are less reliable than one. Failover is not possible without quorum.',
         remedy: `Add a third manager${promotionHint(inputs, 1)}, or demote one of the two: \`docker node demote ${managers[1] ?? 'NODE'}\`.`,
       },
@@ -37,7 +37,7 @@ export function checkManagerCount(inputs: Nodes): DoctorFinding[] {
     {
       severity: 'note',
       code: 'ManagersEven',
-      what: `The Swarm has ${number} managers but tolerates no more failures than with ${number - 1}.`,
+      what: `The Swarm has ${number} managers, which provides no more fault tolerance than ${number - 1}.`,
       why: 'Quorum requires more than half of the managers.',
       remedy: 'Demote one manager: `docker node demote NODE`.',
     },
@@ -48,7 +48,7 @@ const singleManagerFinding = (inputs: Nodes, managers: readonly string[]): Docto
   severity: 'warning',
   code: 'OneManager',
   what: `The Swarm has one manager, ${joinWithAnd(managers)}.`,
-  why: 'If the only manager fails, neither changes nor failovers are possible.',
+  why: 'If the only manager fails, pgswarm cannot apply changes or perform a failover.',
   remedy: `To tolerate a manager failure, add two more managers${promotionHint(inputs, 2)}.`,
 });
 
@@ -68,7 +68,7 @@ export function checkManagerReachability(inputs: Nodes): DoctorFinding[] {
   const spare = managers.length - unreachable.length - quorumSize(managers.length);
   const left =
     spare > 0
-      ? `the Swarm can tolerate the loss of ${spare} more`
+      ? `the Swarm can tolerate ${spare} more manager ${singularOrPlural(spare, 'failure', 'failures')}`
       : 'the Swarm will lose quorum if another manager fails';
   const [first] = namesOf(unreachable);
   return [
@@ -101,7 +101,8 @@ export function checkSwarmLeaderPlacement({
       code: 'PrimaryBesideSwarmLead',
       what: `${lead.hostname} is the Swarm leader and also hosts the primary of ${joinWithAnd(colocatedPrimaries.map(({ cluster }) => cluster))}.`,
       why: 'If this node fails, failover must wait for a Swarm leader election, which takes 10 to 20 s.',
-      remedy: 'Run `pgswarm install --move-swarm-lead` to move the Swarm leader elsewhere.',
+      remedy:
+        'Run `pgswarm install --move-swarm-lead` to transfer Swarm leadership to another manager.',
     },
   ];
 }
@@ -158,6 +159,6 @@ function consequence(
       ? `Operators can still run on ${joinWithAnd(namesOf(activeManagers))}.`
       : `If ${only.hostname} fails, no operator will be available to perform a failover.`;
   return idle.some(({ id }) => id === nodeId)
-    ? `${rest} Commands that need an operator will fail when connected to ${hostname}.`
+    ? `${rest} Commands that need an operator will fail if the CLI connects to ${hostname}.`
     : rest;
 }

@@ -35,7 +35,7 @@ export function checkNetworkMtu({
       code: 'LinkNarrow',
       what: `Interface ${link.name} on ${engine.hostname} has an MTU of ${link.mtu}, but Docker assumes ${MTU_ASSUMED} for ${joinWithAnd(misconfigured)}.`,
       why: 'Oversized packets are fragmented or dropped, so connections succeed but replication can hang.',
-      remedy: `Run \`pgswarm install --mtu ${link.mtu}\` for the operator network, and set \`network: { mtu: ${link.mtu} }\` in each cluster file. Existing networks must be recreated; \`install\` and \`apply\` print instructions.`,
+      remedy: `Run \`pgswarm install --mtu ${link.mtu}\` for the operator network, and set \`network: { mtu: ${link.mtu} }\` in each cluster file. Existing networks must be recreated. The \`install\` and \`apply\` commands will explain how.`,
     },
   ];
 }

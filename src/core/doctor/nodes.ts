@@ -36,8 +36,8 @@ export function checkDuplicateHostnames(inputs: Nodes): DoctorFinding[] {
     return {
       severity: 'note',
       code: 'NodesLeft',
-      what: `${hostname} has ${nodes.length} entries in the Swarm, of which ${ready.length === 0 ? 'none' : 'one'} is ready.`,
-      why: 'Stale entries usually remain after a machine leaves and rejoins the Swarm.',
+      what: `${hostname} appears ${nodes.length} times in the Swarm's node list, and ${ready.length === 0 ? 'none' : 'only one'} of the entries is ready.`,
+      why: 'Stale entries are usually caused by a machine leaving and rejoining the Swarm.',
       remedy: `Remove the stale entries: \`docker node rm ${staleIds.join(' ')}\`.`,
     };
   });
@@ -78,7 +78,7 @@ export function checkServerPlacement({
           {
             severity: 'error',
             code: 'ServerWithoutNode',
-            what: `Could not determine the node for server ${name} of ${cluster}.`,
+            what: `Could not determine the node for server ${name} in cluster ${cluster}.`,
             why: found.problem,
             remedy: null,
           },
@@ -87,7 +87,7 @@ export function checkServerPlacement({
       const node = nodes.find(({ id }) => id === found.nodeId);
       // Nodes that are down are reported by a separate check.
       if (node === undefined || !isReady(node) || node.availability === 'active') return [];
-      return [inactiveNodeFinding(`${name} of ${cluster}`, node)];
+      return [inactiveNodeFinding(`${name} in cluster ${cluster}`, node)];
     }),
   );
 }
@@ -154,8 +154,8 @@ const mixedVersions = (versions: string): DoctorFinding => ({
   severity: 'note',
   code: 'VersionsDiffer',
   what: `Docker versions differ: ${versions}.`,
-  why: 'Mixed Docker versions are intended only for the duration of an upgrade.',
-  remedy: 'Upgrade the older nodes one at a time.',
+  why: 'All nodes should run the same Docker version, except during an upgrade.',
+  remedy: 'Upgrade Docker on the outdated nodes, one node at a time.',
 });
 
 const mixedPlatforms = (platforms: string): DoctorFinding => ({

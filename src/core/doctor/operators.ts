@@ -58,7 +58,7 @@ const mixedImagesFinding = (images: readonly string[]): DoctorFinding => ({
   severity: 'warning',
   code: 'OperatorsDiffer',
   what: `The operators are running different images: ${images.join(', ')}.`,
-  why: 'An operator update is either in progress or has stalled.',
+  why: 'An operator update is in progress or has stalled.',
   remedy: `If this persists, check \`docker service ps ${OPERATOR_SERVICE}\` for the cause, then run \`pgswarm upgrade\`.`,
 });
 
@@ -81,7 +81,7 @@ function notDeployed({ services, clusters }: OperatorCheckInputs): DoctorFinding
     what: 'pgswarm is not installed in this Swarm.',
     why:
       names.length === 0
-        ? 'The operator must be installed before it can create clusters.'
+        ? 'Clusters cannot be created until the operator is installed.'
         : `No operator is managing ${joinWithAnd(names)}, so failover is not possible.`,
     remedy: `\`${INSTALL}\``,
   };
@@ -170,7 +170,7 @@ export function checkServerStartup({
           {
             severity: 'warning',
             code: 'ServerNotStarted',
-            what: `The container of ${service.name} is not running on ${hostname}: ${problem}.`,
+            what: `The container for ${service.name} is not running on ${hostname}: ${problem}.`,
             why: 'Swarm will keep trying to start the container.',
             remedy: isImageError(problem)
               ? missingImageHint(service.image)
@@ -229,7 +229,7 @@ export function checkOperatorHealth({
 const operatorsStartingFinding = ({ hostname }: EngineDiagnostics): DoctorFinding => ({
   severity: 'warning',
   code: 'OperatorsStarting',
-  what: `The operators are starting, and the operator on ${hostname} is not responding yet.`,
+  what: `The operator on ${hostname} is not responding yet because the operator service is still starting.`,
   why: 'Swarm restarts operators one at a time. After the first installation, they restart once to load the root key.',
   remedy: `Retry in a minute. If the problem persists, check \`docker service ps ${OPERATOR_SERVICE}\`.`,
 });

@@ -77,9 +77,9 @@ export function checkPortConflicts(inputs: PortCheckInputs): DoctorFinding[] {
         .map((holder) => ({
           severity: 'error',
           code: 'PortTaken',
-          what: `Server ${name} of ${cluster} needs port ${port} on ${node.hostname}, which is also published by ${holder.name}.`,
+          what: `Server ${name} in cluster ${cluster} needs port ${port} on ${node.hostname}, but that port is also published by ${holder.name}.`,
           why: 'Only one container can bind the port, so the other cannot start.',
-          remedy: `Set a different \`port\` for server ${name} in the cluster file of ${cluster}, or free the port.`,
+          remedy: `Set a different \`port\` for server ${name} in the cluster file for ${cluster}, or free the port.`,
         }));
     }),
   );
@@ -93,6 +93,6 @@ const checkDefaultPort = (holders: readonly PortOwner[]): DoctorFinding[] =>
       severity: 'note',
       code: 'DefaultPortTaken',
       what: `Port ${port} is published by ${name}.`,
-      why: 'Servers publish this port by default.',
+      why: 'This is the default port for PostgreSQL servers.',
       remedy: 'Set a different `port` for servers on the affected nodes.',
     }));

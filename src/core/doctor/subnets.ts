@@ -122,5 +122,5 @@ function subnetChangeHint({ name, cluster, isMade }: ManagedNetwork, free: strin
   }
   return isMade
     ? `Delete ${cluster} (\`pgswarm delete ${cluster}\` keeps its volumes), then apply its cluster file with a different subnet, such as ${free}.`
-    : `Set a different subnet, such as ${free}, in the cluster file of ${cluster} and apply it.`;
+    : `Set a different subnet, such as ${free}, in the cluster file for ${cluster}, then reapply the file.`;
 }

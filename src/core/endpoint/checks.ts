@@ -24,7 +24,7 @@ export function checkEndpoint(
     const owner =
       wanted === undefined || endpoint.nodes !== undefined ? undefined : ports.get(wanted);
     if (owner === undefined) return [];
-    const message = `port ${wanted ?? ''} is already used by ${owner}, and the endpoint runs on the same node`;
+    const message = `port ${wanted ?? ''} is already used by ${owner}, which runs on the same node as the endpoint`;
     return [errorAt(`${at}.${path}`, message, 'use a different port, such as 6432')];
   };
   return [
@@ -34,7 +34,7 @@ export function checkEndpoint(
       const { length } = endpointServiceName(cluster, server?.name ?? '', 'rw');
       if (length <= SERVICE_NAME_LENGTH_MAX) return [];
       const message =
-        "the cluster and server names are too long to form the endpoint's service name";
+        "the endpoint's service name, which includes the cluster and server names, would be too long";
       const hint = `shorten the cluster or server name by ${length - SERVICE_NAME_LENGTH_MAX} characters`;
       return [errorAt(`spec.servers[${index}].name`, message, hint)];
     }),
@@ -55,7 +55,7 @@ export function checkEndpoint(
         errorAt(
           `spec.postgres.hba[${index}]`,
           message,
-          'use plain names, an IP range or all, and scram-sha-256 or reject without options',
+          'use plain database and user names, an IP range or "all" as the address, and scram-sha-256 or reject as the method, with no options',
         ),
       ];
     }),

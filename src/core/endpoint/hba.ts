@@ -102,13 +102,14 @@ function addressAndMethod(fields: readonly (readonly Token[])[]): {
   const netmask = /^[\d.]+$|:/.test(rest[0] ?? '') ? rest.shift() : undefined;
   const text = address === 'all' ? address : normalizeAddressRange(address, netmask);
   return {
-    address: text === null ? unsupportedColumn('addresses other than IP ranges and all') : { text },
+    address:
+      text === null ? unsupportedColumn('addresses other than IP ranges and "all"') : { text },
     method: rest.join(' '),
   };
 }
 
 function unsupportedMethod(method: string): string | null {
   const [name = '', ...options] = method.split(' ');
-  if (name !== PASSWORD && name !== 'reject') return `the method ${name}`;
+  if (name !== PASSWORD && name !== 'reject') return `the ${name} authentication method`;
   return options.length === 0 ? null : 'authentication options';
 }

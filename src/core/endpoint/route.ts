@@ -53,7 +53,7 @@ function routeToPrimary(reports: readonly RouteReport[]): Route {
   const primary = reports
     .filter(({ serves }) => serves === 'writes')
     .toSorted((a, b) => b.term - a.term)[0];
-  if (primary === undefined) return { kind: 'held', because: 'no server accepts writes' };
+  if (primary === undefined) return { kind: 'held', because: 'no server is accepting writes' };
   const { server, term, isEnding } = primary;
   if (isEnding) return { kind: 'held', because: `${server} is about to stop` };
   // A partitioned primary may not yet know that it was replaced.

@@ -173,7 +173,7 @@ function checkAvailability(server: ServerView, view: ClusterView): PromotionBloc
   const { name } = server;
   const { fenced } = view.state;
   if (server.report === null) return persistentBlocker(describeUnresponsiveServer(server, view));
-  if (fenced.includes(name)) return persistentBlocker('the server is fenced by `pgswarm fence`');
+  if (fenced.includes(name)) return persistentBlocker('the server was fenced with `pgswarm fence`');
   if (server.report.isLeaving) return persistentBlocker("the server's container is shutting down");
   const blocker = isDelayed(server.spec)
     ? checkDelayedStandby(server, view)
@@ -278,7 +278,7 @@ const checkTimeline = (own: number, recorded: number | null): string | null =>
     : `the standby is on timeline ${own}, but the primary's timeline is ${recorded ?? 'unknown'}`;
 
 const BEHIND_SUBSCRIBERS =
-  'the standby had stopped streaming, so logical subscribers may be ahead of it and would miss changes after its promotion';
+  'the standby stopped streaming before the failover, so logical subscribers may be ahead of it and would miss changes if it were promoted';
 
 interface ElectionContext {
   readonly view: ClusterView;

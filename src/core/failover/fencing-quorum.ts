@@ -48,7 +48,7 @@ export const isFencingQuorumReachable = (view: ClusterView): boolean =>
  * names the peers that must respond.
  */
 export const describeSplitBrainRisk = ({ state, spec }: ClusterView, missing: string): string =>
-  `${state.primary ?? ''} may still be accepting writes because standbys can extend its lease, so failover requires a response from ${missing}; if ${state.primary ?? ''} is certainly down, run: pgswarm promote ${spec.cluster} SERVER --primary-is-dead`;
+  `${state.primary ?? ''} may still be accepting writes because standbys can extend its lease, so failover requires a response from ${missing}. If you are sure that ${state.primary ?? ''} is down, run: pgswarm promote ${spec.cluster} SERVER --primary-is-dead`;
 
 function countFencingQuorum(
   view: ClusterView,

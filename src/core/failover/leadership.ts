@@ -115,7 +115,7 @@ export function decideLeadership(
     if (remainingLeadershipMs(reign, nowMs, timing) <= 0) {
       return {
         kind: 'standDown',
-        because: `The last successful renewal was started more than ${timing.leaseMs} ms ago.`,
+        because: `The leader lease was not renewed within ${timing.leaseMs} ms.`,
       };
     }
     if (record === null) return { kind: 'standDown', because: 'The leader record was removed.' };
@@ -134,7 +134,7 @@ export function decideLeadership(
   if (record.released) {
     const isForOther = record.handedTo !== null && record.handedTo !== self.node;
     if (isForOther && silentMs < timing.handOverMs) return { kind: 'follow' };
-    return takeOver(`Operator ${record.holder} has released the leadership.`, false);
+    return takeOver(`Operator ${record.holder} has stepped down as leader.`, false);
   }
   // This operator stepped down, and no other operator has taken over since.
   if (record.holder === self.holder) {
@@ -142,7 +142,7 @@ export function decideLeadership(
   }
   if (silentMs < timing.leaseMs + timing.driftMs) return { kind: 'follow' };
   return takeOver(
-    `Operator ${record.holder} has not renewed its leadership for ${silentMs} ms.`,
+    `Operator ${record.holder} has not renewed its leader lease for ${silentMs} ms.`,
     true,
   );
 }

@@ -55,10 +55,10 @@ function reasonToRefuse(request: PromiseRequest, self: PromiseResponderState): s
     return `${self.server} has just started and has not received an assignment from the operator`;
   }
   if (self.term > term) {
-    return `${self.server} is already in term ${self.term}, but ${from} was the primary in term ${term}`;
+    return `the request from ${from} is for term ${term}, but ${self.server} is already in term ${self.term}`;
   }
   if (self.task === 'primary' && self.term === term) {
-    return `${self.server} is itself the assigned primary for term ${term}`;
+    return `${self.server} cannot extend another server's lease because it is the primary for term ${term}`;
   }
   // The operator assumes that a server no longer extends the lease once it has answered the roll
   // call.

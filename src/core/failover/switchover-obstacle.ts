@@ -31,7 +31,7 @@ export function switchoverObstacle(
     const missing = describeUnconfirmedPeers(view);
     const because =
       missing === null
-        ? `the primary ${primary.name} is not responding or not accepting writes; changing the primary now could lose unreplicated commits`
+        ? `the primary ${primary.name} is not responding or not accepting writes, so a switchover could lose unreplicated commits`
         : describeSplitBrainRisk(view, missing);
     return { reason: 'PrimaryUnknown', because };
   }
@@ -41,7 +41,7 @@ export function switchoverObstacle(
     return { reason: 'TargetLate', because };
   }
   if (state.fenced.includes(target.name)) {
-    const because = `${target.name} is fenced by \`pgswarm fence\``;
+    const because = `${target.name} was fenced with \`pgswarm fence\``;
     return { reason: 'TargetFenced', because };
   }
   if (target.report === null) {
@@ -93,7 +93,7 @@ function transientObstacle(
   { name, report, asStandby }: ServerView,
 ): SwitchoverObstacle | null {
   if (report?.isLeaving === true) {
-    return { reason: 'TargetLeaving', because: `the container of ${name} is shutting down` };
+    return { reason: 'TargetLeaving', because: `the container for ${name} is shutting down` };
   }
   if (asStandby?.heldBy !== undefined) {
     return {

@@ -101,9 +101,9 @@ function describeRewrite(
   { head, ...before }: AppliedGitRevision,
 ): string {
   if (repository !== before.repository || branch !== before.branch) {
-    return `now tracking ${branch} of ${repository}, which does not descend from ${shortCommitId(head.id)} (${before.branch} of ${before.repository})`;
+    return `now tracking branch ${branch} in ${repository}; its history does not include the last applied commit ${shortCommitId(head.id)} (from ${before.branch} in ${before.repository})`;
   }
-  return `the history of ${branch} was rewritten: ${shortCommitId(commit.id)} does not descend from ${shortCommitId(head.id)}`;
+  return `the history of ${branch} was rewritten: ${shortCommitId(commit.id)} is not a descendant of ${shortCommitId(head.id)}`;
 }
 
 function declaredTwice(cluster: string, files: readonly GitFile[]): GitSyncAction {

@@ -92,7 +92,7 @@ export const isSshRepository = (repository: string): boolean =>
 function repositoryProblem(repository: string): string | null {
   const url = URL_FORM.exec(repository);
   if (url?.groups?.['user']?.includes(':') === true) {
-    return 'PGSWARM_GIT_REPOSITORY must not contain a password, because anyone who can inspect the service could read it; store the password in a secret and set PGSWARM_GIT_TOKEN_FILE to its path';
+    return 'PGSWARM_GIT_REPOSITORY must not contain a password, because anyone who can inspect the service could read it. Store the password in a secret and set PGSWARM_GIT_TOKEN_FILE to its path';
   }
   if (url !== null || repository.startsWith('/') || SCP_FORM.test(repository)) return null;
   // Redact everything before the @. It may be a password, and this message appears in logs and
@@ -104,7 +104,7 @@ function repositoryProblem(repository: string): string | null {
 /** An HTTP user name without a password is probably a token, as in `https://ghp_…@github.com/…`. */
 const userProblem = ({ repository, tokenFile }: GitSettings): string | null =>
   tokenFile === null && /^https?:\/\/[^/]*@/.test(repository)
-    ? 'PGSWARM_GIT_REPOSITORY contains a user name, but PGSWARM_GIT_TOKEN_FILE is not set; if the user name is a token, move it to a secret, because anyone who can inspect the service or a cluster could read it'
+    ? 'PGSWARM_GIT_REPOSITORY contains a user name, but PGSWARM_GIT_TOKEN_FILE is not set. If the user name is a token, move it to a secret, because the URL is visible to anyone who can inspect the service or a cluster'
     : null;
 
 const LOOPBACK = /^http:\/\/(?:[^/@]*@)?(?:localhost|127(?:\.\d+){3}|\[::1\])(?::\d+)?\//;
@@ -145,7 +145,7 @@ function keyProblem({
   knownHostsFile,
 }: GitSettings): string | null {
   if (isSshRepository(repository) && (sshKeyFile === null || knownHostsFile === null)) {
-    return 'SSH requires both PGSWARM_GIT_SSH_KEY_FILE, to authenticate, and PGSWARM_GIT_KNOWN_HOSTS_FILE, to verify the host key';
+    return 'SSH requires both PGSWARM_GIT_SSH_KEY_FILE (for authentication) and PGSWARM_GIT_KNOWN_HOSTS_FILE (for host key verification)';
   }
   if (tokenFile !== null && !/^https?:/.test(repository)) {
     return 'PGSWARM_GIT_TOKEN_FILE can only be used with an https:// repository';

@@ -96,7 +96,7 @@ function detectPostgresVersion({ name, environment }: InstalledImage): number {
   if (version !== undefined) return Number(version);
   throw createInitError(
     'VersionUnknown',
-    `the PostgreSQL version of the installed image ${name} is unknown. ` +
+    `could not determine the PostgreSQL version of the installed image ${name}. ` +
       'Pull or load the image on this node, then try again.',
   );
 }
@@ -210,7 +210,7 @@ function planMemory(
   if (memoryLimitMb < MEMORY_LIMIT_MIN_MB) {
     const cause =
       smallest.memoryBytes === undefined
-        ? 'has not reported its memory'
+        ? 'has not reported its memory size'
         : 'has less than 1GB of memory available';
     const warning = `Node ${smallest.hostname} ${cause}, so the file contains no memory settings.`;
     return { memoryLimitMb: null, warnings: [warning] };

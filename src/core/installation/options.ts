@@ -206,7 +206,7 @@ export function summarizeInstallationOptions(
     ['log level', getEnvVariable(spec, LOG_LEVEL) ?? 'info'],
     ...(getEnvVariable(spec, MOVE_LEAD) === null
       ? []
-      : [['Swarm leader', 'moved away from primaries'] as const]),
+      : [['Swarm leader', 'kept off nodes that host a primary'] as const]),
     ...[
       ['allowed images', getEnvVariable(spec, IMAGES)] as const,
       ['allowed sources', getEnvVariable(spec, SOURCES)] as const,

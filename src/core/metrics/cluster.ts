@@ -31,7 +31,7 @@ export const clusterMetricFamilies = {
   ),
   pgswarm_cluster_primary_up: gauge('1 if the primary accepts writes.', 'cluster'),
   pgswarm_cluster_primary_info: gauge(
-    'The primary according to the state record.',
+    "Current primary, as recorded in the cluster's state.",
     'cluster',
     'server',
   ),
@@ -40,12 +40,12 @@ export const clusterMetricFamilies = {
     'cluster',
     'rule',
   ),
-  pgswarm_cluster_paused: gauge('1 if a user has paused management of the cluster.', 'cluster'),
+  pgswarm_cluster_paused: gauge('1 if a user has paused reconciliation of the cluster.', 'cluster'),
   pgswarm_cluster_upgrade_available: gauge(
     "1 if the servers can be upgraded to the operator's image.",
     'cluster',
   ),
-  pgswarm_cluster_generation: gauge('Generation of the spec.', 'cluster'),
+  pgswarm_cluster_generation: gauge('Revision number of the applied cluster spec.', 'cluster'),
   pgswarm_cluster_term: gauge(
     'Current term, which increases with each change of primary.',
     'cluster',
@@ -58,33 +58,36 @@ export const clusterMetricFamilies = {
     'cluster',
   ),
   pgswarm_cluster_last_change_timestamp_seconds: gauge(
-    'Time of the last change of primary.',
+    'Time at which the primary last changed.',
     'cluster',
     'kind',
   ),
   pgswarm_cluster_last_change_write_gap_seconds: gauge(
-    'Write downtime during the last change of primary.',
+    'Duration of the write downtime when the primary last changed.',
     'cluster',
     'kind',
   ),
   pgswarm_cluster_last_change_lost_bytes: gauge(
-    'WAL lost in the last change of primary. If the loss is unknown, the value is a lower bound or absent.',
+    'Bytes of WAL lost when the primary last changed. If the exact amount is unknown, the metric reports a lower bound or is omitted.',
     'cluster',
     'kind',
   ),
   pgswarm_cluster_losses: gauge('Number of entries in the data loss history.', 'cluster'),
   pgswarm_cluster_losses_bytes: gauge(
-    'Total WAL known to be lost across the data loss history.',
+    'Total bytes of WAL known to be lost in all recorded data loss events.',
     'cluster',
   ),
-  pgswarm_cluster_losses_unknown: gauge('Failovers whose data loss is unknown.', 'cluster'),
+  pgswarm_cluster_losses_unknown: gauge(
+    'Number of failovers for which the amount of data lost is unknown.',
+    'cluster',
+  ),
   pgswarm_cluster_last_loss_timestamp_seconds: gauge(
-    'Time of the latest failover whose data loss is `unknown` or `measured`.',
+    'Time of the latest failover with possible (`unknown`) or confirmed (`measured`) data loss.',
     'cluster',
     'loss',
   ),
   pgswarm_cluster_backups: gauge(
-    'Number of undamaged backups that a server has recently reported in its archive.',
+    "Number of undamaged backups in the servers' archives, according to recent reports.",
     'cluster',
     'method',
   ),
@@ -105,7 +108,7 @@ export const clusterMetricFamilies = {
     'method',
   ),
   pgswarm_cluster_backup_last_failed: gauge(
-    '1 if the last backup failed, or a schedule has an unresolved failure.',
+    '1 if the last backup failed or any backup schedule has an unresolved failure.',
     'cluster',
   ),
   pgswarm_cluster_backup_next_due_timestamp_seconds: gauge(
@@ -117,11 +120,11 @@ export const clusterMetricFamilies = {
     'cluster',
   ),
   pgswarm_cluster_off_site_behind_seconds: gauge(
-    'How long the oldest WAL has been waiting for off-site upload; 0 if none is waiting.',
+    'Age of the oldest WAL waiting for off-site upload; 0 if there is none.',
     'cluster',
   ),
   pgswarm_cluster_off_site_restorable_until_timestamp_seconds: gauge(
-    'The off-site copy contains every commit acknowledged before this time. Absent if unknown or not restorable.',
+    'Time up to which the off-site copy contains all acknowledged commits. Absent if the time is unknown or the copy is not restorable.',
     'cluster',
   ),
   pgswarm_cluster_off_site_backups: gauge('Number of backups in the off-site store.', 'cluster'),
@@ -132,7 +135,7 @@ export const clusterMetricFamilies = {
     'subscription',
   ),
   pgswarm_cluster_subscription_lag_bytes: gauge(
-    'WAL on the publisher that the subscription has not yet received.',
+    'Bytes of WAL on the publisher that the subscriber has not yet received.',
     'cluster',
     'database',
     'subscription',

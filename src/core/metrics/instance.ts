@@ -23,9 +23,13 @@ const REQUEST_SECONDS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5
 /** Gauges read from the instance manager's state at scrape time. */
 export const instanceMetricFamilies = {
   pgswarm_instance_up: gauge('1 if PostgreSQL is running and responding.'),
-  pgswarm_instance_healthy: gauge('1 if PostgreSQL is running or is not expected to run.'),
+  pgswarm_instance_healthy: gauge(
+    '1 if the server is healthy, meaning that PostgreSQL is running or is not expected to be running.',
+  ),
   pgswarm_instance_role: gauge('Replication role: 1 for the current role, otherwise 0.', 'role'),
-  pgswarm_instance_term: gauge("Term of the instance manager's current assignment."),
+  pgswarm_instance_term: gauge(
+    'Latest term that the instance manager has received from the operator. The term increases whenever the primary changes.',
+  ),
   pgswarm_instance_timeline: gauge('Current timeline of the server.'),
   pgswarm_instance_wal_position_bytes: gauge('Write LSN on a primary, or replay LSN on a standby.'),
   pgswarm_instance_wal_received_position_bytes: gauge(

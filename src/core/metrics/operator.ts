@@ -11,7 +11,7 @@ const ROUND_SECONDS = [0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 
 export const operatorMetricFamilies = {
   pgswarm_operator_leader: gauge('1 if this operator is the leading operator.'),
   pgswarm_operator_leadership_left_seconds: gauge(
-    "Time until this operator's leadership expires unless it is renewed.",
+    "Time remaining on this operator's leader lease.",
   ),
   pgswarm_operator_clusters: gauge('Number of clusters that this operator manages.'),
 } as const satisfies MetricFamilies;
@@ -26,7 +26,10 @@ export const operatorEventMetricFamilies = {
     'Number of failed reconciliation rounds, by error kind. Rounds that used stale data are retried immediately.',
     'kind',
   ),
-  pgswarm_operator_decisions_total: counter('Number of new decisions, by rule.', 'rule'),
+  pgswarm_operator_decisions_total: counter(
+    'Number of new reconciliation decisions, by the rule that produced them.',
+    'rule',
+  ),
   pgswarm_operator_store_writes_total: counter(
     'Number of writes to the Swarm store. The outcome `stale` indicates a conflict with a concurrent write.',
     'record',

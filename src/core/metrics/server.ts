@@ -26,7 +26,7 @@ export const serverMetricFamilies = {
   pgswarm_server_eligible: gauge('1 if the server is eligible as a switchover target.', ...LABELS),
   pgswarm_server_timeline: gauge('Current timeline of the server.', ...LABELS),
   pgswarm_server_lag_bytes: gauge(
-    'WAL on the primary that the standby has not yet replayed.',
+    'Bytes of WAL on the primary that the standby has not yet replayed.',
     ...LABELS,
   ),
   pgswarm_server_replication_behind_bytes: gauge(
@@ -42,7 +42,7 @@ export const serverMetricFamilies = {
   pgswarm_server_replay_held: gauge('1 if WAL replay is paused or blocked by a query.', ...LABELS),
   pgswarm_server_connections: gauge('Number of client connections.', ...LABELS),
   pgswarm_server_connections_max: gauge(
-    'Maximum number of client connections, excluding those reserved for superusers.',
+    'Maximum number of client connections, excluding connection slots reserved for superusers.',
     ...LABELS,
   ),
   pgswarm_server_volume_size_bytes: gauge('Total size of the volume.', ...LABELS, 'volume'),
@@ -81,7 +81,7 @@ export const serverMetricFamilies = {
     ...LABELS,
   ),
   pgswarm_server_certificate_expiry_timestamp_seconds: gauge(
-    'When the user-supplied certificate expires.',
+    'Expiration time of the user-supplied certificate.',
     ...LABELS,
   ),
   pgswarm_server_worker_failing_seconds: gauge(

@@ -58,7 +58,7 @@ export function describeUnreplicatedObjects(
   return [
     ...(unlogged.count === 0
       ? []
-      : [`The change of primary empties ${tables} (${formatNameList(unlogged)}).`]),
+      : [`Changing the primary will empty ${tables} (${formatNameList(unlogged)}).`]),
     ...(slots.length === 0
       ? []
       : [

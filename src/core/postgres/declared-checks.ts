@@ -28,7 +28,7 @@ export function checkRolesAndDatabases({
     ...databases.flatMap((each, index) => {
       const other = each?.name === database ? each.owner : undefined;
       if (other === undefined || other === owner) return [];
-      const message = `the owner of ${quoteForMessage(database)} is declared by \`spec.postgres.owner\``;
+      const message = `the owner of database ${quoteForMessage(database)} is already set in \`spec.postgres.owner\``;
       return [errorAt(`spec.databases[${index}].owner`, message, 'remove this field')];
     }),
     ...roles.flatMap((role, index) =>
@@ -36,7 +36,7 @@ export function checkRolesAndDatabases({
         if (group === undefined || !(PRIVILEGED_ROLES.includes(group) || isInternalName(group))) {
           return [];
         }
-        const message = `membership in ${group} is too privileged to be granted in a cluster file`;
+        const message = `membership in the privileged role ${group} cannot be granted in a cluster file`;
         const hint = 'remove this entry; a superuser can grant the membership manually';
         return [errorAt(`spec.roles[${index}].memberOf[${place}]`, message, hint)];
       }),
@@ -71,7 +71,7 @@ function checkNames(
       ];
     }
     if (name === first) {
-      const message = `role ${quoteForMessage(name)} is already declared by \`spec.postgres.owner\``;
+      const message = `role ${quoteForMessage(name)} is already declared in \`spec.postgres.owner\``;
       return [errorAt(at, message, 'remove this entry')];
     }
     if (!taken.includes(name) && !isInternalName(name) && !name.startsWith('pg_')) return [];

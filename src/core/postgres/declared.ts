@@ -212,7 +212,7 @@ export function describeLocaleMismatch(
   if (observed === undefined || locale === undefined || isSameLocale(locale, observed.locale)) {
     return null;
   }
-  return `database ${name} has locale ${observed.locale} instead of ${locale}, and PostgreSQL cannot change the locale of an existing database. Load a dump into a new database, or declare the current locale`;
+  return `database ${name} has locale ${observed.locale} instead of ${locale}, and PostgreSQL cannot change the locale of an existing database. Dump and restore the data into a new database, or specify the existing locale in the cluster file`;
 }
 
 /** ICU spells `de_DE` as `de-DE`, and libc spells `C.UTF-8` as `C.utf8`. */

@@ -68,11 +68,12 @@ function checkLine(at: string, line: string): Finding[] {
   // eslint-disable-next-line no-control-regex -- matches control characters deliberately
   if (/[\u0000-\u0008\u000a-\u001f\u007f]/.test(line) || line.trimEnd().endsWith('\\')) {
     const message =
-      'a rule must not contain a line break or other control character, or end with a backslash';
+      'a rule must not contain line breaks or other control characters, and must not end with a backslash';
     return [errorAt(at, message, 'write each rule as a separate list item')];
   }
   const tokens = tokenize(line);
-  if (tokens === null) return [errorAt(at, 'unterminated quoted string', 'add the missing "')];
+  if (tokens === null)
+    return [errorAt(at, 'unterminated quoted string', 'add the closing double quote')];
   return checkTokens(at, tokens);
 }
 
@@ -167,7 +168,9 @@ function checkAddress(at: string, type: string, rest: readonly string[]): Findin
   }
   if (!isRange(address) && !isHost(address)) {
     const message = `invalid address ${quoteForMessage(address)}`;
-    return [errorAt(at, message, 'use all, samenet, a host name, or a range such as 10.1.0.0/16')];
+    return [
+      errorAt(at, message, 'use "all", "samenet", a host name, or a range such as 10.1.0.0/16'),
+    ];
   }
   return checkMethod(at, type, afterAddress);
 }
@@ -201,7 +204,13 @@ function checkMethod(at: string, type: string, rest: readonly string[]): Finding
 function checkTlsRequirement(at: string, type: string, method: string): Finding[] {
   const exposed = Object.hasOwn(EXPOSED, method) ? EXPOSED[method] : undefined;
   if (exposed !== undefined && type !== 'local' && type !== 'hostssl') {
-    return [warningAt(at, `${method} authentication ${exposed}`, 'use hostssl, or scram-sha-256')];
+    return [
+      warningAt(
+        at,
+        `${method} authentication ${exposed}`,
+        'change the connection type to hostssl, or the method to scram-sha-256',
+      ),
+    ];
   }
   if (method !== 'cert') return [];
   const message =

@@ -94,7 +94,7 @@ function checkLevel(spec: SpecDraft): Finding[] {
 function checkSubscriber(spec: SpecDraft, count: number): Finding[] {
   const version = spec.postgres?.version;
   if (version !== undefined && version < SUBSCRIBES_SINCE) {
-    const message = `subscriptions are not supported on PostgreSQL ${version}, which applies changes and runs other roles' triggers as a superuser`;
+    const message = `subscriptions are not supported on PostgreSQL ${version}, because that version applies changes as a superuser and would run other roles' triggers with superuser privileges`;
     return [
       errorAt('spec.subscriptions', message, 'use PostgreSQL 16 or later for the subscriber'),
     ];

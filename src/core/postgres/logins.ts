@@ -58,7 +58,7 @@ export function planLoginChange(
   const [present, former] = [nameOf(role, login.number), nameOf(role, login.number - 1)];
   const taken = [present, former].find((name) => name !== role && isForeign(find(name), role));
   if (taken !== undefined) {
-    const problem = `could not rotate the password of ${role}: an unrelated role named ${taken} already exists. Rename or drop that role`;
+    const problem = `could not rotate the password for ${role}: an unrelated role named ${taken} already exists. Rename or drop that role`;
     return { statements: [], problem };
   }
   return {

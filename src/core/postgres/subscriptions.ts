@@ -112,7 +112,7 @@ export function planSubscriptionChange(
   if (unknown.length > 0) {
     // Check explicitly, because PostgreSQL only warns about a missing publication. Replication
     // would then fail on every change made before the publication is created.
-    return blockedChange(`the publisher has no publication ${unknown.join(', ')}`);
+    return blockedChange(`publication ${unknown.join(', ')} does not exist on the publisher`);
   }
   const problem = tablesProblem(desired, tables) ?? rowSecurityProblem(publisher, tables);
   if (observed !== undefined) {
@@ -126,7 +126,7 @@ export function planSubscriptionChange(
   if (publisher.slot?.isLost === true) {
     const statement = `SELECT pg_drop_replication_slot(${quoteSqlLiteral(desired.slot)})`;
     return blockedChange(
-      `could not create the replication slot: an invalidated slot with the same name exists. Run on the publisher: ${statement}`,
+      `could not create the replication slot: an invalidated slot with the same name exists. To drop it, run this statement on the publisher: ${statement}`,
     );
   }
   if (publisher.slot?.isActive === true) {
@@ -154,7 +154,7 @@ function tablesProblem(
 ): string | null {
   const named = (tables: readonly TableName[]): string => tables.map(formatTableName).join(', ');
   if (missing.length > 0) {
-    return `database ${database} has no table ${named(missing)}. Create each missing table with the same definition as on the publisher`;
+    return `table ${named(missing)} does not exist in database ${database}. Create each missing table with the same definition as on the publisher`;
   }
   if (filled.length === 0) return null;
   return `table ${named(filled)} in database ${database} is not empty and has no primary key, so the initial copy could duplicate rows. TRUNCATE the table or add a primary key`;
@@ -301,7 +301,7 @@ export function describeDropFailure(
   }: { readonly name: string; readonly database: string; readonly slot: string },
   because: string,
 ): string {
-  return `could not drop subscription ${name}, whose slot ${slot} retains WAL on the publisher: ${because}. pgswarm will retry. If the publisher is permanently gone, run in database ${database}: ${withoutSlot(name)}`;
+  return `could not drop subscription ${name}: ${because}. pgswarm will retry. Meanwhile, replication slot ${slot} retains WAL on the publisher. If the publisher is permanently gone, run these statements in database ${database}: ${withoutSlot(name)}`;
 }
 
 /**
