@@ -4,7 +4,7 @@
  */
 import { type Argument, type Command, type Option } from 'commander';
 
-/** Name lookups that require access to the Swarm. */
+/** Fetches names from the Swarm for use as completion candidates. */
 export interface NameLookup {
   readonly clusters: () => Promise<readonly string[]>;
   readonly servers: (cluster: string) => Promise<readonly string[]>;

@@ -9,13 +9,13 @@ import { type CliOutput } from './text/output';
 export interface FileValidationResult {
   /** The path as given on the command line. */
   readonly file: string;
-  /** The parsed spec, or null if any finding is an error. */
+  /** The parsed spec, or null if validation failed. */
   readonly spec: Spec | null;
   readonly document: unknown;
   readonly findings: readonly Finding[];
 }
 
-/** Reads and checks one file; `-` is standard input. */
+/** Reads and validates a cluster file. If the path is `-`, reads from standard input. */
 export function validateClusterFile(
   file: string,
   others: readonly ExistingCluster[],

@@ -6,7 +6,10 @@ import { type CliPorts } from './ports';
 
 export interface HistoryResult {
   readonly entries: readonly HistoryEntry[];
-  /** Why the history on the operators' volumes could not be read, or null on success. */
+  /**
+   * The error that occurred while fetching the event history from the operators, or null on
+   * success.
+   */
   readonly silence: string | null;
 }
 

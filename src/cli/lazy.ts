@@ -77,6 +77,6 @@ export const lazyCommands = {
   why: (): typeof Why => require('./commands/why') as typeof Why,
 };
 
-/** Opens the Swarm client. Its Docker library is the largest lazily loaded module. */
+/** Opens the Swarm client. The Docker library is large, so it is loaded only when needed. */
 export const openSwarm = (): SwarmAccess =>
   (require('./operator/swarm-access') as typeof Access).openSwarm();

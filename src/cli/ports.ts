@@ -19,7 +19,7 @@ export interface CliPorts {
    * connects on first use.
    */
   readonly connect: () => SwarmAccess;
-  /** Aborted by Ctrl-C. */
+  /** Aborted when the user presses Ctrl-C. */
   readonly signal: AbortSignal;
   readonly now: () => Date;
   /** Name of the invoking user, recorded in the event history. */
@@ -33,7 +33,7 @@ export interface CliPorts {
 export interface SwarmAccess {
   readonly store: Store;
   readonly operator: OperatorClient;
-  /** Manages the operator service. */
+  /** Returns a client for managing the operator service. */
   installation(): Pick<InstallationClient, keyof InstallationClient>;
   /**
    * Returns an image client for the Docker daemon at `address`, which defaults to the current
@@ -52,11 +52,11 @@ export interface SwarmAccess {
   facts(cluster: string): Promise<readonly SupportBundleQuery[]>;
   /** Inspects the whole Swarm, including its nodes and unrelated services. */
   examine(): Promise<SwarmDiagnostics>;
-  /** Throws if a secret with this name already exists. */
+  /** Creates a Docker secret. Throws if a secret with this name already exists. */
   createSecret(name: string, value: string): Promise<void>;
   /** Lists the non-pgswarm services on a network. Returns null if the network does not exist. */
   attachedTo(network: string): Promise<readonly string[] | null>;
-  /** Runs a program in the operator's container on this daemon's node. */
+  /** Runs a program in the operator container on the node that the CLI is connected to. */
   execute(execution: ExecRequest): Promise<number>;
 }
 
@@ -72,7 +72,10 @@ export interface LogOptions {
   readonly signal: AbortSignal;
 }
 
-/** Requests to the leading operator, forwarded by the operator that the CLI connects to. */
+/**
+ * A client for the leading operator. The CLI connects to the local operator, which forwards each
+ * request to the leader.
+ */
 export interface OperatorClient {
   cluster(name: string): Promise<ClusterStatusResponse>;
   /**
@@ -82,7 +85,10 @@ export interface OperatorClient {
   history(name: string, since: string | null): Promise<readonly HistoryEntry[]>;
   /** Returns the leading operator's recent observations and decisions. */
   recordings(name: string): Promise<readonly Recording[]>;
-  /** Returns the credentials of a database role declared in the spec, by default the owner. */
+  /**
+   * Returns the credentials for a database role declared in the spec. Defaults to the database
+   * owner.
+   */
   credentials(name: string, role?: string): Promise<Credentials>;
   /** Creates a superuser login that expires within minutes. `by` is the requesting user. */
   superuser(name: string, by: string): Promise<Credentials>;

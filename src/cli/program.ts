@@ -1,4 +1,4 @@
-/** Defines the commands with their arguments and options. `commands/` implements them. */
+/** Defines the CLI commands, arguments and options. The implementations are in `commands/`. */
 import { CONNECTION_FORMATS } from './text/connection-formats';
 import { Argument, Command, Option } from 'commander';
 import {

@@ -69,7 +69,7 @@ function optionRow({
   return [`\`${flags}\``, `${description}${choices}${preset}`];
 }
 
-/** No-op ports, for building a parser that is inspected but never run. */
+/** Stub dependencies, used to build a command-line parser that is inspected but never run. */
 export const NOOP_CLI_PORTS: CliPorts = {
   output: {
     isTerminal: false,

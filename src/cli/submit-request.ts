@@ -11,12 +11,13 @@ import { commandError } from './exit';
 import { type CliPorts } from './ports';
 
 export interface UserRequest {
-  /** The command name, under which the request appears in the event history. */
+  /** The command name to record in the event history. */
   readonly verb: string;
   /** The event message, which describes the request and names the user. */
   readonly message: string;
   /**
-   * Returns the state with the request added. Returning the input object unchanged skips the write.
+   * Returns the state with the request added. If the callback returns its argument unchanged,
+   * nothing is written.
    */
   readonly grant: (state: ClusterState) => ClusterState;
 }

@@ -20,10 +20,13 @@ export function addVerboseOption(command: Command): void {
   command.option('--verbose', 'show the ID of the operator rule behind each step');
 }
 
-/** Whether the parsed command line of `program` contains `--verbose`. */
+/** Whether `--verbose` was specified on the command line. */
 export const hasVerboseOption = (program: Command): boolean =>
   program.commands.some((command) => command.getOptionValue('verbose') === true);
 
-/** Formats a rule ID for the end of a line. Returns an empty string without `--verbose`. */
+/**
+ * Formats a rule ID to append to a line of output. Returns an empty string unless `--verbose` is
+ * set.
+ */
 export const formatRuleSuffix = ({ isVerbose, output }: CliPorts, rule: string | null): string =>
   rule !== null && isVerbose?.() === true ? `  ${output.paint('dim', `[${rule}]`)}` : '';

@@ -1,4 +1,4 @@
-/** Polls a cluster until it reaches a goal, and shows the progress. */
+/** Polls a cluster until it reaches the desired state, and prints progress messages. */
 import { errorMessage, OperatingError } from '../core/errors';
 import { isServing, unmetRequirement, type Condition, type Status } from '../core/status';
 import { loadCluster, type LoadedCluster } from './cluster';
@@ -16,7 +16,7 @@ export interface WaitGoal {
    */
   readonly missed: string;
   readonly isReached: (known: LoadedCluster) => boolean;
-  /** Returns a problem that waiting cannot resolve, or null to keep waiting. */
+  /** Returns a problem that will not resolve without intervention, or null to keep waiting. */
   readonly refused: (known: LoadedCluster) => BlockingProblem | null;
 }
 
@@ -55,7 +55,7 @@ export async function waitForCluster(ports: CliPorts, goal: WaitGoal): Promise<L
 }
 
 interface PollResult {
-  /** Null if the cluster could not be loaded in this poll. */
+  /** The loaded cluster, or null if this poll failed. */
   readonly known: LoadedCluster | null;
   readonly sentence: string;
 }
@@ -82,11 +82,11 @@ async function pollCluster(ports: CliPorts, cluster: string): Promise<PollResult
 
 export interface ReadinessWaitOptions {
   readonly cluster: string;
-  /** Generation that was applied. */
+  /** The spec generation to wait for. */
   readonly generation: number;
   /**
-   * True if settings, roles or databases changed. Servers report the effect only after they receive
-   * the change.
+   * Whether settings, roles or databases changed. If so, server reports are outdated until the
+   * servers have received the change.
    */
   readonly hasNewSettings: boolean;
   readonly seconds: number;
@@ -152,7 +152,9 @@ function isReady(status: Status, generation: number): boolean {
 const isCreatingDatabases = ({ conditions }: Status): boolean =>
   conditions.some(({ reason, status }) => status === 'False' && reason === 'BeingMade');
 
-/** Time for the servers to receive new settings and report whether they need a restart. */
+/**
+ * How long to allow for the servers to receive new settings and report whether they need a restart.
+ */
 const SETTINGS_PROPAGATION_MS = 4000;
 
 /** Returns a function that checks whether its argument has been true continuously for `ms`. */
@@ -184,7 +186,7 @@ export function createGracePeriodFilter({
 export const getServerState = ({ servers }: Status, server: string): string =>
   servers.find(({ name }) => name === server)?.state ?? 'unknown';
 
-/** Reasons for a false `PrimaryAsDeclared` condition that resolve without intervention. */
+/** Reasons that indicate that `PrimaryAsDeclared` is only temporarily false. */
 const TRANSIENT_REASONS: readonly string[] = [
   'SwitchoverUnderWay',
   'SwitchoverPending',
@@ -223,7 +225,7 @@ const BLOCKING_REASONS: ReadonlySet<string> = new Set([
   'VolumeUnusable',
 ]);
 
-/** Returns a condition that waiting cannot resolve, or null if there is none. */
+/** Returns a failed condition that requires user intervention, or null if there is none. */
 export function findBlockingCondition(status: Status): Condition | null {
   const refused = status.conditions.find(
     (each) => each.status === 'False' && BLOCKING_REASONS.has(each.reason),

@@ -1,7 +1,7 @@
 /**
- * Computes each instance manager's assignment. Assignments derive from the stored records and the
- * reported volumes, so a new leading operator issues the same ones as its predecessor. The upstream
- * of a cascading standby is chosen from the reports (`replication/cascade.ts`).
+ * Computes each instance manager's assignment. Assignments are derived from the stored records and
+ * the reported volumes, so they do not change when a different operator becomes the leader. A
+ * cascading standby's upstream is chosen based on the server reports (`replication/cascade.ts`).
  */
 import { nodeHostNames } from './swarm/nodes';
 import { endpointSettings } from './endpoint/settings';
@@ -46,21 +46,22 @@ import { type DelayedStandbySpec, type ServerSpec, type Spec } from './spec/spec
 import { type ClusterState } from './state';
 
 /**
- * While the old primary is stopping, the switchover target polls its LSN and reports every change
- * immediately. More frequent periodic reports would only take CPU time away from the switchover.
+ * The report interval while the old primary is stopping. The switchover target already reports
+ * every LSN change immediately, so a shorter interval would only take CPU time away from the
+ * switchover.
  */
 const REPORT_WHILE_STOPPING_MS = 100;
 const REPORT_WHILE_CHECKPOINTING_MS = 250;
 const REPORT_WHILE_ELECTING_MS = 250;
 
 /**
- * Whether servers should use the next key of a key rotation. A server with no next key falls back
- * to its current key.
+ * Whether servers should switch to the new key during a key rotation. A server that does not have
+ * the new key keeps using its current key.
  */
 const usesNextKey = ({ state, situation: { fingerprints } }: ClusterView): boolean =>
   state.key !== undefined && (fingerprints?.next === undefined || fingerprints.next === state.key);
 
-/** The complete assignment for one server in the spec. */
+/** Builds the complete assignment for a server. */
 export function buildAssignment(view: ClusterView, server: ServerView): Assignment {
   const { spec, state } = view;
   return {
@@ -156,7 +157,7 @@ function loadOrder(
   return server.report?.bootId === load.begun.bootId ? buildLoadInstruction(load.request) : null;
 }
 
-/** The host names and addresses of the node on which the server's port is published. */
+/** Returns the host names and addresses of the node that publishes the server's port. */
 function nodeNamesField({ swarm }: ClusterView, { nodeId }: ServerView): Pick<Assignment, 'names'> {
   const node = swarm?.nodes.find(({ id }) => id === nodeId);
   return node === undefined ? {} : { names: nodeHostNames(node) };
@@ -216,8 +217,8 @@ function buildInstanceSettings(spec: Spec, late: DelayedStandbySpec | undefined)
 }
 
 /**
- * Empty lists are sent too, so that the instance manager drops the publications and subscriptions
- * that pgswarm created earlier.
+ * Builds the logical replication settings. Empty lists are included so that the instance manager
+ * drops any publications and subscriptions that pgswarm created earlier.
  */
 function buildLogicalSettings(
   { publications = [], subscriptions = [], replication }: Spec,
@@ -231,8 +232,8 @@ function buildLogicalSettings(
 }
 
 /**
- * Only standbys that replicate from the archive need complete WAL segments. Other standbys and
- * their archives receive the open segment.
+ * Whether a standby replicates from the archive and therefore needs completed WAL segments. Other
+ * standbys and their archives also receive the segment that is still being written.
  */
 const usesArchiveReplication = ({ late }: ServerSpec): boolean => late?.replication === 'archive';
 
@@ -244,8 +245,8 @@ const activeRollCall = ({ change }: ClusterState): string | null =>
   change?.phase === 'electing' || change?.phase === 'stopping' ? change.id : null;
 
 /**
- * Standbys disconnect only once the old primary can no longer write. Until then they keep
- * streaming, so that its last writes are not lost.
+ * Standbys disconnect from the old primary only after it can no longer accept writes. Until then,
+ * they keep streaming so that its final writes are not lost.
  */
 const isFinalRollCall = ({ change }: ClusterState): boolean =>
   change?.phase === 'electing' && change.harmless !== null;
@@ -349,8 +350,9 @@ function standbyTask(view: ClusterView, server: ServerView): Task {
   const { name, spec, volume } = server;
   const { state, primary } = view;
   if (usesSharedStorage(view)) return idleTask(view, name);
-  // Keep the old primary down until the new one is up, so that it does not compete with the
-  // promotion for resources. The exception is when the new primary needs it to acknowledge commits.
+  // Keep the old primary stopped until the promotion has finished, so that the two servers do not
+  // compete for resources. Start it earlier only if the new primary needs it as a synchronous
+  // standby.
   const { change } = state;
   const isOldPrimary = change?.phase === 'promoting' && name === change.from;
   if (isOldPrimary && primary?.report !== null && !isNeededAsSyncStandby(view, server)) {
@@ -403,8 +405,9 @@ function endOfOldPrimary(
 }
 
 /**
- * Whether the old primary should start as a standby during the promotion: too few other synchronous
- * standbys are running, and its instance manager can wait for the new primary.
+ * Whether the old primary should start as a standby before the promotion has finished. This is the
+ * case if too few other synchronous standbys are running and its instance manager supports waiting
+ * for the new primary.
  */
 function isNeededAsSyncStandby(
   { state, servers }: ClusterView,
@@ -421,8 +424,8 @@ function isNeededAsSyncStandby(
 }
 
 /**
- * The replication slots to keep for the other servers. A standby keeps them too, in case it is
- * promoted.
+ * Lists the replication slots that this server must maintain for the other servers. Standbys also
+ * maintain these slots, in case they are promoted.
  */
 function slotsOfOthers(view: ClusterView, server: ServerView): readonly string[] {
   const without = [server.name, ...serversWithAbandonedSlots(view, server)];
@@ -459,7 +462,10 @@ function primaryAsUpstream(view: ClusterView, server: ServerSpec): Upstream {
   };
 }
 
-/** Uses the last reported address, regardless of the age of the report. */
+/**
+ * Returns the connection details for a server. Uses its last reported address, even if the report
+ * is stale.
+ */
 function serverLocation({ situation }: ClusterView, server: string): ServerLocation {
   const { address, isEncrypted } = situation.observation.reports[server]?.report ?? {};
   return {

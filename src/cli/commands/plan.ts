@@ -1,4 +1,7 @@
-/** `pgswarm plan`: lists the steps that `apply` would cause, without changing anything. */
+/**
+ * `pgswarm plan`: lists the steps that the operator would take if the file were applied. Makes no
+ * changes.
+ */
 import { forecast, type Forecast, type ForecastLine } from '../../core/forecast';
 import { computeClusterEstimates, type ClusterEstimates } from '../../core/spec/expectations';
 import { simulateParameterChange } from '../../core/spec/parameter-changes';
@@ -52,7 +55,9 @@ export async function run(ports: CliPorts, options: PlanOptions): Promise<ExitCo
   return plans.length === files.length ? EXIT_SUCCESS : EXIT_FAILURE;
 }
 
-/** Plans one file. If the file is invalid, prints its errors and returns null. */
+/**
+ * Builds the plan for one cluster file. If the file is invalid, prints its errors and returns null.
+ */
 async function planFile(ports: CliPorts, file: string): Promise<FilePlan | null> {
   const proposal = await buildSpecProposal(ports, file);
   if (proposal === null) return null;
@@ -121,7 +126,10 @@ function printPlan(ports: CliPorts, proposal: SpecProposal, plan: Forecast): voi
   for (const sentence of plan.leftBehind) output.print(wrapText(sentence, 0));
 }
 
-/** Prints all remaining findings, since any one of them keeps the cluster from converging. */
+/**
+ * Prints every problem that would remain after the planned steps, because each of them prevents the
+ * cluster from converging.
+ */
 function showWaiting(ports: CliPorts, { lines, end }: Forecast): void {
   const { print } = ports.output;
   print(

@@ -114,7 +114,10 @@ function assertCanPromote(
 
 // ── warnings to confirm ──────────────────────────────────────────────────────────────────────
 
-/** Returns the data loss warning to confirm, or null if the options put no data at risk. */
+/**
+ * Returns a data loss warning for the user to confirm, or null if the given options cannot cause
+ * data loss.
+ */
 function promotionWarning(
   view: ClusterView,
   server: string,
@@ -265,7 +268,10 @@ function withSentence(error: unknown, sentence: string): unknown {
     : error;
 }
 
-/** Promoting the current primary withdraws any pending promotion request. */
+/**
+ * Withdraws any pending promotion request. Called when the user asks to promote the server that is
+ * already the primary.
+ */
 async function withdrawPendingRequest(
   ports: CliPorts,
   { view }: LoadedCluster,

@@ -32,7 +32,7 @@ const WRITE_PASSWORD_SCRIPT =
  * root key. Any other user might belong to the socket's group, whose ID depends on the host.
  */
 const USER = '65534:65534';
-/** A password file path that does not exist. */
+/** A nonexistent path, used as the password file when the password is unknown. */
 const NO_PASSWORD = '/dev/shm/pgpass.none';
 /** Runs psql and removes the password file regardless of how psql exits. */
 const RUN_PSQL = 'trap \'rm -f "$PGPASSFILE"\' EXIT; trap : INT; psql "$@"';
@@ -66,7 +66,8 @@ export async function run(
     `PGPASSFILE=${passFile}`,
     // Older versions of libpq ignore this variable.
     'PGREQUIREAUTH=scram-sha-256',
-    // Statements may contain secrets, and the container is shared with other users.
+    // Disable the psql history, because statements may contain secrets and other users share the
+    // container.
     'PSQL_HISTORY=/dev/null',
     `TERM=${process.env['TERM'] ?? 'dumb'}`,
   ];

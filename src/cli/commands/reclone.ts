@@ -1,4 +1,4 @@
-/** `pgswarm reclone`: clones a standby again from the primary. */
+/** `pgswarm reclone`: rebuilds a standby from a fresh copy of the primary. */
 import { randomUUID } from 'node:crypto';
 import { recloneUnsupportedReason } from '../../core/replication/reclone';
 import { type Spec } from '../../core/spec/spec';
@@ -14,7 +14,7 @@ import { requireServer, explainBlockedCommits } from '../servers';
 
 export interface RecloneOptions {
   readonly yes?: boolean;
-  /** Clone even if the standby has data, and replace that data. */
+  /** Whether to replace the standby's existing data. */
   readonly replaceData?: boolean;
   readonly cancel?: boolean;
 }

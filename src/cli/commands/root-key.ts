@@ -136,7 +136,7 @@ interface PendingCluster {
 const formatPendingCluster = ({ cluster, because }: PendingCluster): string =>
   `${cluster}: ${because}`;
 
-/** Clusters that do not use the next root key yet, and why. */
+/** Lists the clusters that have not switched to the new root key yet, with the reason for each. */
 async function listPendingClusters(ports: CliPorts): Promise<readonly PendingCluster[]> {
   const pending: PendingCluster[] = [];
   for (const cluster of await listClusterNames(ports.connect().store)) {

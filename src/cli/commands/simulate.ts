@@ -58,7 +58,10 @@ async function nodeOfLeader(store: Store): Promise<string | null> {
   return record === null || record.value.released ? null : record.value.holder.slice(0, -37);
 }
 
-/** Returns the servers of other clusters that run on the lost nodes. */
+/**
+ * Returns the servers that belong to other clusters and run on the nodes whose failure is being
+ * simulated.
+ */
 async function findColocatedServers(
   store: Store,
   cluster: string,

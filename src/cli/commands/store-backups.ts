@@ -1,4 +1,7 @@
-/** `pgswarm backups --key-file`: lists an off-site store without a Swarm or a running cluster. */
+/**
+ * `pgswarm backups --key-file`: lists the backups in an off-site store. Does not require a Swarm or
+ * a running cluster.
+ */
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

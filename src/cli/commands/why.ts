@@ -1,4 +1,7 @@
-/** `pgswarm why`: explains each server's eligibility for promotion and the current decision. */
+/**
+ * `pgswarm why`: explains whether each server can be promoted, and what the operator is currently
+ * doing.
+ */
 import { evaluateCandidates } from '../../core/failover/candidates';
 import { decide } from '../../core/decide';
 import { formatDuration } from '../../core/spec/quantities';
@@ -120,7 +123,10 @@ function leaseLines({ view, status: { lease, cluster } }: LoadedCluster): readon
   ];
 }
 
-/** Evaluates the operator's rules locally against the leading operator's observation. */
+/**
+ * Describes the operator's current decision by running its rules locally on the cluster state that
+ * it last observed.
+ */
 function decisionLines(
   { situation, status }: LoadedCluster,
   { paint }: CliOutput,

@@ -1,4 +1,4 @@
-/** Finds the `docker login` credentials for the registries of the operator and server images. */
+/** Finds the `docker login` credentials needed to pull the operator and server images. */
 import {
   encodeRegistryAuth,
   findRegistryCredentials,

@@ -14,7 +14,9 @@ import { createGracePeriodFilter } from '../wait';
 
 export interface RolloutWaitOptions {
   readonly seconds: number;
-  /** IDs of the tasks that existed before the change. Their failures are ignored. */
+  /**
+   * IDs of the Swarm tasks that existed before the rollout. Failures in these tasks are ignored.
+   */
   readonly known: ReadonlySet<string>;
   readonly isFirst: boolean;
   readonly image: string;

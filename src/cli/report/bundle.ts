@@ -27,7 +27,7 @@ export interface SupportBundle {
   readonly missing: readonly string[];
 }
 
-/** The input from which `npm run replay` reproduces the operator's decisions. */
+/** The file that `npm run replay` reads to reproduce the operator's decisions. */
 const RECORDINGS = 'recordings.jsonl';
 /** Number of lines to include from the end of each log. */
 const LOG_LINES = 2_000;

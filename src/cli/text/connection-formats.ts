@@ -1,7 +1,10 @@
 /** Formats connection settings for different client libraries. */
 import { buildConnectionUri, buildBaseUri, SESSION_ATTRIBUTES, type UriParts } from './uri';
 
-/** `isOneAddress` is true for an endpoint, which selects the server on the client's behalf. */
+/**
+ * `isOneAddress` is true when connecting through an endpoint, which routes the client to the right
+ * server.
+ */
 export type ConnectionParameters = UriParts & { readonly isOneAddress: boolean };
 
 export const CONNECTION_FORMATS = {

@@ -8,7 +8,10 @@ import { lossVerdict } from '../../core/failover/data-loss';
 /** Number of entries to show. Older entries are available with `-o json`. */
 const LINES_MAX = 3;
 
-/** Formats the most recent losses, oldest first, and refers to the runbook if any needs review. */
+/**
+ * Formats the most recent data loss events, oldest first. Adds a link to the runbook if any of them
+ * needs review.
+ */
 export function formatDataLossHistory(
   { cluster, losses, givenUp }: Pick<Status, 'cluster' | 'losses' | 'givenUp'>,
   now: Date,
@@ -44,7 +47,7 @@ function lossHeading({ measured, isGivenUp, isUnacknowledged }: DataLoss): strin
   return measured === null ? 'possible data loss' : 'data lost';
 }
 
-/** Summarizes the data loss of a switchover or failover. */
+/** Summarizes the data lost in a switchover or failover. */
 export function summarizeDataLoss(change: LastChange): string {
   const size = formatByteCount(change.lostBytes);
   switch (lossVerdict(change)) {

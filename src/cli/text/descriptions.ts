@@ -2,7 +2,7 @@
 
 export interface CommandDescription {
   readonly does: string;
-  /** A few words for the list of commands. */
+  /** A short summary shown in the command list. */
   readonly summary: string;
   readonly examples: readonly string[];
 }

@@ -1,4 +1,4 @@
-/** Formats the write downtime, data loss and disk usage to expect from a spec. */
+/** Formats a cluster's estimated write downtime, data loss and disk usage. */
 import { type ClusterEstimates, type Fault } from '../../core/spec/expectations';
 import { type ClusterView } from '../../core/situation';
 import { wrapText, formatTable, type TextStyler } from './output';

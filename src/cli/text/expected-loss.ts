@@ -1,6 +1,5 @@
 /**
- * Describes the potential data loss of a promotion, so that the user can decide whether to accept
- * it.
+ * Describes how much data a promotion could lose, so that the user can decide whether to proceed.
  */
 import { lastKnownPrimaryLsn, highestReceivedLsn } from '../../core/failover/candidates';
 import { lagBytes, type Lsn } from '../../core/postgres/lsn';

@@ -1,4 +1,7 @@
-/** Hints for commands that were given a local file, which the containers in the Swarm cannot read. */
+/**
+ * Builds the hints shown when a user passes a local file to a command that runs in a container and
+ * cannot read that file.
+ */
 
 const STANDARD_INPUT: readonly string[] = ['-', '/dev/stdin'];
 /**

@@ -71,7 +71,7 @@ export const escapeControlCharacters = (text: string): string =>
     (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`,
   );
 
-/** Ctrl-C and Ctrl-D produce an empty answer. */
+/** Prompts the user on the terminal. Returns an empty string on Ctrl-C or Ctrl-D. */
 async function askTerminal(question: string): Promise<string> {
   const prompt = createInterface({ input: process.stdin, output: process.stderr });
   const abortController = new AbortController();
@@ -98,7 +98,7 @@ const GAP = 2;
 let terminalColumns = Infinity;
 const wrapWidth = (): number => Math.min(WIDTH_MAX, terminalColumns);
 
-/** Sets the terminal width for subsequent output. Infinity means no terminal. */
+/** Sets the terminal width for subsequent output. Pass Infinity if the output is not a terminal. */
 export function setTerminalWidth(columns: number): void {
   terminalColumns = Math.max(columns, WIDTH_MIN);
 }

@@ -27,7 +27,7 @@ import { formatAge, formatByteCount } from './quantity-text';
 
 export interface StatusView {
   readonly status: Status;
-  /** Why the operator could not be queried for reports, or null if it responded. */
+  /** The error that prevented fetching the server reports from the operator, or null on success. */
   readonly silence: string | null;
 }
 

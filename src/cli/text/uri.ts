@@ -4,7 +4,10 @@ export type SessionRole = 'rw' | 'ro';
 
 export interface UriParts {
   readonly owner: string;
-  /** If null, the client prompts for the password or reads it from the password file. */
+  /**
+   * The password to include in the URI. If null, the client prompts for it or reads it from the
+   * password file.
+   */
   readonly password: string | null;
   readonly database: string;
   /** Hosts in `address:port` form, in the order in which the client should try them. */

@@ -3,7 +3,7 @@ import { compareLsn, type Lsn } from '../postgres/lsn';
 import { type PostgresReport } from '../protocol';
 import { type WalFile } from './wal-files';
 
-/** The end of the WAL on disk. */
+/** The position at which the WAL on disk ends. */
 export interface WalEnd {
   readonly timeline: number;
   readonly lsn: Lsn;

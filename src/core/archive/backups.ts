@@ -1,4 +1,4 @@
-/** Determines how far each base backup can be replayed with the WAL in an archive. */
+/** Determines how far recovery can proceed from each base backup, using the WAL in an archive. */
 import { isPhysicalBackup } from '../backup/backup';
 import { type BackupSummary } from '../backup/task';
 import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
@@ -52,11 +52,17 @@ export interface ArchiveContents {
   readonly segmentBytes: number;
   readonly inventory: SegmentInventory;
   readonly backups: readonly BaseBackup[];
-  /** The end of WAL in each open segment of the inventory. Absent if all segments are complete. */
+  /**
+   * The position at which WAL ends in each partially archived segment. Absent if all segments are
+   * complete.
+   */
   readonly begun?: readonly WalEnd[];
 }
 
-/** The end of the archived WAL in the last segment of a range, which may be an open segment. */
+/**
+ * Returns the LSN at which a range of archived segments ends. The last segment may be only
+ * partially filled.
+ */
 export function rangeEndLsn(
   { timeline, to }: Pick<SegmentRange, 'timeline' | 'to'>,
   { begun = [], segmentBytes }: ArchiveContents,
@@ -66,7 +72,7 @@ export function rangeEndLsn(
   return begun.find(isLast)?.lsn ?? segmentEnd(to, segmentBytes);
 }
 
-/** How far a backup can be replayed toward a target timeline. */
+/** How far WAL can be replayed from a backup when recovering to a target timeline. */
 export type BackupReplayRange =
   | {
       readonly kind: 'usable';
@@ -76,7 +82,9 @@ export type BackupReplayRange =
        * backup if no archived WAL follows it.
        */
       readonly untilLsn: Lsn;
-      /** The first missing range, or null if the archive has no WAL after `untilLsn`. */
+      /**
+       * The first range of missing segments, or null if the archive has no WAL after `untilLsn`.
+       */
       readonly hole: SegmentRange | null;
     }
   | { readonly kind: 'unusable'; readonly backup: BaseBackup; readonly because: string };
@@ -84,9 +92,9 @@ export type BackupReplayRange =
 export type UsableBackup = Extract<BackupReplayRange, { kind: 'usable' }>;
 
 /**
- * Computes how far each backup can be replayed along a timeline lineage. The results are ordered by
- * the backups' stop LSNs. A backup is usable only if all its ancestors exist and the WAL it needs
- * to reach consistency is in the archive or in the backup itself.
+ * Computes how far WAL can be replayed from each backup along the given timeline history. The
+ * results are ordered by the backups' stop LSNs. A backup is usable only if all its ancestors exist
+ * and the WAL it needs to reach consistency is in the archive or in the backup itself.
  */
 export function computeReplayRanges(
   contents: ArchiveContents,
@@ -166,7 +174,8 @@ function computeWalRange(
   const stop = segmentNumberBefore(backup.stopLsn, segmentBytes);
   const first = backup.hasOwnWal ? stop : segmentNumberAt(backup.startLsn, segmentBytes);
   const needed = segmentsStartingAt(lineageSegments, first);
-  // Timelines and segment numbers both increase along a lineage, so the last range is the furthest.
+  // Timeline IDs and segment numbers both increase along a timeline history, so the last range
+  // contains the newest WAL.
   const furthest = intersectInventories(needed, inventory).at(-1);
   const highest = furthest?.to;
   const last = Math.max(stop, highest ?? stop);
@@ -179,7 +188,7 @@ function computeWalRange(
   if (truncated !== null) return truncated;
   if (hole === null) return usableBackup(backup, replayEndLsn(backup, furthest, contents), null);
   if (hole.from <= stop) {
-    // The backup's copy of its last segment contains WAL only up to the stop LSN.
+    // The last WAL segment included in a backup contains records only up to the backup's stop LSN.
     const isEnd = highest === undefined;
     if (backup.hasOwnWal) return usableBackup(backup, backup.stopLsn, isEnd ? null : hole);
     const own = describeSegmentRange({ ...hole, to: Math.min(hole.to, stop) }, segmentBytes);
@@ -190,8 +199,8 @@ function computeWalRange(
 }
 
 /**
- * If `segments` includes an open segment, returns a replay range that ends in the first such
- * segment, because replay cannot continue past the missing part. Otherwise returns null.
+ * Returns a replay range that ends in the first incomplete segment in `segments`, because replay
+ * cannot continue beyond it. Returns null if all segments are complete.
  */
 function findTruncatedRange(
   backup: BaseBackup,

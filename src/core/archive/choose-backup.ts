@@ -32,7 +32,10 @@ export interface RestoreRequest {
 
 export interface RestorableArchive extends ArchiveContents {
   readonly histories: TimelineHistories;
-  /** Known WAL positions over time, in addition to the stop positions of the backups. */
+  /**
+   * Timestamped WAL positions. Together with the backups' stop positions, they are used to estimate
+   * whether a target time is reachable.
+   */
   readonly milestones: readonly WalMilestone[];
 }
 
@@ -54,9 +57,12 @@ export type BackupChoice =
       readonly timeline: number;
       /** The archived segments in the target timeline's history. There may be gaps. */
       readonly segments: SegmentInventory;
-      /** WAL is known to extend at least to this LSN. */
+      /** A lower bound for the LSN at which the WAL ends. */
       readonly walEndsAtLsn: Lsn | null;
-      /** How far the backup can be replayed, and the gap that stops replay. */
+      /**
+       * The last LSN that recovery from this backup can reach, and any missing segments that
+       * prevent further replay.
+       */
       readonly reach: Pick<UsableBackup, 'untilLsn' | 'hole'>;
       /** Why recovery might not reach the target, or null if there is no known risk. */
       readonly caveat: string | null;
@@ -154,8 +160,8 @@ function segmentsTo(to: number, archive: RestorableArchive): SegmentInventory {
 }
 
 /**
- * PostgreSQL rejects a target before the end of the backup with "requested recovery stop point is
- * before consistent recovery point".
+ * Returns false if the backup is known to end after the recovery target. PostgreSQL would fail in
+ * that case with "requested recovery stop point is before consistent recovery point".
  */
 function endsBefore(backup: BaseBackup, { target }: RestoreRequest): boolean {
   const { point } = target;
@@ -230,18 +236,21 @@ function describeEnd({ untilLsn, hole }: UsableBackup, { segmentBytes }: Archive
   return `replay ends at ${untilLsn} because the archive is missing ${describeSegmentRange(hole, segmentBytes)}`;
 }
 
-/** Whether the WAL had certainly passed `lsn` by `atMs`. */
+/** Whether the WAL is known to have advanced beyond `lsn` by time `atMs`. */
 const hadPassedLsn = (atMs: number, lsn: Lsn, context: ArchiveContext): boolean =>
   collectMilestones(context).some((each) => each.atMs <= atMs && compareLsn(each.lsn, lsn) > 0);
 
 /**
- * Whether the WAL had probably not passed `lsn` by `atMs`. This is not certain, because a milestone
- * recorded late or on a lagging standby understates the WAL position.
+ * Whether the WAL appears not to have advanced beyond `lsn` by time `atMs`. This is only an
+ * estimate, because a position that was recorded late or on a lagging standby is too low.
  */
 const hadNotPassedLsn = (atMs: number, lsn: Lsn, context: ArchiveContext): boolean =>
   collectMilestones(context).some((each) => each.atMs >= atMs && compareLsn(each.lsn, lsn) <= 0);
 
-/** The milestones in the target timeline's history, including the stop positions of backups. */
+/**
+ * Collects the timestamped WAL positions in the target timeline's history, including the backups'
+ * stop positions.
+ */
 function collectMilestones({ archive, window }: ArchiveContext): readonly WalMilestone[] {
   const lineage = findLineage(window.timeline, archive.histories);
   const ends = window.backups.map(({ backup: { timeline, stopLsn: lsn, stoppedAtMs: atMs } }) => ({

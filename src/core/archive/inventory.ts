@@ -13,8 +13,8 @@ export interface SegmentRange {
 }
 
 /**
- * Ranges sorted by timeline and number. They never overlap or touch, so each set has exactly one
- * representation.
+ * Segment ranges sorted by timeline and segment number. Overlapping and adjacent ranges are always
+ * merged, so each set has exactly one representation.
  */
 export type SegmentInventory = readonly SegmentRange[];
 
@@ -45,7 +45,7 @@ export function mergeInventories(
   return merged;
 }
 
-/** Set difference. */
+/** Returns the segments that are in the first inventory but not in the second. */
 export function subtractInventory(
   from: SegmentInventory,
   taken: SegmentInventory,

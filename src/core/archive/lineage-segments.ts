@@ -8,7 +8,10 @@ import { timelineRanges, type TimelineLineage } from '../replication/timelines';
 import { containsSegment, mergeInventories, type SegmentInventory } from './inventory';
 import { maxSegmentNumber, segmentNumberAt, type Segment } from './wal-files';
 
-/** All segments of a lineage. Each segment number appears on exactly one timeline. */
+/**
+ * Returns all WAL segments along a timeline history. Each segment number belongs to exactly one
+ * timeline.
+ */
 export function segmentsInLineage(
   lineage: TimelineLineage,
   segmentBytes: number,

@@ -1,4 +1,7 @@
-/** Finds WAL files of the current lineage that an archive lacks and can fetch from a peer. */
+/**
+ * Finds the WAL files in the current timeline history that are missing from an archive and can be
+ * fetched from a peer.
+ */
 import { type ArchivedWalInventory } from '../protocol';
 import { newestLineage, type TimelineHistories } from '../replication/timelines';
 import {
@@ -18,7 +21,10 @@ export interface IncompleteArchive {
   /** All known timeline histories, including those reported by peers. */
   readonly histories: TimelineHistories;
   readonly peers: readonly Pick<ArchivedWalInventory, 'ranges' | 'histories'>[];
-  /** Segments below these limits were deleted deliberately. */
+  /**
+   * The WAL retention cutoffs. Older segments were deleted deliberately and must not be fetched
+   * again.
+   */
   readonly floors: readonly Pick<WalRetentionDecision, 'timeline' | 'below'>[];
 }
 

@@ -1,7 +1,7 @@
 /**
- * A user-requested pause of archiving on one server. The state record holds the expiry time, and
- * the leading operator sends the remaining duration. The instance manager counts it down locally,
- * so the pause expires even if no operator is reachable.
+ * Lets a user pause archiving on a server. The state record stores the expiry time, and the leading
+ * operator sends the remaining duration to the instance manager. The instance manager runs its own
+ * timer, so the pause expires even if no operator is reachable.
  */
 
 /** An archiving pause, as stored for each server in the state record. */

@@ -1,4 +1,4 @@
-/** A server's archive as it appears in the cluster status. */
+/** Builds the archive section of a server's status. */
 import { type VolumeSpace } from '../disk-space';
 import { type ArchiveReport } from '../protocol';
 import { type RecoveryWindowReport } from './window-report';

@@ -15,7 +15,7 @@ export type WalFile =
    * number starts with the same WAL, and PostgreSQL never requests the partial file.
    */
   | { readonly kind: 'partial'; readonly timeline: number; readonly segment: string }
-  /** The label of a base backup that started at `offsetBytes` in this segment. */
+  /** The backup history file for a base backup that started at `offsetBytes` in this segment. */
   | {
       readonly kind: 'label';
       readonly timeline: number;
@@ -25,13 +25,18 @@ export type WalFile =
   /** A timeline history file. */
   | { readonly kind: 'history'; readonly timeline: number };
 
-/** Identifies a segment. The number depends on the segment size. */
+/**
+ * Identifies a WAL segment by timeline and segment number. Segment numbers depend on the configured
+ * segment size.
+ */
 export interface Segment {
   readonly timeline: number;
   readonly number: number;
 }
 
-/** The default of initdb's `--wal-segsize`, which accepts powers of two from 1 MB to 1 GB. */
+/**
+ * The default value for initdb's `--wal-segsize`, which accepts powers of two from 1 MB to 1 GB.
+ */
 export const SEGMENT_BYTES_DEFAULT = 16 * 1024 ** 2;
 
 const FORM = /^([0-9A-F]{8})(?:([0-9A-F]{16})(\.partial|\.([0-9A-F]{8})\.backup)?|\.history)$/;
@@ -39,8 +44,8 @@ const FORM = /^([0-9A-F]{8})(?:([0-9A-F]{16})(\.partial|\.([0-9A-F]{8})\.backup)
 const HIGH_BYTES = 2 ** 32;
 
 /**
- * Parses a WAL file name, or returns null. Only PostgreSQL's exact spelling is accepted, so
- * untrusted input cannot cause path traversal.
+ * Parses a WAL file name, or returns null if it is invalid. The name must match PostgreSQL's format
+ * exactly, so untrusted input cannot cause path traversal.
  */
 export function parseWalFile(name: string): WalFile | null {
   const [, head, tail, ending = '', offset] = FORM.exec(name) ?? [];

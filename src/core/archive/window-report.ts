@@ -20,7 +20,8 @@ export interface RecoveryWindowReport {
   /** Why the window is empty or has gaps, or null if it is complete. */
   readonly because: string | null;
   /**
-   * True if a backup exists but some later points are unrecoverable, which requires user action.
+   * True if a backup exists but missing WAL prevents recovery to some later points. This requires
+   * user action.
    */
   readonly isDisturbed: boolean;
 }
@@ -50,8 +51,8 @@ export function buildRecoveryWindowReport(
   const { segmentBytes } = contents;
   const gaps = window.gaps.filter((gap) => !isOpenSegmentGap(gap, segmentBytes));
   const because = describeGaps({ ...window, gaps }, segmentBytes);
-  // The time of the latest point is available here only if the window ends exactly where a backup
-  // ends. Otherwise, the caller must take the time from the last segment's file.
+  // The latest recovery point has a known timestamp only if it coincides with the end of a backup.
+  // Otherwise, the caller must use the timestamp of the last segment file.
   const last = backups.find(({ backup }) => backup.stopLsn === latestLsn)?.backup;
   return {
     timeline,
@@ -121,7 +122,10 @@ function describeGaps({ gaps, hole }: RecoveryWindow, segmentBytes: number): str
     : recent;
 }
 
-/** Prefers the highest timeline, then windows without gaps, then the highest end LSN. */
+/**
+ * Selects the recovery window on the highest timeline. Ties are broken in favour of windows without
+ * gaps, then by the highest end LSN.
+ */
 export function selectBestRecoveryWindow(
   windows: readonly RecoveryWindowReport[],
 ): RecoveryWindowReport | null {

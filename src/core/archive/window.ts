@@ -1,7 +1,7 @@
 /**
- * The recovery window: the points on a timeline that can be restored from the archive. Replay
- * starts at a backup and stops at the first missing segment, so everything from there to the end of
- * the next backup is unrecoverable.
+ * Computes the recovery window, the range within which point-in-time recovery from the archive is
+ * possible. Replay starts at a backup and stops at the first missing segment, so no point between
+ * that segment and the end of the next backup is recoverable.
  */
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import {

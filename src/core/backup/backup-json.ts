@@ -42,7 +42,7 @@ const CHECKS: Readonly<Record<keyof Backup, Check>> = {
     value === undefined || (Array.isArray(value) && value.every(isOmission)),
 };
 
-/** Returns the backup, or an error message. */
+/** Parses `backup.json`. Returns the backup metadata, or an error message if it is invalid. */
 export function parseBackup(text: string): Backup | string {
   const value = parseObject<Backup>(text);
   if (value === null) return 'invalid JSON';
@@ -55,7 +55,10 @@ export function parseBackup(text: string): Backup | string {
     : stripFormatVersion(value as unknown as Backup, '');
 }
 
-/** Returns null for invalid content, so that the backup counts as unverified. */
+/**
+ * Parses `verified.json`. Returns null if it is invalid, so that the backup is treated as
+ * unverified.
+ */
 export function parseVerification(text: string): BackupVerification | null {
   const value = parseObject<BackupVerification>(text);
   if (value === null || unsupportedFormatReason(value) !== null) return null;

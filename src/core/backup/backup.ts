@@ -37,8 +37,8 @@ export interface BackupInstruction {
 }
 
 /**
- * The contents of `backup.json`: all metadata needed to restore the backup without the rest of
- * pgswarm.
+ * The contents of `backup.json`, which holds all the metadata needed to restore the backup
+ * independently of pgswarm.
  */
 export interface Backup {
   readonly id: string;
@@ -62,11 +62,17 @@ export interface Backup {
   readonly because: string;
   /** The cluster definition as the user wrote it. */
   readonly spec: unknown;
-  /** Empty if a dump omits no unlogged data. Absent for physical backups and dumps before 0.3.0. */
+  /**
+   * The unlogged relations whose data is missing from a dump. Absent for physical backups and for
+   * dumps taken before version 0.3.0.
+   */
   readonly omittedUnlogged?: readonly OmittedRelations[];
 }
 
-/** The unlogged tables and sequences of one database, whose data a standby cannot read. */
+/**
+ * The unlogged tables and sequences in one database that were omitted from a dump because a standby
+ * cannot read them.
+ */
 export interface OmittedRelations extends TruncatedNameList {
   readonly database: string;
 }
@@ -95,7 +101,7 @@ export interface BackupVerification {
 
 /** A backup in the catalogue of one archive volume. */
 export interface CataloguedBackup extends Backup {
-  /** Null if not yet verified. */
+  /** The last verification result, or null if the backup has not been verified yet. */
   readonly verification: BackupVerification | null;
   /**
    * Set if the backup was taken on this server but could not be verified, for example for lack of

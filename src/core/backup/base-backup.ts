@@ -70,7 +70,8 @@ const WAL_MARGIN_BYTES = 64 * MEGABYTE;
 /** Allowance for database growth since the last comparable backup. */
 const GROWTH = 1.2;
 /**
- * Size ratios that are assumed when there is no comparable backup. They deliberately overestimate.
+ * The assumed ratios of backup size to database size when there is no comparable backup. The values
+ * are deliberately high.
  */
 const COMPRESSED_SHARE = 0.5;
 const INCREMENT_SHARE = 0.2;

@@ -1,4 +1,4 @@
-/** Builds the arguments of pg_dump and pg_restore (see their manual pages). */
+/** Builds the command-line arguments for pg_dump and pg_restore. */
 import { renderParameterLines, LOG_LINE_PREFIX } from '../postgres/settings';
 import { type Compression } from '../spec/spec';
 
@@ -38,7 +38,10 @@ const connectionArgument = (database: string): string =>
 export const dumpCompression = (wanted: Compression, majorVersion: number): Compression =>
   majorVersion >= METHODS_SINCE || wanted === 'none' ? wanted : 'gzip';
 
-/** A dump that waits for a lock keeps its other locks, and prevents all other backups. */
+/**
+ * How long pg_dump may wait for a lock. While waiting, it holds the locks it has already acquired
+ * and blocks all other backups.
+ */
 const LOCK_WAIT_TIMEOUT_MS = 5 * 60_000;
 
 export const dumpArguments = (plan: DumpPlan): readonly string[] => [
@@ -87,12 +90,13 @@ export const restoreArguments = (
 /** A line of `pg_restore --list`: the entry number, two OIDs and a description. */
 const ENTRY = /^\d+; \d+ \d+ (.*)$/;
 
-/** The type, schema, name and owner in a line of `pg_restore --list`. */
+/** Extracts the type, schema, name and owner from a line of `pg_restore --list` output. */
 export const parseTocEntry = (line: string): string | undefined => ENTRY.exec(line)?.[1];
 
 /**
- * Separates the data entries that only a superuser may write: large objects, and the
- * superuser-owned tables and sequences listed in `superusers`.
+ * Splits `pg_restore --list` output into the entries that must be restored as a superuser and all
+ * others. A superuser is required for large objects and for the tables and sequences listed in
+ * `superusers`.
  */
 export function splitSuperuserEntries(
   list: string,

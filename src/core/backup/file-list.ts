@@ -6,7 +6,7 @@ import { unsupportedFormatReason } from '../format-version';
 import { isSafeRelativePath } from './names';
 
 export interface BackupFileEntry {
-  /** Relative to the backup directory. */
+  /** The file's path, relative to the backup directory. */
   readonly path: string;
   readonly bytes: number;
   /** The checksum of the file, in hexadecimal. */

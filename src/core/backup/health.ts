@@ -28,7 +28,10 @@ export function findBackupProblem(
   return { reason: 'BackupOverdue', message: `the backup scheduled for ${first} is overdue` };
 }
 
-/** Returns null if no backup has finished yet. */
+/**
+ * Whether the last backup was a failed manual backup, or any schedule has an unresolved failure.
+ * Returns null if no backup has finished yet.
+ */
 export const hasBackupFailure = ({
   lastBackup,
   schedules,
@@ -45,8 +48,9 @@ const isManualBackupFailure = ({ problem, isCalledOff, schedule }: BackupResult)
   problem !== null && isCalledOff !== true && schedule === undefined;
 
 /**
- * A failure is cleared by a success of the same schedule, or by a manual backup of the same method.
- * An incremental backup does not replace a full backup.
+ * Updates the list of failed schedules after a backup. A failure is cleared when the same schedule
+ * next succeeds, or when a manual backup using the same method succeeds. A manual incremental
+ * backup does not clear the failure of a full backup.
  */
 export function updateScheduleFailures(
   failures: readonly ScheduleFailure[],

@@ -11,7 +11,10 @@ export interface LoadRequest {
   /** The ID of the dump. */
   readonly backup: string;
   readonly database: string;
-  /** Allows an existing database to be replaced once the new one is complete. */
+  /**
+   * Whether to replace an existing database. The old database is kept until the dump has been fully
+   * loaded.
+   */
   readonly replace: boolean;
   readonly by: string;
   /** When the load was requested (ISO 8601). This timestamp also serves as the load's ID. */
@@ -22,12 +25,13 @@ export interface LoadRequest {
 export interface LoadTask {
   readonly request: LoadRequest;
   /**
-   * The primary that started the load and its instance manager's boot ID, or null if not started.
+   * The primary that is loading the dump, and the boot ID of its instance manager. Null until
+   * loading starts.
    */
   readonly begun: { readonly server: string; readonly bootId: string } | null;
 }
 
-/** The instruction sent to the primary. */
+/** Instructs the primary to load a dump. */
 export type DumpLoadInstruction = Pick<LoadRequest, 'backup' | 'database' | 'replace'> & {
   readonly id: string;
 };
@@ -35,9 +39,9 @@ export type DumpLoadInstruction = Pick<LoadRequest, 'backup' | 'database' | 'rep
 /** The progress reported by the primary. */
 export type DumpLoadProgress = BackupTaskProgress;
 
-/** The outcome of the last load. */
+/** The outcome of the last attempt to load a dump. */
 export interface LoadResult {
-  /** The request's timestamp. */
+  /** The request's timestamp, which serves as its ID. */
   readonly id: string;
   readonly server: string;
   /** The error message, or null on success. */
@@ -63,7 +67,10 @@ export const describeDumpLoad = ({
 }: Pick<LoadRequest, 'database' | 'backup'>): string =>
   `database ${database} from backup ${backup}`;
 
-/** A warning about unlogged data that a load does not restore; null if the dump omits none. */
+/**
+ * Returns a warning that unlogged table data may be missing from the dump, or null if the dump is
+ * known to be complete.
+ */
 export function describeUnloggedLoss(
   { id, omittedUnlogged }: Pick<BackupSummary, 'id' | 'omittedUnlogged'>,
   { database, replace }: Pick<LoadRequest, 'database' | 'replace'>,
@@ -113,9 +120,9 @@ export function describeReplicationConflict(
 }
 
 /**
- * Returns the name that the existing database has while its replacement is being loaded. The name
- * is based on the load's timestamp, because adding a prefix to the original name could exceed the
- * 63-byte identifier limit.
+ * Returns the temporary name given to the existing database while its replacement is being loaded.
+ * The name is based on the request's timestamp, because adding a prefix to the original name could
+ * exceed the 63-byte identifier limit.
  */
 export const replacedDatabaseName = (id: string): string =>
   `pgswarm_kept_${id.toLowerCase().replaceAll(/[^0-9a-z]/g, '')}`;

@@ -39,7 +39,7 @@ interface RawManifest {
   }[];
 }
 
-/** Throws if the text is not a manifest. */
+/** Parses a backup manifest. Throws if it is invalid. */
 export function parseManifest(text: string): Manifest {
   const { Files: files = [], 'WAL-Ranges': ranges = [] } = JSON.parse(text) as RawManifest;
   const [first, ...others] = ranges;
@@ -91,7 +91,9 @@ export function renderManifest(content: ManifestContent): string {
   return `{ ${head},\n"Files": ${list(lines)},\n"WAL-Ranges": ${list(ranges)},\n`;
 }
 
-/** Renders the last line from the SHA-256 of all preceding lines. */
+/**
+ * Renders the manifest's final line, which contains the SHA-256 checksum of all preceding lines.
+ */
 export const renderManifestChecksum = (sha256: string): string =>
   `"Manifest-Checksum": "${sha256}"}\n`;
 

@@ -9,9 +9,9 @@ import { type ScheduleSpec } from '../spec/spec';
 export type CronSchedule = Pick<ScheduleSpec, 'schedule' | 'timeZone'>;
 
 export interface DueOccurrences {
-  /** The latest occurrence, in ISO 8601. */
+  /** The most recent time at which the schedule was due, in ISO 8601. */
   readonly at: string;
-  /** The number of occurrences. */
+  /** The number of scheduled runs that have become due. */
   readonly count: number;
 }
 
@@ -47,7 +47,7 @@ export function isTimeZone(name: string): boolean {
   }
 }
 
-/** The first occurrence after `after`, or null if there is none. */
+/** Returns the first scheduled time later than `after`, or null if there is none. */
 export const nextOccurrence = (time: CronSchedule, after: string): string | null =>
   parseCron(time).nextRun(new Date(after))?.toISOString() ?? null;
 

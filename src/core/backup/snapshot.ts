@@ -7,8 +7,8 @@ import { timelineRanges, type TimelineLineage } from '../replication/timelines';
 import { type BackupWalRange } from './backup';
 
 /**
- * Directories that must exist but are copied empty. WAL is copied later, once the required range is
- * known.
+ * Directories that are created in the snapshot without their contents. WAL is copied later, once
+ * the required range is known.
  */
 const EMPTY_DIRECTORIES = [
   'pg_wal',
@@ -44,7 +44,7 @@ export function isExcludedFromSnapshot(path: string): boolean {
   return EXCLUDED_FILES.includes(path) || TEMPORARY.test(names.at(-1) ?? '');
 }
 
-/** The position at which replay of a snapshot starts. */
+/** The WAL position at which recovery from a snapshot starts. */
 export type BackupStartPosition = Pick<BackupWalRange, 'timeline' | 'startLsn'>;
 
 /**

@@ -7,8 +7,8 @@ export interface BackupStatus extends Omit<BackupSummary, 'verification'> {
   /** The servers whose archive volumes hold the backup, sorted by name. */
   readonly on: readonly string[];
   /**
-   * The servers in `on` whose backup list is out of date, so that their copy may no longer exist.
-   * Absent if there are none.
+   * The servers whose copy of this backup is unconfirmed because their reported backup list is
+   * stale. Absent if there are none.
    */
   readonly unconfirmedOn?: readonly string[];
   /**

@@ -7,14 +7,20 @@ import { type BackupMethod, type BackupInstruction, type CataloguedBackup } from
 /** A request for a backup. The server is chosen when the backup starts. */
 export interface BackupRequest {
   readonly method: BackupMethod;
-  /** Stores only the changes since the newest backup on the chosen server. */
+  /** Whether to back up only the changes since the newest backup on the chosen server. */
   readonly incremental: boolean;
   readonly format: BackupInstruction['format'];
   readonly bytesPerSecondMax: number | null;
-  /** If null, a dump runs on the primary, and other methods prefer a standby. */
+  /**
+   * The server to take the backup on. If null, dumps run on the primary, and other backups run on a
+   * standby if possible.
+   */
   readonly server: string | null;
   readonly by: string;
-  /** The name of the requesting schedule. Absent for manual backups and before 0.3.0. */
+  /**
+   * The schedule that triggered the backup. Absent for manual backups and in requests created
+   * before version 0.3.0.
+   */
   readonly schedule?: string;
   /** When the backup was requested, in ISO 8601. */
   readonly at: string;
@@ -23,7 +29,7 @@ export interface BackupRequest {
 /** A pending or running backup, as stored in the state record. */
 export interface BackupTask {
   readonly request: BackupRequest;
-  /** Null until the backup starts. */
+  /** The chosen server and the instruction sent to it, or null until the backup starts. */
   readonly begun: { readonly server: string; readonly order: BackupInstruction } | null;
 }
 
@@ -37,11 +43,11 @@ export interface BackupResult {
   readonly problem: string | null;
   /** Set if a user cancelled the backup. */
   readonly isCalledOff?: true;
-  /** Copied from the request. */
+  /** The schedule that triggered the backup, if any. */
   readonly schedule?: string;
 }
 
-/** A failed scheduled backup that no later backup has replaced. */
+/** A scheduled backup failure that has not yet been cleared by a successful backup. */
 export interface ScheduleFailure
   extends BackupResult, Pick<BackupRequest, 'method' | 'incremental'> {
   readonly schedule: string;
@@ -63,7 +69,10 @@ export interface BackupSummary extends Pick<
   | ('startedAt' | 'stoppedAt' | 'bytes' | 'because' | 'verification' | 'isUnverified')
   | 'omittedUnlogged'
 > {
-  /** The retention decision as text, or null if not yet evaluated. */
+  /**
+   * Explains how the retention policy applies to this backup. Null if the policy has not been
+   * evaluated yet.
+   */
   readonly retention: string | null;
 }
 

@@ -13,8 +13,9 @@ export function postgresVersionFromEnv(environment: readonly string[]): number |
 }
 
 /**
- * The suffix that identifies the base in a derived image's name, such as `postgis-3.5` for
- * `postgis/postgis:17-3.5`. It omits the PostgreSQL version, which the name already contains.
+ * Returns the image name suffix that identifies the base image, such as `postgis-3.5` for
+ * `postgis/postgis:17-3.5`. The suffix omits the PostgreSQL version, which appears elsewhere in the
+ * image name.
  */
 export function baseImageSuffix(image: string, postgres: number): string {
   const [name = '', tag = ''] = (withoutDigest(image).split('/').at(-1) ?? '').split(':');

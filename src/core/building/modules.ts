@@ -1,6 +1,7 @@
 /**
- * Lays out the program's dependencies in the image. npm may have installed them nested, hoisted or
- * symlinked. The layout ensures that Node resolves each import to the same package in the image.
+ * Computes the `node_modules` layout for the image. The local packages may be nested, hoisted or
+ * symlinked. The layout ensures that each import resolves to the same package in the image as it
+ * does locally.
  */
 
 export interface Package {
@@ -10,7 +11,7 @@ export interface Package {
 }
 
 export interface PackagePlacement {
-  /** The path in the image, relative to the program. */
+  /** The package's path in the image, relative to the pgswarm installation directory. */
   readonly path: string;
   readonly folder: string;
 }

@@ -39,7 +39,9 @@ export function updateLayerProgress(layers: LayerProgress, message: DockerMessag
 
 const MEGABYTE = 1e6;
 
-/** Returns null if no transfer has started. */
+/**
+ * Formats the combined transfer progress of all layers. Returns null if no transfer has started.
+ */
 export function formatTransferProgress(layers: LayerProgress): string | null {
   const sum = (key: 'done' | 'all'): number =>
     Math.round([...layers.values()].reduce((total, each) => total + each[key], 0) / MEGABYTE);

@@ -10,7 +10,10 @@ export type ImageRecipe =
   | { readonly kind: 'packages'; readonly postgres: number }
   | { readonly kind: 'image'; readonly postgres: number; readonly from: string };
 
-/** Fragments in manifests/image. The first provides PostgreSQL and the second adds pgswarm. */
+/**
+ * Lists the Dockerfile fragments to use from manifests/image. The first provides PostgreSQL and the
+ * second adds pgswarm.
+ */
 export const dockerfileParts = ({ kind }: Pick<ImageRecipe, 'kind'>): readonly string[] => [
   `${kind}.Dockerfile`,
   'program.Dockerfile',

@@ -1,8 +1,14 @@
-/** Expiry of the certificate in `tls.secret`, which pgswarm cannot renew. */
+/**
+ * Checks when the user-supplied certificate in `tls.secret` expires, because pgswarm cannot renew
+ * it.
+ */
 import { checkRunningServers, missingEvidenceVerdict } from './evidence';
 import { failedVerdict, passedVerdict, notConfiguredVerdict, type ConditionCheck } from './verdict';
 
-/** ACME clients usually renew 30 days before expiry, so a routine renewal raises no alert. */
+/**
+ * How long before expiry to warn. ACME clients usually renew 30 days before expiry, so a
+ * certificate that is renewed on time never triggers the warning.
+ */
 const WARNING_MS = 14 * 86_400_000;
 
 export const checkCertificateValid: ConditionCheck = (view) => {

@@ -42,7 +42,8 @@ export const checkEndpointReady: ConditionCheck = ({ spec, swarm, desired }) => 
   if (spec.endpoint === undefined) return notConfiguredVerdict('no endpoint is configured');
   const services = desired?.endpoints?.services ?? [];
   if (swarm === null || services.length === 0) return SWARM_UNKNOWN_VERDICT;
-  // Swarm keeps the last known state of a task whose node is down.
+  // Check the node state too, because Swarm still reports a task as running after its node goes
+  // down.
   const stranded = services.find(({ name }) =>
     swarm.tasks
       .filter(({ service, state }) => service === name && state === 'running')
@@ -57,7 +58,10 @@ export const checkEndpointReady: ConditionCheck = ({ spec, swarm, desired }) => 
   );
 };
 
-/** The database rules already report declarations that a running primary has not applied. */
+/**
+ * Checks that the workers that reconcile database objects are healthy. Objects that differ from the
+ * spec are reported separately by the operator's database rules.
+ */
 export const checkDatabasesReady: ConditionCheck = ({ spec, primary }) => {
   if ((spec.roles ?? spec.databases ?? spec.publications ?? spec.subscriptions) === undefined) {
     return notConfiguredVerdict(

@@ -57,8 +57,9 @@ export const NO_PRIMARY_VERDICT = unknownVerdict(
 );
 
 /**
- * Servers older than 0.3.0 do not report every measurement. Their missing values must not make a
- * condition false.
+ * Returns the verdict for a measurement that a server did not report. Versions before 0.3.0 do not
+ * report every measurement, so a value missing from such a server must not make the condition
+ * false.
  */
 export const missingEvidenceVerdict = ({ server, workers }: Report, what: string): Verdict =>
   workers === undefined
@@ -99,7 +100,7 @@ export function checkStaleness(
 export const isMeasurementFresh = (report: Report | null, measurement: Measurement): boolean =>
   report !== null && checkStaleness(report, measurement) === null;
 
-/** Why a server's list of backups cannot be trusted; null if it is recent. */
+/** Returns a verdict if the server's reported backup list is stale, and null otherwise. */
 export const backupListStaleness = (report: Report): Verdict | null =>
   checkStaleness(report, ARCHIVE_CONTENTS_MEASUREMENT) ?? workerFailure(report, 'backup-catalogue');
 

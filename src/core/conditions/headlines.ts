@@ -214,7 +214,10 @@ const SHARED_HEADLINES: Readonly<Record<string, string>> = {
   ServersTooOld: 'servers need an upgrade',
 };
 
-/** These reasons mean that the check had no result, so the headline must not claim a failure. */
+/**
+ * These reasons mean that the condition could not be checked, so the headline must not report a
+ * failure.
+ */
 const UNCHECKED_REASONS = [
   'EvaluationFailed',
   'EvidenceMissing',
