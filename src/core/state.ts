@@ -20,27 +20,35 @@ export interface ClusterState {
    * keys and passwords.
    */
   readonly uid: string;
-  /** Increases whenever an operator takes over the leadership, so the old leader's writes fail. */
+  /**
+   * Increases whenever a new operator becomes the leader, so that writes from the previous leader
+   * fail.
+   */
   readonly leaderEpoch: number;
   /** Incremented at every change of primary; 0 until the first primary is chosen. */
   readonly term: number;
-  /** The one server that may accept writes in this term. */
+  /** The only server that is allowed to accept writes in the current term. */
   readonly primary: string | null;
-  /** PostgreSQL's system identifier, once a first primary has been initialised or adopted. */
+  /**
+   * PostgreSQL's system identifier; null until the first primary has been initialized or adopted.
+   */
   readonly systemIdentifier: string | null;
   /**
    * The server on which the cluster is being initialized; null unless initialization is in
    * progress.
    */
   readonly initialising: string | null;
-  /** The expected data volume of each server; no entry until the volume is first populated. */
+  /**
+   * The data volume that each server is expected to use. A server has no entry until its volume has
+   * been initialized.
+   */
   readonly volumes: Readonly<Record<string, KnownVolume>>;
   /** The timeline of this term's primary; null until it has been reported. */
   readonly timeline: number | null;
   /**
-   * The lease contract that the current primary is known to follow. The primary knows at least the
-   * peers listed here. If the contract is null, the primary may be running without a lease, so
-   * missing heartbeats do not prove that it has stopped.
+   * The lease settings that the current primary has acknowledged. Its own peer list includes at
+   * least the peers listed here. If null, the primary may be running without a lease, so missing
+   * heartbeats do not prove that it has stopped.
    */
   readonly contract: LeaseContract | null;
   readonly sync: SyncState;
@@ -51,17 +59,20 @@ export interface ClusterState {
    */
   readonly image?: string;
   /**
-   * The epoch of the last leading operator that supported the `image` field. Used to detect that an
-   * older operator has been the leader since.
+   * The epoch of the last leading operator that supported the `image` field. It reveals whether an
+   * operator running an older version has been the leader in the meantime.
    */
   readonly imageEpoch?: number;
   /** Keeps the operator from reverting a failover or manual promotion to match the spec. */
   readonly override: PrimaryOverride | null;
   /** The pending `pgswarm promote` request; null if there is none. */
   readonly request: PromotionRequest | null;
-  /** The servers kept stopped by `pgswarm fence`, sorted. */
+  /** The sorted names of the servers that were fenced with `pgswarm fence`. */
   readonly fenced: readonly string[];
-  /** The logins of roles whose password was changed by `pgswarm password`; absent if none. */
+  /**
+   * The password rotation state for each role changed by `pgswarm password`. Absent if no password
+   * has been rotated.
+   */
   readonly logins?: LoginRotations;
   /**
    * The fingerprint of the new control key during a root key rotation. Absent if no rotation is in
@@ -74,11 +85,11 @@ export interface ClusterState {
   readonly restart: RollingRestart | null;
   /** The pending reclone requests, keyed by server; absent if none. */
   readonly reclones?: Readonly<Record<string, RecloneRequest>>;
-  /** Counts the rollouts that the operator has started for one spec generation. */
+  /** The number of rollouts that the operator has started for a given spec generation. */
   readonly rollouts: RolloutCounter | null;
   /** The servers on which archiving is paused, and when each pause expires. */
   readonly archivePauses: ArchivePauses;
-  /** The requested or running load of a dump into the primary. */
+  /** The pending or running task that loads a dump into the primary. */
   readonly load: LoadTask | null;
   readonly lastLoad: LoadResult | null;
   /** The requested or running backup. */
@@ -86,7 +97,10 @@ export interface ClusterState {
   readonly lastBackup: BackupResult | null;
   /** The active backup schedules, keyed by name. */
   readonly schedules: Readonly<Record<string, ScheduleState>>;
-  /** At most one entry per schedule. Unlike `schedules`, this includes suspended schedules. */
+  /**
+   * Scheduled backup failures, with at most one entry per schedule. Unlike `schedules`, this list
+   * includes suspended schedules.
+   */
   readonly scheduleFailures?: readonly ScheduleFailure[];
   /** The requested or running restore drill or preview. */
   readonly rehearsal: ScratchRestoreTask | null;
@@ -102,10 +116,10 @@ export interface ClusterState {
   /** The requested or running in-place restore. */
   readonly restore: RestoreTask | null;
   readonly lastRestore: RestoreResult | null;
-  /** The terms ended by an accepted restore, newest last; absent if none is known. */
+  /** The terms that ended because a user accepted an in-place restore, oldest first. */
   readonly restoredTerms?: readonly number[];
   /**
-   * The terms that ended in a failover in which synchronous replication protected all acknowledged
+   * The terms that ended in a failover while synchronous replication protected all acknowledged
    * commits. Limited to `LOSSES_MAX` entries.
    */
   readonly synchronousTerms?: readonly number[];
@@ -115,12 +129,12 @@ export interface ClusterState {
   readonly changes: number;
   /** The role change in progress. */
   readonly change: RoleChange | null;
-  /** The last aborted switchover, recorded to delay its retry. */
+  /** The last aborted switchover. Used to compute the backoff before the next attempt. */
   readonly refusal: AbortedSwitchover | null;
   readonly lastChange: LastChange | null;
   /** The cluster's events, newest last and limited to `EVENTS_MAX` entries. */
   readonly events: readonly ClusterEvent[];
-  /** The id of each server's last interruption recorded in `events`; absent if none. */
+  /** For each server, the ID of the last PostgreSQL interruption that was recorded in `events`. */
   readonly interruptions?: Readonly<Record<string, string>>;
 }
 
@@ -129,9 +143,9 @@ export interface KnownVolume {
 }
 
 /**
- * All fields are null in an asynchronous cluster. The two sets differ only during a transition,
- * because a new set is not guaranteed until PostgreSQL has applied it and its standbys have caught
- * up.
+ * The synchronous replication state. All fields are null in an asynchronous cluster. `wanted` and
+ * `guaranteed` differ only during a transition, until PostgreSQL has applied the new set and its
+ * standbys have caught up.
  */
 export interface SyncState {
   /** The synchronous standbys that the primary is instructed to wait for. */
@@ -139,8 +153,8 @@ export interface SyncState {
   /** Every acknowledged commit has been replicated to at least `number` servers in this set. */
   readonly guaranteed: SyncSet | null;
   /**
-   * The primary's LSN when `wanted` took effect. Once enough of the wanted standbys have flushed
-   * this LSN, `wanted` becomes the guaranteed set.
+   * The primary's LSN when `wanted` took effect. Once enough standbys in `wanted` have flushed WAL
+   * up to this LSN, `wanted` becomes the guaranteed set.
    */
   readonly barrier: Lsn | null;
 }
@@ -165,7 +179,10 @@ export interface PromotionRequest {
   readonly by: string;
   /** The user has accepted data loss, so the LSN and quorum checks are skipped. */
   readonly acceptsLoss: boolean;
-  /** The user confirms that the old primary is dead, so no proof is required. */
+  /**
+   * The user has confirmed that the old primary is down, so the operator does not need to verify
+   * this.
+   */
   readonly primaryIsDead: boolean;
 }
 
@@ -178,7 +195,7 @@ export interface RollingRestart {
   readonly id: string;
   /** The servers that remain to be restarted, in order. */
   readonly servers: readonly string[];
-  /** Absent if a user requested the restart. */
+  /** The automatic rollout that triggered this restart. Absent if a user requested the restart. */
   readonly rollout?: Rollout;
 }
 
@@ -214,10 +231,13 @@ export interface RolloutCounter {
 
 /** The state of an active schedule. Runs that were due before it became active are skipped. */
 export interface ScheduleState {
-  /** The declared expression. Changing it or the time zone resets the schedule. */
+  /**
+   * The cron expression from the spec. Changing the expression or the time zone resets the
+   * schedule.
+   */
   readonly schedule: string;
   readonly timeZone: string;
-  /** The earliest due time that has not been handled; null if there is none. */
+  /** When the next run is due, or null if there are no further runs. */
   readonly nextDueAt: string | null;
   /** The due time of the last run, and when that run was actually requested. */
   readonly last: { readonly dueAt: string; readonly at: string } | null;
@@ -232,7 +252,10 @@ export interface DataLoss {
   readonly term: number;
   readonly server: string;
   readonly at: string;
-  /** The bytes of WAL that the old primary was known to have and the new primary lacked. */
+  /**
+   * The estimated amount of WAL, in bytes, that the old primary wrote but the new primary never
+   * received.
+   */
   readonly estimatedBytes: number | null;
   readonly measured: Divergence | null;
   /**
@@ -240,7 +263,7 @@ export interface DataLoss {
    * failover.
    */
   readonly isGivenUp?: true;
-  /** These commits were never confirmed by the synchronous standbys. */
+  /** Set if the lost commits were never acknowledged by the synchronous standbys. */
   readonly isUnacknowledged?: true;
   /** The OIDs of the subscriptions that may have lost changes; absent if none. */
   readonly subscriptions?: readonly number[];
@@ -248,9 +271,9 @@ export interface DataLoss {
 
 export type ChangePhase = 'electing' | 'checkpointing' | 'stopping' | 'promoting';
 
-/** The causes of a role change on which later decisions depend. */
+/** Why a role change was started. Only causes that affect later decisions are recorded. */
 export type ChangeCause =
-  /** The primary is reporting but cannot accept writes. */
+  /** The primary still sends reports but cannot accept writes. */
   | 'unusable'
   /** A switchover is needed so that the primary can be restarted. */
   | 'turn';
@@ -275,13 +298,13 @@ export interface RoleChange {
   readonly harmless: string | null;
   /** The old primary's last known LSN. */
   readonly knownLsn: Lsn | null;
-  /** The spec generation under which the change began. */
+  /** The spec generation that was in effect when the role change began. */
   readonly generation: number;
   /** Wall-clock time, for display. Timeouts use the leading operator's monotonic clock. */
   readonly startedAt: string;
   /**
-   * The old primary's end of WAL, known once it has stopped. In a failover, the LSN that the
-   * elected standby had received.
+   * In a switchover, the old primary's final LSN, which is known once it has stopped. In a
+   * failover, the last LSN that the elected standby received.
    */
   readonly shutdownLsn: Lsn | null;
   /**
@@ -289,9 +312,12 @@ export interface RoleChange {
    * the risk is unknown.
    */
   readonly isUnguarded?: true;
-  /** The term whose loss was assessed when the new primary was chosen; absent before 0.3.0. */
+  /**
+   * The term for which data loss was assessed when the new primary was chosen. Absent in records
+   * written before 0.3.0.
+   */
   readonly assessedTerm?: number;
-  /** Terms ended by earlier promotions that this failover interrupted. */
+  /** If this failover interrupted earlier promotions, the terms that those promotions ended. */
   readonly earlierTerms?: readonly number[];
 }
 
@@ -311,7 +337,10 @@ export interface LastChange {
   readonly kind: 'initialised' | 'adopted' | 'switchover' | 'failover' | 'restore';
   readonly from: string | null;
   readonly to: string;
-  /** The write downtime; null if no single leading operator observed all of it. */
+  /**
+   * The write downtime, or null if it could not be measured from start to finish by the same
+   * leading operator.
+   */
   readonly writeGapMs: number | null;
   /** The new primary accepts writes, but downtime continues because commits wait for a standby. */
   readonly areCommitsWaiting?: true;
@@ -322,11 +351,15 @@ export interface LastChange {
   /** The amount of WAL lost. This is only a lower bound while `loss` is `unknown`. */
   readonly lostBytes: number;
   /**
-   * Set for failovers and restores since 0.3.0. A restore is always `unknown`, because a positive
-   * `lostBytes` would raise the data loss alert. Any measurement is in the list of losses.
+   * The data loss verdict, recorded for failovers and restores since 0.3.0. For a restore it is
+   * always `unknown`, because a positive `lostBytes` would trigger the data loss alert.
+   * Measurements are stored in `ClusterState.losses`.
    */
   readonly loss?: LossVerdict;
-  /** The terms that a failover ended: more than one if a chosen standby failed during promotion. */
+  /**
+   * The terms that ended with this failover. There is more than one if an elected standby failed
+   * during promotion.
+   */
   readonly terms?: readonly number[];
   readonly at: string;
 }
@@ -340,13 +373,13 @@ export interface ClusterEvent {
   readonly message: string;
   /** The spec generation in effect; absent in events from earlier versions. */
   readonly generation?: number;
-  /** The user, file or commit that supplied that generation. */
+  /** The user, file or Git commit that the spec in effect came from. */
   readonly appliedBy?: string;
   /** For a role change, the observed state of each server, one line per server. */
   readonly evidence?: readonly string[];
 }
 
-/** The record of a cluster that has just been declared. */
+/** Creates the state record for a new cluster. */
 export function initialState(cluster: string, uid: string, leaderEpoch: number): ClusterState {
   return {
     cluster,

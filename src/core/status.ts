@@ -63,11 +63,14 @@ export interface Status {
    * the spec sets an image.
    */
   readonly upgrade?: string;
-  /** The primary's node, if it is also the Swarm leader and another manager could lead instead. */
+  /**
+   * The primary's node. Set only if that node is the Swarm leader and leadership could be
+   * transferred to another manager.
+   */
   readonly swarmLead?: string;
   /** The origin of the current spec, and when it was applied. */
   readonly source: SpecSource & { readonly appliedAt: string };
-  /** The last revision taken from the Git repository; null if there has been none. */
+  /** The last Git revision applied, or null if none has been applied. */
   readonly followed: AppliedGitRevision | null;
   readonly phase: Phase;
   readonly paused: boolean;
@@ -75,13 +78,16 @@ export interface Status {
   readonly declaredPrimary: string;
   readonly term: number;
   readonly timeline: number | null;
-  /** Why the primary intentionally differs from the declared one. */
+  /**
+   * The override that keeps the current primary in place although the spec declares a different
+   * one.
+   */
   readonly override: PrimaryOverride | null;
   readonly pause: ClusterPause | null;
   /** The user's pending promotion request. */
   readonly request: PromotionRequest | null;
   readonly synchronous: SynchronousStatus | null;
-  /** Null if the primary needs no lease. */
+  /** The primary's lease, or null if the primary does not need one. */
   readonly lease: Lease | null;
   /** Data lost in failovers, newest last. */
   readonly losses: readonly DataLoss[];
@@ -89,7 +95,7 @@ export interface Status {
   readonly givenUp: readonly DataLoss[];
   readonly servers: readonly ServerStatus[];
   readonly conditions: readonly Condition[];
-  /** Absent if the operator predates 0.3.0. */
+  /** The cluster's warnings. Operators older than 0.3.0 omit this field. */
   readonly warnings?: readonly Warning[];
   /** Addresses (`host:port`) for applications; absent if the operator predates 0.3.0. */
   readonly endpoints?: readonly string[];
@@ -102,7 +108,7 @@ export interface Status {
   readonly lastDrill: ScratchRestoreResult | null;
   /** The backups and their locations, oldest first. */
   readonly backups: readonly BackupStatus[];
-  /** Absent if no off-site copy is configured. */
+  /** The status of the off-site copy, if one is configured. */
   readonly offSite?: OffSiteStatus;
   /**
    * The subscriptions that the primary reports; absent if there are none or its report is stale.
@@ -133,18 +139,21 @@ export type Phase =
   | 'Paused'
   | 'Deleting';
 
-/** The synchronous sets as text, such as `1 of pg2, pg3`. */
+/** The synchronous standby sets, formatted for display, such as `1 of pg2, pg3`. */
 export interface SynchronousStatus {
-  /** The standbys that commits wait for; null if commits do not wait for any standby. */
+  /** The requested synchronous standbys, or null if replication is asynchronous. */
   readonly wanted: string | null;
-  /** The set known to hold every acknowledged commit; null if there is no guarantee. */
+  /**
+   * The standby set that is guaranteed to have every acknowledged commit, or null if there is no
+   * such guarantee.
+   */
   readonly guaranteed: string | null;
 }
 
-/** The primary's lease and contract. */
+/** The status and settings of the primary's lease. */
 export interface Lease {
   readonly ttlMs: number;
-  /** Time until the latest granted lease expires; null if none is known. */
+  /** The time remaining on the most recent lease, or null if unknown. */
   readonly leftMs: number | null;
   /** The servers that the primary asks to extend its lease when no operator responds. */
   readonly peers: readonly string[];
@@ -160,20 +169,26 @@ export interface ServerStatus {
   /** The address and port at which clients reach the server. */
   readonly address: string | null;
   readonly role: 'primary' | 'standby' | null;
-  /** `running`, `streaming`, `stopped`, `cloning from pg1 …`, `unknown`, … */
+  /** The server's state for display, such as `running`, `streaming`, `stopped` or `unknown`. */
   readonly state: string;
-  /** Whether the server has a fresh report. */
+  /** Whether the server has sent a report recently. */
   readonly known: boolean;
   /** Whether the standby is streaming, as confirmed by its upstream. */
   readonly streaming: boolean;
-  /** Absent unless the server is running as a standby and has a declared upstream. */
+  /**
+   * The cascading replication status. Present only for a running standby that has an `upstream` in
+   * the spec.
+   */
   readonly follows?: UpstreamStatus;
   /** Whether this is a delayed standby. */
   readonly late: boolean;
   readonly timeline: number | null;
   readonly receivedLsn: string | null;
   readonly replayedLsn: string | null;
-  /** Null if unknown, for example because the standby may have diverged from the primary. */
+  /**
+   * The replication lag in bytes. Null if unknown, for example because the standby may have
+   * diverged from the primary.
+   */
   readonly lagBytes: number | null;
   /**
    * The replication status reported by the upstream; absent if the server is not connected to one.
@@ -187,7 +202,10 @@ export interface ServerStatus {
   readonly dataVolume: VolumeSpace | null;
   /** The status of the WAL archive; null if unknown. */
   readonly archive: ArchiveStatus | null;
-  /** Absent if the server is not reporting or predates 0.3.0. */
+  /**
+   * The status of the background workers. Absent if the server is not reporting or runs a version
+   * older than 0.3.0.
+   */
   readonly workers?: readonly WorkerReport[];
   /** When the user-supplied certificate expires (ISO 8601); absent if none is reported. */
   readonly certificateExpiresAt?: string;
@@ -307,7 +325,9 @@ function leaseOf({ state, situation, nowMs }: ClusterView): Lease | null {
 export const isServing = (status: Status): boolean =>
   ['Ready', 'Degraded'].includes(status.phase) && unmetRequirement(status) === undefined;
 
-/** The first condition that prevents a waiting command from reporting success. */
+/**
+ * Returns the first unmet condition that prevents a command such as `apply --wait` from succeeding.
+ */
 export const unmetRequirement = ({ conditions }: Status): Condition | undefined =>
   conditions
     .filter(({ type }) => REQUIRED_CONDITION_TYPES.includes(type))

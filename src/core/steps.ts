@@ -17,7 +17,7 @@ export type SwarmStep =
       readonly service: DesiredService;
       readonly id: string;
       readonly version: number;
-      /** The paths that differ, for display. */
+      /** Descriptions of the fields that the update changes, for display. */
       readonly differences: readonly string[];
     }
   | { readonly kind: 'remove-service'; readonly id: string; readonly name: string }
@@ -72,9 +72,15 @@ export interface DesiredSecret {
 export interface DesiredService {
   readonly name: string;
   readonly server: string;
-  /** The service is an endpoint on the node of `server`, rather than the server itself. */
+  /**
+   * Set if this is an endpoint service. In that case, `server` only identifies the node that it
+   * runs on.
+   */
   readonly isEndpoint?: true;
-  /** Docker's `ServiceSpec`, with network and secret names still to be replaced by their ids. */
+  /**
+   * Docker's `ServiceSpec`. Network and secret names must be resolved to IDs before it is sent to
+   * Docker.
+   */
   readonly spec: DesiredServiceSpec;
 }
 

@@ -1,9 +1,10 @@
 /**
- * Stores a lease contract that has `maySkip` in a way that is safe for older operators. An older
- * operator would ignore `maySkip` and promote a standby after one roll call answer when two are
- * required. Such a contract is therefore stored in a separate field, with `contract` set to null.
- * An older operator then assumes that the primary may have no lease, and waits for the primary to
- * confirm a new contract.
+ * Stores lease contracts in a backward-compatible format.
+ *
+ * Older operators ignore `maySkip`, so they could promote a standby after one roll call response
+ * when two are required. A contract with `maySkip` is therefore stored in a separate field, and
+ * `contract` is set to null. An older operator then assumes that the primary may have no lease, and
+ * waits for the primary to confirm a new contract.
  */
 import { skippablePeerCount } from './failover/contract';
 import { type LeaseContract } from './protocol';

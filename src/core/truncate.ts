@@ -4,7 +4,10 @@ export const MESSAGE_MAX_LENGTH = 4000;
 
 const OMISSION = ' […] ';
 
-/** Omits the middle, because a message starts with the cause and ends with the hint. */
+/**
+ * Shortens a message by removing its middle, which preserves the cause at the start and the hint at
+ * the end.
+ */
 export function truncate(text: string, maxLength = MESSAGE_MAX_LENGTH): string {
   if (text.length <= maxLength) return text;
   const half = Math.floor((maxLength - OMISSION.length) / 2);

@@ -1,4 +1,4 @@
-/** What an instance manager reports about its background workers. */
+/** Status reports for the instance manager's background workers. */
 
 /** Durations are measured on the instance's monotonic clock when the report is created. */
 export interface WorkerReport {
@@ -16,7 +16,9 @@ export interface WorkerFailure {
   /** `WorkerStalled`, the code of an `OperatingError`, or `WorkerFailed`. */
   readonly reason: string;
   readonly message: string;
-  /** Time since the first of the consecutive failures, or since a stalled run last made progress. */
+  /**
+   * How long the worker has been failing or, if it is stalled, how long ago it last made progress.
+   */
   readonly forMs: number;
 }
 

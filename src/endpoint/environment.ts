@@ -8,7 +8,7 @@ import { PEER_PORT, POSTGRES_PORT } from '../core/names';
 export interface EndpointEnvironment {
   readonly cluster: string;
   readonly kind: EndpointKind;
-  /** The servers to contact first. Their responses contain the current list. */
+  /** The seed servers. The endpoint discovers the current server list from their responses. */
   readonly servers: readonly string[];
   /** Host names and addresses that clients connect to. */
   readonly names: readonly string[];
@@ -16,7 +16,10 @@ export interface EndpointEnvironment {
   readonly port: number;
   /** The port of the instance managers' peer API. */
   readonly peerPort: number;
-  /** Must be on an in-memory file system, because a password is written there. */
+  /**
+   * The directory for PgBouncer's files. It must be on an in-memory file system, because it holds a
+   * password.
+   */
   readonly directory: string;
   readonly secretsDirectory: string;
 }

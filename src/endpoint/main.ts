@@ -89,7 +89,7 @@ interface RouterDependencies {
   readonly log: Log;
 }
 
-/** Watches every server of the cluster and recomputes the route when a report changes. */
+/** Watches all servers in the cluster and recomputes the route when a report changes. */
 class Router {
   readonly #environment: EndpointEnvironment;
   readonly #dependencies: RouterDependencies;

@@ -24,7 +24,7 @@ import { openAdminConsole } from './console';
 export interface PoolerOptions {
   readonly directory: string;
   readonly port: number;
-  /** null if no certificate is available. */
+  /** The TLS certificate and key files, or null if no certificate is available. */
   readonly tls: TlsFiles | null;
   /** Credentials of the role that looks up other roles' passwords. */
   readonly login: EndpointLogin;
@@ -129,7 +129,7 @@ export class Pooler {
     void this.#apply();
   }
 
-  /** Reloads PgBouncer's files, to pick up a renewed certificate. */
+  /** Reloads PgBouncer's configuration so that it picks up a renewed certificate. */
   async reload(): Promise<void> {
     await this.#console.query('RELOAD');
   }
@@ -270,7 +270,7 @@ interface ServerRow {
 
 interface ClientRow {
   readonly ptr: string;
-  /** Absent before PgBouncer 1.24. */
+  /** The connection ID, available in PgBouncer 1.24 and later. */
   readonly id?: string;
 }
 

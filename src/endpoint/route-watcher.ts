@@ -40,9 +40,9 @@ export class RouteWatcher {
   #pendingRequest: AbortController | null = null;
   #retryMs = RETRY_MS;
   #address: string | null = null;
-  /** Whether the pending request told the server that it is drained. */
+  /** Whether the in-flight request reported that this endpoint has finished draining. */
   #reportedDrained = false;
-  /** Ends the wait for open transactions to finish. */
+  /** Called to stop waiting for open transactions. */
   #onDrained: (() => void) | null = null;
 
   constructor(options: RouteWatcherOptions) {

@@ -18,7 +18,7 @@ export class ClusterKeys implements ServerSecrets {
   readonly #current: ServerSecrets;
   readonly #next: ServerSecrets | null;
   #isNextInUse = false;
-  /** Paths of existing password files to update on rotation. */
+  /** The password files to update during a key rotation. */
   readonly #passfiles: string[] = [];
 
   constructor(present: ServerSecrets, next: ServerSecrets | null) {
@@ -85,7 +85,8 @@ function rewrite(path: string, text: string): void {
 }
 
 /**
- * Reads the mounted Swarm secrets: the hex control key, two passwords, and the next set, if any.
+ * Reads the hex-encoded control key and two passwords from the mounted Swarm secrets. During a key
+ * rotation, also reads their replacements.
  */
 export async function readClusterKeys(directory: string): Promise<ClusterKeys> {
   const read = async (name: string): Promise<string> => {

@@ -33,7 +33,7 @@ export interface BackgroundComponents {
   readonly endpoints: EndpointCoordinator;
   readonly certificate: ServerCertificate;
   readonly postgres: Pick<LocalPostgres, 'rare'>;
-  /** Absent for node-local storage. */
+  /** The shared storage monitor. Absent if the server uses node-local storage. */
   readonly shared?: SharedStorageMonitor;
 }
 
@@ -102,8 +102,9 @@ export const createInstanceComponents = (
 };
 
 /**
- * Builds the input for retention. A standby's timeline is used only if the standby is replicating
- * from the cluster, because a server that is restoring a backup may be recovering to any timeline.
+ * Collects the inputs for the retention policy. A standby's timeline is used only if the standby is
+ * replicating from the cluster, because a server that is restoring a backup may be recovering to
+ * any timeline.
  */
 function buildRetentionContext(
   { retention, late }: InstanceSettings,
@@ -130,8 +131,8 @@ function deferArchiveWork(
 ): void {
   const { reportEveryMs, task, rollCall } = assignment;
   const isRoleChangeAnnounced = task.kind === 'standby' && task.isRoleChanging === true;
-  // Participants in a role change get a shorter report interval. Other standbys get
-  // `isRoleChanging`.
+  // Servers that take part in a role change detect it from their shorter report interval. Other
+  // standbys are notified through `isRoleChanging`.
   const isChanging = reportEveryMs < HEARTBEAT_MS || isRoleChangeAnnounced;
   archive.deferBackgroundWork(isChanging ? (rollCall === null ? 'preparing' : 'changing') : null);
   if (!isRoleChangeAnnounced) archive.resumeWalRestore();

@@ -71,7 +71,10 @@ const APPLY_DELAY: Range = {
   usual: '0s',
 };
 
-/** An image update takes seconds per server, or minutes if a standby has to catch up. */
+/**
+ * The window must be long enough for an image update, which takes seconds per server, or minutes if
+ * a standby has to catch up.
+ */
 const WINDOW: Range = {
   minMs: 10 * 60_000,
   maxMs: 7 * 24 * HOUR_MS,
@@ -80,7 +83,7 @@ const WINDOW: Range = {
   usual: '2h',
 };
 
-/** Checks the syntax and range of each quantity. */
+/** Checks the syntax and range of the sizes and durations in a spec. */
 export function checkBounds({
   switchover,
   failover,

@@ -217,7 +217,7 @@ function endpointPorts({ endpoint }: SpecDraft): Readonly<Record<string, number>
 interface PortBinding {
   /** Identifies the combination of node and port. */
   readonly key: string;
-  /** The node's description in messages. */
+  /** How the node is referred to in error messages. */
   readonly node: string;
 }
 

@@ -12,10 +12,7 @@ export interface SpecDifference {
   readonly to: string | null;
 }
 
-/**
- * Whether two specs are equal, in which case no new generation is created. Used by `apply`, `plan`,
- * Git and watched directories.
- */
+/** Whether two specs are equal. Applying an unchanged spec does not create a new generation. */
 export const isSameSpec = (before: Spec, after: Spec): boolean =>
   specDifferences(before, after).length === 0;
 
@@ -28,7 +25,7 @@ function differences(path: string, before: unknown, after: unknown): readonly Sp
     const [from, to] = [jsonOf(before), jsonOf(after)];
     return from === to ? [] : [{ path, from, to }];
   }
-  // A reordered list is one difference, rather than one for each field of each item.
+  // Report a reordered list as a single difference instead of comparing its items field by field.
   const [from, to] = [itemNames(before), itemNames(after)];
   if (from !== to) return [{ path, from, to }];
   return Object.keys({ ...after, ...before }).flatMap((key) =>

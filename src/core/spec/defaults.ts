@@ -22,12 +22,12 @@ import type {
   UpdateSpec,
 } from './spec';
 
-/** A value of `spec.postgres.parameters` as the user may write it. */
+/** A parameter value as written in `spec.postgres.parameters`. */
 export type ParameterValue = string | number | boolean;
 
 type BackupDocument = NonNullable<PostgresCluster['spec']['backup']>;
 
-/** `subnet` is used if the document does not specify one. */
+/** Builds a spec by applying defaults to a document. `subnet` is the default subnet. */
 export function withDefaults(document: PostgresCluster, subnet = FIRST_SUBNET): Spec {
   const { metadata, spec } = document;
   const postgres = { ...DEFAULTS.postgres, ...spec.postgres };

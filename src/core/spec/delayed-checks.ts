@@ -1,4 +1,4 @@
-/** Validates the restrictions and requirements of delayed standbys. */
+/** Validates the settings for delayed standbys. */
 import type { ServerDraft, SpecDraft } from './draft';
 import { errorAt, fieldPath, warningAt, type Finding } from './findings';
 import { DEFAULTS } from './generated';
@@ -9,7 +9,7 @@ export function declaresDelayedStandby(server: ServerDraft | undefined): boolean
   return server !== undefined && delayFields(server).length > 0;
 }
 
-/** The names of the delayed standbys, skipping any without a name. */
+/** Returns the names of the delayed standbys. Entries with a missing name are skipped. */
 export const delayedStandbyNames = ({ servers }: SpecDraft): readonly string[] =>
   (servers ?? []).flatMap((server) => (declaresDelayedStandby(server) ? (server?.name ?? []) : []));
 

@@ -16,14 +16,17 @@ import { type ServerSpec, type Spec } from './spec';
 import { describeUnprotectedCommits, hasUnflushedCommits } from './unprotected-commits';
 
 export interface ClusterEstimates {
-  /** Write downtime per fault. Empty without automatic failover. */
+  /**
+   * The estimated write downtime for each failure scenario. Empty if automatic failover is
+   * unavailable.
+   */
   readonly outages: readonly DowntimeEstimate[];
   /** Why automatic failover does not cover some or all faults, or null if it covers them all. */
   readonly caveat: string | null;
   readonly loss: DataLossEstimate;
-  /** Disk space per data volume. */
+  /** The estimated disk space that WAL uses on each data volume. */
   readonly wal: DiskSpaceEstimate;
-  /** Disk space per archive volume. */
+  /** The estimated disk usage of each archive volume. */
   readonly archive: DiskSpaceEstimate;
 }
 
@@ -47,7 +50,7 @@ export interface DataLossEstimate {
 }
 
 export interface DiskSpaceEstimate {
-  /** Null if the spec alone does not determine a limit. */
+  /** The maximum disk usage in bytes, or null if it cannot be derived from the spec. */
   readonly bytesMax: number | null;
   readonly because: string;
 }
@@ -56,10 +59,7 @@ export type DurationRange = Omit<DowntimeEstimate, 'fault'>;
 
 /** The measured time from a container's exit until Swarm reports it to the operator. */
 const EXIT_DETECTION_DURATION = { bestMs: 400, typicalMs: 700 };
-/**
- * The measured time to query the standbys and promote one of them, up to the new primary's first
- * commit.
- */
+/** The measured time from querying the standbys to the first commit on the new primary. */
 export const PROMOTION_DURATION: DurationRange = { bestMs: 0, typicalMs: 300, worstMs: 500 };
 /**
  * Swarm's Raft starts an election after 10 to 20 s without a leader (swarmkit: ten one-second
@@ -77,7 +77,7 @@ const START_OF_COPY_MS = 2000;
 const MEGABYTE = 1024 * 1024;
 const GIGABYTE = 1024 * MEGABYTE;
 const DAY_MS = 86_400_000;
-/** The default WAL segment size of `initdb`. */
+/** The WAL segment size that `initdb` uses by default. */
 const SEGMENT_BYTES = 16 * MEGABYTE;
 
 /** `dataVolumeBytes` is the size of the smallest data volume, or null if none exists yet. */
@@ -134,7 +134,7 @@ const RANGES: Readonly<Record<Fault, (spec: Spec) => DurationRange>> = {
   swarmLeader: swarmLeaderLost,
 };
 
-/** The write downtime of a failover after this fault. */
+/** Estimates the write downtime during a failover in the given failure scenario. */
 export const estimateDowntime = (spec: Spec, fault: Fault): DowntimeEstimate => ({
   fault,
   ...RANGES[fault](spec),
@@ -215,7 +215,10 @@ function caveatOf(
 
 // ── loss ─────────────────────────────────────────────────────────────────────────────────────
 
-/** A primary that is not fenced in time keeps writing to its obsolete copy of the data. */
+/**
+ * Describes the potential data loss on shared storage. If the old primary is not fenced in time, it
+ * keeps writing to an obsolete copy of the data.
+ */
 export function describeSharedStorageLoss(spec: Spec): string {
   const usual = hasUnflushedCommits(spec)
     ? 'recent commits made with synchronous_commit = off'
@@ -261,7 +264,10 @@ function lossOfAsynchronous({ failover }: Spec, isAutomatic: boolean): DataLossE
 
 // ── disk space ───────────────────────────────────────────────────────────────────────────────
 
-/** The larger of `max_wal_size` and the WAL that slots may retain for absent standbys. */
+/**
+ * Estimates WAL disk usage as `max_wal_size` or the amount that replication slots may retain for
+ * disconnected standbys, whichever is larger.
+ */
 function estimateWalSpace({ postgres }: Spec, volumeBytes: number | null): DiskSpaceEstimate {
   const parameters = userParameters(postgres);
   const own = parameters['max_wal_size'] ?? '1GB';

@@ -2,7 +2,7 @@
 export interface Finding {
   /** A field path such as `spec.servers[1].port`, or a file name with line and column. */
   readonly path: string;
-  /** An error rejects the whole document. A warning is advisory. */
+  /** An error causes the whole document to be rejected. A warning is advisory. */
   readonly severity: 'error' | 'warning';
   readonly message: string;
   /** How to fix the problem. */

@@ -24,7 +24,7 @@ export const EMPTY_VALIDATION_CONTEXT: ValidationContext = { nodes: [], networks
 
 export interface UsedSubnet {
   readonly subnet: Subnet;
-  /** A description such as `the subnet of cluster ledger`. */
+  /** A description for error messages, such as `the subnet used by cluster ledger`. */
   readonly what: string;
 }
 
@@ -100,7 +100,10 @@ export function findFreeSubnet(
   return formatSubnet({ first, prefix: PREFIX });
 }
 
-/** The subnet for a file that specifies none. An existing cluster keeps its current subnet. */
+/**
+ * Chooses a subnet if the cluster file does not specify one. An existing cluster keeps its current
+ * subnet.
+ */
 export function chooseClusterSubnet(
   cluster: string,
   others: readonly ExistingCluster[],

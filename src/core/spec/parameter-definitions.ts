@@ -54,7 +54,8 @@ const SPELLINGS: Readonly<Record<string, readonly string[]>> = {
 };
 const NUMBER = /^\s*([-+]?(?:0x[\da-f]+|(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?))\s*([a-z]*)\s*$/i;
 /**
- * Enum values that `pg_settings` hides, keyed by a visible value of the same enum (guc_tables.c).
+ * Enum values that PostgreSQL accepts but `pg_settings` does not list (guc_tables.c). Each key is a
+ * listed value that identifies the enum.
  */
 const HIDDEN_ENUM_VALUES: Readonly<Record<string, readonly string[]>> = {
   on: ['true', 'yes', '1', 'false', 'no', '0'],
@@ -194,7 +195,7 @@ function checkNumber(
   return checkRange(name, text, { form, unit, value: numberOf(digits) * factor });
 }
 
-/** Like C's strtol() with base 0, reads `0600` as octal. */
+/** Parses a number. As in C's strtol() with base 0, a leading zero indicates octal. */
 const numberOf = (digits: string): number =>
   /^[-+]?0[0-7]+$/.test(digits) ? parseInt(digits, 8) : Number(digits);
 
@@ -232,8 +233,8 @@ function kindOf(unit: string): Readonly<Record<string, number>> | null {
 }
 
 /**
- * The factor that converts the written unit to the parameter's unit, or null if they are
- * incompatible.
+ * Returns the conversion factor from the user's unit to the parameter's unit, or null if the units
+ * are incompatible.
  */
 function factorOf(written: string, unit: string): number | null {
   const units = kindOf(unit);

@@ -20,7 +20,7 @@ export interface Spec {
   /** The source of the initial data. If absent, the cluster starts empty. */
   readonly bootstrap?: { readonly restore: BootstrapRestore };
   readonly switchover: {
-    /** A switchover is refused if the target lags by more than this. */
+    /** The maximum replication lag, in bytes, that a switchover target may have. */
     readonly lagBytesMax: number;
     /**
      * The maximum write downtime before the switchover is abandoned and the old primary restarts.
@@ -28,16 +28,16 @@ export interface Spec {
     readonly timeoutMs: number;
   };
   readonly replication: {
-    /** Null for asynchronous replication. */
+    /** The synchronous replication settings, or null for asynchronous replication. */
     readonly synchronous: SynchronousSpec | null;
   };
   readonly failover: {
     readonly mode: 'manual' | 'automatic';
     /** The duration of the primary's lease. */
     readonly ttlMs: number;
-    /** A candidate known to lag by more than this is not promoted. */
+    /** The maximum replication lag, in bytes, that a failover candidate may have. */
     readonly lagBytesMax: number;
-    /** An additional delay after the primary is known to have failed. */
+    /** How long to postpone failover after the primary is known to have failed. */
     readonly delayMs: number;
     /**
      * Failover priorities by server name. The higher priority wins between otherwise equal
@@ -107,7 +107,7 @@ export interface ResourcesSpec {
   readonly reservations: ResourceAmounts;
 }
 
-/** 0 means no limit or reservation. */
+/** CPU and memory amounts for a limit or reservation. A value of 0 means that none is set. */
 export interface ResourceAmounts {
   readonly cpus: number;
   readonly memoryBytes: number;
@@ -134,7 +134,7 @@ export interface UpdateSpec {
 
 export interface RoleSpec {
   readonly name: string;
-  /** With `none`, the user sets the password. */
+  /** Whether pgswarm generates the role's password. If `none`, the user must set it. */
   readonly password: 'generated' | 'none';
   /** The Docker secret that holds the password. */
   readonly passwordSecret?: string;
@@ -159,7 +159,10 @@ export interface DatabaseSpec {
   readonly settings?: Readonly<Record<string, string>>;
 }
 
-/** Publishes all tables of the database if both `tables` and `schemas` are empty. */
+/**
+ * A logical replication publication. If both `tables` and `schemas` are empty, it includes all
+ * tables in the database.
+ */
 export interface PublicationSpec {
   readonly name: string;
   readonly database: string;
@@ -176,7 +179,7 @@ export interface SubscriptionSpec {
   readonly from: PublisherSpec;
 }
 
-/** The source of a subscription, which need not be managed by pgswarm. */
+/** The publisher that a subscription connects to. It does not have to be managed by pgswarm. */
 export interface PublisherSpec {
   /** The `HOST` or `HOST:PORT` of every server that can be the primary. */
   readonly hosts: readonly string[];
@@ -187,7 +190,7 @@ export interface PublisherSpec {
   readonly tls: 'offered' | 'required';
 }
 
-/** Provides a single address for all clients. */
+/** Settings for the endpoint, which gives clients a single address for the cluster. */
 export interface EndpointSpec {
   /** The nodes on which the endpoint runs. Defaults to the servers' nodes. */
   readonly nodes?: readonly NodeSelector[];
@@ -236,15 +239,15 @@ export interface DrillSpec {
    * The server that runs the drill. If null, the operator chooses a server, preferably a standby.
    */
   readonly server: string | null;
-  /** Restore from the off-site copy. */
+  /** If true, the drill restores from the off-site copy. */
   readonly remote?: boolean;
 }
 
-/** Nothing is deleted if both fields are null. */
+/** The backup retention policy. If both fields are null, backups are kept indefinitely. */
 export interface RetentionSpec {
   /** How many of the newest usable backups to keep. */
   readonly keep: number | null;
-  /** Every point within this period must remain recoverable. */
+  /** The length of the recovery window: how far back point-in-time recovery must be possible. */
   readonly maxAgeMs: number | null;
 }
 
@@ -257,8 +260,8 @@ export interface ScheduleSpec {
   readonly method: 'base' | 'dump' | 'snapshot';
   readonly incremental: boolean;
   /**
-   * The server that takes the backup. If null, a dump runs on the primary, and other methods prefer
-   * a standby.
+   * The server that takes the backup. If null, dumps are taken on the primary, and physical backups
+   * are taken on a standby if possible.
    */
   readonly server: string | null;
   readonly suspend: boolean;
@@ -285,9 +288,11 @@ export type PostgresVersion = 15 | 16 | 17 | 18;
 
 export interface PostgresSpec {
   readonly version: PostgresVersion;
-  /** User settings. Validation has rejected those reserved by pgswarm. */
+  /**
+   * The user's PostgreSQL parameters. Validation ensures that none of them is reserved by pgswarm.
+   */
   readonly parameters: Readonly<Record<string, string>>;
-  /** `pg_hba.conf` lines, appended after pgswarm's own. */
+  /** The user's `pg_hba.conf` rules, which are appended after pgswarm's built-in rules. */
   readonly hba: readonly string[];
   /** The database that is created with the cluster. `owner` is the role that owns it. */
   readonly database: string;
@@ -320,7 +325,7 @@ export interface DelayedStandbySpec {
   readonly applyDelayMs: number;
 }
 
-/** Selects a node by exactly one of host name, ID or labels. */
+/** Selects a node by host name, ID or labels. The three forms are mutually exclusive. */
 export type NodeSelector =
   | { readonly hostname: string }
   | { readonly id: string }

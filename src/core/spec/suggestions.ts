@@ -1,6 +1,6 @@
 /** Suggests corrections for misspelled names. */
 
-/** Words longer than this are not compared: no field or parameter is that long. */
+/** Longer words get no suggestions, because no field or parameter name exceeds this length. */
 const WORD_LENGTH_MAX = 80;
 
 /**
@@ -26,7 +26,9 @@ export function editDistance(a: string, b: string): number {
   return at(a.length, b.length);
 }
 
-/** The closest known word, or null if none is close enough to suggest a typo. */
+/**
+ * Returns the most similar known word, or null if none is similar enough to be a likely correction.
+ */
 export function findClosestMatch(word: string, known: readonly string[]): string | null {
   if (word.length > WORD_LENGTH_MAX) return null;
   const plain = (text: string) => text.toLowerCase().replaceAll(/[-_]/g, '');

@@ -5,7 +5,7 @@ import type { SpecDraft } from './draft';
 import { errorAt, quoteForMessage, warningAt, type Finding } from './findings';
 import { findClosestMatch } from './suggestions';
 
-/** The fields of a named server that these checks use. */
+/** The server fields needed for upstream validation. */
 interface NamedServer {
   readonly at: string;
   readonly name: string;
@@ -61,7 +61,9 @@ function checkUpstream(server: NamedServer, servers: readonly NamedServer[]): Fi
   return [errorAt(at, message, hint)];
 }
 
-/** Reports each cycle once, at its first server. */
+/**
+ * Detects cycles in the upstream settings. Each cycle is reported only once, for its first server.
+ */
 function checkLoops(servers: readonly NamedServer[]): Finding[] {
   const known = new Set<string>();
   return servers.flatMap(({ at, name }) => {
@@ -81,7 +83,8 @@ function checkLoops(servers: readonly NamedServer[]): Finding[] {
 }
 
 /**
- * Only standbys connected directly to the primary can acknowledge its commits or take over cleanly.
+ * Warns if too few failover candidates stream directly from the primary. Cascading standbys cannot
+ * acknowledge the primary's commits.
  */
 function checkDirect(spec: SpecDraft, servers: readonly NamedServer[]): Finding[] {
   const { primary, replication, failover } = spec;

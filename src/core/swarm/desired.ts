@@ -1,7 +1,7 @@
 /**
- * The desired Swarm objects of a cluster: a network, secrets and one service per server. Each
- * service is pinned to its node and named volumes. It does not include the replication role, so a
- * role change never replaces a container.
+ * Builds the desired Swarm objects for a cluster: a network, secrets and one service per server.
+ * Each service is pinned to its node and named volumes. Service definitions do not depend on the
+ * replication role, so a role change never replaces a container.
  */
 import {
   archiveVolumeName,
@@ -71,7 +71,10 @@ interface KeySecret {
   readonly name: string;
 }
 
-/** The key secrets mounted in each server, including the next keys during a rotation. */
+/**
+ * The Docker secrets that provide each server's keys. During a key rotation, they include the new
+ * keys.
+ */
 const keySecrets = (
   { cluster }: Spec,
   { fingerprints }: Pick<DesiredObjectInputs, 'fingerprints'>,
@@ -92,10 +95,13 @@ export interface DesiredObjects {
   readonly services: readonly DesiredService[];
 }
 
-/** Inputs other than the spec, from the state record, the operator and the observed nodes. */
+/**
+ * The inputs needed in addition to the spec. They come from the state record, the operator and the
+ * observed nodes.
+ */
 export interface DesiredObjectInputs {
   readonly uid: string;
-  /** Used when the spec names no image. */
+  /** The image to use if the spec does not set one. */
   readonly image: string;
   /** The node ID of each server. No service is created for a server until it has an entry. */
   readonly nodeIds: Readonly<Record<string, string>>;
@@ -191,8 +197,8 @@ function desiredService(
 }
 
 /**
- * Builds a label that lists the optional service settings defined in the spec. Unlisted settings
- * are left to the user. No label is added if the spec defines none.
+ * Builds a label that lists the optional service settings defined in the spec. pgswarm does not
+ * manage the unlisted ones. The label is omitted if the list is empty.
  */
 function specManagedLabel({
   resources,

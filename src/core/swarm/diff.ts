@@ -22,7 +22,7 @@ export function diffServiceSpec(
   const found = new Map(flattenToFacts(actual, ROOT, networkIds).map((fact) => [fact.path, fact]));
   const wantedPaths = new Set(wanted.map(({ path }) => path));
   const changed = wanted
-    // A missing mount is one difference, not one for each of its fields.
+    // Report a missing mount as a single difference instead of listing each of its fields.
     .filter(({ within }) => within === null || found.has(within))
     .filter((fact) => !isSame(fact, found.get(fact.path)))
     .map((fact) => describeDifference(fact, found.get(fact.path)));
@@ -33,8 +33,8 @@ export function diffServiceSpec(
 }
 
 /**
- * If the spec sets the log driver, any driver option that is not in the spec is unwanted.
- * Otherwise, the options are left to the user.
+ * Whether a setting should be removed from the service. Extra log driver options are removed only
+ * if the spec sets the log driver.
  */
 const isUnwanted = (path: string, wantedPaths: ReadonlySet<string>): boolean =>
   isManagedByPgswarm(path) || (path.startsWith(`${LOG_DRIVER} `) && wantedPaths.has(LOG_DRIVER));
@@ -50,7 +50,7 @@ const describeUnexpected = (path: string): string => `${path} not in the spec`;
 interface Fact {
   readonly path: string;
   readonly value: string;
-  /** Whether this fact represents an entry in a collection. */
+  /** Whether the path refers to an entry in a list or map. */
   readonly isItem: boolean;
   /** The path of the enclosing collection entry. */
   readonly within: string | null;
@@ -73,7 +73,7 @@ type Entry = readonly [key: string, value: unknown];
  * A list or map compared by key, because Docker may reorder entries and users may add their own.
  */
 interface Collection {
-  /** The name for an entry in descriptions. */
+  /** The noun used for an entry when describing a difference. */
   readonly noun: string;
   readonly entries: (value: unknown, networkIds: NetworkIds) => readonly Entry[];
 }
@@ -102,8 +102,7 @@ const COLLECTIONS: Readonly<Record<string, Collection>> = {
 
 /**
  * Display names, keyed by `Field` or `Parent.Field`. Unlisted fields keep their Docker names. An
- * empty name omits the field from the displayed path, which suits grouping fields and collections
- * whose entries are already labeled.
+ * empty name hides a field that would add no information to the displayed path.
  */
 const DISPLAY_NAMES: Readonly<Record<string, string>> = {
   TaskTemplate: '',

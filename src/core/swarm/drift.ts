@@ -1,4 +1,4 @@
-/** Which server services differ from the spec or are being updated. */
+/** Detects Swarm services that have drifted from the spec or are being updated. */
 import { type DesiredService } from '../steps';
 import { SOURCE_PATH } from './desired';
 import { diffServiceSpec, describeUnexpectedMount, type NetworkIds } from './diff';
@@ -78,8 +78,8 @@ export const hasServiceDrifted = (server: ServerView, view: ClusterView): boolea
   findServiceDrifts(view).some((drift) => drift.server === server);
 
 /**
- * Returns how a healthy primary's service differs from the spec, but only once all other services
- * are up to date.
+ * Returns the drift in a healthy primary's service. Returns null until all other services are up to
+ * date.
  */
 export function findPrimaryDrift(view: ClusterView): ServiceDrift | null {
   const [drift] = findServiceDrifts(view);

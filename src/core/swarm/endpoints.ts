@@ -34,7 +34,7 @@ export const ENDPOINT_LABEL = 'dev.pgswarm.endpoint';
 
 const NANOSECONDS = 1_000_000;
 const RESTART_DELAY_MS = 500;
-/** Allows open transactions to finish. */
+/** The shutdown grace period, which gives open transactions time to finish. */
 const STOP_GRACE_MS = 10_000;
 /**
  * TCP keepalives detect a dead peer only on an idle connection. When data is in flight, this
@@ -67,7 +67,10 @@ export function desiredEndpoints(spec: Spec, around: DesiredObjectInputs): Desir
 
 interface EndpointPlacement {
   readonly nodeId: string;
-  /** Part of the service name: the first server on the node, or a prefix of the node ID. */
+  /**
+   * Identifies the node in the service name. This is the name of the node's first server, or a
+   * prefix of the node ID if the node has no server.
+   */
   readonly server: string;
   /** The host names and addresses that clients use to reach the node. */
   readonly names: readonly string[];

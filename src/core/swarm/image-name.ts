@@ -4,8 +4,8 @@
 export const DEFAULT_POSTGRES_VERSION = 17;
 
 /**
- * The name assigned by `pgswarm image build`. It includes the pgswarm and PostgreSQL versions and
- * any extras, so that it identifies the same contents on every node and over time.
+ * Returns the image name used by `pgswarm image build`. The tag includes the pgswarm version, the
+ * PostgreSQL version and any extras, so that different builds do not share a name.
  */
 export const builtImageName = (
   version: string,
@@ -24,7 +24,7 @@ export const withoutDigest = (image: string): string => image.replace(/@.*$/, ''
 
 const TAG = /:(?<tag>[\w][\w.-]*)$/;
 
-/** Like Docker, defaults to `latest` if there is neither a tag nor a digest. */
+/** Appends `:latest` if the image has neither a tag nor a digest, as Docker does. */
 export const withDefaultTag = (image: string): string =>
   image.includes('@') || TAG.test(image) ? image : `${image}:latest`;
 
@@ -33,8 +33,8 @@ const VERSION = /^v?\d+\.\d+\.\d+/;
 const CONTENTS = /-pg\d+(-.*)?$/;
 
 /**
- * The image for a different pgswarm version, with the same repository and PostgreSQL version. A
- * floating tag such as `dev` or `latest` is kept, so that it resolves to its current image.
+ * Returns the image name for a different pgswarm version, keeping the repository and PostgreSQL
+ * version. Floating tags such as `dev` and `latest` are left unchanged.
  */
 export function imageForVersion(image: string, version: string): string {
   const name = withoutDigest(image);
@@ -44,8 +44,8 @@ export function imageForVersion(image: string, version: string): string {
 }
 
 /**
- * Whether the image can only be local. In a registry, a name without a namespace denotes an
- * official Docker image, and pgswarm is not one.
+ * Whether the image is a local build. Docker resolves a name without a namespace to an official
+ * image, and pgswarm has no official image, so such a name cannot be pulled.
  */
 export const isLocalImage = (image: string): boolean => !image.includes('/');
 

@@ -9,7 +9,7 @@ import { serviceName } from '../names';
 import { type ImageUpdateWindow } from '../spec/spec';
 import { type ClusterState } from '../state';
 
-/** The image to use unless the spec names one. */
+/** Returns the image that the servers should run if the spec does not set one. */
 export function recordedImage(
   state: ClusterState,
   services: readonly ObservedService[],
@@ -19,8 +19,8 @@ export function recordedImage(
 }
 
 /**
- * The deployed image, preferably the primary's. Used for state records from older versions, which
- * have no image.
+ * Returns the image that is currently deployed, checking the primary first. This is the fallback
+ * for older state records, which have no `image` field.
  */
 export function runningImage(
   { cluster, primary }: ClusterState,

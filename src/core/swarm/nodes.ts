@@ -73,13 +73,13 @@ function describeNodes(nodes: readonly ObservedNode[]): string {
   return names.toSorted().join(', ');
 }
 
-/** Treats a name in Docker's node ID format as an ID, since a host name is unlikely to match it. */
+/** Parses a node ID or host name. Any string in Docker's node ID format is treated as an ID. */
 export const parseNodeSelector = (name: string): NodeSelector =>
   /^[a-z0-9]{25}$/.test(name) ? { id: name } : { hostname: name };
 
 /**
- * The names that clients can use for a node's published ports. A node with no address of its own
- * reports 0.0.0.0.
+ * Returns the host name and IP address at which clients can reach a node. Skips 0.0.0.0, which
+ * Docker reports if it has no address for the node.
  */
 export const nodeHostNames = ({ hostname, address }: ObservedNode): readonly string[] =>
   [hostname, address].filter((name) => /^[\w.:-]+$/.test(name) && name !== '0.0.0.0');

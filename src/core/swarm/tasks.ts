@@ -1,7 +1,7 @@
-/** Whether Swarm reports that the container of a task has exited. */
+/** Uses Swarm task states to determine whether a container has exited. */
 import { type ObservedSwarm } from '../observation';
 
-/** Task states that a node reports when the container has ended (Docker API, `TaskState`). */
+/** Task states indicating that the container has exited (Docker API, `TaskState`). */
 const TERMINAL_STATES = ['complete', 'shutdown', 'failed', 'rejected'];
 
 export const isTaskTerminated = (swarm: ObservedSwarm | null, taskId: string | null): boolean =>

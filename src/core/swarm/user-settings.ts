@@ -21,15 +21,18 @@ export const isManagedByPgswarm = (item: string): boolean =>
   );
 
 /**
- * An unused password of a role or publisher does not justify a restart, so it is not a difference.
- * The next update of the service removes it.
+ * An unused password secret for a role or publisher does not justify a restart, so it is not
+ * reported as drift. It is removed at the next service update.
  */
 const isRemovedOnUpdate = (item: string): boolean =>
   isManagedByPgswarm(item) || /^secret (password|publisher)\./.test(item);
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Lists that are merged by key, with the noun for their items. */
+/**
+ * Lists that are merged by key. Each entry gives a display name for the items and a function that
+ * returns an item's key.
+ */
 const ITEMS: Readonly<Record<string, readonly [noun: string, keyOf: (item: unknown) => string]>> = {
   Env: ['env', (item) => String(item).split('=', 1)[0] ?? ''],
   Constraints: ['constraint', String],

@@ -1,4 +1,4 @@
-/** Rotation of passwords and of the root key. */
+/** State transitions for password and root key rotation. */
 import { type ClusterState } from '../state';
 
 /** Gives a role a new password. The previous one stays valid until the rotation is finished. */

@@ -1,11 +1,14 @@
-/** Records unexpected exits of PostgreSQL as events, merging repetitions. */
+/** Records unexpected PostgreSQL exits as events. Repeated events are merged. */
 import { type Interruption } from '../protocol';
 import { EVENTS_MAX, type ClusterEvent, type ClusterState } from '../state';
 
 /** Identical interruptions within this interval are merged into one event. */
 const MERGE_WINDOW_MS = 60 * 60_000;
 
-/** Adds the interruptions to the history. `base` supplies each event's time, rule and spec. */
+/**
+ * Adds PostgreSQL interruptions to the event history. `base` provides the fields that the events
+ * have in common.
+ */
 export function recordInterruptions(
   state: ClusterState,
   server: string,

@@ -1,4 +1,4 @@
-/** The list of data losses, and its summary in `lastChange`. */
+/** State transitions that update the data loss records and their summary in `lastChange`. */
 import { summarizeLossForTerms } from '../failover/data-loss';
 import { type NoDataLossProof } from '../failover/loss-proof';
 import { lagBytes } from '../postgres/lsn';
@@ -70,8 +70,8 @@ export function removeDisprovenLoss(state: ClusterState, loss: DataLoss): Cluste
 }
 
 /**
- * Records the WAL that a rejoining server has and the primary lacks. `subscriptions` are the OIDs of
- * the subscriptions that may have lost changes.
+ * Records a measured data loss: the WAL that exists on a rejoining server but not on the primary.
+ * `subscriptions` lists the OIDs of the subscriptions that may have lost changes.
  */
 export function recordMeasuredLoss(
   state: ClusterState,

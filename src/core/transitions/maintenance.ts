@@ -8,16 +8,16 @@ import {
   type RollingRestart,
 } from '../state';
 
-/** Records a user's promotion request. Null withdraws it. */
+/** Records a user's promotion request, or clears it if `request` is null. */
 export function setPromotionRequest(
   state: ClusterState,
   request: PromotionRequest | null,
 ): ClusterState {
-  // An explicit request clears the retry delay of an aborted switchover.
+  // An explicit request resets the backoff from a previously aborted switchover.
   return { ...state, request, refusal: request === null ? state.refusal : null };
 }
 
-/** Pauses the operator's decisions. Null resumes them. */
+/** Pauses reconciliation for the cluster, or resumes it if `paused` is null. */
 export function setClusterPause(state: ClusterState, paused: ClusterPause | null): ClusterState {
   return { ...state, paused };
 }
@@ -31,12 +31,14 @@ export function markServerUnfenced(state: ClusterState, server: string): Cluster
   return { ...state, fenced: state.fenced.filter((name) => name !== server) };
 }
 
-/** A new request replaces the remainder of any earlier restart. */
+/** Requests a rolling restart, replacing any rolling restart that is in progress. */
 export function recordRestartRequest(state: ClusterState, restart: RollingRestart): ClusterState {
   return { ...state, restart };
 }
 
-/** Starts an automatic rolling restart and counts it for this spec generation. */
+/**
+ * Starts an automatic rolling restart and increments the rollout counter for this spec generation.
+ */
 export function beginRollout(
   state: ClusterState,
   restart: Required<Omit<RollingRestart, 'id'>>,
@@ -78,14 +80,17 @@ export function recordRecloneRequest(
   return { ...state, reclones: { ...state.reclones, [server]: reclone } };
 }
 
-/** Removes a completed or cancelled request. Returns the same object if there is none. */
+/**
+ * Removes a completed or cancelled reclone request. Returns `state` unchanged if the server has no
+ * such request.
+ */
 export function clearRecloneRequest(state: ClusterState, server: string): ClusterState {
   if (state.reclones?.[server] === undefined) return state;
   const { [server]: _, ...reclones } = state.reclones;
   return { ...state, reclones };
 }
 
-/** A new pause replaces any earlier one on the same server. */
+/** Pauses WAL archiving, replacing any existing pause on the affected servers. */
 export function setArchivePause(
   state: ClusterState,
   servers: readonly string[],

@@ -21,13 +21,17 @@ export function recordRestoreRequest(
   return { ...state, changes: state.changes + 1, restore };
 }
 
-/** Records the user's decision on the restored copy, or cancels a restore that has not begun. */
+/**
+ * Records whether the user accepted or rejected the restored data, or cancels a restore that has
+ * not started.
+ */
 export function recordRestoreDecision(
   state: ClusterState,
   decision: 'accept' | 'undo',
 ): ClusterState {
   const { restore } = state;
-  // Acceptance is final, because the copy has become the cluster's data.
+  // An accepted restore cannot be undone, because the restored copy has replaced the cluster's
+  // data.
   if (restore === null || restore.decision === 'accepted') return state;
   const isUntouched = restore.current === null;
   return { ...state, restore: isUntouched ? null : { ...restore, wanted: null, decision } };
@@ -56,14 +60,15 @@ export function beginRestore(
 ): ClusterState {
   const { restore } = state;
   if (restore === null) throw new Error('could not start the restore: no restore was requested');
-  // When another target is tried, PostgreSQL is already stopped, so keep the original stop time.
+  // If the user retries with a different recovery target, PostgreSQL is already stopped, so keep
+  // the original stop time.
   const stoppedAt = restore.current === null ? { stoppedAt: at } : {};
   return { ...state, restore: { ...restore, wanted: null, current: order, ...stoppedAt } };
 }
 
 /**
- * Starts a new term although the primary is the same server, because only that server has the
- * restored data and the others are on a different timeline.
+ * Starts a new term after a restore, even though the primary is unchanged. Only the primary has the
+ * restored data, and the standbys are still on the old timeline.
  */
 export function promoteRestoredServer(
   state: ClusterState,
@@ -84,7 +89,8 @@ export function promoteRestoredServer(
     startedAt: at,
     reason: 'a restore was accepted',
   });
-  // Only a rejoining standby can measure the discarded WAL, and the cluster may have none.
+  // The amount of discarded WAL can be measured only when a standby rejoins, and the cluster may
+  // have no standbys.
   const discarded: DataLoss = {
     term: state.term,
     server,

@@ -86,7 +86,10 @@ export function setSharedDataOwner(
   return { ...state, volumes: { [server]: { volumeId } } };
 }
 
-/** The user has confirmed that this server's data is lost, so it may be cloned again. */
+/**
+ * Removes a server's volume from the state record so that the server can be recloned. Called after
+ * the user has confirmed that its data is lost.
+ */
 export function unregisterVolume(state: ClusterState, server: string): ClusterState {
   const { [server]: _, ...volumes } = state.volumes;
   return { ...state, volumes };
@@ -130,13 +133,19 @@ export function stopOldPrimary(state: ClusterState, change: RoleChange): Cluster
   return { ...state, change: { ...change, phase: 'stopping' } };
 }
 
-/** The terms ended by the current promotion and by any promotions that it interrupted. */
+/**
+ * Lists the terms that ended with the current promotion or with any earlier promotion that it
+ * interrupted.
+ */
 const endedTerms = ({ change, term }: ClusterState): readonly number[] => [
   ...(change?.earlierTerms ?? []),
   term - 1,
 ];
 
-/** Starts the election. From this write on, the old primary is granted no leases. */
+/**
+ * Starts a failover election. Once this state is stored, the old primary's lease is no longer
+ * renewed.
+ */
 export function beginFailover(
   state: ClusterState,
   request: {
@@ -222,9 +231,9 @@ export function recordNewPrimary(
 }
 
 /**
- * The promotion request that remains once `primary` is chosen. A fulfilled request is cleared
- * immediately, because it would block other candidates if the new primary failed before accepting
- * writes.
+ * Returns the promotion request that is still pending after `primary` has been chosen, if any. A
+ * fulfilled request is cleared immediately, because it would block other candidates if the new
+ * primary failed before accepting writes.
  */
 const remainingRequest = (
   request: PromotionRequest | null,
@@ -287,7 +296,10 @@ export function finishRoleChange(
   };
 }
 
-/** Records the final write downtime once enough synchronous standbys follow the new primary. */
+/**
+ * Records the total write downtime once enough synchronous standbys are streaming from the new
+ * primary.
+ */
 export function recordWritesResumed(state: ClusterState, writeGapMs: number | null): ClusterState {
   if (state.lastChange === null) return state;
   const { areCommitsWaiting: _, ...last } = state.lastChange;
@@ -301,7 +313,10 @@ export function recordLeaseContract(
   return { ...state, contract };
 }
 
-/** Ends the override when the spec matches the primary again or declares a different one. */
+/**
+ * Clears the override. Called when the spec declares the current primary, or when the declared
+ * primary changes.
+ */
 export function clearPrimaryOverride(state: ClusterState): ClusterState {
   return { ...state, override: null };
 }
@@ -329,7 +344,10 @@ export function abortSwitchover(
   };
 }
 
-/** Records one step of a synchronous set change. `replication/sync.ts` defines their order. */
+/**
+ * Records one step in changing the synchronous standbys. `replication/sync.ts` defines the order of
+ * the steps.
+ */
 export function setSyncState(state: ClusterState, sync: SyncState): ClusterState {
   return { ...state, sync };
 }

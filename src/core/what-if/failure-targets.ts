@@ -1,4 +1,4 @@
-/** Resolves the user-supplied names of the servers and nodes whose loss is simulated. */
+/** Resolves the server and node names that the user passes to a failure simulation. */
 import { findClosestMatch } from '../spec/suggestions';
 import { type ObservedNode } from '../observation';
 

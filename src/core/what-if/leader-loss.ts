@@ -40,8 +40,8 @@ interface TimeEstimate {
 }
 
 /**
- * The last lease was granted up to one heartbeat interval before the loss, for no longer than the
- * operator's remaining leadership.
+ * Estimates when the primary's last lease expires. That lease was granted up to one heartbeat
+ * interval before the failure, and cannot outlast the operator's own leadership lease.
  */
 function lastLeaseExpiry(ttlMs: number): TimeEstimate {
   const { bestMs, typicalMs, worstMs } = OPERATOR_STEP_DOWN_TIME;
@@ -68,8 +68,8 @@ const OPERATOR_TAKEOVER_TIME = timeEstimate(
 );
 
 /**
- * A leading operator that cannot renew its leadership keeps granting leases to primaries until the
- * leadership expires.
+ * An operator that fails to renew its leadership lease keeps granting leases to primaries until its
+ * own lease expires.
  */
 const OPERATOR_STEP_DOWN_TIME = timeEstimate(
   leaseMs,
@@ -86,10 +86,7 @@ function timeEstimate(bestMs: number, typicalMs: number, worstMs: number): TimeE
   return { bestMs, typicalMs, worstMs };
 }
 
-/**
- * The time from the stop until PostgreSQL runs again, assuming that startup takes as long as a
- * promotion.
- */
+/** Estimates how long PostgreSQL is down, assuming that startup takes as long as a promotion. */
 function downtimeBetween(stop: TimeEstimate, back: TimeEstimate): DurationRange {
   return {
     bestMs: Math.max(0, back.bestMs - stop.bestMs) + PROMOTION_DURATION.bestMs,

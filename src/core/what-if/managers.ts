@@ -1,6 +1,6 @@
 /**
- * Computes the quorum of Swarm managers. Without it, the store is unwritable and no primary can be
- * appointed.
+ * Determines whether the Swarm managers have quorum. Without quorum, the store cannot be updated
+ * and no server can be promoted.
  */
 import { type ObservedNode } from '../observation';
 

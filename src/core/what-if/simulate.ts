@@ -39,8 +39,8 @@ export interface FailureSimulation {
 
 const TICK_MS = 500;
 /**
- * How long to simulate beyond the lease and failover delay before concluding that no failover
- * occurs.
+ * How long the simulation continues after the lease and the failover delay have expired. If no
+ * failover has occurred by then, none is predicted.
  */
 const SIMULATION_MARGIN_MS = 12_000;
 
@@ -106,8 +106,8 @@ function disconnectLostServers(report: Report, primary: string, lost: FailureTar
 }
 
 /**
- * Swarm reports the exit of a lost container. For a lost node, it reports only that the node is
- * down.
+ * Simulates Swarm's view of the failure. Swarm reports an exit if a container fails, but only marks
+ * the node as down if a whole node fails.
  */
 function swarmWithout(
   { observation }: ClusterSnapshot,
@@ -138,8 +138,8 @@ function afterDecision(before: ClusterSnapshot, { steps }: Decision): ClusterSna
 }
 
 /**
- * Advances the simulation by one tick. The surviving servers report again, and the remaining time
- * of their lease extensions decreases.
+ * Advances the simulation by one tick. The surviving servers send new reports, and their lease
+ * extension timers count down.
  */
 function advanceTime(situation: ClusterSnapshot, lost: FailureTargets): ClusterSnapshot {
   const { observation } = situation;

@@ -21,7 +21,7 @@ import { describeManagerQuorum, computeManagerQuorum, type ManagerQuorum } from 
 import { estimateLeaderLossDowntime } from './leader-loss';
 import { simulateFailure, type SimulatedDecision, type FailureSimulation } from './simulate';
 
-/** Information about the operators that the cluster's `ClusterSnapshot` does not contain. */
+/** Where the leading operator runs. This information is not part of `ClusterSnapshot`. */
 export interface OperatorPlacement {
   /** The host name of the leading operator's node. Null if there is no leader or it is unknown. */
   readonly leadingNode: string | null;
@@ -47,13 +47,13 @@ export interface FailurePrediction {
   /** The new primary. */
   readonly successor: string | null;
   readonly because: string;
-  /** What the operator would decide, in order. */
+  /** The decisions that the operator would make, in chronological order. */
   readonly story: readonly SimulatedDecision[];
   /** The failover candidates, best first. */
   readonly candidates: readonly CandidateEligibility[];
   /** Write downtime. Null if writes are not interrupted or do not resume automatically. */
   readonly outage: DowntimeEstimate | null;
-  /** Null if the primary does not change. */
+  /** The predicted data loss, or null if the primary does not change. */
   readonly loss: PredictedDataLoss | null;
   readonly managers: ManagerQuorum;
   readonly isSwarmLeaderLost: boolean;
@@ -170,7 +170,7 @@ function predictDataLoss({ sync }: ClusterState, { state, spec }: ClusterView): 
   };
 }
 
-/** Evaluates the surviving servers as a failover would if the primary failed now. */
+/** Evaluates each surviving server as a failover candidate, assuming that the primary fails now. */
 function evaluateSurvivors(
   situation: ClusterSnapshot,
   state: ClusterState,
@@ -200,8 +200,8 @@ function evaluateSurvivors(
 }
 
 /**
- * Describes the synchronous set that commits would block on, or returns null if enough standbys
- * remain.
+ * Describes the required synchronous standbys if too few are available for commits to complete.
+ * Otherwise, returns null.
  */
 function describeBlockingSyncSet({ state, servers }: ClusterView): string | null {
   const { wanted } = state.sync;

@@ -48,8 +48,8 @@ export interface ArchiveStoreOptions {
   /** Set for another server's archive, in which no file may be created, deleted or moved. */
   readonly isReadOnly?: boolean;
   /**
-   * Whether several versions of this file are legitimate. The last segment of an abandoned timeline
-   * ends differently on each server, and a rewind copies another server's version.
+   * Whether this file may validly have different contents on different servers. This is true of the
+   * last segment of an abandoned timeline, and `pg_rewind` can copy in another server's version.
    */
   readonly mayDiffer: (file: WalFile) => boolean;
   /** Called after a corrupt file has been quarantined. */
@@ -170,7 +170,10 @@ export class ArchiveStore {
     return this.#catalogue.find(file).length > 0;
   }
 
-  /** Locates a file in its stored form, e.g. to send it to a peer. Null if it is not archived. */
+  /**
+   * Locates an archived file without decompressing it, for example to send it to a peer. Returns
+   * null if the file is not archived.
+   */
   locate(file: WalFile): LocatedWalFile | null {
     const [stored] = this.#catalogue.find(file);
     return stored === undefined ? null : { stored, path: this.#pathOf(stored) };
@@ -255,7 +258,8 @@ export class ArchiveStore {
   }
 
   /**
-   * Ignores failed deletions: leftovers are harmless, and a read-only volume must stay readable.
+   * Empties `incoming`. Errors are ignored, because leftover files are harmless and an archive on a
+   * read-only volume must remain readable.
    */
   async #clearIncoming(): Promise<void> {
     const incoming = join(this.directory, INCOMING);

@@ -111,17 +111,20 @@ const MAINTENANCE_INTERVAL_MS = 10_000;
 /** Interval between copies of the open segment. The server's LSN is polled once a second. */
 const OPEN_SEGMENT_INTERVAL_MS = 500;
 const OPEN_SEGMENT_STALL_MS = 30_000;
-/** Minimum observation period, so that one new backup is not mistaken for sustained growth. */
+/**
+ * The minimum sampling period for the archive's growth rate, so that a single new backup is not
+ * mistaken for sustained growth.
+ */
 const GROWTH_KNOWN_AFTER_MS = 10 * 60_000;
-/** How long preparing the archive may delay the start of PostgreSQL. */
+/** The maximum time to wait for the archive to open before starting PostgreSQL. */
 const PREPARE_MAX_MS = 1500;
 const ARCHIVED_POLL_MS = 50;
 /** Timeout for archiving at shutdown. Docker kills the container after its stop grace period. */
 const FINISH_MAX_MS = 2000;
 const FETCH_TIMEOUT_MS = 60_000;
 /**
- * Maximum time for which archived WAL is withheld during a switchover. The limit is short because a
- * standby follows the new primary moments after the old primary stops.
+ * How long WAL restores may be suspended during a switchover. The limit is short because standbys
+ * switch to the new primary soon after the old primary stops.
  */
 const RESTORE_SUSPENSION_MAX_MS = 3000;
 
@@ -159,8 +162,8 @@ export class Archive implements WalRetentionPort {
   }
 
   /**
-   * Starts accepting requests from PostgreSQL. Until `use` selects a database system, every
-   * response asks PostgreSQL to retry.
+   * Starts accepting requests from PostgreSQL. PostgreSQL is told to retry until a database system
+   * has been selected with `use()`.
    */
   async listen(): Promise<void> {
     const { socket } = this.#options;
@@ -212,8 +215,8 @@ export class Archive implements WalRetentionPort {
         run: async () => await this.#components?.following.follow(walEnd()),
       }),
     ];
-    // The scrubber is not in `#workers`, because being woken by `prepare` would make it exceed its
-    // rate limit while PostgreSQL is starting.
+    // Keep the scrubber out of `#workers`. Otherwise, `prepare()` would wake it and cause it to
+    // exceed its rate limit while PostgreSQL is starting.
     const isDue = (): boolean => !this.isPaused && !this.isQuiet && !this.#isStopping;
     supervisor.start({
       name: 'archive-scrub',
@@ -232,8 +235,9 @@ export class Archive implements WalRetentionPort {
   }
 
   /**
-   * Archives the remaining WAL after the final shutdown, so that deleting the data volume loses
-   * nothing. PostgreSQL closes its last segment after its archiver has been told to exit.
+   * Archives the remaining WAL after the final shutdown, so that no WAL is lost if the data volume
+   * is deleted. This is necessary because PostgreSQL closes its last segment after its archiver has
+   * been told to exit.
    */
   async finish(): Promise<void> {
     const parts = this.#components;
@@ -255,8 +259,8 @@ export class Archive implements WalRetentionPort {
   }
 
   /**
-   * Pauses archiving at the user's request, or resumes it if `forMs` is null. The operator repeats
-   * the request in every response.
+   * Pauses archiving at the user's request, or resumes it if `forMs` is null. Called for every
+   * assignment, because the operator resends the pause each time.
    */
   pause(forMs: number | null): void {
     if (forMs === null) this.#components?.archiver.resume();
@@ -264,7 +268,8 @@ export class Archive implements WalRetentionPort {
   }
 
   /**
-   * Briefly defers archiving during a role change, leaving the CPU to PostgreSQL and its clients.
+   * Briefly defers archiving during a role change, so that it does not compete with PostgreSQL for
+   * CPU.
    */
   deferBackgroundWork(stage: RoleChangeStage | null): void {
     this.#components?.archiver.deferBackgroundWork(stage);
@@ -289,7 +294,7 @@ export class Archive implements WalRetentionPort {
     this.withhold(false, 'switchover');
   }
 
-  /** True while a role change is in progress and no hashing or compression may start. */
+  /** Whether hashing and compression are suspended because a role change is in progress. */
   get isQuiet(): boolean {
     return this.#components?.archiver.isQuiet === true;
   }
@@ -329,7 +334,7 @@ export class Archive implements WalRetentionPort {
     return failure === null && pausedForMs === null ? null : bytesPerSecond;
   }
 
-  /** The LSN up to which PostgreSQL has certainly replayed archived WAL, or null if unknown. */
+  /** The LSN up to which PostgreSQL is known to have replayed archived WAL, or null if unknown. */
   get shippedLsn(): Lsn | null {
     return this.#replayTracker.lsn(this.#components?.database.segmentBytes ?? null);
   }
@@ -364,9 +369,8 @@ export class Archive implements WalRetentionPort {
   }
 
   /**
-   * Call before starting PostgreSQL. Loads the timeline histories, which PostgreSQL will request
-   * and which determine the segments to serve. A slow or unreadable volume does not prevent the
-   * start.
+   * Loads the timeline histories, which determine the segments to serve. Must be called before
+   * starting PostgreSQL. A slow or unreadable volume does not prevent startup.
    */
   async prepare(): Promise<void> {
     const parts = this.#components;
@@ -601,7 +605,7 @@ export class Archive implements WalRetentionPort {
       mayAskPeers: () => !this.#isStopping,
       fetchFromPeer: this.#createPeerFetcher(database),
     });
-    // No notification is needed, because every heartbeat reads the report.
+    // No notification is needed, because the archive's status is polled on every heartbeat.
     const onChange = (): void => undefined;
     const archiver = new Archiver({ store, walDirectory, segmentBytes, meter, log, onChange });
     const histories = this.#histories;
@@ -662,7 +666,7 @@ export class Archive implements WalRetentionPort {
     this.#trackGap(parts);
   }
 
-  /** Fetches files that this archive lacks from the peers. Throws if a running peer is unreachable. */
+  /** Fetches missing files from the peers' archives. Throws if a running peer is unreachable. */
   async repair(signal: AbortSignal): Promise<void> {
     const parts = this.#components;
     if (parts === null) return;

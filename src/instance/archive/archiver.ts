@@ -1,9 +1,10 @@
 /**
- * Serves PostgreSQL's archive_command. PostgreSQL submits one file at a time, so the following
- * `.ready` files are archived ahead of their requests. This is harmless if PostgreSQL stops first:
- * it submits those files after the next start.
+ * Handles PostgreSQL's archive_command. PostgreSQL submits one file at a time, so subsequent
+ * `.ready` files are archived in advance. If PostgreSQL stops before requesting them, it submits
+ * them after the next start.
  *
- * During a shutdown, responses never wait for a slow volume. Writes in progress continue.
+ * During a shutdown, requests are answered immediately so that a slow volume cannot delay it.
+ * Writes that are already in progress continue.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -24,7 +25,7 @@ import {
 
 export interface ArchiverOptions {
   readonly store: Pick<ArchiveStore, 'put'>;
-  /** `pg_wal` of the data directory. */
+  /** The path of the `pg_wal` directory. */
   readonly walDirectory: string;
   readonly segmentBytes: number;
   readonly log: Pick<Log, 'info' | 'warn' | 'error'>;
@@ -39,7 +40,7 @@ export interface ArchivingFailure {
   /** The error's code: `ArchiveVolumeFull`, `ArchiveConflict`, … */
   readonly reason: string;
   readonly message: string;
-  /** Wall-clock time (`Date.now()`), like all times shown to users. */
+  /** When archiving started to fail, as a wall-clock timestamp (`Date.now()`). */
   readonly sinceMs: number;
 }
 
@@ -71,11 +72,16 @@ export interface ArchiverState {
  * and compressed.
  */
 const CONCURRENCY = 2;
-/** Maximum number of files archived ahead of their requests. */
+/** The maximum number of files to archive before PostgreSQL requests them. */
 const AHEAD_MAX = 16;
-/** Quiet period after a role change, while clients reconnect and servers start. */
+/**
+ * How long archiving stays deferred after a role change, while clients reconnect and servers start.
+ */
 const SETTLING_MS = 1000;
-/** Maximum deferral per stage, so that WAL does not accumulate during a slow role change. */
+/**
+ * How long archiving may be deferred in each stage of a role change. The limit prevents WAL from
+ * accumulating.
+ */
 const DEFERRAL_MAX_MS = 5000;
 /** Acknowledged files are remembered, because PostgreSQL marks them `.done` slightly later. */
 const ACKNOWLEDGED_FILES_MAX = 2 * AHEAD_MAX;
@@ -83,7 +89,10 @@ const ACKNOWLEDGED_FILES_MAX = 2 * AHEAD_MAX;
 export class Archiver {
   readonly #options: ArchiverOptions;
   readonly #rate = new GrowthRateEstimator();
-  /** Files that are being archived, or that were archived ahead and not yet requested. */
+  /**
+   * Jobs for files that are being archived, or that were archived in advance and have not been
+   * requested yet.
+   */
   readonly #jobs = new Map<string, Promise<void>>();
   /** Files that were `.ready` at the last scan and have no job yet. */
   readonly #ahead = new Map<string, WalFile>();
@@ -144,9 +153,9 @@ export class Archiver {
   }
 
   /**
-   * Defers archiving during a role change, leaving the CPU to PostgreSQL and its clients. The
-   * deferral is limited per stage and expires unless the call is repeated. Pass null when no role
-   * change is in progress.
+   * Defers archiving during a role change, so that it does not compete with PostgreSQL for CPU. The
+   * deferral has a time limit for each stage, and expires unless it is renewed. Pass null when no
+   * role change is in progress.
    */
   deferBackgroundWork(stage: RoleChangeStage | null): void {
     if (stage === null) this.#changing = null;
@@ -197,7 +206,7 @@ export class Archiver {
     return length;
   }
 
-  /** True while no copy or compression may start. */
+  /** Whether copying and compression are suspended because of a role change. */
   get isQuiet(): boolean {
     return performance.now() < this.#quietUntilMs;
   }
@@ -312,7 +321,7 @@ export class Archiver {
     this.#rate.addSample(bytes, performance.now());
   }
 
-  /** Logs the first failure and each change of reason, but not repetitions. */
+  /** Records an archiving failure. Repeated failures are logged only if the reason changes. */
   #noteFailure(file: string, error: unknown): void {
     const { log, onChange } = this.#options;
     const reason = error instanceof OperatingError ? error.code : 'ArchiveFailed';

@@ -13,7 +13,7 @@ import {
 } from '../../core/archive/stored-files';
 import { renderWalFile, type WalFile } from '../../core/archive/wal-files';
 
-/** Higher concurrency does not increase disk throughput. */
+/** The number of directories to read in parallel. A higher value does not improve throughput. */
 const READ_CONCURRENCY = 16;
 
 export class WalCatalogue {

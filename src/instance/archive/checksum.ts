@@ -44,7 +44,8 @@ async function decompress(
   child.stdout.on('data', onData);
   const feeding = pipeline(createReadStream(path, READ_OPTIONS), child.stdin).catch(
     (error: unknown) => {
-      // A program that exits early breaks the pipe, and its exit status reports the cause.
+      // Ignore a broken pipe. It means that the decompressor exited early, and the exit status
+      // gives the cause.
       const { syscall } = error as NodeJS.ErrnoException;
       if (syscall === 'open' || syscall === 'read') throw error;
     },

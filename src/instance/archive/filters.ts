@@ -48,7 +48,7 @@ type FilterChildProcess = ChildProcessByStdio<Writable, null, Readable>;
 /** Number of trailing stderr characters kept for the error message. */
 const STDERR_MAX_LENGTH = 500;
 
-/** A running filter that writes directly to a file. */
+/** A compression or decompression process whose output goes directly to a file. */
 export class FilterProcess {
   readonly #child: FilterChildProcess;
   readonly #ended: Promise<number | NodeJS.Signals | Error>;
@@ -67,7 +67,8 @@ export class FilterProcess {
     child.stderr.setEncoding('utf8').on('data', (part: string) => {
       this.#stderr = `${this.#stderr}${part}`.slice(-STDERR_MAX_LENGTH);
     });
-    // A filter that exits early breaks the pipe. Its exit status reports the cause.
+    // Ignore a broken pipe. It means that the filter exited early, and the exit status gives the
+    // cause.
     child.stdin.on('error', () => undefined);
   }
 

@@ -14,8 +14,8 @@ export async function assertSupportedArchiveFormat(archive: string): Promise<voi
 }
 
 /**
- * Creates the file if it is missing. Ignores errors, so that a full or read-only volume still
- * opens.
+ * Creates `archive.json` if it is missing. Errors are ignored so that an archive on a full or
+ * read-only volume can still be opened.
  */
 export async function ensureArchiveFormatFile(archive: string): Promise<void> {
   const path = join(archive, FILE);

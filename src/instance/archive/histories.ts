@@ -89,14 +89,14 @@ export class TimelineHistoryCache {
       return isSegmentInLineage(segment, newestLineage(histories), segmentBytes);
     }
     const { timeline, endLsn } = this.#target;
-    // The restore plan does not rely on later WAL, so do not wait for an unreachable peer to supply
-    // it.
+    // The restore does not need WAL beyond `endLsn`, so do not wait for an unreachable peer to
+    // supply it.
     if (endLsn !== null && segment.number >= segmentNumberAt(endLsn, segmentBytes)) return false;
     const lineage = findLineage(timeline, histories) ?? newestLineage(histories);
     return isSegmentInLineage(segment, lineage, segmentBytes);
   }
 
-  /** Loads the archived history files that are not yet known. */
+  /** Loads any archived timeline history files that are not cached yet. */
   async read(store: ArchiveStore): Promise<void> {
     const { revision } = store;
     if (this.#scannedRevision === revision) return;
@@ -138,8 +138,8 @@ export class TimelineHistoryCache {
   }
 
   /**
-   * Writes the copy that is served to PostgreSQL before caching the history. Scans skip cached
-   * histories, so a failed write would otherwise never be retried.
+   * Writes the history file for PostgreSQL first, and only then caches the history. Scans skip
+   * cached histories, so in the reverse order a failed write would never be retried.
    */
   async #add(file: WalFile & { readonly kind: 'history' }, text: string): Promise<void> {
     const history = parseTimelineHistory(text);

@@ -25,7 +25,8 @@ export class LostWalFiles {
 
   add(file: WalFile, cause: Cause): void {
     const name = renderWalFile(file);
-    // Do not overwrite the cause `damaged`: a concurrent reader sees a quarantined file as deleted.
+    // Keep `damaged` as the cause. Once the file is quarantined, a concurrent reader may wrongly
+    // report it as deleted.
     if (this.#causes.get(name) !== 'damaged') this.#causes.set(name, cause);
   }
 

@@ -1,4 +1,7 @@
-/** Marker files next to the socket, which let the WAL command respond without sending a request. */
+/**
+ * Marker files stored next to the WAL socket. They let archive_command and restore_command return
+ * without contacting the instance manager.
+ */
 import { rmSync, writeFileSync } from 'node:fs';
 import { type Log } from '../../adapters/log';
 import { errorMessage } from '../../core/errors';

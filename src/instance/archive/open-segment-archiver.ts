@@ -31,7 +31,7 @@ export interface TimestampedWalPosition extends WalEnd {
   readonly at: string;
 }
 
-/** Assumed age of an observed LSN, which is polled once a second. */
+/** How stale an observed LSN is assumed to be, given that the LSN is polled once a second. */
 const OBSERVED_AGO_MS = 1500;
 
 export class OpenSegmentArchiver {
@@ -118,8 +118,9 @@ export class OpenSegmentArchiver {
   }
 
   /**
-   * PostgreSQL archives only the history files that it writes itself, not those that arrive with a
-   * clone, a rewind or a switchover. Without them, a restore cannot reach the current timeline.
+   * Archives any missing timeline history files, which a restore needs to reach the current
+   * timeline. PostgreSQL archives only the history files that it creates, not those received
+   * through a clone, rewind or switchover.
    */
   async #archiveHistories(timeline: number): Promise<void> {
     const { store, histories, walDirectory } = this.#options;

@@ -39,7 +39,7 @@ import { explainVolumeError } from './volume-errors';
 
 export interface OpenSegmentCopierOptions {
   readonly store: Pick<ArchiveStore, 'directory' | 'has'>;
-  /** `pg_wal` of the data directory. */
+  /** The path of the `pg_wal` directory. */
   readonly walDirectory: string;
   readonly segmentBytes: number;
 }
@@ -211,7 +211,10 @@ async function openWal(path: string): Promise<FileHandle> {
   }
 }
 
-/** Returns the CRC-32 of the target up to the end of the range. */
+/**
+ * Copies a byte range. Returns the CRC-32 of the target file from its start to the end of that
+ * range.
+ */
 async function copyRange(
   source: FileHandle,
   target: FileHandle,

@@ -12,7 +12,7 @@ import { type ArchivedWalInventory } from '../../core/protocol';
 import { extractWalFile } from './extract';
 import { type PeerFetchResult } from './restorer';
 
-/** The database whose WAL is archived. */
+/** Identifies the PostgreSQL database system whose WAL is archived. */
 export interface DatabaseSystem {
   readonly systemIdentifier: string;
   readonly segmentBytes: number;
@@ -29,7 +29,7 @@ export class PeerArchives {
     this.#log = log;
   }
 
-  /** Sets the peers and drops the listings of all other servers. */
+  /** Sets the peers and discards the cached listings for servers that are no longer peers. */
   setPeers(names: readonly string[]): void {
     this.#names = names;
     for (const name of this.#holdings.keys()) {

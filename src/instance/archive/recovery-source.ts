@@ -30,7 +30,7 @@ export interface RecoverySourceOptions extends Pick<
 > {
   readonly wal: RecoveryWal;
   readonly socket: string;
-  /** The program that PostgreSQL runs for every file. */
+  /** The program that PostgreSQL runs as its restore_command. */
   readonly command: string;
 }
 

@@ -15,7 +15,7 @@ import {
 import { newestLineage, type TimelineHistories } from '../../core/replication/timelines';
 import { type ArchiveStore } from './archive-store';
 
-/** Returns the window for the latest timeline. */
+/** Computes the recovery window for the latest timeline. */
 export async function computeArchiveRecoveryWindow(
   store: Pick<ArchiveStore, 'storedAtMs'>,
   contents: ArchiveContents,

@@ -1,4 +1,4 @@
-/** Fetches files that are missing from the local archive from the peers. */
+/** Repairs the local archive by fetching missing files from peers. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
@@ -25,7 +25,9 @@ interface RepairTarget {
   readonly database: DatabaseSystem;
 }
 
-/** Timeout per file, long enough for a segment over a slow link. */
+/**
+ * The timeout for fetching one file. It is long enough to transfer a WAL segment over a slow link.
+ */
 const FETCH_MAX_MS = 60_000;
 const REPAIR_MAX_MS = 8000;
 /** Disk space reserved for this server's own archiving. */
@@ -39,8 +41,8 @@ export class ArchiveRepairer {
    */
   #previouslyMissing: ReadonlySet<string> = new Set();
   /**
-   * The oldest segment to retain on each timeline. Older segments are not fetched. Until retention
-   * provides these limits, no segments are fetched.
+   * The oldest segment to retain on each timeline. Older segments are not fetched. No segments are
+   * fetched at all until the retention policy has been evaluated.
    */
   #floors: readonly WalRetentionDecision[] | null = null;
 
@@ -53,8 +55,9 @@ export class ArchiveRepairer {
   }
 
   /**
-   * Stops after a few seconds, so that the peers' listings stay fresh and archiving has priority.
-   * Throws if a missing file could not be fetched, after trying the other files.
+   * Runs one repair pass. The pass is limited to a few seconds, so that peer listings stay current
+   * and archiving is not delayed. If a file cannot be fetched, the remaining files are tried before
+   * the error is thrown.
    */
   async run(target: RepairTarget, own: SegmentInventory, signal: AbortSignal): Promise<void> {
     const { store, database } = target;

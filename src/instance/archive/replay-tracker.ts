@@ -12,7 +12,10 @@ import {
 import { type Lsn } from '../../core/postgres/lsn';
 
 export class ArchiveReplayTracker {
-  /** The names requested for the current segment number, on any timeline. */
+  /**
+   * The WAL file names that PostgreSQL has requested for the current segment number, across all
+   * timelines.
+   */
   #requested: readonly string[] = [];
   #awaited: string | null = null;
 

@@ -33,13 +33,13 @@ export interface WalRestorerOptions {
   /** A scratch directory on the data volume. Its contents are always disposable. */
   readonly spoolDirectory: string;
   readonly segmentBytes: number;
-  /** Whether a file is part of the history that is being replayed. */
+  /** Whether a file belongs to the timeline history that is being replayed. */
   readonly belongs: (file: WalFile) => boolean;
   /**
    * If false, a file missing from the local archive is reported absent without asking the peers.
    */
   readonly mayAskPeers: () => boolean;
-  /** Writes the file to `destination`, checked against its hash. */
+  /** Downloads a file from a peer to `destination` and verifies its hash. */
   readonly fetchFromPeer: (
     file: WalFile,
     destination: string,
@@ -54,11 +54,14 @@ const PREFETCH_SEGMENTS = 4;
 const PREFETCH_CONCURRENCY = 2;
 const SEGMENT_MAX_MS = 30_000;
 /**
- * Short peer timeout for non-segment files, which are small and usually do not exist, and for
- * segments that are already in pg_wal.
+ * A shorter timeout for peer requests. It applies to segments that are already in pg_wal, and to
+ * non-segment files, which are small and usually do not exist.
  */
 const SHORT_TIMEOUT_MS = 300;
-/** Idle time after which the spool is emptied. A standby stops requesting files once it streams. */
+/**
+ * The idle time after which the spool is emptied. A standby stops requesting files once it starts
+ * streaming.
+ */
 const SPOOL_KEPT_MS = 30_000;
 /**
  * How long a repeated error is kept out of PostgreSQL's log. A standby retries several times a
@@ -176,9 +179,9 @@ export class WalRestorer {
   }
 
   /**
-   * PostgreSQL runs restore_command before it checks pg_wal, and an unreachable peer must not delay
-   * a start for which all WAL is local. If the local file turns out to be a recycled segment,
-   * PostgreSQL repeats the request.
+   * Whether PostgreSQL can use the copy in pg_wal instead. It runs restore_command before checking
+   * pg_wal, so an unreachable peer could delay startup even if all WAL is available locally. If the
+   * local file turns out to be a recycled segment, PostgreSQL repeats the request.
    */
   async #canFallBackToPgWal(name: string, path: string): Promise<boolean> {
     if (name === this.#lastPgWalFallback || !(await hasFile(join(dirname(path), name)))) {
@@ -210,7 +213,10 @@ export class WalRestorer {
     }
   }
 
-  /** Ignores errors: a leftover file is overwritten, or removed when the spool is next opened. */
+  /**
+   * Discards all spooled files except `files`. Errors are ignored, because leftover files are
+   * overwritten or are removed when the spool is next opened.
+   */
   #keepOnly(files: readonly WalFile[]): void {
     this.#spool.keepOnly(files.map(renderWalFile)).catch(() => undefined);
   }

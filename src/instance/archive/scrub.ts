@@ -52,7 +52,10 @@ export class ArchiveScrubber {
     this.#store = store;
   }
 
-  /** Throws for as long as any file is unreadable, but continues to check the other files. */
+  /**
+   * Checks the next batch of files. An unreadable file does not stop the scan, but every run throws
+   * until the problem is resolved.
+   */
   async run(run: ScrubRun): Promise<void> {
     const [retry] = this.#unreadable.values();
     if (retry !== undefined && run.mayContinue()) await this.#verify(retry.file);
@@ -101,7 +104,7 @@ export class ArchiveScrubber {
     return true;
   }
 
-  /** Returns the fingerprint to remember; 0 makes the next pass treat the file as modified. */
+  /** Returns the file's fingerprint, or 0 to make the next pass treat the file as modified. */
   async #statFile(file: LocatedWalFile, previous: number | undefined): Promise<number> {
     const stats = await stat(file.path).catch(fallbackIfMissing(null));
     if (stats === null || stats.size === 0) {

@@ -5,7 +5,7 @@ import { getErrno } from './volume-errors';
 
 export class WalSpool {
   readonly directory: string;
-  /** Pending and completed fetches. Each resolves to whether it succeeded. */
+  /** Pending and completed fetches. Each promise resolves to true if the fetch succeeded. */
   readonly #files = new Map<string, Promise<boolean>>();
 
   constructor(directory: string) {
@@ -60,8 +60,8 @@ export class WalSpool {
 }
 
 /**
- * Returns false if the file is missing. Falls back to copying, because `pg_wal` may be on a
- * different file system than the data directory.
+ * Moves a file, or returns false if it is missing. Falls back to copying, because `pg_wal` may be
+ * on a different file system than the data directory.
  */
 export async function moveFile(from: string, to: string): Promise<boolean> {
   try {

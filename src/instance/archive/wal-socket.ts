@@ -11,7 +11,10 @@ import { errorMessage } from '../../core/errors';
 export type WalOperation = 'archive' | 'restore' | 'recover';
 
 export interface WalRequest {
-  /** `recover` is like `restore`, for a recovery that treats a missing file as the end of WAL. */
+  /**
+   * The requested operation. `recover` is a variant of `restore`, used when PostgreSQL would treat
+   * a missing file as the end of WAL.
+   */
   readonly verb: WalOperation;
   readonly file: WalFile;
   /** Absolute path of the source (archive) or destination (restore). */
@@ -50,7 +53,7 @@ const STATUS: Readonly<Record<WalOperation, Readonly<Record<WalResponse['kind'],
 
 const REQUEST_PATTERN = /^(\S+) (\S+) (\/.+)$/;
 const VERBS = Object.keys(STATUS) as WalOperation[];
-/** Maximum request length, which exceeds the longest possible path. */
+/** The maximum request length. It is large enough for the longest possible path. */
 const LINE_MAX = 8192;
 
 /** Listens on a socket that only the current OS user can access. */

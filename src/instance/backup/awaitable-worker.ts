@@ -20,7 +20,8 @@ export class AwaitableWorker {
           await worker.run(run);
         } finally {
           for (const resolve of waiting) resolve();
-          // A request that arrived during a failed run must not wait for the backoff.
+          // If a new run was requested during a failed run, start it without waiting for the
+          // backoff.
           setImmediate(() => {
             if (this.#waiting.length > 0) this.supervised.wake();
           });

@@ -1,4 +1,4 @@
-/** Input and result types of the backup methods. */
+/** Input and result types shared by all backup methods. */
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { type Backup, type BackupInstruction } from '../../core/backup/backup';
 import { type BackupProgress } from '../../core/backup/base-backup';
@@ -27,7 +27,7 @@ export interface TakeBackupOptions {
   readonly onProgress: (progress: BackupProgress) => void;
 }
 
-/** The input of a backup method. */
+/** The context passed to each backup method. */
 export interface BackupContext extends TakeBackupOptions {
   /** The parent of an incremental backup, or null for a full backup. */
   readonly parent: StoredBackup | null;
@@ -42,6 +42,6 @@ export interface BackupOutput extends Pick<
 > {
   /** Files whose SHA-256 is already known, by path relative to the backup directory. */
   readonly known: ReadonlyMap<string, BackupFileEntry>;
-  /** A caveat for users of the backup. */
+  /** A note about the backup's limitations, shown to users. */
   readonly remark?: string;
 }

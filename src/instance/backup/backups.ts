@@ -86,9 +86,12 @@ export class BackupManager {
   /** The backups on this volume, oldest first. */
   #listed: readonly BackupSummary[] = [];
   #peerNames: readonly string[] = [];
-  /** Listings can overlap. These sequence numbers keep an older one from replacing a newer one. */
+  /**
+   * Sequence numbers for concurrent backup listings, so that a stale result cannot overwrite a
+   * newer one.
+   */
   readonly #listings = { started: 0, published: 0 };
-  /** The explanation of the retention decision, by backup ID. */
+  /** The reason for each backup's retention decision, keyed by backup ID. */
   #retentionNotes: ReadonlyMap<string, string> = new Map();
   #scrubDueAtMs = 0;
   readonly #retention: RetentionEnforcer;
@@ -170,8 +173,8 @@ export class BackupManager {
   }
 
   /**
-   * Checks a backup and its ancestors, and waits for the repair of any damage. Returns false if
-   * damage remains. There is no time limit, because every byte is read.
+   * Verifies a backup and its ancestors, and waits for any damage to be repaired. Returns false if
+   * damage remains. There is no timeout, because the backups must be read in full.
    */
   async ensureIntact(id: string, signal: AbortSignal): Promise<boolean> {
     const { integrity } = await this.#open();

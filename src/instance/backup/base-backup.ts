@@ -122,7 +122,10 @@ export async function saveConfigurationFiles(
   }
 }
 
-/** A plain backup contains the manifest's files unchanged, so their hashes can be reused. */
+/**
+ * Reuses the checksums from the backup manifest. This works for plain-format backups, which store
+ * the files unmodified.
+ */
 const checksumsFromManifest = (
   { format }: BackupInstruction,
   { files }: Manifest,

@@ -45,7 +45,10 @@ const DAMAGED = 'damaged.json';
 const BACKUPS = 'backups';
 const INCOMING = 'incoming';
 const REMOVED = 'removed';
-/** Matches the backup entries in `incoming`. The others belong to the WAL archive. */
+/**
+ * Matches the backup working directories in `incoming`. All other entries belong to the WAL
+ * archive.
+ */
 const WORK_DIRECTORY_PATTERN = /^(backup|copy|verify|restore|removed)-/;
 
 const FORGET_AFTER_MS = 30_000;
@@ -68,7 +71,7 @@ export interface StoredBackup {
   readonly directory: string;
 }
 
-/** Protects backups from removal until it is released. */
+/** A lease that prevents backups from being removed while they are in use. */
 export interface BackupLease {
   /** The leased backups, oldest first, starting with the full backup. */
   readonly chain: readonly StoredBackup[];
@@ -103,14 +106,20 @@ export class BackupCatalogue {
   readonly #unsavedDamage = new Map<string, BackupVerification>();
   readonly #intactAtMs = new Map<string, number>();
 
-  /** Creates the directories and deletes incomplete work. Call once, before any other operation. */
+  /**
+   * Creates the catalogue's directories and removes files left by interrupted operations. Call
+   * once, before any other operation.
+   */
   static async open(options: CatalogueOptions): Promise<BackupCatalogue> {
     const catalogue = new BackupCatalogue(options);
     await catalogue.#prepare();
     return catalogue;
   }
 
-  /** Opens the catalogue of another server, which may be using it. The caller must only read. */
+  /**
+   * Opens another server's catalogue. The caller must not modify it, because that server may be
+   * using it.
+   */
   static view(options: CatalogueOptions): BackupCatalogue {
     return new BackupCatalogue(options);
   }
@@ -186,7 +195,10 @@ export class BackupCatalogue {
     });
   }
 
-  /** Removes a backup, even a broken one. Refuses if it is leased or is the parent of another. */
+  /**
+   * Removes a backup, even if it is invalid. Throws if the backup is leased or an incremental
+   * backup depends on it.
+   */
   async remove(id: string): Promise<void> {
     if (!(await this.#has(id))) return;
     const children = (await this.list()).backups.filter(({ parent }) => parent === id);
@@ -248,9 +260,9 @@ export class BackupCatalogue {
   }
 
   /**
-   * Publishes a directory from `withWorkDirectory` as a backup. Its contents must already be synced, except
-   * for the top-level directory entries. `list` is null for a copy, which already contains its file
-   * list.
+   * Publishes a directory from `withWorkDirectory` as a backup. Its contents must already be
+   * synced, except for the top-level directory entries. `list` is null for a backup copied from a
+   * peer, which already includes its file list.
    */
   async commit(
     directory: string,
@@ -278,7 +290,10 @@ export class BackupCatalogue {
     await rm(join(this.folderOf(id), UNVERIFIED_MARKER_FILE), { force: true });
   }
 
-  /** Marks the copy as damaged. If the write fails, the mark lasts until this process exits. */
+  /**
+   * Marks the local backup copy as damaged. If the marker cannot be written, the status is kept in
+   * memory.
+   */
   async markDamaged(id: string, cause: string): Promise<void> {
     const at = new Date().toISOString();
     const damage = { at, problem: `damaged: ${cause}`, isCorrupt: true } as const;
@@ -375,7 +390,8 @@ export class BackupCatalogue {
       }
       const damage = this.#unsavedDamage.get(id) ?? (await this.#damageOf(id));
       if (damage !== null) return { ...backup, verification: damage };
-      // Read the marker first, because `recordVerification` removes it last.
+      // Read the `unverified` marker first, because `recordVerification` removes it only after
+      // writing the result.
       const isUnverified =
         (await readText(join(this.folderOf(id), UNVERIFIED_MARKER_FILE))) !== null;
       const verified = await readText(join(this.folderOf(id), VERIFIED));

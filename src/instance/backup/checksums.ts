@@ -14,7 +14,10 @@ import { type WorkerRun } from '../workers/worker';
 
 const READ_BYTES_MAX = 1024 * 1024;
 
-/** Describes the first difference, or returns null. Throws if the comparison is inconclusive. */
+/**
+ * Describes the first mismatch, or returns null if all files match. Throws if the check could not
+ * be completed.
+ */
 export async function findChecksumMismatch(
   directory: string,
   { directories, files }: BackupFileList,
@@ -76,7 +79,7 @@ export function verifyChecksumWhileStreaming(
       next();
     },
   });
-  // The reader receives every error from the returned stream.
+  // Errors propagate to the reader through the returned stream.
   return pipeline(source, watched, (error) => {
     if (error?.code === 'EIO') onMismatch();
   });

@@ -67,7 +67,7 @@ export class BackupCopier {
   readonly #catalogue: BackupCatalogue;
   readonly #peers: BackupPeers;
   readonly #onSuspect: (id: string) => void;
-  /** The most recently queued copy, which the next one waits for. */
+  /** The tail of the queue that serializes copy operations. */
   #last: Promise<unknown> = Promise.resolve();
 
   /** `onSuspect` is called if a local copy appears damaged while it is sent to a peer or off site. */
@@ -81,7 +81,9 @@ export class BackupCopier {
     this.#peers = peers;
   }
 
-  /** The files of a backup. The two metadata files suffice to fetch and verify all the others. */
+  /**
+   * Lists a backup's files. A peer needs only the two metadata files to fetch and verify the rest.
+   */
   async files(id: string, scope: FileListScope = 'all'): Promise<BackupFileList> {
     const lease = await this.#catalogue.lease(id);
     try {

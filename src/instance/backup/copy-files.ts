@@ -135,8 +135,8 @@ export class FileCopier {
   async #write(from: string, to: string): Promise<void> {
     const source = await open(from, constants.O_RDONLY | constants.O_NOFOLLOW);
     try {
-      // Stop at the current size. Later additions are in the WAL, and the file may grow faster than
-      // it is read.
+      // Copy only up to the current size, because the file may grow faster than it can be read. WAL
+      // replay restores any data appended later.
       const { size, mode } = await source.stat();
       const copy = await open(to, 'wx', mode & 0o777);
       try {
@@ -194,7 +194,7 @@ async function scanTree(root: string, subdirectory: string): Promise<DirectoryTr
     if (entry.isDirectory() || (entry.isSymbolicLink() && subdirectory === TABLESPACES)) {
       const inner = await scanTree(root, path);
       directories.push(path, ...inner.directories);
-      // Spreading a large directory into arguments would overflow the stack.
+      // Avoid `push(...inner.files)`, which would overflow the stack for a large directory.
       for (const file of inner.files) files.push(file);
     } else if (entry.isFile()) {
       const found = await nullIfMissing(stat(join(root, path)));
@@ -207,8 +207,8 @@ async function scanTree(root: string, subdirectory: string): Promise<DirectoryTr
 }
 
 /**
- * Symlinks are not copied. That is acceptable for a file, such as a key or configuration file, but
- * a linked directory holds data and is rejected.
+ * Rejects a symlink to a directory. Symlinks are not copied, which is acceptable for key and
+ * configuration files but would lose the data in a linked directory.
  */
 async function assertNotDirectoryLink(root: string, path: string): Promise<void> {
   const found = await nullIfMissing(stat(join(root, path)));

@@ -7,9 +7,9 @@ const RESERVE_BYTES = 64 * 1024 ** 2;
 const MEGABYTE = 1024 ** 2;
 
 export interface DiskSpaceRequirement {
-  /** Start of the error message, e.g. `could not take backup 20261121T180000Z of pg2`. */
+  /** The error message prefix, such as `could not take backup 20261121T180000Z on pg2`. */
   readonly what: string;
-  /** The volume's name in the error message, e.g. `the archive volume of pg2`. */
+  /** How the error message refers to the volume, such as `the archive volume for pg2`. */
   readonly where: string;
   readonly bytes: number;
   readonly advice: string;

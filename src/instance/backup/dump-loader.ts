@@ -33,8 +33,8 @@ export class DumpLoader {
   }
 
   /**
-   * Starts a load unless another is running, because interrupting a load would leave a partially
-   * restored database.
+   * Starts loading a dump unless a load is already in progress. Interrupting a load would leave a
+   * partially restored database.
    */
   applyOrder(order: DumpLoadInstruction | null): void {
     if (order === null || order.id === this.#work?.id || this.#work?.state === 'running') return;

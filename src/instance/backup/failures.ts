@@ -128,15 +128,16 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
 ];
 
 /**
- * Adds a reason and a hint. Aborts and errors that are already explained are returned unchanged.
+ * Wraps a backup error with a reason code and a hint. Abort errors and errors that are already
+ * wrapped are returned unchanged.
  */
 export function explainBackupFailure(error: unknown, attempted: string): unknown {
   const isExplained = error instanceof OperatingError && error.code !== 'ProgramFailed';
   const isAbort = error instanceof Error && error.name === 'AbortError';
   if (isExplained || isAbort) return error;
   const summary = summarizeProgramErrors(errorMessage(error));
-  // Classify the complete output except for SQL statements, in which a table name could match any
-  // pattern.
+  // Match the patterns against all output except SQL statements, where a table name could cause a
+  // false match.
   const causes = errorLines(errorMessage(error)).filter((line) => !STATEMENT.test(line));
   const known = KNOWN_FAILURES.find(({ pattern }) => causes.some((line) => pattern.test(line)));
   if (known === undefined) {
@@ -158,7 +159,10 @@ export function summarizeProgramErrors(output: string): string {
   return truncate([...new Set([...errors, ...hints])].join('; '), ERROR_SUMMARY_MAX_LENGTH);
 }
 
-/** Omits progress reports, warnings, hints and the program's name. */
+/**
+ * Extracts the error lines from a program's output, omitting progress reports, warnings, hints and
+ * the program name.
+ */
 function errorLines(output: string): readonly string[] {
   const lines = output.split('\n').filter((line) => !/^\s*\d+\/\d+ kB/.test(line));
   const errors = lines.filter((line) => !/^(\w+: )?(warning|notice|hint)/i.test(line));

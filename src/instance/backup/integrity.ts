@@ -33,8 +33,8 @@ export class BackupIntegrityChecker {
   readonly #unsavedChecks = new Map<string, number>();
   readonly #damagedAtMs = new Map<string, number>();
   /**
-   * When retention first tried to delete each backup. Its replacement must pass verification after
-   * this time.
+   * When each backup was first found to have expired. It can be deleted only if the backup that
+   * supersedes it has been verified since then.
    */
   #expiredAtMs = new Map<string, number>();
 
@@ -59,7 +59,10 @@ export class BackupIntegrityChecker {
     return this.#unsavedChecks.get(id) ?? mtimeMs;
   }
 
-  /** Checks the suspected copies. Throws for as long as any copy is damaged. */
+  /**
+   * Verifies the backups that are suspected of being damaged. Every run throws until all damage has
+   * been repaired.
+   */
   async run(run: WorkerRun): Promise<void> {
     const errors: unknown[] = [];
     for (const backup of (await this.#catalogue.list()).backups) {
@@ -78,8 +81,8 @@ export class BackupIntegrityChecker {
   }
 
   /**
-   * Verifies the next backup that must be intact before the `expired` backups can be deleted.
-   * Returns false if all such backups have been verified.
+   * Expired backups can be deleted only after the backups that supersede them have been verified.
+   * Verifies the next such backup, or returns false if none remain.
    */
   async checkNextSuccessor(expired: readonly string[], run: WorkerRun): Promise<boolean> {
     const nowMs = performance.now();

@@ -5,7 +5,9 @@ import { runProgram } from '../../adapters/postgres/programs';
 import { OperatingError } from '../../core/errors';
 import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
 
-/** Batch size that fits on a command line. */
+/**
+ * The number of files per `sha256sum` call, chosen to stay within the command-line length limit.
+ */
 export const HASH_BATCH_SIZE = 500;
 
 /**
@@ -63,7 +65,7 @@ async function walk(folder: string, subdirectory: string): Promise<DirectoryTree
     if (entry.isDirectory()) {
       const inner = await walk(folder, path);
       directories.push(path, ...inner.directories);
-      // Spreading a large directory into arguments would overflow the stack.
+      // Avoid `push(...inner.files)`, which would overflow the stack for a large directory.
       for (const file of inner.files) files.push(file);
     } else if (entry.isFile()) files.push(path);
     else {

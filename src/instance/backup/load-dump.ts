@@ -141,7 +141,8 @@ async function restore(
     binDirectory,
     signal,
   });
-  // A dump has no replication position. Declared subscriptions are recreated from the spec instead.
+  // Drop the restored subscriptions, because a dump does not preserve their replication progress.
+  // Subscriptions declared in the spec are then recreated.
   await dropRestoredSubscriptions(
     connection,
     { socketDirectory, port, database },

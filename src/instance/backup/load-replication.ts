@@ -1,4 +1,4 @@
-/** Subscriptions and logical replication slots of a database that is loaded from a dump. */
+/** Handles subscriptions and logical replication slots when a database is loaded from a dump. */
 import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
 import { quoteName } from '../../adapters/postgres/sql';
 import { describeReplicationConflict } from '../../core/backup/load';

@@ -15,7 +15,7 @@ export async function parseFileList(text: string): Promise<BackupFileList | stri
   const first = text.indexOf(BOUNDARY);
   const last = text.lastIndexOf(BOUNDARY);
   if (last - first <= SLICE_LENGTH) return parseBackupFileList(text);
-  // The document with only its first and last entries.
+  // Validate the overall structure by parsing the document with only its first and last entries.
   const outline = parseBackupFileList(text.slice(0, first) + text.slice(last));
   if (typeof outline === 'string') return outline;
   const files: BackupFileEntry[] = outline.files.slice(0, 1);

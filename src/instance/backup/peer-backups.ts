@@ -1,4 +1,4 @@
-/** Discovers the backups that only peers have, and copies them to this server. */
+/** Finds backups that exist on peers but not locally, and copies them to this server. */
 import { type PeerClient } from '../../adapters/control/peer-client';
 import { type Log } from '../../adapters/log';
 import { runWithTimeout } from '../../adapters/timeout';
@@ -56,7 +56,7 @@ export class PeerBackups {
     );
   }
 
-  /** The backups that this server lacked at the last discovery, each listed once. */
+  /** The backups that the last scan found on peers but not locally, without duplicates. */
   get offered(): readonly BackupSummary[] {
     const offers = [...this.#offers.values()].flat();
     return [...new Map(offers.map(({ backup }) => [backup.id, backup])).values()];

@@ -115,9 +115,9 @@ async function restoreRows(directory: string, options: RestoreOptions): Promise<
 }
 
 /**
- * Loads table data with the owners' privileges. Tables in schemas that no owner may access are
- * loaded last, after the loading role is granted access. As a result, only those tables'
- * constraints run with the additional access, as they would for any role that inserts into them.
+ * Loads table data with the table owners' privileges. If no owner can access a schema, the loader
+ * role is granted access and that schema's tables are loaded last. This keeps constraints on other
+ * tables from running with the extra privileges.
  */
 async function writeAsOwners(
   connection: LocalConnection,

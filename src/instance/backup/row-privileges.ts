@@ -36,7 +36,10 @@ begin
   end loop;
 end $$`;
 
-/** Tables and sequences in schemas that no owner may use, named as in `pg_restore --list`. */
+/**
+ * Lists the tables and sequences in schemas on which no table owner has USAGE. Entries are
+ * formatted as in `pg_restore --list`.
+ */
 export const INACCESSIBLE_RELATIONS_SQL = `
 select nspname as schema, translate(
          concat_ws(' ', case relkind when 'S' then 'SEQUENCE SET' else 'TABLE DATA' end, nspname, relname, rolname),

@@ -20,7 +20,10 @@ export interface ScrubOptions {
   readonly onSuspect: (id: string) => void;
 }
 
-/** Checks every backup once. Returns the pause before the next pass, which limits the average load. */
+/**
+ * Checks every backup once. Returns the delay until the next pass, which is chosen to limit the
+ * average load.
+ */
 export async function scrubBackups(options: ScrubOptions, run: WorkerRun): Promise<number> {
   const { catalogue, onSuspect } = options;
   let files = 0;

@@ -1,4 +1,7 @@
-/** Determines what a dump taken on a standby lacks: recent commits and unlogged data. */
+/**
+ * Identifies the data that is missing from a dump taken on a standby: recent commits and unlogged
+ * relations.
+ */
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import { type OmittedRelations } from '../../core/backup/backup';
 import { LISTED_NAMES_MAX, type TruncatedNameList } from '../../core/postgres/contents';
@@ -18,7 +21,7 @@ select count(*)::int as count, to_json((array_agg(name order by name))[1:$1]) as
          where relkind in ('r', 'S') and relpersistence = 'u') relations
 having count(*) > 0`;
 
-/** Describes how recent the data of a standby is. Returns null on a primary. */
+/** Describes a standby's replay position. Returns null on a primary. */
 export async function describeStandbyPosition({
   connection,
 }: BackupSource): Promise<string | null> {
@@ -30,7 +33,7 @@ export async function describeStandbyPosition({
   return `taken on a standby that had replayed up to ${row.lsn}${time}`;
 }
 
-/** On a standby, pg_dump skips the data of these relations without a warning. */
+/** Finds unlogged relations, whose data pg_dump silently skips on a standby. */
 export async function findUnloggedRelations(
   { machine: { socketDirectory, port } }: BackupSource,
   database: string,

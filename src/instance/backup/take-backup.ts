@@ -1,4 +1,7 @@
-/** The steps that all methods share when backing up the local server to its archive volume. */
+/**
+ * Backs up the local server to its archive volume. This file contains the steps common to all
+ * backup methods.
+ */
 import { join } from 'node:path';
 import { writeDurably } from '../../adapters/postgres/durable-files';
 import { BACKUP_SOURCE_INFO_SQL } from '../../adapters/postgres/sql';
@@ -99,7 +102,7 @@ async function writeBackup(
   return await catalogue.commit(directory, backup, list);
 }
 
-/** Checks for predictable failures before anything is written. */
+/** Checks the backup's preconditions before anything is written. */
 async function prepare(options: TakeBackupOptions): Promise<Facts> {
   const { order, source, catalogue } = options;
   const [facts] = await source.connection.query<Facts>(BACKUP_SOURCE_INFO_SQL, {

@@ -17,7 +17,7 @@ export interface UnpackOptions {
   /** An empty temporary directory for extracting the tar backups of an incremental chain. */
   readonly scratch: string;
   readonly onProgress?: (what: string) => void;
-  /** Skips syncing and runs at low priority, for a disposable copy that is not urgent. */
+  /** Set for a temporary copy. Unpacking then skips fsync and runs at low priority. */
   readonly isThrowaway?: boolean;
 }
 
@@ -63,8 +63,8 @@ export async function createDataDirectoryFromBackup(
 }
 
 /**
- * Unpacks a chain into an empty directory, ready for recovery, and syncs it unless `isThrowaway`.
- * Leaves no signal file, because the caller configures the recovery.
+ * Unpacks a backup chain into an empty directory, and syncs it unless `isThrowaway` is set. Signal
+ * files are removed, because the caller configures recovery.
  */
 export async function unpackBackupChain(
   chain: BackupChain,

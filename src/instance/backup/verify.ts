@@ -27,7 +27,10 @@ import { verifyDump } from './verify-dump';
 import { requireDiskSpace } from './disk-space';
 import { estimateUnpackedBytes, unpackFiles } from './unpack';
 
-/** Ignored because unpacking replaces the tablespace map with pgswarm's own list of locations. */
+/**
+ * pg_verifybackup must ignore these files, because unpacking replaces the tablespace map with
+ * pgswarm's own list of locations.
+ */
 const IGNORE_ARGUMENTS = [TABLESPACE_MAP_FILE, TABLESPACE_LOCATIONS_FILE].map(
   (name) => `--ignore=${name}`,
 );
