@@ -154,9 +154,9 @@ function evaluate(view: ClusterView): Decision {
 }
 
 /**
- * Collects the findings of every rule that raises a condition, regardless of which rule acts or
- * blocks. This is separate from `decide`, which is on the failover path and must return as early as
- * possible.
+ * Collects the findings of all rules that affect a condition, including rules that `decide` did not
+ * reach. This is a separate function because `decide` must return as quickly as possible during a
+ * failover.
  */
 export function diagnose(view: ClusterView, decision: Decision | null): readonly RuleFinding[] {
   const isDeleting = view.situation.record.deletion !== null;

@@ -34,17 +34,17 @@ const GIGABYTE = 1024 * MEGABYTE;
 /** The stages are ordered from most to least severe. */
 const STAGES = ['full', 'short', 'tight'] as const;
 /**
- * Hysteresis: a stage ends only when free space exceeds its threshold by this factor, so that
- * settings do not flap.
+ * Each stage remains in effect until free space exceeds its threshold by this factor. This prevents
+ * settings from flapping.
  */
 const HYSTERESIS_FACTOR = 1.5;
-/** How long a protective measure may need to take effect after a volume enters a new stage. */
+/** Time allowed for a protective measure, such as blocking writes, to take effect. */
 const REACTION_MS = 5000;
 /** Warn if the volume is forecast to fill up within this time. */
 const FORECAST_WARNING_MS = 60 * 60_000;
 /**
- * No forecast is made while more than this fraction is free, because a new server's disk usage
- * grows quickly and then levels off.
+ * The time until the volume is full is not estimated while more than this fraction is free, because
+ * a new server's disk usage grows quickly at first and then levels off.
  */
 const NEARLY_EMPTY_FRACTION = 0.75;
 
@@ -93,7 +93,7 @@ export function describeSpace({ freeBytes, sizeBytes, fullInMs }: VolumeSpace): 
 export const isLowOnSpace = (space: VolumeSpace | null | undefined): boolean =>
   space?.stage === 'short' || space?.stage === 'full';
 
-/** Rounds down to whole MB or GB, because the lower digits change constantly. */
+/** Rounds down to whole MB or GB, so that small fluctuations do not change the text. */
 function formatRoughSize(bytes: number): string {
   const unit = bytes >= 10 * GIGABYTE ? GIGABYTE : MEGABYTE;
   return formatSize(Math.floor(bytes / unit) * unit);

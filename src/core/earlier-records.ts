@@ -80,6 +80,9 @@ export function upgradeRecord(name: string, record: unknown): unknown {
   return upgrade === undefined ? record : upgrade(record as never);
 }
 
-/** Converts a record to its stored form, which earlier versions cannot misinterpret. */
+/**
+ * Converts a record to its storage format, which is designed to be safe for earlier versions to
+ * read.
+ */
 export const toStoredRecord = (name: string, record: unknown): unknown =>
   name.endsWith(STATE) ? encodeStoredContract(truncateToSizeLimit(record as ClusterState)) : record;

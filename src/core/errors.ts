@@ -8,7 +8,10 @@
  */
 export type ErrorKind = 'transient' | 'stale' | 'refused' | 'fatal';
 
-/** A failed operation. The message states what was attempted, on which object, and the remedy. */
+/**
+ * An operational error. The message should name the failed operation and the affected object, and
+ * suggest a fix.
+ */
 export class OperatingError extends Error {
   readonly kind: ErrorKind;
   /** A stable identifier, such as `DockerUnreachable`, `StaleRecord` or `ImageMissing`. */

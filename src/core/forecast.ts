@@ -11,11 +11,11 @@ import { describeStep } from './steps';
 
 export interface Forecast {
   readonly lines: readonly ForecastLine[];
-  /** The final decision: `steady`, or the rule that is left waiting. */
+  /** The last simulated decision: either `steady`, or a rule that is still waiting. */
   readonly end: Decision;
   /** The expected write downtime; null if writes are not interrupted. */
   readonly writeGap: string | null;
-  /** Messages that describe what will be missing on the new primary. */
+  /** Warnings about objects that will not survive the switchover, such as unlogged tables. */
   readonly leftBehind: readonly string[];
 }
 
@@ -25,12 +25,12 @@ export interface ForecastLine {
   readonly text: string;
 }
 
-/** A plan that needs more rounds is assumed to be looping. */
+/** The simulation is assumed to be in an infinite loop if it exceeds this many rounds. */
 const ROUNDS_MAX = 200;
 
 /**
- * The downtime measured in benchmarks. It is shown unless the cluster's last role change was a
- * switchover with a measured downtime.
+ * The switchover downtime from benchmarks, used if the cluster has no measurement from its latest
+ * role change.
  */
 const SWITCHOVER_GAP = 'about 0.4 s (measured: 0.3 to 1.8 s; no transaction is lost)';
 const IN_PLACE_GAP = 'the duration of a PostgreSQL restart';
@@ -70,9 +70,9 @@ const includesSwitchover = (lines: readonly ForecastLine[]): boolean =>
   lines.some(({ rule }) => rule === 'switchover-stop');
 
 /**
- * Describes what will be missing on the new primary after the planned switchover. If the plan ends
- * with the same primary, because it switches over only to restart, another server is examined
- * instead.
+ * Describes the objects that will not survive the planned switchover. If the plan switches back to
+ * the original primary, as in a rolling restart, a standby is checked in place of the final
+ * primary.
  */
 function describeMissingObjects(
   situation: ClusterSnapshot,

@@ -15,8 +15,9 @@ export interface HistoryEntry extends ClusterEvent {
 }
 
 /**
- * The deduplication key. A decision can appear in both the state record and a journal. Every new
- * leader recreates the `apply` entry, so its key must not depend on a release's wording.
+ * Returns the key used to deduplicate entries that appear in both the state record and a journal.
+ * Each new leader recreates the `apply` entry, so that entry's key must not depend on message text,
+ * which can change between releases.
  */
 export const historyEntryKey = ({ at, rule, message, generation }: ClusterEvent): string =>
   `${at} ${rule} ${rule === 'apply' ? (generation ?? message) : message}`;

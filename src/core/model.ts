@@ -126,7 +126,10 @@ const runningTask = (service: string): ObservedTask => ({
   createdAt: '',
 });
 
-/** The first report of a new instance manager, which keeps any existing volume contents. */
+/**
+ * Builds the first report from a newly started instance manager. Any existing data on its volume is
+ * preserved.
+ */
 function initialReport({ record, observation }: ClusterSnapshot, server: string): Report {
   const before = observation.reports[server]?.report;
   return {
@@ -171,8 +174,8 @@ function withoutReport(situation: ClusterSnapshot, service: string): ClusterSnap
 }
 
 /**
- * A standby defers a lowered limit, such as `max_connections`, only until the primary has restarted
- * with the new value.
+ * Models standbys that wait for the primary to restart before they lower a limit such as
+ * `max_connections`.
  */
 function withLimitsReplayed(situation: ClusterSnapshot, { postgres }: Report): ClusterSnapshot {
   if (postgres.state !== 'primary' || postgres.pendingRestart.length > 0) return situation;
@@ -191,7 +194,7 @@ export interface SimulatedAction {
   readonly text: string | null;
 }
 
-/** Lets every reporting instance carry out its assignment once. */
+/** Simulates one round in which each reporting instance manager carries out its assignment. */
 export function simulateInstances(situation: ClusterSnapshot): {
   readonly situation: ClusterSnapshot;
   readonly deeds: readonly SimulatedAction[];
@@ -261,7 +264,7 @@ function simulateAssignment(
   return { report: { ...before, ...changes }, text };
 }
 
-/** Models the reconciliation of declared roles and databases, which runs alongside the task. */
+/** Models the background reconciliation of declared roles and databases. */
 function simulateDeclaredObjects(
   { spec, state }: ClusterView,
   { declared }: Report,

@@ -3,16 +3,16 @@
  * cluster and server names, never from mutable state such as a server's role.
  */
 
-/** Label on every object of a cluster; its value is the cluster's name. */
+/** The label set on all Docker objects that belong to a cluster. Its value is the cluster name. */
 export const CLUSTER_LABEL = 'dev.pgswarm.cluster';
 /**
- * A name that no cluster can have. Observing it returns Swarm's nodes and networks, but no
- * cluster-specific objects.
+ * A placeholder that is never a valid cluster name. Pass it to `Swarm.observe` to list nodes and
+ * networks without any cluster-specific objects.
  */
 export const NO_CLUSTER = '-';
-/** Label on objects of one server; its value is the server's name. */
+/** The label set on Docker objects that belong to a server. Its value is the server name. */
 export const SERVER_LABEL = 'dev.pgswarm.server';
-/** Label that carries a store record's JSON. */
+/** The label that holds a stored record's contents as JSON. */
 export const PAYLOAD_LABEL = 'dev.pgswarm.payload';
 
 /** Overlay network between the operators and all instances; created by `pgswarm install`. */
@@ -54,8 +54,8 @@ export const networkName = (cluster: string): string => `pgswarm-${cluster}`;
 export const serviceName = (cluster: string, server: string): string =>
   `pgswarm-${cluster}-${server}`;
 /**
- * Server names contain no underscore, so this cannot collide with a server's service. `server` is
- * the first server on the endpoint's node.
+ * Returns an endpoint's service name. The underscore prevents collisions with server services,
+ * because server names cannot contain one. `server` is the first server on the endpoint's node.
  */
 export const endpointServiceName = (cluster: string, server: string, kind: 'rw' | 'ro'): string =>
   `${serviceName(cluster, server)}_${kind}`;
@@ -81,9 +81,9 @@ export const NEXT_ROOT_KEY_SECRET = `${ROOT_KEY_SECRET}.next`;
 export const NEXT_ROOT_KEY_FILE = `${ROOT_KEY_FILE}.next`;
 
 /**
- * The file name of registry credentials in the operators' containers, in the format of Docker's
- * config.json. A user-supplied secret has exactly this name; those created by `pgswarm install`
- * have the registry appended.
+ * The name of the registry credentials file in operator containers, which uses the format of
+ * Docker's config.json. A user-supplied secret is mounted under exactly this name. `pgswarm
+ * install` appends the registry name for the secrets that it creates.
  */
 export const REGISTRY_FILE = 'pgswarm.registry';
 /**
@@ -94,7 +94,7 @@ export const registrySecretName = (fingerprint: string): string =>
   `${REGISTRY_FILE}.${fingerprint}`;
 
 export type KeyPurpose = 'control' | 'replication' | 'owner' | 'endpoint';
-/** `next` is a single secret that holds the replacements for all the keys. */
+/** What a secret is used for. During a key rotation, the `next` secret holds all the new keys. */
 export type SecretPurpose = KeyPurpose | 'next';
 /** `next` is the fingerprint of the replacement control key; absent if there is none. */
 export type Fingerprints = Readonly<Record<KeyPurpose, string>> & { readonly next?: string };
@@ -131,6 +131,7 @@ export const SUPERUSER_ROLE = 'pgswarm_superuser';
 /** Temporary database role that inserts the rows while a dump is loaded. */
 export const DUMP_LOADER_ROLE = 'pgswarm_rows';
 /**
- * A standby's slot on its upstream. Server names contain no underscore, so slots cannot collide.
+ * Returns the name of a standby's replication slot. Replacing hyphens with underscores cannot cause
+ * a collision, because server names contain no underscores.
  */
 export const slotName = (server: string): string => `pgswarm_${server.replaceAll('-', '_')}`;

@@ -1,22 +1,22 @@
 /**
- * The observed state of a cluster. Observations are timestamped, and anything that was not observed
- * is absent rather than false.
+ * The observed state of a cluster. Observations are timestamped, and unknown values are omitted
+ * instead of defaulting to false.
  */
 import type { UpstreamConnections } from './memory/upstream-connections';
 import type { Report } from './protocol';
 
 /** Times are in milliseconds on the observer's monotonic clock. */
 export interface Observation {
-  /** Newest report of each instance, by server. */
+  /** The latest report from each instance manager, keyed by server name. */
   readonly reports: Readonly<Record<string, ReceivedReport>>;
   /** Null until the first response from Swarm. */
   readonly swarm: ObservedSwarm | null;
   /** When this leader first saw the current phase of the role change. */
   readonly phaseSinceMs: number | null;
   /**
-   * The write downtime, measured from when the old primary stopped until commits were acknowledged
-   * again. While commits are still waiting for a synchronous standby, it is measured until the new
-   * primary began to accept writes. Null if it was not observed.
+   * The write downtime, or null if it was not observed. It runs from the old primary's stop until
+   * commits are acknowledged again. If commits are still waiting for a synchronous standby, the
+   * time at which the new primary became writable is used as the end.
    */
   readonly writeGapMs: number | null;
   /** The leases that this term's primary may hold. Expired leases may be omitted. */
@@ -27,8 +27,8 @@ export interface Observation {
    */
   readonly acceptedAtMs: number | null;
   /**
-   * When the server began to report continuously that it is assigned the primary role; null if it
-   * reports a different task.
+   * When the server acknowledged its assignment as primary. Reset to null if it reports a different
+   * assignment.
    */
   readonly obeyingSinceMs: number | null;
   /**
@@ -38,19 +38,19 @@ export interface Observation {
   readonly streamingSinceMs: Readonly<Record<string, number>>;
   /** Each standby's upstream; absent in recordings from earlier versions. */
   readonly feeds?: UpstreamConnections;
-  /** When each standby's current replay goal was set (`memory/archive-goals.ts`). */
+  /** When each standby's current archive replay target was set (see `memory/archive-goals.ts`). */
   readonly lateSinceMs: Readonly<Record<string, number>>;
   /**
-   * This operator's latest update of each server's service, with the server's boot ID at that time;
-   * absent if there were no updates.
+   * The last service update that this operator made for each server, including the server's boot ID
+   * at that time. Absent if there were no updates.
    */
   readonly updates?: Readonly<Record<string, ServiceUpdateRecord>>;
   /**
-   * For each server whose data a user has declared lost, when this operator learned of the
-   * declaration. The volume information in that server's earlier reports is invalid.
+   * When this operator learned that a server's data was declared lost, keyed by server name. Volume
+   * information in reports from before that time is invalid.
    */
   readonly volumesForgottenAtMs?: Readonly<Record<string, number>>;
-  /** Servers whose volumes this leader has removed, while the cluster is being deleted. */
+  /** The servers whose volumes this operator has removed during cluster deletion. */
   readonly volumesRemoved: readonly string[];
   /**
    * When this operator became leader. For a short time afterwards, even healthy servers may not
@@ -75,8 +75,8 @@ export interface LeaseGrant {
   /** The Swarm task that holds the lease; null if unknown, as for a previous leader's grants. */
   readonly taskId: string | null;
   /**
-   * The holder is connected, or was active after Swarm reported its exit, so it is treated as
-   * running.
+   * Set if the container holding the lease is still connected, or showed activity after Swarm
+   * reported its exit. The container is then treated as running.
    */
   readonly isConnected?: true;
 }
@@ -86,7 +86,7 @@ export interface ReceivedReport {
   readonly seenAtMs: number;
 }
 
-/** The Swarm objects that carry one cluster's label, and all nodes. */
+/** The Swarm objects that belong to one cluster, plus the list of all nodes. */
 export interface ObservedSwarm {
   readonly seenAtMs: number;
   readonly nodes: readonly ObservedNode[];
@@ -109,7 +109,7 @@ export interface ObservedNode {
   readonly isManager: boolean;
   /** Whether the node is Swarm's Raft leader; absent if unknown. */
   readonly isSwarmLeader?: boolean;
-  /** Address at which published ports are reached. */
+  /** The node address that clients use to connect to published ports. */
   readonly address: string;
 }
 

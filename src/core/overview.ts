@@ -37,7 +37,7 @@ export interface ClusterDetail extends Status {
   readonly events: readonly ClusterEvent[];
   /** The role change in progress. */
   readonly change: RoleChange | null;
-  /** Standbys that commits wait for. */
+  /** The names of the current synchronous standbys. */
   readonly synchronousStandbys: readonly string[];
   /** The off-site status as text; null if no off-site copy is configured. */
   readonly offSiteSummary: string | null;

@@ -14,7 +14,10 @@ export interface StoredRecord<T> {
   readonly value: T;
 }
 
-/** Compare-and-set records on Swarm's Raft store (`POST /configs/{id}/update?version=N`). */
+/**
+ * A record store with compare-and-set updates, backed by Swarm's Raft log (`POST
+ * /configs/{id}/update?version=N`).
+ */
 export interface Store {
   /** Lists all records. An unreadable record has the value null. */
   list(): Promise<readonly StoredRecord<unknown>[]>;
@@ -25,7 +28,9 @@ export interface Store {
     value: T,
     labels?: Readonly<Record<string, string>>,
   ): Promise<StoredRecord<T>>;
-  /** Throws OperatingError `stale` if the record was modified after `record` was read. */
+  /**
+   * Throws an `OperatingError` of kind `stale` if the record has been modified since it was read.
+   */
   update<T>(record: StoredRecord<unknown>, value: T): Promise<StoredRecord<T>>;
   remove(record: StoredRecord<unknown>): Promise<void>;
 }
@@ -39,7 +44,10 @@ export interface Swarm {
   /** Whether a task's container has exited. This query is very cheap. */
   hasEnded(taskId: string): Promise<boolean>;
   apply(step: SwarmStep): Promise<void>;
-  /** Calls back when a service, node, network, secret or config has changed; returns a stop function. */
+  /**
+   * Calls `changed` whenever a service, node, network, secret or config changes. Returns a function
+   * that stops watching.
+   */
   watch(changed: (what: { type: string; name: string }) => void): () => void;
 }
 

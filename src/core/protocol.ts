@@ -53,21 +53,24 @@ export const MIN_PROTOCOL_RECLONE = 3;
 /** First version that uploads to off-site storage. */
 export const MIN_PROTOCOL_OFF_SITE = 7;
 /**
- * First version that abandons a restored copy if the cluster was recreated, since the restore can
- * then no longer be accepted.
+ * First protocol version that rolls back an unfinished in-place restore after the cluster has been
+ * recreated. Such a restore can no longer be accepted.
  */
 export const MIN_PROTOCOL_RESTORE_ROLLBACK = 3;
 
 /** First version that announces the primary to endpoints and lets them look up passwords. */
 export const MIN_PROTOCOL_ENDPOINTS = 4;
 /**
- * First version that can be promoted without waiting for its lease extensions to expire, provided
- * that the old primary has shut down for the switchover.
+ * First protocol version in which a switchover target can be promoted as soon as the old primary
+ * has shut down, without waiting for lease extensions to expire.
  */
 export const MIN_PROTOCOL_HANDOVER = 5;
 /** First version that holds two sets of keys during a rotation. */
 export const MIN_PROTOCOL_KEY_ROTATION = 6;
-/** First version in which an old primary can follow its successor during the promotion. */
+/**
+ * First protocol version in which the old primary can start rejoining as a standby while the new
+ * primary is being promoted.
+ */
 export const MIN_PROTOCOL_EARLY_REJOIN = 6;
 /** First version that creates the roles and databases declared in the spec. */
 export const MIN_PROTOCOL_DATABASES = 4;
@@ -89,8 +92,8 @@ export const REPORT_AGE_MAX_MS = 3500;
 /** How long an instance manager waits for a response before also trying the other operators. */
 export const HEARTBEAT_TIMEOUT_MS = 1500;
 /**
- * The maximum time after a heartbeat for which its response is still accepted. A lease in a late
- * response is valid only for its remaining time.
+ * Heartbeat responses that take longer than this are discarded. A slow response does not lengthen
+ * the lease, which is measured from when the heartbeat was sent.
  */
 export const HEARTBEAT_RESPONSE_MAX_AGE_MS = 3500;
 /** A long poll is answered after this time even if the assignment has not changed. */
@@ -111,9 +114,9 @@ export interface Report {
    */
   readonly sequence: number;
   /**
-   * The assignment that this instance is acting on; null until the first one. The task is included
-   * because "stopped" is reliable only from an instance that was told to stop. Any other instance
-   * may be restarting PostgreSQL while its report is in transit.
+   * The assignment that this instance is carrying out; null until it receives one. The task is
+   * included because the operator can trust a "stopped" report only if the instance was told to
+   * stop. Otherwise, PostgreSQL may already be restarting when the report arrives.
    */
   readonly obeys: {
     readonly leaderEpoch: number;
@@ -144,19 +147,22 @@ export interface Report {
   readonly isPasswordChanged?: boolean;
   /**
    * The status of the declared roles and databases, reported only by the primary. Absent if none
-   * are declared, and in earlier versions.
+   * are declared. Older versions omit this field.
    */
   readonly declared?: DeclaredObjectsReport;
   /**
    * The status of the publications and subscriptions, reported only by the primary. Absent if there
-   * are none, and in earlier versions.
+   * are none. Older versions omit this field.
    */
   readonly logical?: LogicalReplicationReport;
-  /** The WAL that this server had and the new primary lacks, measured when it rejoined. */
+  /**
+   * WAL that this server had but the new primary never received, as measured when this server
+   * rejoined.
+   */
   readonly divergence: Divergence | null;
   /**
-   * A term in which this server was primary and lost no data: the server has verified that the new
-   * primary has every commit from that term.
+   * A past term of this former primary for which it has verified that every commit reached the new
+   * primary.
    */
   readonly losslessTerm?: number;
   /**
@@ -165,8 +171,8 @@ export interface Report {
    */
   readonly strayLsn?: Lsn;
   /**
-   * The standby configured as upstream, whether or not WAL is arriving. Absent if the upstream is
-   * the primary or there is none.
+   * For a cascading standby, the name of its configured upstream, even if it is not currently
+   * streaming. Absent for other servers.
    */
   readonly follows?: string;
   readonly volume: VolumeReport;
@@ -177,7 +183,7 @@ export interface Report {
   readonly busy: string | null;
   /** Why the instance cannot carry out its assignment. It keeps retrying with backoff. */
   readonly problem: Problem | null;
-  /** The ID of the last role change or backup for which a CHECKPOINT was completed. */
+  /** The ID of the role change or backup that requested the last completed CHECKPOINT. */
   readonly checkpointedFor: string | null;
   /** The server's address on the cluster network; absent while unknown. */
   readonly address?: string;
@@ -199,22 +205,21 @@ export interface Report {
   readonly workers?: readonly WorkerReport[];
   /** Disk space on the data volume, reported even if PostgreSQL is stopped; null until measured. */
   readonly dataVolume: VolumeSpace | null;
-  /** Absent unless this server uploads the off-site copy. */
+  /** The status of off-site uploads. Reported only by the server that performs them. */
   readonly remote?: OffSiteReport;
   /** Null until there is something to archive. */
   readonly archive: ArchiveReport | null;
   /** The progress of the current or most recent backup. */
   readonly backup: BackupTaskProgress | null;
-  /**
-   * The progress of the most recent dump load. Absent if there has been none, and in earlier
-   * versions.
-   */
+  /** The progress of the most recent dump load, if any. Older versions omit this field. */
   readonly load?: DumpLoadProgress | null;
   /** The backups in the archive volume, oldest first. */
   readonly backups: readonly BackupSummary[];
   /** The state of the current or most recent restore drill or preview. */
   readonly rehearsal: ScratchRestoreProgress | null;
-  /** The result of checking the current or most recent recovery target. */
+  /**
+   * Whether the most recently requested recovery target can be reached from this server's archive.
+   */
   readonly prospect: RestoreFeasibility | null;
   /**
    * The progress of an in-place restore. Set while the server uses a restored copy and still keeps
@@ -222,29 +227,35 @@ export interface Report {
    */
   readonly restored: RestoreProgress | null;
   /**
-   * What this server can read in another server's directory on shared storage. Absent until the
+   * The result of inspecting another server's data directory on shared storage. Absent until the
    * first check, or if not applicable.
    */
   readonly shared?: SharedStorageReport;
-  /** Absent until the databases have been inspected, and in earlier versions. */
+  /**
+   * Collation mismatches and unreplicated objects. Absent until the databases have been inspected.
+   * Older versions omit this field.
+   */
   readonly contents?: DatabaseContentsReport;
-  /** Absent if there are no logical slots, before the first check, and in earlier versions. */
+  /**
+   * The server's logical replication slots. Absent if there are none or they have not been checked
+   * yet. Older versions omit this field.
+   */
   readonly logicalSlots?: readonly LogicalSlotReport[];
   /**
-   * The slots of the standbys that must receive a change before logical subscribers do. On a
-   * standby, the list takes effect after promotion. Absent if there are none.
+   * The slots in `synchronized_standby_slots`, if any. Changes are sent to logical subscribers only
+   * after these standbys have received them. On a standby, the setting takes effect after
+   * promotion.
    */
   readonly subscribersAwait?: readonly string[];
   /**
    * Recent interruptions, oldest first. Absent if there have been none since the instance manager
-   * started, and in earlier versions.
+   * started. Older versions omit this field.
    */
   readonly interruptions?: readonly Interruption[];
 }
 
 /** An event in which PostgreSQL exited unexpectedly or terminated all of its sessions. */
 export interface Interruption {
-  /** A unique id. */
   readonly id: string;
   readonly reason: InterruptionReason;
   /** Completes a sentence that begins `PostgreSQL on pg1`, for example `was stopped: …`. */
@@ -262,7 +273,7 @@ export type InterruptionReason =
   | 'Crashed'
   /** A PostgreSQL process crashed, so the postmaster terminated all sessions. */
   | 'SessionsEnded'
-  /** The container or machine stopped without a PostgreSQL shutdown. */
+  /** The container or host stopped without shutting PostgreSQL down cleanly. */
   | 'NotShutDown';
 
 export interface DeclaredObjectsReport {
@@ -270,7 +281,7 @@ export interface DeclaredObjectsReport {
   readonly isDone: boolean;
   /** PostgreSQL's error message; null if everything matches the spec. */
   readonly problem: string | null;
-  /** The roles whose password a user has changed. */
+  /** The roles whose passwords were changed manually. */
   readonly passwordsChanged: readonly string[];
   /**
    * The password rotations (`settings.logins`) that have been applied, as JSON; absent if there are
@@ -282,15 +293,23 @@ export interface DeclaredObjectsReport {
 export interface LogicalReplicationReport {
   /** All publications and subscriptions in the current spec have been applied or rejected. */
   readonly isDone: boolean;
-  /** An error concerning a publication or an object removed from the spec; null if none. */
+  /**
+   * An error from reconciling a publication or from dropping an object that was removed from the
+   * spec; null if there is none.
+   */
   readonly problem: string | null;
-  /** Published tables that lack a replica identity: their number, and the first few names. */
+  /**
+   * The number of published tables that lack a replica identity, and the names of the first few.
+   */
   readonly withoutIdentity?: { readonly count: number; readonly names: readonly string[] };
   /** The subscriptions, in spec order. */
   readonly subscriptions: readonly {
     readonly name: string;
     readonly database: string;
-    /** Absent until the subscription is created, and in earlier versions. */
+    /**
+     * The subscription's OID; absent until the subscription has been created. Older versions omit
+     * this field.
+     */
     readonly oid?: number;
     readonly tables: number;
     /** The number of tables whose initial copy is complete. */
@@ -311,15 +330,15 @@ export interface LogicalReplicationReport {
 
 export interface SettingsReport {
   /**
-   * Parameters, such as `max_connections`, whose lower value a standby must defer. They take effect
-   * when the standby restarts after the primary has applied them.
+   * Parameters, such as `max_connections`, that this standby cannot lower yet. The primary must
+   * apply the new values first, and the standby must then restart.
    */
   readonly heldBack: readonly string[];
   /** PostgreSQL failed to start with the new settings and is running with the previous ones. */
   readonly refused: Problem | null;
   /**
-   * The spec generation whose settings were passed to PostgreSQL; null while that is pending,
-   * absent if unknown.
+   * The generation of the spec whose settings have been applied to PostgreSQL. Null while they are
+   * being applied, and absent if unknown.
    */
   readonly generation?: number | null;
 }
@@ -366,7 +385,10 @@ export interface OffSiteReport {
   readonly behindMs: number | null;
   /** The number of backups stored off-site. */
   readonly backups: number;
-  /** Absent until the store has been listed, and in reports of versions before 0.3.0. */
+  /**
+   * The state of the off-site store. Absent until its contents have been listed. Versions before
+   * 0.3.0 omit this field.
+   */
   readonly store?: StoreReport;
   readonly problem: (Problem & { readonly forMs: number }) | null;
 }
@@ -384,10 +406,13 @@ export type VolumeReport =
   | { readonly kind: 'tagged'; readonly tag: VolumeTag }
   /** The volume contains files that pgswarm did not create for this server. */
   | { readonly kind: 'foreign'; readonly detail: string }
-  /** Wrong owner, read-only, or another I/O error. */
+  /** The volume is unusable because it has the wrong owner, is read-only or returns I/O errors. */
   | { readonly kind: 'unusable'; readonly detail: string };
 
-/** `pgswarm.json` in the data volume, written before the data directory gets its final name. */
+/**
+ * The contents of `pgswarm.json`, which identifies a data volume. The file is written before the
+ * new data directory is renamed into place.
+ */
 export interface VolumeTag {
   readonly cluster: string;
   readonly server: string;
@@ -422,7 +447,10 @@ export type PostgresReport =
   | { readonly state: 'stopping' | 'unknown' }
   | {
       readonly state: 'starting';
-      /** The WAL that crash recovery must replay; null if there was no crash or it is unknown. */
+      /**
+       * Bytes of WAL that crash recovery must replay; null if there was no crash or the amount is
+       * unknown.
+       */
       readonly recoveryBytes: number | null;
     }
   | PrimaryReport
@@ -441,8 +469,8 @@ export interface PrimaryReport {
    */
   readonly syncNames: string | null;
   /**
-   * All PostgreSQL processes are known to have applied `syncNames`. This cannot be confirmed during
-   * a busy checkpoint.
+   * Whether all PostgreSQL processes are known to have applied `syncNames`. This cannot be
+   * confirmed while the checkpointer is busy.
    */
   readonly isSyncInForce: boolean;
   /** Whether the declared database and its owner exist; absent if not checked. */
@@ -450,7 +478,7 @@ export interface PrimaryReport {
   readonly pendingRestart: readonly string[];
   /** Free space on the data volume; absent if it could not be measured. */
   readonly freeBytes?: number;
-  /** Absent in earlier versions. */
+  /** Client connection counts. Older versions omit this field. */
   readonly connections?: Connections;
 }
 
@@ -494,12 +522,14 @@ export interface StandbyReport {
   readonly heldBy?: string;
   /** From `pg_stat_wal_receiver`; null if no WAL receiver is running. */
   readonly receiver: { readonly status: string; readonly host: string } | null;
-  /** The standbys that stream from this one. Absent if none, and in earlier versions. */
+  /**
+   * The cascading standbys that stream from this server, if any. Older versions omit this field.
+   */
   readonly standbys?: readonly StreamingStandby[];
   readonly pendingRestart: readonly string[];
   /** Free space on the data volume; absent if it could not be measured. */
   readonly freeBytes?: number;
-  /** Absent in earlier versions. */
+  /** Client connection counts. Older versions omit this field. */
   readonly connections?: Connections;
 }
 
@@ -510,9 +540,9 @@ export interface Problem {
   readonly message: string;
 }
 
-/** WAL of an old primary beyond the point where the new timeline begins. */
+/** WAL that a former primary wrote after the point at which the new timeline forked. */
 export interface Divergence {
-  /** The last term in which this server knew itself to be the primary. */
+  /** The last term in which this server was the primary, according to its own records. */
   readonly term: number;
   readonly timeline: number;
   readonly fromLsn: Lsn;
@@ -530,7 +560,7 @@ export interface Divergence {
 /** The WAL that an archive volume holds for one database cluster. */
 export interface ArchivedWalInventory {
   readonly systemIdentifier: string;
-  /** Complete segments only. */
+  /** The ranges of archived WAL segments, excluding partial segments. */
   readonly ranges: readonly SegmentRange[];
   /** The archived timeline histories, keyed by timeline. */
   readonly histories: Readonly<Record<number, readonly TimelineHistoryEntry[]>>;
@@ -551,9 +581,8 @@ export interface Assignment {
   /** The cluster's lease duration. An instance refuses promotion for this long after startup. */
   readonly ttlMs: number;
   /**
-   * The ID of a roll call, which asks the instance to check its state again and report it with this
-   * ID. Until the roll call is withdrawn, the instance must not extend the primary's lease, so that
-   * the operator can rely on the answer.
+   * The ID of the current failover roll call. The instance must recheck its state and include this
+   * ID in its report. It must not extend the primary's lease while this field is set.
    */
   readonly rollCall: string | null;
   /**
@@ -589,10 +618,11 @@ export type Task =
   /** Do not start PostgreSQL, but leave a running primary or standby alone. */
   | { readonly kind: 'wait'; readonly because: string }
   /**
-   * Populate an empty volume with `initdb` or from an archive, and tag it. Do not start PostgreSQL.
+   * Initialize an empty volume with `initdb` or from an archive, and write its volume tag. Do not
+   * start PostgreSQL.
    */
   | { readonly kind: 'initialise'; readonly volumeId: string; readonly restore?: BootstrapRestore }
-  /** Clone into an empty volume and tag it. Do not start PostgreSQL. */
+  /** Clone the upstream into an empty volume and write its volume tag. Do not start PostgreSQL. */
   | { readonly kind: 'clone'; readonly volumeId: string; readonly from: Upstream }
   /** Accept writes, by starting PostgreSQL or promoting a running standby. */
   | {
@@ -604,14 +634,20 @@ export type Task =
        * advanced as the standbys progress and do not hold back vacuum.
        */
       readonly idleSlots?: readonly string[];
-      /** Run one CHECKPOINT for this id and report its completion. */
+      /**
+       * The ID of a checkpoint request. The instance runs one CHECKPOINT per ID and reports when it
+       * has finished.
+       */
       readonly checkpointFor: string | null;
       /** Set if PostgreSQL will be stopped after the CHECKPOINT requested by `checkpointFor`. */
       readonly isAboutToStop?: true;
       /** The lease settings, or null if no lease is required (`failover.mode: manual`). */
       readonly contract: LeaseContract | null;
       readonly sync: SyncSet | null;
-      /** Restart PostgreSQL once for this request and report its completion. */
+      /**
+       * The ID of a restart request. The instance restarts PostgreSQL once per ID and reports when
+       * it has finished.
+       */
       readonly restartFor: string | null;
       /**
        * Set only if the old primary has confirmed that it shut down for this switchover and will
@@ -620,13 +656,13 @@ export type Task =
        */
       readonly isHandedOver?: true;
       /**
-       * The slots of the standbys that must receive a change before logical subscribers do. Null if
-       * the spec disables slot synchronization; absent if the operator knows of no failover slots.
+       * The slots to list in `synchronized_standby_slots`. Null if the spec disables slot
+       * synchronization; absent if the operator has not seen any failover slots.
        */
       readonly subscribersAwait?: readonly string[] | null;
       /**
-       * The ID of the accepted restore. The copy created by that restore permanently replaces the
-       * server's data. A copy from any other restore is rolled back.
+       * The ID of the accepted in-place restore. Its data permanently replaces the original data
+       * directory, and any other restore is rolled back.
        */
       readonly accepted?: string;
     }
@@ -634,13 +670,19 @@ export type Task =
   | {
       readonly kind: 'standby';
       readonly upstream: Upstream;
-      /** Slots that are mirrored here, so that none is lost when this server is promoted. */
+      /**
+       * Replication slots to maintain on this standby, so that they already exist if it is
+       * promoted.
+       */
       readonly slots: readonly string[];
-      /** The synchronous set that applies from the first commit after this standby is promoted. */
+      /**
+       * The synchronous replication settings that will take effect as soon as this standby is
+       * promoted.
+       */
       readonly sync: SyncSet | null;
       /**
-       * The slots that logical subscribers will wait for if this standby is promoted. Any non-null
-       * value also makes the standby synchronize the primary's logical slots.
+       * The value of `synchronized_standby_slots` to use if this standby is promoted. Any non-null
+       * value also enables synchronization of the primary's logical slots.
        */
       readonly subscribersAwait?: readonly string[] | null;
       /**
@@ -649,11 +691,14 @@ export type Task =
        */
       readonly outdatedSlots?: readonly string[];
       readonly restartFor: string | null;
-      /** Reclone from the upstream once for this request and report its completion. */
+      /**
+       * The ID of a reclone request. The instance reclones from its upstream once per ID and
+       * reports when it has finished.
+       */
       readonly recloneFor?: string;
       /**
-       * For the old primary of a switchover, the LSN at which the new primary took over. If this is
-       * absent or the local WAL ends elsewhere, a former primary first checks for divergence.
+       * The LSN at which the new primary took over, sent to the old primary in a switchover. If its
+       * own WAL ends at exactly this LSN, the old primary can skip the WAL divergence check.
        */
       readonly endsAt?: Lsn;
       /**
@@ -662,16 +707,19 @@ export type Task =
        */
       readonly isRoleChanging?: true;
     }
-  /** Set the data aside and run in isolation on a copy restored to the recovery target. */
+  /**
+   * Restore a copy to the recovery target and run PostgreSQL on it, isolated from clients. Keep the
+   * original data directory.
+   */
   | { readonly kind: 'restored'; readonly order: InPlaceRestoreRequest }
   /**
-   * Shared storage: another server holds the data. Stay stopped, and remove this server's copy if
-   * it is outdated.
+   * Keep PostgreSQL stopped because another server owns the data on shared storage. Remove this
+   * server's copy if it is outdated.
    */
   | { readonly kind: 'idle'; readonly holder: string; readonly isOutdated?: true }
   /**
-   * Shared storage: copy the data from the directory of the server `from`, and tag the copy. Do not
-   * start PostgreSQL.
+   * Copy the data directory of server `from` on shared storage, and write a volume tag for the
+   * copy. Do not start PostgreSQL.
    */
   | { readonly kind: 'take-over'; readonly from: string; readonly volumeId: string }
   /** Shut down cleanly, stay stopped, and report the end of WAL. */
@@ -679,11 +727,11 @@ export type Task =
 
 /** The conditions under which a primary may accept writes. */
 export interface LeaseContract {
-  /** The maximum duration of a lease or promise. */
+  /** The maximum duration of a lease or lease extension. */
   readonly ttlMs: number;
   /**
-   * The servers that may be promoted, sorted. The primary asks them for promises when no leading
-   * operator responds.
+   * The sorted names of the servers that may be promoted. The primary asks them to extend its lease
+   * if it cannot reach a leading operator.
    */
   readonly peers: readonly string[];
   /**
@@ -704,7 +752,10 @@ export interface SyncSet {
 /** The response to a heartbeat. */
 export interface HeartbeatResponse {
   readonly assignment: Assignment;
-  /** How long the primary may accept writes, from when it sent the report; null grants no lease. */
+  /**
+   * How long the primary may accept writes, measured from when it sent the heartbeat; null if no
+   * lease is granted.
+   */
   readonly leaseMs: number | null;
   /** The last reported flush LSN of each server, used to advance slots. */
   readonly positions: Readonly<Record<string, Lsn>>;
@@ -733,7 +784,10 @@ export interface ServerLocation {
   readonly port: number;
 }
 
-/** The primary, which a standby uses for divergence checks, rewinds and clones. */
+/**
+ * Connection details for the primary, which a standby uses for WAL divergence checks, rewinding and
+ * cloning.
+ */
 export interface Upstream extends ServerLocation {
   /** The standby to stream from; absent to stream directly from the primary. */
   readonly through?: ServerLocation;
@@ -753,8 +807,8 @@ export interface InstanceSettings {
   readonly owner: string;
   readonly archive: ArchiveSpec;
   /**
-   * No standby needs complete segments, so segments are not switched until they are full. If
-   * absent, `archive.timeoutMs` applies.
+   * Disables forced WAL segment switches, because no standby relies on WAL shipping. If absent, a
+   * switch is forced after `archive.timeoutMs`.
    */
   readonly leavesSegmentsOpen?: true;
   readonly retention: RetentionSpec;
@@ -770,8 +824,8 @@ export interface InstanceSettings {
   /** Roles whose password was changed by `pgswarm password`; absent if none. */
   readonly logins?: LoginRotations;
   /**
-   * Set during a key rotation once every server has the next keys. If absent, the current keys are
-   * used.
+   * Tells the server to use the new keys during a key rotation. Set once every server has received
+   * them.
    */
   readonly usesNextKey?: true;
   /** If absent, TLS is optional. */

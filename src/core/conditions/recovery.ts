@@ -80,7 +80,10 @@ function checkUnrepairedGap({ server, archive }: Report): Verdict | null {
   return failedVerdict('ArchiveIncomplete', message);
 }
 
-/** One complete archive is sufficient, even if other servers are unavailable. */
+/**
+ * Evaluates the archive with the best recovery window. One complete archive is sufficient, even if
+ * other servers are unavailable.
+ */
 function evaluateBestArchive(view: ClusterView): Verdict {
   const best = selectBestRecoveryWindow(
     readableArchives(view).flatMap(({ archive }) => archive?.window ?? []),

@@ -15,7 +15,9 @@ import {
 } from './evidence';
 import { failedVerdict, passedVerdict, type ConditionCheck } from './verdict';
 
-/** An unresponsive archive volume raises no error, so it is detected by the growing archive lag. */
+/**
+ * A hung archive volume produces no error, so archive lag above this limit is treated as a failure.
+ */
 const ARCHIVE_LAG_MAX_MS = 60_000;
 
 export const checkWalArchived: ConditionCheck = (view) =>
@@ -40,7 +42,10 @@ export const checkArchiveVolume: ConditionCheck = (view) =>
     requireFreshMeasurement(report, ARCHIVE_CONTENTS_MEASUREMENT, report.archive?.room),
   ) ?? passedVerdict('all archive volumes in use have enough free space');
 
-/** A warm standby accepts no connections, so it can neither be checked nor return wrong results. */
+/**
+ * Warm standbys are skipped. They accept no connections, so a collation mismatch cannot affect any
+ * query.
+ */
 export const checkCollations: ConditionCheck = (view) =>
   checkRunningServers(view, (report, { asStandby }) =>
     asStandby?.isWarm === true

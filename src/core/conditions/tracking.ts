@@ -23,12 +23,16 @@ export interface TrackedCondition {
   readonly unknownSinceMs: number | null;
 }
 
-/** The grace period is long enough to replace a container and take its first measurements. */
+/**
+ * How long a condition stays True without recent measurements. This allows enough time for a
+ * replacement container to start and report.
+ */
 export const EVIDENCE_GRACE_PERIOD_MS = 60_000;
 export const AWAITING_EVIDENCE = 'AwaitingEvidence';
 
 /**
- * Converts a verdict directly. No grace period applies, because the previous condition is unknown.
+ * Converts a verdict to a condition. No grace period applies, because the previous status is
+ * unknown.
  */
 export const verdictToCondition = ({
   type,

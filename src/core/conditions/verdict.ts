@@ -12,17 +12,20 @@ export interface Verdict {
   readonly kind: 'met' | 'failed' | 'unknown' | 'inactive';
   readonly reason: string;
   readonly message: string;
-  /** For an `unknown` verdict, the minimum time for which the evidence has been missing. */
+  /** For an `unknown` verdict, a lower bound on how long the evidence has been missing. */
   readonly forMs?: number;
 }
 
-/** Problems that the operator encountered outside the rules. */
+/** Problems that the operator itself encountered, as opposed to those detected by a rule. */
 export interface OperatorProblems {
   /** Why a new spec was rejected; the last valid one remains in effect. */
   readonly specRefusal: string | null;
   /** Why the last step failed. */
   readonly failure: string | null;
-  /** Null if the last poll of the Git repository succeeded; absent if there was no poll. */
+  /**
+   * The error from the last Git poll. Null if the poll succeeded, and absent if the repository has
+   * not been polled.
+   */
   readonly source?: SourceProblem | null;
 }
 
@@ -34,8 +37,8 @@ export interface SourceProblem {
 
 export interface CheckContext extends OperatorProblems {
   /**
-   * Returns the failure that the rules report for a condition. Null does not prove that the
-   * condition holds.
+   * Returns the failure that the rules report for a condition, if any. A null result does not imply
+   * that the condition is met.
    */
   readonly objection: (type: ConditionType) => Verdict | null;
 }

@@ -1,4 +1,4 @@
-/** Evaluates every condition, regardless of which rule acts or blocks. */
+/** Evaluates all cluster conditions, independently of which rule produced the current decision. */
 import { diagnose, type Decision } from '../decide';
 import { errorMessage } from '../errors';
 import { type ConditionType } from '../rules/rule';
@@ -88,7 +88,7 @@ const DEFINITIONS: Readonly<Record<ConditionType, Definition>> = {
 
 const TYPES = Object.keys(DEFINITIONS) as readonly ConditionType[];
 
-/** Conditions that must hold before a waiting command reports success. */
+/** Conditions that must be True before a command such as `apply --wait` reports success. */
 export const REQUIRED_CONDITION_TYPES = TYPES.filter(
   (type) => DEFINITIONS[type].isPrecaution !== true,
 );
@@ -116,8 +116,7 @@ export function evaluateConditions(
     try {
       return { type, ...evaluateCondition(type, view, context) };
     } catch (error) {
-      // Conditions are evaluated inside the reconciliation loop, which a malformed report must not
-      // interrupt.
+      // Do not rethrow: a malformed report must not interrupt the reconciliation loop.
       return {
         type,
         ...failedVerdict(

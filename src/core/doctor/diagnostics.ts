@@ -45,7 +45,8 @@ export interface EngineDiagnostics {
   readonly securityOptions: readonly string[];
   readonly loggingDriver: string;
   /**
-   * A lower bound on how far the daemon's clock is ahead of the local clock, or null if unknown.
+   * How far the daemon's clock is ahead of the local clock, as a conservative estimate. Null if
+   * unknown.
    */
   readonly clockAheadMs: number | null;
 }
@@ -70,7 +71,9 @@ export interface NetworkDiagnostics extends ObservedNetwork {
 export interface ServiceDiagnostics {
   readonly id: string;
   readonly name: string;
-  /** The cluster name, if the service is a server. */
+  /**
+   * The cluster that the service belongs to; null if the service does not run a PostgreSQL server.
+   */
   readonly cluster: string | null;
   readonly image: string;
   /** Whether the service runs pgswarm operators, regardless of its name. */
@@ -124,7 +127,7 @@ export type OperatorDiagnostics =
   | { readonly kind: 'silent'; readonly because: string }
   | {
       readonly kind: 'answers';
-      /** The leading operator's version, or null if it is too old to report one. */
+      /** The leading operator's version, or null for older operators that do not report it. */
       readonly version: string | null;
       /** The CLI's version. */
       readonly versionHere: string;

@@ -1,4 +1,4 @@
-/** Checks free disk space for volumes, and the container logs that share the disk. */
+/** Checks free disk space and the size limits on container logs. */
 import { describeSpace, classifyVolumeSpace } from '../disk-space';
 import {
   type ContainerDiagnostics,
@@ -19,7 +19,10 @@ const WHY =
 const isUnlimited = ({ driver, sizeMax }: ContainerLogConfig): boolean =>
   driver === DEFAULT_LOG_DRIVER && (sizeMax === null || Number.parseInt(sizeMax) <= 0);
 
-/** Inspects containers, because `docker info` reports the logging driver without its options. */
+/**
+ * Checks that container logs have a size limit. The limit is read from each container, because
+ * `docker info` does not report logging options.
+ */
 export function checkLogLimits({
   engine: { hostname, loggingDriver },
   containers,

@@ -10,7 +10,7 @@ export interface DoctorFinding {
   readonly severity: Severity;
   /** A stable CamelCase identifier. */
   readonly code: string;
-  /** The observation, as a sentence. */
+  /** A sentence that describes the problem. */
   readonly what: string;
   /** The impact on pgswarm. */
   readonly why: string;

@@ -82,7 +82,10 @@ export function checkManagerReachability(inputs: Nodes): DoctorFinding[] {
   ];
 }
 
-/** Reports a Swarm leader that also hosts a declared primary. The current primary may differ. */
+/**
+ * Reports if the Swarm leader's node also hosts a cluster's primary. The check uses the primary
+ * named in the spec, which may not be the current one.
+ */
 export function checkSwarmLeaderPlacement({
   nodes,
   clusters,

@@ -55,8 +55,8 @@ export function checkSubnetOverlaps(inputs: SubnetCheckInputs): DoctorFinding[] 
   const free = findFreeSubnet(listOccupiedSubnets(ours, { nodes, networks }), { nodes });
   return ours.flatMap((own, index) => {
     const names = ours.slice(index).map(({ name }) => name);
-    // If two pgswarm networks overlap, report only the one listed later, so that the user changes
-    // just one subnet.
+    // If two pgswarm networks overlap, report only the second, because only one subnet needs to
+    // change.
     const others = networks.filter(({ name }) => !names.includes(name));
     const rivals = listOccupiedSubnets(ours.slice(0, index), { nodes, networks: others });
     return [

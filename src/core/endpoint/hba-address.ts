@@ -1,7 +1,7 @@
 /**
  * Normalizes a `pg_hba.conf` address range for PgBouncer. PostgreSQL ignores host bits and reads
- * IPv4 octets with leading zeros as octal, whereas PgBouncer never matches a range written in
- * either way.
+ * IPv4 octets with leading zeros as octal. In PgBouncer, a range with host bits or leading zeros
+ * never matches.
  */
 
 /** Accepts `ADDRESS/PREFIX`, or an address and a netmask. Returns null for anything else. */

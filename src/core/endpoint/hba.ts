@@ -23,7 +23,9 @@ interface Token {
   readonly isQuoted: boolean;
 }
 
-/** An unsupported column is widened to `all`. */
+/**
+ * A translated HBA column. If PgBouncer does not support the original value, `all` is used instead.
+ */
 interface Column {
   readonly text: string;
   readonly unsupported?: string;

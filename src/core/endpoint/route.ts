@@ -19,7 +19,7 @@ export interface EndpointSettings {
   readonly hba?: readonly string[];
 }
 
-/** A server's report to the endpoints of its cluster. */
+/** The status that a server reports to the endpoints, which use it to route clients. */
 export interface RouteReport {
   readonly server: string;
   /** The highest term that the server has seen. */
@@ -41,7 +41,9 @@ export type Route =
   /** Clients are paused. */
   | { readonly kind: 'held'; readonly because: string };
 
-/** `reports` contains only the servers that are responding. */
+/**
+ * Chooses the servers to route clients to. `reports` must include only servers that are responding.
+ */
 export function chooseRoute(kind: EndpointKind, reports: readonly RouteReport[]): Route {
   const primary = routeToPrimary(reports);
   if (kind === 'rw') return primary;

@@ -6,7 +6,7 @@ import { type EndpointSettings } from './route';
 
 /** PostgreSQL's default `max_connections`. */
 const CONNECTIONS = 100;
-/** Reserved for standbys, pgswarm and users who connect directly. */
+/** Connection slots reserved for standbys, pgswarm and users who bypass the endpoint. */
 const RESERVED_CONNECTIONS = 15;
 
 export function endpointSettings(spec: Spec, endpoint: EndpointSpec): EndpointSettings {
@@ -25,8 +25,8 @@ export function endpointSettings(spec: Spec, endpoint: EndpointSpec): EndpointSe
 }
 
 /**
- * Returns an upper bound on the number of endpoints. There is one endpoint per node, so there are
- * fewer if servers share a node.
+ * Returns an upper bound on the number of endpoints. The actual number is lower if servers share a
+ * node, because each node runs only one endpoint.
  */
 const maxEndpointCount = ({ servers, endpoint }: Spec): number =>
   endpoint?.nodes?.length ?? servers.length;

@@ -27,7 +27,7 @@ export interface FailoverCandidate {
 export interface CandidateRejection {
   readonly server: string;
   readonly because: string;
-  /** The obstacle is transient and may clear within moments. */
+  /** Whether the rejection is temporary, so that the server may soon become eligible. */
   readonly isPassing: boolean;
 }
 
@@ -77,8 +77,8 @@ export function evaluateCandidates(view: ClusterView): CandidateEvaluation {
 function evaluateOnSharedStorage(view: ClusterView, knownLsn: Lsn | null): CandidateEvaluation {
   const fit: FailoverCandidate[] = [];
   const rejected: CandidateRejection[] = [];
-  // A primary that has not copied the data yet has never held a lease, so its peers cannot have
-  // extended one. Candidates therefore need not be its peers.
+  // A primary that has not copied the data yet has never held a lease. There is no risk of
+  // split-brain in that case, so candidates do not have to be peers of that primary.
   const hasData = sharedDataOwner(view.state) === view.state.primary;
   const placed = hasData ? view : { ...view, state: { ...view.state, contract: null } };
   for (const server of view.servers) {
@@ -107,8 +107,8 @@ const byRank =
     a.server.name.localeCompare(b.server.name);
 
 /**
- * A lower bound on the end of the primary's WAL, from its own reports in this term and from the
- * standbys that were connected to it.
+ * Returns the highest LSN that the primary is known to have written, based on its reports in this
+ * term and those of its standbys.
  */
 export function lastKnownPrimaryLsn(view: ClusterView): Lsn | null {
   const { state, primary } = view;

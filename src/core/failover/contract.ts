@@ -18,16 +18,16 @@ const PEER_SILENCE_MAX_MS = 60_000;
 export const skippablePeerCount = (contract: LeaseContract | null): number =>
   contract?.maySkip ?? 0;
 
-/** The contract that the spec currently requires; null means no lease. */
+/** Returns the lease contract that the spec requires, or null if the primary needs no lease. */
 export function desiredLeaseContract(view: ClusterView): LeaseContract | null {
   const peers = view.servers.filter((server) => isPeer(server, view)).map(({ name }) => name);
   return buildContract(view, peers, canSkip(view.primary, view));
 }
 
 /**
- * The contract that is recorded together with the name of a new primary. Servers that are not
- * running, such as a failed primary that is rejoining, are left out: they cannot extend the lease,
- * which could force the new primary to stop. They are added once they are streaming.
+ * Builds the lease contract for a newly appointed primary. Servers that are not running are
+ * excluded until they are streaming. They cannot extend the lease, so depending on them could force
+ * the new primary to stop.
  */
 export function initialLeaseContract(view: ClusterView, primary: string): LeaseContract | null {
   const { change } = view.state;
@@ -57,8 +57,8 @@ export function assignedLeaseContract(view: ClusterView): LeaseContract | null {
 }
 
 /**
- * Applies the changes that must be recorded before the primary learns of them: fewer peers, a
- * longer lease, no lease, or a higher `maySkip` once there are enough peers.
+ * Applies the contract changes that must be stored before they are sent to the primary: removing
+ * peers, lengthening or disabling the lease, and raising `maySkip` if there are enough peers.
  */
 export function narrowLeaseContract(view: ClusterView): LeaseContract | null {
   const recorded = view.state.contract;
@@ -66,8 +66,8 @@ export function narrowLeaseContract(view: ClusterView): LeaseContract | null {
   if (wanted === null || recorded === null) return null;
   const ttlMs = Math.max(recorded.ttlMs, wanted.ttlMs);
   const [skipped, toSkip] = [skippablePeerCount(recorded), skippablePeerCount(wanted)];
-  // Keep all peers until the primary has confirmed the lower `maySkip`. Otherwise, too few might
-  // remain to prove that its lease has not been extended.
+  // Keep all peers until the primary has acknowledged the lower `maySkip`. Otherwise, a failover
+  // might not have enough peers left to confirm that the primary's lease has expired.
   if (toSkip < skipped) return withMaySkip(skipped, { ttlMs, peers: recorded.peers });
   const peers = recorded.peers.filter((name) => wanted.peers.includes(name));
   return withMaySkip(peers.length > toSkip ? toSkip : skipped, { ttlMs, peers });
@@ -101,8 +101,8 @@ const withMaySkip = (maySkip: number, contract: LeaseContract): LeaseContract =>
   maySkip === 0 ? contract : { ...contract, maySkip };
 
 /**
- * Whether the primary's version can skip an unreachable peer. A primary that is not reporting still
- * follows its last assignment, so the recorded value is kept.
+ * Whether the primary runs a pgswarm version that supports skipping unreachable peers. If the
+ * primary is not reporting, its last assignment still applies, so the stored value is used.
  */
 function canSkip(primary: ServerView | null, { state }: ClusterView): boolean {
   const report = primary?.report ?? null;
@@ -125,9 +125,10 @@ function isPeer(server: ServerView, view: ClusterView): boolean {
 }
 
 /**
- * Whether the server is a peer in the state record or in the contract that the primary reports,
- * which can be newer. Without the second check, a new peer would be withdrawn as soon as it stopped
- * streaming, and the record could end up listing a peer that the primary had been told to drop.
+ * Whether the server is listed as a peer in the state record or in the primary's latest report. The
+ * report must be checked because it can be newer than the record. Otherwise, a new peer that
+ * stopped streaming could be removed from the primary's assignment and still be added to the
+ * record.
  */
 function isKnownPeer(name: string, { state, primary }: ClusterView): boolean {
   const obeys = primary?.report?.obeys;

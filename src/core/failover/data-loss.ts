@@ -1,7 +1,10 @@
-/** What is known about the data lost in a change of primary. */
+/** Classifies and summarizes the data lost when the primary changes. */
 import { type LastChange, type DataLoss, type LossVerdict } from '../state';
 
-/** Versions before 0.3.0 report no verdict, and zero bytes if the loss is unknown. */
+/**
+ * Returns the data loss verdict, inferring it if necessary. Versions before 0.3.0 omit the verdict
+ * and report an unknown loss as zero bytes.
+ */
 export const lossVerdict = ({ kind, loss }: LastChange): LossVerdict =>
   loss ?? (kind === 'failover' || kind === 'restore' ? 'unknown' : 'none');
 
@@ -9,7 +12,10 @@ export const lossVerdict = ({ kind, loss }: LastChange): LossVerdict =>
 export const isDataLoss = ({ isGivenUp, isUnacknowledged }: DataLoss): boolean =>
   isGivenUp !== true && isUnacknowledged !== true;
 
-/** The WAL known to be lost. Several servers can hold the same WAL, so each term counts once. */
+/**
+ * Returns the total bytes of WAL known to be lost. Several servers can report the same lost WAL, so
+ * the loss is counted only once per term.
+ */
 export function totalLostBytes(losses: readonly DataLoss[]): number {
   const byTerm = new Map<number, number>();
   for (const { term, measured, estimatedBytes } of losses) {
@@ -18,7 +24,7 @@ export function totalLostBytes(losses: readonly DataLoss[]): number {
   return [...byTerm.values()].reduce((sum, bytes) => sum + bytes, 0);
 }
 
-/** Summarizes the data lost in the given terms. */
+/** Summarizes the data lost during the given primary terms. */
 export function summarizeLossForTerms(
   losses: readonly DataLoss[],
   terms: readonly number[],

@@ -8,7 +8,7 @@
  * the leader has renewed in the meantime.
  */
 
-/** The record `pgswarm.leader`. */
+/** The leader election record, stored as `pgswarm.leader`. */
 export interface LeaderRecord {
   /**
    * The ID of the leading operator. It is unique to the process, so it changes when the operator
@@ -21,7 +21,10 @@ export interface LeaderRecord {
   readonly counter: number;
   /** Incremented at every takeover. */
   readonly epoch: number;
-  /** The holder has stopped acting, so a successor need not wait for the leadership to expire. */
+  /**
+   * Whether the leader has stepped down. If so, another operator can take over without waiting for
+   * the leader lease to expire.
+   */
   readonly released: boolean;
   /**
    * The node whose operator should take over after the leader steps down; null for no preference.
@@ -51,9 +54,9 @@ export interface LeadershipTiming {
 }
 
 /**
- * These values tolerate two consecutive failed renewals. The leader never grants a primary a lease
- * that outlasts its own leadership. Renewing every second leaves enough time to grant a lease of
- * the default length.
+ * These timings tolerate two consecutive failed renewals. A primary's lease must not outlast the
+ * operator's leader lease, so the leader lease is renewed every second to leave room for a full
+ * primary lease of the default duration.
  */
 export const LEADERSHIP_TIMING: LeadershipTiming = {
   renewEveryMs: 1_000,
@@ -97,9 +100,9 @@ export type LeadershipAction =
       readonly kind: 'takeOver';
       readonly because: string;
       /**
-       * Whether all leases that the previous leader granted to primaries have expired. This is true
-       * if its leadership timed out, because no lease is granted beyond that point. It may be false
-       * if the previous leader stepped down early.
+       * Whether all primary leases granted by the previous leader have expired. They never outlast
+       * the leader lease, so this is always true after a timeout. It may be false if the previous
+       * leader stepped down early.
        */
       readonly areLeasesOver: boolean;
     }

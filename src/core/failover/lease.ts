@@ -25,9 +25,7 @@ import { formatDuration } from '../spec/quantities';
 
 /** The number of heartbeats that may go unanswered without stopping a healthy primary. */
 export const HEARTBEATS_MISSED_MAX = 2;
-/**
- * The time allowed for a response to the next heartbeat after the maximum number have been missed.
- */
+/** Time allowed for the last heartbeat before fencing to receive a response. */
 export const RESPONSE_ALLOWANCE_MS = 600;
 /**
  * Time allowed for a fast shutdown, which refuses new connections and rolls back open transactions.
@@ -69,7 +67,10 @@ export function leaseTimes(ttlMs: number): LeaseTimes {
   return { stopAtMs: quitAtMs - STOP_BUDGET_MS, quitAtMs, killAtMs, goneAtMs, endMs: ttlMs };
 }
 
-/** The sum of the margins that must fit into a lease of this length. */
+/**
+ * Returns the minimum lease duration that covers all safety margins. `ttlMs` determines the clock
+ * drift allowance.
+ */
 export function requiredTtlMs(ttlMs: number, heartbeatMs = HEARTBEAT_MS): number {
   const kill = QUIT_MARGIN_MS + KILL_MARGIN_MS;
   const silence = HEARTBEATS_MISSED_MAX * heartbeatMs + RESPONSE_ALLOWANCE_MS;

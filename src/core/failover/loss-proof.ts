@@ -1,6 +1,7 @@
 /**
- * The evidence that a failover lost no acknowledged commit. The last reported position of the old
- * primary is not evidence, because it may have committed more after that report.
+ * Determines whether a failover provably preserved all acknowledged commits. The old primary's last
+ * reported LSN is not sufficient, because it may have committed more transactions after that
+ * report.
  */
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
@@ -27,8 +28,8 @@ export function proveLosslessPromotion(
       ? null
       : 'shared-storage';
   }
-  // If the user accepts data loss, the election skips the quorum and timeline checks, so the LSNs
-  // prove nothing.
+  // If the user accepts data loss, the failover skips the quorum and timeline checks, so comparing
+  // LSNs cannot rule out data loss.
   if (request?.acceptsLoss === true) return null;
   const end = cleanShutdownLsn(view);
   if (end !== null && compareLsn(receivedLsn, end) >= 0) return 'clean-shutdown';

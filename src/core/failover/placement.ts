@@ -1,6 +1,6 @@
 /**
- * The leading operator should run on a node that hosts no primary. If a node that hosts both fails,
- * the failover cannot begin until the leadership expires and another operator takes over.
+ * Keeps the leading operator off nodes that host a primary. If both failed together, the failover
+ * could not begin until another operator had taken over as leader.
  */
 import { type ObservedNode } from '../observation';
 
@@ -10,7 +10,10 @@ export interface TopologyStability {
   readonly sinceMs: number;
 }
 
-/** `formation` identifies the replication topology and the nodes; it is null during a change. */
+/**
+ * Records when the topology last changed. `formation` is a key that identifies the replication
+ * topology and the nodes, or null while a change is in progress.
+ */
 export function trackTopologyStability(
   before: TopologyStability | null,
   formation: string | null,
@@ -21,9 +24,9 @@ export function trackTopologyStability(
 }
 
 /**
- * Returns the host name of the manager to which this operator should hand over the leadership.
- * Returns null if its own node hosts no primary or no other manager is suitable. `primaryNodes`
- * holds the IDs of the nodes that host the primary of any cluster.
+ * Returns the host name of the manager whose operator should take over as leader. Returns null if
+ * the current node hosts no primary or no other manager is suitable. `primaryNodes` contains the
+ * IDs of all nodes that host a primary.
  */
 export function findBetterLeaderNode(
   ownHostname: string,

@@ -1,4 +1,7 @@
-/** Detects primary failure. Slowness, a restart or missing reports alone are not a failure. */
+/**
+ * Detects primary failure. A primary is not considered failed merely because it is slow, restarting
+ * or not reporting.
+ */
 import { evaluateCandidates } from './candidates';
 import { isFencingQuorumReachable, currentFencingQuorum } from './fencing-quorum';
 import { type Report } from '../protocol';
@@ -18,12 +21,15 @@ const UNUSABLE_MAX_MS = 10_000;
 /** A conservative crash recovery rate. Measured rates were 60 MB/s and higher. */
 const RECOVERY_BYTES_PER_MS = 50 * 1024;
 /**
- * Crash recovery that takes less time than this is preferable to a failover, after which the old
- * primary would have to be rewound.
+ * If crash recovery is expected to finish within this time, pgswarm waits for it. A failover would
+ * require rewinding the old primary.
  */
 const ACCEPTABLE_RECOVERY_MS = 3_000;
 
-/** Whether all leases have expired. The operator's deadline never precedes the primary's. */
+/**
+ * Whether all leases have expired. A lease never expires earlier on the operator than it does on
+ * the primary.
+ */
 export const isLeaseExpired = ({ situation, nowMs }: ClusterView): boolean =>
   situation.observation.grants.every(({ endsAtMs }) => nowMs >= endsAtMs);
 
@@ -62,13 +68,13 @@ const hasDirectStandby = ({ servers }: ClusterView): boolean =>
 
 /** Why a primary is considered failed. */
 export interface PrimaryFailure extends Pick<RoleChange, 'cause'> {
-  /** A clause for use in messages. */
+  /** A short explanation to embed in messages, such as "its lease expired". */
   readonly reason: string;
 }
 
 const USER_REQUESTED: PrimaryFailure = { reason: 'a user requested a different primary' };
 
-/** Why the recorded primary should be replaced; null if it should not. */
+/** Returns the failure that requires replacing the current primary, or null if there is none. */
 export function detectPrimaryFailure(view: ClusterView): PrimaryFailure | null {
   const { state, spec, primary } = view;
   if (primary === null || state.change?.phase === 'electing') return null;
@@ -78,8 +84,8 @@ export function detectPrimaryFailure(view: ClusterView): PrimaryFailure | null {
     return isDeclaredDead(state) ? { reason: 'a user declared the primary dead' } : null;
   }
   if (isFailoverRequested(view)) {
-    // Prefer the `unusable` cause, so that a primary that cannot run is not reinstated, even if it
-    // has the most WAL.
+    // Report the cause as `unusable` if it applies. This prevents the failover from selecting the
+    // broken primary again, even if it has the most WAL.
     return detectUnusablePrimary(view, primary) ?? USER_REQUESTED;
   }
   const takeoverFailure = detectFailedTakeover(view, primary);
@@ -90,9 +96,9 @@ export function detectPrimaryFailure(view: ClusterView): PrimaryFailure | null {
 }
 
 /**
- * Detects a new primary that cannot copy the data on shared storage, while the old primary has
- * stopped and still holds that data. Such a primary is replaced even in manual failover mode,
- * because the outage results from the role change itself.
+ * Detects that the new primary failed to copy the stopped old primary's data on shared storage. The
+ * new primary is then replaced even in manual failover mode, because the role change itself caused
+ * the outage.
  */
 function detectFailedTakeover(view: ClusterView, { report }: ServerView): PrimaryFailure | null {
   if (report?.obeys?.task !== 'take-over' || report.problem === null) return null;
@@ -126,7 +132,7 @@ function isFailoverRequested(view: ClusterView): boolean {
   );
 }
 
-/** Whether the primary has confirmed that it is stopped by `pgswarm fence`. */
+/** Whether the primary has confirmed that it stopped in response to `pgswarm fence`. */
 function isFenceConfirmed({ primary, state }: ClusterView): boolean {
   const { obeys, postgres } = primary?.report ?? {};
   const hasStopInstruction = obeys?.task === 'stop' && state.fenced.includes(primary?.name ?? '');
@@ -161,8 +167,8 @@ const canRuleOutPrimary = (view: ClusterView): boolean =>
   haveAllLeaseHoldersExited(view) || isFencingQuorumReachable(view);
 
 /**
- * Describes the peers that must still confirm that they have not extended an unreachable primary's
- * expired lease. Returns null if the failover is not waiting for such a confirmation.
+ * Lists the peers that the failover is still waiting for, or returns null if there are none. These
+ * peers must confirm that they have not extended the unreachable primary's lease.
  */
 export function describeUnconfirmedPeers(view: ClusterView): string | null {
   const { state, spec, primary, situation, nowMs } = view;
@@ -176,9 +182,9 @@ export function describeUnconfirmedPeers(view: ClusterView): string | null {
 }
 
 /**
- * For a primary that reports but does not accept writes, chooses between waiting and failing over,
- * preferring the faster option that loses no data. A restart in place never loses data; a failover
- * is lossless only with a synchronous guarantee.
+ * Decides whether to fail over from a primary that is reachable but not accepting writes. The
+ * fastest lossless option is preferred. Restarting in place never loses data, whereas a failover is
+ * lossless only with synchronous replication.
  */
 function detectUnusablePrimary(
   view: ClusterView,

@@ -1,4 +1,3 @@
-/** The failover priority of a server. */
 import { isDelayed } from '../replication/delayed';
 import { type ClusterView } from '../situation';
 

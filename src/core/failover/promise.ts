@@ -69,8 +69,9 @@ function reasonToRefuse(request: PromiseRequest, self: PromiseResponderState): s
 }
 
 /**
- * Whether a contract change invalidates the promises that the primary holds. The new contract may
- * allow other servers to be promoted, or let a restarted peer wait for less time than it promised.
+ * Whether a new lease contract invalidates the primary's existing lease extensions. This can happen
+ * because the contract makes other servers eligible for promotion, or shortens the time that a peer
+ * must wait after a restart.
  */
 export const invalidatesPromises = (
   contract: LeaseContract | null,

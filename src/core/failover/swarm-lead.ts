@@ -7,11 +7,14 @@
 import { type ObservedNode } from '../observation';
 
 /**
- * The node label that tracks a move. Its value is `moving <time>` until the node is a manager
- * again, and then `moved <time>`.
+ * The node label that tracks a transfer of Swarm leadership. Its value is `moving <time>` until the
+ * node is a manager again, and then `moved <time>`.
  */
 export const SWARM_LEADER_LABEL = 'pgswarm.swarm-lead';
-/** Minimum interval between moves. The old leader needs up to 30 s to rejoin Raft fully. */
+/**
+ * Minimum interval between leadership transfers. The old leader needs up to 30 s to fully rejoin
+ * the Raft group.
+ */
 const PAUSE_MS = 10 * 60_000;
 /**
  * With fewer managers than this, the remaining managers would have no quorum while the leader is
@@ -26,14 +29,14 @@ export const formatMoveStartedLabel = (now: string): string => `${MOVING} ${now}
 export const formatMoveFinishedLabel = (now: string): string => `${MOVED} ${now}`;
 
 export interface SwarmLeaderMove {
-  /** `finish` completes a move that was interrupted. */
+  /** `begin` starts a leadership transfer, and `finish` completes an interrupted one. */
   readonly kind: 'begin' | 'finish';
   readonly node: ObservedNode;
 }
 
 /**
- * Returns the Raft leader if it hosts a primary and the leadership can safely move to a manager
- * that hosts none. Returns null otherwise.
+ * Returns the Swarm leader's node if it hosts a primary and leadership can safely be transferred to
+ * a manager without a primary. Returns null otherwise.
  */
 export function findSwarmLeaderOnPrimaryNode(
   nodes: readonly ObservedNode[],
@@ -48,7 +51,7 @@ export function findSwarmLeaderOnPrimaryNode(
 }
 
 /**
- * Plans the next move of the Swarm leadership, if one is needed. `mayBegin` means that moves are
+ * Plans a transfer of Swarm leadership, if one is needed. `mayBegin` is true if the feature is
  * enabled and no other change is in progress.
  */
 export function planSwarmLeaderMove(

@@ -87,7 +87,7 @@ function whyNotStreaming(
     : `${name} is streaming from ${report.follows} and must reconnect to ${primary.name} first`;
 }
 
-/** Temporary states in which the target could not carry out a promotion. */
+/** Checks for temporary states that prevent the target from being promoted. */
 function transientObstacle(
   { state }: ClusterView,
   { name, report, asStandby }: ServerView,

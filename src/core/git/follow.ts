@@ -31,7 +31,7 @@ export interface ClusterGitState {
   readonly cluster: string;
   /** Null if the cluster is not managed through Git. */
   readonly followed: AppliedGitRevision | null;
-  /** The head is the last applied commit or a descendant of it. */
+  /** Whether the branch head is the last applied commit or one of its descendants. */
   readonly isDescendant: boolean;
   readonly deletionPolicy: 'retain' | 'delete';
 }
@@ -112,7 +112,7 @@ function declaredTwice(cluster: string, files: readonly GitFile[]): GitSyncActio
   return { kind: 'refuse', path: paths[0] ?? '', because };
 }
 
-/** Handles a cluster that no readable file declares. */
+/** Handles a cluster whose file is missing from the repository or cannot be parsed. */
 function handleMissingFile(head: BranchHead, known: ClusterGitState | null): GitSyncAction {
   if (known?.followed == null) return SETTLED;
   const { cluster, followed, isDescendant, deletionPolicy } = known;

@@ -117,7 +117,10 @@ const plaintextTokenProblem = ({ repository, tokenFile }: GitSettings): string |
     ? 'PGSWARM_GIT_REPOSITORY uses http://, which would send the token in PGSWARM_GIT_TOKEN_FILE unencrypted; use https://, or remove the token if the repository does not require it'
     : null;
 
-/** Applies enough of git-check-ref-format(1) to ensure that Git reads the value as a plain name. */
+/**
+ * Validates a branch name against a subset of the git-check-ref-format(1) rules, so that Git cannot
+ * interpret it as anything else.
+ */
 function branchProblem(branch: string): string | null {
   const isName = /^[\w][\w./+#@-]*$/.test(branch) && !/\.\.|\/\/|@\{|\/$|\.$/.test(branch);
   return isName ? null : `PGSWARM_GIT_BRANCH: ${JSON.stringify(branch)} is not a valid branch name`;

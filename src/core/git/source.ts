@@ -24,7 +24,7 @@ export interface AppliedGitRevision {
   readonly blob: string;
   /** The branch head when the file was applied. Later heads are expected to descend from it. */
   readonly head: Pick<Commit, 'id' | 'at'>;
-  /** The last commit up to `head` that changed the file. */
+  /** The most recent commit that changed the file, as of `head`. */
   readonly commit: Commit;
 }
 
@@ -38,8 +38,8 @@ export const describeCommit = ({ id, author }: Pick<Commit, 'id' | 'author'>): s
 export const COMMIT_FORMAT = '--format=%H%x00%an%x00%cI%x00%s';
 
 /**
- * Parses `COMMIT_FORMAT` output. The text is sanitized because anyone with push access controls it,
- * and it reaches records, logs and terminals.
+ * Parses `COMMIT_FORMAT` output. The text is sanitized because it comes from anyone with push
+ * access and ends up in records, logs and terminals.
  */
 export function parseCommit(text: string): Commit {
   const [id = '', author = '', at = '', subject = ''] = text.trimEnd().split('\0');
@@ -54,7 +54,9 @@ export function parseCommit(text: string): Commit {
   };
 }
 
-/** Truncates text to one line without terminal control characters or bidirectional overrides. */
+/**
+ * Truncates text to one line and strips terminal control characters and bidirectional overrides.
+ */
 const shortLine = (text: string, lengthMax: number): string =>
   text
     .replace(/[\s\p{Cc}\p{Cf}]+/gu, ' ')

@@ -9,7 +9,7 @@ import { resolveNode } from '../swarm/nodes';
 
 export interface SwarmInventory {
   readonly nodes: readonly NodeDiagnostics[];
-  /** TCP ports that services and containers publish, regardless of the node. */
+  /** All TCP ports published by services or containers on any node. */
   readonly publishedPorts: readonly number[];
   readonly clusters: readonly Spec[];
   /** Null if pgswarm is not installed. */
@@ -107,7 +107,10 @@ function findExclusionReason({ state, availability, platform }: NodeDiagnostics)
   return platform === null || platform.startsWith('linux') ? null : 'it does not run Linux';
 }
 
-/** Prefers nodes with more memory. The first node of the result is for the primary. */
+/**
+ * Chooses the nodes for the servers, preferring those with more memory. The first node returned
+ * will host the primary.
+ */
 function chooseNodes(swarm: SwarmInventory): readonly NodeDiagnostics[] {
   // Failover is slower if the failed node was also the Swarm leader.
   const leaderLast = (a: NodeDiagnostics, b: NodeDiagnostics): number =>

@@ -14,7 +14,8 @@ import {
 } from './service-spec';
 
 /**
- * An omitted option is unchanged, false disables a feature, and true enables it with its default.
+ * Git options. Omitting an option keeps its current value, `false` disables the feature, and `true`
+ * enables it with the default value.
  */
 export interface GitInstallationOptions {
   readonly git?: string | false;
@@ -177,8 +178,8 @@ const SECRET_CREATION_COMMANDS: Readonly<Partial<Record<GitFile, string>>> = {
 };
 
 /**
- * Required secrets are already mounted if they exist, so an unset variable means that the secret is
- * missing.
+ * Checks that the required secrets exist. All existing secrets have been mounted by this point, so
+ * an unset variable indicates a missing secret.
  */
 function missingSecret(
   spec: ServiceSpec,

@@ -29,7 +29,8 @@ import {
 } from './service-spec';
 
 /**
- * An omitted option is unchanged, false disables a feature, and true enables it with its default.
+ * Installation options. Omitting an option keeps its current value, `false` disables the feature,
+ * and `true` enables it with the default value.
  */
 export interface InstallationOptions extends GitInstallationOptions {
   readonly image?: ResolvedImage;
@@ -37,8 +38,8 @@ export interface InstallationOptions extends GitInstallationOptions {
   readonly watch?: string | false;
   readonly metricsPort?: string;
   /**
-   * The value `any` removes the setting, so that only the default restriction, if there is one,
-   * applies.
+   * The allowed image patterns. The value `any` clears the setting and restores the default
+   * behavior.
    */
   readonly allowImages?: string;
   readonly allowSources?: string;
@@ -50,7 +51,10 @@ export interface InstallationOptions extends GitInstallationOptions {
 export interface ResolvedImage {
   /** The image name as the user wrote it. */
   readonly name: string;
-  /** The image that the registry resolved the name to, or null if each node must resolve it. */
+  /**
+   * The digest-pinned image from the registry, or null if each node must resolve the image name
+   * itself.
+   */
   readonly pinned: { readonly image: string; readonly platforms: readonly Platform[] } | null;
 }
 

@@ -88,8 +88,8 @@ export function findTaskError(
 }
 
 /**
- * Like `findTaskError`, but ignores nodes on which an operator is running, even if it is about to
- * stop.
+ * Like `findTaskError`, but ignores nodes that have a running operator, including an operator that
+ * is about to stop.
  */
 export function findUnresolvedTaskError(
   tasks: readonly OperatorTask[],

@@ -26,8 +26,8 @@ const PREFIX = `${REGISTRY_FILE}.`;
 const fileOf = (registry: string): string => `${PREFIX}${registry}`;
 
 /**
- * Mounts the logins in `found`. Any other existing login is kept while its registry is still
- * needed.
+ * Mounts the registry credentials in `found`. Existing credentials for other registries are kept if
+ * those registries are still in use.
  */
 export function withRegistryLogins(
   spec: ServiceSpec,
@@ -69,7 +69,10 @@ const GENERATED_SECRET_NAME = new RegExp(
   `^${registrySecretName('[0-9a-f]{8}').replaceAll('.', '\\.')}$`,
 );
 
-/** The IDs of generated login secrets that none of these specs references. */
+/**
+ * Returns the IDs of generated registry credential secrets that are not referenced by any of the
+ * given service specs.
+ */
 export function findUnusedLoginSecrets(
   secrets: SecretIdsByName,
   specs: readonly ServiceSpec[],

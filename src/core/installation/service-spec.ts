@@ -128,8 +128,8 @@ export function withContainerSpec(spec: ServiceSpec, change: Partial<ContainerSp
 export function withRootKey(spec: ServiceSpec, id: string | undefined): ServiceSpec {
   const { Secrets: there } = spec.TaskTemplate.ContainerSpec;
   if (id === undefined || there?.some((each) => each.SecretID === id) === true) return spec;
-  // Late in a key rotation, the next key is mounted as the root key until it is stored under the
-  // regular secret name. Leave it in place.
+  // In the final phase of a key rotation, the new key's temporary secret is mounted as the root
+  // key. Keep this mount until the key has been stored under the regular secret name.
   if (findRootKeySecret(spec)?.SecretName === NEXT_ROOT_KEY_SECRET) return spec;
   return withMountedSecret(spec, ROOT_KEY_SECRET, id, ROOT_ONLY);
 }
@@ -163,7 +163,7 @@ export const findRootKeySecret = (spec: ServiceSpec): SecretReference | undefine
     ({ SecretName: name, File: file }) => (file?.Name ?? name) === ROOT_KEY_SECRET,
   );
 
-/** The next root key, during the phase of a rotation in which both keys are valid. */
+/** Returns the secret that holds the new root key while a key rotation is in progress. */
 export const findNextRootKeySecret = (spec: ServiceSpec): SecretReference | undefined =>
   listMountedSecrets(spec).find(
     ({ SecretName: name, File: file }) => (file?.Name ?? name) === NEXT_ROOT_KEY_SECRET,

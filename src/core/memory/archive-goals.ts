@@ -1,15 +1,14 @@
 /**
- * Tracks how long each standby takes to replay the primary's archived WAL. Each standby is given a
- * goal, which is the LSN at the current end of the archive. When the standby reaches its goal, it
- * is given a new one. The goal of a standby that keeps up is therefore always recent, regardless of
- * WAL volume, whereas an old goal indicates a stuck standby.
+ * Tracks how long each standby takes to replay the primary's archived WAL. Each standby is assigned
+ * the latest archived LSN as a target, and gets a new target when it reaches that LSN. An old
+ * target therefore indicates a stuck standby, regardless of how much WAL is being written.
  */
 import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
 import { type Report } from '../protocol';
 import { omitKey } from './streams';
 
 export interface ArchiveReplayGoals {
-  /** Keyed by server; no entry if the server has no goal. */
+  /** The target LSN for each standby that has one, keyed by server name. */
   readonly goals: Readonly<Record<string, { readonly lsn: Lsn; readonly sinceMs: number }>>;
   /** The primary's name and timeline. */
   readonly primary: string | null;
@@ -42,8 +41,8 @@ export function updateReplayGoals(
 }
 
 /**
- * Resets the goals when the primary changes, because WAL archived by the old primary may not be in
- * the new timeline history.
+ * Records the latest archived LSN. Replay targets are reset when the primary changes, because WAL
+ * archived by the old primary may not be in the new timeline's history.
  */
 function recordArchivedLsn(
   before: ArchiveReplayGoals,

@@ -9,14 +9,14 @@ import { isTaskTerminated } from '../swarm/tasks';
 
 /** How long a connection can appear open after its container has exited. */
 const CONNECTION_LINGER_MS = 300;
-/** A running instance manager that has not disconnected would report within this time. */
+/** The longest expected gap between reports from a connected instance manager. */
 const SILENT_MS = HEARTBEAT_MS + 500;
 
 /** The connection state of the instance managers, by boot id. */
 export interface InstanceConnections {
-  /** The instance managers that have an open watch request. */
+  /** The instance managers that have an open long-poll request. */
   readonly connected: readonly string[];
-  /** When each instance manager last dropped a watch request. */
+  /** When each instance manager last closed its long-poll connection. */
   readonly hungUpAtMs: Readonly<Record<string, number>>;
 }
 

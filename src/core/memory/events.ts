@@ -1,4 +1,4 @@
-/** The events through which the leading operator learns everything it knows about a cluster. */
+/** Events that update the leading operator's in-memory view of a cluster. */
 import { type ObservedSwarm } from '../observation';
 import { type Report } from '../protocol';
 import { type SpecRecord } from '../spec/spec';
@@ -12,8 +12,8 @@ export type MemoryEvent =
       readonly state: ClusterState | null;
     }
   /**
-   * The takeover is complete, so the previous leader's writes now fail. Leases that it granted may
-   * remain valid for `leasesForMs`.
+   * This operator has taken over the cluster, so the previous leader can no longer write its state.
+   * Leases granted by the previous leader may remain valid for `leasesForMs`.
    */
   | { readonly kind: 'taken-over'; readonly leasesForMs: number }
   | { readonly kind: 'swarm'; readonly seen: ObservedSwarm }
@@ -21,8 +21,8 @@ export type MemoryEvent =
   /** A report that this operator cannot interpret. The previous report is kept. */
   | { readonly kind: 'report-refused'; readonly report: Report }
   /**
-   * A lease was granted. `isPrimary` is true if PostgreSQL is running as primary in the container
-   * that received it.
+   * A lease was granted to a container. `isPrimary` is true if PostgreSQL is running as a primary
+   * in that container.
    */
   | {
       readonly kind: 'lease';
@@ -32,7 +32,7 @@ export type MemoryEvent =
     }
   /** The primary was told to stop. */
   | { readonly kind: 'stop-ordered' }
-  /** The boot ids of the instance managers that have an open watch request. */
+  /** The boot IDs of the instance managers that have an open long-poll request. */
   | { readonly kind: 'connected'; readonly bootIds: readonly string[] }
   | { readonly kind: 'hung-up'; readonly bootId: string }
   | { readonly kind: 'service-updated'; readonly server: string }

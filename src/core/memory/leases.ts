@@ -1,10 +1,10 @@
 /**
- * The leases that the current term's primary may hold, on the leading operator's clock. For leases
- * granted by a previous leader, only the maximum duration is known.
+ * Tracks the leases that the current primary may hold, using the leading operator's clock. For
+ * leases granted by a previous leader, only the maximum duration is known.
  */
 import { type LeaseGrant } from '../observation';
 
-/** For each container, the lease that expires last. */
+/** The latest-expiring lease for each container. */
 export type Leases = readonly LeaseGrant[];
 
 /**

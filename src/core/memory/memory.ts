@@ -50,7 +50,10 @@ export interface ClusterMemoryState {
   readonly reports: Reports;
   readonly gap: WriteDowntime;
   readonly streams: StreamingStartTimes;
-  /** Absent in recordings from earlier versions. */
+  /**
+   * The state of each standby's upstream connection. Absent in decision recordings made by earlier
+   * versions.
+   */
   readonly feeds?: UpstreamConnections;
   readonly archive: ArchiveReplayGoals;
   readonly leases: Leases;
@@ -191,7 +194,7 @@ function withContainerExits(memory: ClusterMemoryState, nowMs: number): ClusterM
   return endings === memory.endings ? memory : { ...memory, endings };
 }
 
-/** Derives the current observation, which is the part of the memory that `decide` may use. */
+/** Builds the observation that is passed to `decide` from the operator's in-memory state. */
 export function buildObservation(memory: ClusterMemoryState, nowMs: number): Observation {
   const { gap, archive, volumes } = memory;
   return {
@@ -227,6 +230,6 @@ const currentGrants = (memory: ClusterMemoryState, nowMs: number): readonly Leas
     return isAlive ? { ...grant, isConnected: true } : grant;
   });
 
-/** When the last lease expires. */
+/** Returns the time by which all granted leases will have expired. */
 export const lastLeaseExpiryMs = ({ leases }: ClusterMemoryState): number =>
   Math.max(-Infinity, ...leases.map(({ endsAtMs }) => endsAtMs));

@@ -7,7 +7,7 @@ import { type ClusterSnapshot } from '../situation';
 import { type MemoryEvent } from './events';
 import { buildObservation, applyMemoryEvent, type ClusterMemoryState } from './memory';
 
-/** The inputs of a decision other than the memory. */
+/** The inputs to a decision that are not part of the operator's in-memory cluster state. */
 export type DecisionInputs = Pick<
   ClusterSnapshot,
   'now' | 'newUid' | 'leaderEpoch' | 'image' | 'fingerprints'

@@ -9,8 +9,8 @@ export interface UpstreamConnection {
   /** When `from` or `isStreaming` last changed. */
   readonly sinceMs: number;
   /**
-   * The upstream that this standby last abandoned because it sent no WAL, and how many times in a
-   * row that has happened.
+   * The last upstream that failed to send WAL to this standby, and the number of consecutive
+   * failures.
    */
   readonly failure?: {
     readonly upstream: string;
@@ -27,7 +27,7 @@ export type UpstreamConnections = Readonly<Record<string, UpstreamConnection>>;
  * intervention.
  */
 export const RECONNECT_TIMEOUT_MS = 10_000;
-/** The failure count restarts after this long without a failure. */
+/** The failure count is reset after this long without a failure. */
 const FAILURE_RESET_MS = 2 * 3_600_000;
 
 export function updateUpstreamConnections(
@@ -38,8 +38,8 @@ export function updateUpstreamConnections(
   const { server, postgres, follows = null, problem } = report;
   if (postgres.state !== 'standby') return omitKey(before, server);
   const known = before[server];
-  // PostgreSQL can show `streaming` while the upstream repeatedly rejects the standby. The report
-  // contains a problem in that case.
+  // PostgreSQL can show `streaming` even while the upstream keeps rejecting the standby, so also
+  // require that no problem is reported.
   const isStreaming = postgres.receiver?.status === 'streaming' && problem === null;
   if (known?.from === follows && known.isStreaming === isStreaming) return before;
   const feed = {

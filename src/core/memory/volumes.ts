@@ -1,7 +1,4 @@
-/**
- * Tracks when the leading operator learned that a user declared a server's data lost, and which
- * volumes the operator has removed itself.
- */
+/** Tracks volumes that a user has declared lost and volumes that the operator has removed. */
 import { type ClusterState } from '../state';
 
 export interface TrackedVolumes {

@@ -20,8 +20,8 @@ export interface WriteDowntime {
   readonly lostAtMs: number | null;
   readonly term: number | null;
   /**
-   * The period during which the server has continuously reported that it is assigned the primary
-   * role; null if it reports a different task.
+   * Tracks how long the server has continuously acknowledged its assignment as primary; null if it
+   * reports a different assignment.
    */
   readonly obeying: {
     readonly bootId: string;
@@ -81,11 +81,14 @@ export function updateWriteDowntime(
 interface OpenChange {
   readonly kind: string;
   readonly to: string | null;
-  /** The new primary is recorded and its term has begun. */
+  /** Whether the state record already names the new primary. */
   readonly isNamed: boolean;
 }
 
-/** The role change in progress, or the last one if its primary cannot acknowledge commits yet. */
+/**
+ * Returns the role change whose downtime is still being measured. This is the one in progress, or
+ * the last completed one if the new primary cannot acknowledge commits yet.
+ */
 function openChange({ change, lastChange }: ClusterState): OpenChange | null {
   if (change !== null) return { ...change, isNamed: change.phase === 'promoting' };
   return lastChange?.areCommitsWaiting === true ? { ...lastChange, isNamed: true } : null;

@@ -213,7 +213,10 @@ const phaseOf = ({ phase }: Status): Parameters<typeof buildEnumSamples>[2] => (
   is: phase,
 });
 
-/** The server's reported role must agree with the state record. */
+/**
+ * A server counts as the primary only if both its own report and the state record identify it as
+ * such.
+ */
 const isPrimary = ({ name, role }: ServerStatus, { primary }: Status): boolean =>
   name === primary && role === 'primary';
 

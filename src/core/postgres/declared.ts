@@ -76,8 +76,8 @@ export function rolePrivilegeStatements(
   const groups = observed?.memberOf ?? [];
   const attributes = replicationAttributes(role, observed, before);
   const wanted = byLowerCase(role.settings);
-  // Memberships that existed before they were declared were granted by a user. Do not record them
-  // as pgswarm's grants, so that pgswarm never revokes them.
+  // If a membership existed before it was added to the spec, a user granted it manually. Do not
+  // record it as a managed grant, so that pgswarm never revokes it.
   const given: ManagedGrants = {
     memberOf: role.memberOf.filter(
       (group) => before.memberOf.includes(group) || !groups.includes(group),
@@ -202,8 +202,8 @@ function localeClause(locale: string | undefined): string {
 }
 
 /**
- * Returns an error message if the database's locale differs from the spec, which cannot be fixed
- * with SQL. Otherwise returns null.
+ * Returns an error message if the database's locale differs from the spec, or null if it matches.
+ * The locale of an existing database cannot be changed.
  */
 export function describeLocaleMismatch(
   { name, locale }: DatabaseSpec,

@@ -8,8 +8,8 @@ import { type InstanceSettings } from '../protocol';
 import { GENERATED_FILE_HEADER, joinConfigLines } from './settings';
 
 /**
- * Renders the file. `superusersFrom` lists the networks from which the temporary superuser may log
- * in. It contains the operators' networks once such a login has been requested.
+ * Renders `pg_hba.conf`. `superusersFrom` lists the networks from which the temporary superuser may
+ * log in. The operators' networks are added to this list when a user requests superuser access.
  */
 export function renderHba(
   settings: InstanceSettings,

@@ -20,7 +20,10 @@ export interface LoginRotation {
 export type LoginRotations = Readonly<Record<string, LoginRotation>>;
 
 const SECOND = '_2';
-/** Custom settings that record a login's base role and the rotation that set its password. */
+/**
+ * Custom settings stored on each login role. They record its base role and the number of the
+ * rotation that last set its password.
+ */
 export const BASE_ROLE_SETTING = 'pgswarm.login_of';
 export const ROTATION_NUMBER_SETTING = 'pgswarm.login_number';
 
@@ -33,7 +36,9 @@ export const loginName = (role: string, login: LoginRotation | undefined): strin
 
 export interface LoginChange {
   readonly statements: readonly string[];
-  /** A problem that the statements cannot fix. */
+  /**
+   * A problem that prevents the password rotation and requires user action; null if there is none.
+   */
   readonly problem: string | null;
 }
 

@@ -28,13 +28,13 @@ export function formatLsn(bytes: bigint): Lsn {
  * otherwise.
  */
 export function compareLsn(a: Lsn, b: Lsn): number {
-  // Fast path: timeline histories share most of their LSNs.
+  // Skip parsing for identical strings, which are common when timeline histories are compared.
   if (a === b) return 0;
   const difference = lsnBytes(a) - lsnBytes(b);
   return difference < 0n ? -1 : difference > 0n ? 1 : 0;
 }
 
-/** Returns how many bytes `behind` lags `ahead`, or 0 if it does not lag. */
+/** Returns `ahead` minus `behind` in bytes, or 0 if the difference is negative. */
 export function lagBytes(ahead: Lsn, behind: Lsn): number {
   const difference = lsnBytes(ahead) - lsnBytes(behind);
   return difference > 0n ? Number(difference) : 0;

@@ -54,8 +54,8 @@ export const HBA_FILE = 'pg_hba.conf';
 
 const MEGABYTE = 1024 * 1024;
 /**
- * The fraction of the data volume that replication slots may fill with WAL for a disconnected
- * standby, subject to the two bounds below.
+ * The fraction of the data volume that may be used for WAL retained by replication slots. The
+ * resulting size is subject to the limits below.
  */
 export const SLOT_WAL_VOLUME_FRACTION = 0.25;
 const SLOT_WAL_MEGABYTES_MIN = 1024;
@@ -79,7 +79,9 @@ export function defaultParameters(machine: ServerEnvironment): Parameters {
   };
 }
 
-/** The limit on WAL retained by slots. `volumeBytes` is 0 if the volume size is unknown. */
+/**
+ * Computes `max_slot_wal_keep_size` in megabytes. `volumeBytes` is 0 if the volume size is unknown.
+ */
 export function slotWalMegabytes(volumeBytes: number): number {
   const share = (part: number): number => Math.floor((volumeBytes * part) / MEGABYTE);
   // If the size is unknown, assume there is enough disk space.
@@ -101,12 +103,12 @@ export const promotionMarkerPath = (socket: string): string => `${socket}.promot
 export const timelineHistoryDirectory = (socket: string): string => `${socket}.histories`;
 
 /**
- * Builds `restore_command`. Pass `recover` if recovery is meant to stop at the end of the WAL, so
- * that an unresponsive instance manager is not mistaken for the end of the WAL.
+ * Builds `restore_command`. Pass `recover` if recovery should finish when no more WAL is available.
+ * In that mode, an unresponsive instance manager is not mistaken for the end of the WAL.
  *
- * During promotion, PostgreSQL requests history files and a segment that does not exist. The shell
- * command handles these requests itself, because each round trip to the instance manager would add
- * to the write downtime.
+ * During promotion, PostgreSQL requests history files and a nonexistent segment. The shell command
+ * handles these requests directly, because each round trip to the instance manager would add to the
+ * write downtime.
  */
 export function restoreCommand(
   { wal: { command, socket } }: ServerEnvironment,
@@ -134,7 +136,7 @@ export function managedParameters(
     // marker is checked in the shell to save time, because every switchover waits for the archiver
     // to exit.
     archive_command: `[ ! -e ${shutdownMarkerPath(socket)} ] || exit 130; exec ${command} ${socket} archive "%f" "%p"`,
-    // Standbys also archive, so that any single archive can restore the cluster.
+    // Standbys also archive WAL, so that the cluster can be restored from any server's archive.
     archive_mode: 'always',
     archive_timeout: `${Math.round(timeoutMs / 1000)}s`,
     cluster_name: machine.server,
@@ -171,13 +173,13 @@ export function managedParameters(
 }
 
 /**
- * The minimum number of reserved superuser connections, which is also PostgreSQL's default. Without
- * them, clients could use up all connections and lock pgswarm out.
+ * The minimum number of connection slots reserved for superusers, which is also PostgreSQL's
+ * default. Without them, clients could use up all slots and lock pgswarm out.
  */
 const RESERVED_MIN = 3;
 /**
- * The minimum reservation is not enforced if `max_connections` is at or below this value, because
- * too few connections would remain for clients.
+ * If `max_connections` is at or below this value, the minimum for `superuser_reserved_connections`
+ * is not enforced, because too few slots would remain for clients.
  */
 const CONNECTIONS_FEW = 10;
 
@@ -269,7 +271,10 @@ export function renderSettings(
   ]);
 }
 
-/** The limits that a standby must keep at the primary's higher values for now. */
+/**
+ * Returns the limits, such as `max_connections`, that a standby cannot lower until the primary has
+ * lowered them.
+ */
 export const limitsRequiredByPrimary = (
   settings: InstanceSettings,
   machine: ServerEnvironment,
@@ -403,7 +408,7 @@ export const renderSlotSyncConfig = (slots: readonly string[]): string =>
     }),
   ]);
 
-/** Reads the standby slots that subscribers wait for from `pgswarm-subscribers.conf`. */
+/** Parses the `synchronized_standby_slots` setting in `pgswarm-subscribers.conf`. */
 export const parseSynchronizedStandbySlots = (text: string): readonly string[] =>
   /^synchronized_standby_slots = '(.*)'$/m.exec(text)?.[1]?.split(', ').filter(Boolean) ?? [];
 

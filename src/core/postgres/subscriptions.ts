@@ -18,8 +18,9 @@ export interface DesiredSubscription {
   /** The libpq connection string, without the password. */
   readonly connection: string;
   /**
-   * Whether the apply worker's commits wait for synchronous standbys. This protects them in a
-   * failover, because the publisher never resends changes that the subscriber has confirmed.
+   * Whether the apply worker waits for synchronous standbys when it commits. This prevents data
+   * loss in a failover, because the publisher never resends changes that the subscriber has
+   * confirmed.
    */
   readonly isSynchronous: boolean;
 }
@@ -82,7 +83,7 @@ export type SubscriptionReport = LogicalReplicationReport['subscriptions'][numbe
 
 export interface SubscriptionChange {
   readonly statements: readonly string[];
-  /** A problem that the statements cannot fix, or null. */
+  /** A problem that blocks the subscription and requires user action; null if there is none. */
   readonly problem: string | null;
 }
 
@@ -160,7 +161,10 @@ function tablesProblem(
   return `table ${named(filled)} in database ${database} is not empty and has no primary key, so the initial copy could duplicate rows. TRUNCATE the table or add a primary key`;
 }
 
-/** Policies filter only the initial copy, so tables that are already copied are not affected. */
+/**
+ * Checks whether row-level security could hide rows from the initial copy. Tables that have already
+ * been copied are not affected.
+ */
 function rowSecurityProblem(
   { restricted = [] }: ObservedPublisher,
   { followed }: SubscriberTableState,
@@ -234,7 +238,9 @@ export function detectSubscriptionStall(
     words,
   }: {
     readonly publisher: Pick<ObservedPublisher, 'slot'>;
-    /** The workers' recent error message, or null if there is none. */
+    /**
+     * The latest error message from the subscription's workers; null if there is no recent error.
+     */
     readonly words: string | null;
   },
 ): SubscriptionStall | null {
@@ -342,7 +348,8 @@ export function renderPublisherConninfo(
     ...(majorVersion >= REQUIRE_AUTH_SINCE ? { require_auth: 'scram-sha-256' } : {}),
     target_session_attrs: 'primary',
     connect_timeout: 5,
-    // Fail instead of omitting rows if a policy appears between our check and the initial copy.
+    // Fail instead of silently omitting rows if a row-level security policy is added after
+    // pgswarm's check.
     options: '-c row_security=off',
     // Subscription workers ignore `connect_timeout`, because they use libpq's `PQconnectPoll`.
     tcp_user_timeout: 10_000,

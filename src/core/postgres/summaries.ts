@@ -20,8 +20,9 @@ export interface WalSummarizerState {
 }
 
 /**
- * The summarizer counts as caught up within this distance, which allows for a partially written WAL
- * page. Once woken, it reads all complete pages within milliseconds.
+ * The summarizer is considered caught up if it is within this many bytes of the end of the WAL. The
+ * tolerance allows for a partially written WAL page. Once woken, the summarizer reads all complete
+ * pages within milliseconds.
  */
 const LAG_TOLERANCE_BYTES = 64 * 1024;
 

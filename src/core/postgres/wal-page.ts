@@ -39,8 +39,8 @@ export interface PageHeader {
 }
 
 /**
- * `own` pages belong to this timeline or an ancestor. `empty` pages contain nothing that recovery
- * would read.
+ * The origin of a WAL page. `own` pages belong to this timeline or an ancestor, `left over` pages
+ * remain from an abandoned timeline, and `empty` pages contain nothing that recovery would read.
  */
 export type PageOrigin = 'own' | 'left over' | 'empty';
 
@@ -67,7 +67,10 @@ export interface UpstreamWalBytes {
   readonly bytes: Uint8Array;
   /** The end of the upstream's WAL. Bytes before this LSN will not change. */
   readonly endLsn: Lsn;
-  /** The LSN at which the upstream left the shared timeline, or null if it is still on it. */
+  /**
+   * The LSN at which the upstream switched to a newer timeline, or null if both servers are on the
+   * same timeline.
+   */
   readonly leftAtLsn: Lsn | null;
 }
 
