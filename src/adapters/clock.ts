@@ -18,7 +18,7 @@ const SUSPENDED_MIN_MS = 50;
 const INITIAL_SAMPLES = 5;
 const NS_PER_MS = 1_000_000;
 
-/** Cache lifetime, so that a burst of calls reads `/proc/uptime` only once. */
+/** Readings are cached for this long, so that a burst of calls reads `/proc/uptime` only once. */
 const CACHE_TTL_MS = 1;
 
 const buffer = Buffer.alloc(64);
@@ -26,7 +26,10 @@ let uptime: number | null = null;
 let suspended: number | null = null;
 let readAtMs = -Infinity;
 
-/** Total time the machine has been suspended since boot. All its processes see the same value. */
+/**
+ * Returns the total time the machine has spent suspended since boot. The value is the same for
+ * every process on the machine.
+ */
 export function totalSuspendedMs(): number {
   if (suspended === null) {
     uptime = openUptimeFile();

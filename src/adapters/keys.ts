@@ -20,7 +20,7 @@ const FINGERPRINT_DIGITS = 8;
 
 export type ClusterSecrets = Readonly<Record<KeyPurpose, string>>;
 
-/** Derives a cluster's secrets in the form in which they are mounted in its containers. */
+/** Derives a cluster's secrets, encoded as they appear in the mounted secret files. */
 export function deriveSecrets(rootKey: Buffer, cluster: string, uid: string): ClusterSecrets {
   const derive = (purpose: KeyPurpose, bytes: number): string =>
     hkdf(rootKey, uid, `pgswarm/${cluster}/${purpose}`, bytes).toString('hex');
@@ -34,13 +34,16 @@ export function deriveSecrets(rootKey: Buffer, cluster: string, uid: string): Cl
 }
 
 /**
- * Derives the key with which endpoints sign requests. Servers compute it from the control key, so
- * they need no additional secret.
+ * Derives the key that endpoints use to sign requests. Servers can compute it from the control key,
+ * so they do not need an additional secret.
  */
 export const deriveEndpointKey = (control: Buffer): Buffer =>
   createHmac('sha256', control).update('pgswarm/endpoint').digest();
 
-/** Derives the password of a role declared in the spec. `number` counts password rotations. */
+/**
+ * Derives the password for a role declared in the spec. `number` is incremented on each password
+ * rotation.
+ */
 export const deriveRolePassword = (control: Buffer, role: string, number = 0): string =>
   createHmac('sha256', control)
     // The input is unambiguous because role names cannot contain a slash.
@@ -83,11 +86,11 @@ export function derivePageToken(rootKey: Buffer, salt: string): string {
   return hkdf(rootKey, salt, 'pgswarm/*/page', PASSWORD_BYTES).toString('hex');
 }
 
-/** Decodes the control key for signing. */
+/** Decodes the cluster's control key into the raw bytes used for signing. */
 export const controlKey = (secrets: Pick<ClusterSecrets, 'control'>): Buffer =>
   Buffer.from(secrets.control, 'hex');
 
-/** Identifies a value without revealing it. Used in secret names. */
+/** Returns a short hash that identifies a value without revealing it, for use in secret names. */
 export function fingerprint(value: string): string {
   return createHash('sha256')
     .update(`fingerprint${value}`)
@@ -115,7 +118,10 @@ export function fingerprints(
 export const serializeNextSecrets = ({ control, replication, owner }: ClusterSecrets): string =>
   JSON.stringify({ control, replication, owner });
 
-/** Returns a secret's fingerprint. The `next` secret uses the fingerprint of its control key. */
+/**
+ * Returns a secret's fingerprint. The `next` secret bundles the new keys during a rotation, and is
+ * identified by the control key that it contains.
+ */
 export const secretFingerprint = (purpose: SecretPurpose, text: string): string =>
   fingerprint(purpose === 'next' ? (JSON.parse(text) as ClusterSecrets).control : text);
 

@@ -1,6 +1,6 @@
 /**
- * Logs JSON, or readable lines on a terminal. Messages are constant strings, and variable data goes
- * in fields. Fields whose names suggest a secret are redacted.
+ * Writes logs as JSON, or as human-readable text when attached to a terminal. Messages are constant
+ * strings, and variable data goes in fields. Fields with sensitive names are redacted.
  */
 import { createLogger, format, transports, type Logger } from 'winston';
 

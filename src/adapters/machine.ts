@@ -21,7 +21,10 @@ export async function inspectLocalMachine(node: NodeToInspect): Promise<HostDiag
   return { link: await readLinkInfo(name), disk: await readDiskUsage(node.folder) };
 }
 
-/** Ignores loopback addresses, which would match on every machine. */
+/**
+ * Finds the network interface that has the given address. Loopback addresses are ignored because
+ * they would match on every machine.
+ */
 function findInterface(address: string): string | null {
   const found = Object.entries(networkInterfaces()).find(([, all = []]) =>
     all.some((each) => !each.internal && each.address === address),

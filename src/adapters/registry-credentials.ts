@@ -30,7 +30,7 @@ export interface DockerConfig {
 }
 
 interface StoredCredentials {
-  /** Base64 of `user:password`. */
+  /** The Base64-encoded `user:password` string. */
   readonly auth?: string;
   readonly identitytoken?: string;
   readonly registrytoken?: string;
@@ -76,7 +76,10 @@ export async function findRegistryCredentials(
 const registryServer = (registry: string): string =>
   registry === 'docker.io' ? DOCKER_HUB : registry;
 
-/** Keeps the padding, which Docker's decoder (Go's `base64.URLEncoding`) requires. */
+/**
+ * Encodes credentials for the X-Registry-Auth header. The Base64 padding is kept because Docker's
+ * decoder (Go's `base64.URLEncoding`) requires it.
+ */
 export function encodeRegistryAuth(credentials: RegistryCredentials): string {
   const base64 = Buffer.from(JSON.stringify(credentials)).toString('base64');
   return base64.replaceAll('+', '-').replaceAll('/', '_');

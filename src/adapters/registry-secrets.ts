@@ -28,7 +28,10 @@ export interface RegistrySecret {
   readonly text: string;
 }
 
-/** Builds a secret in the format of Docker's config.json. Equal credentials yield the same name. */
+/**
+ * Builds a secret in the format of Docker's config.json. Identical credentials always produce the
+ * same secret name.
+ */
 export function buildRegistrySecret({
   serveraddress: server,
   ...login
@@ -52,8 +55,8 @@ export function loadMountedRegistryAuth(
   onBroken: (file: string) => void,
   directory: string = SECRETS_DIRECTORY,
 ): RegistryAuth {
-  // Generated per-registry secrets have longer names and take precedence over a user-supplied file,
-  // which may cover several registries.
+  // Generated per-registry secrets take precedence over a user-supplied file, which may cover
+  // several registries. The generated secrets are distinguished by their longer names.
   const configs = listSecretFiles(directory)
     .toSorted((a, b) => b.length - a.length)
     .flatMap((file) => {
@@ -90,7 +93,8 @@ function read(file: string): DockerConfig | null {
     const isUseful = Object.values(auths ?? {}).some((each) => Object.keys(each).length > 0);
     return auths !== undefined && isUseful ? { auths } : null;
   } catch {
-    // The caller reports the file. The parser's message could quote a password.
+    // Discard the parse error because it could contain a password. The caller reports that the file
+    // is invalid.
     return null;
   }
 }

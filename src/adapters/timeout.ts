@@ -3,7 +3,7 @@
  * CPU-starved process could otherwise time out and discard a response that arrived in time.
  */
 
-/** Runs `act` after the input that has already arrived has been read and handled. */
+/** Runs `act` after pending I/O events have been processed. */
 export function runAfterPendingIo(act: () => void): void {
   // `setImmediate` callbacks run after I/O polling. Wait for two event loop iterations, because a
   // response may not be fully read after the first.
@@ -37,7 +37,7 @@ export async function runWithTimeout<T>(
   }
 }
 
-/** Like `createTimeoutSignal`, for a caller that clears the timer itself. */
+/** Like `createTimeoutSignal`, but also returns the timer so that the caller can clear it. */
 export function startTimeout(
   milliseconds: number,
   signals: readonly AbortSignal[],

@@ -27,8 +27,8 @@ export function parseCountOption(text: string): number {
 }
 
 /**
- * Parses a duration or a timestamp. A timestamp must include its time zone, because the local zone
- * may differ from the servers'.
+ * Parses a duration or a timestamp. A timestamp must include a time zone, because the CLI and the
+ * servers may be in different time zones.
  */
 export function parseSinceOption(text: string): StartTime {
   const ago = parseDuration(text);

@@ -9,7 +9,7 @@ export interface CliClock {
   pause(ms: number): Promise<boolean>;
 }
 
-/** Creates the real clock. Ctrl-C aborts `signal`. */
+/** Creates a clock that uses real time. Sleeps end early when `signal` is aborted by Ctrl-C. */
 export const createClock = (signal: AbortSignal): CliClock => ({
   monotonicMs: () => performance.now(),
   pause: async (ms) => {

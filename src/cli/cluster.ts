@@ -20,14 +20,14 @@ import { type Store, type StoredRecord } from '../core/ports';
 import { commandError } from './exit';
 import { type CliPorts, type SwarmAccess } from './ports';
 
-/** The ports needed to load a cluster. */
+/** The dependencies needed to load a cluster. */
 type ClusterLoadPorts = Pick<CliPorts, 'connect' | 'now'>;
 
 export interface LoadedCluster {
   readonly situation: ClusterSnapshot;
   readonly view: ClusterView;
   readonly status: Status;
-  /** Why the operator could not be queried for reports, or null if it responded. */
+  /** The error message if the operator could not be queried, or null if the query succeeded. */
   readonly silence: string | null;
 }
 
@@ -37,7 +37,10 @@ export async function listClusterNames(store: Store): Promise<readonly string[]>
   return records.flatMap(({ name }) => /^pgswarm\.([^.]+)\.spec$/.exec(name)?.[1] ?? []);
 }
 
-/** Reads the current spec. If the cluster does not exist, the error lists those that do. */
+/**
+ * Reads the cluster's current spec. If the cluster is not found, throws an error that lists the
+ * existing clusters.
+ */
 export async function readSpec(store: Store, cluster: string): Promise<StoredRecord<SpecRecord>> {
   const record = await store.read<SpecRecord>(specRecordName(cluster));
   if (record !== null) return record;
@@ -134,7 +137,7 @@ async function queryOperator(
   }
 }
 
-/** Converts the times in the leading operator's observation to the local monotonic clock. */
+/** Converts timestamps reported by the leading operator to this process's monotonic clock. */
 export function toLocalObservation(
   swarm: ObservedSwarm,
   answer: ClusterStatusResponse | null,

@@ -1,8 +1,8 @@
 /**
- * The instance manager's client for the leading operator. It tries the last known leader first. If
- * that operator no longer leads or does not respond, all operators are tried in parallel, so that a
- * failover does not wait for a series of timeouts. The original request stays open, and a slow
- * leader's response is still accepted.
+ * The instance manager's client for the leading operator. The client tries the last known leader
+ * first. If that operator is no longer the leader or does not respond, all operators are tried in
+ * parallel, so that sequential timeouts do not delay a failover. The original request stays open in
+ * case the leader is just slow.
  */
 import { createHash } from 'node:crypto';
 import { OperatingError, errorMessage } from '../../core/errors';
@@ -49,7 +49,7 @@ export interface ControlPort {
   close(): void;
 }
 
-/** Timeouts for an unresponsive leader. */
+/** Controls how long the client waits for the leading operator to respond. */
 export interface LeaderTimeouts {
   /** Delay before the request is also sent to the other operators. */
   readonly othersMs: number;
@@ -59,7 +59,7 @@ export interface LeaderTimeouts {
 export interface ControlClientOptions {
   readonly cluster: string;
   readonly key: SigningKeys;
-  /** A host name that resolves to all operators, or a list of `host:port`. */
+  /** A host name that resolves to all operators, or a list of `host:port` pairs. */
   readonly operators: string;
   readonly operatorPort: number;
   readonly patience?: LeaderTimeouts;
@@ -161,7 +161,7 @@ export class ControlClient implements ControlPort {
     const requestWithRemainingTime = { ...request, timeoutMs: allMs - othersMs };
     const late = asked.then((answer) => {
       if (answer.status !== OK) throw responseError(leader, answer);
-      // If another operator has responded as the leader in the meantime, keep its address.
+      // Do not overwrite the address if a different leader has responded in the meantime.
       this.#leader ??= leader;
       return answer.body;
     });

@@ -6,7 +6,10 @@ import { type Server } from 'node:http';
 
 export interface ConnectionLimits {
   readonly all: number;
-  /** Limit per client address. Set it equal to `all` if the server is behind a proxy. */
+  /**
+   * The maximum number of connections per client address. Set this to the same value as `all` if
+   * the server is behind a proxy.
+   */
   readonly fromOne: number;
 }
 

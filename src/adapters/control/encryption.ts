@@ -44,8 +44,8 @@ function findKeyByIdentity(
 }
 
 /**
- * Makes `server` accept TLS as well as plaintext, and returns it. `keysOf` returns null for an
- * unknown name.
+ * Enables TLS alongside plaintext on `server` and returns the server. `keysOf` looks up a client's
+ * pre-shared keys by name and returns null if the name is unknown.
  */
 export function enablePskTls(server: Server, keysOf: (name: string) => SigningKeys | null): Server {
   const secureContext = createSecureContext({ ciphers: CIPHERS, minVersion: 'TLSv1.3' });

@@ -4,7 +4,7 @@ import { type Readable } from 'node:stream';
 import { errorMessage, OperatingError, type ErrorKind } from '../../core/errors';
 import { type Log } from '../log';
 
-/** The request size limit, which is larger than any report or spec. */
+/** The maximum request body size. It is large enough for any report or spec. */
 const BODY_BYTES_MAX = 1024 * 1024;
 
 export interface JsonResponse {
@@ -91,7 +91,7 @@ export function logRequestFailure(log: Log, path: string, error: unknown): void 
   }
 }
 
-/** Parses the request URL. Clients can send invalid paths such as `//`, which are refused. */
+/** Parses the request URL. Throws if the path is invalid, for example `//`. */
 export function parseRequestUrl({ url = '/' }: IncomingMessage): URL {
   const [base, text] = ['http://localhost', 'The request path is invalid.'];
   if (URL.canParse(url, base)) return new URL(url, base);

@@ -33,7 +33,7 @@ export interface LocalServerPorts {
   readonly routes: readonly ApiRoute[];
   /** Returns a redirect to the leader, or null if this operator is the leader. */
   readonly notLeader: () => NotLeaderResponse | null;
-  /** The key shared by the operators, or null while there is no root key. */
+  /** Returns the key shared by all operators, or null if the root key is not available yet. */
   readonly operatorKey: () => SigningKeys | null;
   readonly log: Log;
 }

@@ -11,7 +11,7 @@ export interface HostPort {
 /** Cache lifetime for addresses. The set of operators changes as nodes join and leave. */
 const CACHE_TTL_MS = 3000;
 const RESOLVE_TIMEOUT_MS = 1000;
-/** A hanging lookup is abandoned after this time, so that it does not block the next one. */
+/** The DNS lookup timeout, which prevents a hung lookup from blocking subsequent lookups. */
 const LOOKUP_TIMEOUT_MS = 2500;
 
 export class OperatorDirectory {

@@ -28,8 +28,8 @@ import { SignedHttpClient, type SignedResponse } from './signed-client';
 import { type SigningKeys } from './signing';
 
 /**
- * Why a promise request was unsuccessful: either the peer's reason for refusing, or the request
- * error.
+ * Describes why a peer did not promise to defer its promotion: either the peer refused or the
+ * request failed.
  */
 export interface PeerRefusal {
   readonly peer: string;
@@ -52,12 +52,13 @@ export interface PeerClientOptions {
 }
 
 /**
- * Timeout for a peer's response, including DNS. It must allow for a peer that is slow but alive.
+ * The timeout for a peer request, including the DNS lookup. It must be long enough for a slow but
+ * healthy peer to respond.
  */
 export const PEER_TIMEOUT_MS = 1900;
 /** Interval at which `prepare` refreshes a peer's address. */
 const ADDRESS_REFRESH_MS = 10_000;
-/** Addresses are cached briefly to avoid a DNS query for each file of a backup. */
+/** Addresses are cached briefly to avoid a DNS query for every file in a backup. */
 const DNS_CACHE_TTL_MS = 1000;
 const OK = 200;
 const NOT_FOUND = 404;
@@ -66,8 +67,8 @@ const FILE_TIMEOUT_MS = 60_000;
 /** The timeout allows for transferring a 1 TB compressed backup over a slow link. */
 const BACKUP_FILE_TIMEOUT_MS = 24 * 60 * 60_000;
 /**
- * The size limit for list responses. Peers older than version 0.3.0 list all files of a backup in
- * one response, which takes about 120 bytes per file.
+ * The size limit for list responses. Peers older than version 0.3.0 return a backup's entire file
+ * list in one response, at about 120 bytes per file.
  */
 const LIST_BYTES_MAX = 32 * 1024 ** 2;
 
@@ -86,7 +87,9 @@ export class PeerClient {
   readonly #exchange: SignedHttpClient;
   readonly #port: number;
   readonly #resolve: HostResolver;
-  /** For each peer, the address that last responded or the result of a more recent lookup. */
+  /**
+   * Maps each peer to its last known addresses, taken from the most recent response or DNS lookup.
+   */
   readonly #cachedAddresses = new Map<string, readonly string[]>();
   readonly #preparedAtMs = new Map<string, number>();
   readonly #resolved = new Map<string, { addresses: readonly string[]; untilMs: number }>();
@@ -98,9 +101,9 @@ export class PeerClient {
   }
 
   /**
-   * Requests a promise from every peer. Resolves as soon as all but `maySkip` have promised, or
-   * more than `maySkip` have refused or failed. Outstanding requests are not cancelled. Never
-   * rejects.
+   * Asks every peer to promise not to be promoted. `maySkip` is the number of peers that are
+   * allowed to refuse or fail. Resolves as soon as the outcome is certain, without cancelling
+   * outstanding requests. Never rejects.
    */
   async requestPromises(
     request: Omit<PromiseRequest, 'to'>,
@@ -136,7 +139,8 @@ export class PeerClient {
       this.#preparedAtMs.set(peer, nowMs);
       this.#lookUp(peer).then(
         (addresses) => this.#cachedAddresses.set(peer, addresses),
-        // Keep the cached address. A later promise request reports the lookup failure.
+        // Keep the cached address. If DNS is still failing, `requestPromises` will report the
+        // error.
         () => undefined,
       );
     }
@@ -206,8 +210,8 @@ export class PeerClient {
   }
 
   /**
-   * Lists the metadata files of a peer's backup. Older peers list all of the backup's files. The
-   * caller must validate the result.
+   * Lists the metadata files in a backup on a peer. Peers running older versions list every file in
+   * the backup. The caller must validate the result.
    */
   async listBackupFiles(peer: string, id: string, signal: AbortSignal): Promise<unknown> {
     const answer = await this.#askOne(peer, BACKUP_FILES_PATH, { id, scope: 'metadata' }, signal);
@@ -219,7 +223,7 @@ export class PeerClient {
     );
   }
 
-  /** Opens a file of a peer's backup. The content is not verified. */
+  /** Opens a backup file on a peer for reading, without verifying its content. */
   async openBackupFile(
     peer: string,
     { id, path }: { readonly id: string; readonly path: string },
@@ -288,7 +292,7 @@ export class PeerClient {
       return { promised: false, because: [...new Set(collectErrorMessages(error))].join('; ') };
     } finally {
       clearTimeout(timer);
-      // Cancel the requests still pending at other addresses.
+      // Cancel any outstanding requests to the peer's other addresses.
       ended.abort();
     }
   }

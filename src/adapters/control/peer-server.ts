@@ -38,7 +38,8 @@ export const BACKUP_FILES_PATH = '/v1/backups/files';
 export const BACKUP_FILE_PATH = '/v1/backups/file';
 export const SUPERUSER_PATH = '/v1/superuser';
 /**
- * Status for a request addressed to a different server, which happens when an address is reused.
+ * The HTTP status returned when a request reaches the wrong server. This can happen after an IP
+ * address is reassigned.
  */
 export const HTTP_MISDIRECTED_REQUEST = 421;
 export const ROUTE_PATH = '/v1/route';
@@ -55,9 +56,12 @@ export interface PeerServerPorts {
   readonly onPromise: (request: PromiseRequest) => PromiseResponse;
   readonly archive: ArchivePort;
   readonly backups: BackupsPort;
-  /** Grants a user a temporary superuser login. If absent, no login is granted. */
+  /**
+   * Grants a user a temporary superuser login. If this handler is omitted, such requests are
+   * rejected.
+   */
   readonly onSuperuser?: (wanted: { readonly id: string; readonly by: string }) => Promise<void>;
-  /** If absent, requests from endpoints are refused. */
+  /** Handles routing requests from endpoints. If omitted, those requests are rejected. */
   readonly endpoints?: EndpointsPort;
   readonly log: Log;
 }
@@ -72,8 +76,8 @@ export interface EndpointRouteRequest {
   /** Unique id of the endpoint. */
   readonly endpoint: string;
   /**
-   * The `digest` of the last response that the endpoint received. The server waits to respond until
-   * its own digest differs or a timeout expires.
+   * The `digest` from the last response that the endpoint received. The server holds the request
+   * open until the digest changes or a timeout expires.
    */
   readonly known: string | null;
   /** Whether the endpoint has no open transaction on this server and will not start one. */
@@ -88,7 +92,7 @@ export interface EndpointRouteResponse {
 /** The identity under which an endpoint signs its requests. */
 export const endpointIdentity = (cluster: string): string => `${cluster}/endpoint`;
 
-/** Serves local backups to peers that copy them. Methods throw for an unknown backup. */
+/** Gives peers read access to local backups. Accessing an unknown backup throws an error. */
 export interface BackupsPort {
   /** Backup ids, oldest first. Empty if the backups have a different system identifier. */
   ids(systemIdentifier: string): readonly string[];
@@ -238,7 +242,7 @@ async function serveBackupFile(
   return { ...jsonResponse({ path }), content };
 }
 
-/** Peers before version 0.3.0 send no scope and expect the complete list. */
+/** Peers older than version 0.3.0 omit `scope` and expect the complete file list. */
 const parseScope = ({ scope }: Readonly<Record<string, unknown>>): FileListScope =>
   scope === 'metadata' ? scope : 'all';
 

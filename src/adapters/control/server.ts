@@ -1,7 +1,7 @@
 /**
  * The operator's API on the control network, used by instance managers and other operators. Each
- * message is signed with the key of the cluster it concerns. Unauthenticated clients get no
- * information.
+ * message is signed with the corresponding cluster's key. No information is disclosed to
+ * unauthenticated clients.
  */
 import { type Server } from 'node:http';
 import { OperatingError } from '../../core/errors';
@@ -46,7 +46,7 @@ export interface WatchRequest {
 export interface ControlServerPorts {
   /** Returns a cluster's control key, the operators' key for `*`, or null if there is no key. */
   readonly keyOf: (cluster: string) => Promise<SigningKeys | null>;
-  /** Synchronous variant of `keyOf`. Also returns null if the key would require a lookup. */
+  /** A synchronous variant of `keyOf` that returns null if the key is not already in memory. */
   readonly knownKeyOf: (cluster: string) => SigningKeys | null;
   readonly onReport: (report: Report) => HeartbeatResponse | NotLeaderResponse;
   /** Returns a redirect to the leader, or null if this operator is the leader. */
@@ -118,7 +118,7 @@ async function handleWatch(
   return jsonResponse(answer ?? {});
 }
 
-/** A cluster's key authorizes requests about that cluster only. */
+/** Prevents a request signed with one cluster's key from accessing another cluster. */
 function requireSameCluster(cluster: string, payload: { readonly cluster: string } | null): void {
   if (payload?.cluster === cluster) return;
   const text = `The request is signed with the key for cluster ${cluster} but refers to a different cluster.`;

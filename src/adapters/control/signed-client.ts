@@ -55,7 +55,7 @@ interface LastTransport {
   readonly atMs: number;
 }
 
-/** The default response size limit, which is larger than any assignment. */
+/** The default maximum response size. It is large enough for any assignment. */
 const ANSWER_BYTES_MAX = 1024 * 1024;
 
 interface OutgoingRequest extends Pick<SignedRequestOptions, 'path' | 'body'> {
@@ -81,7 +81,7 @@ export class SignedHttpClient {
   readonly #transports: readonly Transport[];
   readonly #plain = new Agent({ keepAlive: true });
   readonly #encrypted: ReadonlyMap<Buffer, EncryptedAgent>;
-  /** For each address, the key and transport of the last response. */
+  /** Maps each address to the key and transport that were last used successfully. */
   readonly #lastTransports = new Map<string, LastTransport>();
 
   /**
@@ -111,9 +111,8 @@ export class SignedHttpClient {
   }
 
   /**
-   * Like `ask`, but for a file. Only the metadata is signed. The content is valid only if it is
-   * read to the end without an error and matches the hash in the metadata. `content` is null if the
-   * request was refused.
+   * Requests a file. Only the metadata is signed, so the caller must read the content to the end
+   * and verify it against the hash in the metadata. `content` is null if the request was refused.
    */
   async askForFile(
     endpoint: HostPort,
@@ -127,7 +126,8 @@ export class SignedHttpClient {
       const body = isFile ? metadata : await readBody(response);
       try {
         const answer = verifyResponse(response, { endpoint, nonce, body, key });
-        // Clear the timer, or every file of a backup would leave a timer pending for a day.
+        // Clear the timer. Otherwise, copying a backup would leave a 24-hour timer pending for
+        // every file.
         response.once('close', () => clearTimeout(timer));
         return { ...answer, content: isFile ? response : null };
       } catch (error) {

@@ -42,7 +42,7 @@ export interface AuthenticatedRequest {
 export interface SignedServerPorts {
   /** Returns the cluster's keys, or null if it has none. */
   readonly keyOf: (cluster: string) => Promise<SigningKeys | null>;
-  /** Synchronous variant of `keyOf`. Also returns null if the key would require a lookup. */
+  /** A synchronous variant of `keyOf` that returns null if the key is not already in memory. */
   readonly knownKeyOf: (cluster: string) => SigningKeys | null;
   /**
    * Handles an authenticated request. If the handler throws an OperatingError, its message is sent
@@ -57,9 +57,12 @@ export interface SignedServerPorts {
 }
 
 const UNAUTHORIZED = 401;
-/** Longer than the interval between requests, so that a client can reuse one connection. */
+/**
+ * The keep-alive timeout is longer than the interval between requests, so that clients can reuse
+ * their connections.
+ */
 const KEEP_ALIVE_MS = 60_000;
-/** Sized for hundreds of clusters with two or three connections per server. */
+/** These limits allow for hundreds of clusters, with two or three connections per server. */
 const LIMITS: ConnectionLimits = { all: 10_000, fromOne: 128 };
 
 /** Creates the server. The caller must call `listen`. */
@@ -125,7 +128,10 @@ async function sendFile(
   await pipeline(content.stream, response);
 }
 
-/** An unknown cluster and a wrong key get the same response. */
+/**
+ * The same response is sent for an unknown cluster and an invalid key, so that clients cannot
+ * discover cluster names.
+ */
 const UNAUTHORIZED_RESPONSE = errorResponse(
   UNAUTHORIZED,
   'NotSigned',

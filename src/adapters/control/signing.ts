@@ -14,7 +14,7 @@ export const SIGNATURE_HEADER = 'x-pgswarm-signature';
  */
 export const FILE_METADATA_HEADER = 'x-pgswarm-answer';
 
-/** During key rotation there are several keys, all equally valid. */
+/** A single signing key, or a list of accepted keys during key rotation. */
 export type SigningKeys = Buffer | readonly Buffer[];
 
 export const toKeyList = (keys: SigningKeys | null): readonly Buffer[] => {

@@ -1,6 +1,6 @@
 /**
- * Converts a file to a spec, or reports all its problems at once. Validation covers the syntax, the
- * fields and their types (`crds/`), and consistency between fields (`core/spec/checks`).
+ * Converts a cluster file to a spec, or reports all validation errors at once. Validation covers
+ * YAML syntax, the schema (`crds/`) and cross-field consistency (`core/spec/checks`).
  */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { Ajv, type ErrorObject, type ValidateFunction } from 'ajv';
@@ -30,18 +30,20 @@ import { schemaErrorsToFindings, type SchemaFinding } from './schema-errors';
 import { FILE_BYTES_MAX, parseYaml, fileTooLargeResult, type YamlParseResult } from './yaml';
 
 const KIND = 'PostgresCluster';
-/** Unsupported kinds that users may expect, each with the alternative to suggest. */
+/** Maps unsupported values of `kind` that users are likely to try to a suggested alternative. */
 const UNSUPPORTED_KIND_HINTS: Readonly<Record<string, string>> = {
   Backup: 'run `pgswarm backup`',
   ScheduledBackup: `define the schedule under spec.backup.schedules in the ${KIND} document`,
   Restore: `use ${KIND}, the only supported kind`,
 };
 
-/** A file with more errors than this is probably the wrong file. */
+/**
+ * The maximum number of errors to report. A file with more errors is probably not a cluster file.
+ */
 const ERRORS_MAX = 200;
 
 export interface ValidationResult {
-  /** The spec, or null if any finding is an error. */
+  /** The spec, or null if validation failed. */
   readonly spec: Spec | null;
   readonly document: unknown;
   readonly findings: readonly Finding[];
@@ -158,7 +160,10 @@ export function validateDocument(
   return { spec, document, findings };
 }
 
-/** Finds parameters that PostgreSQL would reject, skipping those that already have a finding. */
+/**
+ * Checks for parameters that PostgreSQL would reject. Parameters that have already been reported
+ * are skipped.
+ */
 function checkWithPostgres(
   { spec }: Draft<PostgresCluster>,
   known: readonly Finding[],
@@ -204,8 +209,8 @@ function schemaValidator(): ValidateFunction {
 }
 
 /**
- * Rejects a document of a different kind early, because errors about its fields would be
- * meaningless.
+ * Checks `kind` before anything else, because field errors are meaningless if the document is not a
+ * PostgresCluster.
  */
 function checkKind(document: unknown): Finding | null {
   if (typeof document !== 'object' || document === null || Array.isArray(document)) {

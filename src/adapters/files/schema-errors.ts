@@ -1,6 +1,6 @@
 /**
- * Converts schema validator errors to findings, one per path. The validator names the violated
- * rule, whereas a finding tells the user what to write.
+ * Converts JSON Schema validation errors to user-facing findings that explain how to fix each
+ * invalid field.
  */
 import { type ErrorObject } from 'ajv';
 import { errorAt, fieldPath, quoteForMessage, type Finding } from '../../core/spec/findings';
@@ -36,7 +36,10 @@ interface Explanation {
   readonly hint: string;
 }
 
-/** Messages for string formats, where showing the regular expression would not help the user. */
+/**
+ * Error messages for strings that fail a pattern check. They describe the expected format instead
+ * of showing the regular expression.
+ */
 const FORMAT_ERRORS: Readonly<Record<string, (text: string) => Explanation | null>> = {
   size: (text) => problemOf(parseSize(text)),
   duration: (text) => problemOf(parseDuration(text)),
@@ -238,7 +241,9 @@ function wrongChoice(value: unknown, schema: Schema, error: ErrorObject): Explan
   return { message: `invalid value ${quoteForMessage(shown)}`, hint };
 }
 
-/** Messages for the schema's limit keywords. */
+/**
+ * Error messages for JSON Schema range and length constraints, such as `minimum` and `maxLength`.
+ */
 const BOUNDS: Readonly<
   Record<string, (limit: number) => readonly [message: string, hint: string]>
 > = {

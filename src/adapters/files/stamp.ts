@@ -1,4 +1,3 @@
-/** File change detection. */
 import { stat } from 'node:fs/promises';
 
 /**

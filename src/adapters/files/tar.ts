@@ -3,7 +3,7 @@ import { type Readable } from 'node:stream';
 import { pack, type Pack } from 'tar-stream';
 
 export interface TarEntry {
-  /** Uses forward slashes as separators. */
+  /** The path within the archive, using forward slashes as separators. */
   readonly path: string;
   /** The file content, or null for a directory. */
   readonly content: Buffer | null;

@@ -1,6 +1,6 @@
 /**
- * Explains common YAML syntax errors in the user's terms. The parser only reports where it stopped,
- * which may be the line after the mistake.
+ * Provides user-friendly explanations for common YAML syntax errors. The parser only reports where
+ * it stopped, which may be the line after the mistake.
  */
 import { quoteForMessage } from '../../core/spec/findings';
 

@@ -4,7 +4,7 @@ import { errorAt, quoteForMessage, type Finding } from '../../core/spec/findings
 import { preserveStringScalars } from './preserve-strings';
 import { diagnoseYamlError } from './yaml-errors';
 
-/** Size limit for a cluster file. The Swarm store could not hold a larger one. */
+/** The maximum size of a cluster file. Larger files would not fit in the Swarm store. */
 export const FILE_BYTES_MAX = 1024 * 1024;
 const DEPTH_MAX = 50;
 /** Aliases are limited because each can add up to DEPTH_MAX further levels of nesting. */

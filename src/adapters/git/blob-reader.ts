@@ -6,7 +6,7 @@ interface Blob {
   readonly id: string;
   /** Remaining bytes, including the newline after the content. */
   left: number;
-  /** null if the blob is too large and is being discarded. */
+  /** The chunks received so far, or null if the blob is too large and is being discarded. */
   readonly parts: Buffer[] | null;
 }
 

@@ -25,13 +25,13 @@ const MARKERS = ['pgswarm.dev/', 'PostgresCluster'];
  * the leading operator can keep granting leases.
  */
 const FILES_PER_YIELD = 25;
-/** Limit on the total size of pgswarm files. Enough for thousands of clusters. */
+/** The maximum combined size of all pgswarm files. It allows for thousands of clusters. */
 const TEXT_BYTES_MAX = 16 * 1024 ** 2;
 
 /** Caches parsed files, which is safe because blobs are immutable. */
 export class GitFileCache {
   readonly #repository: GitRepository;
-  /** A null value marks a file that is not a pgswarm file. */
+  /** Files that are unrelated to pgswarm are cached as null. */
   #cache = new Map<string, Content | null>();
 
   constructor(repository: GitRepository) {
@@ -101,8 +101,8 @@ function sizeLimitError(): OperatingError {
 }
 
 /**
- * The cache key includes the path, because findings quote it. It also records whether the path is
- * in `ours`, because those files are parsed even without a marker string.
+ * The cache key includes the path because it appears in validation messages. The key also records
+ * whether the path is in `ours`, because those files are parsed even without a marker string.
  */
 const cacheKey = ({ path, blob }: TreeEntry, ours: ReadonlySet<string>): string =>
   `${blob} ${ours.has(path) ? 'ours' : ''} ${path}`;

@@ -24,7 +24,7 @@ const ERROR_BYTES_MAX = 8_192;
 interface GitResult {
   readonly status: number | string;
   readonly output: string;
-  /** The end of standard error. */
+  /** The tail of git's standard error output. */
   readonly complaint: string;
 }
 
@@ -109,7 +109,7 @@ const timeoutError = (command: string, ms: number): OperatingError =>
     `git ${command} timed out after ${ms / 1000} s`,
   );
 
-/** Kills the whole process group, to include ssh and git's helper processes. */
+/** Kills the entire process group, including ssh and git's helper processes. */
 function killProcessGroup(pid: number | undefined): void {
   try {
     if (pid !== undefined) process.kill(-pid, 'SIGKILL');
@@ -126,7 +126,10 @@ function raiseOomScore(pid: number | undefined): void {
   void writeFile(`/proc/${pid}/oom_score_adj`, '1000').catch(() => undefined);
 }
 
-/** Passes on only PATH and the proxy and CA certificate settings from the environment. */
+/**
+ * Returns the environment variables that git inherits: PATH and the proxy and CA certificate
+ * settings.
+ */
 function inheritedEnvironment(): NodeJS.ProcessEnv {
   const kept =
     /^(PATH|https?_proxy|no_proxy|all_proxy|HTTPS?_PROXY|NO_PROXY|ALL_PROXY|SSL_CERT_.*)$/;

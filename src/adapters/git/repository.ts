@@ -35,7 +35,7 @@ const AUTHOR = { name: 'pgswarm', email: 'pgswarm@localhost' };
 export interface GitDirectories {
   /** Directory for the clone. */
   readonly cache: string;
-  /** In-memory directory for the copy of the SSH key. */
+  /** The in-memory directory that holds a private copy of the SSH key. */
   readonly run: string;
 }
 
@@ -57,7 +57,7 @@ export class GitRepository {
     return this.#commit([`refs/remotes/origin/${this.#settings.branch}`], signal);
   }
 
-  /** Lists the YAML files under the configured path, sorted. */
+  /** Returns a sorted list of the YAML files under the configured path. */
   async files(head: string, signal: AbortSignal): Promise<readonly TreeEntry[]> {
     const { path } = this.#settings;
     const below = path === '' ? [] : ['--', path];
@@ -74,7 +74,8 @@ export class GitRepository {
   }
 
   /**
-   * Calls `visit` for each blob in turn. The content is null if it is too large for a cluster file.
+   * Calls `visit` with the content of each blob, or with null if the blob exceeds the size limit
+   * for cluster files.
    */
   async read(
     blobs: readonly string[],
@@ -99,7 +100,7 @@ export class GitRepository {
     return this.#isAncestor(ancestor, head, signal);
   }
 
-  /** Returns the last commit up to `head` that changed the file. */
+  /** Returns the most recent commit reachable from `head` that modified the file. */
   async lastChange(head: string, path: string, signal: AbortSignal): Promise<Commit> {
     return this.#commit([head, '--', path], signal);
   }
@@ -110,7 +111,8 @@ export class GitRepository {
     signal: AbortSignal,
   ): Promise<Commit> {
     const file = join(this.#directories.cache, 'pgswarm.index');
-    // There is no concurrent writer, so existing files were left by a killed process.
+    // Remove any files left behind by a killed process. This is safe because there are no
+    // concurrent writers.
     for (const left of [file, `${file}.lock`]) await rm(left, { force: true });
     const index = { GIT_INDEX_FILE: file };
     const write = async (args: readonly string[], input = ''): Promise<string> =>

@@ -22,7 +22,9 @@ const CONNECTIONS_MAX = 64;
 
 export interface WebhookPorts {
   readonly secret: () => Promise<string>;
-  /** Notifies the leading operator. An error response is relayed to the sender. */
+  /**
+   * Notifies the leading operator of a push. Any error response is passed on to the webhook sender.
+   */
   readonly pushed: () => Promise<JsonResponse>;
   readonly refused: (because: string, from: string | undefined) => void;
   readonly log: Log;
@@ -37,7 +39,7 @@ export function createWebhookServer(ports: WebhookPorts): Server {
         const each = await answer(ports, request);
         sendJson(response, each, each.status === 413 ? { connection: 'close' } : {});
       },
-      // The sender may be unauthenticated, so give no details.
+      // Omit error details because the sender may not be authenticated.
       () =>
         errorResponse(
           503,
@@ -100,6 +102,6 @@ function rejectionReason(
   return 'The request is not signed: an X-Hub-Signature-256 or X-Gitlab-Token header is required';
 }
 
-/** Compares in constant time, even if the lengths differ. */
+/** Compares two strings in constant time, even if their lengths differ. */
 const constantTimeEqual = (a: string, b: string): boolean => timingSafeEqual(digest(a), digest(b));
 const digest = (text: string): Buffer => createHash('sha256').update(text).digest();

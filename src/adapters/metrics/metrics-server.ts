@@ -12,7 +12,8 @@ import { type MetricsRegistry } from './exposition';
 
 export const METRICS_PATH = '/metrics';
 /**
- * No separate limit per address, because all clients of a published port share one source address.
+ * The per-address limit equals the overall limit, because all connections through a published port
+ * have the same source address.
  */
 export const METRICS_CONNECTION_LIMITS: ConnectionLimits = { all: 256, fromOne: 256 };
 

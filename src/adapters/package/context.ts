@@ -13,7 +13,7 @@ import { installedPackages } from './modules';
 export interface ProgramLayout {
   /** Root directory of the package. */
   readonly folder: string;
-  /** Directory of the compiled code. */
+  /** The directory that contains the compiled code. */
   readonly compiled: string;
   readonly packages: readonly PackagePlacement[];
 }

@@ -6,9 +6,9 @@ export type ApiRequestHandler = (request: ApiRequest) => Promise<JsonResponse>;
 
 const CACHE_MIN_MS = 400;
 /**
- * A response is cached for this multiple of the request's duration, up to CACHE_MAX_MS. As a
- * result, the leader spends about a tenth of its time at most on the viewers of one cluster, even
- * if a large installation makes each request slow.
+ * The cache lifetime as a multiple of the time the request took, capped at CACHE_MAX_MS. This
+ * limits web page requests for any one cluster to roughly 10% of the leading operator's time, even
+ * when requests are slow.
  */
 const CACHE_FACTOR = 9;
 const CACHE_MAX_MS = 2_000;

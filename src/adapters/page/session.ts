@@ -41,6 +41,6 @@ export class PageSessions {
 
 const SESSION = new RegExp(`^${COOKIE}=(\\d{1,12})\\.([0-9a-f]{64})$`);
 
-/** Compares in constant time. */
+/** Compares two strings in constant time. */
 const isEqual = (a: string, b: string): boolean =>
   a.length === b.length && timingSafeEqual(Buffer.from(a), Buffer.from(b));

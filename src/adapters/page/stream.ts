@@ -21,7 +21,7 @@ export interface StreamOptions {
 
 const POLL_INTERVAL_MS = 400;
 
-/** Runs until `signal` is aborted. */
+/** Streams overview updates to the browser until `signal` is aborted. */
 export async function streamOverview(
   response: ServerResponse,
   { ask, cluster, signal, everyMs = POLL_INTERVAL_MS }: StreamOptions,

@@ -16,7 +16,10 @@ const QUERY_MAX_MS = 5000;
 const MEGABYTE = 1024 * 1024;
 /** A runtime-computed parameter. Querying it makes PostgreSQL load the preload libraries. */
 const COMPUTED_PARAMETER = 'shared_memory_size';
-/** Where PostgreSQL looks for a library without a path (miscinit.c, `load_libraries`). */
+/**
+ * The directories in which PostgreSQL looks for session preload libraries that are specified
+ * without a path (see `load_libraries` in miscinit.c).
+ */
 const SESSION_LIBRARIES = {
   session_preload_libraries: '',
   local_preload_libraries: '$libdir/plugins/',
@@ -25,10 +28,10 @@ const SESSION_LIBRARIES = {
 const STARTUP_FILES: readonly string[] = ['PG_VERSION', join('global', 'pg_control')];
 
 /**
- * Throws if PostgreSQL rejects the settings. `postgres -C` with a runtime-computed parameter
- * performs startup up to the allocation of shared memory, including loading
- * `shared_preload_libraries` (manual: "postgres"). The check uses a scratch directory because a
- * server may be running in the data directory.
+ * Throws if PostgreSQL rejects the settings. When asked for a runtime-computed parameter, `postgres
+ * -C` runs the startup sequence, including loading `shared_preload_libraries`, but exits before
+ * allocating shared memory. The check uses a scratch directory because the data directory may be in
+ * use.
  */
 export async function checkSettings(
   text: string,

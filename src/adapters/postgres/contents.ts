@@ -16,8 +16,8 @@ select datname as name from pg_database
  where datallowconn and datconnlimit <> -2 order by datname`;
 
 /**
- * Excludes slots synchronized from the primary (`synced`, PostgreSQL 17), which users do not
- * manage.
+ * Lists logical replication slots. Slots synchronized from the primary (PostgreSQL 17 and later)
+ * are excluded because PostgreSQL manages them.
  */
 const LOGICAL_SLOTS = `
 select slot_name as name, active,

@@ -94,13 +94,14 @@ export async function isControlFileValid(
   const stderrLines: string[] = [];
   const onLine = (line: string): void => void stderrLines.push(line);
   const text = await runProgram('pg_controldata', ['-D', dataDirectory], { binDirectory, onLine });
-  // A mismatch is only a warning, printed to standard output or, in later versions, standard error.
+  // pg_controldata reports a checksum mismatch only as a warning. Older versions print the warning
+  // to standard output, and newer ones to standard error.
   return !/CRC checksum/.test(`${text}\n${stderrLines.join('\n')}`);
 }
 
 /**
- * Returns the primary's limits, such as `max_connections`, according to the WAL that this server
- * has replayed so far.
+ * Returns the primary's values for settings such as `max_connections`, as recorded in the WAL that
+ * this server has replayed so far.
  */
 export async function readPrimaryLimits(
   dataDirectory: string,

@@ -112,7 +112,7 @@ async function ensureExtensions(
   }
 }
 
-/** Caches verifier checks, each of which takes milliseconds. */
+/** Caches the results of SCRAM password checks, because each check takes several milliseconds. */
 const verifierCache = new Map<string, { readonly password: string; readonly isOurs: boolean }>();
 
 function isOurs(verifier: string | null, password: string): boolean {

@@ -19,7 +19,7 @@ import { dumpWal } from './waldump';
 export interface DivergedWalSummary {
   /** False if some segments are missing, in which case the results are lower bounds. */
   readonly isWhole: boolean;
-  /** The end of each WAL range that contains at least one record, in order. */
+  /** The end position of each non-empty WAL range, in order. */
   readonly ends: readonly TimelineEnd[];
   /** Number of committed transactions, including COMMIT PREPARED. */
   readonly commits: number;
@@ -44,7 +44,10 @@ export interface WalSource {
   readonly segmentBytes: number;
   readonly binDirectory: string;
   readonly signal: AbortSignal;
-  /** Record limit per range. Use 1 to test whether any record exists. */
+  /**
+   * The maximum number of records to read from each WAL range. Use 1 to test whether a range
+   * contains any records.
+   */
   readonly recordsMax?: number;
 }
 
@@ -140,7 +143,7 @@ async function writtenSegments(
   return numbers;
 }
 
-/** Reads `xlp_pageaddr`, the second eight bytes of a WAL page header. */
+/** Reads `xlp_pageaddr` (bytes 8 to 15) from the segment's first page header. */
 async function firstPageAddress(path: string): Promise<bigint> {
   const file = await open(path, 'r');
   try {

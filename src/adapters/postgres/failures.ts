@@ -138,7 +138,7 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
   },
 ];
 
-/** Matches login failures of the superuser that pgswarm connects as. */
+/** Matches the errors raised when pgswarm cannot log in as the postgres superuser. */
 const LOCKED_OUT = /role "postgres" (does not exist|is not permitted to log in)/;
 
 /** Explains why pgswarm cannot query a running server. */

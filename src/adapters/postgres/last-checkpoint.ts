@@ -46,7 +46,10 @@ export async function readLastCheckpoint(
   };
 }
 
-/** Reads until two consecutive results match, to avoid a torn read during a concurrent write. */
+/**
+ * Reads the start of the file repeatedly until two consecutive reads match. This guards against a
+ * torn read during a concurrent write.
+ */
 async function readStart(path: string): Promise<Buffer> {
   const file = await open(path);
   try {

@@ -10,7 +10,10 @@ export interface LogEntry {
   readonly fields: Readonly<Record<string, string>>;
 }
 
-/** A line of standard error: a new message, a part such as DETAIL, or a continuation line. */
+/**
+ * A parsed log line: the start of a new message, a secondary field such as DETAIL, or a
+ * continuation line.
+ */
 export type LogLine =
   | { readonly kind: 'message'; readonly pid: string | null; readonly entry: LogEntry }
   | {
@@ -31,8 +34,8 @@ const PART = /^(DETAIL|HINT|QUERY|CONTEXT|LOCATION|STATEMENT): {1,2}(.*)$/s;
 const MESSAGE = /^([A-Z]+[1-5]?): {1,2}(.*)$/s;
 
 /**
- * Manual: "Message Severity Levels". ERROR and FATAL map to warnings because a client's error is
- * not a server failure.
+ * Maps PostgreSQL severity levels to pgswarm log levels. ERROR and FATAL are logged as warnings
+ * because they usually affect only one client session.
  */
 const SEVERITIES: Readonly<Record<string, Severity>> = {
   LOG: 'info',

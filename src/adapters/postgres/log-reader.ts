@@ -22,7 +22,9 @@ export class LogReader {
   readonly #onMessage: (entry: LogEntry) => void;
   #entry: MutableEntry | null = null;
   #pid: string | null = null;
-  /** Field to which continuation lines belong; null means the message itself. */
+  /**
+   * The field that continuation lines are appended to, or null to append them to the main message.
+   */
   #part: string | null = null;
   #timer: NodeJS.Timeout | null = null;
 

@@ -15,7 +15,9 @@ const TIMEOUT_MS = 2000;
 
 export type RunningServerReport = PrimaryReport | StandbyReport;
 
-/** State that changes rarely and is more expensive to query. */
+/**
+ * Server state that is queried separately because it rarely changes and is expensive to collect.
+ */
 export interface ServerDetails {
   readonly pendingRestart: readonly string[];
   /** Free space on the file system that holds the data directory. */
@@ -67,7 +69,10 @@ interface ObservedRow {
   readonly standbys: readonly StreamingStandby[];
 }
 
-/** Uses a single statement so that all fields describe the same moment. */
+/**
+ * Queries the server's status in a single statement, so that all fields are sampled at the same
+ * time.
+ */
 export async function observeServer(
   connection: LocalConnection,
   pendingRestart: readonly string[],

@@ -33,7 +33,10 @@ const READY_POLL_GROWTH = 1.02;
 /** Line of `postmaster.pid` that holds the status (utils/pidfile.h, `LOCK_FILE_LINE_PM_STATUS`). */
 const STATUS_LINE = 8;
 
-/** Logged once at level LOG (xlogrecovery.c, `CheckRecoveryConsistency`). */
+/**
+ * Matches the message that PostgreSQL logs when recovery reaches a consistent state (see
+ * `CheckRecoveryConsistency` in xlogrecovery.c).
+ */
 const CONSISTENT = /^consistent recovery state reached/;
 
 export class Postmaster {
@@ -50,8 +53,8 @@ export class Postmaster {
     const path = programPath(binDirectory, 'postgres');
     const [program, ...rest] = isNice ? lowPriorityCommand(path) : [path];
     this.#child = spawn(program, [...rest, '-D', directory], {
-      // pgswarm finds the server's processes by their working directory, so set the directory from
-      // the start instead of waiting for PostgreSQL to change to it.
+      // pgswarm identifies the server's processes by their working directory. Set it at spawn time
+      // so that the postmaster can be found before it calls chdir().
       cwd: directory,
       // Ctrl-C must reach only the instance manager, which then shuts down PostgreSQL.
       detached: true,

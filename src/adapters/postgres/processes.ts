@@ -27,7 +27,7 @@ const NO_TERMINAL = '0';
 /** The process title, with an optional `cluster_name` prefix (ps_status.c). */
 const WALRECEIVER = /^postgres: (\S+: )?walreceiver\b/;
 
-/** Returns the PIDs of the server running in this data directory. */
+/** Returns the PIDs of all PostgreSQL processes running in the given data directory. */
 export function findServerProcesses(dataDirectory: string): readonly number[] {
   const path = realPath(dataDirectory);
   return path === null ? [] : [...scanProcesses(path)];
@@ -92,7 +92,10 @@ function isServerProcess(pid: number, path: string): boolean {
   return !hasTerminal(entry) || isPostgres(entry);
 }
 
-/** pgswarm starts PostgreSQL without a controlling terminal, so its children have none either. */
+/**
+ * Whether the process has a controlling terminal. PostgreSQL processes started by pgswarm never
+ * have one.
+ */
 function hasTerminal(entry: string): boolean {
   const stat = tryReadFile(`${entry}/stat`);
   if (stat === null) return false;

@@ -21,8 +21,8 @@ export interface ProgramOptions {
 /** Maximum number of output lines in an error message. */
 const LINES_KEPT = 20;
 /**
- * Matches error and hint lines. They are kept when the output is truncated, so that a long
- * statement quoted after them cannot push them out.
+ * Matches ERROR and HINT lines. These are preserved when the output is truncated, even if they are
+ * followed by a long SQL statement.
  */
 const DIAGNOSIS = /\bERROR: |^HINT: /;
 

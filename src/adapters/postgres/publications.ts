@@ -1,4 +1,7 @@
-/** Reconciles the spec's publications on the primary. Only those created by pgswarm are dropped. */
+/**
+ * Reconciles the publications on the primary with the spec. A publication is dropped only if
+ * pgswarm created it.
+ */
 import { errorMessage } from '../../core/errors';
 import {
   parseManagedPublications,
@@ -10,7 +13,7 @@ import { type PublicationSpec } from '../../core/spec/spec';
 import { queryRows, StatementRunner } from './statement-runner';
 import { LocalConnection, type LocalAddress } from './local-connection';
 
-/** For each database, the publications that pgswarm created. */
+/** Lists the publications that pgswarm created in each database. */
 const MANAGED_PUBLICATIONS_SQL = `
 select datname as database, substr(each, ${MANAGED_PUBLICATIONS_SETTING.length + 2}) as note
   from pg_db_role_setting join pg_database d on d.oid = setdatabase, unnest(setconfig) as each

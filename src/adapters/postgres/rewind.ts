@@ -9,7 +9,10 @@ import { UPSTREAM_APPLICATION_NAME } from './upstream-sql';
 
 export interface RewindOptions {
   readonly directory: string;
-  /** A database on the source in which the replication role may call the file access functions. */
+  /**
+   * The upstream database to connect to. The replication role must be allowed to call the file
+   * access functions in this database.
+   */
   readonly database: string;
   readonly machine: ServerEnvironment;
   readonly binDirectory: string;
@@ -17,7 +20,10 @@ export interface RewindOptions {
 }
 
 export class RewindError extends OperatingError {
-  /** The target was partly modified and can no longer be started (manual: "pg_rewind"). */
+  /**
+   * Whether pg_rewind failed after it began modifying the data directory, which leaves the
+   * directory unusable.
+   */
   readonly isHalfDone: boolean;
 
   constructor(explained: OperatingError, isHalfDone: boolean) {
@@ -26,15 +32,15 @@ export class RewindError extends OperatingError {
   }
 }
 
-/** Printed just before the first file is modified (pg_rewind.c: "there is no turning back"). */
+/** Matches the message that pg_rewind prints just before it starts modifying files. */
 const POINT_OF_NO_RETURN = /need to copy (\d+) MB/;
 const PROGRESS = /^\s*(\d+)\/(\d+) kB \(\d+%\) copied/;
 const ERROR_LINE = /^pg_rewind: (?:error|detail|hint): (.*)/;
 const NOTHING_TO_DO = /no rewind required/;
 
 /**
- * Disables user libraries, which may be missing. Recovery uses `template0`, which can be relied on
- * to exist and is accessible in single-user mode.
+ * Disables session preload libraries, which may not be installed. Recovery connects to `template0`
+ * because it always exists and is accessible in single-user mode.
  */
 const SINGLE_USER_OPTIONS = ['-c', 'session_preload_libraries=', '-c', 'local_preload_libraries='];
 

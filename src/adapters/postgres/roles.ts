@@ -1,7 +1,7 @@
 /**
- * Manages a cluster's initial roles and database. The replication role belongs to pgswarm, which
- * always restores the attributes that standbys need. The owner role belongs to the user: pgswarm
- * sets its initial password, but does not overwrite a password that a user sets later.
+ * Manages a cluster's initial roles and database. pgswarm fully manages the replication role and
+ * reverts any change to the attributes that standbys need. For the owner role, pgswarm sets the
+ * initial password but never overwrites a password set by a user.
  */
 import { createHash } from 'node:crypto';
 import { ENDPOINT_ROLE, REPLICATION_ROLE } from '../../core/names';
@@ -33,7 +33,7 @@ export interface DesiredRoles {
      */
     readonly owner: string | null;
   };
-  /** If absent, endpoint roles are left unchanged. */
+  /** The login roles used by endpoints. If omitted, existing endpoint roles are left unchanged. */
   readonly endpoints?: readonly EndpointLogin[];
 }
 
@@ -62,8 +62,8 @@ const OWNER_VERIFIER_SETTING = 'pgswarm.owner_verifier';
 const NONE = 'none';
 
 /**
- * Superuser-only settings, which the replication role cannot set in its own sessions. An empty
- * library list would be omitted from dumps, so the list names plpgsql, which is always available.
+ * Settings stored on the replication role because only a superuser can set them. Dumps omit an
+ * empty library list, so plpgsql, which is always available, is listed as a placeholder.
  */
 const REPLICATION_SETTINGS: Readonly<Record<string, string>> = {
   session_preload_libraries: 'plpgsql',
@@ -95,8 +95,8 @@ export async function ensureRoles(
 }
 
 /**
- * Returns the new value of the owner verifier setting. A password that pgswarm has retired gets a
- * special marker, so that a different cluster restored from this data sets a new password.
+ * Returns the new value for OWNER_VERIFIER_SETTING. If pgswarm has revoked the owner's password, a
+ * special marker is stored so that a new cluster restored from this data will set its own password.
  */
 function nextVerifierDigest(
   password: string | null,
@@ -110,11 +110,17 @@ function nextVerifierDigest(
 interface DesiredOwner {
   readonly owner: string;
   readonly password: string;
-  /** Digest of the verifier that pgswarm last set, or null if the data is new to this cluster. */
+  /**
+   * A digest of the password verifier that pgswarm last set, or null if this cluster has not yet
+   * set the owner's password.
+   */
   readonly given: string | null;
 }
 
-/** Returns the verifier set by pgswarm, or null if a user has changed the password. */
+/**
+ * Creates or updates the owner role. Returns the password verifier set by pgswarm, or null if a
+ * user has changed the password.
+ */
 async function ensureOwner(
   connection: LocalConnection,
   { owner, password, given }: DesiredOwner,
@@ -129,13 +135,15 @@ async function ensureOwner(
   if (role !== undefined && isSetByUser) return null;
   const verifier = scramVerifier(password);
   const verb = role === undefined ? 'create' : 'alter';
-  // Grant LOGIN only initially, since a user may have revoked it later.
+  // Grant LOGIN only during initial setup, to avoid overriding a user who revokes it later.
   const login = given === null || role === undefined ? ' login' : '';
   await run(connection, `${verb} role ${quoteName(owner)}${login} password '${verifier}'`);
   return verifier;
 }
 
-/** Leaves the password unchanged if `newPassword` is null. */
+/**
+ * Creates or updates the replication role. The password is left unchanged if `newPassword` is null.
+ */
 async function ensureReplicationRole(
   connection: LocalConnection,
   role: RoleRow | undefined,

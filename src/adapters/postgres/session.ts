@@ -21,7 +21,7 @@ const DEFAULT_DATABASE = 'postgres';
 const TEMPLATE = 'template1';
 
 const VERSION_MAX = 17;
-/** Represents every version before 17. */
+/** A placeholder version number for any server older than PostgreSQL 17. */
 const VERSION_BEFORE = 14;
 const UNKNOWN_PARAMETER = /unrecognized configuration parameter/;
 /**
@@ -57,7 +57,8 @@ export async function connectWithFallback<Session extends { readonly client: Cli
     const { rows } = await templateSession.client.query<{ name: string }>(FALLBACK_DATABASE_SQL);
     const [other] = rows;
     if (other === undefined) return templateSession;
-    // A session in a template database would block CREATE DATABASE.
+    // Disconnect from the template database, because an open session there would block CREATE
+    // DATABASE.
     factory.leave(templateSession);
     return await connectTo(other.name);
   }

@@ -14,16 +14,20 @@ import {
 } from './sql';
 
 const TIMEOUT_MS = 10_000;
-/** Kept short because clients are waiting during the shutdown. */
+/**
+ * The timeout for disconnecting subscribers. It is short because it delays the shutdown while
+ * clients are waiting.
+ */
 const END_TIMEOUT_MS = 500;
 /**
- * A slot mirrored on a standby is advanced once it is this many bytes (one WAL segment) behind its
- * target position.
+ * A standby's copy of a replication slot is advanced only when it lags its target LSN by this many
+ * bytes (one WAL segment).
  */
 const BEHIND_BYTES = 16 * 1024 * 1024;
 
 /**
- * Returns the slots to create and to drop. A lost slot that is still wanted appears in both lists.
+ * Returns the slots to create and the slots to drop. An invalidated slot that is still needed
+ * appears in both lists, so that it is recreated.
  */
 export function planSlotChanges(
   wanted: readonly string[],
@@ -36,7 +40,10 @@ export function planSlotChanges(
   return { create: wanted.filter((name) => !kept.includes(name)), drop };
 }
 
-/** Never drops an active slot, because its consumer would lose its position. */
+/**
+ * Creates missing replication slots and drops obsolete ones. Active slots are never dropped,
+ * because their consumers would lose their positions.
+ */
 export async function ensureSlots(
   connection: LocalConnection,
   wanted: readonly string[],
@@ -80,8 +87,8 @@ export async function disconnectSubscribers(connection: LocalConnection): Promis
 }
 
 /**
- * Drops logical slots left from when this server was the primary. PostgreSQL cannot synchronize a
- * slot while a local slot has the same name.
+ * Drops logical slots left over from when this server was the primary. PostgreSQL cannot
+ * synchronize a slot if a local slot with the same name exists.
  */
 export async function dropStaleLogicalSlots(
   connection: LocalConnection,

@@ -1,12 +1,15 @@
 /** SQL statements that pgswarm runs on the local server. */
 import { ENDPOINT_ROLE, REPLICATION_ROLE } from '../../core/names';
 
-/** Clones use this name instead of the server name so that they are not counted as standbys. */
+/**
+ * The `application_name` used while cloning. It differs from the server name so that the connection
+ * is not counted as a standby.
+ */
 export const CLONE_APPLICATION_NAME = 'pgswarm clone';
 
 /**
- * Queries the server's role and replication status. Some functions raise an error unless they run
- * on a primary, or on a standby, so their calls are wrapped in CASE.
+ * Queries the server's role and replication status. Primary-only and standby-only functions are
+ * guarded by CASE expressions to avoid errors.
  */
 export const SERVER_STATUS_SQL = `
 with role as materialized (
@@ -179,7 +182,10 @@ select
     where name ~ '^[0-9A-F]{24}$')::int as timelines
 from pg_get_wal_summarizer_state()`;
 
-/** The view parses the files on disk, so it reflects changes that have not been loaded yet. */
+/**
+ * Lists errors in `pg_hba.conf`. `pg_hba_file_rules` reads the file from disk, so it includes
+ * changes that have not been loaded yet.
+ */
 export const HBA_ERRORS_SQL = `
 select 'line ' || line_number as line, error from pg_hba_file_rules
  where error is not null order by line_number`;
@@ -193,8 +199,8 @@ select pg_drop_replication_slot(slot_name)
   from pg_replication_slots where slot_name = $1 and not active`;
 
 /**
- * Applies only on a standby. Skips synchronized slots, which PostgreSQL does not allow to be
- * dropped.
+ * Drops an inactive logical slot, but only if the server is a standby. Synchronized slots are
+ * skipped because PostgreSQL does not allow dropping them.
  */
 export const DROP_STALE_LOGICAL_SLOT_SQL = `
 select pg_drop_replication_slot(slot_name)
@@ -297,7 +303,10 @@ select format('grant connect on database %I to ${ENDPOINT_ROLE}', datname)
   from pg_database where datname = $1
    and not has_database_privilege('${ENDPOINT_ROLE}', oid, 'connect')`;
 
-/** Lists the endpoint logins of retired keys. $1 contains the logins still in use. */
+/**
+ * Lists endpoint login roles that are obsolete after a key rotation. $1 contains the roles that are
+ * still in use.
+ */
 export const OBSOLETE_ENDPOINT_LOGINS_SQL = `
 select rolname::text as name from pg_roles
  where starts_with(rolname, '${ENDPOINT_ROLE}_') and rolname <> all ($1::text[])`;
@@ -312,8 +321,8 @@ select
   (select sum(pg_database_size(oid))::text from pg_database) as database_bytes`;
 
 /**
- * Lists all databases except `template0`, which is the same everywhere. `lacking` gives the reason
- * if a database does not accept connections.
+ * Lists all databases except `template0`, which is identical in every installation. If a database
+ * does not accept connections, the `lacking` column explains why.
  */
 export const DATABASES_TO_DUMP_SQL = `
 select oid::text as folder, datname as name,
@@ -330,8 +339,8 @@ select distinct rolname as owner
   from pg_class join pg_roles on pg_roles.oid = relowner
  where relkind in ('r', 'S') and not rolsuper`;
 /**
- * Lists the data entries of superuser-owned tables and sequences, as `pg_restore --list` prints
- * them.
+ * Lists the table-of-contents entries for the data in superuser-owned tables and sequences, in the
+ * format used by `pg_restore --list`.
  */
 export const SUPERUSER_DATA_ENTRIES_SQL = `
 select translate(
@@ -354,7 +363,10 @@ select from pg_database where datname = $1 and datconnlimit = -2`;
 export const IS_READ_ONLY_SQL = `
 select from pg_file_settings
  where name = 'default_transaction_read_only' and setting = 'on' and applied`;
-/** Settings that must match to restore a dump elsewhere, mainly libraries and their parameters. */
+/**
+ * Queries the settings that another server needs in order to restore a dump from this one, mainly
+ * preloaded libraries and their parameters.
+ */
 export const RESTORE_PARAMETERS_SQL = `
 select name, current_setting(name) as value from pg_settings
  where name in ('shared_preload_libraries', 'max_locks_per_transaction')
@@ -375,10 +387,16 @@ select
   exists (
     select from pg_replication_slots where temporary and active_pid = pg_backend_pid()) as "isHeld",
   pg_is_in_recovery() as "isStandby"`;
-/** Does not wait for archiving, because the WAL is copied directly from this server. */
+/**
+ * Ends the backup without waiting for WAL archiving, because the WAL is copied directly from this
+ * server.
+ */
 export const STOP_BACKUP_SQL = `
 select lsn::text, labelfile as label, spcmapfile as tablespaces from pg_backup_stop(false)`;
-/** The timeline on which a finished backup's WAL ends, or a descendant of that timeline. */
+/**
+ * Queries the server's timeline after a backup. The result is the timeline on which the backup
+ * ended, or one of its descendants.
+ */
 export const BACKUP_END_TIMELINE_SQL = `
 select case when pg_is_in_recovery() then
     (select min_recovery_end_timeline from pg_control_recovery())

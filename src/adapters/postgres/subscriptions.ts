@@ -63,8 +63,8 @@ select
   extract(epoch from pg_postmaster_start_time())::text as "startedAt"`;
 
 /**
- * Long enough for connection attempts to the publisher, but shorter than the client-side query
- * timeout.
+ * The statement timeout must allow time to connect to the publisher, but must expire before the
+ * client-side query timeout.
  */
 const STATEMENT_TIMEOUT = "set statement_timeout = '50s'";
 
@@ -94,7 +94,7 @@ export interface SubscriptionCheckResult extends SubscriptionReport {
 
 export interface SubscriptionsOutcome {
   readonly subscriptions: readonly SubscriptionCheckResult[];
-  /** Failures to drop subscriptions that were removed from the spec. */
+  /** Error messages for subscriptions that were removed from the spec but could not be dropped. */
   readonly problems: readonly string[];
   readonly done: readonly string[];
 }
@@ -153,9 +153,9 @@ export function subscriptionSlotName(
 }
 
 /**
- * Writes the subscriptions' password files. This also runs on standbys so that replication resumes
- * immediately after a promotion. A subscription removed from the spec keeps its file until it is
- * dropped.
+ * Writes a password file for each subscription. This also runs on standbys so that replication
+ * resumes immediately after a promotion. If a subscription is removed from the spec, the file is
+ * kept until the subscription has been dropped.
  */
 export async function writeSubscriptionPassfiles(
   context: Pick<SubscriberContext, 'passfile' | 'cluster' | 'systemIdentifier'>,

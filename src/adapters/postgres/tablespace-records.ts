@@ -12,21 +12,30 @@ import { type Tablespace } from './tablespaces';
 /** The result of scanning one segment. */
 export interface TablespaceScanResult {
   readonly tablespaces: readonly Tablespace[];
-  /** The start of a small record that continues in the next segment, or null. */
+  /**
+   * The first part of a record that continues in the next segment. Null if there is no such record,
+   * or if it is too large to be a CREATE TABLESPACE record.
+   */
   readonly unfinished: Buffer | null;
 }
 
 const PAGE_HEADER = { isContinued: 0x1, isLong: 0x2, bytes: 24, longBytes: 40, pageBytesAt: 36 };
 const RECORD = { bytes: 24, infoAt: 16, managerAt: 17, checksumAt: 20 };
-/** `RM_XLOG_ID` with `XLOG_SWITCH`. The rest of the segment contains no records. */
+/**
+ * Identifies a WAL switch record (`RM_XLOG_ID`, `XLOG_SWITCH`), which is always the last record in
+ * its segment.
+ */
 const SWITCH = { manager: 0, info: 0x40 };
-/** `RM_TBLSPC_ID` with `XLOG_TBLSPC_CREATE`. */
+/** Identifies a CREATE TABLESPACE record (`RM_TBLSPC_ID`, `XLOG_TBLSPC_CREATE`). */
 const CREATE = { manager: 5, info: 0 };
 /** The high four bits of `xl_info` are specific to the resource manager. */
 const INFO_MASK = 0xf0;
-/** Block ids. An optional origin and transaction id precede the length of the main data. */
+/**
+ * The reserved block IDs (`XLR_BLOCK_ID_*`). In a WAL record, the optional replication origin and
+ * transaction ID come before the main data length.
+ */
 const BLOCK = { short: 255, long: 254, origin: 253, transaction: 252 };
-/** Larger than any CREATE TABLESPACE record, even with the longest path. */
+/** An upper bound on the size of a CREATE TABLESPACE record. */
 const SMALL_BYTES = 4096;
 
 interface Piece {
@@ -150,7 +159,10 @@ function writeRecord(segment: Buffer, pieces: readonly Piece[], record: Buffer):
 const hasRecordType = (record: Buffer, { manager, info }: typeof CREATE): boolean =>
   record[RECORD.managerAt] === manager && ((record[RECORD.infoAt] ?? 0) & INFO_MASK) === info;
 
-/** Ignores records with an invalid checksum, since replay stops at them. */
+/**
+ * Whether the record is a CREATE TABLESPACE record with a valid checksum. Corrupt records are
+ * ignored because PostgreSQL never replays them.
+ */
 const isCreate = (record: Buffer): boolean =>
   hasRecordType(record, CREATE) &&
   record.readUInt32LE(RECORD.checksumAt) === computeChecksum(record);

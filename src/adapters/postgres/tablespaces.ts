@@ -26,7 +26,7 @@ const SET_ASIDE = '.left-over';
 
 export interface Tablespace {
   readonly oid: string;
-  /** An absolute path. */
+  /** The absolute path of the tablespace directory. */
   readonly location: string;
 }
 
@@ -189,7 +189,10 @@ async function readTablespaceLocations(dataDirectory: string): Promise<readonly 
   return text === null ? [] : (JSON.parse(text) as readonly Tablespace[]);
 }
 
-/** Paths of a `pg_tblspc` entry (a symlink or a directory) and of its temporary replacements. */
+/**
+ * Returns the path of a `pg_tblspc` entry, along with the temporary paths used while moving the
+ * tablespace.
+ */
 const entryPaths = (
   dataDirectory: string,
   oid: string,
@@ -232,8 +235,8 @@ async function moveOut(dataDirectory: string, { oid, location }: Tablespace): Pr
 }
 
 /**
- * Moves a tablespace's files. If the target directory already exists, it is an unused leftover, but
- * it is renamed rather than deleted.
+ * Moves a tablespace's files. Any existing target directory is an unused leftover, but is renamed
+ * rather than deleted as a precaution.
  */
 async function moveFiles(from: string, to: string): Promise<void> {
   const names = (await readdir(from).catch(fallbackIfMissing([]))).filter(

@@ -36,7 +36,8 @@ const CHECKPOINT_POLL_MS = 200;
 const DUPLICATE_OBJECT = '42710';
 const INVALID_PASSWORD = '28P01';
 /**
- * How long to retry a rejected password. A new primary sets up its roles shortly after starting.
+ * How long to keep retrying after an authentication failure. A new primary may not have set up its
+ * roles yet.
  */
 const ROLES_MAX_MS = 5000;
 const ROLES_POLL_MS = 100;
@@ -173,7 +174,9 @@ export interface UpstreamWal {
    */
   readonly segment: string;
   readonly bytes: Buffer;
-  /** The upstream's WAL before this LSN can no longer change. */
+  /**
+   * The upstream's flush LSN before the segment was read. WAL before this LSN can no longer change.
+   */
   readonly endLsn: Lsn;
 }
 
@@ -211,8 +214,9 @@ export async function switchUpstreamWal(
 }
 
 /**
- * Waits until the upstream has completed a checkpoint on its current timeline. The first checkpoint
- * after a promotion is spread and can be slow (manual: `checkpoint_completion_target`).
+ * Waits until the upstream has completed a checkpoint on its current timeline. This can take
+ * several minutes, because PostgreSQL performs a spread checkpoint after a promotion (see
+ * `checkpoint_completion_target`).
  */
 export async function awaitCheckpoint(upstream: Upstream, password: string): Promise<void> {
   const { timeline } = await inspectUpstream(upstream, password);

@@ -15,7 +15,10 @@ const ADDRESS_BYTES = 8;
 
 interface Segments {
   readonly bytes: bigint;
-  /** Paths by segment number, using the newest timeline for each. */
+  /**
+   * Maps segment numbers to file paths. If a segment exists on several timelines, the newest
+   * timeline is used.
+   */
   readonly paths: ReadonlyMap<bigint, string>;
 }
 

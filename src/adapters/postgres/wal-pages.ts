@@ -29,10 +29,9 @@ export interface WalSegmentSlice {
 }
 
 /**
- * Clears stale pages from recycled WAL segments. A segment that was recycled for a later timeline
- * can still contain pages from an earlier timeline, although they were never part of the later
- * timeline's WAL. The operation is safe to repeat after an interruption. Returns the names of the
- * modified segments.
+ * Clears stale pages from recycled WAL segments. A segment recycled for a new timeline can still
+ * contain pages written on an earlier timeline. The operation is safe to repeat after an
+ * interruption. Returns the names of the modified segments.
  */
 export async function clearStaleWalPages(wal: WalDirectory): Promise<readonly string[]> {
   const cleared: string[] = [];
@@ -99,7 +98,7 @@ export async function zeroRestOfPage(
   });
 }
 
-/** Position of the first byte of a segment. */
+/** Returns the WAL position of the segment's first byte. */
 const segmentStartBytes = ({ number }: Segment, segmentBytes: number): bigint =>
   BigInt(number) * BigInt(segmentBytes);
 

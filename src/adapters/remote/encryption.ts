@@ -1,7 +1,7 @@
 /**
- * Encrypts off-site parts. Each object consists of a magic string, the key ID, a nonce, and the
- * AES-256-GCM ciphertext and tag. The object name is authenticated too, so that one part cannot be
- * substituted for another.
+ * Encrypts the parts of an off-site upload. Each object consists of a magic string, the key ID, a
+ * nonce, and the AES-256-GCM ciphertext and tag. The object name is also authenticated, so that one
+ * part cannot be substituted for another.
  */
 import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
 import { OperatingError } from '../../core/errors';

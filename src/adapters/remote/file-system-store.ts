@@ -1,4 +1,4 @@
-/** An object store in a directory, usually on a network file system. */
+/** An object store backed by a directory, usually on a network file system. */
 import { randomUUID } from 'node:crypto';
 import {
   link,
@@ -22,8 +22,8 @@ const TEMPORARY = /\.new-[0-9a-f-]+$/;
 const ABANDONED_AFTER_MS = 24 * 3_600_000;
 const ENTRIES_PER_PAGE = 1000;
 /**
- * Concurrent reads offset network latency. The limit is low so that a hung mount cannot block many
- * I/O threads.
+ * Reads run concurrently to hide network latency. The limit is low so that a hung mount cannot
+ * block many I/O threads.
  */
 const CONCURRENT_READS = 4;
 const WRITE_ATTEMPTS = 5;
@@ -94,7 +94,10 @@ export class FileSystemStore implements ObjectStore {
     });
   }
 
-  /** Visits entries of the `pending` stack and pushes the children of each directory onto it. */
+  /**
+   * Returns the next page of a listing. `pending` is the stack of paths still to be visited, and is
+   * updated in place.
+   */
   async #nextPage(pending: string[], prefix: string): Promise<ListedObject[]> {
     const page: ListedObject[] = [];
     const visit = async (name: string): Promise<void> => {
@@ -191,7 +194,7 @@ function diagnose(code: string): readonly [reason: string, hint: string] {
   return ['RemoteFailed', 'Check that the volume is mounted correctly'];
 }
 
-/** The directories between an object and the root, innermost first. */
+/** Returns an object's parent directories, innermost first, excluding the store's root. */
 function parentDirectories(name: string): readonly string[] {
   const parent = dirname(name);
   return ['.', '/'].includes(parent) ? [] : [parent, ...parentDirectories(parent)];

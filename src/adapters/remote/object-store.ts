@@ -11,11 +11,19 @@ export interface ListedObject {
 export interface ObjectStore {
   /** Returns all names with this prefix, in any order. Never returns a partial listing. */
   list(prefix: string, signal: AbortSignal): Promise<readonly string[]>;
-  /** Like `list`, in pages of bounded size. A page may be empty even if more pages follow. */
+  /**
+   * Like `list`, but yields the results one page at a time. A page may be empty even if more pages
+   * follow.
+   */
   listPages(prefix: string, signal: AbortSignal): AsyncIterable<readonly ListedObject[]>;
-  /** Fails with `RemoteGone` only if the store is available and the object does not exist. */
+  /**
+   * Downloads an object. Throws `RemoteGone` only if the store is reachable and the object does not
+   * exist.
+   */
   get(name: string, signal: AbortSignal): Promise<Buffer>;
-  /** Returns when the object is durable. An existing object is left unchanged. */
+  /**
+   * Uploads an object and resolves once it is durably stored. An existing object is left unchanged.
+   */
   put(name: string, content: Buffer, signal: AbortSignal): Promise<void>;
   /**
    * Deletes an object. A missing object is not an error. Throws `RemoteDenied` if the object is

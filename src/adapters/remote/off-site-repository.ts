@@ -1,4 +1,6 @@
-/** Reads and writes a database's off-site copy, in which each item is stored as encrypted parts. */
+/**
+ * Reads and writes a cluster's off-site archive, in which each file is split into encrypted parts.
+ */
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -35,8 +37,8 @@ export interface OffSiteRepositoryOptions {
 }
 
 /**
- * An upload's run ID consists of this many digits of the encryption key's ID, followed by the same
- * number of random digits.
+ * The number of digits from the encryption key's ID that are used as the prefix of an upload's run
+ * ID. The rest of the run ID is the same number of random digits.
  */
 const KEY_TAG_DIGITS = 8;
 
@@ -61,7 +63,7 @@ export class OffSiteRepository {
 
   /**
    * Identifies the encryption key from an upload's run ID. Returns null if no key in the secret
-   * matches, because the key was removed or version 0.2.0 made the upload.
+   * matches, either because the key was removed or because the data was uploaded by version 0.2.0.
    */
   keyOfRun(run: string): KeyState | null {
     const position = this.#keyTags.indexOf(run.slice(0, KEY_TAG_DIGITS));

@@ -8,7 +8,10 @@ import { HttpsProxyAgent } from 'https-proxy-agent';
 import { type OffSiteCredentials } from '../../core/remote/secret';
 import { runWithTimeout } from '../timeout';
 
-/** Unused connections close after the timeout, so a store does not need to be closed. */
+/**
+ * Idle connections are closed automatically after the timeout, so the S3 store needs no explicit
+ * cleanup.
+ */
 const POOL = { keepAlive: true, timeout: 15_000 };
 
 export function createAgents(

@@ -15,7 +15,7 @@ export class StatusError extends Error {
   }
 }
 
-/** The response claims success but does not follow the S3 protocol. */
+/** Thrown when a response has a success status but is not a valid S3 response. */
 export class InvalidResponseError extends Error {}
 
 /** No data was transferred for the duration of the idle timeout. */

@@ -24,7 +24,8 @@ export async function preloadS3Client(
     const secret = await readText(join(secretsDirectory, REMOTE_SECRET_FILE));
     if (secret !== null && parseOffSiteSecret(secret).accessKeyId !== null) loadS3Client();
   } catch (error) {
-    // PostgreSQL must start regardless. The off-site workers report the same error in a condition.
+    // This failure must not prevent PostgreSQL from starting. The off-site workers will report the
+    // error in the cluster status.
     log.warn('Could not load the S3 client for off-site uploads', { error: errorMessage(error) });
   }
 }

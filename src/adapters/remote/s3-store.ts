@@ -1,4 +1,4 @@
-/** An object store in a bucket of an S3-compatible service. */
+/** An object store backed by an S3-compatible bucket. */
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ListObjectsV2Output, S3 } from '@aws-sdk/client-s3';
@@ -17,7 +17,7 @@ import { loadS3Client } from './s3-loader';
 import type { Timeouts } from './s3-transport';
 
 export interface S3Timing extends Timeouts {
-  /** The longest delay before the first retry. It doubles with each further retry. */
+  /** The maximum delay before the first retry. It doubles with each subsequent retry. */
   readonly backoffMs: number;
 }
 
@@ -126,7 +126,8 @@ export class S3Store implements ObjectStore {
           await upload({ IfNoneMatch: '*' });
           return;
         } catch (error) {
-          // The object exists, possibly from an attempt whose response was lost.
+          // The object already exists. An earlier attempt may have succeeded even though its
+          // response was lost.
           if (hasStatus(error, 412)) return;
           if (!hasStatus(error, 501)) throw error;
         }

@@ -10,9 +10,12 @@ import { InvalidResponseError, StalledError } from './s3-errors';
 
 export interface Timeouts {
   readonly connectMs: number;
-  /** The longest time without sending or receiving data. */
+  /** The request times out if no data is sent or received for this long. */
   readonly idleMs: number;
-  /** The idle timeout for listings, during which a store may have to skip many delete markers. */
+  /**
+   * A separate idle timeout for list requests, which can be slow if the store has to skip many
+   * delete markers.
+   */
   readonly listIdleMs: number;
 }
 

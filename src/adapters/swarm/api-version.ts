@@ -27,8 +27,8 @@ export class ApiVersionNegotiator {
   }
 
   /**
-   * Sets the version for subsequent calls. If Docker is unreachable, the call that follows reports
-   * the error.
+   * Negotiates the API version for subsequent requests. If Docker is unreachable, the error is left
+   * for the next request to report.
    */
   async negotiate(signal?: AbortSignal): Promise<void> {
     this.#negotiation ??= this.#queryVersion(signal);

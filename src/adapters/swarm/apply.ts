@@ -1,6 +1,7 @@
 /**
- * Applies one step to Swarm. Steps are idempotent. If an object already exists or has changed, a
- * `stale` error makes the controller observe again. Removing a missing object succeeds.
+ * Applies one reconciliation step to Swarm. Steps are idempotent. If an object already exists or
+ * has changed, a `stale` error causes the controller to reread the Swarm state. Removing a missing
+ * object is not an error.
  */
 import { diffServiceSpec } from '../../core/swarm/diff';
 import { OperatingError } from '../../core/errors';
@@ -28,7 +29,7 @@ import { removeVolumes } from './volumes';
 /** Returns the value of a cluster secret, or null if it cannot be derived yet. */
 export type SecretValueProvider = (secret: DesiredSecret) => string | null;
 
-/** Service calls take longer than others if Swarm contacts a registry. */
+/** Service requests have a longer timeout because Swarm may need to contact a registry. */
 const SERVICE_TIMEOUT_MS = 15_000;
 
 export async function applyStep(
@@ -126,7 +127,10 @@ async function updateService(
 const fallbackAuth = (before: string, after: string): string | null =>
   imageRegistry(before) === imageRegistry(after) ? null : NO_CREDENTIALS;
 
-/** MANAGED_SETTINGS_LABEL is the only service label whose change replaces the container. */
+/**
+ * Whether a difference in the service spec requires a new container. Changes to service labels do
+ * not, except for MANAGED_SETTINGS_LABEL.
+ */
 const replacesContainer = (difference: string): boolean =>
   !difference.startsWith('label ') || difference.includes(MANAGED_SETTINGS_LABEL);
 
@@ -216,7 +220,8 @@ async function secretId(docker: Docker, name: string): Promise<string> {
 }
 
 /**
- * Requires exactly one id. Callers must filter by exact name, since Docker also matches prefixes.
+ * Returns the only ID in the list, or throws if there is not exactly one. Callers must first filter
+ * by exact name, because Docker's name filter also matches prefixes.
  */
 function requireSingleId(what: string, ids: readonly string[]): string {
   const [id, ...others] = ids;

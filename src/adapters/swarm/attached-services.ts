@@ -1,4 +1,6 @@
-/** Finds the services attached to a network, excluding those of pgswarm clusters. */
+/**
+ * Finds the services attached to a network, excluding services that belong to a pgswarm cluster.
+ */
 import { CLUSTER_LABEL } from '../../core/names';
 import { type Docker } from './docker';
 import { type DockerNetworkResponse } from './observe';

@@ -5,7 +5,7 @@
  */
 import { type ObservedSwarm } from '../../core/observation';
 
-/** Returns one cluster's part of a shared observation. */
+/** Looks up one cluster's Swarm state in the result of a batched query. */
 export type SwarmSnapshotLookup = (cluster: string) => ObservedSwarm;
 
 export interface BatchedObserverPorts {
@@ -16,7 +16,10 @@ export interface BatchedObserverPorts {
 
 export class BatchedSwarmObserver {
   readonly #ports: BatchedObserverPorts;
-  /** The clusters requested in this turn, and their shared result. */
+  /**
+   * The clusters requested during the current event loop iteration, and a promise for their
+   * combined result.
+   */
   #pendingBatch: {
     readonly clusters: Set<string>;
     readonly sight: Promise<SwarmSnapshotLookup>;
@@ -28,8 +31,8 @@ export class BatchedSwarmObserver {
   }
 
   /**
-   * Returns an observation that starts after this call. If `sinceMs` is given, an existing
-   * observation of all clusters is reused, provided that it started at or after that time.
+   * Returns a fresh snapshot of the cluster's Swarm state. If `sinceMs` is given, the most recent
+   * query for all clusters is reused, provided that it started at or after that time.
    */
   async observe(cluster: string, sinceMs?: number): Promise<ObservedSwarm> {
     const sight = sinceMs === undefined ? this.#enqueue(cluster) : this.#recent(sinceMs);
@@ -44,7 +47,8 @@ export class BatchedSwarmObserver {
   }
 
   /**
-   * Queries Docker after the current turn, so the result is newer than every request in the batch.
+   * Defers the Docker query until the batch is complete, so that no caller receives data that
+   * predates its request.
    */
   async #runBatch(clusters: ReadonlySet<string>): Promise<SwarmSnapshotLookup> {
     await new Promise(setImmediate);

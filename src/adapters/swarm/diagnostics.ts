@@ -271,7 +271,7 @@ interface ServiceDetails {
     };
     readonly EndpointSpec?: { readonly Ports?: readonly PortResponse[] | null };
   };
-  /** Includes the ports that Swarm assigned automatically. */
+  /** The service's published ports, including those that Swarm assigned automatically. */
   readonly Endpoint?: { readonly Ports?: readonly PortResponse[] | null };
   readonly UpdateStatus?: { readonly State?: string } | null;
 }

@@ -15,7 +15,10 @@ import { SshAgent } from './ssh';
 /** A healthy manager responds in milliseconds, but requests hang while there is no Raft leader. */
 const CALL_TIMEOUT_MS = 5_000;
 
-/** Every call over SSH logs in first, which may prompt the user for a passphrase or a host key. */
+/**
+ * Requests over SSH need a longer timeout, because each one opens a new connection and may prompt
+ * the user to enter a passphrase or confirm a host key.
+ */
 const LOGIN_TIMEOUT_MS = 60_000;
 
 export interface DockerCallOptions {

@@ -1,7 +1,7 @@
 /**
- * Loads dockerode without the gRPC server and SSH client that it imports for builds and `ssh://`.
- * pgswarm uses neither (`ssh.ts` runs the system's `ssh`). Loading them takes a third of a short
- * command's CPU time and occupies memory for an operator's lifetime.
+ * Loads dockerode without the gRPC server and SSH client that it imports for builds and `ssh://`
+ * URLs. pgswarm uses neither (`ssh.ts` runs the system's `ssh`). Loading them would account for a
+ * third of the CPU time of a short CLI command, and would waste memory in the operator.
  */
 import { createRequire, Module } from 'node:module';
 import type Dockerode from 'dockerode';

@@ -91,7 +91,10 @@ const RULES: readonly ErrorRule[] = [
  */
 const UNKNOWN: ErrorRule = { code: 'DockerError', kind: 'transient', remedy: '' };
 
-/** Converts a docker-modem error. `attempt` describes the operation and `address` the daemon. */
+/**
+ * Converts a docker-modem error to an OperatingError. `attempt` describes the failed operation, and
+ * `address` is the Docker daemon's address.
+ */
 export function dockerError(error: unknown, attempt: string, address: string): OperatingError {
   if (error instanceof OperatingError) return error;
   const facts = extractErrorDetails(error);

@@ -39,7 +39,7 @@ export class ImageClient {
     this.#signal = signal;
   }
 
-  /** The daemon's address, for messages. */
+  /** The Docker daemon's address, for use in user-facing messages. */
   get address(): string {
     return this.#docker.address;
   }
@@ -76,7 +76,8 @@ export class ImageClient {
   }
 
   /**
-   * Copies an image from another daemon, keeping its name. `sent` receives the running byte count.
+   * Copies an image from another Docker daemon, preserving the image name. `sent` is called with
+   * the number of bytes transferred so far.
    */
   async *load(
     name: string,

@@ -24,7 +24,10 @@ import { ensureRootKey } from './root-key';
 
 /** Timeout for registry queries, which go through the manager. */
 const REGISTRY_TIMEOUT_MS = 15_000;
-/** The same timeout as for cluster services. */
+/**
+ * The timeout for creating or updating the operator service. It matches the timeout for cluster
+ * services.
+ */
 const SERVICE_TIMEOUT_MS = 15_000;
 
 export class InstallationClient {
@@ -87,8 +90,8 @@ export class InstallationClient {
   }
 
   /**
-   * Removes the registry secrets that neither the operator service's current spec nor its rollback
-   * spec uses.
+   * Removes registry secrets that are not referenced by the operator service's current spec or its
+   * rollback spec.
    */
   async removeUnusedRegistrySecrets(): Promise<void> {
     const path = `/services/${OPERATOR_SERVICE}`;
@@ -167,8 +170,8 @@ export class InstallationClient {
   }
 
   /**
-   * Whether `name` now refers to a different image than this manager's operator is running, because
-   * the image was rebuilt or reloaded.
+   * Whether the image `name` has been rebuilt or reloaded since the operator on this manager was
+   * started.
    */
   async isOutdated(name: string): Promise<boolean> {
     const label = [`com.docker.swarm.service.name=${OPERATOR_SERVICE}`];
@@ -189,7 +192,9 @@ export class InstallationClient {
 
 // ── Docker API responses ─────────────────────────────────────────────────────────────────────────
 
-/** Desired states of a task that should run, or is waiting for its predecessor to stop. */
+/**
+ * The `DesiredState` values of active tasks. A `ready` task is waiting for its predecessor to stop.
+ */
 const ACTIVE_DESIRED_STATES: readonly string[] = ['running', 'ready'];
 
 interface ServiceResponse {

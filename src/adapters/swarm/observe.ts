@@ -26,7 +26,10 @@ export async function hasTaskExited(docker: Docker, taskId: string): Promise<boo
   return isTerminalTaskState(task.Status.State);
 }
 
-/** Observes all clusters with the same number of requests as a single cluster needs. */
+/**
+ * Fetches the Swarm state for all clusters at once. The number of Docker requests does not depend
+ * on the number of clusters.
+ */
 export async function observeAllClusters(
   docker: Docker,
   nowMs: () => number,
@@ -64,7 +67,7 @@ function groupBy<T>(
   return groups;
 }
 
-/** Docker's responses for the objects that match the label. */
+/** The results of querying Docker for the objects that have a cluster label. */
 interface SwarmResponses extends Pick<ObservedSwarm, 'seenAtMs' | 'nodes' | 'networks'> {
   readonly services: readonly ServiceResponse[];
   readonly secrets: readonly SecretResponse[];
@@ -77,7 +80,7 @@ async function querySwarm(
   label: string,
   nowMs: () => number,
 ): Promise<SwarmResponses> {
-  // Take the timestamp first, so that the data is at least this recent.
+  // Record the timestamp before querying, so that the data never appears fresher than it is.
   const seenAtMs = nowMs();
   const query = { filters: { label: [label] } };
   const [nodes, services, networks, secrets, tasks] = await Promise.all([

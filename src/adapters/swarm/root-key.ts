@@ -68,7 +68,8 @@ export async function finishRootKeyRotation(
   rootKey: Buffer,
   containerId: string = hostname(),
 ): Promise<boolean> {
-  // Outside Swarm, the user supplies the key.
+  // When the operator runs outside Swarm, the user supplies the root key, so there are no secrets
+  // to clean up.
   if ((await findOwnServiceImage(docker, containerId)) === null) return true;
   const service = await readService(docker, await ownService(docker, containerId));
   if (/^(updating|rollback_started)$/.test(service.UpdateStatus?.State ?? '')) return false;
@@ -77,7 +78,8 @@ export async function finishRootKeyRotation(
   const text = rootKey.toString('hex');
   const mark = fingerprint(text);
   if (findRootKeySecret(service.Spec)?.SecretName !== NEXT_ROOT_KEY_SECRET) {
-    // Keep the next secret if it holds a different key, which belongs to a pending rotation.
+    // Delete the next-key secret only if it contains the current root key. A different key means
+    // that another rotation is pending.
     if (next.mark === mark) await docker.delete(`/secrets/${next.id}`);
     return true;
   }
@@ -114,7 +116,10 @@ interface ServiceResponse {
 const readService = async (docker: Docker, name: string): Promise<ServiceResponse> =>
   (await docker.get(`/services/${name}`)) as ServiceResponse;
 
-/** Swarm labels every container with its service; a container's host name is its short id. */
+/**
+ * Returns the name of the Swarm service that this container belongs to, read from the container's
+ * labels.
+ */
 async function ownService(docker: Docker, containerId: string): Promise<string> {
   const container = (await docker.get(`/containers/${containerId}/json`)) as {
     Config: { Labels?: Readonly<Record<string, string>> | null };
@@ -130,7 +135,8 @@ export const ensureRootKey = async (docker: Docker): Promise<string> =>
   await ensureSecret(docker, ROOT_KEY_SECRET);
 
 /**
- * Like `ensureRootKey`, for the next key. Throws until the previous rotation has been cleaned up.
+ * Returns the ID of the secret that holds the new root key for a rotation, creating the secret if
+ * necessary. Throws if the previous rotation has not been cleaned up yet.
  */
 export async function ensureNextRootKey(docker: Docker): Promise<string> {
   const [present, next] = [
@@ -152,7 +158,7 @@ async function ensureSecret(docker: Docker, name: string): Promise<string> {
   try {
     return await createSecret(docker, name, randomBytes(KEY_BYTES).toString('hex'));
   } catch (error) {
-    // Another process may have created the secret concurrently. Its key is equally valid.
+    // If another process created the secret concurrently, use that secret.
     const other = hasErrorCode(error, 'AlreadyExists') ? await findSecret(docker, name) : null;
     if (other === null) throw error;
     return other.id;

@@ -31,7 +31,7 @@ export function sshArguments(address: string): readonly string[] {
   const { hostname, port, username, password, pathname, search, hash } = new URL(address);
   const host = hostname.replace(/^\[(.*)\]$/, '$1');
   if (host === '' || password !== '' || search !== '' || hash !== '') {
-    // Do not quote the address, which may contain a password.
+    // Omit the address from the error message because it may contain a password.
     const message =
       'An SSH address for Docker must have the form ssh://USER@HOST:PORT and cannot contain a password. Authenticate with a key (ssh-add), and put other options in `~/.ssh/config`.';
     throw new OperatingError('refused', 'DockerAddressUnknown', message);

@@ -17,7 +17,10 @@ import { hasErrorCode } from './errors';
  * records are far smaller.
  */
 const PAYLOAD_BYTES_MAX = 800_000;
-/** A config must have data, so use a note for users who inspect it. */
+/**
+ * Docker does not allow empty configs, so the data is a short note for anyone who inspects the
+ * config.
+ */
 const DATA = Buffer.from(`This pgswarm record is stored in the label ${PAYLOAD_LABEL}.\n`).toString(
   'base64',
 );
@@ -25,8 +28,8 @@ const DATA = Buffer.from(`This pgswarm record is stored in the label ${PAYLOAD_L
 type Labels = Readonly<Record<string, string>>;
 
 /**
- * A record with all labels of its config object. They must be sent with each update, because an
- * update replaces all labels.
+ * A record together with the labels on its Docker config. Every update must include the full set of
+ * labels, because Docker replaces them all.
  */
 interface LabelledRecord<T> extends StoredRecord<T> {
   readonly labels: Labels;
@@ -64,8 +67,9 @@ export function createStore(docker: Docker): Store {
   }
 
   /**
-   * During a Swarm leader election, a manager may return "not found" for an existing object,
-   * whereas listing fails. Only a successful listing proves that a record does not exist.
+   * Looks up a record by listing configs, which is the only reliable way to confirm that it does
+   * not exist. During a Swarm leader election, a direct lookup can incorrectly return "not found",
+   * whereas a list request returns an error.
    */
   async function findListed(name: string): Promise<ConfigResponse | null> {
     const query = { filters: { name: [name] } };

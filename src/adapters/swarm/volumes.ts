@@ -1,8 +1,9 @@
 /**
- * Removes volumes on another node. Only that node's daemon can do so, so a container is run there
- * with the Docker socket mounted. It uses an ordinary service, because removing a `replicated-job`
- * service can crash the leading manager's daemon and stop every container on that node (a nil
- * pointer in SetServiceTasksRemove, seen with Docker 28.2).
+ * Removes volumes on another node. Volumes can only be removed through the local Docker daemon, so
+ * this module runs a container on that node with the Docker socket mounted. The container runs as
+ * an ordinary service, because removing a `replicated-job` service can crash the Swarm leader's
+ * daemon and stop all of its containers (a nil pointer dereference in SetServiceTasksRemove, seen
+ * with Docker 28.2).
  */
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -43,7 +44,10 @@ export async function removeVolumes(
   }
 }
 
-/** Hashes the volume names, which can exceed the 63-character limit for service names. */
+/**
+ * Builds the cleanup service's name from a hash of the volume names, to stay within the
+ * 63-character limit for service names.
+ */
 function jobName({ volumes }: RemoveVolumes): string {
   const digest = createHash('sha256').update(volumes.join('\n')).digest('hex').slice(0, 16);
   return `pgswarm-remove-volumes-${digest}`;

@@ -15,7 +15,7 @@ const run = promisify(execFile);
 export interface TlsFiles {
   readonly certificate: string;
   readonly key: string;
-  /** The CA certificate, which verifies every server and endpoint of the cluster. */
+  /** The CA certificate used to verify all servers and endpoints in the cluster. */
   readonly authority: string;
 }
 
@@ -23,7 +23,10 @@ export interface CertificateOptions {
   readonly cluster: string;
   /** The cluster's endpoint key (see `deriveEndpointKey`). */
   readonly secret: Buffer;
-  /** Must be on an in-memory file system, because private keys are written there. */
+  /**
+   * The output directory. It must be on an in-memory file system because it will contain private
+   * keys.
+   */
   readonly directory: string;
   /** Host names and addresses that clients connect to. The first becomes the subject. */
   readonly names: readonly string[];
@@ -100,7 +103,8 @@ async function writeAuthority({
 function authorityKey(secret: Buffer): string {
   const scalar = createHmac('sha256', secret).update('certificate authority').digest();
   const pair = createECDH(CURVE);
-  // About one scalar in 2^32 is not a valid key for this curve.
+  // This throws if the derived scalar is out of range for the curve, which has a probability of
+  // about 1 in 2^32.
   pair.setPrivateKey(scalar);
   const point = pair.getPublicKey();
   const text = (bytes: Buffer): string => bytes.toString('base64url');

@@ -7,7 +7,7 @@ import { tlsFiles, type TlsFiles } from './certificates';
 const BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----[^-]+-----END \1-----/g;
 
 export interface CustomCertificate extends TlsFiles {
-  /** The earliest expiry in the chain, in ISO 8601. */
+  /** The earliest expiry time in the certificate chain, in ISO 8601 format. */
   readonly expiresAt: string;
 }
 

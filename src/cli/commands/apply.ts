@@ -23,7 +23,10 @@ export interface ApplyOptions {
   /** Timeout in seconds, or true for the default. */
   readonly wait?: number | true;
   readonly dryRun?: boolean;
-  /** The expected current generation. Valid only with a single file. */
+  /**
+   * Apply the file only if the cluster is currently at this generation. Cannot be used with
+   * multiple files.
+   */
   readonly ifGeneration?: number;
   readonly watch?: boolean;
 }

@@ -10,10 +10,7 @@ import { completeCommandLine, formatCompletion, type NameLookup } from '../compl
 import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 
-/**
- * Timeout for name lookups. It is short because the user could type the name in less time than a
- * slow lookup takes.
- */
+/** The timeout for name lookups. It is kept short so that tab completion stays responsive. */
 const LOOKUP_TIMEOUT_MS = 1_500;
 
 export async function run(

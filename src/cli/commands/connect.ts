@@ -117,8 +117,8 @@ async function storeUriInSecret(
 }
 
 /**
- * Returns one endpoint address per node, in server order unless `endpoint.nodes` is set. Empty if
- * the spec has no endpoint port for `role`.
+ * Returns one endpoint address per node, in the order in which the servers are listed unless
+ * `endpoint.nodes` is set. Returns an empty list if the spec has no endpoint port for `role`.
  */
 function listEndpointAddresses(
   { spec: { endpoint, servers }, swarm }: ClusterView,

@@ -84,7 +84,7 @@ function printEntries(
   if (format === undefined) {
     for (const entry of entries) output.print(formatEntry(entry, long === true, output.paint));
   } else if (watch !== true) output.print(serializeOutput(entries, format));
-  // With `--watch` the list is never complete, so serialize each entry separately.
+  // With `--watch`, the output is an unbounded stream, so serialize each entry separately.
   else {
     for (const entry of entries) {
       output.print(format === 'json' ? JSON.stringify(entry) : serializeOutput([entry], format));

@@ -1,4 +1,7 @@
-/** `pgswarm fence` and `unfence`: keep PostgreSQL stopped on a server, or let it run again. */
+/**
+ * `pgswarm fence` stops PostgreSQL on a server and prevents it from restarting. `pgswarm unfence`
+ * allows it to start again.
+ */
 import { type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { markServerFenced, markServerUnfenced } from '../../core/transitions/maintenance';

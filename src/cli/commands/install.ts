@@ -243,8 +243,8 @@ async function isOutdated(ports: CliPorts, spec: ServiceSpec): Promise<boolean> 
 }
 
 /**
- * Throws if the image name includes no registry and the image is missing on this manager. The
- * manager needs the image to run an operator, but has no registry to pull it from.
+ * Throws if a local-only image (one with no registry in its name) is missing on this manager,
+ * because the manager would be unable to pull it.
  */
 async function requireBuilt({ connect, signal }: CliPorts, image: string): Promise<void> {
   if (!isLocalImage(image) || (await connect().images(signal).find(image)) !== null) return;
@@ -270,7 +270,10 @@ async function resolveImageDigest(
   }
 }
 
-/** Removes unused registry credentials. Failure is not fatal: the next update retries. */
+/**
+ * Removes unused registry credentials. A failure is not fatal, because the cleanup is retried on
+ * the next update.
+ */
 async function cleanUpRegistryLogins({ output, connect }: CliPorts): Promise<void> {
   try {
     await connect().installation().removeUnusedRegistrySecrets();

@@ -1,4 +1,4 @@
-/** `pgswarm logs`: reads the logs of servers on any node through the Swarm manager. */
+/** `pgswarm logs`: fetches server logs from any node through a Swarm manager. */
 import { serviceName } from '../../core/names';
 import { type Spec } from '../../core/spec/spec';
 import { readSpec } from '../cluster';
