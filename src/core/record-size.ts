@@ -45,7 +45,7 @@ function truncateStrings(value: unknown, path: string): unknown {
 }
 
 /**
- * Drops the copy of the spec from the backup instruction. This is safe because the copy is purely
+ * Removes the embedded spec from the backup instruction. This is safe because that spec is purely
  * informational.
  */
 function withoutSpecCopy(state: ClusterState): ClusterState {

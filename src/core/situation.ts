@@ -1,6 +1,7 @@
 /**
- * The view that rules evaluate. For each server, it combines the spec, the state record and recent
- * observations. Stale observations are filtered out here, so that no rule can use them by mistake.
+ * Builds the cluster view against which rules are evaluated. For each server, the view combines the
+ * spec, the state record and recent observations. Stale observations are filtered out here, so that
+ * no rule can use them by mistake.
  */
 import { desiredObjects, resolveNode, type DesiredObjects } from './swarm/desired';
 import { desiredEndpoints, type DesiredEndpoints } from './swarm/endpoints';
@@ -31,7 +32,7 @@ export interface ClusterSnapshot {
   /** Null until the cluster's state record exists. */
   readonly state: ClusterState | null;
   readonly observation: Observation;
-  /** The observer's monotonic clock. */
+  /** The current time on the monotonic clock that was used to timestamp the observations. */
   readonly nowMs: number;
   /** The wall-clock time, in ISO 8601. */
   readonly now: string;
@@ -91,7 +92,10 @@ export interface ServerView {
   readonly taskError: string | null;
 }
 
-/** Swarm is observed at least this often. An older observation is treated as unknown. */
+/**
+ * The maximum age of a Swarm observation. If the last observation is older, the state of the Swarm
+ * is treated as unknown.
+ */
 export const SWARM_AGE_MAX_MS = 60_000;
 /** How long a new leading operator waits for reports before it considers a server unresponsive. */
 export const INITIAL_REPORT_GRACE_MS = 4_000;
@@ -246,8 +250,9 @@ export function isStreaming(server: ServerView, view: ClusterView): boolean {
 }
 
 /**
- * The recorded primary, if it has been removed from the spec. It keeps running until another server
- * is primary. It has no declared node or port, so its placement is not reconciled.
+ * Returns the current primary if it has been removed from the spec. The server keeps running until
+ * another server is promoted. Its placement is not reconciled, because the spec no longer defines
+ * its node or port.
  */
 export function unlistedPrimary({ primary, state, situation }: ClusterView): ServerView | null {
   if (primary !== null || state.primary === null) return null;
@@ -272,6 +277,9 @@ export function hasReportGraceElapsed(view: ClusterView): boolean {
   return view.nowMs - view.situation.observation.leadingSinceMs > INITIAL_REPORT_GRACE_MS;
 }
 
-/** The tag of the server's volume; null if the volume is empty, foreign, unusable or unknown. */
+/**
+ * Returns the ownership tag stored on the server's data volume. Returns null if the volume is
+ * empty, contains unrecognized files, is unusable, or has not been inspected yet.
+ */
 export const serverVolumeTag = (server: ServerView): VolumeTag | null =>
   server.volume?.kind === 'tagged' ? server.volume.tag : null;

@@ -88,7 +88,10 @@ function describeUnreadable({ unreadable }: StoredDatabase): string {
   return first === undefined ? '' : ` (unreadable items: ${unreadable.size}; ${first})`;
 }
 
-/** The open segments that replay may need because the complete segment is unavailable. */
+/**
+ * Returns the open (partially written) segments that recovery may need because their complete
+ * versions are unavailable.
+ */
 export function chooseOpenSegments(
   request: RestoreRequest,
   database: StoredDatabase,

@@ -32,7 +32,7 @@ export interface StoreContents {
   readonly backups: readonly BaseBackup[];
   /** All backups whose `backup.json` is in the store, even if their data is incomplete. */
   readonly described: readonly BaseBackup[];
-  /** Returns the number of WAL bytes that an upload of an open segment is known to contain. */
+  /** Returns how many bytes of WAL are known to be stored in the given open-segment upload. */
   readonly openBytes: (run: ItemUpload) => number;
 }
 

@@ -16,8 +16,8 @@ export interface DrillFinding {
 }
 
 /**
- * Failure reasons that reveal nothing about the store's contents, or that the uploader already
- * reports.
+ * Drill failure reasons to ignore, because they are unrelated to the store's contents or are
+ * already reported by the uploader.
  */
 const INCONCLUSIVE = new Set([
   'ClockWrong',

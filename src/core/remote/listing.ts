@@ -18,7 +18,10 @@ import {
 
 export interface StoreListing {
   readonly cluster: string;
-  /** Whether every object that a restore to "latest" needs was downloaded and decrypted. */
+  /**
+   * Whether all objects required for a restore to "latest" were successfully downloaded and
+   * decrypted.
+   */
   readonly isVerified: boolean;
   /**
    * Why a restore to "latest" without an explicit backup would fail, or null if it would succeed.

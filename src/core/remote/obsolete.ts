@@ -30,9 +30,8 @@ export function findSupersededUploads(index: StoreIndex, entry: string): Obsolet
 }
 
 /**
- * Finds superseded uploads of an open segment. `own` is the upload to which this server is
- * appending. A previous uploader's copy is kept for as long as it might contain more WAL than
- * `own`.
+ * Finds superseded uploads of an open segment. `own` is this server's current upload. An upload
+ * from a previous uploader is kept if it might contain more WAL than `own`.
  */
 export function findSupersededOpenSegments(
   { index, segmentBytes, openBytes }: StoreContents,
@@ -63,8 +62,8 @@ export function findSupersededOpenSegments(
 }
 
 /**
- * Finds incomplete backup uploads that can be deleted. This applies if the store holds a newer full
- * backup and this server has no local copy with which to finish the upload.
+ * Finds incomplete backup uploads that can be deleted. An upload qualifies if the store has a newer
+ * full backup and this server lacks the local copy needed to finish the upload.
  */
 export function abandonedBackups(
   { index, backups }: StoreContents,
@@ -82,7 +81,9 @@ export function abandonedBackups(
   return { runs };
 }
 
-/** Finds replacement markers that refer to a damaged upload that has since been deleted. */
+/**
+ * Finds replacement markers that are no longer needed because the damaged upload has been deleted.
+ */
 export function unusedMarkers(index: StoreIndex): ObsoleteUploads {
   const unused = [...index.metadata].filter((entry) => {
     const run = parseReplacement(entry);

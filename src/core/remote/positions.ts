@@ -1,18 +1,21 @@
-/** Converts a WAL position in the store into a time, using samples of the primary's position. */
+/**
+ * Maps WAL positions in the off-site store to timestamps, using periodic samples of the primary's
+ * LSN.
+ */
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { isInLineage, type TimelineLineage } from '../replication/timelines';
 import { type TimedPosition } from './report';
 
 /**
- * How old a WAL position may already be when its report arrives. This covers the polling interval,
- * the query timeout and the delivery time.
+ * The maximum age of a reported WAL position by the time the operator receives it. The value allows
+ * for the polling interval, the query timeout and network latency.
  */
 export const POSITION_AGE_MS = 5000;
 const SAMPLES_MAX = 256;
 
 /**
- * Appends a sample, and thins out older samples if there are too many. The `keep` sample survives
- * thinning because the current status is based on it.
+ * Appends a sample, and discards some older samples if there are too many. The `keep` sample is
+ * never discarded, because the current status is based on it.
  */
 export function addPositionSample(
   samples: readonly TimedPosition[],

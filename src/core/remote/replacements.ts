@@ -22,8 +22,8 @@ export function parseReplacement(marker: string): (OpenRun & { readonly bytes: n
 }
 
 /**
- * Whether a marker proves that the damaged upload was no longer than `intactBytes`, in which case
- * no WAL was lost.
+ * Whether a replacement marker shows that the damaged upload contained at most `intactBytes` bytes,
+ * which means that no WAL was lost.
  */
 export function isUploadReplaced(
   run: OpenRun,

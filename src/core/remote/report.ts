@@ -1,7 +1,7 @@
 /** The data that the operator and the uploading server exchange about the off-site copy. */
 import { type Lsn } from '../postgres/lsn';
 
-/** Every commit acknowledged before `at` (ISO 8601) lies at or before this WAL position. */
+/** A WAL position that includes every commit acknowledged before the timestamp `at` (ISO 8601). */
 export interface TimedPosition {
   readonly timeline: number;
   readonly lsn: Lsn;
@@ -36,11 +36,16 @@ export interface RestoreBlocker {
   readonly message: string;
 }
 
-/** The result of the last listing, updated with the uploads and deletions since then. */
+/**
+ * The state of the off-site store as of its last listing, adjusted for subsequent uploads and
+ * deletions.
+ */
 export interface StoreReport {
   /** Time since the last complete listing started. */
   readonly listingAgeMs: number;
-  /** The listing is stale beyond this age, which depends on the size of the store. */
+  /**
+   * The age at which the listing is considered stale. The limit depends on the size of the store.
+   */
   readonly listingMaxAgeMs: number;
   readonly restorableUntil: string | null;
   readonly obstacle: RestoreBlocker | null;

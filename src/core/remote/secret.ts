@@ -1,7 +1,7 @@
 /**
  * Parses the secret named by `spec.archive.remote.secret`, which has one `name = value` pair per
- * line. AWS spellings of the names are also accepted, so lines from an AWS credentials file work
- * unchanged.
+ * line. The AWS key names are also accepted, so lines can be copied directly from an AWS
+ * credentials file.
  */
 import { OperatingError } from '../errors';
 

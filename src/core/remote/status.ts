@@ -9,25 +9,29 @@ import { type StoreReport } from './report';
 
 /** The optional fields are absent if the operator is older than 0.3.0. */
 export interface OffSiteStatus {
-  /** The uploading server; null if no server reports uploads. */
+  /** The server responsible for uploads, or null if no server reports an upload status. */
   readonly server: string | null;
   /** The number of WAL files and backups waiting to be uploaded, or null if unknown. */
   readonly waiting: number | null;
-  /** How long the oldest WAL has waited for upload; null if none is known to be waiting. */
+  /**
+   * How long the oldest pending WAL has been waiting to be uploaded, or null if no WAL is known to
+   * be pending.
+   */
   readonly behindMs: number | null;
   /** The number of complete, readable backups in the store, or null if unknown. */
   readonly backups: number | null;
   readonly problem: string | null;
   /**
-   * A restore from the store alone contains every commit acknowledged before this time (ISO 8601).
-   * Null if that time is unknown or the copy cannot be restored.
+   * The off-site recovery point (ISO 8601). All commits acknowledged before this time can be
+   * restored from the off-site store. Null if the recovery point is unknown or the copy cannot be
+   * restored.
    */
   readonly restorableUntil?: string | null;
   /** When the last complete listing of the store started (ISO 8601). */
   readonly listedAt?: string | null;
   /**
-   * Whether old encryption keys are still needed. Null if the secret has no old keys or the answer
-   * is not known.
+   * Whether old encryption keys are still needed. Null if this is unknown or the secret has no old
+   * keys.
    */
   readonly oldKeysNeeded?: boolean | null;
   /** Problems that do not prevent a restore of the latest state. */
@@ -38,8 +42,8 @@ export interface OffSiteProblem {
   readonly reason: string;
   readonly because: string;
   /**
-   * Set if the state of the copy is unknown. A grace period applies, because this is normal for a
-   * short time after every role change.
+   * Set if the state of the off-site copy is unknown. This is normal for a short time after a
+   * switchover or failover, so a grace period applies.
    */
   readonly isUnknown?: true;
 }

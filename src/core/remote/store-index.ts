@@ -1,6 +1,6 @@
 /**
- * The contents of an off-site location. A location can hold a million segments, so the index is
- * updated in place and maintains its summaries incrementally.
+ * An in-memory index of the off-site store. The store can hold a million segments, so the index is
+ * modified in place and its summaries are updated incrementally.
  */
 import {
   containsSegment,
@@ -34,7 +34,7 @@ export interface ItemUpload {
   scattered: Set<number> | null;
   /** The index of the final part, if it has been seen. */
   last: number | null;
-  /** The size of the final part's content, if known. */
+  /** The payload size of the final part, if known. */
   finalBytes: number | null;
   /** The index of a part that is known to be damaged. */
   damagedPart: number | null;
@@ -81,7 +81,7 @@ export class StoreIndex {
   inventory: SegmentInventory = [];
   /** Entries for backups, their `backup.json` files, markers and timeline history files. */
   readonly metadata = new Set<string>();
-  /** Entries for open segments whose complete segment is not stored. */
+  /** Entries for open segments whose complete version has not been uploaded yet. */
   readonly open = new Set<string>();
   /** Entries with uploads that may be obsolete. */
   readonly redundant = new Set<string>();

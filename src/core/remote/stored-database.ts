@@ -70,7 +70,10 @@ export function* openSegmentItems(
   }
 }
 
-/** Lists the backup IDs oldest first, which works because each ID starts with a timestamp. */
+/**
+ * Lists the backup IDs, oldest first. The IDs sort chronologically because they start with a
+ * timestamp.
+ */
 export function backupIds(items: StoredItems): readonly string[] {
   const ids = [...items.keys()].flatMap((item) => /^(?:about|backups)\/(.+)/.exec(item)?.[1] ?? []);
   return [...new Set(ids)].filter(isBackupId).toSorted();
@@ -124,7 +127,7 @@ export interface SkippedItem {
   readonly problem: string;
 }
 
-/** The unreadable items and the incomplete uploads. */
+/** Lists the items that a restore skips because they are unreadable or only partially uploaded. */
 export function skippedItems({ items, unreadable }: StoredDatabase): readonly SkippedItem[] {
   const problems = new Map(unreadable);
   for (const [item, { whole }] of items) {

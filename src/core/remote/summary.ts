@@ -1,4 +1,4 @@
-/** The off-site status as one line of text. */
+/** Formats the off-site status as a one-line summary. */
 import { type OffSiteStatus } from './status';
 
 export function offSiteSummary(status: OffSiteStatus): string {

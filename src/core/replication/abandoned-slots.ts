@@ -1,4 +1,4 @@
-/** Which physical replication slots are dropped when disk space is low. */
+/** Decides which physical replication slots to drop when disk space is low. */
 import { isLowOnSpace } from '../disk-space';
 import { type ServerView, type ClusterView } from '../situation';
 
@@ -6,8 +6,9 @@ import { type ServerView, type ClusterView } from '../situation';
 const ABSENT_AFTER_MS = 60_000;
 
 /**
- * The absent servers whose slots this server should drop. Slots are dropped only if disk space is
- * low and archiving works, so those servers can later catch up from the archives or be recloned.
+ * Returns the unreachable servers whose replication slots this server should drop. Slots are
+ * dropped only if disk space is low and archiving is working. The affected servers can later catch
+ * up from the archives or be recloned.
  */
 export function serversWithAbandonedSlots(
   view: ClusterView,

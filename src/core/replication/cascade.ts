@@ -35,8 +35,8 @@ export const UPSTREAM_STABILIZATION_MS = 20_000;
 const RETRY_MS = 60_000;
 const RETRY_MAX_MS = 3_600_000;
 /**
- * An upstream is abandoned when its lag exceeds this value, and is used again once it lags by at
- * most one segment.
+ * A standby switches away from an upstream whose lag exceeds this value. It switches back once the
+ * lag is at most one WAL segment.
  */
 const FAR_BYTES = 1024 ** 3;
 const CLOSE_BYTES = 16 * 1024 ** 2;
@@ -110,7 +110,7 @@ export const cascadingStandbys = (view: ClusterView): readonly ServerView[] =>
       chooseUpstream(view, server).server !== view.state.primary,
   );
 
-/** The actual upstream of a standby with a declared upstream, for display. */
+/** The upstream that a cascading standby is actually using, as shown in the cluster status. */
 export interface UpstreamStatus {
   readonly server: string;
   /**
@@ -153,7 +153,8 @@ const replicationTree = ({ spec, state }: ClusterView): ReplicationTree => ({
 /** Why this server must stream directly from the primary; null if it may cascade. */
 function directStreamingReason(view: ClusterView, server: ServerView): string | null {
   const { name, spec, lastReport, asStandby } = server;
-  // Until the standby is consistent, it may need WAL that only the primary is certain to have.
+  // Until the standby reaches a consistent state, it may need WAL that is available only on the
+  // primary.
   if (asStandby === null) return 'the server is not running as a standby yet';
   if ((lastReport?.protocol ?? 1) < MIN_PROTOCOL_CASCADING) {
     return 'the server runs an earlier pgswarm version that does not support cascading replication';
@@ -165,8 +166,8 @@ function directStreamingReason(view: ClusterView, server: ServerView): string | 
 }
 
 /**
- * Enough standbys must stream directly from the primary, because only those can acknowledge commits
- * or be a switchover target.
+ * Checks that enough standbys stream directly from the primary. Cascading standbys cannot
+ * acknowledge commits or be switchover targets.
  */
 function checkDirectStandbyCount(view: ClusterView, server: ServerView): string | null {
   const isCurrentUpstream = reportedUpstreamStandby(server, view) !== null;
@@ -275,7 +276,10 @@ function checkCurrentUpstream(view: ClusterView, name: string, brokenForMs: numb
     : null;
 }
 
-/** Whether commits lack a synchronous quorum and this standby is one of the missing members. */
+/**
+ * Whether commits are blocked because too few synchronous standbys are streaming, and this standby
+ * is among those not streaming.
+ */
 function isBlockingCommits(name: string, { state, primary }: ClusterView): boolean {
   const { wanted } = state.sync;
   const rows = primary?.asPrimary?.standbys ?? null;
@@ -287,8 +291,8 @@ function isBlockingCommits(name: string, { state, primary }: ClusterView): boole
 }
 
 /**
- * Checks whether this server receives WAL from the upstream, which can fail even if the upstream is
- * healthy.
+ * Checks that this server is receiving WAL from its upstream. The connection can fail even if the
+ * upstream is healthy.
  */
 function checkUpstreamConnection(
   view: ClusterView,
@@ -312,7 +316,10 @@ const isInBackoff = ({ failure }: UpstreamConnection, upstream: string, nowMs: n
 
 // ── positions ────────────────────────────────────────────────────────────────────────────────
 
-/** The LSNs that cascading standbys report themselves, since the primary cannot see them. */
+/**
+ * Returns the LSNs reported by cascading standbys, which do not appear in the primary's
+ * `pg_stat_replication`.
+ */
 export const cascadingStandbyLsns = (view: ClusterView): Readonly<Record<string, Lsn>> =>
   Object.fromEntries(
     cascadingStandbys(view).flatMap(({ name, report, asStandby }) =>

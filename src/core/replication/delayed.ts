@@ -11,7 +11,10 @@ import { namesInSyncSets } from './sync';
 
 export const isDelayed = ({ late }: ServerSpec): boolean => late !== undefined;
 
-/** A clause that explains why the standby is delayed; null if it is not. */
+/**
+ * Returns a message fragment that explains why the server counts as a delayed standby, or null if
+ * it is not delayed.
+ */
 export function delayedStandbyReason({ late }: ServerSpec): string | null {
   if (late === undefined) return null;
   const { replication, applyDelayMs } = late;
@@ -46,9 +49,9 @@ export const usesLogShipping = ({ name, late }: ServerSpec, state: ClusterState)
 const SHIPPING_MAX_MS = 60_000;
 
 /**
- * Whether a delayed standby is running and replays archived WAL within the allowed time. This is
- * measured by the age of its replay goal (`memory/archive-goals.ts`) on the leading operator's
- * clock.
+ * Whether a delayed standby is running and is replaying archived WAL within the allowed time. The
+ * leading operator measures how long the standby has been behind its target LSN (see
+ * `memory/archive-goals.ts`).
  */
 export function isKeepingUp({ name, spec, asStandby }: ServerView, view: ClusterView): boolean {
   if (spec.late === undefined || asStandby === null) return false;

@@ -10,8 +10,9 @@ import { type ServerView, type ClusterView } from '../situation';
 export type Subscription = LogicalReplicationReport['subscriptions'][number];
 
 /**
- * Returns the OIDs of the subscriptions that may have confirmed changes to their publisher which
- * were then lost with the given term. The subscriptions are taken from the reports of `servers`.
+ * Returns the OIDs of the subscriptions affected by data loss in the given term. These
+ * subscriptions may have lost changes that they had already acknowledged to the publisher. The
+ * subscriptions are read from the reports sent by `servers`.
  */
 export function findSubscriptionsAtRisk(
   { spec, state }: ClusterView,

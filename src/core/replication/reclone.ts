@@ -10,7 +10,10 @@ export interface PendingReclone {
   readonly server: ServerView | null;
 }
 
-/** The oldest request. Reclones run one at a time, so that the other standbys stay available. */
+/**
+ * Returns the oldest pending reclone request. Reclones run one at a time so that the other standbys
+ * stay available.
+ */
 export function nextPendingReclone({ state, servers }: ClusterView): PendingReclone | null {
   const [first] = Object.entries(state.reclones ?? {});
   if (first === undefined) return null;
@@ -36,7 +39,10 @@ export function recloneDelayReason(
   return server?.report == null ? 'the server is not responding' : null;
 }
 
-/** Why this server's instance manager cannot reclone; null if it can or is not reporting. */
+/**
+ * Returns an error message if the server's instance manager is too old to support recloning.
+ * Returns null if recloning is supported or the server is not reporting.
+ */
 export function recloneUnsupportedReason(
   { name, report }: ServerView,
   { spec }: ClusterView,
@@ -45,7 +51,10 @@ export function recloneUnsupportedReason(
   return `${name} runs an earlier version of pgswarm that does not support recloning. To upgrade, run: pgswarm upgrade ${spec.cluster}`;
 }
 
-/** The outcome of a completed or obsolete request; null while it is pending. */
+/**
+ * Describes the outcome of a completed or obsolete reclone request. Returns null while the request
+ * is pending.
+ */
 export function describeRecloneOutcome(
   { name, id, server }: PendingReclone,
   view: ClusterView,

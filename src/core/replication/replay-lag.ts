@@ -4,8 +4,9 @@ import { type ClusterView, type ServerView } from '../situation';
 import { isReceivingPrimaryData } from './cascade';
 
 /**
- * Returns null if the standby may have diverged from the primary, because LSNs are comparable only
- * within one history. A streaming standby can appear to be ahead merely because its report is newer.
+ * Returns the standby's replay lag in bytes. Returns null if the standby may have diverged from the
+ * primary, because LSNs from different timeline histories are not comparable. A streaming standby
+ * can appear to be ahead of the primary if its report is more recent.
  */
 export function replayLagBytes(server: ServerView, view: ClusterView): number | null {
   const { asStandby: standby } = server;

@@ -1,17 +1,20 @@
 /**
  * Keeps logical subscribers consistent across a change of primary. PostgreSQL synchronizes failover
  * slots to the standbys, but a subscriber that is ahead of the new primary would miss subsequent
- * changes. The following rules prevent that:
+ * changes.
  *
- * - A change is sent to subscribers only after the streaming standbys have received it
- *   (`synchronized_standby_slots`). An absent standby is removed from the list, because subscribers
- *   would otherwise wait indefinitely.
- * - If commits wait for `number` standbys, so do subscribers. The failover quorum includes at least
- *   one of those, and its most advanced standby is promoted, so no subscriber can be ahead.
- * - An asynchronous failover may promote a slightly lagging standby (`failover.maxLag`). If there
- *   are subscribers, it must be one that they were still waiting for, unless the user accepts the
- *   loss.
- * - A switchover target has all WAL, so no subscriber can be ahead of it.
+ * To prevent this, changes are sent to subscribers only after the streaming standbys have received
+ * them (`synchronized_standby_slots`). Unavailable standbys are removed from that list so that they
+ * do not block subscribers indefinitely.
+ *
+ * With synchronous replication, the list contains at least `number` synchronous standbys. The
+ * failover quorum includes at least one of them, and the most advanced standby is promoted, so no
+ * subscriber can be ahead of the new primary.
+ *
+ * An asynchronous failover may promote a slightly lagging standby (`failover.maxLag`). If there are
+ * subscribers, that standby must be in the list, unless the user accepts data loss.
+ *
+ * A switchover target has all WAL, so no subscriber can be ahead of it.
  */
 import { slotName } from '../names';
 import {
@@ -46,8 +49,8 @@ const supportsLogicalSlots = ({ report }: ServerView): boolean =>
   (report?.protocol ?? 1) >= MIN_PROTOCOL_LOGICAL_SLOTS;
 
 /**
- * The standby slots that subscribers must wait for while `server` is primary, or once it is
- * promoted. `slots` lists the physical slots on `server`.
+ * Computes the value of `synchronized_standby_slots` that `server` uses as primary, either now or
+ * after promotion. `slots` lists the physical slots on `server`.
  */
 export function synchronizedStandbySlots(
   view: ClusterView,
@@ -85,29 +88,32 @@ function standbysAwaited(view: ClusterView, primary: ServerView): readonly Serve
   );
   const members = directStandbys.filter(({ name }) => wanted?.names.includes(name));
   if (wanted === null || members.length >= wanted.number) return directStandbys;
-  // Too few synchronous standbys are streaming. Commits wait for the missing ones, so subscribers
-  // must too.
+  // Too few synchronous standbys are streaming. Commits are blocked until the missing standbys
+  // return, so logical replication must wait for them too.
   return others.filter((each) => directStandbys.includes(each) || wanted.names.includes(each.name));
 }
 
 /** Whether subscribers may have changes that `server` lacks, based on the primary's last report. */
 export function mayBeBehindSubscribers(view: ClusterView, server: string): boolean {
   const awaited = view.primary?.lastReport?.subscribersAwait;
-  // A user who sets this parameter controls which standbys the subscribers wait for.
+  // If the user has set this parameter, pgswarm does not manage it.
   const isUserManaged =
     userParameters(view.spec.postgres)['synchronized_standby_slots'] !== undefined;
   return awaited !== undefined && !isUserManaged && !awaited.includes(slotName(server));
 }
 
 /**
- * Whether a standby's slot is the original from its time as primary, and the current primary holds
- * a synchronized copy of it. If the primary's slot is not a copy, a user must have recreated it. In
- * that case the original is kept, because it may hold changes that its subscriber never received.
+ * Whether the standby's slot is left over from when it was the primary, and the current primary has
+ * a synchronized copy. If the primary's slot is not a copy, a user must have recreated it. In that
+ * case, the leftover slot is kept because it may hold changes that the subscriber never received.
  */
 const isFormerPrimarySlot = (own: LogicalSlotReport, present: LogicalSlotReport): boolean =>
   own.name === present.name && !own.synced && present.synced;
 
-/** A former primary's slot is equivalent to a copy until the current primary's slot advances. */
+/**
+ * Whether the slot on a former primary has fallen behind the slot on the current primary. Until
+ * then, it is as good as a synchronized copy.
+ */
 const isOutdated = (own: LogicalSlotReport, present: LogicalSlotReport): boolean =>
   isFormerPrimarySlot(own, present) &&
   own.confirmedLsn !== null &&
@@ -152,9 +158,10 @@ const hasCopy = (server: ServerView, slot: LogicalSlotReport): boolean =>
 export const SLOT_SYNC_TIMEOUT_MS = 45_000;
 
 /**
- * The active failover slots that are not yet synchronized to the switchover target. The primary
- * keeps accepting writes while it waits for them, and runs its CHECKPOINT afterwards. It does not
- * wait if its container is being stopped.
+ * Returns the active failover slots that have not been synchronized to the switchover target yet.
+ * The switchover waits for these slots before running the CHECKPOINT, and the primary keeps
+ * accepting writes in the meantime. The wait is skipped if the primary's container is being
+ * stopped.
  */
 export function slotsAwaitingSync(view: ClusterView): readonly string[] {
   const { change } = view.state;
@@ -179,11 +186,11 @@ export const countMissingFailoverSlots = (view: ClusterView, server: ServerView)
 
 export interface UnsafeSlot {
   readonly name: string;
-  /** The standbys that are not known to have a usable copy. */
+  /** The standbys that are not known to have a usable copy of the slot. */
   readonly missingOn: readonly string[];
 }
 
-/** The failover slots that a change of primary could lose. */
+/** Finds the failover slots that could be lost in a switchover or failover. */
 export function findUnsafeSlots(view: ClusterView): {
   readonly unsafeSlots?: readonly UnsafeSlot[];
 } {
@@ -208,7 +215,10 @@ export function missingSlotsSuffix(view: ClusterView, successor: string | null):
     : `; logical replication slots missing on the new primary: ${names.join(', ')}`;
 }
 
-/** Messages that describe what `successor` will lack as primary; empty if it lacks nothing. */
+/**
+ * Returns warnings about the unreplicated objects and logical slots that would be lost by promoting
+ * `successor`.
+ */
 export function describeSwitchoverLosses(view: ClusterView, successor: string): readonly string[] {
   const { protocol = 1, contents } = view.primary?.lastReport ?? {};
   const target = view.servers.find(({ name }) => name === successor);

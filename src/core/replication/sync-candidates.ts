@@ -1,4 +1,4 @@
-/** Which standbys are eligible for the synchronous set. */
+/** Determines which standbys are eligible to be synchronous. */
 import { failoverPriority } from '../failover/priority';
 import { isDelayed } from './delayed';
 import { lagBytes } from '../postgres/lsn';
@@ -12,12 +12,12 @@ import { initialSyncSet, initialSyncState, type SyncCandidate } from './sync';
  * under a second.
  */
 export const JOIN_LAG_BYTES_MAX = 16 * 1024 * 1024;
-/** After a change of primary the standbys are given this long to connect to the new one. */
+/** The time allowed for standbys to connect to a newly promoted primary. */
 export const RECONNECT_GRACE_MS = 3_000;
 
 /**
- * The initial synchronous state for a new primary's term. The old primary of a switchover counts as
- * running, because it rejoins immediately.
+ * Returns the initial synchronous replication state for a new primary. In a switchover, the old
+ * primary is treated as a running standby because it rejoins immediately.
  */
 export function syncStateForNewPrimary(view: ClusterView, primary: string): SyncState {
   const { change } = view.state;
@@ -30,10 +30,10 @@ export function syncStateForNewPrimary(view: ClusterView, primary: string): Sync
 }
 
 /**
- * The standbys that may be synchronous. A standby that has replayed WAL that the primary never
- * wrote is excluded, because it would acknowledge commits that it does not have and is about to be
- * recloned. It is listed anyway if durability is required and there is no other standby, because
- * PostgreSQL rejects an empty list.
+ * Returns the standbys that are eligible to be synchronous. Diverged standbys are excluded, because
+ * their acknowledgments cannot be trusted and they are about to be recloned. They are included only
+ * if durability is `required` and there is no other standby, because PostgreSQL rejects an empty
+ * list.
  */
 export function eligibleSyncStandbys(
   { servers, spec }: ClusterView,

@@ -1,27 +1,27 @@
 /**
- * Synchronous replication. `wanted` is the set that commits wait for, and `guaranteed` is the set
- * known to hold every acknowledged commit. Failover relies on `guaranteed`, so every commit that
- * PostgreSQL can acknowledge must satisfy it, at all times and regardless of failures.
+ * Manages the set of synchronous standbys. `wanted` is the set configured in PostgreSQL, and
+ * `guaranteed` is the set known to hold every acknowledged commit. Failover relies on `guaranteed`,
+ * so it must remain accurate at all times, regardless of failures.
  *
- * Changing from `a` of A to `b` of B takes three writes of the state record, each made after its
- * precondition has been observed:
+ * Below, "a of A" means any `a` standbys from the set A. A change from a of A to b of B takes three
+ * updates to the state record:
  *
- *   1. wanted := b of B, guaranteed := min(a, b) of A ∪ B. Only then is PostgreSQL reconfigured.
- *   2. Once all PostgreSQL processes use b of B: barrier := the end of the primary's WAL.
- *   3. Once b of B have flushed the barrier: guaranteed := b of B.
+ * 1. Set wanted := b of B and guaranteed := min(a, b) of A ∪ B. Then reconfigure PostgreSQL.
+ * 2. Once all PostgreSQL processes use b of B, set barrier := the primary's current LSN.
+ * 3. Once b of B have flushed WAL up to the barrier, set guaranteed := b of B.
  *
- * Commits acknowledged before step 2 precede the barrier, so by step 3 they are on b of B. Later
- * commits wait for b of B anyway. Disabling synchronous replication takes one write. Enabling it
- * takes all three, with no guarantee until the last. A set is changed only after PostgreSQL reports
- * it. Otherwise a server that has returned to a set could not be distinguished from one that is
- * about to leave it.
+ * Commits acknowledged before step 2 precede the barrier, so they have reached b of B by step 3.
+ * Later commits wait for b of B anyway. Disabling synchronous replication takes one update.
+ * Enabling it takes all three, and there is no guarantee until step 3. A new change starts only
+ * after PostgreSQL reports the current value of `wanted`. Otherwise, after a change from A to B and
+ * back, a report of A could mean that PostgreSQL has applied either both changes or neither.
  *
- * The union in step 1 is necessary, not merely conservative. PostgreSQL processes reload
- * independently, and a walsender with the new number counts every standby that its own walsender
- * considers synchronous, under either set (syncrep.c, `SyncRepGetCandidateStandbys`). A commit may
- * thus briefly exist on only min(a, b) arbitrary members of A ∪ B, even if one set implies the
- * other. During a change from `pg2 and pg3` to `pg2`, PostgreSQL 15 was observed to acknowledge a
- * commit that only pg3 had.
+ * The union in step 1 is required because PostgreSQL processes reload their configuration
+ * independently. Each walsender decides whether its own standby is synchronous, using either the
+ * old or the new set, and all such standbys count toward the quorum (syncrep.c,
+ * `SyncRepGetCandidateStandbys`). A commit may thus briefly exist on only min(a, b) arbitrary
+ * members of A ∪ B, even if one set implies the other. During a change from `pg2 and pg3` to `pg2`,
+ * PostgreSQL 15 was observed to acknowledge a commit that only pg3 had.
  */
 import { compareLsn } from '../postgres/lsn';
 import { type Observation } from '../observation';
@@ -43,7 +43,10 @@ export function renderSyncNames(set: SyncSet | null): string {
 export const isSameSyncSet = (a: SyncSet | null, b: SyncSet | null): boolean =>
   renderSyncNames(a) === renderSyncNames(b);
 
-/** Describes a set for messages: `pg2 and pg3` if all are required, otherwise `1 of pg2, pg3`. */
+/**
+ * Formats a set of synchronous standbys for messages, as `pg2 and pg3` if all members are required,
+ * or as `1 of pg2, pg3` otherwise.
+ */
 export function describeSyncSet(set: SyncSet | null): string {
   if (set === null) return 'no standby';
   const { number, names } = set;
@@ -51,13 +54,13 @@ export function describeSyncSet(set: SyncSet | null): string {
 }
 
 /**
- * Whether the server is in the wanted or the guaranteed synchronous set. Its service must not be
- * removed while it is in either.
+ * Whether the server is listed in `sync.wanted` or `sync.guaranteed`. If so, its service must not
+ * be removed.
  */
 export const isInSyncSet = (state: ClusterState, server: string): boolean =>
   namesInSyncSets(state).includes(server);
 
-/** The servers that commits may wait for or that a failover may rely on. */
+/** Returns the names of all servers in `sync.wanted` and `sync.guaranteed`. */
 export const namesInSyncSets = ({ sync }: ClusterState): readonly string[] =>
   [sync.wanted, sync.guaranteed].flatMap((set) => set?.names ?? []);
 
@@ -98,8 +101,8 @@ export function failoverQuorum(
 }
 
 /**
- * Whether enough synchronous standbys stream from this term's primary for it to acknowledge
- * commits, according to either their reports or the primary's.
+ * Whether the current primary has enough streaming synchronous standbys to acknowledge commits. A
+ * standby counts as streaming if either the standby or the primary reports it as such.
  */
 export function canAcknowledgeCommits(
   { sync: { wanted }, term, primary }: ClusterState,
@@ -201,7 +204,10 @@ const byPreference = (a: SyncCandidate, b: SyncCandidate): number =>
 // ── changing the set ─────────────────────────────────────────────────────────────────────────
 
 export type SyncStep =
-  /** One of the three writes described at the top of this file. */
+  /**
+   * One of the three state record updates that change the synchronous standbys (see the file
+   * header).
+   */
   | { readonly kind: 'change' | 'barrier' | 'guarantee'; readonly next: SyncState }
   /** Not all PostgreSQL processes have applied `wanted` yet. */
   | { readonly kind: 'await-reload' }

@@ -63,7 +63,10 @@ const truncateHistory = (
 export const historyFile = (timeline: number): string =>
   `${timeline.toString(16).toUpperCase().padStart(8, '0')}.history`;
 
-/** The WAL ranges of a lineage, oldest first. The last range is open-ended. */
+/**
+ * Returns the WAL range of each timeline in the lineage, oldest first. The last range is
+ * open-ended.
+ */
 export function timelineRanges({ timeline, history }: TimelineLineage): readonly TimelineRange[] {
   return [...history, { timeline, endLsn: null }].map((each, index) => ({
     timeline: each.timeline,
@@ -85,9 +88,9 @@ export const isInLineage = (
   );
 
 /**
- * The lineage of a timeline, from its own history file or a descendant's, which includes it.
- * Returns null if neither exists. PostgreSQL would treat a missing file as "no parents"
- * (timeline.c, `readTimeLineHistory`) and look for all WAL on that one timeline.
+ * Returns a timeline's lineage, based on its own history file or that of a descendant. Returns null
+ * if neither file exists. In contrast, PostgreSQL assumes that a timeline without a history file
+ * has no parents (timeline.c, `readTimeLineHistory`).
  */
 export function findLineage(
   timeline: number,
@@ -104,14 +107,15 @@ export function findLineage(
 }
 
 /**
- * The lineage of the highest timeline with a consistent history: its timeline ids and LSNs ascend,
- * and it agrees with the known histories of its ancestors.
+ * Returns the lineage of the highest timeline that has a consistent history. A history is
+ * consistent if its timeline IDs and LSNs are in ascending order and it matches the known histories
+ * of its ancestors.
  *
- * This can differ from PostgreSQL's `latest`, which probes upwards from `<current + 1>.history`
- * until a file is missing, and only then checks that the last one descends from the current
- * timeline (timeline.c, `findNewestTimeLine`). A recovery that starts on timeline 2 thus fails with
- * a FATAL error if timeline 3 branched off from 1. pgswarm therefore specifies the target timeline
- * by number.
+ * The result can differ from PostgreSQL's `latest`. PostgreSQL probes for history files, starting
+ * at `<current + 1>.history`, until one is missing. Only then does it check that the last timeline
+ * descends from the current one (timeline.c, `findNewestTimeLine`). A recovery that starts on
+ * timeline 2 thus fails with a FATAL error if timeline 3 branched off from timeline 1. pgswarm
+ * therefore specifies the target timeline by number.
  */
 export function newestLineage(histories: TimelineHistories): TimelineLineage {
   const known = newestLineageCache.get(histories);
@@ -136,8 +140,8 @@ function findNewest(histories: TimelineHistories): TimelineLineage {
 }
 
 /**
- * The last point up to which two lineages share WAL. Returns `endless` if both are still on the
- * same timeline, and `unrelated` if they share nothing.
+ * Finds the point at which two timeline histories diverge. Returns `endless` if both are still on
+ * the same timeline, and `unrelated` if they have no WAL in common.
  */
 export function findForkPoint(
   one: TimelineLineage,

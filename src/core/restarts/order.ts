@@ -1,6 +1,9 @@
 import { type ClusterState } from '../state';
 
-/** The next server to restart. Uses the current roles, which may have changed since the request. */
+/**
+ * Returns the next server to restart. The order depends on the current primary, which may have
+ * changed since the restart was requested.
+ */
 export function nextServerToRestart({ restart, primary }: ClusterState): string | null {
   if (restart === null) return null;
   const { servers, rollout } = restart;
@@ -11,7 +14,7 @@ export function nextServerToRestart({ restart, primary }: ClusterState): string 
   return servers.find(isBefore) ?? first;
 }
 
-/** Whether the primary is next and needs a switchover before it restarts. */
+/** Whether the primary is the next server to restart and a switchover must happen first. */
 export const needsSwitchoverBeforeRestart = (state: ClusterState): boolean =>
   state.restart?.rollout?.primary === 'relieved' && nextServerToRestart(state) === state.primary;
 

@@ -1,6 +1,6 @@
 /**
- * Decides when a server may restart. User-requested restarts proceed as requested. Restarts
- * initiated by the operator must not remove redundancy that the cluster relies on.
+ * Decides when a server may restart. User-requested restarts skip the redundancy checks. Automatic
+ * restarts wait until the cluster can tolerate the server's downtime.
  */
 import { failoverPriority } from '../failover/priority';
 import { isDelayed } from '../replication/delayed';
@@ -25,7 +25,10 @@ export function activeRestartId(view: ClusterView, server: ServerView): string |
   return isRunning(server) && restartDelayReason(view, server.name) !== null ? null : restart.id;
 }
 
-/** The unfenced standbys that can become primary, ignoring temporary obstacles. */
+/**
+ * Returns the unfenced standbys that are allowed to become primary, even if they are not ready at
+ * the moment.
+ */
 export const promotableStandbys = (view: ClusterView): readonly ServerView[] =>
   candidatesOf(view).filter(({ name }) => !view.state.fenced.includes(name));
 
@@ -41,7 +44,7 @@ const candidatesOf = (view: ClusterView): readonly ServerView[] =>
     ({ name }) => name !== view.state.primary && failoverPriority(name, view) > 0,
   );
 
-/** Returns why the server must not restart now, or null if it may. */
+/** Returns the reason why the server's restart must be postponed, or null if it can proceed. */
 export function restartDelayReason(view: ClusterView, server: string): string | null {
   const { state, primary, spec } = view;
   const others = view.servers.filter(
@@ -88,8 +91,9 @@ function hasLowerLimitsThanPrimary(
 }
 
 /**
- * Whether the standby has yet to replay the WAL record that lowers the primary's limits. If it
- * restarted now, it would still have to use the old values.
+ * Whether the standby has yet to replay the WAL record in which the primary lowered
+ * `max_connections` or a similar limit. Until then, a restart cannot apply the lower value on the
+ * standby.
  */
 function isBehindLimits({ state, servers, primary }: ClusterView, name: string): boolean {
   const standby = servers.find((each) => each.name === name);

@@ -8,11 +8,14 @@ import { type RestoreSource } from '../spec/generated';
 import { archiveVolumeName } from '../names';
 import { describeTarget, parseTarget, type RestoreTarget, type TargetDocument } from './target';
 
-/** The restore instructions for the first server. */
+/** The restore instructions for the new cluster's initial primary. */
 export interface BootstrapRestore {
-  /** The archive volume on the first server's node. Empty if `remoteOf` is set. */
+  /**
+   * The source archive volume, which must be on the initial primary's node. Empty if `remoteOf` is
+   * set.
+   */
   readonly volume: string;
-  /** The cluster whose off-site copy is read instead of a volume. */
+  /** The name of the source cluster, if restoring from its off-site copy instead of a volume. */
   readonly remoteOf?: string;
   readonly target: RestoreTarget;
   /** The backup ID, or null for the newest backup that ends before the target. */
@@ -34,7 +37,7 @@ export function buildBootstrapRestore(source: RestoreSource): BootstrapRestore {
   return { volume, target, backup, ...(remote === true ? { remoteOf: from ?? '' } : {}) };
 }
 
-/** Names the source archive in messages. */
+/** Describes the source archive for use in messages. */
 export const describeSource = ({ volume, remoteOf }: BootstrapRestore): string =>
   remoteOf === undefined ? volume : `the off-site copy of ${remoteOf}`;
 
@@ -121,7 +124,10 @@ function checkTarget({ target }: SourceDraft): Finding[] {
   return parsed.kind === 'findings' ? [...parsed.findings] : [];
 }
 
-/** Bootstrap always promotes, because it has no step in which a user could confirm the target. */
+/**
+ * A bootstrap restore always promotes at the recovery target, because there is no step at which the
+ * user could confirm the result.
+ */
 const withPromoteAction = (target: TargetDocument): TargetDocument => ({
   ...target,
   action: 'promote',

@@ -28,7 +28,10 @@ export interface RestoreSettings {
   readonly machine: ServerEnvironment;
   /** The parameters from the spec. */
   readonly parameters: Readonly<Record<string, string>>;
-  /** The known limits of the server that wrote the WAL. */
+  /**
+   * The values of `max_connections` and similar limits on the server that wrote the WAL, where
+   * known.
+   */
   readonly limits: HotStandbyLimits;
 }
 
@@ -50,13 +53,15 @@ export function renderRestoreConfig(settings: RestoreSettings): string {
     // indefinitely if the WAL required a higher limit such as `max_connections`.
     hot_standby: 'off',
     max_logical_replication_workers: '0',
-    // This also disables the workers of extensions. PostgreSQL itself needs none.
+    // This also disables background workers started by extensions. PostgreSQL itself can run
+    // without any.
     max_worker_processes: '0',
     primary_conninfo: '',
     recovery_end_command: '',
     recovery_min_apply_delay: '0',
     restore_command: restoreCommand(machine, 'recover'),
-    // Retain the WAL written while archiving is off, so that it can be archived after acceptance.
+    // Retain the WAL written while archiving is off, so that it can be archived once the user
+    // accepts the restore.
     wal_keep_size: '1TB',
   };
   return `${[GENERATED_FILE_HEADER, ...renderParameterLines(parameters)].join('\n')}\n`;

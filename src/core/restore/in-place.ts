@@ -42,7 +42,7 @@ export interface RestoreJournal {
   /** When the restore started, in ISO 8601. */
   readonly startedAt: string;
   readonly phase: RestorePhase;
-  /** How the restore deviates from the request. Absent or null if it does not. */
+  /** A note that explains how the restore differs from what was requested, if at all. */
   readonly caveat?: string | null;
   /** Whether the recovery target appears to lie after the last WAL record. See `RestorePlan`. */
   readonly isBehindAll?: boolean;

@@ -30,7 +30,10 @@ export interface WalEvidence extends WalEnd {
 }
 
 export interface ArchiveWithWalEvidence extends RestorableArchive {
-  /** Evidence from files that are not in the inventory, such as unreadable files. */
+  /**
+   * Evidence of additional WAL, derived from files that are not in the segment inventory (such as
+   * unreadable files).
+   */
   readonly evidence?: readonly WalEvidence[];
 }
 
@@ -42,8 +45,8 @@ export const advanceLsn = (lsn: Lsn, bytes: number): Lsn =>
   formatLsn(lsnBytes(lsn) + BigInt(bytes));
 
 /**
- * Derives evidence from a WAL file's name. For a segment, `bytes` is the number of bytes known to
- * have been written to it.
+ * Infers from a WAL file's name how far the WAL extended. For a segment, `bytes` is the number of
+ * bytes known to have been written to it.
  */
 export function walEvidenceFromFile(
   file: WalFile,
@@ -62,7 +65,10 @@ export function walEvidenceFromFile(
   return { timeline: file.timeline, lsn, description };
 }
 
-/** Damaged and incomplete backups also prove that their WAL was written. */
+/**
+ * Infers from each backup's end LSN how far the WAL extended. Damaged and incomplete backups count
+ * too.
+ */
 export const walEvidenceFromBackups = (backups: readonly Backup[]): readonly WalEvidence[] =>
   backups.flatMap(({ id, method, wal }) => {
     if (wal === null || !isPhysicalBackup(method)) return [];
@@ -83,8 +89,8 @@ export function withBackupTimelines(
 }
 
 /**
- * Describes the evidence for WAL that the chosen restore would not replay, or returns null if there
- * is none.
+ * Looks for evidence that WAL exists beyond the point that the restore would reach. Returns a
+ * description of the evidence, or null if there is none.
  */
 export function findLaterWal(
   { target }: RestoreRequest,

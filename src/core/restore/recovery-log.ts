@@ -16,14 +16,14 @@ export interface RecoveryLog {
   /** The completion time of the last replayed transaction, in ISO 8601. */
   readonly lastTransactionAt: string | null;
   /**
-   * The message logged at the target, such as `recovery stopping before commit of transaction 731,
-   * …`.
+   * The message that PostgreSQL logged on reaching the recovery target, such as `recovery stopping
+   * before commit of transaction 731, …`.
    */
   readonly stop: string | null;
   readonly isShutDownAtTarget: boolean;
   /** The last segment restored from the archive, or null if there was none. */
   readonly lastRestored: string | null;
-  /** The corruption reported where replay stopped, or null for a normal end of WAL. */
+  /** The WAL corruption error that stopped replay, or null if the WAL ended normally. */
   readonly damage: string | null;
   /** The settings that are too low, with their values on the server that wrote the WAL. */
   readonly tooLow: Readonly<Record<string, number>>;

@@ -26,7 +26,10 @@ export interface RecoveryProblem {
 
 /** The point that recovery reached. */
 export interface RecoveredPosition {
-  /** The end of the last replayed record. After a failure, this may be its start instead. */
+  /**
+   * The end LSN of the last replayed record. If recovery failed, this may be the record's start LSN
+   * instead.
+   */
   readonly lsn: Lsn | null;
   /** The completion time of the last replayed transaction (ISO 8601), or null if there was none. */
   readonly at: string | null;
@@ -45,7 +48,7 @@ export interface RecoveryResult {
   readonly problem: RecoveryProblem | null;
 }
 
-/** Observations of a finished recovery. */
+/** The data collected after recovery has finished, which is used to determine the outcome. */
 export interface RecoveryObservation {
   readonly end: 'paused' | 'promoted' | 'exited';
   readonly log: RecoveryLog;
@@ -64,7 +67,7 @@ export interface RecoveryObservation {
   readonly openEndLsn?: Lsn | null;
   readonly segmentBytes: number;
   readonly histories?: TimelineHistories;
-  /** Segments that the archive withheld because they failed verification. */
+  /** Archived segments that were not supplied to recovery because they failed verification. */
   readonly damaged?: SegmentInventory;
 }
 
@@ -109,7 +112,8 @@ function problemOf(
 ): RecoveryProblem | null {
   const { end, log, target } = observation;
   if (end === 'exited') return log.isShutDownAtTarget ? null : failureOf(observation, restoredTo);
-  // PostgreSQL also pauses if its settings are too low for hot standby.
+  // PostgreSQL also pauses recovery if a parameter such as `max_connections` is too low for hot
+  // standby.
   if (end === 'paused' && log.stop === null) return tooLow(log);
   if (target.point.kind !== 'latest') return null;
   return detectPrematureEnd(observation, restoredTo);
@@ -261,7 +265,8 @@ function nextNeeded(observation: RecoveryObservation, { lsn }: RecoveredPosition
   if (lineage === null) return last === null ? null : { ...last, number: last.number + 1 };
   const lineageSegments = segmentsInLineage(lineage, segmentBytes);
   if (last !== null) return firstFrom(lineageSegments, last.number + 1);
-  // Only the backup's own WAL was read, so the archive did not supply the backup's last segment.
+  // Recovery read only the WAL included in the backup, which means that the backup's last segment
+  // could not be restored from the archive.
   return lsn === null ? null : firstFrom(lineageSegments, segmentNumberBefore(lsn, segmentBytes));
 }
 

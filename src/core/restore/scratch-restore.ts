@@ -37,8 +37,8 @@ export interface ScratchRestoreInstruction {
   /** For drills: a query on the cluster's database that must return true for the restored data. */
   readonly query: string | null;
   /**
-   * Restore from the off-site copy. Send this only to instance managers that support it, since
-   * others would read their local archive.
+   * Whether to restore from the off-site copy. Do not send this flag to older instance managers,
+   * which would ignore it and read their local archive.
    */
   readonly isRemote?: true;
 }
@@ -109,7 +109,7 @@ export const DRILL_RECOVERY_TARGET: RestoreTarget = {
   action: 'promote',
 };
 
-/** A preview expires this long after it becomes ready. */
+/** How long a preview remains available after it becomes ready. */
 export const PREVIEW_LIFETIME_MS = 2 * 3_600_000;
 
 /** Returns a phrase such as `a restore drill` or `a preview of 2026-11-21T17:14:59Z`. */
@@ -122,7 +122,10 @@ export function describeScratchRestore({
   return isRemote === true ? 'an off-site restore drill' : 'a restore drill';
 }
 
-/** A sentence fragment with the duration, the backup and the point reached. */
+/**
+ * Formats a message fragment with the restore's duration, the backup used and the recovery point
+ * reached.
+ */
 export function formatRestoreOutcome({
   backup,
   restoredTo,

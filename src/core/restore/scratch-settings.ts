@@ -7,8 +7,8 @@ import { renderParameterLines, LOG_LINE_PREFIX } from '../postgres/settings';
 import { targetParameters, type RestoreTarget } from './target';
 
 /**
- * The settings with minimum values for hot standby, and their pg_controldata labels (manual: "Hot
- * Standby").
+ * The parameters that must be at least as high on a standby as on the primary, with their
+ * pg_controldata labels (see "Hot Standby" in the PostgreSQL manual).
  */
 const MINIMUMS = {
   max_connections: 'max_connections setting',
@@ -20,7 +20,10 @@ const MINIMUMS = {
 
 export type MinimumSettings = Readonly<Record<string, number>>;
 
-/** Reads the copy's minimum settings from the English output of pg_controldata. */
+/**
+ * Parses the minimum parameter values required for recovery from pg_controldata output, which must
+ * be in English.
+ */
 export function parseMinimumSettings(text: string): MinimumSettings {
   return Object.fromEntries(
     Object.entries(MINIMUMS).flatMap(([name, label]) => {
@@ -107,7 +110,7 @@ const RESOURCE_SETTINGS: Readonly<Record<string, string>> = {
 
 /** Isolation settings, which user parameters cannot override. */
 const ISOLATION_SETTINGS: Readonly<Record<string, string>> = {
-  // A copy keeps its tablespaces inside its data directory.
+  // A temporary copy stores its tablespaces inside its data directory.
   allow_in_place_tablespaces: 'on',
   archive_mode: 'off',
   autovacuum: 'off',
@@ -123,7 +126,8 @@ const ISOLATION_SETTINGS: Readonly<Record<string, string>> = {
   logging_collector: 'off',
   // Prevent the copy from resuming the original cluster's subscriptions.
   max_logical_replication_workers: '0',
-  // The copy has no slots, but this setting also limits the replication origins replayed from WAL.
+  // The copy has no replication slots, but this setting also limits the number of replication
+  // origins that can be tracked during replay.
   max_replication_slots: '100',
   primary_conninfo: '',
   synchronous_standby_names: '',
@@ -141,7 +145,8 @@ const ISOLATION_SETTINGS: Readonly<Record<string, string>> = {
 const PERSISTENT_COPY_SETTINGS: Readonly<Record<string, string>> = {
   archive_mode: 'on',
   full_page_writes: 'on',
-  // Standbys will receive copies of these segments; see `renderRecoveryConfig`.
+  // Do not recycle WAL segments, because they will be copied to the standbys (see
+  // `renderRecoveryConfig`).
   wal_recycle: 'off',
 };
 

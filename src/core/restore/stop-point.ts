@@ -26,9 +26,9 @@ export type StopPointSafety =
 interface DropOperation {
   readonly what: 'DROP DATABASE' | 'DROP TABLESPACE';
   readonly xid: string;
-  /** The first record of the operation. */
+  /** The LSN of the drop operation's first WAL record. */
   readonly fromLsn: Lsn;
-  /** The first record at which the transaction is known to be running. */
+  /** The earliest LSN at which the transaction is known to be running. */
   readonly sinceLsn: Lsn;
 }
 
@@ -93,8 +93,8 @@ const isInProgress = ({ xid, sinceLsn }: DropOperation, replayed: readonly WalEv
   );
 
 /**
- * Whether every transaction that is still running after the last event started within the given
- * events.
+ * Whether the replayed events go back far enough to include the start of every transaction that is
+ * still open.
  */
 function coversOpenTransactions(replayed: readonly WalEvent[]): boolean {
   const at = replayed.findLastIndex(({ kind }) => kind === 'running');

@@ -1,7 +1,7 @@
 /**
- * Validates and normalizes a recovery target and converts it to PostgreSQL settings (manual:
- * "Recovery Target"). Exactly one point is required. Replaying all WAL, which is PostgreSQL's
- * default, must be requested explicitly as `latest`.
+ * Validates and normalizes a recovery target and converts it to PostgreSQL settings (see "Recovery
+ * Target" in the PostgreSQL manual). Exactly one target must be specified. Replaying all WAL, which
+ * is PostgreSQL's default, must be requested explicitly as `latest`.
  */
 import { errorAt, fieldPath, quoteForMessage, type Finding } from '../spec/findings';
 import { formatLsn, lsnBytes, type Lsn } from '../postgres/lsn';
@@ -40,12 +40,15 @@ export type RestorePoint =
  */
 export type TargetTimeline = 'latest' | 'current' | number;
 
-/** The action at the target. PostgreSQL can pause only if hot standby is enabled. */
+/**
+ * The action to take when the recovery target is reached. PostgreSQL can pause only if hot standby
+ * is enabled.
+ */
 export type TargetAction = (typeof ACTIONS)[number];
 
 export interface RestoreTarget {
   readonly point: RestorePoint;
-  /** Stop just before the point instead of just after it. */
+  /** Whether to stop just before the recovery target instead of just after it. */
   readonly isExclusive: boolean;
   readonly timeline: TargetTimeline;
   readonly action: TargetAction;
@@ -97,7 +100,7 @@ export function targetParameters(target: RestoreTarget): Readonly<Record<string,
   };
 }
 
-/** Changes a target to the end of WAL on the same timeline. */
+/** Returns a copy of the target that recovers to the end of the WAL on the same timeline. */
 export const withLatestTarget = <Target extends RestoreTarget>(target: Target): Target => ({
   ...target,
   point: { kind: 'latest' },
@@ -204,12 +207,14 @@ function parseTime(text: string, at: string): RestorePoint | Finding {
   if (moment === null) {
     return errorAt(at, `timestamp ${quoteForMessage(text)} is out of range`, formatHint);
   }
-  // Zone offsets are whole minutes, so the fraction is unchanged.
+  // Time zone offsets are whole minutes, so converting to UTC does not affect the fractional
+  // seconds.
   return { kind: 'time', time: `${moment}${fraction === '' ? '' : `.${fraction}`}Z` };
 }
 
 /**
- * Converts to UTC, without a fraction or zone suffix. Returns null for an invalid date or offset.
+ * Converts a timestamp to UTC, omitting the fractional seconds and the zone suffix. Returns null
+ * for an invalid date or offset.
  */
 function toUtc(local: string, zone: string): string | null {
   const asIfUtc = new Date(`${local}Z`);

@@ -30,7 +30,7 @@ export interface RestoreTask {
    * volume.
    */
   readonly server: string;
-  /** The request that is being checked. */
+  /** The pending request, whose recovery target is still being validated. */
   readonly wanted: InPlaceRestoreRequest | null;
   /**
    * The request that is being executed or has been executed. Null until the restore starts to
@@ -66,10 +66,10 @@ export interface RestoreFeasibility {
   readonly words: string;
 }
 
-/** An instance manager's report on the copy that replaced its data directory. */
+/** The recovery progress of an in-place restore, as reported by the instance manager. */
 export interface RestoreProgress {
   readonly id: string;
-  /** `ended` means that the WAL ended before the target. */
+  /** `ended` means that recovery ran out of WAL before reaching the target. */
   readonly state: 'replaying' | 'reached' | 'ended';
   /** The replay LSN, or null until it is known. */
   readonly lsn: Lsn | null;

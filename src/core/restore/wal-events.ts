@@ -24,7 +24,7 @@ export type WalEvent =
   | { readonly kind: 'deleted'; readonly lsn: Lsn; readonly row: string; readonly xid: string }
   | { readonly kind: 'tablespace dropped'; readonly lsn: Lsn; readonly xid: string };
 
-/** The resource managers whose records are read here. */
+/** The WAL resource managers whose records this module parses. */
 export const RELEVANT_RESOURCE_MANAGERS = [
   'Heap',
   'Standby',

@@ -19,11 +19,13 @@ import {
 import { decideWalRetention, type WalRetentionInput, type WalRetentionDecision } from './wal';
 
 export interface RetentionRules {
-  /** How many of the newest usable backups to keep, or null for no count rule. */
+  /**
+   * The number of most recent usable backups to keep, or null if retention is not based on count.
+   */
   readonly keep: number | null;
-  /** Every point within this period must remain recoverable. Null for no age rule. */
+  /** The length of the recovery window, or null if retention is not based on age. */
   readonly maxAgeMs: number | null;
-  /** Whether old WAL expires when there is no backup to replay it on. */
+  /** Whether to keep or delete old WAL when the archive contains no backup. */
   readonly walWithoutBackup: 'keep' | 'expire';
 }
 

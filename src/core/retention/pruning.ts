@@ -80,9 +80,9 @@ function judgeAll(
 }
 
 /**
- * For each timeline, computes the segment before which WAL may be deleted. A backup protects its
- * WAL until the backup has actually been deleted. WAL that this server has not replayed yet is
- * always kept, and all WAL is kept if there is no backup.
+ * For each timeline, computes the oldest WAL segment to keep. The WAL required by a backup is
+ * retained until that backup has actually been deleted. WAL that this server has not replayed yet
+ * is always kept, and all WAL is kept if there is no backup.
  */
 export function computeWalCutoffs(
   archive: PrunableArchive,

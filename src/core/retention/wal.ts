@@ -1,7 +1,7 @@
 /**
- * Decides which archived WAL may be deleted: WAL before the start of all retained backups, on every
- * lineage along which they can be replayed. Only a prefix of each timeline is deleted. History
- * files are always kept, because they are tiny and recovery depends on them.
+ * Decides which archived WAL can be deleted. WAL is kept if any retained backup may need it to
+ * recover along any timeline. Segments are deleted only from the beginning of each timeline.
+ * History files are always kept, because they are tiny and recovery depends on them.
  */
 import { formatDuration } from '../spec/quantities';
 import { findLineage, newestLineage, type TimelineHistories } from '../replication/timelines';
@@ -43,7 +43,7 @@ interface WalRequirement {
   readonly range: SegmentRange;
 }
 
-/** Computes the deletion limit for each timeline that has WAL. */
+/** For each timeline that has archived WAL, determines the oldest segment to keep. */
 export function decideWalRetention(
   archive: WalRetentionInput,
   retained: RetainedBackupSet,
@@ -65,7 +65,10 @@ export function decideWalRetention(
   });
 }
 
-/** The WAL that a backup needs on every lineage that contains it, including abandoned ones. */
+/**
+ * Returns the WAL required to recover this backup along every timeline that it can reach, including
+ * abandoned timelines.
+ */
 function neededBy(backup: BaseBackup, archive: WalRetentionInput): readonly WalRequirement[] {
   const { segmentBytes, histories, inventory } = archive;
   const first = segmentNumberAt(backup.startLsn, segmentBytes);
@@ -93,8 +96,8 @@ const timelinesOf = (backup: BaseBackup, histories: TimelineHistories): readonly
 ];
 
 /**
- * Handles a timeline that no retained backup can reach. Its WAL is deleted only if its history is
- * known.
+ * Decides retention for a timeline that is unreachable from all retained backups. Its WAL is
+ * deleted only if the timeline's history is known.
  */
 function decideUnreachableTimeline(
   timeline: number,

@@ -8,7 +8,10 @@ import { type ClusterView } from '../situation';
 import { clearArchivePause } from '../transitions/maintenance';
 import { stateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
 
-/** PostgreSQL retries archiving automatically, so shorter failures are not reported. */
+/**
+ * How long archiving must keep failing before the failure is reported. Brief failures are ignored
+ * because PostgreSQL retries automatically.
+ */
 const FAILING_AFTER_MS = 15_000;
 
 const notArchived = (reason: string): RaisedCondition => ({ type: 'WalArchived', reason });
@@ -106,7 +109,10 @@ export const archiveRules: readonly Rule[] = [
   }),
 ];
 
-/** Collects the results of `find` over all archive reports; null if there are none. */
+/**
+ * Calls `find` on each server's archive report and collects the results. Returns null if nothing is
+ * found.
+ */
 function collectFromArchives<Found>(
   { servers }: ClusterView,
   find: (archive: ArchiveReport, server: string) => Found | null,

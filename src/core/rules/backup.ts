@@ -9,7 +9,10 @@ import { recordBackupStart, recordBackupResult } from '../transitions/backups';
 import { stateUpdateSteps, rule, type Rule } from './rule';
 import { isReplicatingAsDeclared } from '../servers/following';
 
-/** Drills and previews have no method. */
+/**
+ * The request fields used to choose a server. `method` is optional because restore drills and
+ * previews have no backup method.
+ */
 type ServerRequest = Pick<BackupRequest, 'server'> & Partial<Pick<BackupRequest, 'method'>>;
 
 interface Choice {

@@ -23,13 +23,16 @@ const notReady = (reason: string): RaisedCondition => ({ type: 'Ready', reason }
 
 const isNew = ({ state }: ClusterView): boolean => state.systemIdentifier === null;
 
-/** The end of a server's WAL before a primary is chosen. Compared by timeline, then by LSN. */
+/**
+ * A server's last WAL position before a primary is chosen. Positions are compared by timeline, then
+ * by LSN.
+ */
 interface Position {
   readonly timeline: number;
   readonly lsn: Lsn;
   /**
-   * The server was primary and did not shut down cleanly. Its WAL extends an unknown distance past
-   * `lsn` and includes everything that any standby on this timeline has.
+   * Whether the server was the primary and did not shut down cleanly. If so, its WAL may extend
+   * past `lsn`, and no standby on this timeline can be ahead of it.
    */
   readonly isOpen: boolean;
 }
@@ -80,8 +83,9 @@ function whyUnknown(server: ServerView, view: ClusterView): string | null {
 }
 
 /**
- * Whether the server is reverting an unaccepted restore, so that its report does not describe its
- * original data. Earlier versions keep the restored copy until there is a primary.
+ * Whether the server is rolling back a restore that was never accepted. During the rollback, its
+ * report describes the restored copy rather than the original data. Earlier pgswarm versions keep
+ * the restored copy until there is a primary.
  */
 const isRevertingRestore = ({ restored, protocol = 1 }: Report): boolean =>
   restored !== null && protocol >= MIN_PROTOCOL_RESTORE_ROLLBACK;
@@ -140,7 +144,7 @@ function checkNewestData(view: ClusterView, tags: readonly VolumeTag[]): string 
 const describe = ({ timeline, lsn, isOpen }: Position): string =>
   `timeline ${timeline}, ${lsn}${isOpen ? ' or later' : ''}`;
 
-/** The state record with `server` as the first primary. */
+/** Returns the updated cluster state with `server` as the first primary. */
 function stateWithFirstPrimary(
   view: ClusterView,
   server: ServerView,

@@ -15,13 +15,16 @@ import { deferredParameters, pendingRestartParameters } from '../restarts/pendin
 
 const notApplied = (reason: string): RaisedCondition => ({ type: 'UpToDate', reason });
 
-/** After this many rollouts for one generation, further attempts use exponential backoff. */
+/**
+ * The number of rolling restarts allowed for one spec generation before exponential backoff
+ * applies.
+ */
 export const ROLLOUTS_MAX = 4;
 const ROLLOUTS_WITHIN_MS = 3_600_000;
 
 /**
- * The minimum time between the first rollout of a generation and the next attempt. It doubles with
- * each attempt beyond `ROLLOUTS_MAX`.
+ * Returns the delay before another rolling restart is allowed, measured from the first attempt for
+ * this spec generation. The delay doubles with each attempt beyond `ROLLOUTS_MAX`.
  */
 const rolloutBackoffMs = (count: number): number =>
   count < ROLLOUTS_MAX ? 0 : ROLLOUTS_WITHIN_MS * 2 ** (count - ROLLOUTS_MAX);
@@ -59,9 +62,10 @@ function waitingFor(primary: ServerView, standby: ServerView): readonly string[]
 }
 
 /**
- * The next round of restarts. Standbys normally restart before the primary. If limits are being
- * lowered, standbys first restart for their other changes. A separate round then restarts the
- * primary, followed by the standbys that were waiting for it.
+ * Plans the next rolling restart. Standbys normally restart before the primary, but limits such as
+ * `max_connections` must be lowered on the primary first. In that case, the standbys restart to
+ * apply any other changes, and a second rolling restart then lowers the limits on the primary and
+ * the standbys, in that order.
  */
 export function planRollingRestart(view: ClusterView): RestartPlan | null {
   const { primary, spec } = view;
@@ -97,7 +101,7 @@ interface RolloutStart {
   readonly primary: Rollout['primary'];
 }
 
-/** Why a required rollout must wait; null if it may begin. */
+/** Returns the reason why a rolling restart must be postponed, or null if it can start. */
 function rolloutDelayReason(view: ClusterView, rolloutStart: RolloutStart): string | null {
   const { state, situation, generation } = view;
   const { rollouts } = state;
@@ -127,7 +131,10 @@ function whyNotInPlace(view: ClusterView, { server, primary }: RolloutStart): st
   return `a switchover is not possible while ${fencedStandby} is fenced. Run \`pgswarm unfence ${cluster} ${fencedStandby}\`, or restart ${server} in place with \`pgswarm restart ${cluster} ${server}\``;
 }
 
-/** A server's pending restarts are known only after it has received the current settings. */
+/**
+ * Whether the server has received the current settings. Until it has, the operator cannot tell
+ * whether it needs a restart.
+ */
 function hasCurrentSettings(
   { generation }: ClusterView,
   { report, asPrimary, asStandby }: ServerView,
@@ -188,7 +195,7 @@ function manualRestartHint(view: ClusterView): string {
   return `the primary ${primary ?? ''} requires a manual restart (update.primary: supervised): run pgswarm restart ${cluster} ${primary ?? ''} to restart it in place${moving}`;
 }
 
-/** Whether the only remaining restarts need the user's action (`update.primary: supervised`). */
+/** Whether all remaining restarts must be triggered manually (`update.primary: supervised`). */
 const needsManualRestart = (view: ClusterView): boolean =>
   view.spec.update.primary === 'supervised' && planRollingRestart(view) === null;
 

@@ -1,7 +1,8 @@
 /**
- * Rules that update the lease contract in the state record. Depending on its kind, a change is
- * recorded either before or after the primary adopts it, so that the record never claims more than
- * the primary guarantees.
+ * Rules that update the lease contract (the lease duration and failover candidates) in the state
+ * record. Changes that weaken the guarantees are recorded before the primary applies them, and
+ * other changes afterwards. Failover thus never relies on a guarantee that the primary does not
+ * provide.
  */
 import {
   assignedLeaseContract,
@@ -31,8 +32,9 @@ const isSettled = ({ state }: ClusterView): boolean =>
   state.primary !== null && state.change === null;
 
 /**
- * How long `--accept-data-loss` remains valid while the primary appears to be running. It does not
- * lapse at once, because a primary that has just failed still has a recent report.
+ * How long `--accept-data-loss` remains valid while the primary appears to be running. The flag is
+ * not cleared immediately, because a primary that has just failed appears healthy until its last
+ * report becomes stale.
  */
 const LOSS_ACCEPTANCE_TTL_MS = 60_000;
 

@@ -1,7 +1,7 @@
 /**
- * Rules that delete a cluster. The primary is removed first, so that its last WAL reaches the
- * standbys, followed by the other objects and finally the records. Volumes are kept unless the user
- * requested their removal.
+ * Rules that delete a cluster. The primary is removed first, so that the standbys receive its final
+ * WAL. The other Swarm objects are removed next, and the cluster's records last. Volumes are kept
+ * unless the user requested their removal.
  */
 import { applicationNetworkName, networkName } from '../names';
 import { serverVolumeNames } from '../spec/volumes';

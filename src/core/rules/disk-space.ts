@@ -1,4 +1,4 @@
-/** Rules that warn of low disk space and report the measures taken. */
+/** Rules that warn about low disk space and report how pgswarm has responded. */
 import { describeSpace, type VolumeSpace } from '../disk-space';
 import { type LogicalSlot } from '../postgres/contents';
 import { archiveVolumeName } from '../names';
@@ -64,11 +64,17 @@ export const diskSpaceRules: readonly Rule[] = [
 interface LeftoverSlot {
   readonly server: string;
   readonly slot: LogicalSlot;
-  /** The primary has a different slot with the same name, so this one blocks synchronization. */
+  /**
+   * Whether this slot blocks slot synchronization because the primary has a different slot with the
+   * same name.
+   */
   readonly isInTheWay: boolean;
 }
 
-/** Retained WAL below this fraction of the data volume is not reported. */
+/**
+ * A slot that retains less WAL than this fraction of the data volume's size does not trigger a disk
+ * space warning.
+ */
 const RETAINED_WAL_FRACTION = 0.1;
 
 /**

@@ -10,7 +10,7 @@ import { rule, type RaisedCondition, type Rule } from './rule';
 
 const notReady = (reason: string): RaisedCondition => ({ type: 'EndpointReady', reason });
 
-/** Endpoints are not created until the cluster has been initialised. */
+/** Endpoints are not created until the cluster has been initialized. */
 const endpointsOf = ({
   desired,
   state,

@@ -54,9 +54,9 @@ interface Election extends ActiveRoleChange {
 }
 
 /**
- * Describes the peers that must still answer the roll call, or returns an empty string. Their
- * answers matter when lease expiry is the only evidence, because they could have extended the old
- * primary's lease.
+ * Describes the standbys that have not responded to the failover roll call, or returns an empty
+ * string. If the old primary is not known to have stopped, failover needs their responses to rule
+ * out that they extended its lease.
  */
 function describeMissingPeers(found: Election, view: ClusterView): string {
   const { contract, request } = view.state;
@@ -106,14 +106,14 @@ function shouldKeepOldPrimary(found: Election, view: ClusterView): boolean {
   const { spec, state } = view;
   const end = returnedPrimaryLsn(found);
   if (end === null) return false;
-  // Do not overrule a user who has fenced the old primary and accepted the loss.
+  // If the user has fenced the old primary and accepted data loss, continue the failover.
   if (isOldPrimaryFenced(found, view) && state.request?.acceptsLoss === true) return false;
   const best = found.judgement.fit[0];
   if (best !== undefined) {
     return found.change.cause !== 'unusable' && compareLsn(best.receivedLsn, end) < 0;
   }
-  // Limit the wait, because a transient obstacle can persist. For example, a standby may be waiting
-  // for the old primary to start.
+  // Limit the wait, because a standby that seems only temporarily ineligible may never become
+  // eligible. For example, it may be waiting for the old primary to start.
   const isAwaited = found.judgement.rejected.some(({ isPassing }) => isPassing);
   return !isAwaited || found.phaseAgeMs > spec.failover.ttlMs + STRAGGLER_TIMEOUT_MS;
 }
@@ -299,9 +299,9 @@ const describeOldPrimary = (found: Election, view: ClusterView): string =>
     : 'has recovered and remains the primary';
 
 /**
- * Records the LSNs from which data loss is estimated. If the promotion is proven to be lossless,
- * the candidate's LSN is used for both, because any later WAL on the old primary contains no
- * acknowledged commits.
+ * Records the LSNs used to estimate data loss. If the promotion is proven to be lossless, both
+ * `shutdownLsn` and `knownLsn` are set to the candidate's LSN, because any later WAL on the old
+ * primary contains no acknowledged commits.
  */
 function withFinalLsns(
   change: RoleChange,

@@ -9,8 +9,8 @@ import { stateUpdateSteps, rule, type Rule } from './rule';
 import { withImage } from '../transitions/maintenance';
 
 /**
- * Returns the image that the servers are running if the state record does not name an image, as is
- * the case for records written by earlier versions.
+ * Returns the servers' current image if it is missing from the state record. Earlier pgswarm
+ * versions did not record the image.
  */
 function unrecordedImage({ state, swarm }: ClusterView): string | null {
   return state.image === undefined && swarm !== null ? runningImage(state, swarm.services) : null;

@@ -29,7 +29,10 @@ interface ServerDivergence {
   readonly divergence: Divergence;
 }
 
-/** A divergence that a rejoined server has measured and that is not in `losses` yet. */
+/**
+ * Finds diverged WAL that a rejoining server has reported but that is not yet recorded in
+ * `state.losses`.
+ */
 function findUnrecordedDivergence({ servers, state }: ClusterView): ServerDivergence | null {
   for (const server of servers) {
     const divergence = server.report?.divergence ?? null;

@@ -36,7 +36,10 @@ function currentRestart({ state, servers }: ClusterView): CurrentRestart | null 
   return { name, others, server: servers.find((each) => each.name === name) ?? null };
 }
 
-/** Why the server's restart is complete or unnecessary; null while it is pending. */
+/**
+ * Returns a message if the server has finished restarting or no longer needs a restart. Returns
+ * null while the restart is pending.
+ */
 function describeRestartOutcome(
   { name, server }: CurrentRestart,
   view: ClusterView,

@@ -1,7 +1,7 @@
 /**
  * Rules that reconcile the cluster's Swarm objects: the network, the secrets and one service per
  * server. They create missing objects, revert manual edits and remove obsolete objects. They never
- * touch volumes, so a recreated service finds its data.
+ * modify volumes, so a recreated service reuses the existing data.
  */
 import { type DesiredService, type Step } from '../steps';
 import { desiredNetwork, networkOptions } from '../swarm/desired';
@@ -28,10 +28,7 @@ import {
 
 const notReady = (reason: string): RaisedCondition => ({ type: 'ObjectsReady', reason });
 
-/**
- * Whether it is the primary's turn in a rolling restart, and the primary will restart without a
- * switchover.
- */
+/** Whether the primary is next in a rolling restart and will be restarted without a switchover. */
 const isPrimaryRestartingInPlace = ({ state }: ClusterView): boolean =>
   state.restart?.rollout !== undefined &&
   state.restart.rollout.primary !== 'relieved' &&
@@ -98,7 +95,9 @@ const ownNetwork = ({ swarm, spec }: ClusterView): ObservedNetwork | undefined =
 
 interface WrongNetwork {
   readonly name: string;
-  /** Each difference, with the actual and the requested value. */
+  /**
+   * Describes each network setting that differs from the spec, with its actual and desired values.
+   */
   readonly differences: readonly string[];
 }
 
@@ -125,8 +124,9 @@ function optionText(name: string, present: string | undefined, wanted: string): 
 }
 
 /**
- * Another network that overlaps the cluster's subnet. Swarm would create the cluster's network but
- * never allocate its addresses, and would only log the error. No server could start.
+ * Finds another network that overlaps the cluster's subnet. If there is an overlap, Swarm creates
+ * the cluster's network but fails to allocate its addresses, so no server can start. Swarm reports
+ * this error only in its log.
  */
 function findOverlappingNetwork(view: ClusterView): ObservedNetwork | null {
   const own = ownNetwork(view);
@@ -146,7 +146,10 @@ const overlapsClusterSubnet = (
 ): boolean =>
   driver === 'overlay' && subnets.some((subnet) => cidrsOverlap(subnet, spec.network.subnet));
 
-/** The remedy depends on whether the network exists, because its subnet cannot be changed. */
+/**
+ * The hint depends on whether the cluster's network already exists, because the subnet of an
+ * existing network cannot be changed.
+ */
 function overlapHint(view: ClusterView): string {
   if (ownNetwork(view) !== undefined) {
     return 'remove the conflicting network, or delete the cluster (the volumes are kept) and reapply the cluster file with a different subnet';
@@ -177,8 +180,8 @@ function findPortConflict({ servers }: ClusterView): PortConflict | null {
 }
 
 /**
- * A server's service must not be removed while the server is listed in the lease contract or in a
- * synchronous set.
+ * Whether the service belongs to a recorded failover candidate or synchronous standby. Such a
+ * service must not be removed.
  */
 function isReliedOn(service: string, { state, spec }: ClusterView): boolean {
   const names = [...(state.contract?.peers ?? []), ...namesInSyncSets(state)];
@@ -313,7 +316,7 @@ export const swarmObjectRules: readonly Rule[] = [
       if (desired === null || desired.services.length < view.servers.length) return null;
       const services = [...desired.services, ...(desired.endpoints?.services ?? [])];
       const names = new Set(services.map(({ name }) => name));
-      // A mistyped node name must not remove an endpoint that clients are using.
+      // A typo in a node name must not cause the removal of an endpoint that clients are using.
       const mustKeep = (name: string): boolean =>
         isEndpoint(name) && findEndpointNodeProblem(view) !== null;
       return (

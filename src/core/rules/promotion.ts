@@ -1,4 +1,4 @@
-/** Rules for the last phase of every role change, in which the recorded new primary is promoted. */
+/** Rules that promote the new primary, which is the final phase of every role change. */
 import { initialLeaseContract } from '../failover/contract';
 import { type PostgresReport } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
@@ -21,7 +21,7 @@ export interface ActiveRoleChange {
   readonly change: RoleChange;
   readonly from: ServerView | null;
   readonly to: ServerView | null;
-  /** Time since this leader first saw the current phase. */
+  /** The time since the leading operator first observed the current phase. */
   readonly phaseAgeMs: number;
 }
 
@@ -61,7 +61,9 @@ export function confirmedStopReport(
   return report.restored === null ? report.postgres : { ...report.postgres, control: null };
 }
 
-/** The state record that starts the term of `primary`. */
+/**
+ * Returns the updated cluster state, in which `primary` becomes the primary and a new term starts.
+ */
 export function stateWithNewPrimary(
   view: ClusterView,
   change: RoleChange,
@@ -98,15 +100,15 @@ function overrideFor(
 }
 
 /**
- * Whether the switchover only serves to restart the primary. The role then returns to the declared
- * primary, unless an override was already active.
+ * Whether the switchover is only a temporary step in a rolling restart. If so, the cluster switches
+ * back to the declared primary afterwards. Returns false if an override is already active.
  */
 const isForRollout = (view: ClusterView, { cause }: RoleChange): boolean =>
   cause === 'turn' && activeOverride(view) === null && needsSwitchoverBeforeRestart(view.state);
 
 /**
- * The write downtime so far. A restore uses the wall clock, because PostgreSQL stopped long before
- * it was accepted, possibly under a different leading operator.
+ * Returns the write downtime so far. For a restore, the downtime is measured with the wall clock,
+ * because the leading operator may have changed while the restore was waiting to be accepted.
  */
 function writeDowntimeMs({ kind }: RoleChange, { state, situation }: ClusterView): number | null {
   if (kind !== 'restore') return situation.observation.writeGapMs;

@@ -1,6 +1,7 @@
 /**
- * Rules that start switchovers. Declaring a primary other than the recorded one requests a
- * switchover. It begins once the target is eligible; until then, the obstacle is reported.
+ * Rules that start switchovers. A switchover is needed when the spec declares a primary other than
+ * the current one. It starts once the target is eligible. Until then, the status shows what is
+ * blocking it.
  */
 import { backoffMs } from '../backoff';
 import { failoverPriority } from '../failover/priority';
@@ -22,13 +23,16 @@ export function retryAfterMs(attempts: number): number {
   return backoffMs(attempts, RETRY_AFTER_MS, RETRY_AFTER_MAX_MS);
 }
 
-/** A desired switchover, with its reason and any obstacle. */
+/** A pending switchover, including why it is needed and what, if anything, is blocking it. */
 interface Request extends Pick<RoleChange, 'reason' | 'cause'> {
   readonly target: ServerView;
   readonly obstacle: SwitchoverObstacle | null;
 }
 
-/** The desired switchover, if there is one and no role change or restore is in progress. */
+/**
+ * Returns the pending switchover. Returns null if none is needed, or if a role change or restore is
+ * in progress.
+ */
 function findSwitchoverRequest(view: ClusterView): Request | null {
   const { state, servers } = view;
   if (state.primary === null || state.change !== null || state.restore !== null) return null;
@@ -71,13 +75,18 @@ function declared(view: ClusterView): DesiredPrimary | null {
     : { to: spec.primary, reason: `declared in generation ${generation}${origin(view)}` };
 }
 
-/** A message suffix that names the commit, for a spec from a Git repository. */
+/**
+ * Returns a message suffix that identifies the Git commit from which the spec was applied, if any.
+ */
 function origin({ situation }: ClusterView): string {
   const { source } = situation.record;
   return source.kind === 'git' ? ` (${describeCommit(source.commit)})` : '';
 }
 
-/** The override in effect. It ends permanently when the spec declares a different primary. */
+/**
+ * Returns the active override of `spec.primary`, if any. The override is cleared for good when
+ * `spec.primary` changes.
+ */
 export function activeOverride({ spec, state }: ClusterView): PrimaryOverride | null {
   const { override, primary } = state;
   return override?.declared === spec.primary && primary !== spec.primary ? override : null;
@@ -91,14 +100,21 @@ function isFailbackDue({ spec, situation, nowMs }: ClusterView): boolean {
 
 interface HandoverReason extends Pick<RoleChange, 'reason' | 'cause'> {
   /**
-   * The primary will become unavailable anyway, so an aborted switchover is retried immediately.
+   * Whether the primary is about to become unavailable. If so, an aborted switchover is retried
+   * without backoff.
    */
   readonly isUrgent: boolean;
-  /** The primary's volume is full, so the target must have enough disk space. */
+  /**
+   * Whether the primary's data volume is full. If so, the switchover target must have enough free
+   * disk space.
+   */
   readonly isForRoom: boolean;
 }
 
-/** Why the primary should hand over to any eligible standby; null if it should stay primary. */
+/**
+ * Returns the reason why the primary should step down, such as a drained node, or null if it can
+ * remain the primary.
+ */
 function findHandoverReason({ primary, swarm, state }: ClusterView): HandoverReason | null {
   if (primary === null) return null;
   const { name, nodeId, report } = primary;

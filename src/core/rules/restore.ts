@@ -28,8 +28,8 @@ interface RestoreAttempt extends ActiveRestore {
 }
 
 /**
- * If the restored server is unreachable for this long, an undo completes without it, so that a
- * standby can take over with the original data.
+ * How long to wait for an unreachable server when undoing a restore. After this timeout, the
+ * restore is marked as undone so that a standby can take over with the original data.
  */
 const SILENCE_MAX_MS = 15_000;
 
@@ -53,8 +53,7 @@ function prospect(
 }
 
 /**
- * Returns the restore in progress if the user's decision about it (such as accept or undo) equals
- * `decision`.
+ * Returns the active restore if the user has made the given decision, such as `accept` or `undo`.
  */
 function attemptWithDecision(
   view: ClusterView,

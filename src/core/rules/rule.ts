@@ -1,7 +1,7 @@
 /**
  * A rule is one row of the decision table. When it matches, it returns an explanation and the steps
- * to take. A rule without steps is waiting: its explanation is reported, and later rules may still
- * act unless it blocks them.
+ * to take. A rule that matches but returns no steps is considered to be waiting. Its explanation is
+ * reported, and later rules can still act unless it sets `blocks`.
  */
 import { type ClusterView } from '../situation';
 import { type ClusterState } from '../state';
@@ -41,7 +41,7 @@ export interface Rule {
 
 export interface RuleOutcome {
   readonly because: string;
-  /** Empty if the rule is waiting. */
+  /** The steps to execute. Empty if the rule matches but has to wait. */
   readonly steps: readonly Step[];
   /** Prevents later rules from acting while this one waits. */
   readonly blocks: boolean;
@@ -55,7 +55,10 @@ export interface RaisedCondition {
   readonly reason: string;
 }
 
-/** A matching rule makes a condition `False`; only evidence makes it `True` (see ../conditions). */
+/**
+ * The cluster's condition types. Rules can only set a condition to `False`. A condition becomes
+ * `True` only when its health check passes (see ../conditions).
+ */
 export type ConditionType =
   | 'Ready'
   | 'ObjectsReady'
@@ -114,7 +117,9 @@ export function rule<Found>(definition: Definition<Found>): Rule {
   };
 }
 
-/** A state record that a rule wants to write. An event with the rule's id is added to it. */
+/**
+ * A state record update requested by a rule. The update also appends an event with the rule's ID.
+ */
 export interface StateUpdate {
   readonly kind: 'next-record';
   readonly next: ClusterState;
@@ -141,7 +146,8 @@ function recordStep(
     message,
     generation: record.generation,
     appliedBy: describeSpecSource(record.source),
-    // Record size is limited, so evidence is kept only for the steps of a role change.
+    // To keep the record small, attach a snapshot of the servers' states only to role change
+    // events.
     ...(next.change === view.state.change ? {} : { evidence: describeServerStates(view) }),
   };
   return { kind: 'record', summary, next: withEvent(next, event) };

@@ -1,7 +1,7 @@
 /**
- * Rules for scheduled backups. Each schedule's next due time is stored in the state record, so a
- * run is not lost if no operator is leading when it falls due. A single backup makes up for all
- * missed runs.
+ * Rules for scheduled backups. Each schedule's next run time is stored in the state record, so the
+ * backup is still taken if there is no leading operator at the scheduled time. A single backup
+ * makes up for all missed runs.
  */
 import { countDueOccurrences, nextOccurrence, type DueOccurrences } from '../backup/schedule';
 import { type ScheduleFailure } from '../backup/task';
@@ -98,7 +98,7 @@ export const scheduleRules: readonly Rule[] = [
   }),
 ];
 
-/** Omits the failures of schedules that were removed from the spec. */
+/** Returns the recorded backup failures for the schedules that are still in the spec. */
 const declaredScheduleFailures = ({ spec, state }: ClusterView): readonly ScheduleFailure[] =>
   (state.scheduleFailures ?? []).filter(({ schedule }) =>
     spec.backup.schedules.some(({ name }) => name === schedule),

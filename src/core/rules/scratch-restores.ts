@@ -163,8 +163,8 @@ function outcomeOf(view: ClusterView, begun: StartedRestore): ScratchRestoreOutc
 }
 
 /**
- * A preview expires `PREVIEW_LIFETIME_MS` after it became ready. If it is not reported as ready,
- * that time is counted from its server's last report.
+ * A preview expires `PREVIEW_LIFETIME_MS` after it becomes ready. If the server does not report the
+ * preview as ready, the lifetime is measured from the server's last report instead.
  */
 function isPreviewExpired(
   view: ClusterView,

@@ -187,9 +187,9 @@ export const switchoverRules: readonly Rule[] = [
 ];
 
 /**
- * Explains why the switchover should be aborted before the primary is stopped, or returns null. An
- * obstacle counts only after a timeout, because many obstacles are transient and writes continue
- * during this phase.
+ * Returns the reason to abort the switchover before the primary is stopped, or null to continue.
+ * Problems cause an abort only after a timeout, because many are transient and the primary still
+ * accepts writes during this phase.
  */
 function obstacleBeforeStop(found: ActiveRoleChange, view: ClusterView): string | null {
   const { change, from, to, phaseAgeMs } = found;

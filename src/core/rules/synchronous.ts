@@ -1,7 +1,7 @@
 /**
- * Rules that adapt the synchronous set to the spec and the streaming standbys.
- * `replication/sync.ts` defines the safe order of steps; these rules trigger the steps and report
- * progress.
+ * Rules that update the set of synchronous standbys based on the spec and on which standbys are
+ * streaming. `replication/sync.ts` defines the safe order of steps; these rules trigger the steps
+ * and report progress.
  */
 import { preferredUpstream } from '../replication/cascade';
 import { type PrimaryReport } from '../protocol';
@@ -21,8 +21,8 @@ import { eligibleSyncStandbys, toSyncCandidate } from '../replication/sync-candi
 const notSynchronous = (reason: string): RaisedCondition => ({ type: 'Synchronous', reason });
 
 /**
- * The primary's fresh report, if it is acting as this term's primary and no role change is in
- * progress.
+ * Returns the primary's latest report. Returns null if the report is stale, the server is not
+ * acting as primary in the current term, or a role change is in progress.
  */
 function reportOf({ state, primary }: ClusterView): PrimaryReport | null {
   const obeys = primary?.report?.obeys;
@@ -35,9 +35,9 @@ function stepOf(view: ClusterView): SyncStep | null {
   const report = reportOf(view);
   if (report === null) return null;
   const { sync, primary } = view.state;
-  // Exclude standbys that are about to stream from another standby, because they will stop
+  // Exclude standbys that are about to switch to cascading replication, because they will stop
   // acknowledging commits. They keep streaming from the primary until they have been removed from
-  // both the wanted and the guaranteed set.
+  // both `sync.wanted` and `sync.guaranteed`.
   const candidates = eligibleSyncStandbys(view, primary)
     .filter((server) => preferredUpstream(view, server).server === primary)
     .map((server) => toSyncCandidate(server, view, report));
@@ -53,7 +53,7 @@ function nextOf(view: ClusterView, kind: 'change' | 'barrier' | 'guarantee'): Sy
   return step?.kind === kind && 'next' in step ? step.next : null;
 }
 
-/** The members of the wanted set that the primary does not report as streaming. */
+/** Returns the configured synchronous standbys that are not streaming, according to the primary. */
 function missingStandbys(view: ClusterView, report: PrimaryReport): readonly string[] {
   const streaming = report.standbys.filter(({ state }) => state === 'streaming');
   return (view.state.sync.wanted?.names ?? []).filter(

@@ -1,4 +1,4 @@
-/** Whether a standby replicates as declared. */
+/** Checks whether a standby is replicating in the mode configured in the spec. */
 import { isReceivingPrimaryData } from '../replication/cascade';
 import { isKeepingUp, isDelayed } from '../replication/delayed';
 import { type ServerView, type ClusterView } from '../situation';

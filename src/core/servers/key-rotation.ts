@@ -1,9 +1,9 @@
-/** Whether the servers are ready to switch to the next root key. */
+/** Checks whether the servers are ready to switch to a new root key. */
 import { MIN_PROTOCOL_KEY_ROTATION } from '../protocol';
 import { type ClusterView } from '../situation';
 import { isBeingReplaced, hasServiceDrifted } from '../swarm/drift';
 
-/** Whether the next keys exist but are not in use yet. */
+/** Whether a key rotation has started but the new keys are not in use yet. */
 export const isKeySwitchPending = ({ state, situation: { fingerprints } }: ClusterView): boolean =>
   fingerprints?.next !== undefined && state.key !== fingerprints.next;
 
@@ -22,7 +22,10 @@ export function describePendingServiceUpdate(view: ClusterView): string | null {
   return outdated === undefined ? null : `${outdated.name} has not been updated yet`;
 }
 
-/** Why the next keys cannot be used yet; null if they can or no switch is pending. */
+/**
+ * Returns the reason why the cluster cannot switch to the new keys yet. Returns null if it can, or
+ * if no rotation is pending.
+ */
 export function keyRotationObstacle(view: ClusterView): string | null {
   if (!isKeySwitchPending(view)) return null;
   const { spec, state, primary, servers } = view;

@@ -1,9 +1,12 @@
-/** Explains why a server is not reporting, using Docker's error message and a hint. */
+/**
+ * Builds the message for a server that is not reporting, including Docker's error and a suggested
+ * fix.
+ */
 import { readServiceImage } from '../swarm/image';
 import { isLocalImage, dockerLoginCommand, withoutDigest } from '../swarm/image-name';
 import { hasReportGraceElapsed, type ServerView, type ClusterView } from '../situation';
 
-/** A clause that names the unresponsive server and gives its status in Swarm. */
+/** Returns a message with the unresponsive server's name and the status of its Swarm task. */
 export function describeUnresponsiveServer(server: ServerView, view: ClusterView): string {
   const where = server.nodeName === null ? '' : ` on ${server.nodeName}`;
   if (server.taskError !== null) {

@@ -1,4 +1,4 @@
-/** Whether a server's data volume is the expected one and has free space. */
+/** Checks that a server has the expected data volume and that the volume has free space. */
 import { isLowOnSpace } from '../disk-space';
 import { type VolumeTag } from '../protocol';
 import { serverDataLocation } from '../spec/volumes';
@@ -74,6 +74,8 @@ export function isDataVolumeFull(server: ServerView): boolean {
 const isRunning = ({ asPrimary, asStandby }: ServerView): boolean =>
   (asPrimary ?? asStandby) !== null;
 
-/** Whether the server has enough disk space to make a switchover to it worthwhile. */
+/**
+ * Whether the server has enough free disk space to take over from a primary whose volume is full.
+ */
 export const hasSpaceForSwitchover = (server: ServerView): boolean =>
   (freeBytes(server) ?? 0) > 4 * FULL_BYTES && !isLowOnSpace(server.report?.dataVolume);

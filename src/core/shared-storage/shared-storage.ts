@@ -1,11 +1,11 @@
 /**
- * With shared storage, all servers use the same storage (see "Shared Disk Failover" in the
- * PostgreSQL manual). Each server has its own directory there, and exactly one directory holds the
- * current data. A new primary first copies the data into its own directory. If the old primary was
- * only frozen and later resumes, it therefore writes to files that are no longer in use.
+ * Failover on shared storage (see "Shared Disk Failover" in the PostgreSQL manual). Each server has
+ * its own directory on the storage, and exactly one directory holds the current data. A new primary
+ * first copies the data into its own directory. If a frozen old primary later resumes, it can
+ * therefore write only to files that are no longer in use.
  *
- * The server that holds the data is the only entry in the state record's `volumes`. The entry
- * changes only when the new copy is complete, and no writes are accepted before then.
+ * The `volumes` field of the state record lists only the server that holds the current data. The
+ * field is updated once the copy is complete, and no writes are accepted before then.
  */
 import { type Task } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
@@ -19,7 +19,8 @@ export const sharedDataOwner = ({ volumes }: ClusterState): string | null =>
   Object.keys(volumes)[0] ?? null;
 
 /**
- * A unique ID for each initialization of a volume, which happens at most once per server and term.
+ * Derives a volume ID from the cluster, server and term. The ID is unique because a server
+ * initializes its volume at most once per term.
  */
 export const volumeIdForTerm = ({ uid, term }: ClusterState, server: string): string =>
   `${uid.slice(0, 8)}-${server}-${String(term)}`;
@@ -36,7 +37,7 @@ export function hasCopiedSharedData({ state, primary, spec }: ClusterView): bool
   return volume?.kind === 'tagged' && volume.tag.volumeId === volumeIdForTerm(state, primary.name);
 }
 
-/** Returns why a server cannot take over the data now, as a clause, or null if it can. */
+/** Returns the reason why the server cannot take over the shared data now, or null if it can. */
 export function sharedTakeoverObstacle(
   { name, report, volume }: ServerView,
   view: ClusterView,
@@ -61,7 +62,7 @@ export function sharedTakeoverObstacle(
 export const isIdleOnSharedStorage = ({ name, report }: ServerView, view: ClusterView): boolean =>
   usesSharedStorage(view) && name !== view.state.primary && report !== null;
 
-/** Copying up to this size adds negligible write downtime. */
+/** The largest data directory that can be copied without noticeably increasing write downtime. */
 const COPY_BYTES_MAX = 256 * 1024 ** 2;
 
 /** Returns why copying the data would make a switchover too slow, or null if it would not. */
@@ -83,8 +84,8 @@ export function buildTakeoverTask(state: ClusterState, server: string): Task | n
 }
 
 /**
- * The task for all servers except the primary. An outdated copy is removed only after the primary
- * is running on its own copy.
+ * Builds the task for a standby on shared storage. The standby deletes its outdated data directory
+ * only after the primary is running on its own copy.
  */
 export function idleTask({ state, primary }: ClusterView, server: string): Task {
   const holder = sharedDataOwner(state) ?? '';

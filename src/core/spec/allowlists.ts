@@ -14,8 +14,8 @@ export interface SpecAllowlists {
   /** Volumes that may be used as a bootstrap source or off-site destination. */
   readonly sources: readonly string[] | null;
   /**
-   * Docker secrets that may be used for certificates and passwords. A cluster file's author who
-   * also controls the image can read these secrets.
+   * Docker secrets that may be used for certificates and passwords. Anyone who controls both the
+   * cluster file and the image can read these secrets.
    */
   readonly secrets: readonly string[];
   /** Ports reserved for the operators on manager nodes. */
@@ -113,7 +113,7 @@ function checkSecret(at: string, name: string | undefined, patterns: readonly st
 
 interface Limit {
   readonly patterns: readonly string[] | null;
-  /** The `pgswarm install` option that sets this limit. */
+  /** The `pgswarm install` option that configures this allowlist. */
   readonly option: string;
 }
 

@@ -71,8 +71,8 @@ function tooMany(at: string, number: number, standbys: number): Finding {
 
 /**
  * Warns if the cluster-wide `synchronous_commit` setting weakens synchronous replication. Per-role
- * and per-database overrides deliberately cause no warning; `pgswarm plan` lists the commits that
- * they put at risk.
+ * and per-database overrides are intentionally ignored here, because `pgswarm plan` reports the
+ * risk that they pose.
  */
 function checkCommits({ replication, postgres }: SpecDraft): Finding[] {
   if (replication?.synchronous === undefined) return [];
