@@ -19,7 +19,7 @@ import { OperatingError } from '../core/errors';
  * often.
  */
 const LONG_POLL_TIMEOUT_MS = 1000;
-/** An endpoint that has not polled for this long is considered gone. */
+/** An endpoint is considered disconnected if it does not poll within this timeout. */
 const GONE_AFTER_MS = 3000;
 /** How long a shutdown waits for open transactions to finish. */
 const HOLD_MAX_MS = 1000;
@@ -27,7 +27,7 @@ const HOLD_MAX_MS = 1000;
 export class EndpointCoordinator implements EndpointsPort {
   readonly key: SigningKeys;
   readonly #log: Log;
-  /** The most recent request of each endpoint. */
+  /** The most recent request from each endpoint. */
   readonly #lastRequests = new Map<string, { readonly atMs: number; readonly isHeld: boolean }>();
   readonly #waiting = new Set<() => void>();
   #report: () => RouteReport | null = () => null;
@@ -39,7 +39,10 @@ export class EndpointCoordinator implements EndpointsPort {
     this.#log = log;
   }
 
-  /** Sets the source of the routing report, which returns null until endpoints are configured. */
+  /**
+   * Sets the callback that builds the routing report. The callback returns null until endpoints are
+   * configured.
+   */
   setReportSource(report: () => RouteReport | null): void {
     this.#report = report;
   }
@@ -50,7 +53,8 @@ export class EndpointCoordinator implements EndpointsPort {
   ): Promise<EndpointRouteResponse> {
     const isNewlyDrained = isHeld && this.#lastRequests.get(endpoint)?.isHeld !== true;
     this.#lastRequests.set(endpoint, { atMs: performance.now(), isHeld });
-    // Wake `hold`, which may be waiting for this endpoint to drain. Other requests wake no waiters.
+    // Wake `hold` only when an endpoint finishes draining, because that is the event it is waiting
+    // for.
     if (isNewlyDrained) this.#wake();
     if (known === this.#snapshot().digest) await this.#waitForChange(signal);
     const { report, digest } = this.#snapshot();

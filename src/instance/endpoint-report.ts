@@ -1,4 +1,4 @@
-/** Builds the report from which endpoints decide which clients to route to this server. */
+/** Builds the status report that endpoints use to route client connections. */
 import { type RouteReport } from '../core/endpoint/route';
 import { type Assignment, type PostgresReport } from '../core/protocol';
 

@@ -12,7 +12,7 @@ import {
 export interface InstanceEnvironment {
   readonly cluster: string;
   readonly server: string;
-  /** Name that resolves to every operator, or a list of `host:port`. */
+  /** A DNS name that resolves to all operators, or a list of `host:port` addresses. */
   readonly operators: string;
   readonly operatorPort: number;
   readonly dataVolume: string;
@@ -27,7 +27,7 @@ export interface InstanceEnvironment {
   readonly remoteVolume: string;
   /** The interval between listings of the off-site store. */
   readonly remoteListMs: number;
-  /** The program that PostgreSQL runs for every WAL file. */
+  /** The executable that PostgreSQL invokes to archive or restore a WAL file. */
   readonly walCommand: string;
   readonly secretsDirectory: string;
   /** The directory for runtime files, such as sockets, that do not outlive the container. */

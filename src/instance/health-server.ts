@@ -31,7 +31,7 @@ export interface HealthCheckResult {
   readonly reason: string;
 }
 
-/** A healthy heartbeat loop iterates at least this often, even without responses. */
+/** The heartbeat loop is considered stuck if no iteration occurs within this interval. */
 const HEARTBEAT_AGE_MAX_MS = 15_000;
 const LAG_BYTES_PATTERN = /^\d+$/;
 

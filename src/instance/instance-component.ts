@@ -43,6 +43,6 @@ export interface InstanceComponent {
   report(): Partial<ComponentReportFields>;
   /** Called for every operator response, even an unchanged one, so it must be idempotent. */
   follow?(update: AssignmentUpdate): void;
-  /** Aborts deferrable work immediately, because PostgreSQL needs the machine's resources. */
+  /** Aborts non-urgent background work to free up resources for PostgreSQL. */
   giveWay?(because: string): void;
 }

@@ -58,8 +58,8 @@ const VOLATILE_ARCHIVE_FIELDS: readonly string[] = [
 ];
 
 /**
- * These fields change constantly and do not affect role changes, so they are sent with the next
- * regular heartbeat.
+ * Identifies report fields that change constantly but do not affect role changes. Changes to these
+ * fields do not trigger an immediate heartbeat.
  */
 const isRoutine = (field: string): boolean =>
   field === 'workers' || field === 'remote' || field.endsWith('AgeMs');
@@ -174,7 +174,8 @@ export class Instance {
   }
 
   /**
-   * Handles a peer's promise request. The promise is granted and recorded in one event loop turn.
+   * Handles the primary's request to extend its lease. The extension is granted and recorded
+   * synchronously, so no other event can intervene.
    */
   promise(request: PromiseRequest): PromiseResponse {
     const { identity, log } = this.#options;
@@ -331,8 +332,8 @@ export class Instance {
   }
 
   /**
-   * Serializes the fields that trigger a heartbeat when they change. LSNs advance constantly, so
-   * they are included only while a role change is waiting for them.
+   * Serializes the report fields whose changes trigger a heartbeat. LSNs advance constantly, so
+   * they are included only during a role change.
    */
   #fingerprint(snapshot: Omit<Report, 'sequence'>): string {
     const { postgres } = snapshot;
@@ -381,8 +382,8 @@ export class Instance {
     const task = this.#state.values.assignment?.task;
     const isHandedOver = task?.kind === 'primary' && task.isHandedOver === true;
     const isPromised = this.#promisedUntilMs !== null && this.#promiseLeftMs !== null;
-    // After a restart, promotion normally waits for any forgotten promise to expire. That wait is
-    // unnecessary if the cluster does not use leases.
+    // Lease extensions granted to the primary are not persisted, so after a restart, promotion is
+    // delayed until they must have expired. No delay is needed if the cluster does not use leases.
     const needsLease = this.#lease.leftMs !== null;
     const isFree = needsLease ? this.#promiseLeftMs === null : !isPromised;
     const mayPromote = mayBegin && (isHandedOver || isFree);

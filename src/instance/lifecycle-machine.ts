@@ -1,7 +1,7 @@
 /**
- * The instance's reconciliation loop: decide, act, repeat. It knows nothing about PostgreSQL.
- * `nextAction` makes every decision from observed facts, so no state here can diverge from the
- * server.
+ * The instance manager's reconciliation loop, which repeatedly chooses and runs an action. Every
+ * decision is based on current observations, so the loop holds no PostgreSQL state that could
+ * become stale.
  */
 import { backoffMs } from '../core/backoff';
 import { assign, fromPromise, setup } from 'xstate';
@@ -23,7 +23,7 @@ export interface LifecyclePorts {
 }
 
 export type LifecycleEvent =
-  /** The facts may have changed. */
+  /** The local state may have changed, so the next action must be re-evaluated. */
   | { readonly type: 'LOOK' }
   /** The assignment changed, so failed actions can be retried immediately. */
   | { readonly type: 'ASSIGNED' }
@@ -51,7 +51,10 @@ interface LifecycleContext {
 /** Initial delay before retrying a failed action. It doubles with each consecutive failure. */
 const RETRY_MS = 1000;
 const RETRY_MAX_MS = 30_000;
-/** `compare` is retried sooner, because it is cheap and a rejoin cannot start without it. */
+/**
+ * The WAL divergence check has a lower backoff limit, because it is cheap and a rejoin cannot start
+ * without it.
+ */
 const RETRY_MAX_MS_BY_ACTION: Readonly<Partial<Record<InstanceAction['kind'], number>>> = {
   compare: 2000,
 };
@@ -178,8 +181,8 @@ export const lifecycleMachine = setup({
 });
 
 /**
- * An action succeeded but is immediately needed again. Treating this as a failure avoids a busy
- * loop.
+ * Raised when an action succeeds but is immediately selected again. Treating this as a failure
+ * avoids a busy loop.
  */
 class NoEffectError extends OperatingError {
   constructor(action: InstanceAction) {

@@ -1,10 +1,10 @@
-/** Finds the address at which peers reach this server. */
+/** Determines the IP address that peers use to connect to this server. */
 import { networkInterfaces } from 'node:os';
 import { subnetContainsAddress } from '../core/spec/subnet';
 
 /**
- * Cache lifetime. Listing interfaces for every report is expensive, and the address changes only
- * with the container.
+ * The address is cached because listing network interfaces is expensive and the address changes
+ * only when the container is replaced.
  */
 const CACHE_TTL_MS = 10_000;
 

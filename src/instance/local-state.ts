@@ -38,7 +38,7 @@ export interface PostgresObservation {
   readonly silence: Problem | null;
   readonly streamProblem: Problem | null;
   readonly isOutOfReach: boolean;
-  /** Whether PostgreSQL was started isolated from clients. Defaults to false. */
+  /** Whether PostgreSQL was started with client access disabled. Defaults to false. */
   readonly isSecluded?: boolean;
   /** Whether the control data or the end of WAL could not be read. Defaults to false. */
   readonly isUnreadable?: boolean;
@@ -52,13 +52,13 @@ interface LocalStateValues {
   readonly marks: VolumeMarkers;
   /** The progress of rejoining the upstream, or null if no progress has been recorded. */
   readonly rejoin: RejoinState | null;
-  /** The upstream configured since the instance manager started. */
+  /** The upstream that this process last configured, or null if it has not configured one. */
   readonly upstream: Upstream | null;
   /** The running standby has detached from its upstream and from the archives. */
   readonly hasLeft: boolean;
   /** The running server is prepared for a switchover. */
   readonly isReadyToChange: boolean;
-  /** An address that the upstream reported but at which it was unreachable. */
+  /** An upstream address that turned out to be unreachable. */
   readonly misledBy: string | null;
   /** The settings applied to the running server. */
   readonly settingsApplied: InstanceSettings | null;
@@ -67,9 +67,12 @@ interface LocalStateValues {
    * lowered them.
    */
   readonly heldBack: readonly string[];
-  /** The configuration text with which PostgreSQL failed to start, and the cause. */
+  /** The configuration that prevented PostgreSQL from starting, and the resulting error. */
   readonly refused: { readonly text: string; readonly problem: Problem } | null;
-  /** The settings for which database roles were last reconciled since the server became primary. */
+  /**
+   * The settings used for the last reconciliation of database roles, or null if none has run since
+   * this server became primary.
+   */
   readonly rolesEnsured: InstanceSettings | null;
   /** Whether a user changed the owner's password. Null until this primary has checked. */
   readonly isPasswordChanged: boolean | null;
@@ -90,13 +93,13 @@ interface LocalStateValues {
   readonly checkpointedFor: string | null;
   readonly restartedFor: string | null;
   /**
-   * The ID of the roll call that this server is ready to answer, having observed PostgreSQL again
-   * since the roll call began.
+   * The ID of the failover roll call that this server can answer. It is set once PostgreSQL's state
+   * has been refreshed for that roll call.
    */
   readonly rollCall: string | null;
   /** The value of `synchronous_standby_names` applied to the running server. */
   readonly syncApplied: string | null;
-  /** The standby slots that logical subscribers wait for, or null if there are no subscribers. */
+  /** The slots in `synchronized_standby_slots`, or null if there are no logical subscribers. */
   readonly awaited: readonly string[] | null;
   /** ID of a restore that reached the end of WAL before its recovery target. */
   readonly missed: string | null;
@@ -126,11 +129,11 @@ export interface LocalStateOptions {
   readonly onInterruption?: (reason: InterruptionReason) => void;
   readonly parts: () => readonly Pick<InstanceComponent, 'report'>[];
   /**
-   * Returns the time until this server's promises expire and it can be promoted, or null if no
-   * promise is in effect.
+   * Returns how long promotion remains blocked by a lease extension granted to the primary, or null
+   * if it is not blocked.
    */
   readonly promiseLeftMs: () => number | null;
-  /** Whether the parameters pending a restart have been read since the last reload. */
+  /** Whether the `pending_restart` flags have been read since the last configuration reload. */
   readonly hasSeenReload: () => boolean;
   /** Returns this server's address on the cluster network. */
   readonly ownAddress: (subnet: string) => string | null;
@@ -218,7 +221,7 @@ export class LocalState {
     if (isNew) this.#options.onChange();
   }
 
-  /** Records an unrequested termination of PostgreSQL or of all its sessions. */
+  /** Records that PostgreSQL, or all of its sessions, terminated unexpectedly. */
   interrupted(reason: InterruptionReason, message: string): void {
     this.#interruptions += 1;
     const id = `${this.#options.identity.bootId}.${this.#interruptions}`;
@@ -245,9 +248,8 @@ export class LocalState {
   }
 
   /**
-   * The initial database and its owner, if they may still need to be created. Null if there is no
-   * assignment or they have already been created. They are not recreated, because a user who drops
-   * them does so deliberately.
+   * The initial database and owner to create. Null if there is no assignment or they were created
+   * earlier, so they are not recreated after a user drops them.
    */
   get provision(): InitialDatabase | null {
     const { assignment, rolesEnsured } = this.#values;
@@ -257,7 +259,7 @@ export class LocalState {
     return isDone ? null : { database, owner };
   }
 
-  /** The input of `nextAction`. */
+  /** Collects the state needed to choose the next action. */
   facts(
     observation: PostgresObservation,
     permissions: LeasePermissions & Pick<LocalFacts, 'isToLeave'>,
@@ -294,7 +296,7 @@ export class LocalState {
     };
   }
 
-  /** Whether the current spec's roles and databases have been reconciled, successfully or not. */
+  /** Whether reconciliation of roles and databases has been attempted for the current spec. */
   get areDeclaredMade(): boolean {
     const { declared, assignment } = this.#values;
     const { roles, databases, logins } = assignment?.settings ?? {};
@@ -305,7 +307,10 @@ export class LocalState {
     );
   }
 
-  /** Like `areDeclaredMade`, for publications and subscriptions. */
+  /**
+   * Whether reconciliation of publications and subscriptions has been attempted for the current
+   * spec.
+   */
   get isLogicalMade(): boolean {
     const { logical, assignment } = this.#values;
     return logical !== null && isSame(logical.of, assignment?.settings.logical);

@@ -7,9 +7,7 @@ import { type TlsFiles } from '../adapters/tls/certificates';
 import { formatPgpassEntry, type ClusterKeys } from './cluster-keys';
 import { type InstanceEnvironment } from './environment';
 
-/**
- * Collects facts about the machine, and writes the password files to the memory-backed directory.
- */
+/** Collects host information and writes the password files to the memory-backed directory. */
 export async function prepareHost(
   environment: InstanceEnvironment,
   keys: ClusterKeys,
@@ -21,7 +19,8 @@ export async function prepareHost(
   const passfiles = [passfile, streamPassfile({ passfile })];
   for (const path of passfiles) await writeDurably(path, formatPgpassEntry(keys));
   keys.registerPasswordFiles(...passfiles);
-  // The manager must start without a usable volume, so that it can report the problem.
+  // The instance manager must start even if the volume is unusable, so that it can report the
+  // problem.
   const volume = await statfs(dataVolume).catch(() => ({ blocks: 0, bsize: 0 }));
   return {
     server: environment.server,

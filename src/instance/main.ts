@@ -195,7 +195,7 @@ function servePeers(
     log.error('Could not listen for requests from peers', { port: peerPort, error: message });
   });
   // Do not serve peers without the volume lock. Another container may be running as this server,
-  // and would not be bound by this process's promises.
+  // and it would not honor lease extensions granted by this process.
   return volumeProblem === null ? peerServer.listen(peerPort) : peerServer;
 }
 
@@ -282,7 +282,8 @@ function assemble(
   const summaries = new WalSummarizerController({ directory, majorVersion, postgres, log });
   const strays = new WalConsistencyMonitor({ environment, secrets, postgres, state, log });
   const restored = (): string | null => state.values.marks.restored;
-  // Do not copy the open segment of an unaccepted restore, whose WAL may still be discarded.
+  // Do not copy the current WAL segment until the restore is accepted, because its WAL may still be
+  // discarded.
   archive.startWorkers(supervisor, () =>
     restored() === null ? reportedWalEnd(postgres.report) : null,
   );

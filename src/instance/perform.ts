@@ -146,8 +146,8 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   },
   'set-sync': setSync,
   'set-awaited': async ({ environment, postgres, state }, { slots }) => {
-    // Report removed slots before applying the change, so that the operator stops relying on them
-    // first.
+    // Report the removed slots first, so that the operator stops relying on them before the change
+    // takes effect.
     state.set({ awaited: state.values.awaited?.filter((name) => slots?.includes(name)) ?? null });
     await writeSynchronizedSlots(dataDirectory(environment.dataVolume), slots);
     await postgres.reload();
@@ -163,7 +163,8 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   },
   restart: async ({ postgres, state }, { requestId }) => {
     await postgres.stop(STOP_LIMITS);
-    // Retry rejected settings too, because the user may have provided the missing resources.
+    // A restart also retries previously rejected settings, because the user may have fixed the
+    // cause.
     state.set({ restartedFor: requestId, refused: null });
   },
   checkpoint,
@@ -195,7 +196,7 @@ export async function performAction(
   action: InstanceAction,
   signal: AbortSignal,
 ): Promise<void> {
-  // The compiler cannot see that the entry and the action are of the same kind.
+  // The cast is needed because TypeScript cannot infer that the handler matches the action's kind.
   await (ACTION_HANDLERS[action.kind] as ActionHandler<InstanceAction['kind']>)(
     context,
     action,
@@ -204,8 +205,8 @@ export async function performAction(
 }
 
 /**
- * Waits until the setting is in effect, so that a subsequent promotion uses it (manual:
- * "pg_reload_conf").
+ * Sets `synchronous_standby_names` and waits for the reload to take effect, so that a subsequent
+ * promotion uses the new value.
  */
 async function setSync(
   { environment, postgres, state }: ActionDependencies<'environment' | 'postgres' | 'state'>,

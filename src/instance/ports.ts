@@ -28,7 +28,7 @@ export type PostgresPort = Pick<
   | 'fence'
 >;
 
-/** Requests promises from the other instances when no leading operator responds. */
+/** Requests lease extensions from the other servers when the leading operator is unreachable. */
 export interface PeersPort {
   /**
    * Resolves the peers' addresses in advance, so that they are known when a failure occurs.

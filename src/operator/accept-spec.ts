@@ -28,8 +28,8 @@ export interface SpecSubmission {
     readonly after: AppliedGitRevision | null;
   };
   /**
-   * The generation that the stored spec must have, or 0 if the cluster must not exist yet. If
-   * absent, the generation is not checked.
+   * The expected generation of the stored spec, or 0 if the cluster must not exist yet. If absent,
+   * the generation is not checked.
    */
   readonly replaces?: number;
   readonly now: string;

@@ -82,8 +82,8 @@ function refusePage(): never {
 }
 
 /**
- * Returns the ID of the secret with the next root key. The operator generates the key, so it is
- * never exposed on the CLI's connection to Docker.
+ * Creates the route that returns the secret ID for the next root key. The operator generates the
+ * key, so it never travels over the CLI's Docker connection.
  */
 export const nextRootKeyRoute = (ensureKey: () => Promise<string>): ApiRoute => ({
   method: 'GET',
@@ -105,8 +105,8 @@ export const gitPushRoute = (requestPoll: () => void): ApiRoute => ({
 });
 
 /**
- * Returns the credentials for a role declared in the spec. The database is the first that the role
- * owns, or else the cluster's initial database.
+ * Returns the credentials for a role declared in the spec. They use the first database that the
+ * role owns, falling back to the cluster's initial database.
  */
 function roleCredentials(
   operator: Operator,
@@ -151,7 +151,7 @@ async function superuserCredentials(
   return { owner: login.role, database, password: login.password, isChanged: false };
 }
 
-/** Returns the CA certificates with which clients verify the cluster's certificates. */
+/** Returns the CA certificates that clients need to verify the servers. */
 async function caCertificates(
   operator: Operator,
   keyring: Keyring,

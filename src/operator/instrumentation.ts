@@ -4,7 +4,7 @@ import { type Clock, type Store } from '../core/ports';
 import { type ClusterLoop } from './cluster/cluster-machine';
 import { type OperatorMeter } from './operator-metrics';
 
-/** Times each iteration, from `observe` until it finds no steps, applies them all, or fails. */
+/** Wraps the control loop to measure the duration of each iteration, including failed ones. */
 export function instrumentLoop(
   loop: ClusterLoop,
   { monotonicMs }: Pick<Clock, 'monotonicMs'>,

@@ -1,7 +1,7 @@
 /**
- * Keeps event history on this operator's volume for longer than the store does. Each cluster has a
- * JSON Lines file and one rotated file. No decision depends on the journal, so a full, missing or
- * hung volume does not block the operator.
+ * Stores long-term event history on this operator's volume. Each cluster has a JSON Lines file and
+ * one rotated file. No decision depends on the journal, so a full, missing or hung volume does not
+ * block the operator.
  */
 import { appendFile, mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -19,7 +19,7 @@ export interface Journal {
    * Rejects after a timeout if the disk does not respond.
    */
   readonly read: (cluster: string, since: string) => Promise<readonly HistoryEntry[]>;
-  /** Removes the files of clusters not in this list once their retention period has expired. */
+  /** Removes expired journal files for clusters that are not in `clusters`. */
   readonly tidy: (clusters: readonly string[]) => void;
 }
 
@@ -59,7 +59,10 @@ export class FileJournal implements Journal {
   #waiting = 0;
   #tidiedAtMs = 0;
   readonly #keys = new Map<string, Set<string>>();
-  /** Clusters whose last append succeeded, so that their files end with a complete line. */
+  /**
+   * Clusters whose last append succeeded, meaning that their journal files end with a complete
+   * line.
+   */
   readonly #written = new Set<string>();
   #lastError: string | null = null;
 

@@ -22,7 +22,10 @@ import {
 import { type ClusterState } from '../core/state';
 import { type Clock, type Store } from '../core/ports';
 
-/** Cache lifetime of a uid. Limits how long followers use the old uid of a recreated cluster. */
+/**
+ * How long a cluster's UID is cached. This limits how long followers use a stale UID after the
+ * cluster is recreated.
+ */
 const UID_AGE_MAX_MS = 5_000;
 /** Limits concurrent lookups of unknown cluster names, so that they cannot overload Docker. */
 const UNKNOWN_LOOKUPS_MAX = 32;
@@ -51,7 +54,10 @@ interface KnownUid {
 
 export class Keyring {
   readonly rootKey: Buffer | null;
-  /** The new root key during a rotation, otherwise null. Both are valid until the rotation ends. */
+  /**
+   * The new root key during a rotation, otherwise null. The old and new keys are both valid until
+   * the rotation completes.
+   */
   readonly nextRootKey: Buffer | null;
   readonly #ports: { readonly store: Store; readonly clock: Clock };
   /** Caches only existing clusters, because unauthenticated requests can contain any name. */

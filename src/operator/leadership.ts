@@ -56,7 +56,7 @@ export class LeaderElection {
   #leadership: LeadershipPeriod | null = null;
   /** The highest epoch in any leader record that this operator read or wrote. */
   #lastEpoch = 0;
-  /** The latest time at which leases from the previous period of leadership can expire. */
+  /** The time by which all leases granted by the previous leader will have expired. */
   #leasesEndMs = 0;
   #pendingHandover: { readonly node: string; readonly isStillFit: () => boolean } | null = null;
   #deadline: NodeJS.Timeout | null = null;
@@ -71,7 +71,10 @@ export class LeaderElection {
     this.#loop = this.#run();
   }
 
-  /** Checks the clock, so the result is correct even right after the process was frozen. */
+  /**
+   * Whether this operator is the leader. Lease expiry is checked on every call, so the result is
+   * correct even just after a process freeze.
+   */
   isLeading(): boolean {
     return this.leftMs() > 0;
   }
@@ -121,7 +124,7 @@ export class LeaderElection {
     try {
       await this.#withTimeout(store.update(record, releaseLeaderRecord(record.value, handedTo)));
     } catch (error) {
-      // A follower will take over when the leadership expires.
+      // A follower will take over when the leader lease expires.
       log.info('Could not release the leader lease', { message: errorMessage(error) });
     }
   }
@@ -237,9 +240,9 @@ export class LeaderElection {
   ): Promise<void> {
     const { store, self, onLead, log } = this.#ports;
     const startedMs = this.#nowMs();
-    // Before writing, note when the previous leader's leases expire at the latest. If the write
-    // succeeds but its response is lost, this operator will later find itself named in the record,
-    // and must still wait for those leases to expire.
+    // Before writing, record the time by which the previous leader's leases will have expired. If
+    // the write succeeds but its response is lost, this operator will later discover that it is the
+    // leader, and must still wait for those leases.
     if (!areLeasesOver) {
       this.#leasesEndMs = Math.max(this.#leasesEndMs, startedMs + this.#timing.leaseMs);
     }

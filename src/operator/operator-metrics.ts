@@ -7,7 +7,7 @@ import { buildSamples } from '../core/metrics/family';
 import { operatorEventMetricFamilies, operatorMetricFamilies } from '../core/metrics/operator';
 import { type Status } from '../core/status';
 
-/** Receives the events to be measured. */
+/** Records operator events as metrics. */
 export interface OperatorMeter {
   /** Called after each iteration of a cluster's control loop. */
   round(durationMs: number, failure: ErrorKind | null): void;

@@ -19,7 +19,7 @@ import { type SourceProblem, type Status } from '../core/status';
 import { type SwarmLeaderMover } from './swarm-leader-mover';
 import { ClusterController, type ControllerPorts } from './cluster/controller';
 
-/** Records are listed at least this often, even when Docker has announced no change. */
+/** The interval for listing store records in the absence of Docker events. */
 const LIST_EVERY_MS = 10_000;
 /** Maximum number of clusters taken over concurrently. */
 const TAKEOVER_CONCURRENCY = 8;

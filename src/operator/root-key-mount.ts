@@ -15,7 +15,10 @@ export interface RootKeyMountPorts {
   readonly everyMs: number;
 }
 
-/** Returns when this operator is no longer the leader. */
+/**
+ * Keeps the root key secret attached to the operator service for as long as this operator is the
+ * leader.
+ */
 export async function keepRootKeyMounted(ports: RootKeyMountPorts): Promise<void> {
   const { mount, isLeading, log, everyMs } = ports;
   while (isLeading()) {

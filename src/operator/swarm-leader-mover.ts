@@ -23,8 +23,8 @@ export class SwarmLeaderMover {
   }
 
   /**
-   * Called periodically by the leading operator. `isQuiet` means that no change is in progress or
-   * has happened recently.
+   * Transfers Swarm leadership if needed. The leading operator calls this periodically. `isQuiet`
+   * means that the clusters have no ongoing or recent changes.
    */
   async consider(
     nodes: readonly ObservedNode[],

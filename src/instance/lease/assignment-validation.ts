@@ -43,14 +43,15 @@ export function replaceUnknownTask(received: Assignment): Assignment {
 }
 
 /**
- * An operator grants a shorter lease than this only if it is failing to renew its own leadership.
+ * The shortest lease that a healthy operator grants. A shorter lease indicates that the operator
+ * cannot renew its own leadership.
  */
 const LEASE_MIN_MS = 3000;
 
 /**
- * Returns whether to defer an assignment. A changed lease contract invalidates the peers' earlier
- * promises, so the change is accepted only with a lease that leaves enough time to request new
- * promises. Until then, the previous assignment stays in effect.
+ * Returns whether to keep the previous assignment for now. Changing the lease settings invalidates
+ * the extensions that peers have granted, so the new assignment is accepted only if its lease
+ * leaves enough time to request new extensions.
  */
 export function shouldDeferAssignment(
   { task, term }: Assignment,

@@ -111,7 +111,10 @@ export class HeartbeatSender {
     }
   }
 
-  /** Waits at most one heartbeat interval for the response, then lets the next report go out. */
+  /**
+   * Waits for the response for at most one heartbeat interval, so that a slow response does not
+   * delay the next report.
+   */
   async #awaitWithinInterval(beat: Promise<number>): Promise<number> {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<number>((resolve) => {

@@ -21,21 +21,23 @@ export interface LeaseKeeperPorts {
   readonly watchdog: Watchdog;
   readonly peers: PeersPort;
   readonly log: Log;
-  /** Called when the permission to start or promote may have changed. */
+  /** Called when `mayBegin` may have changed. */
   readonly onChange: () => void;
   /** Called when fencing begins. `message` completes a sentence whose subject is PostgreSQL. */
   readonly onFence: (reason: 'LeaseEnded' | 'GuardGone', message: string) => void;
 }
 
-/** Ask the peers for promises if the leading operator has not responded for this long. */
+/** How long to wait for the leading operator before asking the peers to extend the lease. */
 const SILENCE_MS = 1500;
 /**
- * Request promises from the peers at least this long before fencing would begin. This matters for
- * short leases, which occur because an operator cannot grant a lease that outlasts its own
- * leadership.
+ * How far ahead of fencing the peers must be asked to extend the lease. This matters when the lease
+ * is short, because an operator cannot grant a lease that outlasts its own leadership.
  */
 const ASK_BEFORE_MS = 1500;
-/** Retry soon after a refusal, because a peer may only have been restarting. */
+/**
+ * The retry delay after a lease extension is refused. It is short because the peer may just be
+ * restarting.
+ */
 const ASK_AGAIN_MS = 300;
 /**
  * The watchdog's deadline is slightly later, so that it acts only if the instance manager hangs.
@@ -52,7 +54,10 @@ type LeaseStatus = 'unlimited' | 'granted' | 'over';
 
 export class LeaseKeeper {
   readonly #ports: LeaseKeeperPorts;
-  /** The term and contract of the last primary assignment, or null if there has been none. */
+  /**
+   * The term and lease settings from this server's last assignment as primary, or null if there has
+   * been none.
+   */
   #primaryAssignment: { readonly term: number; readonly contract: LeaseContract | null } | null =
     null;
   #isPrimary = false;
@@ -62,7 +67,7 @@ export class LeaseKeeper {
   #timer: NodeJS.Timeout | null = null;
   #nextRequestAtMs = 0;
   #isRequestingPromises = false;
-  /** Whether the last extension came from peer promises. */
+  /** Whether the lease was last extended by the peers rather than by the operator. */
   #isFailsafe = false;
   #watchdogLostAtMs: number | null = null;
   #isFencing = false;
@@ -87,7 +92,7 @@ export class LeaseKeeper {
     this.refresh();
   }
 
-  /** Whether PostgreSQL may be started as primary, or promoted, now. */
+  /** Whether the lease currently allows PostgreSQL to be promoted or started as primary. */
   get mayBegin(): boolean {
     if (!this.#isPrimary || this.#primaryAssignment === null || this.#isFencing) return false;
     if (this.#primaryAssignment.contract === null) return true;
@@ -95,7 +100,7 @@ export class LeaseKeeper {
     return elapsedMs() + START_MARGIN_MS < this.#fenceAtMs(this.#primaryAssignment.contract);
   }
 
-  /** Time until the deadline; null when there is none. */
+  /** Time until the lease expires, or null if no lease is required. */
   get leftMs(): number | null {
     return this.#contract === null ? null : Math.max(0, this.#deadlineMs - elapsedMs());
   }
@@ -140,7 +145,7 @@ export class LeaseKeeper {
     return this.#primaryAssignment?.contract ?? null;
   }
 
-  /** Never shortens the deadline, because earlier grants remain valid. */
+  /** Extends the lease. The deadline never moves backward, because earlier grants remain valid. */
   #extend(askedAtMs: number, leaseMs: number): void {
     this.#deadlineMs = Math.max(this.#deadlineMs, askedAtMs + leaseMs);
     const contract = this.#contract;
@@ -173,7 +178,7 @@ export class LeaseKeeper {
     );
   }
 
-  /** The times of the fencing steps, on the `elapsedMs` clock. */
+  /** Computes the deadline for each fencing step, using the `elapsedMs` clock. */
   #times({ ttlMs }: LeaseContract): {
     readonly stopAtMs: number;
     readonly quitAtMs: number;

@@ -27,8 +27,8 @@ const NS_PER_MS = 1_000_000;
 const HUNG_TURNS = 10;
 const HUNG_TURN_MS = 100;
 /**
- * Timers do not advance while the machine is suspended, so this bounds the delay in noticing a
- * suspension. Polling five times as often would cost every primary 1% of a CPU.
+ * The maximum polling interval. Timers stop while the host is suspended, so polling is needed to
+ * detect a suspension promptly. Polling every 10 ms would use 1% of a CPU.
  */
 const TIMER_MAX_MS = 50;
 
@@ -36,7 +36,7 @@ class WatchdogProcess {
   readonly #directory: string;
   readonly #managerPid: number;
   #deadlineNs: bigint | null = null;
-  /** How long the machine had been suspended when the deadline was set. */
+  /** The host's cumulative suspend time at the moment the deadline was set. */
   #suspendedMs = 0;
   #timer: NodeJS.Timeout | undefined;
   #hasHeard = false;
@@ -123,7 +123,7 @@ function reply(line: string): void {
 /** Logs an error in the instance manager's log format. */
 function logError(message: string): void {
   const timestamp = new Date().toISOString();
-  // The component keeps its released name, because log filters may depend on it.
+  // The component is still logged as "guard", because existing log filters may depend on that name.
   write(2, JSON.stringify({ component: 'guard', level: 'error', message, timestamp }));
 }
 
@@ -131,7 +131,7 @@ function write(descriptor: number, line: string): void {
   try {
     writeSync(descriptor, `${line}\n`);
   } catch {
-    // The reader is gone, but fencing must proceed.
+    // Ignore write errors: fencing must proceed even if the pipe is closed.
   }
 }
 
@@ -148,7 +148,7 @@ function main(): void {
   const [directory = '', managerPid] = process.argv.slice(2);
   const watchdog = new WatchdogProcess(directory, Number(managerPid));
   raisePriority();
-  // Warm up: the first process scan is the slowest, and must not happen at the deadline.
+  // The first process scan is the slowest, so run it now rather than at the deadline.
   findServerProcesses(directory);
   let rest = '';
   const read = (part: string): void => {

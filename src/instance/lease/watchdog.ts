@@ -1,6 +1,6 @@
 /**
- * Controls the watchdog, a small process that kills PostgreSQL at the latest deadline it
- * received, even if the instance manager hangs.
+ * Controls the watchdog, a small process that kills PostgreSQL when the lease deadline passes, even
+ * if the instance manager hangs.
  */
 import { spawn, type ChildProcessByStdio } from 'node:child_process';
 import { extname, join } from 'node:path';
@@ -11,8 +11,8 @@ import { type Log } from '../../adapters/log';
 
 export interface Watchdog {
   /**
-   * Sets or moves the deadline at which all PostgreSQL processes are killed, on the calling
-   * process's `elapsedMs` clock.
+   * Sets the deadline for killing all PostgreSQL processes. `deadlineMs` uses the caller's
+   * `elapsedMs` clock.
    */
   hold(deadlineMs: number): void;
   /** Clears the deadline when PostgreSQL cannot accept writes. */
@@ -46,8 +46,8 @@ export function startWatchdog(options: WatchdogOptions): Watchdog {
 type Child = ChildProcessByStdio<Writable, Readable, null>;
 
 /**
- * With these options the watchdog was measured at 6 to 10 MB of private memory, the baseline for
- * Node.
+ * These options keep the watchdog's private memory at 6 to 10 MB, which is the baseline for
+ * Node.js.
  */
 const NODE_OPTIONS = ['--max-semi-space-size=1', '--always-sparkplug', '--v8-pool-size=0'];
 const PROGRAM = join(__dirname, `watchdog-process${extname(__filename)}`);
@@ -117,7 +117,8 @@ class SupervisedWatchdog implements Watchdog {
       // Keep a terminal's Ctrl-C from reaching the watchdog.
       detached: true,
       stdio: ['pipe', 'pipe', 'inherit'],
-      // Inherit no variables that affect Node. One malloc arena is enough for one thread.
+      // Use a clean environment so that no inherited variable affects Node.js. A single thread
+      // needs only one malloc arena.
       env: { MALLOC_ARENA_MAX: '1' },
     });
     this.#child = child;
@@ -138,7 +139,8 @@ class SupervisedWatchdog implements Watchdog {
       this.#options.onReady?.();
     }
     if (word === 'killed') {
-      // The watchdog has cleared its deadline, and kills the manager unless it responds.
+      // The watchdog has cleared its deadline and will kill this process next unless it gets a
+      // response.
       this.#deadlineMs = null;
       this.#child?.stdin.write('here\n');
       this.#options.onKill?.();

@@ -16,7 +16,10 @@ export type InstanceAction =
   | {
       readonly kind: 'start-standby';
       readonly upstream: Upstream | null;
-      /** The upstream is known to have all of this server's WAL, so no comparison is needed. */
+      /**
+       * The upstream is known to have all of this server's WAL, so the divergence check can be
+       * skipped.
+       */
       readonly isAligned?: true;
     }
   /**
@@ -60,11 +63,11 @@ export type InstanceAction =
   | { readonly kind: 'release-rows'; readonly slots: readonly string[] }
   | { readonly kind: 'set-sync'; readonly sync: SyncSet | null }
   /**
-   * Make logical subscribers wait for the standbys that use these slots. `slots` is null if there
-   * are no subscribers.
+   * Set `synchronized_standby_slots`, so that logical subscribers cannot get ahead of the standbys.
+   * `slots` is null if there are no subscribers.
    */
   | { readonly kind: 'set-awaited'; readonly slots: readonly string[] | null }
-  /** Drop logical slots left from an earlier term as primary. */
+  /** Drop logical slots left over from when this server was the primary. */
   | { readonly kind: 'drop-outdated-slots'; readonly slots: readonly string[] }
   | { readonly kind: 'restart'; readonly requestId: string }
   | { readonly kind: 'checkpoint'; readonly changeId: string; readonly isAboutToStop?: true }
@@ -92,8 +95,8 @@ export function isActionSuperseded(action: InstanceAction, task: Task): boolean 
     case 'start-restored':
       return task.kind !== 'restored' || task.order.id !== action.id;
     case 'start-standby':
-      // Do not abort the start if the upstream is known to have all of this server's WAL. There is
-      // no faster way to follow that upstream.
+      // Do not abort startup if the upstream is known to have all of this server's WAL. Starting is
+      // already the fastest way to rejoin.
       return (
         action.isAligned !== true ||
         action.upstream === null ||

@@ -17,8 +17,8 @@ export interface LeasePermissions {
   /** PostgreSQL may start as primary: the lease has enough time left, or none is required. */
   readonly mayBegin: boolean;
   /**
-   * PostgreSQL may be promoted: it may start as primary, and no promise to another primary is in
-   * effect.
+   * Whether promotion is allowed. This requires `mayBegin`, and any lease extension granted to
+   * another primary must have expired.
    */
   readonly mayPromote: boolean;
 }
@@ -31,7 +31,7 @@ export interface LocalFacts extends LeasePermissions {
   readonly marks: VolumeMarkers;
   readonly rejoin: RejoinState | null;
   readonly postgres: PostgresReport;
-  /** The upstream configured since the instance manager started, or null if unknown. */
+  /** The upstream that this process last configured, or null if unknown. */
   readonly upstream: Upstream | null;
   /** The standby must stop receiving WAL from any source. */
   readonly isToLeave: boolean;
@@ -46,7 +46,7 @@ export interface LocalFacts extends LeasePermissions {
   /** Null until the slots have been observed. */
   readonly slots: readonly PhysicalSlotInfo[] | null;
   readonly logicalSlots: readonly LogicalSlotReport[];
-  /** The standby slots that logical subscribers are set to wait for. Null without subscribers. */
+  /** The slots in `synchronized_standby_slots`, or null if there are no logical subscribers. */
   readonly awaited: readonly string[] | null;
   readonly checkpointedFor: string | null;
   /**
@@ -61,21 +61,23 @@ export interface LocalFacts extends LeasePermissions {
    */
   readonly missed: string | null;
   /**
-   * PostgreSQL was started isolated from clients, so it does not serve as the cluster's primary or
-   * as a standby.
+   * PostgreSQL was started with client access disabled, so it is acting as neither the primary nor
+   * a standby.
    */
   readonly isSecluded: boolean;
   /**
    * PostgreSQL is stopped and its control data or end of WAL is unreadable, so it must not start.
    */
   readonly isUnreadable: boolean;
-  /** Why the running server has been unresponsive for some time. */
+  /** Why the running server is not responding; null until the problem has persisted. */
   readonly silence: Problem | null;
-  /** Why a standby has not been streaming for a while. */
+  /** Why the standby is not streaming. Brief interruptions are not reported. */
   readonly streamProblem: Problem | null;
-  /** Streaming has been failing for longer than any role change takes. */
+  /**
+   * Whether streaming has been failing for too long to be explained by a switchover or failover.
+   */
   readonly isOutOfReach: boolean;
-  /** An address at which the upstream was unreachable. */
+  /** An upstream address that turned out to be unreachable. */
   readonly misledBy: string | null;
 }
 

@@ -52,7 +52,10 @@ export function planSlotAdvance({
   return Object.keys(to).length === 0 ? [] : [{ kind: 'advance-slots', to }];
 }
 
-/** Advances the primary's slots for cascaded standbys, which no walsender advances. */
+/**
+ * Advances the primary's slots for cascading standbys. These slots have no WAL sender, so they
+ * would otherwise retain WAL.
+ */
 export function planIdleSlotAdvance(
   { slots: observedSlots, positions, postgres }: LocalFacts,
   idle: readonly string[],
@@ -92,8 +95,8 @@ export function planSlotAction(
 }
 
 /**
- * Plans an update of the slots that logical subscribers wait for. Missing slots are omitted,
- * because PostgreSQL would wait for them forever and some versions reject their names.
+ * Plans an update to `synchronized_standby_slots`. Nonexistent slots are omitted, because
+ * PostgreSQL would wait for them indefinitely and some versions reject them.
  */
 export function planSynchronizedSlotsUpdate(
   { awaited: known, slots: observedSlots, logicalSlots }: LocalFacts,

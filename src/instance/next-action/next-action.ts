@@ -117,7 +117,9 @@ function planIdleActions(
   return isDataPresent && isOutdated ? [{ kind: 'discard-data' }] : [];
 }
 
-/** Whether a restored copy is in place although the task needs the original data. */
+/**
+ * Whether the data directory is a restored copy that must be rolled back before the task can run.
+ */
 function hasUnwantedRestore({ task, term, marks: { restored } }: LocalFacts): boolean {
   if (restored === null) return false;
   switch (task?.kind) {

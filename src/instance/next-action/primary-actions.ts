@@ -35,8 +35,8 @@ export function planPrimaryActions(
       return [...planSyncStandbyUpdate(facts, task.sync), { kind: 'promote' }];
     case 'primary':
       return [
-        // Update the slots that logical subscribers wait for first. A standby must not become
-        // synchronous while subscribers can be ahead of it.
+        // Update `synchronized_standby_slots` first. A standby must not become synchronous while
+        // logical subscribers can still get ahead of it.
         ...planSynchronizedSlotsUpdate(facts, task),
         ...planSyncStandbyUpdate(facts, task.sync),
         ...planSwitchoverPreparation(facts, task.isAboutToStop),

@@ -44,8 +44,8 @@ export function planRequestedReclone(
   upstream: Upstream,
 ): readonly InstanceAction[] {
   if (requestId === undefined || requestId === marks.reclonedFor || isToLeave) return [];
-  // Wait while a restore has moved the original data directory aside, because that is the data to
-  // be replaced.
+  // Postpone the reclone during an in-place restore. The reclone must replace the original data
+  // directory, which the restore has moved aside.
   if (marks.restored !== null) return [];
   return [{ kind: 'reclone', upstream, because: 'a user requested a reclone', requestId }];
 }
@@ -111,8 +111,8 @@ const alignedStart = (upstream: Upstream): InstanceAction => ({
 });
 
 /**
- * Whether the upstream takes over exactly where this former primary stopped, so that no comparison
- * is needed.
+ * Whether the upstream took over at this former primary's final LSN, in which case the WAL cannot
+ * have diverged.
  */
 const isAligned = (
   { postgres, marks, rejoin }: LocalFacts,
@@ -128,7 +128,7 @@ const isAligned = (
 
 /**
  * Chooses how to rejoin the upstream. A standby is started directly, and any divergence is detected
- * afterwards. A former primary is first compared with the upstream.
+ * afterwards. A former primary is checked for WAL divergence first.
  */
 function chooseRejoinAction(
   { postgres, marks, rejoin, isToLeave }: LocalFacts,
@@ -163,8 +163,8 @@ export const PERMANENT_STREAMING_FAILURES: readonly string[] = [
 ];
 
 /**
- * Plans a comparison after a permanent streaming failure. Cascading standbys are skipped, because
- * the operator redirects them to the primary if their source cannot serve them.
+ * Plans a WAL divergence check after a permanent streaming failure. Cascading standbys are skipped,
+ * because the operator redirects them to the primary if their upstream cannot serve them.
  */
 function planDivergenceCheck(
   { streamProblem }: LocalFacts,

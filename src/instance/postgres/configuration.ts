@@ -23,7 +23,10 @@ import { findOperatorNetworks } from '../operator-networks';
 import { type ActionContext, type ActionDependencies } from '../action-context';
 import { dataDirectory } from '../volume/volume';
 
-/** Writes the assigned settings, runs `use` to test them, and returns them on success. */
+/**
+ * Writes the assigned settings and calls `use` to put them into effect. Returns the settings if the
+ * callback succeeds.
+ */
 export async function applyAssignedSettings(
   context: ActionDependencies<'archive' | 'environment' | 'machine' | 'state'>,
   use: () => Promise<void>,
@@ -64,14 +67,16 @@ export async function reconfigurePostgres(
 const acceptsConnections = (report: PostgresReport): boolean =>
   report.state !== 'unknown' && !(report.state === 'standby' && report.isWarm === true);
 
-/** Whether previous settings can replace the rejected ones. Restores pg_hba.conf if necessary. */
+/**
+ * Returns whether there are previous settings to fall back to. Restores pg_hba.conf if necessary.
+ */
 async function hasFormerSettings(error: unknown, directory: string): Promise<boolean> {
   if (!(error instanceof OperatingError)) return false;
   if (error.code === 'HbaRefused') return await restoreHba(directory);
   return error.code === 'ParameterRefused' && (await hasSettings(directory));
 }
 
-/** Startup failures that the settings may have caused. */
+/** Error codes for startup failures that can be caused by invalid settings. */
 const SETTINGS_FAILURE_CODES: readonly string[] = [
   'StartFailed',
   'OutOfMemory',
@@ -81,7 +86,7 @@ const SETTINGS_FAILURE_CODES: readonly string[] = [
 
 interface Start {
   readonly starting: (how: { readonly hasOtherSettings: boolean }) => Promise<void>;
-  /** Aborts waiting for the start. */
+  /** Cancels the wait for PostgreSQL to start. */
   readonly signal: AbortSignal;
 }
 

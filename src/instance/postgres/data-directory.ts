@@ -30,7 +30,7 @@ import {
 
 const STANDBY_SIGNAL = 'standby.signal';
 const KEPT_HBA_FILE = `${HBA_FILE}.kept`;
-/** The settings of the last successful start. */
+/** A copy of the settings from the last successful start. */
 const KEPT_SETTINGS_FILE = `${SETTINGS_FILE}.kept`;
 /**
  * Written by ALTER SYSTEM and pg_basebackup. It is read last, so it would override generated files.
@@ -86,7 +86,7 @@ export async function writeHba(
   await rm(kept, { force: true });
 }
 
-/** Restores the last valid `pg_hba.conf`. Returns false if none was kept. */
+/** Restores the last valid `pg_hba.conf`. Returns false if there is no saved copy. */
 export async function restoreHba(directory: string): Promise<boolean> {
   const kept = await readText(join(directory, KEPT_HBA_FILE));
   if (kept === null) return false;
@@ -119,7 +119,7 @@ export async function restoreSettings(directory: string): Promise<string | null>
   return current;
 }
 
-/** Raises the limits in a standby's settings to those of its primary. */
+/** Raises parameters such as `max_connections` on a standby to match the primary's values. */
 export async function raiseLimitsToMatchPrimary(
   directory: string,
   primary: HotStandbyLimits,
@@ -131,7 +131,7 @@ export async function raiseLimitsToMatchPrimary(
   if (raised !== current) await writeDurably(path, raised);
 }
 
-/** Whether the server has ever been given settings. */
+/** Whether the generated settings file exists. */
 export async function hasSettings(directory: string): Promise<boolean> {
   return await exists(join(directory, SETTINGS_FILE));
 }
@@ -164,9 +164,7 @@ export async function writeSyncStandbyConfig(
   await writeDurably(join(directory, SYNC_FILE), renderSyncConfig(sync));
 }
 
-/**
- * Configures the slots that logical subscribers wait for. Null means that there are no subscribers.
- */
+/** Writes `synchronized_standby_slots`. Pass null if there are no logical subscribers. */
 export async function writeSynchronizedSlots(
   directory: string,
   slots: readonly string[] | null,
@@ -176,7 +174,7 @@ export async function writeSynchronizedSlots(
   else await writeDurably(path, renderSlotSyncConfig(slots));
 }
 
-/** Reads the slots that logical subscribers will wait for after the next start. */
+/** Reads `synchronized_standby_slots` from the configuration file. */
 export async function readSynchronizedSlots(directory: string): Promise<readonly string[] | null> {
   const text = await readText(join(directory, SUBSCRIBERS_FILE));
   return text === null ? null : parseSynchronizedStandbySlots(text);
@@ -195,7 +193,7 @@ export async function writeRecoveryConfig(
   await writeDurably(join(directory, MAIN_CONFIG_FILE), renderMainConfig());
 }
 
-/** With this file the server starts as a standby (manual: "Standby Server Operation"). */
+/** Creates `standby.signal`, which makes PostgreSQL start as a standby. */
 export async function writeStandbySignal(directory: string): Promise<void> {
   await writeDurably(join(directory, STANDBY_SIGNAL), '');
 }

@@ -10,12 +10,14 @@ import { type Worker, type WorkerRun } from '../workers/worker';
 
 const POLL_MS = 1000;
 /**
- * Inspection is delayed by this long after a start or promotion, because other work has priority
- * then.
+ * The delay before the first inspection after a start or promotion, which lets more urgent work
+ * finish first.
  */
 const INITIAL_DELAY_MS = 5000;
 const CHECK_INTERVAL_MS = 60_000;
-/** Shorter interval while a collation problem exists, so that the user soon sees it resolved. */
+/**
+ * A shorter interval used while there is a collation problem, so that a fix is detected quickly.
+ */
 const PROBLEM_CHECK_INTERVAL_MS = 10_000;
 /**
  * The pause after an inspection is at least this multiple of its duration. This limits the load

@@ -1,6 +1,6 @@
 /**
- * Starts, stops, promotes and observes the local PostgreSQL server. Its state is derived from the
- * process and from queries, never from the commands that it was given.
+ * Starts, stops, promotes and monitors the local PostgreSQL server. The server's state is always
+ * observed directly, never inferred from earlier commands.
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -49,11 +49,11 @@ export interface LocalPostgresOptions {
   readonly binDirectory: string;
   readonly address: LocalAddress;
   readonly startTimeoutMs: number;
-  /** The LSN up to which a standby has certainly replayed archived WAL, or null if unknown. */
+  /** The LSN up to which the standby is known to have replayed archived WAL, or null if unknown. */
   readonly shippedLsn: () => Lsn | null;
   /** The WAL segment size, or null if unknown. */
   readonly segmentBytes?: () => number | null;
-  /** The database and owner whose existence to check, or null to skip the check. */
+  /** Returns the initial database and owner to look for, or null to skip the check. */
   readonly provision?: () => InitialDatabase | null;
   /** If absent, no metrics are recorded. */
   readonly meter?: PostgresMetricsRecorder;
@@ -171,7 +171,7 @@ export class LocalPostgres {
   }
 
   /**
-   * PostgreSQL's error if pgswarm has been unable to query the running server for some time, else
+   * The latest query error if queries to the running server are failing persistently, otherwise
    * null.
    */
   get silence(): Problem | null {
@@ -197,8 +197,8 @@ export class LocalPostgres {
   }
 
   /**
-   * Whether the server is primary or may become primary at any moment. True from just before a
-   * start as primary or a promotion until all its processes have exited.
+   * Whether the server might accept writes. Set just before PostgreSQL is promoted or started as
+   * primary, and cleared when all its processes have exited.
    */
   get mayWrite(): boolean {
     return this.#mayWrite;
@@ -209,7 +209,7 @@ export class LocalPostgres {
     return this.#hasRun;
   }
 
-  /** Whether the server was last started isolated from clients. */
+  /** Whether the server was last started with client access disabled. */
   get isSecluded(): boolean {
     return this.#isSecluded;
   }
@@ -384,8 +384,8 @@ export class LocalPostgres {
   }
 
   /**
-   * Reloads the configuration. With `isReported`, the effect is observed promptly for the next
-   * report.
+   * Reloads the configuration. If `isReported` is true, also schedules a status refresh so that the
+   * next report reflects the change.
    */
   async reload({ isReported = true } = {}): Promise<void> {
     await this.#postmaster?.reload();
@@ -444,7 +444,7 @@ export class LocalPostgres {
     this.#options.onChange();
   }
 
-  /** Detects a manual promotion, which must be subject to the lease too. */
+  /** Detects a manual promotion, so that the lease is enforced in that case too. */
   #observed(): void {
     const isPrimary = this.#observer.running?.state === 'primary' && !this.#isSecluded;
     if (isPrimary && this.#postmaster?.hasExited === false) this.#mayWrite = true;
@@ -568,8 +568,8 @@ async function aborted(signal: AbortSignal): Promise<void> {
 }
 
 /**
- * Like `postmaster.pid`, a stale socket lock may name a reused PID. Removing it is safe, because no
- * other server listens in this private directory.
+ * Removes a stale socket lock file, whose PID may now belong to an unrelated process. This is safe
+ * because no other server uses the socket directory.
  */
 async function removeLeftOverSocketLock({ socketDirectory, port }: LocalAddress): Promise<void> {
   await rm(join(socketDirectory, `.s.PGSQL.${port}.lock`), { force: true });

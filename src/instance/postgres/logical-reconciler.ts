@@ -27,8 +27,8 @@ const RECONCILE_INTERVAL_MS = 10_000;
 /** Delay before rechecking after a pass that made changes. */
 const RECHECK_DELAY_MS = 1_000;
 /**
- * Subscription errors are reported only after this delay, which exceeds the interruption caused by
- * a change of primary on either side.
+ * Subscription errors are reported only after this delay, so that a switchover or failover on the
+ * publisher or subscriber does not raise a false alarm.
  */
 const ERROR_REPORT_DELAY_MS = 15_000;
 
@@ -55,7 +55,7 @@ export class LogicalReplicationReconciler implements Worker {
   readonly stallAfterMs = 10 * 60_000;
   readonly #options: LogicalReplicationReconcilerOptions;
   #dueAtMs = 0;
-  /** When each failing subscription was first seen failing. */
+  /** The time at which each subscription started failing. */
   #failingSince: ReadonlyMap<string, number> = new Map();
 
   constructor(options: LogicalReplicationReconcilerOptions) {
@@ -68,8 +68,8 @@ export class LogicalReplicationReconciler implements Worker {
     const desired = assignment?.settings.logical;
     if (desired === undefined) return false;
     if (postgres.report.state === 'standby') return true;
-    // A restored copy that has not been accepted must not consume the replication slots that the
-    // original data uses.
+    // Until a restore is accepted, its subscriptions must not advance the publisher's slots, which
+    // are still needed if the restore is rolled back.
     if (postgres.report.state !== 'primary' || assignment?.task.kind !== 'primary') return false;
     return state.areDeclaredMade && !(state.isLogicalMade && this.#dueAtMs === Infinity);
   }

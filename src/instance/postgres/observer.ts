@@ -14,20 +14,24 @@ import { type PrimaryReport, type StandbyReport } from '../../core/protocol';
 import { wakePostmaster, logStandbySnapshot, SlotSyncAccelerator } from './slot-sync';
 
 const OBSERVE_EVERY_MS = 1000;
-/** Interval for slowly changing facts. Changes made by pgswarm trigger an immediate refresh. */
+/**
+ * The polling interval for details that rarely change. Changes made by pgswarm trigger an immediate
+ * refresh.
+ */
 const DETAILS_INTERVAL_MS = 3000;
-/** Poll quickly for this long after a standby starts, to report promptly that it is streaming. */
+/** The duration of fast polling after a standby starts, so that streaming is detected promptly. */
 const SETTLING_MS = 5000;
 const SETTLING_POLL_MS = 10;
 /** The poll interval grows with the elapsed time, because a long wait needs less precision. */
 const SETTLING_POLL_SHARE = 0.05;
 /**
- * Minimum interval while streaming. The end of the stream is detected sooner from PostgreSQL's log.
+ * The minimum polling interval while streaming. Disconnections are detected sooner through
+ * PostgreSQL's log.
  */
 const STREAMING_POLL_MS = 50;
 /** Grace period, so that one or two failed polls are not reported as a problem. */
 const SILENT_MS = 3000;
-/** A walreceiver exits within this time after logging the reason. */
+/** The time allowed for the WAL receiver to exit after it logs that streaming has ended. */
 const STREAM_ENDS_MS = 500;
 /** Time allowed for a reload to reach all processes. */
 const RELOAD_SETTLES_MS = 100;
@@ -36,7 +40,9 @@ export interface PostgresObserverOptions {
   readonly address: LocalAddress;
   /** The data directory. */
   readonly directory: string;
-  /** The database and owner whose existence to check. If null or absent, the check is skipped. */
+  /**
+   * Returns the initial database and owner to look for. If null or absent, the check is skipped.
+   */
   readonly provision?: () => InitialDatabase | null;
   readonly log: Log;
   readonly onChange: () => void;
@@ -113,7 +119,7 @@ export class PostgresObserver {
     this.#wake();
   }
 
-  /** Observes once, then polls in the background until `end` is called. */
+  /** Polls once immediately, then continues in the background until `end` is called. */
   async begin(): Promise<void> {
     this.#run = new AbortController();
     this.#beganAtMs = performance.now();
@@ -221,14 +227,17 @@ export class PostgresObserver {
     await this.observe();
   }
 
-  /** Schedules a full observation for when a reload has taken effect. */
+  /** Schedules a full status refresh to run after the configuration reload takes effect. */
   expectReload(): void {
     this.#reloadedAtMs = performance.now() + RELOAD_SETTLES_MS;
     this.#detailsDueAtMs = this.#reloadedAtMs;
     this.#wake();
   }
 
-  /** Polls quickly to report the end of the stream, which may mean that the upstream has failed. */
+  /**
+   * Temporarily polls faster so that a disconnection is reported promptly, because it may indicate
+   * an upstream failure.
+   */
   expectStreamEnd(): void {
     this.#streamEndsAtMs = performance.now();
     this.#wake();

@@ -56,7 +56,10 @@ function requireVersion(required: number | undefined, installed: number): void {
   throw new OperatingError('refused', 'VersionMismatch', text);
 }
 
-/** Populates a staging directory, which remains disposable until `commit`. */
+/**
+ * Builds the data directory in a staging area, which can safely be discarded until `commit` is
+ * called.
+ */
 export async function populateDataDirectory(
   context: ActionDependencies<'environment' | 'machine' | 'postgres' | 'state'>,
   signal: AbortSignal,

@@ -3,7 +3,10 @@ import { type LogEntry } from '../../adapters/postgres/log-line';
 
 const LINES_MAX = 8;
 const FAILURES: readonly string[] = ['FATAL', 'PANIC'];
-/** Causes that are logged at level LOG and not repeated in the subsequent FATAL message. */
+/**
+ * Matches error details that PostgreSQL logs at level LOG and omits from the subsequent FATAL
+ * message.
+ */
 const CAUSE_PATTERN = /parameter|could not bind|syntax error|could not (open|write|create)|pg_hba/;
 const MISSING_DIRECTORY = /^directory "(\/.+)" does not exist/;
 /**
@@ -48,7 +51,7 @@ export class FailureLogCollector {
   }
 
   /**
-   * Tablespace directories that replay found missing (tablespace.c,
+   * Tablespace directories reported missing during WAL replay (tablespace.c,
    * `create_tablespace_directories`).
    */
   get missingDirectories(): readonly string[] {

@@ -6,7 +6,7 @@ import { IS_STANDBY_SQL, CURRENT_SETTING_SQL } from '../../adapters/postgres/sql
 import { OperatingError } from '../../core/errors';
 
 const POLL_MS = 2;
-/** Longer than `POLL_MS`, because each query takes CPU time from the promotion. */
+/** Longer than `POLL_MS`, because polling competes with the promotion for CPU time. */
 const PROMOTED_POLL_MS = 8;
 /** The timeout is long because a promotion first replays all received WAL. */
 const PROMOTE_MAX_MS = 60_000;

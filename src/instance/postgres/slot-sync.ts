@@ -1,12 +1,12 @@
 /**
- * Speeds up the synchronization of logical slots to standbys. A copy becomes usable only after the
- * primary logs its running transactions (every 15 s) and the standby polls again (up to 30 s
- * later). The primary may change before then, so both steps are triggered every few seconds after a
- * new slot or a new primary appears.
+ * Speeds up the synchronization of logical slots to standbys.
  *
- * The slot sync worker exits on a conflicting slot, such as one left on a former primary. The
- * postmaster restarts it after 10 s, but only if another event wakes it, and otherwise a minute
- * later.
+ * A synchronized slot becomes usable only after the primary logs its running transactions (every 15
+ * s) and the standby polls again (up to 30 s later). A failover could occur in that window, so both
+ * steps are triggered every few seconds after a slot is created or the primary changes.
+ *
+ * The slot sync worker exits if it finds a conflicting slot, such as one left on a former primary.
+ * The worker can be restarted after 10 s, but an idle postmaster takes up to a minute to do so.
  */
 import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
 import { type ServerDetails, type RunningServerReport } from '../../adapters/postgres/observe';
@@ -20,7 +20,10 @@ const ACCELERATION_PERIOD_MS = 60_000;
 const TIMEOUT_MS = 3000;
 
 export interface SlotSyncAcceleratorOptions {
-  /** Logs running transactions on the primary, so that standbys can complete their copies. */
+  /**
+   * Logs a snapshot of running transactions on the primary, which standbys need to finish
+   * synchronizing their slots.
+   */
   readonly logSnapshot: () => Promise<void>;
   /** Wakes a standby's postmaster, so that it restarts missing workers. */
   readonly connect: () => Promise<void>;
@@ -36,7 +39,7 @@ export class SlotSyncAccelerator {
     this.#options = options;
   }
 
-  /** Runs its queries in the background, so that the observer is not delayed. */
+  /** Triggers slot synchronization in the background, so that the observer is not blocked. */
   accelerate(
     running: RunningServerReport,
     { logicalSlots, slotCopier, lacksSlotCopier }: ServerDetails,
@@ -85,7 +88,9 @@ async function queryOnce(address: LocalAddress, text: string): Promise<void> {
   }
 }
 
-/** SIGHUP interrupts a PostgreSQL process's sleep and only makes it reload its configuration. */
+/**
+ * Wakes a sleeping PostgreSQL process with SIGHUP. The only side effect is a configuration reload.
+ */
 function wake(pid: number): void {
   try {
     process.kill(pid, 'SIGHUP');

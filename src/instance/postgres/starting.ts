@@ -28,9 +28,7 @@ import { readRestoreState } from '../restore/in-place';
 import { configureUpstream } from './upstream';
 import { dataDirectory } from '../volume/volume';
 
-/**
- * How often to check for a standby that cannot reach consistency, and so would never become ready.
- */
+/** How often to check whether a starting standby is stuck before reaching a consistent state. */
 const STUCK_POLL_MS = 200;
 
 /**
@@ -52,8 +50,8 @@ async function createUpstreamTablespaceDirectories(
 }
 
 /**
- * Fetches the new timeline history, so that a former primary follows its successor immediately.
- * Otherwise it would first stream its old timeline to the end.
+ * Fetches the new timeline's history file, so that a former primary can switch to that timeline
+ * immediately. Otherwise, it would first stream the rest of its old timeline.
  */
 async function fetchTimelineHistory(
   { environment, secrets, log }: ActionDependencies<'environment' | 'log' | 'secrets'>,
@@ -149,8 +147,7 @@ export async function startPostgres(
     await postgres.start(signal, { ...options, ...how });
   };
   const sync = task?.kind === 'primary' || task?.kind === 'standby' ? task.sync : null;
-  // Without an assignment, the synchronous set on disk stays in effect until an operator replaces
-  // it.
+  // Keep the existing `synchronous_standby_names` until the operator sends an assignment.
   if (task !== undefined) await writeSyncStandbyConfig(directory, sync);
   const syncApplied = task === undefined ? null : renderSyncNames(sync);
   state.set({
@@ -167,14 +164,18 @@ export async function startPostgres(
     if (state.values.assignment === null) await starting();
     else state.set({ settingsApplied: await applyAssignedSettings(context, starting) });
   } catch (error) {
-    // The previous settings would let clients connect to a copy that must stay isolated.
+    // Do not fall back to the previous settings, which would allow clients to connect to the
+    // isolated server.
     if (options.isSecluded === true) throw error;
     await startWithPreviousSettings(context, error, { starting, signal });
   }
   await saveFallbackSettings(directory);
 }
 
-/** Opens the archive for the data directory's database system, before PostgreSQL starts. */
+/**
+ * Opens the archive that matches the data directory's system identifier. Called before PostgreSQL
+ * starts.
+ */
 export async function openArchive({
   environment,
   archive,

@@ -3,7 +3,7 @@ import { type Postmaster } from '../../adapters/postgres/postmaster';
 import { type Log } from '../../adapters/log';
 import { OperatingError } from '../../core/errors';
 
-/** How long each step of an ordinary stop may take. */
+/** Timeouts for each stage of a normal shutdown. */
 export interface ShutdownTimeouts {
   readonly fastMs: number;
   readonly immediateMs: number;
@@ -15,7 +15,9 @@ export interface FencingDeadlines {
   readonly killAtMs: number;
 }
 
-/** Sends the first signal synchronously. */
+/**
+ * Shuts down the postmaster, escalating after each timeout. The first signal is sent synchronously.
+ */
 export async function stopPostmaster(
   postmaster: Postmaster,
   limits: ShutdownTimeouts,
@@ -30,7 +32,10 @@ export async function stopPostmaster(
   await postmaster.kill();
 }
 
-/** Sends the first signal synchronously, unless its deadline has passed. */
+/**
+ * Shuts down the postmaster, escalating at each fencing deadline. The first signal is sent
+ * synchronously, unless its deadline has already passed.
+ */
 export async function fencePostmaster(
   postmaster: Postmaster,
   { quitAtMs, killAtMs }: FencingDeadlines,

@@ -32,8 +32,8 @@ export const isStreamEnd = ({ message, fields }: LogEntry): boolean =>
  */
 const LASTING_MS = 3000;
 /**
- * A series of failures is considered over after this long without a new failure. The period must
- * allow for a connection attempt that runs until its timeout.
+ * Failure tracking is reset after this interval without errors. The interval must exceed the
+ * connection timeout.
  */
 const OVER_AFTER_MS = 6000;
 /** A stream is considered established after this long without a failure. */
@@ -81,8 +81,8 @@ export class StreamingFailureTracker {
   }
 
   /**
-   * Returns the latest error of a series that spans at least `forMs`, or null. A single failure
-   * does not count, because PostgreSQL may be replaying archived WAL.
+   * Returns the latest error if streaming has failed repeatedly for at least `forMs`, otherwise
+   * null. A single failure is ignored, because PostgreSQL may be replaying archived WAL.
    */
   findPersistentError(nowMs: number, isStreaming: boolean, forMs = LASTING_MS): string | null {
     const quietMs = nowMs - Math.max(this.#removed?.lastMs ?? 0, this.#others?.lastMs ?? 0);

@@ -19,7 +19,7 @@ const mayCopySlots = (
 ): boolean =>
   assignment !== null && isSlotSyncEnabled(userParameters(assignment.settings), majorVersion);
 
-/** Takes effect at the next start or reload. */
+/** Writes the upstream connection settings, which take effect at the next start or reload. */
 export async function configureUpstream(
   {
     environment,

@@ -1,7 +1,7 @@
 /**
- * Verifies that a running standby has replayed only WAL that its upstream wrote. A standby that
- * replayed stray WAL waits forever for a matching record, yet may report the highest LSN. The check
- * runs when streaming starts, periodically, and more often while replay is stalled.
+ * Verifies that the WAL replayed by a running standby matches its upstream's WAL. After a mismatch,
+ * replay stalls indefinitely, yet the standby may still report the highest LSN. The check runs when
+ * streaming starts and periodically after that, at shorter intervals while replay is stalled.
  */
 import { join } from 'node:path';
 import { readControlFields } from '../../adapters/postgres/control-data';
@@ -72,7 +72,10 @@ export class WalConsistencyMonitor implements Worker {
         : { own, page, replayedLsn: null, isStreamedOver: false };
   }
 
-  /** Also tracks the replay position, which must continue while a comparison waits for the upstream. */
+  /**
+   * Also records the replay position, so that it stays current while a check is waiting for the
+   * upstream.
+   */
   isEnabled(): boolean {
     const { report } = this.#options.postgres;
     if (report.state === 'standby') this.#noteReplay(report);

@@ -31,7 +31,7 @@ const CATCH_UP_MAX_MS = 100;
 const CATCH_UP_POLL_MS = 5;
 const WAKE_EVERY_MS = 20;
 const STAY_AWAKE_EVERY_MS = 100;
-/** The summarizer is signalled only for this long, because its PID could eventually be reused. */
+/** The time limit for signalling the summarizer, whose PID could eventually be reused. */
 const STAY_AWAKE_MAX_MS = 10_000;
 
 export class WalSummarizerController implements Worker {
@@ -46,7 +46,9 @@ export class WalSummarizerController implements Worker {
     this.#options = options;
   }
 
-  /** Keeps waking the summarizer before a possible promotion, so that its backlog stays small. */
+  /**
+   * Signals the WAL summarizer repeatedly ahead of a possible promotion, to keep its backlog small.
+   */
   async stayAwake(isWanted: boolean): Promise<void> {
     this.#stopWaking();
     if (!isWanted || !this.#hasSummaries) return;
@@ -63,7 +65,10 @@ export class WalSummarizerController implements Worker {
     this.#wakeTimer = null;
   }
 
-  /** Keeps waking the summarizer during a promotion, or disables it if it cannot catch up. */
+  /**
+   * Runs `promote` while repeatedly signalling the WAL summarizer. Disables the summarizer if it
+   * cannot catch up.
+   */
   async whilePromoting(promote: () => Promise<void>): Promise<void> {
     this.#isPromoting = true;
     this.#stopWaking();
@@ -148,7 +153,7 @@ export class WalSummarizerController implements Worker {
   }
 }
 
-/** Any handled signal wakes the summarizer. SIGHUP only makes it reload its configuration. */
+/** Wakes the summarizer with SIGHUP. The only side effect is a configuration reload. */
 function wake(pid: number | null): void {
   try {
     if (pid !== null) process.kill(pid, 'SIGHUP');

@@ -35,7 +35,7 @@ export class WarmStandbyObserver {
     return this.#report;
   }
 
-  /** Observes once, then polls in the background until `end` is called. */
+  /** Polls once immediately, then continues in the background until `end` is called. */
   async begin(): Promise<void> {
     this.#timer = setInterval(() => void this.observe(), POLL_INTERVAL_MS);
     await this.observe();

@@ -38,7 +38,7 @@ export interface LocalWal extends TimelineLineage, Pick<WalSource, 'walDirectory
 const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };
 const MISSING_SEGMENT = /requested WAL segment ([0-9A-F]{24})/;
 
-/** Runs the comparison and stores the result, which determines the rejoin method. */
+/** Runs the WAL divergence check and stores the result, which determines the rejoin method. */
 export async function runUpstreamComparison(
   context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'>,
   { upstream, suspicion }: Extract<InstanceAction, { kind: 'compare' }>,
@@ -51,8 +51,8 @@ export async function runUpstreamComparison(
 }
 
 /**
- * Compares this server with the upstream. A running server is stopped first, so that its end of WAL
- * is fixed. Throws if the upstream is unreachable or not yet primary.
+ * Checks whether the local WAL has diverged from the upstream's. PostgreSQL is stopped first, so
+ * that the WAL cannot advance. Throws if the upstream is unreachable or not yet primary.
  */
 export async function compareWithUpstream(
   context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'>,
@@ -88,8 +88,8 @@ export async function compareWithUpstream(
 }
 
 /**
- * Returns the LSN from which a stopped standby replayed stray WAL, and records it durably. Null if
- * there is none or the comparison is not possible.
+ * Finds and persists the LSN at which a stopped standby's replayed WAL starts to differ from the
+ * upstream's. Returns null if the WAL matches or cannot be compared.
  */
 export async function detectStrayWal(
   context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'state'>,
@@ -124,7 +124,7 @@ async function unlessAborted<T>(signal: AbortSignal, answer: Promise<T>): Promis
   return await Promise.race([answer, aborted]);
 }
 
-/** Reads a stopped server's timeline history and a lower bound on its end of WAL. */
+/** Reads a stopped server's timeline history and a lower bound for its final LSN. */
 export async function readLocalWal({
   environment,
   postgres,

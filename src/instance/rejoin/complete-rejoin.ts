@@ -3,7 +3,7 @@ import { type InstanceAction } from '../next-action/action';
 import { type ActionDependencies } from '../action-context';
 import { readVolumeMarkers, removeOldDataDirectory } from '../volume/volume';
 
-/** Clears the rejoin state and deletes the copy that a reclone replaced. */
+/** Clears the rejoin state and deletes any old data directory left by a reclone. */
 export async function completeRejoin(
   { environment, state }: ActionDependencies<'environment' | 'state'>,
   _: Extract<InstanceAction, { kind: 'settle' }>,

@@ -7,7 +7,7 @@ import { OperatingError } from '../../core/errors';
 export interface DataVolumeSpaceRequirement {
   /** Stable error code, e.g. `NoRoomToRewind`. */
   readonly reason: string;
-  /** Start of the error message, e.g. `could not rewind to follow pg2`. */
+  /** The error message prefix, which names the operation that failed. */
   readonly what: string;
   readonly bytes: number;
   readonly advice: string;
@@ -17,7 +17,10 @@ export interface DataVolumeSpaceRequirement {
 const SPARE_BYTES = 64 * 1024 * 1024;
 const MEGABYTE = 1024 * 1024;
 
-/** Throws, with the sizes and a hint, if there is not enough free space. */
+/**
+ * Throws if the data volume has too little free space. The error includes the required and
+ * available space and a hint.
+ */
 export async function requireDataVolumeSpace(
   volume: string,
   requirement: DataVolumeSpaceRequirement,

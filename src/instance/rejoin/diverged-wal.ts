@@ -45,8 +45,9 @@ export interface SaveDivergedWalOptions {
 }
 
 /**
- * Durably saves and measures the WAL after the fork. Returns null if it contains no committed or
- * prepared transaction. WAL that has already been saved is not copied again.
+ * Durably saves the WAL written after the timeline fork and counts its transactions. Returns null
+ * if it contains no committed or prepared transactions. WAL that has already been saved is not
+ * copied again.
  */
 export async function saveDivergedWal(options: SaveDivergedWalOptions): Promise<Divergence | null> {
   const { volume, own, fork, source, term, now } = options;

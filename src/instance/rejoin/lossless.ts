@@ -18,7 +18,10 @@ export function findVerifiablePrimaryTerm(
   return wasPrimary && !marks.isHalfRewound && marks.restored === null ? marks.primaryTerm : null;
 }
 
-/** Call after finding no commit beyond the timeline fork, and before changing the data directory. */
+/**
+ * Records that no commits were lost. Call this after verifying that there are no commits past the
+ * timeline fork, and before modifying the data directory.
+ */
 export async function recordNoDataLoss({
   environment,
   postgres,

@@ -26,7 +26,8 @@ export async function preserveDivergedWal(
 }
 
 /**
- * The term of the diverged WAL: a former primary's own term, or the previous term for a standby.
+ * Returns the term in which the diverged WAL was written. For a former primary, this is its last
+ * term as primary. For a standby, it is the previous term.
  */
 function getDivergedTerm({ postgres, state }: ActionDependencies<'postgres' | 'state'>): number {
   const { assignment, marks } = state.values;

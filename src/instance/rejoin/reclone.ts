@@ -1,6 +1,6 @@
 /**
- * The last resort for rejoining: clones the upstream next to the current data directory, which is
- * kept until the new copy is streaming.
+ * Reclones a server that cannot rejoin any other way. The existing data directory is kept until the
+ * new copy is streaming.
  */
 import { queryUpstreamSize } from '../../adapters/postgres/upstream-check';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -64,7 +64,10 @@ export async function reclone(
   state.set({ marks: await readVolumeMarkers(dataVolume), rejoin: null });
 }
 
-/** Returns null if the comparison fails for a user-requested reclone, which proceeds regardless. */
+/**
+ * Checks for WAL divergence. If a user requested the reclone, a failed check returns null so that
+ * the reclone can proceed.
+ */
 async function tryCompareWithUpstream(
   context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'>,
   { upstream, requestId }: { readonly upstream: Upstream; readonly requestId?: string | undefined },
@@ -88,9 +91,9 @@ function ignoreUnreadableControlData(error: unknown): void {
 }
 
 /**
- * Throws if an earlier reclone left an old copy and the server has since run as primary. A recloned
- * directory that never streamed can be discarded, but a promoted one may contain data that exists
- * nowhere else.
+ * Throws if `pgdata.old` is left over from an earlier reclone and the server has since run as
+ * primary. In that case, neither directory can safely be discarded, because each may hold data that
+ * exists nowhere else.
  */
 async function refuseSecondOldCopy({
   environment,

@@ -23,13 +23,13 @@ export type UpstreamComparison =
 /** The state of an attempt to rejoin one upstream. */
 export interface RejoinState {
   readonly upstream: Upstream;
-  /** Null if there is no current comparison result. */
+  /** The result of the WAL divergence check, or null if there is no current result. */
   readonly standing: UpstreamComparison | null;
   /** The error that kept PostgreSQL from following the upstream, or null if there was none. */
   readonly suspicion: string | null;
-  /** Whether an earlier comparison found no divergence even though replication had failed. */
+  /** Whether a previous check after a replication failure found no WAL divergence. */
   readonly isAcquitted: boolean;
-  /** The error of each method that has failed. */
+  /** Error messages from failed attempts, keyed by rejoin method. */
   readonly failed: Readonly<Partial<Record<RejoinMethodName, string>>>;
 }
 
@@ -76,8 +76,8 @@ export function getRejoinState(known: RejoinState | null, upstream: Upstream): R
 }
 
 /**
- * Clears earlier findings before a start, which itself reveals whether the server can replicate
- * from the upstream.
+ * Clears the result of the previous divergence check. Called before starting PostgreSQL, since the
+ * start will show whether replication works.
  */
 export const clearComparisonResult = (known: RejoinState): RejoinState => ({
   ...known,
@@ -85,7 +85,10 @@ export const clearComparisonResult = (known: RejoinState): RejoinState => ({
   suspicion: null,
 });
 
-/** Whether the state differs from the initial one, and so could affect a decision. */
+/**
+ * Whether the rejoin state holds any check results or errors that could affect the choice of
+ * method.
+ */
 export const hasRejoinFindings = ({
   standing,
   suspicion,
@@ -95,8 +98,8 @@ export const hasRejoinFindings = ({
   standing !== null || suspicion !== null || isAcquitted || Object.keys(failed).length > 0;
 
 /**
- * Records a comparison result. If replication has failed twice although no divergence was found, a
- * plain start is not attempted again.
+ * Records the result of a WAL divergence check. If replication has failed twice with no divergence
+ * found, the `start` method is marked as failed.
  */
 export function applyComparisonResult(
   before: RejoinState,

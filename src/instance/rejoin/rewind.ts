@@ -1,4 +1,4 @@
-/** The second rejoin method: rewinds the data directory to the timeline fork with pg_rewind. */
+/** Rewinds the data directory to the timeline fork with pg_rewind. */
 import { join } from 'node:path';
 import { writeDurably, readText } from '../../adapters/postgres/durable-files';
 import {
@@ -36,12 +36,15 @@ import { measureDirectorySize, requireDataVolumeSpace } from './disk-space';
 
 /** Before PostgreSQL 16, pg_rewind reads the source's timeline from its last checkpoint. */
 const SEES_PROMOTION_SINCE = 16;
-/** Permanent failures. All others are attributed to the network or the machine, and are retried. */
+/**
+ * Error codes that are not retried. Any other error is treated as a transient network or host
+ * failure.
+ */
 const PERMANENT_FAILURE_CODES: readonly string[] = ['RewindFailed', 'RecoveryFailed'];
 
 /**
- * Rewinds the data directory if it has diverged. Once the marker is written, the rewind is never
- * aborted, because a leftover marker means that the data directory is unusable.
+ * Rewinds the data directory if it has diverged. Cancellation is ignored once the marker file is
+ * written, because an interrupted rewind leaves the data directory unusable.
  */
 export async function rewind(
   context: ActionDependencies<
@@ -55,7 +58,8 @@ export async function rewind(
   const what = `rewinding the data directory to follow ${upstream.server}`;
   state.set({ busy: `${what}: ${because}` });
   try {
-    // Compare again, because the upstream may have been replaced while this action was waiting.
+    // Repeat the divergence check, because the upstream may have been replaced while this action
+    // was pending.
     const standing = await compareWithUpstream(context, upstream, null, signal);
     state.set({ rejoin: { ...getRejoinState(state.values.rejoin, upstream), standing } });
     if (standing.kind !== 'diverged') return;

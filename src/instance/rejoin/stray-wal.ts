@@ -1,6 +1,6 @@
 /**
- * Detects stray WAL, which a standby has but its upstream never wrote. Servers on one timeline must
- * have identical bytes at each LSN, and comparing positions alone cannot verify that.
+ * Detects WAL on a standby that its upstream never wrote. Servers on the same timeline must have
+ * identical bytes at each LSN, which cannot be verified by comparing LSNs alone.
  */
 import {
   zeroRestOfPage,
@@ -59,8 +59,8 @@ export async function findWalMismatchInPage(
   const upstreamPage = await readUpstreamPage(page, { wal, ...lineage }, upstreamContext);
   const divergenceLsn =
     upstreamPage === null ? null : findWalDivergence({ startLsn, bytes }, upstreamPage);
-  // A difference beyond the upstream's end of WAL does not count as stray WAL, because the upstream
-  // itself may have lost WAL.
+  // Ignore differences past the end of the upstream's WAL, because the upstream itself may have
+  // lost WAL.
   return divergenceLsn !== null &&
     upstreamPage !== null &&
     compareLsn(divergenceLsn, upstreamPage.endLsn) < 0

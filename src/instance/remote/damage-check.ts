@@ -1,7 +1,7 @@
 /**
- * Detects damaged objects while the store is listed. An object with a wrong size, or one reported
- * by a restore drill, is downloaded to confirm the damage, so that a faulty listing or transfer
- * never causes an intact upload to be deleted.
+ * Detects damaged objects while listing the store. An object is suspect if it has the wrong size or
+ * a restore drill reported it. Suspect objects are downloaded and verified, so that a listing or
+ * transfer error never causes an intact upload to be deleted.
  */
 import { hasWrongSize, partId } from '../../core/remote/damage';
 import { type ListedPart, type UploadPart } from '../../core/remote/parts';
@@ -14,7 +14,10 @@ export class DamagedObjectDetector {
   readonly #suspects: UploadPart[] = [];
   readonly #known: UploadPart[] = [];
 
-  /** After a new drill, known damage is checked again, because a user may have repaired it. */
+  /**
+   * After each restore drill, objects already marked as damaged are rechecked, because a user may
+   * have repaired them.
+   */
   constructor(newDrill: DrillDamagedParts | undefined) {
     this.#reported = newDrill === undefined ? null : new Set(newDrill.parts);
   }

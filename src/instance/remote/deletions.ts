@@ -9,8 +9,8 @@ import { type StoreListingStats, type OffSiteLocation } from './location';
 import { type TransferRun } from './pacing';
 
 /**
- * Deletions are suspended after this many refusals. They resume after the next listing, because
- * object locks expire individually.
+ * The number of rejected delete requests after which deletion is suspended. It resumes after the
+ * next store listing, since some object locks may have expired by then.
  */
 const REFUSALS_MAX = 10;
 

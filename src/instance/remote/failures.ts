@@ -1,4 +1,4 @@
-/** Classifies the errors of off-site tasks. */
+/** Classifies errors from off-site operations. */
 import { OperatingError } from '../../core/errors';
 
 export const hasErrorCode = (error: unknown, ...codes: readonly string[]): boolean =>

@@ -27,7 +27,7 @@ export interface ArchiveDownloadOptions {
   readonly signal: AbortSignal;
   readonly onProgress: (message: string) => void;
   readonly log: Pick<Log, 'warn'>;
-  /** Receives the damaged objects by name, whether or not the download succeeds. */
+  /** An output map that collects damaged objects by name, even if the download fails. */
   readonly damaged?: Map<string, UploadPart>;
 }
 

@@ -13,7 +13,7 @@ export const CONCURRENT_PARTS = 4;
 
 interface Upload {
   readonly run: string;
-  /** Parts that this process has written or compared with its own source. */
+  /** The parts that this process has uploaded or verified against the local data. */
   readonly verified: Set<number>;
 }
 
@@ -63,8 +63,9 @@ export class MultipartUploader {
   }
 
   /**
-   * Returns the ID of an incomplete upload to resume, or a new ID. Only backup uploads are resumed
-   * across servers, because only backups are byte-identical on every server.
+   * Returns the ID of an incomplete upload to resume, or a new ID. An upload started by another
+   * server can be resumed only if it is a backup, because only backups are byte-identical on every
+   * server.
    */
   #runFor(item: string): string {
     const { index, remote } = this.#location;

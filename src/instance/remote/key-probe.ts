@@ -48,8 +48,8 @@ export async function detectEncryptionKeys(
 }
 
 /**
- * Downloading every segment would be too expensive. Segments are uploaded in order, so those
- * between two segments with the same key are assumed to use that key.
+ * Uses bisection to avoid downloading every segment. Segments are uploaded in order, so if two
+ * segments use the same key, all segments between them are assumed to use it too.
  */
 async function bisect(runs: readonly ItemUpload[], probe: Probe): Promise<void> {
   const [first, last] = [runs[0], runs.at(-1)];

@@ -1,6 +1,6 @@
 /**
- * The location of one database system in the off-site store. Its index is updated on every listing,
- * write and deletion.
+ * Represents the off-site objects for one system identifier, with an index that is updated on every
+ * listing, write and deletion.
  */
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -33,7 +33,8 @@ export interface UploadAssignment {
 
 const POLL_MS = 1000;
 /**
- * The open segment is uploaded at most this often, because some stores charge for every request.
+ * The minimum interval between uploads of the open WAL segment. It limits costs on stores that
+ * charge per request.
  */
 const OPEN_EVERY_MS = 5000;
 /** The stall timeout exceeds the longest possible request to the store. */

@@ -12,8 +12,8 @@ export class OpenSegmentRepairer {
   readonly #location: OffSiteLocation;
   readonly #open: OpenSegmentUploader;
   /**
-   * The LSN that a replacement must reach, by ID of the damaged upload. This is the primary's
-   * position after the damage was found.
+   * Maps each damaged upload's ID to the LSN that its replacement must reach: the primary's LSN
+   * after the damage was detected.
    */
   readonly #targets = new Map<string, WalEnd>();
 

@@ -82,8 +82,9 @@ export class OpenSegmentUploader {
   }
 
   /**
-   * Lists the parts of the current upload, because one deleted part makes all later parts useless.
-   * Missing parts are removed from the index, so the next pass uploads the segment again.
+   * Periodically verifies that all parts of the current upload still exist, because a missing part
+   * makes all later parts unusable. Missing parts are removed from the index, so the next pass
+   * uploads the segment again.
    */
   async confirmIfDue(work: WorkerRun): Promise<void> {
     const { own } = this;
@@ -114,7 +115,7 @@ export class OpenSegmentUploader {
     return Buffer.concat(pieces);
   }
 
-  /** Determines how much of the newest open segment previous uploaders have stored. */
+  /** Determines how much of the newest open WAL segment has already been uploaded. */
   async measure(work: WorkerRun): Promise<void> {
     const { index } = this.#location;
     for (const [id, { item }] of this.#ends) {
@@ -126,7 +127,7 @@ export class OpenSegmentUploader {
     }
   }
 
-  /** Whether the newest WAL in the store may be available only under an old key. */
+  /** Whether an old encryption key may still be needed to read the newest WAL in the store. */
   get needsOldKey(): boolean {
     const runs = this.#newestRuns();
     const current = runs.filter(({ key }) => key === 'current');
@@ -185,8 +186,8 @@ export class OpenSegmentUploader {
     if (own?.item !== item || this.#current?.inode !== inode) return null;
     const offsets = this.#ends.get(own.id)?.offsets;
     if (offsets?.length !== own.parts || own.key === 'unreadable') return null;
-    // Skip compaction if earlier uploads could not be deleted, because each new upload would only
-    // add to what a restore must download.
+    // Skip compaction if earlier uploads could not be deleted. Another copy would only increase the
+    // download size for a restore.
     const shouldCompact = own.parts >= PARTS_MAX && this.#location.index.runs(item).length <= 2;
     return shouldCompact ? null : { id: own.id, offsets };
   }

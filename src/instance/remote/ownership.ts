@@ -87,7 +87,10 @@ function requireSameTimelines({ location, archive, end }: WalHistoryCheck): void
   }
 }
 
-/** The newest complete or open segment in the store that recovery along the lineage could use. */
+/**
+ * Returns the newest complete or open WAL segment in the store that belongs to the given timeline
+ * history.
+ */
 function newestSegment(
   { index, segmentBytes }: OffSiteLocation,
   lineage: TimelineLineage,

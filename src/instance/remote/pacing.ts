@@ -4,7 +4,10 @@ import { type WorkerRun } from '../workers/worker';
 
 const BATCH = 500;
 
-/** Yields after each batch of steps, because the same event loop renews the primary's lease. */
+/**
+ * Yields to the event loop periodically, so that long loops do not delay the renewal of the
+ * primary's lease.
+ */
 export async function yieldPeriodically(
   steps: number,
   { signal, progress }: WorkerRun,

@@ -1,7 +1,6 @@
 /**
- * Uploads items that are encrypted with an old key again, using the current key. A crash cannot
- * lose data, because nothing is overwritten and the old upload is deleted only after the new upload
- * is complete.
+ * Re-encrypts off-site items that still use an old key. This is crash-safe, because nothing is
+ * overwritten and the old upload is deleted only after the new upload is complete.
  */
 import { hasErrorCode, isUnreadableObjectError } from './failures';
 import { type MultipartUploader } from './item-writer';

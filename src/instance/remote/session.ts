@@ -1,4 +1,7 @@
-/** The off-site tasks of one server for one location. They share an index but never wait for each other. */
+/**
+ * Implements a server's background tasks for one off-site location. The tasks share an index but
+ * run independently.
+ */
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
@@ -49,9 +52,9 @@ export interface OffSiteSessionOptions {
   readonly backups: Pick<BackupManager, 'ids' | 'listed' | 'files' | 'openFile' | 'wasIntactAfter'>;
   /** A directory for temporary files. */
   readonly spoolDirectory: string;
-  /** The interval between listings of a small store. */
+  /** The base interval between store listings. Large stores are listed less often. */
   readonly listEveryMs: number;
-  /** The interval between listings of the open segment's current upload. */
+  /** How often to verify that the uploaded parts of the open WAL segment still exist. */
   readonly confirmEveryMs?: number;
   readonly log: Log;
 }
@@ -69,13 +72,13 @@ export interface ClusterFacts {
   readonly receivedAtMs: number;
 }
 
-/** Listings cost money, so larger stores are listed less often. */
+/** Providers charge for list requests, so the listing interval grows with the number of objects. */
 const OBJECTS_PER_INTERVAL = 50_000;
 const INTERVALS_MAX = 12;
 const LISTING_GRACE_MS = 60_000;
 /**
- * Deletions are allowed only for this long after an operator response, because another server may
- * have become the uploader since.
+ * How long deletions remain allowed after an operator response. After that, another server may have
+ * taken over as the uploader.
  */
 const DELETION_PERMIT_MS = 10_000;
 
@@ -134,8 +137,8 @@ export class OffSiteSession {
   }
 
   /**
-   * Whether the location is known to belong to this cluster. Nothing is uploaded or deleted until
-   * then.
+   * Whether the location has been verified as belonging to this cluster. Uploads and deletions
+   * require this.
    */
   get isOwner(): boolean {
     return this.#isOwner;
@@ -198,7 +201,8 @@ export class OffSiteSession {
     const archive = await this.#currentArchive();
     const hasGrown = await this.#open.run(this.#options.archive.segmentInUse, archive, work);
     await this.#openRepair.run(this.#facts.primary, work);
-    // Confirm last, so that a failed listing does not prevent the upload.
+    // Verify the existing parts after uploading, so that a failed list request does not block the
+    // upload.
     await this.#open.confirmIfDue(work);
     return hasGrown;
   }

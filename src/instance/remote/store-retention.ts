@@ -1,4 +1,4 @@
-/** Applies the retention rules of the archive volumes to the off-site location. */
+/** Applies the same retention rules to the off-site store as to the local archive. */
 import { type Log } from '../../adapters/log';
 import { parseSegment, parseWalFile } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';

@@ -34,7 +34,7 @@ interface LocalFile {
 }
 
 const PASS_MS = 5000;
-/** Limits scanning of a large archive to 1/20 of the elapsed time. */
+/** Ensures that at most 1/20 of the time is spent scanning the archive. */
 const SCAN_SHARE = 20;
 
 export class WalUploader {

@@ -10,7 +10,10 @@ const FIRST_DELAY_MS = 250;
 const DELAY_MAX_MS = 8000;
 const RETRIED = new Set(['PositionUnknown', 'RestoreIncomplete', 'WalMissing']);
 
-/** The grace period starts at the first failure, because the first attempt may download for hours. */
+/**
+ * Retries until the primary's latest WAL is available. The grace period starts at the first
+ * failure, because the initial download can take hours.
+ */
 export async function retryUntilCaughtUp<T>(
   attempt: () => Promise<T>,
   signal: AbortSignal,

@@ -92,7 +92,7 @@ export async function checkQuery(
   }
 }
 
-/** These privileges apply only to the disposable copy. */
+/** Grants the role read access to all data. Only the temporary copy is affected. */
 async function grantReadAccess(server: ServerUnderTest, role: string): Promise<void> {
   const name = quoteName(role);
   await queryDatabase(server, 'postgres', `grant pg_read_all_data to ${name}`);

@@ -45,7 +45,10 @@ export async function pruneDirectory(
   return names.filter(isWanted);
 }
 
-/** Items that turn out to be unreadable are recorded in the reader. */
+/**
+ * Downloads the backups and WAL segments in the plan. Unreadable items are added to
+ * `reader.unreadable`.
+ */
 export async function downloadPlannedFiles(
   reader: StoreReader,
   plan: DownloadPlan,

@@ -29,7 +29,10 @@ const RECOVERY_SIGNAL = 'recovery.signal';
 /** Guards against an endless loop. The longest valid sequence has eight steps. */
 const STEPS_MAX = 20;
 
-/** Returns null if no restore is in progress and no data is set aside. */
+/**
+ * Reads the restore journal. Returns null if no restore is in progress and no original data
+ * directory is being kept for rollback.
+ */
 export async function readRestoreState(volume: string): Promise<RestoreJournal | null> {
   const text = await readText(join(volume, RESTORE_FILE_NAMES.note));
   if (text === null) return null;
@@ -70,7 +73,8 @@ export async function restoreInPlace(
 }
 
 /**
- * Retargets recovery to the end of WAL, after all WAL turned out to precede the original target.
+ * Changes the recovery target to the end of WAL. Used when the original target turns out to be
+ * later than the last WAL record.
  */
 export async function retargetToEndOfWal(volume: string, journal: RestoreJournal): Promise<void> {
   await writeJournal(volume, {
@@ -98,8 +102,8 @@ export async function prepareRecovery(dataDirectory: string, settings: string): 
 }
 
 /**
- * Removes the restore settings, so that the next start is a normal one. While prepared transactions
- * exist, keeps the limits that PostgreSQL needs in order to start with them.
+ * Removes the restore settings so that PostgreSQL next starts normally. If there are prepared
+ * transactions, the parameter limits needed to recover them are kept.
  */
 export async function clearRecoveryTarget(dataDirectory: string): Promise<void> {
   const path = join(dataDirectory, RESTORE_FILE);

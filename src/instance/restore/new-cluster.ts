@@ -100,7 +100,7 @@ export function createRestoreInitializer(
   };
 }
 
-/** Fills an empty directory; its content is durable when this returns. */
+/** Restores into an empty directory. The data is flushed to disk before this function returns. */
 async function restoreDirectory(
   order: BootstrapRestore,
   options: NewClusterOptions,

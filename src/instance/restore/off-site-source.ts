@@ -33,7 +33,7 @@ interface DownloadContext {
   readonly spec: RemoteSpec | undefined;
   /** The position that the download must reach; null if there is no such requirement. */
   readonly primary: WalEnd | null;
-  /** Receives the damaged objects by name. */
+  /** An output map that collects damaged objects by name. */
   readonly damaged: Map<string, UploadPart>;
   readonly signal: AbortSignal;
   readonly onProgress: (message: string) => void;

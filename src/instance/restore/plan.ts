@@ -34,13 +34,13 @@ export interface RestorePlan {
    */
   readonly backups: readonly string[];
   /**
-   * The target with a numeric timeline (see `newestLineage`). It may differ from the requested
-   * point.
+   * The effective recovery target, with its timeline resolved to a number (see `newestLineage`). It
+   * may differ from the requested target.
    */
   readonly target: RestoreTarget & { readonly timeline: number };
   /** The WAL that recovery may read. */
   readonly wal: RecoveryWal;
-  /** The end of the available WAL. There may be earlier gaps, which recovery treats as the end. */
+  /** The end of the available WAL. Recovery stops earlier if it encounters a gap. */
   readonly walEndsAtLsn: Lsn | null;
   /** The end of the WAL in a partially archived open segment. See `ReplayRange`. */
   readonly openEndLsn: Lsn | null;
@@ -64,7 +64,7 @@ export interface RestoreSources {
   readonly catalogue: Pick<BackupCatalogue, 'list'>;
   /** If absent, the WAL is not searched for the target beforehand. */
   readonly records?: WalReader;
-  /** All commits up to this time are archived or will be. Null if unknown. */
+  /** The time up to which every commit has been or will be archived, or null if unknown. */
   readonly completeUntilMs?: number | null;
 }
 

@@ -17,14 +17,17 @@ export type TargetResolution =
   | {
       readonly kind: 'placed';
       readonly request: RestoreRequest;
-      /** How the result differs from the request, or null if it does not. */
+      /**
+       * A warning that explains how the effective target differs from the requested one, or null if
+       * they are the same.
+       */
       readonly caveat: string | null;
       readonly isBehindAll?: true;
     }
   | { readonly kind: 'refused'; readonly because: string };
 
 interface ResolutionContext {
-  /** The backup and WAL chosen for the unmodified request. */
+  /** The backup and WAL selected for the originally requested target. */
   readonly choice: Extract<BackupChoice, { kind: 'chosen' }>;
   readonly segmentBytes: number;
   readonly records: WalReader;
@@ -91,7 +94,7 @@ function justBefore(
   return { kind: 'placed', request: { ...request, target }, caveat };
 }
 
-/** Handles a target for which the WAL contains no stopping point. */
+/** Handles a recovery target that was not found in the available WAL. */
 function resolveTargetPastEnd(
   request: RestoreRequest,
   context: ResolutionContext,

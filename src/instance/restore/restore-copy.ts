@@ -1,4 +1,6 @@
-/** The actions of an in-place restore. Each can be repeated after an interruption at any point. */
+/**
+ * Implements the steps of an in-place restore. Each step is safe to retry after an interruption.
+ */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -201,8 +203,8 @@ export async function acceptRestoredData({
 }
 
 /**
- * Archives the remaining WAL, so that a later restore can reach the end of the data being set
- * aside.
+ * Archives the remaining WAL from the original data directory, so that a later restore can still
+ * recover all of its transactions.
  */
 async function archiveRemainingWal({
   environment,

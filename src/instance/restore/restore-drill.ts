@@ -22,7 +22,7 @@ export interface DrillRequest extends RecoveryRequest {
 }
 
 export interface DrillOptions extends ScratchServerOptions {
-  /** Unpacks the backup at this path, ready for recovery. It need not be synced. */
+  /** Unpacks the backup into `dataDirectory`, ready for recovery. No fsync is required. */
   readonly materialise: (dataDirectory: string, signal: AbortSignal) => Promise<void>;
 }
 
@@ -42,7 +42,10 @@ export interface DrillReport {
   readonly problem: RecoveryProblem | null;
 }
 
-/** Always removes the copy. An aborted drill throws instead of returning a report. */
+/**
+ * Runs a restore drill and then removes the temporary copy, whatever the outcome. Throws if the
+ * drill is aborted.
+ */
 export async function runDrill(
   order: DrillRequest,
   options: DrillOptions,

@@ -1,6 +1,6 @@
 /**
- * Reports on an in-place restore: whether the target is reachable, before anything is changed, and
- * then the recovery progress of the restored copy.
+ * Monitors an in-place restore. It reports whether the target is reachable before any data is
+ * changed, and then reports recovery progress.
  */
 import { join } from 'node:path';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
@@ -29,7 +29,7 @@ import { type Worker } from '../workers/worker';
 
 export interface RestoreMonitorOptions {
   readonly archive: Pick<Archive, 'contents' | 'bring' | 'requestedLsn' | 'damaged'>;
-  /** A scratch directory for the segments that are searched. */
+  /** A scratch directory for WAL segments fetched while searching for the recovery target. */
   readonly scratch: string;
   readonly binDirectory: string;
   readonly present: Pick<WalSwitcher, 'archive'>;
@@ -37,7 +37,7 @@ export interface RestoreMonitorOptions {
   /** The data volume. */
   readonly volume: string;
   readonly postgres: { readonly connection: LocalConnection; readonly report: PostgresReport };
-  /** ID of the restore whose copy has replaced the data directory, or null. */
+  /** Returns the ID of the restore that produced the current data directory, or null. */
   readonly restored: () => string | null;
   /** ID of a restore that reached the end of WAL before its target. */
   readonly missed: () => string | null;
@@ -102,8 +102,8 @@ export class RestoreMonitor implements Worker {
   }
 
   /**
-   * Plans a restore from a backup that matches its checksums. A damaged copy is repaired or, failing
-   * that, skipped. Throws if the target is unreachable.
+   * Plans a restore using a backup that passes checksum verification. Damaged backups are repaired
+   * if possible and skipped otherwise. Throws if the target is unreachable.
    */
   async plan(order: InPlaceRestoreRequest, signal: AbortSignal): Promise<RestorePlan> {
     const { id } = order;
@@ -123,8 +123,8 @@ export class RestoreMonitor implements Worker {
   }
 
   /**
-   * Mentions any damaged backup in a planning error, because the planner skips damaged backups
-   * silently.
+   * Adds details of any damaged backup to a planning error, because the planner skips damaged
+   * backups silently.
    */
   async #withDamage(error: unknown): Promise<unknown> {
     if (!(error instanceof OperatingError) || error.code !== 'TargetUnreachable') return error;
@@ -167,7 +167,8 @@ export class RestoreMonitor implements Worker {
   async #checkFeasibility(order: InPlaceRestoreRequest, signal: AbortSignal): Promise<void> {
     const { id } = order;
     try {
-      // A restored copy does not archive, and its own WAL is irrelevant.
+      // Archive the latest WAL only if the server is still running on the original data. A restored
+      // copy has archiving disabled, and its WAL is not needed.
       if (this.#options.restored() === null) await this.#options.present.archive();
       const { backups, target, caveat } = await this.plan(order, signal).catch(
         async (error: unknown) => {
@@ -192,7 +193,10 @@ export class RestoreMonitor implements Worker {
     this.#options.onChange();
   }
 
-  /** Checks, before any server is stopped, that the copy fits next to the current data. */
+  /**
+   * Checks that the volume has space for both the restored copy and the current data. This runs
+   * before any server is stopped.
+   */
   async #requireSpace(backup: string): Promise<void> {
     const catalogue = await this.#options.backups.catalogue();
     const { chain, release } = await catalogue.leaseChain(backup);

@@ -81,7 +81,8 @@ export class ScratchRestoreRunner {
 
   constructor(options: ScratchRestoreRunnerOptions) {
     this.#options = options;
-    // Delete the leftovers of an earlier process in the background, without delaying startup.
+    // Remove temporary copies left by a previous process. This runs in the background to avoid
+    // delaying startup.
     this.#last = clearScratchDirectories(scratchRootDirectory(options.volume)).catch(
       (error: unknown) => {
         options.log.warn('Could not remove a leftover temporary database copy', {
@@ -214,7 +215,10 @@ export class ScratchRestoreRunner {
     );
   }
 
-  /** Falls back to an older backup if the target may precede the newer one. */
+  /**
+   * Tries each backup in turn, falling back to an older one when the recovery target may predate
+   * the current backup.
+   */
   async #tryEachBackup(
     active: ActiveRestore,
     source: Source,

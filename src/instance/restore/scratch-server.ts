@@ -43,7 +43,7 @@ import { RECOVERY_STATUS_SQL, type RecoveryStatusRow } from './recovery-sql';
 import { assertNoExternalPaths, removeScratchDirectory, type ScratchDirectory } from './scratch';
 
 export interface ScratchServerOptions {
-  /** Holds a complete copy, ready for recovery. */
+  /** The scratch directory containing the unpacked backup, ready for recovery. */
   readonly scratch: ScratchDirectory;
   /**
    * The socket directory, which this class creates and removes. Its path must be short, because
@@ -73,7 +73,7 @@ export interface RecoveryRequest {
   readonly walEndsAtLsn: Lsn | null;
   /** The end of the WAL in a partially archived open segment. See `ReplayRange`. */
   readonly openEndLsn?: Lsn | null;
-  /** Called after recovery, to explain why it ended early. */
+  /** Returns archive details that are used to diagnose a recovery that ended early. */
   readonly inspectArchive?: () => Pick<RecoveryObservation, 'histories' | 'damaged'>;
   /** Whether the recovery target lies after the last WAL record. See `RestorePlan`. */
   readonly isBehindAll?: boolean;
@@ -98,7 +98,7 @@ const STOP_MAX_MS = 3000;
  * dirtied.
  */
 const ORDERLY_STOP_MAX_MS = 10 * 60_000;
-/** Wait for log lines that are still in transit or are being held for their DETAIL line. */
+/** How long to wait for log lines that are still in transit or buffered pending a DETAIL line. */
 const LOG_SETTLES_MS = 50;
 /**
  * The maximum number of starts. Recovery must restart whenever the WAL raises one of five
@@ -157,7 +157,8 @@ export class ScratchServer {
       const isAtEnd = isMissed && order.isBehindAll === true;
       if (!(isTooLow || isAtEnd) || starts === STARTS_MAX) return recovery;
       if (isAtEnd) order = { ...order, target: withLatestTarget(order.target), isBehindAll: false };
-      // These parameters were raised after the backup was taken. Replay resumes where it stopped.
+      // The original server raised these parameters after the backup was taken. Restart with the
+      // higher values to resume replay.
       minimums = mergeMinimumSettings(minimums, observation.log.tooLow);
       await this.stop();
     }
@@ -326,8 +327,8 @@ export class ScratchServer {
   }
 
   /**
-   * Matches failures that `evaluateRecovery` does not recognize against the general PostgreSQL
-   * errors.
+   * Evaluates the recovery result. Failures that `evaluateRecovery` does not recognize are
+   * classified as general PostgreSQL errors.
    */
   #conclude(observation: RecoveryObservation): RecoveryResult {
     const recovery = evaluateRecovery(observation);

@@ -69,12 +69,15 @@ export class SourceArchive {
   readonly #spoolDirectory: string;
   #histories: TimelineHistories = {};
   /**
-   * Partial copies of open segments. The source server may or may not have written more WAL after
-   * they were copied.
+   * Copies of WAL segments that were still being written. They may not include the source server's
+   * latest WAL.
    */
   #partialSegments: readonly PartialSegment[] = [];
 
-  /** Finds the restorable database system on the volume. Throws unless there is exactly one. */
+  /**
+   * Finds the archive to restore from. Throws unless exactly one system identifier on the volume
+   * has a suitable backup.
+   */
   static async find(
     order: BootstrapRestore,
     options: SourceArchiveOptions,
@@ -129,8 +132,8 @@ export class SourceArchive {
   async contents(): Promise<Omit<ArchiveWithWalEvidence, 'backups'>> {
     const segmentBytes = SEGMENT_BYTES_DEFAULT;
     await this.#store.open();
-    // Collect the evidence of later WAL first, because reading the timeline histories removes
-    // corrupt files from the store's list.
+    // Look for signs of newer WAL first, because reading the timeline history files removes any
+    // corrupt ones from the file list.
     const evidence = await this.#evidence();
     await this.#readHistories();
     const segments = [...this.#store.files()].flatMap(
@@ -188,7 +191,10 @@ export class SourceArchive {
     return true;
   }
 
-  /** Like `Archive.recoverySource`, but without peers. */
+  /**
+   * Equivalent to `Archive.recoverySource`, except that missing WAL is not fetched from other
+   * servers.
+   */
   async recoverySource(
     options: Omit<RecoverySourceOptions, 'store' | 'fetchFromPeer'>,
   ): Promise<RecoverySource> {
@@ -197,7 +203,8 @@ export class SourceArchive {
   }
 
   /**
-   * Serves restore_command on a socket while `work` runs. Segments outside `segments` are withheld.
+   * Serves restore_command requests on a socket while `work` runs. Only the WAL segments in
+   * `segments` are served.
    */
   async withWalServer<T>(
     { socket, segments, prepare }: WalServerOptions,

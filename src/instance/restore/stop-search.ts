@@ -1,7 +1,7 @@
 /**
- * Searches the WAL for the point at which recovery will stop, before anything is changed. This
- * rejects a missing target early, recognizes a target with no later commits, and checks that the
- * data is intact at that point.
+ * Searches the WAL for the point at which recovery will stop. Doing this before the restore makes
+ * it possible to detect a target that does not exist, follows the last commit, or falls in the
+ * middle of a destructive operation.
  */
 import { segmentNumberAt, segmentStart } from '../../core/archive/wal-files';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
@@ -92,7 +92,8 @@ export async function findUncommittedDestructiveOperation(
     for (;;) {
       const verdict = checkStopPoint(marks, stopBefore(found) ?? stop);
       if (verdict.kind === 'half done') {
-        // Another such operation may be in progress at the earlier stopping point.
+        // Keep searching, because the earlier stopping point may fall inside another destructive
+        // operation.
         found = verdict;
         continue;
       }
@@ -156,7 +157,10 @@ async function firstEnd(
   return null;
 }
 
-/** Continues into later segments, because the rest of a segment is empty after a WAL switch. */
+/**
+ * Finds the first record at or after the LSN. Later segments are searched too, because a WAL switch
+ * leaves the rest of a segment empty.
+ */
 async function firstFrom(
   records: WalReader,
   { last, ...recoveryPath }: WalSearchRange,

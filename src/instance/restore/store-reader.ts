@@ -1,7 +1,7 @@
 /**
- * Downloads one database system from an off-site store into a directory with the layout of an
- * archive volume. An item that is damaged or needs an unknown key is recorded as unreadable, and
- * the planner decides whether the restore needs that item.
+ * Downloads the backups and WAL for one system identifier from an off-site store, using the same
+ * directory layout as an archive volume. Items that are damaged or encrypted with an unknown key
+ * are marked unreadable, and the planner decides whether the restore needs them.
  */
 import { mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -38,7 +38,7 @@ import { forEachConcurrently } from './concurrently';
 export interface StoreLocation {
   readonly remote: OffSiteRepository;
   readonly cluster: string;
-  /** The download directory, in which one subdirectory is created per database system. */
+  /** The download directory, with one subdirectory per system identifier. */
   readonly directory: string;
   readonly signal: AbortSignal;
 }
@@ -71,8 +71,8 @@ export class StoreReader implements StoredDatabase {
   readonly #damaged = new Map<string, UploadPart>();
 
   /**
-   * Opens a reader for each of the cluster's database systems, and reads the metadata of their
-   * backups.
+   * Opens a reader for each system identifier stored under the cluster's name, and loads the backup
+   * metadata.
    */
   static async openAll(location: StoreLocation): Promise<readonly StoreReader[]> {
     const identifiers = await location.remote.databases(location.cluster, location.signal);
@@ -249,8 +249,8 @@ export class StoreReader implements StoredDatabase {
       if (content.length > longest.length) [longest, isIntact] = [content, false];
       if (content.length === longest.length && error === null) isIntact = true;
     }
-    // Given an intact upload, ignore errors from uploads that have expired or use a retired key.
-    // Corrupt uploads are still reported.
+    // If an intact upload exists, ignore errors from uploads that have expired or use a retired
+    // key. Corrupt uploads are still reported.
     const [, error] =
       [...errors]
         .filter(([id]) => !isUploadReplaced({ item, id }, longest.length, this.items.keys()))

@@ -8,13 +8,13 @@ import { stripTablespaceLocations } from '../../adapters/postgres/tablespace-rec
 import { addTablespaceLocations } from '../../adapters/postgres/tablespaces';
 
 const SEGMENT = /^[0-9A-F]{24}$/;
-/** Header offsets of a page's WAL address and, on the first page, of the segment size. */
+/** Byte offsets in the WAL page header: the page address and the segment size (first page only). */
 const ADDRESS_AT = 8;
 const SEGMENT_BYTES_AT = 32;
 
 export class TablespaceWalRewriter {
   readonly #dataDirectory: string;
-  /** The incomplete record at the end of each segment, by the start LSN of the next segment. */
+  /** Partial records that continue into the next segment, keyed by that segment's start LSN. */
   readonly #unfinished = new Map<bigint, Buffer>();
   #last: Promise<unknown> = Promise.resolve();
 

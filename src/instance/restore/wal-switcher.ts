@@ -1,5 +1,6 @@
 /**
- * Forces the open segment into the archive, because recovery targets are often only minutes old.
+ * Forces a WAL switch so that the current segment is archived, because recovery targets are often
+ * only minutes old.
  */
 import { type Log } from '../../adapters/log';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
@@ -22,7 +23,7 @@ export interface WalSwitcherOptions {
 }
 
 const QUERY_MAX_MS = 2000;
-/** A healthy archiver stores a completed segment within this time. */
+/** How long to wait for a completed WAL segment to be archived. */
 const ARCHIVED_MAX_MS = 20_000;
 
 export class WalSwitcher {
@@ -51,7 +52,10 @@ export class WalSwitcher {
     return null;
   }
 
-  /** Switches the primary to a new segment, and returns a position after all of its commits so far. */
+  /**
+   * Forces a WAL switch on the primary, and returns a WAL position that covers all transactions
+   * committed so far.
+   */
   async position(): Promise<WalEnd> {
     const segmentBytes = this.#options.archive.database?.segmentBytes ?? SEGMENT_BYTES_DEFAULT;
     try {

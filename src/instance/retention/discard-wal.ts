@@ -1,4 +1,4 @@
-/** Deletes WAL that no backup needs any more. */
+/** Deletes archived WAL that is no longer needed by any backup. */
 import { parseSegment, type WalFile } from '../../core/archive/wal-files';
 import { type WalRetentionDecision } from '../../core/retention/wal';
 import { type ArchiveStore } from '../archive/archive-store';

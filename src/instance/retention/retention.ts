@@ -38,9 +38,12 @@ export interface RetentionContext {
 
 /** The WAL archive that shares a volume with the backups. */
 export interface WalRetentionPort {
-  /** True during volume maintenance by the user, when no file may be written or deleted. */
+  /**
+   * True while archiving is paused for volume maintenance. No files may be written or deleted
+   * during that time.
+   */
   readonly isPaused: boolean;
-  /** Returns null while the database system is unknown. */
+  /** Returns the local WAL inventory, or null if the system identifier is not yet known. */
   retained(): Promise<LocalWalInventory | null>;
   /** Prevents WAL older than these per-timeline cutoffs from being fetched again from peers. */
   keepFrom(floors: readonly WalRetentionDecision[]): void;
@@ -57,7 +60,7 @@ export interface LocalWalInventory {
   readonly systemIdentifier: string;
   readonly segmentBytes: number;
   readonly inventory: SegmentInventory;
-  /** The local inventory merged with those of the peers. */
+  /** The WAL segments available on this server or any of its peers. */
   readonly everywhere: SegmentInventory;
   readonly histories: TimelineHistories;
 }
@@ -84,8 +87,8 @@ interface Verdicts {
 
 export interface RetentionOptions {
   /**
-   * Verifies the next backup that must be intact before the expired backups can be deleted. Returns
-   * false if all such backups have been verified.
+   * Before expired backups are deleted, the backups that replace them must be verified. This
+   * callback verifies the next one, and returns false if none remain.
    */
   readonly checkNextSuccessor?: (expired: readonly string[], run: WorkerRun) => Promise<boolean>;
   readonly wal: WalRetentionPort;
@@ -94,7 +97,8 @@ export interface RetentionOptions {
 }
 
 /**
- * After this long without a response, the leading operator and the primary may have been replaced.
+ * The maximum age of the last operator response. An older response is not trusted, because the
+ * leader or the primary may have changed.
  */
 const CONTEXT_MAX_AGE_MS = 60_000;
 
@@ -121,7 +125,10 @@ export class RetentionEnforcer {
     return this.#context !== null && hasRetentionRules(this.#context.rules);
   }
 
-  /** The earlier of the local and operator clocks, so that a forward jump cannot expire backups. */
+  /**
+   * Returns the earlier of the local time and the operator's time, so that a clock jump cannot
+   * expire backups prematurely.
+   */
   get #nowMs(): number {
     const { leaderMs = null, atMs = 0 } = this.#context ?? {};
     const nowMs = Date.now();
@@ -153,8 +160,8 @@ export class RetentionEnforcer {
   }
 
   /**
-   * Returns a set that includes the ID of every peer backup that the policy would retain. Nothing
-   * is deleted.
+   * Returns the IDs of the backups that the policy would retain, including backups on peers.
+   * Nothing is deleted.
    */
   async wanted(
     catalogue: RetentionCatalogue,
@@ -187,7 +194,7 @@ export class RetentionEnforcer {
     const missing = offered.filter(({ id }) => listing.backups.every((each) => each.id !== id));
     const all = { ...archive, backups: [...archive.backups, ...missing] };
     const wanted = decideBackupRetention(all, catalogue.inUse, policy).filter(isKept);
-    // A backup that is about to be copied may depend on one that is otherwise no longer needed.
+    // Keep an expired backup if a backup that is about to be copied from a peer depends on it.
     const doomed = own.filter((each) => !isKept(each) && !wanted.some(({ id }) => id === each.id));
     return { here, listing, wanted, doomed };
   }

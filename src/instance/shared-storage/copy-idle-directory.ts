@@ -23,7 +23,7 @@ const ATTEMPTS_MAX = 20;
  * Longer than the file system's timestamp granularity, so that any later write changes the mtime.
  */
 const TICK_MS = 50;
-/** These files belong to the previous server's processes. */
+/** Runtime files from the previous postmaster, which are excluded from the copy. */
 const LEFT_OUT = ['postmaster.pid', 'postmaster.opts'];
 const TABLESPACE = /^l .* (pg_tblspc\/\d+)$/m;
 const MEGABYTE = 1024 ** 2;
@@ -61,7 +61,7 @@ export async function copyIdleDataDirectory({
   throw new OperatingError('transient', 'StillWritten', text);
 }
 
-/** Waits until the directory has been unchanged for one tick, and returns its listing. */
+/** Waits until the directory has been unchanged for `TICK_MS`, and returns its listing. */
 async function waitForStableListing(from: string, signal: AbortSignal): Promise<string> {
   for (let last = await listDirectory(from, signal); ;) {
     await sleep(TICK_MS, undefined, { signal });

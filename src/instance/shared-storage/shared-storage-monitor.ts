@@ -1,4 +1,7 @@
-/** Reports an idle server's view of the active server's data on shared storage. */
+/**
+ * Runs on an idle server and reports whether it can access the active server's data on shared
+ * storage.
+ */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readText } from '../../adapters/postgres/durable-files';

@@ -15,8 +15,8 @@ import { dataDirectory, discardData, openVolume, readVolumeMarkers } from '../vo
 import { copyIdleDataDirectory } from './copy-idle-directory';
 
 /**
- * The copy starts as a standby and is then promoted. That starts a new timeline, so WAL that the
- * former primary may still archive cannot be mistaken for this server's.
+ * Copies the former primary's data directory. The copy is started as a standby and then promoted to
+ * a new timeline, so its WAL cannot conflict with any WAL that the former primary still archives.
  */
 export async function takeOverSharedData(
   context: ActionDependencies<'environment' | 'machine' | 'postgres' | 'state'>,
@@ -39,7 +39,10 @@ export async function takeOverSharedData(
   await populateDataDirectory(context, signal, write, createVolumeCommitter(context, volumeId));
 }
 
-/** Marks archived WAL as `.ready` again, because it is only in the former primary's archive. */
+/**
+ * Marks already archived WAL files as `.ready`, so that they are also added to this server's
+ * archive.
+ */
 async function offerToArchive(folder: string): Promise<void> {
   for (const name of await readdir(folder)) {
     if (!name.endsWith('.done')) continue;

@@ -23,7 +23,7 @@ export interface DiskSpaceMonitorOptions {
    */
   readonly walPilingUp: () => number | null;
   readonly log: Log;
-  /** Called when the disk space stage changes. */
+  /** Called when the volume crosses a disk space threshold. */
   readonly onChange: () => void;
 }
 
@@ -31,15 +31,15 @@ const CHECK_INTERVAL_MS = 1000;
 /** Minimum observation period, so that a checkpoint spike is not mistaken for sustained growth. */
 const GROWTH_KNOWN_AFTER_MS = 60_000;
 const RESERVE_BYTES = 64 * 1024 * 1024;
-/** Caps the reserve at this fraction of a small volume. */
+/** The maximum fraction of the volume that the reserve file may occupy. */
 const RESERVE_SHARE = 1 / 8;
 /** PostgreSQL needs free space for two WAL segments to recover from a crash. */
 const NEEDED_TO_START_BYTES = 32 * 1024 * 1024;
 /** PostgreSQL needs free space for one WAL segment to write its shutdown checkpoint. */
 const NEEDED_TO_END_BYTES = 16 * 1024 * 1024;
 /**
- * The reserve file is written only after free space has been ample for this long, so that the write
- * does not compete with a failover.
+ * How long free space must remain sufficient before the reserve file is created. The delay keeps
+ * this I/O from slowing down a failover.
  */
 const RESERVE_DELAY_MS = 15_000;
 
@@ -67,9 +67,8 @@ export class DiskSpaceMonitor implements Worker {
   }
 
   /**
-   * Call before starting PostgreSQL. Releases the reserve if the start needs the space. On a full
-   * volume, transactions default to read-only, so that clients do not consume that space
-   * immediately.
+   * Releases reserved disk space if PostgreSQL needs it to start. On a full volume, also makes
+   * transactions read-only by default, so that clients do not immediately use up the freed space.
    */
   async beforeStart(): Promise<void> {
     const { volume, log } = this.#options;
@@ -158,7 +157,8 @@ export class DiskSpaceMonitor implements Worker {
     if (this.#hasReserve || !hasAmpleSpace) this.#ampleSinceMs = null;
     else if (this.#ampleSinceMs === null) this.#ampleSinceMs = performance.now();
     else if (performance.now() - this.#ampleSinceMs >= RESERVE_DELAY_MS) {
-      // Try only once. Rewriting is pointless on a file system that does not allocate the blocks.
+      // Do not recreate the reserve file. If the file system did not allocate its blocks, another
+      // attempt would not help.
       this.#hasReserve = true;
       await createReserveFile(path, bytes);
       this.#options.log.info('Reserved emergency disk space on the data volume', { bytes });

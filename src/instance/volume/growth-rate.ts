@@ -1,8 +1,8 @@
 /** Estimates a growth rate in bytes per second from samples in a sliding window. */
 
 /**
- * Long enough to smooth checkpoint spikes, short enough to follow the load. The window is extended
- * to at least `WINDOWS_KNOWN` times the minimum observation period.
+ * The sampling window, chosen to smooth out checkpoint spikes while still tracking load changes. It
+ * is extended to at least `WINDOWS_KNOWN` times the minimum observation period.
  */
 const WINDOW_MS = 5 * 60_000;
 const WINDOWS_KNOWN = 6;

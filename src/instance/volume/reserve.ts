@@ -43,10 +43,7 @@ export async function createReserveFile(path: string, bytes: number): Promise<vo
   await syncDirectory(dirname(path));
 }
 
-/**
- * Halves the reserve file only if it is at full size, so that repeated calls preserve the other
- * half.
- */
+/** Truncates the reserve file to half its full size. Repeated calls do not shrink it further. */
 export async function shrinkReserveFile(path: string, bytes: number): Promise<boolean> {
   if (!(await hasReserveFile(path, bytes))) return false;
   await truncate(path, Math.floor(bytes / 2));

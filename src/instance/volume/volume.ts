@@ -105,7 +105,10 @@ export interface VolumeMarkers {
    * known.
    */
   readonly strayLsn?: Lsn;
-  /** The last term in which this server was primary; null if none, or after a reclone or `markTermLossless`. */
+  /**
+   * The last term in which this server was primary. Null if it never was, if it has been recloned,
+   * or once data loss in that term has been ruled out.
+   */
   readonly primaryTerm: number | null;
   /**
    * This server's last term as primary, set once the new primary is known to have all commits from
@@ -115,7 +118,8 @@ export interface VolumeMarkers {
   /** The reclone request that created the data directory, if any. */
   readonly reclonedFor?: string;
   /**
-   * ID of the restore whose copy has replaced the data directory, while the original is set aside.
+   * The ID of the in-place restore that produced the current data directory. Set only while the
+   * original data is kept for rollback.
    */
   readonly restored: string | null;
 }
@@ -186,8 +190,8 @@ export async function createStagingDirectory(volume: string): Promise<string> {
 }
 
 /**
- * Writes the tag and renames the staging directory to `pgdata`. Its content must already be
- * durable.
+ * Writes `pgswarm.json` and renames the staging directory to `pgdata`. The directory must already
+ * be flushed to disk.
  */
 export async function commitStagingDirectory(volume: string, tag: VolumeTag): Promise<void> {
   await syncDirectory(join(volume, UNFINISHED));
@@ -216,21 +220,25 @@ export async function readVolumeMarkers(volume: string): Promise<VolumeMarkers> 
   };
 }
 
-/** Also clears the stray marker, because a primary's WAL is authoritative by definition. */
+/**
+ * Records the term in which this server is primary. Also clears the WAL mismatch marker, because a
+ * primary's WAL is authoritative.
+ */
 export async function recordPrimaryTerm(volume: string, term: number): Promise<void> {
   await remove(volume, STRAY);
   await writeDurably(join(volume, TERM), `${term}\n`);
 }
 
 /**
- * Clears the recorded term unless it is marked lossless. Call this before replacing the data
- * directory, because a clone cannot show which transactions this server committed as primary.
+ * Clears the recorded primary term, unless data loss in that term has been ruled out. Call this
+ * before replacing the data directory, because a fresh clone cannot be used to check for lost
+ * commits.
  */
 export async function clearPrimaryTerm(volume: string): Promise<void> {
   if ((await readLosslessTerm(volume)) === null) await remove(volume, TERM);
 }
 
-/** Records that the new primary has every commit of this server's last term as primary. */
+/** Records that the new primary has all commits from this server's last term as primary. */
 export async function markTermLossless(volume: string): Promise<void> {
   const { primaryTerm } = await readVolumeMarkers(volume);
   if (primaryTerm !== null) await writeDurably(join(volume, TERM), `${LOSSLESS}${primaryTerm}\n`);
@@ -241,7 +249,10 @@ async function readLosslessTerm(volume: string): Promise<number | null> {
   return text.startsWith(LOSSLESS) ? Number(text.slice(LOSSLESS.length)) : null;
 }
 
-/** The marker must survive a restart, or the server would be treated as a healthy standby. */
+/**
+ * Persists the LSN of a WAL mismatch, so that the server is not mistaken for a healthy standby
+ * after a restart.
+ */
 export async function markStrayWal(volume: string, strayLsn: Lsn): Promise<void> {
   await writeDurably(join(volume, STRAY), `${strayLsn}\n`);
 }
@@ -301,7 +312,8 @@ async function swapIn(volume: string): Promise<void> {
   const names = await readdir(volume);
   if (names.includes(DATA)) {
     await moveTablespacesIntoDataDirectory(join(volume, DATA));
-    // If an old copy exists, the current directory is itself a reclone that never streamed.
+    // If `pgdata.old` already exists, keep it and discard the current directory, which is a clone
+    // that never started streaming.
     await renameDurably(volume, DATA, names.includes(OLD) ? UNFINISHED : OLD);
   }
   await clearRewindMarker(volume);

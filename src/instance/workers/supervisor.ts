@@ -19,7 +19,10 @@ export class SupervisedWorker {
     this.#actor = createActor(workerMachine, { input: { worker, log }, clock }).start();
   }
 
-  /** Skips the current interval or backoff. During a run, requests one more run after it. */
+  /**
+   * Runs the worker immediately, skipping any remaining delay. If it is already running, queues one
+   * more run.
+   */
   wake(): void {
     this.#send('WAKE');
   }

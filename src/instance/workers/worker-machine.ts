@@ -53,7 +53,7 @@ const stallLimitMs = (worker: Worker): number => worker.stallAfterMs ?? STALL_AF
 const untilStallMs = ({ worker, attempt }: WorkerContext): number =>
   attempt.progressAtMs + stallLimitMs(worker) - performance.now();
 
-/** Logs the first failure of a series and each change of its reason. */
+/** Records a failure. Consecutive failures are logged only when the reason changes. */
 function failed(context: WorkerContext, error: unknown, atMs = performance.now()): Failure {
   const { worker, log, failure } = context;
   const reason = error instanceof OperatingError ? error.code : WORKER_FAILED;
@@ -170,7 +170,7 @@ export const workerMachine = setup({
           },
           on: { RESTART: { actions: ['abort', 'forgetResults'] } },
         },
-        // A restart cannot end a hung run, so the stall remains visible.
+        // Ignore restart requests, because they cannot stop a hung run and would hide the stall.
         stalled: { entry: ['recordStall', 'abort'], on: { RESTART: {} } },
       },
     },

@@ -9,14 +9,17 @@ export interface Worker {
   readonly stallAfterMs?: number;
   /** Upper limit of the exponential backoff after failures. Default: 30 seconds. */
   readonly maxBackoffMs?: number;
-  /** Whether the task applies to this server now. A disabled worker neither runs nor fails. */
+  /**
+   * Whether the task currently applies to this server. A disabled worker does not run or report
+   * failures.
+   */
   isEnabled?(): boolean;
   /**
    * Whether the worker has anything to do now. A skipped run does not count as a success. After a
    * failure, the run is retried even if this method returns false.
    */
   isDue?(): boolean;
-  /** Does one bounded pass of the task, and throws if any part of it failed. */
+  /** Runs one iteration of the task, and throws if any part of it fails. */
   run(run: WorkerRun): Promise<void>;
 }
 

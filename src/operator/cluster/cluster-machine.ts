@@ -9,7 +9,7 @@ import { type ErrorKind } from '../../core/errors';
 
 /** The operations of the loop, implemented by the cluster's controller. */
 export interface ClusterLoop {
-  /** Brings the observation up to date. */
+  /** Refreshes the observed cluster state. */
   observe(): Promise<LoopStepResult>;
   /** Evaluates the rules against the observation and returns whether there are steps to apply. */
   decide(): { readonly hasSteps: boolean };
@@ -30,7 +30,7 @@ const IDLE_INTERVAL_MS = 2_000;
 /** Initial retry delay. It doubles after each failure, up to the maximum. */
 const BACKOFF_MS = 500;
 const BACKOFF_MAX_MS = 10_000;
-/** `stale` errors are retried without backoff until there are this many consecutive failures. */
+/** The number of consecutive `stale` errors after which retries start to back off. */
 export const MAX_CONSECUTIVE_STALE_ERRORS = 5;
 
 interface Context {

@@ -48,12 +48,12 @@ import { SwarmView } from './swarm-view';
 const SWARM_WAIT_MS = 1_500;
 
 /**
- * At the start of a switchover or failover phase in which no server accepts writes, reloads
- * triggered by Docker events are deferred for this long to keep the downtime short.
+ * How long to defer record reloads triggered by Docker events while a switchover or failover is
+ * blocking writes. This keeps downtime short.
  */
 const RELOAD_DEFERRAL_MS = 1_000;
 
-/** The control loop evaluates conditions at most this often. */
+/** The minimum interval between evaluations of the cluster's conditions. */
 const TRACK_EVERY_MS = 1_000;
 
 export interface ControllerPorts {
@@ -181,7 +181,7 @@ export class ClusterController implements ClusterLoop {
     this.#assertLeading();
     this.#hasTakenOver = true;
     const ttlMs = this.#records.state?.contract?.ttlMs ?? 0;
-    // A lease never outlasts the leadership of the operator that granted it.
+    // An operator never grants a lease that extends beyond its own leader lease.
     const longestMs = Math.min(ttlMs, LEADERSHIP_TIMING.leaseMs);
     this.#memory.note({ kind: 'taken-over', leasesForMs: areLeasesOver ? 0 : longestMs });
     this.#actor.start();
@@ -243,7 +243,7 @@ export class ClusterController implements ClusterLoop {
     return this.#records.state?.logins?.[role];
   }
 
-  /** See `ClusterState.key`. */
+  /** The new control key's fingerprint during a root key rotation, otherwise undefined. */
   get key(): string | undefined {
     return this.#records.state?.key;
   }
@@ -448,7 +448,7 @@ export class ClusterController implements ClusterLoop {
   async #reload(): Promise<void> {
     await this.#records.refresh(this.#isTimeCritical());
     if (this.#records.spec === null) this.#ports.onForgotten(this.cluster);
-    // Assignments can change with time even if the records have not.
+    // Assignments depend on the current time, so they can change even if the records have not.
     this.#instances.wake();
   }
 
@@ -463,8 +463,8 @@ export class ClusterController implements ClusterLoop {
   }
 
   /**
-   * Checks leadership against both the clock and the state record. Once the record has a higher
-   * epoch, this controller can never write again.
+   * Throws if the leader lease has expired or the state record has a higher leader epoch. In the
+   * latter case, this controller can never write again.
    */
   #assertLeading(state: ClusterState | null = this.#records.state): void {
     const epoch = state?.leaderEpoch ?? this.#leadership.epoch;

@@ -20,7 +20,7 @@ export interface HeartbeatHandlerPorts {
   readonly clock: Clock;
   readonly log: Log;
   /**
-   * Whether the outcome of all this operator's writes is known. Only then is it safe to grant a
+   * Returns true if no store write by this operator is unconfirmed. Only then is it safe to grant a
    * lease based on the cached state record.
    */
   readonly isCertain: () => boolean;
@@ -62,9 +62,9 @@ export class HeartbeatHandler {
   }
 
   /**
-   * Returns the new assignment after a long poll, or null if the assignment is unchanged or the
-   * server must send a heartbeat first. A server that remains the primary always has to send a
-   * heartbeat, because it measures its lease from the time of sending.
+   * Returns the new assignment after a long poll, or null if it is unchanged or must be fetched
+   * with a heartbeat. A server that remains the primary always needs a heartbeat, because its lease
+   * is measured from the time that request was sent.
    */
   changedAssignment({ server, bootId, digest }: WatchRequest): HeartbeatResponse | null {
     const view = this.#ports.memory.view();

@@ -49,8 +49,8 @@ export class ClusterRecords {
   }
 
   /**
-   * Whether the outcome of all this operator's writes is known. Only then is it safe to grant a
-   * lease based on the cached state record.
+   * True if no store write by this operator is unconfirmed. Only then is it safe to grant a lease
+   * based on the cached state record.
    */
   get isCertain(): boolean {
     return this.#isCertain;

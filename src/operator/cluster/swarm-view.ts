@@ -6,8 +6,8 @@ import { type Clock, type Swarm } from '../../core/ports';
 /** Refresh interval when Docker reports no changes. */
 const REFRESH_MS = 15_000;
 /**
- * A periodic refresh may reuse a result fetched for another cluster if the result is no older than
- * this.
+ * The maximum age at which a Swarm query result from another cluster can be reused for a periodic
+ * refresh.
  */
 const SHARED_MS = 2_000;
 
@@ -54,7 +54,7 @@ export class SwarmView {
     const late = new Promise<'late'>((resolve) => setTimeout(() => resolve('late'), timeoutMs));
     try {
       const outcome = await Promise.race([query, late]);
-      // A request that fails after the wait has ended is reported by the next call.
+      // If the query fails after the timeout, the next `refresh` call reports the error.
       if (outcome === 'late') query.then(this.#ports.onLate, () => undefined);
       return this.#failure;
     } catch (error) {

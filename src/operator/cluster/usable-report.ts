@@ -1,4 +1,7 @@
-/** Checks that reports are usable. They are untyped JSON, possibly from a different version. */
+/**
+ * Validates server reports, which arrive as untyped JSON and may come from a different pgswarm
+ * version.
+ */
 import { findAssignment, collectFlushLsns } from '../../core/assignment';
 import { decide } from '../../core/decide';
 import { errorMessage } from '../../core/errors';
@@ -6,10 +9,11 @@ import { type ClusterView } from '../../core/situation';
 import { buildClusterStatus } from '../../core/status';
 
 /**
- * Tests a server's report by using it to compute the decision, status and assignments. Returns the
- * error message if any of these throws, and null otherwise. The status is not computed for the
- * primary's report: rejecting that report would withhold the lease and stop writes, which an error
- * in the status alone does not justify.
+ * Validates a server's report by using it to compute the decision, status and assignments. Returns
+ * the error message if any of these throws, and null otherwise.
+ *
+ * The status is skipped for the primary. Rejecting its report would prevent lease renewal and stop
+ * writes, which is too drastic for a status error.
  */
 export function findReportError(view: ClusterView | null, server: string): string | null {
   if (view === null) return null;

@@ -35,7 +35,10 @@ export class AssignmentWatchers {
     return this.#waiting.size === 0;
   }
 
-  /** Completes the polls whose digest has changed. `digestFor` returns null for unknown servers. */
+  /**
+   * Completes the long polls for servers whose assignment digest has changed. `digestFor` returns
+   * null for unknown servers.
+   */
   wake(digestFor: (server: string) => string | null): void {
     for (const watcher of this.#waiting) {
       const digest = digestFor(watcher.server);

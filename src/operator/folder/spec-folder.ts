@@ -46,9 +46,14 @@ const isClusterFile = (name: string): boolean => /^[^.].*\.ya?ml$/.test(name);
 export class SpecDirectoryWatcher {
   readonly #directory: string;
   readonly #ports: SpecDirectoryPorts;
-  /** The file stamp and content digest of each file when it was last processed, keyed by path. */
+  /**
+   * The file metadata and content digest from the last time each file was processed, keyed by path.
+   */
   readonly #processedFiles = new Map<string, { readonly stamp: string; readonly digest: string }>();
-  /** The stamps of modified files that are waiting for SETTLE_MS to pass, keyed by path. */
+  /**
+   * File metadata for recently modified files, keyed by path. A file is read once it has been
+   * unchanged for `SETTLE_MS`.
+   */
   readonly #unsettled = new Map<string, string>();
   #timer: NodeJS.Timeout | null = null;
   #isStopped = true;

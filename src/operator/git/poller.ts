@@ -21,7 +21,7 @@ export interface GitPollerPorts {
   readonly troubled: (problem: SourceProblem) => void;
   /** Reports the per-cluster results of a successful poll. */
   readonly seen: (round: GitSyncResult, adopted: PrimaryAdoptionResult) => void;
-  /** Publishes the outcome of a commit. Called only when the commit or its outcome changes. */
+  /** Publishes the sync result for a commit. Called only when the commit or the result changes. */
   readonly report: (round: GitSyncResult) => void;
 }
 

@@ -23,13 +23,13 @@ import { type SpecRecord } from '../../core/spec/spec';
 import { type SourceProblem } from '../../core/status';
 import { type SpecSubmission, type AcceptSpecResult } from '../accept-spec';
 
-/** The outcome for one file or its cluster. */
+/** The result of syncing one cluster file. */
 export interface FileSyncOutcome {
   /** Null if the cluster could not be identified. */
   readonly cluster: string | null;
   readonly path: string;
   readonly outcome: 'applied' | 'unchanged' | 'refused' | 'held' | 'deleted';
-  /** The spec's generation, if the file was accepted in this round. */
+  /** The spec's generation, if the file was accepted during this sync. */
   readonly generation: number | null;
   /** An explanation for the user, or null if none is needed. */
   readonly message: string | null;
@@ -170,7 +170,7 @@ async function applyFile(
   try {
     accepted = await ports.accept({ ...offer, commit: { from, after: followed } });
   } catch (error) {
-    // A refusal, such as for an oversized spec, must not block the files of other clusters.
+    // A rejected spec, such as one that is too large, must not prevent other clusters from syncing.
     if (!(error instanceof OperatingError) || error.kind !== 'refused') throw error;
     return refuse(context, path, error.message);
   }
@@ -235,10 +235,13 @@ function rejectUnnamedFile({ path, findings, document }: ParsedGitFile): FileSyn
   return { cluster: null, path, generation: null, outcome, message, trouble };
 }
 
-/** Maximum number of files listed in a condition. The rest appear once these are fixed. */
+/** The maximum number of rejected files to list in a condition message. */
 const LISTED_FILES_MAX = 10;
 
-/** Summarizes rejected files that belong to no existing cluster, for display on all clusters. */
+/**
+ * Summarizes rejected files that do not belong to any existing cluster. The summary appears in
+ * every cluster's status.
+ */
 export function summarizeUnmatchedFiles(
   fates: readonly FileSyncOutcome[],
   clusters: readonly string[],
