@@ -303,7 +303,7 @@ describe('a pair on a real Swarm', function () {
         conditions.some(({ reason }) => reason === 'VolumeMissing'),
       );
       expect(status.conditions.find(({ reason }) => reason === 'VolumeMissing')!.message).to.match(
-        /pgswarm\.orders\.pg2\.data on n2 is empty, but should contain the data of pg2.*pgswarm reclone orders pg2/,
+        /pgswarm\.orders\.pg2\.data on n2 is empty, but should contain the data for pg2.*pgswarm reclone orders pg2/,
       );
       await deployment.mustPgswarm('reclone', CLUSTER, 'pg2', '--yes');
       await deployment.ready(CLUSTER, 'pg1');

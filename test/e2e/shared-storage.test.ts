@@ -148,7 +148,7 @@ describeInTurn(3, 'a cluster on shared storage', function () {
     );
     const { eligible, because } = servers.find(({ name }) => name === server)!;
     expect({ eligible, because }).to.deep.include({ eligible: false });
-    expect(because).to.match(/could not use the|cannot be used|cannot find the data/);
+    expect(because).to.match(/could not use the|cannot be used|cannot find \w+'s data directory/);
     // The new mount becomes visible when the container is next replaced, which happens
     // automatically.
     await disk!.mount(nodeOf(server));

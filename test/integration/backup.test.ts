@@ -383,7 +383,7 @@ describe('base backups', function () {
       const refused = await failure(backups.run({ kind: 'take', order: order({ method }) }));
       expect(refused.code).to.equal('NoRoom');
       expect(refused.message).to.match(
-        /not enough disk space on the archive volume of pg1 \(about \d+ MB required, 90 MB free\)/,
+        /not enough disk space on the archive volume for pg1 \(about \d+ MB required, 90 MB free\)/,
       );
       leaveRoom(room, 900);
       const taking = backups.begin({

@@ -109,7 +109,7 @@ describeInTurn(2, 'database inspection', function () {
     await primary.sql('insert into kept values (51), (52)');
     const contents = await contentsOf(primaryName, ({ slots }) => slots.length > 0);
     expect(describeUnreplicatedObjects(contents)).to.deep.equal([
-      'The change of primary empties an unlogged table (postgres: public.session).',
+      'Changing the primary will empty an unlogged table (postgres: public.session).',
       'Some logical replication slots will not exist on the new primary (feed). Their consumers will fail until the slots are recreated.',
     ]);
     await there().switchover();

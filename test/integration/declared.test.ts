@@ -187,7 +187,7 @@ describe('declared roles and databases', () => {
     const logins = { staff: { number: 1, isOverlapping: true } };
     const { problem } = await ensureLogins(server.address, logins, () => 'x');
     expect(problem).to.match(
-      /^could not rotate the password of staff: an unrelated role named staff_2 already exists/,
+      /^could not rotate the password for staff: an unrelated role named staff_2 already exists/,
     );
     expect(passwordOf('staff_2')).to.equal('');
   });

@@ -252,7 +252,7 @@ describeInTurn(4, 'a cluster with restrictive settings', function () {
     await sql(primary, 'alter table written add other int');
     const found = await leader.until(standby, (report) => heldBy(report) !== undefined);
     expect(heldBy(found.report)).to.match(
-      /^process \d+ of user app is blocking replay \(select count\(\*\) as n from written\); to terminate the process, run: select pg_terminate/,
+      /^process \d+ \(user app\) is blocking WAL replay \(select count\(\*\) as n from written\); to terminate the process, run: select pg_terminate/,
     );
     await reader.end();
     await leader.until(standby, (report) => heldBy(report) === undefined);

@@ -139,11 +139,11 @@ describe('declared publications and subscriptions', function () {
   });
 
   it('wait until the publication and the table exist', async () => {
-    expect(await problemOf(sales)).to.equal('the publisher has no publication sales');
+    expect(await problemOf(sales)).to.equal('publication sales does not exist on the publisher');
     expect(await publish(publication())).to.deep.include({ problems: [] });
     expect((await publish(publication())).done).to.deep.equal([]);
     expect(await problemOf(sales)).to.match(
-      /has no table "public"."orders"\. Create each missing table/,
+      /table "public"."orders" does not exist in database \w+\. Create each missing table/,
     );
     expect(slots()).to.equal('0');
   });

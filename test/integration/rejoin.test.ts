@@ -135,7 +135,7 @@ describe('a rejoining server', function () {
       expect(leader.last(old)?.losslessTerm).to.equal(undefined);
       expect(await commitsIn(old, divergence)).to.equal(transactions);
       expect(busyWordsOf(old).join('\n')).to.match(
-        /^rewinding to follow pg[123]: the local WAL extends past/m,
+        /^rewinding the data directory to follow pg[123]: the local WAL extends past/m,
       );
       expect(readFileSync(join(dataOf(old), 'postgresql.auto.conf'), 'utf8')).to.equal('');
       beganAtMs = performance.now();
@@ -279,7 +279,7 @@ describe('a rejoining server', function () {
     for (const moment of [
       (name: Name) => existsSync(join(servers[name].volume, 'diverged/unfinished')),
       (name: Name) => existsSync(join(servers[name].volume, 'rewinding')),
-      (name: Name) => /^rewinding to .* MB/.test(leader.last(name)?.busy ?? ''),
+      (name: Name) => /^rewinding the data directory to .* MB/.test(leader.last(name)?.busy ?? ''),
       (name: Name) => existsSync(join(dataOf(name), 'backup_label')),
     ]) {
       const old = await crashWithLosses(4);
@@ -341,7 +341,7 @@ describe('a rejoining server', function () {
     await refuses(
       old,
       'NoRoomToRewind',
-      /could not rewind to follow pg\d: .*about \d+ MB required, 90 MB free/,
+      /could not rewind the data directory to follow pg\d: .*about \d+ MB required, 90 MB free/,
     );
     await servers[old].die();
     servers[old].place('rewinding', 'test\n');

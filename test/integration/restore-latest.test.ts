@@ -178,7 +178,7 @@ describeInTurn(3, 'a restore to latest', function () {
     const { restored } = await server.restore(server.wish({ latest: true }));
     server.leader.archivePauseMs = null;
     expect(restored?.state).to.equal('ended');
-    expect(restored?.remark).to.include(`damaged WAL (segment ${third})`);
+    expect(restored?.remark).to.include(`damaged WAL files (segment ${third})`);
     const wish = server.wish(suggestedTarget(restored?.remark));
     expect((await server.restore(wish)).restored?.state).to.equal('reached');
     await server.accept(wish);

@@ -405,7 +405,7 @@ describe('recovery on a temporary server', () => {
         reason: 'TargetNotReached',
         says: () => [
           'ended before the recovery target (2100-01-01T00:00:00Z) was reached',
-          'or the target "latest"',
+          'or use "latest"',
         ],
       },
       {
@@ -415,7 +415,7 @@ describe('recovery on a temporary server', () => {
         reason: 'TargetNotReached',
         says: () => [
           'ended before the recovery target (restore point "after three") was reached',
-          'Check the name',
+          'Check the restore point name',
         ],
       },
       {
@@ -681,8 +681,8 @@ describe('recovery on a temporary server', () => {
         const without = { ...copy, backup, binDirectory: programs };
         const { checks } = await restorer.drill(without, order());
         expect(checks.map(({ name, isGood }) => `${name}: ${String(isGood)}`)).to.deep.equal([
-          'read check of all tables in database postgres: false',
-          'read check of all tables in database template1: true',
+          'full scan of all tables in database postgres: false',
+          'full scan of all tables in database template1: true',
           'databases: true',
         ]);
         expect(checks[0]!.detail).to.match(/^pg_depend: invalid page/);

@@ -101,8 +101,8 @@ const backup = (
 const EVENTS: readonly (readonly [hours: number, rule: string, message: string])[] = [
   [151, 'declare', 'the cluster was declared'],
   [150.99, 'initialise', 'initializing pg1: all data volumes are empty'],
-  [150.98, 'initialised', 'pg1 was initialized and is the first primary'],
-  [150.9, 'record-volume', 'the data volume of pg2 is ready'],
+  [150.98, 'initialised', "pg1 was initialized as the cluster's first primary"],
+  [150.9, 'record-volume', 'the data volume for pg2 is ready'],
   [125, 'backup-end', 'pg2 completed a base backup for schedule nightly'],
   [101, 'backup-end', 'pg2 completed a base backup for schedule nightly'],
   [77, 'backup-end', 'pg2 completed a base backup for schedule nightly'],

@@ -192,14 +192,15 @@ describe('choosing a backup for a restore', () => {
       name: 'fails without a backup',
       draft: { latest: true },
       world: { ...WORLD, backups: [] },
-      refused: 'the archive contains no backup. No point on timeline 1 is recoverable',
+      refused:
+        'the archive contains no backups. Point-in-time recovery is not possible on timeline 1',
     },
     {
       name: 'fails without a usable backup',
       draft: { latest: true },
       world: { ...WORLD, inventory: archive([1, 12, 20]) },
       refused:
-        'no backup can be recovered to timeline 1; the newest is unusable because backup c requires WAL that is missing from the archive: 2 segments from 00000001000000000000000A to 00000001000000000000000B. No point on timeline 1 is recoverable',
+        'no backup can be used to recover to timeline 1. The newest backup is unusable because backup c requires WAL that is missing from the archive: 2 segments from 00000001000000000000000A to 00000001000000000000000B. Point-in-time recovery is not possible on timeline 1',
     },
     {
       name: 'rejects a named backup that is unusable',
@@ -246,7 +247,7 @@ describe('choosing a backup for a restore', () => {
       name: 'rejects an unknown timeline',
       draft: { latest: true, timeline: 7 },
       refused:
-        'no backup can be recovered to timeline 7; the newest is unusable because the history of timeline 7 is unknown: 00000007.history is missing from the archive. No point on timeline 7 is recoverable',
+        'no backup can be used to recover to timeline 7. The newest backup is unusable because the history of timeline 7 is unknown: 00000007.history is missing from the archive. Point-in-time recovery is not possible on timeline 7',
     },
   ];
 

@@ -149,7 +149,7 @@ describe('retention', () => {
       keeps: ['b', 'c', 'd'],
       below: { 1: 4 },
       reasons: {
-        c: 'unusable now, but may become usable: backup c requires WAL that is missing from the archive: segment 000000010000000000000008',
+        c: 'currently unusable, but may become usable later: backup c requires WAL that is missing from the archive: segment 000000010000000000000008',
       },
     },
     {
@@ -221,7 +221,7 @@ describe('retention', () => {
       below: { 1: 2, 2: 10, 3: 5 },
       reasons: {
         b: 'newest usable backup',
-        c: 'unusable now, but may become usable: backup c was taken on timeline 2, which is not an ancestor of timeline 3',
+        c: 'currently unusable, but may become usable later: backup c was taken on timeline 2, which is not an ancestor of timeline 3',
       },
     },
     {

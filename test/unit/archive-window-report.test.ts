@@ -57,7 +57,7 @@ describe('the reported recovery window', () => {
       name: 'archiving has stopped before the second backup',
       report: report(archive([1, 0, 5]), [own('a', 2), own('b', 11)]),
       points: [3.5, 12.5],
-      because: /^points between .* are not recoverable \(missing: 7 segments from .*6 to .*C\)$/,
+      because: /^cannot recover to a point between .* \(missing: 7 segments from .*6 to .*C\)$/,
       isDisturbed: false,
     },
     {
@@ -71,14 +71,15 @@ describe('the reported recovery window', () => {
       name: 'a gap at the end',
       report: report(archive([1, 0, 9], [1, 11, 12]), [backup('a', 2)]),
       points: [3.5, 10],
-      because: /^later points are not recoverable \(missing: segment 00000001000000000000000A\)$/,
+      because:
+        /^cannot recover beyond a gap in the archived WAL \(missing: segment 00000001000000000000000A\)$/,
       isDisturbed: true,
     },
     {
       name: 'a gap before the second backup',
       report: report(archive([1, 0, 5], [1, 8, 20]), [backup('a', 2), backup('b', 11)]),
       points: [3.5, 21],
-      because: /^points between .* are not recoverable \(missing: 2 segments from .*6 to .*7\)$/,
+      because: /^cannot recover to a point between .* \(missing: 2 segments from .*6 to .*7\)$/,
       isDisturbed: true,
     },
     {
@@ -88,7 +89,7 @@ describe('the reported recovery window', () => {
         [0, 5, 10, 15, 20, 25].map((at) => backup(`b${at}`, at)),
       ),
       points: [1.5, 29],
-      because: /^5 gaps, most recently: ([^;]+; ){2}[^;]+$/,
+      because: /^the archived WAL has 5 gaps\. Most recent gaps: ([^;]+; ){2}[^;]+$/,
       isDisturbed: true,
     },
     {

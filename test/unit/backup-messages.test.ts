@@ -68,7 +68,7 @@ describe('the hints of load and psql', () => {
 
   it('do not promise a copy of a dump that failed verification', async () => {
     expect(await errorOf('load orders d1 --yes', withDump('pg2', 'permission denied'))).to.include(
-      'not be copied because it failed verification on pg2: permission denied',
+      'not be copied to the primary because it failed verification on pg2: permission denied',
     );
   });
 

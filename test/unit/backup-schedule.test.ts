@@ -130,7 +130,7 @@ describe('a schedule', () => {
     ['every night', /expected 5 fields .* found 2/],
     ['0 25 * * *', /hour: 25/],
     ['*/0 * * * *', /stepping/],
-    ['0 0 30 2 *', /never matches a date/],
+    ['0 0 30 2 *', /does not match any date/],
     ['@reboot', /not supported/],
     ['@nightly', /./],
   ];
@@ -362,7 +362,7 @@ describe('scheduled backups', () => {
     expect(by(one)).to.equal('schedule dump');
     const waiting = decide(ended(one)).findings.find(({ rule }) => rule === 'schedule-waits');
     expect(waiting?.because).to.equal(
-      'schedule there has been due since 2026-11-21T02:00:00.000Z and is waiting for pg2',
+      'a backup for schedule there has been due since 2026-11-21T02:00:00.000Z and is waiting for pg2',
     );
   });
 

@@ -139,7 +139,7 @@ describe('a standby with an upstream', () => {
     {
       name: 'has replayed WAL that the primary never wrote',
       situation: withReport(tree, 'pg2', { strayLsn: '0/3000000' }),
-      because: /never wrote/,
+      because: /diverges from its upstream's WAL/,
     },
     {
       name: 'runs an earlier version',

@@ -142,7 +142,7 @@ const SERVERS: readonly Row[] = [
     name: 'apply delays out of range',
     document: withLate({ applyDelay: '1ms' }, { applyDelay: '30d' }),
     findings: [
-      'spec.servers[2].applyDelay: the apply delay is too short to protect against mistakes',
+      'spec.servers[2].applyDelay: the apply delay is too short to protect against accidental changes',
       'spec.servers[3].applyDelay: the apply delay exceeds the supported maximum',
     ],
   },
@@ -227,7 +227,7 @@ const SERVERS: readonly Row[] = [
     document: document({ network: { subnet: '10.0.201.0/24' } }),
     others: [ledger],
     findings: [
-      'spec.servers[0].port: port 5432 on this node is already used by server pg1 of cluster ledger',
+      'spec.servers[0].port: port 5432 on this node is already used by server pg1 in cluster ledger',
     ],
   },
   {
@@ -237,7 +237,7 @@ const SERVERS: readonly Row[] = [
       { cluster: 'a-b', subnet: '10.9.0.0/24', servers: [{ name: 'c', node: { hostname: 'n1' } }] },
     ],
     findings: [
-      'spec.servers[0].name: the service name pgswarm-a-b-c is already used by server c of cluster a-b',
+      'spec.servers[0].name: the service name pgswarm-a-b-c is already used by server c in cluster a-b',
     ],
   },
   {
@@ -269,7 +269,7 @@ const NETWORK: readonly Row[] = [
     findings: [
       "spec.postgres.version: the major version cannot be changed: this cluster's data was initialized by PostgreSQL 17",
     ],
-    hint: 'keep version 17; to move to 18, create a new cluster and load a dump of this cluster',
+    hint: 'keep version 17, or migrate to version 18 by loading a dump into a new cluster',
   },
   {
     name: 'a major version change before initialization',
@@ -282,7 +282,7 @@ const NETWORK: readonly Row[] = [
     document: document({ servers: [server('pg1', 'n3')] }),
     others: [ledger],
     findings: [
-      'spec.network.subnet: 10.0.200.0/24 overlaps 10.0.200.128/25, the subnet of cluster ledger',
+      'spec.network.subnet: 10.0.200.0/24 overlaps 10.0.200.128/25, the subnet used by cluster ledger',
     ],
   },
   {
@@ -395,12 +395,15 @@ const PARAMETERS: readonly Row[] = [
     'archive_library',
     "every server archives its WAL and restores WAL from the cluster's archives",
   ),
-  owned('port', 'PostgreSQL always listens on 5432 in its container'),
+  owned('port', 'PostgreSQL always listens on port 5432 inside its container'),
   owned(
     'listen_addresses',
     'PostgreSQL must be reachable from the other servers and through the published port',
   ),
-  owned('recovery_target_time', 'standbys must remain in recovery indefinitely'),
+  owned(
+    'recovery_target_time',
+    'standbys must replay WAL continuously, without stopping at a recovery target',
+  ),
   owned('ssl', 'TLS certificates are configured automatically'),
   owned('ssl_cert_file', 'TLS certificates are configured automatically'),
   owned(
@@ -442,7 +445,7 @@ const PARAMETERS: readonly Row[] = [
     'password_encryption "md5" is insecure: only scram-sha-256 is allowed',
   ),
   parameters('max_wal_senders', 4),
-  parameters('max_wal_senders', 3, 'max_wal_senders 3 is too small: this cluster needs at least 4'),
+  parameters('max_wal_senders', 3, 'max_wal_senders = 3 is too low: this cluster needs at least 4'),
   parameters(
     'max_wal_senders',
     'many',
@@ -452,7 +455,7 @@ const PARAMETERS: readonly Row[] = [
   parameters(
     'max_replication_slots',
     1,
-    'max_replication_slots 1 is too small: this cluster needs at least 2',
+    'max_replication_slots = 1 is too low: this cluster needs at least 2',
   ),
   parameters(
     'work_mem',
@@ -562,11 +565,11 @@ const HBA: readonly Row[] = [
   ),
   hba(
     'host all all all reject\nhost all all all trust',
-    'a rule must not contain a line break or other control character, or end with a backslash',
+    'a rule must not contain line breaks or other control characters, and must not end with a backslash',
   ),
   hba(
     'host all all all reject \\',
-    'a rule must not contain a line break or other control character, or end with a backslash',
+    'a rule must not contain line breaks or other control characters, and must not end with a backslash',
   ),
 ];
 
@@ -642,7 +645,7 @@ const BOUNDS: readonly Row[] = [
     document: document({ failover: { delay: '61m', failback: 'auto', failbackAfter: '8d' } }),
     findings: [
       'spec.failover.delay: the failover delay is too long; to require a manual failover instead, set `mode: manual`',
-      'spec.failover.failbackAfter: the failback delay is too long and would cause an unexpected switchover',
+      'spec.failover.failbackAfter: the failback delay is so long that the switchover could occur at an unexpected time',
     ],
     hint: 'use a value between 0s and 1h; the default is 0s',
   },
@@ -650,7 +653,7 @@ const BOUNDS: readonly Row[] = [
     name: 'a failback delay that is too short',
     document: document({ failover: { failback: 'auto', failbackAfter: '9s' } }),
     findings: [
-      'spec.failover.failbackAfter: the failback delay is too short to show that the recovered server is stable',
+      'spec.failover.failbackAfter: the failback delay is too short to confirm that the recovered server is stable',
     ],
     hint: 'between 10s and 7d; the default is 5m',
   },
@@ -748,15 +751,15 @@ const UPSTREAMS: readonly Row[] = [
     name: 'too few direct standbys for synchronous replication',
     document: tree({ pg3: 'pg2', pg4: 'pg2' }, {}, synchronous(2)),
     findings: [
-      'spec.servers: `upstream` is ignored on all servers, because at least 2 failover candidates must stream directly from pg1 (configured to do so: pg2)',
+      'spec.servers: `upstream` is ignored on all servers, because at least 2 failover candidates must stream directly from pg1 (candidates configured to stream directly: pg2)',
     ],
-    hint: 'remove `upstream` from enough failover candidates',
+    hint: 'remove `upstream` from failover candidates until this minimum is met',
   },
   {
     name: 'no failover candidate among the direct standbys',
     document: tree({ pg3: 'pg2', pg4: 'pg2' }, {}, { failover: { priorities: { pg2: 0 } } }),
     findings: [
-      'spec.servers: `upstream` is ignored on all servers, because at least one failover candidate must stream directly from pg1 (configured to do so: none)',
+      'spec.servers: `upstream` is ignored on all servers, because at least one failover candidate must stream directly from pg1 (candidates configured to stream directly: none)',
     ],
   },
 ];
@@ -783,7 +786,7 @@ const AVAILABILITY: readonly Row[] = [
     findings: [
       'spec.replication.synchronous.number: synchronous replication requires 3 standbys, but only 2 are eligible',
     ],
-    hint: 'use 2 or less',
+    hint: 'set `number` to 2 or less',
   },
   {
     name: 'synchronous replication without a standby',
@@ -847,7 +850,7 @@ const AVAILABILITY: readonly Row[] = [
       'spec.failover.priorities.other: unknown server "other"',
       'spec.failover.priorities.pg22: unknown server "pg22"',
     ],
-    hint: 'specify a declared server: pg1, pg2',
+    hint: 'specify one of the servers in spec.servers: pg1, pg2',
   },
   {
     name: 'a priority for a server that is misspelt',
@@ -946,7 +949,7 @@ describe('checks', () => {
     expect(findings.map(({ path, message }) => `${path}: ${message}`)).to.deep.equal([
       'spec.servers[1].port: port 5432 on node n1 is already used by server pg1',
       'spec.servers[2].port: port 5432 on node n1 is already used by server pg1',
-      'spec.servers[3].port: port 5433 on node n2 is already used by server pg1 of cluster ledger',
+      'spec.servers[3].port: port 5433 on node n2 is already used by server pg1 in cluster ledger',
     ]);
   });
 

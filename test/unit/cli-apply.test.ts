@@ -102,13 +102,17 @@ describe('pgswarm apply with several files', () => {
       const argv = ['apply', path, '--if-generation', generation, ...more];
       return { code: await runCli(argv, portsOf(swarm, output)), said: output.text() };
     };
-    expect((await apply(a, '1')).said).to.match(/not at generation 1: the cluster does not exist/);
+    expect((await apply(a, '1')).said).to.match(
+      /to be at generation 1, but the cluster does not exist/,
+    );
     expect((await apply(a, '0')).code).to.equal(0);
     const moved = file('moved.yaml', text('shop', 201).replace('5401', '5499'));
     expect((await apply(moved, '0', '--dry-run')).code).to.equal(1);
     const late = await apply(moved, '0');
     expect(late.code).to.equal(1);
-    expect(late.said).to.match(/not at generation 0: the current generation is 1.*pgswarm plan/);
+    expect(late.said).to.match(
+      /to be at generation 0, but the current generation is 1.*pgswarm plan/,
+    );
     expect((await apply(moved, '1')).said).to.match(/shop changed \(generation 2\)/);
   });
 

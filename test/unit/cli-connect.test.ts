@@ -25,7 +25,7 @@ describe('pgswarm connect --with-password', () => {
   });
 
   it('fails if the password was changed outside pgswarm', async () => {
-    expect((await failureOf(connect(true))).message).to.match(/does not know the password of/);
+    expect((await failureOf(connect(true))).message).to.match(/does not know the password for/);
   });
 });
 

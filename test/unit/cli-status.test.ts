@@ -255,12 +255,12 @@ synchronous: every acknowledged commit is replicated to 1 of pg2, pg3;
 
 last change: failover pg2 → pg1, 4 min ago, write downtime 5120 ms, data loss
   unknown (at least 4.1 kB)
-possible data loss in term 2, 4 min ago: not yet measured on pg1
+possible data loss in term 2, 4 min ago: exact amount not yet measured on pg1
 data lost in term 3, 4 min ago: 12 transactions, 4.1 kB
   (0/5A2C1B0..0/5A2D210); the discarded WAL is saved in diverged/3-0-5A2C1B0 on
   pg1
-possible data loss in term 4, 4 min ago: at least 3.9 kB, not yet measured on
-  pg1
+possible data loss in term 4, 4 min ago: at least 3.9 kB, exact amount not yet
+  measured on pg1
 1 more not shown; see pgswarm status orders -o json
 Runbook: docs/runbooks/DataLost.md`,
   },

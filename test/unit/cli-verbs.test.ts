@@ -122,13 +122,13 @@ const REFUSED: readonly Refused[] = [
     name: 'during another role change',
     command: 'promote orders pg2',
     situation: withState(pair, { change: switching }),
-    says: /A switchover from pg1 to pg2 is already in progress/,
+    says: /already has a switchover in progress from pg1 to pg2/,
   },
   {
     name: 'a reclone on shared storage',
     command: 'reclone orders pg2 --yes',
     situation: withSpec(pair, { sharedStorage: { path: '/mnt' } }),
-    says: /Cannot reclone pg2: all servers of orders use the same data/,
+    says: /Cannot reclone pg2: all servers in orders use the same data/,
   },
   {
     name: 'an in-place restore on shared storage',
@@ -245,7 +245,7 @@ const REFUSED: readonly Refused[] = [
   {
     name: 'an incremental dump',
     command: 'backup orders --method dump --incremental',
-    says: /Only a base backup can be incremental/,
+    says: /Only base backups can be incremental/,
   },
   {
     name: 'a duration above the limit',
@@ -741,7 +741,7 @@ describe('commands', () => {
 
     it('suggests no commit if the spec already names the new primary', async () => {
       const ran = await type('promote orders pg2', withSpec(pair, { primary: 'pg2' }), done);
-      expect(ran.text).to.include('already declares this primary and needs no update');
+      expect(ran.text).to.include('already declares this primary, so you do not need to update it');
     });
 
     it('explains the risks before recording a forced promotion', async () => {
@@ -759,9 +759,9 @@ describe('commands', () => {
       );
       expect(ran.code).to.equal(0);
       expect(ran.text.replaceAll(/\n {2}/g, ' ')).to.match(
-        /pg2 has received WAL up to 0\/3000000\.\n- The last known LSN of pg1 is 0\/3001000, which is 4\.0 kB ahead of pg2\.\n- pg1 last reported 12 s ago\./,
+        /pg2 has received WAL up to 0\/3000000\.\n- The last known LSN on pg1 is 0\/3001000, which is 4\.0 kB ahead of pg2\.\n- pg1 last reported 12 s ago\./,
       );
-      expect(ran.text.replaceAll(/\s+/g, ' ')).to.include('the result is split-brain');
+      expect(ran.text.replaceAll(/\s+/g, ' ')).to.include('this will cause split-brain');
       expect(written[0]).to.deep.include({ to: 'pg2', acceptsLoss: true, primaryIsDead: true });
     });
 
@@ -776,7 +776,9 @@ describe('commands', () => {
           ' ',
         );
       expect(await text(['pg2'])).to.include('pg2 has every acknowledged commit.');
-      expect(await text(['pg2', 'pg3'])).to.include('some may be missing on pg2');
+      expect(await text(['pg2', 'pg3'])).to.include(
+        'some acknowledged commits may be missing on pg2',
+      );
     });
 
     it('is allowed while a failover has no candidate', async () => {

@@ -193,7 +193,7 @@ describe('conditions', () => {
     const archive = { ...ARCHIVE, missingFile: '00000002.history' };
     const now = status(withReport(HEALTHY, 'pg2', { archive }));
     expect(summary(now, 'RecoveryWindow')).to.equal('False ArchiveIncomplete');
-    expect(find(now, 'RecoveryWindow').message).to.match(/of pg2 .* 00000002.history/);
+    expect(find(now, 'RecoveryWindow').message).to.match(/on pg2: .* 00000002.history/);
   });
 
   it('keep their diagnosis while an earlier rule acts', () => {
@@ -328,7 +328,9 @@ describe('status text and metrics', () => {
   it('distinguish "no backup" from "unknown"', () => {
     expect(summary(status(running()), 'BackupRecent')).to.equal('True NotConfigured');
     expect(text(running())).to.include('Warning: No backup exists');
-    expect(text(withReport(running(), 'pg2', null))).to.include('No backup is known to exist');
+    expect(text(withReport(running(), 'pg2', null))).to.include(
+      'Could not determine whether a backup exists',
+    );
   });
 
   it('do not count backups that only a silent server has listed', () => {
@@ -349,7 +351,7 @@ describe('status text and metrics', () => {
       expect(values(withReport(HEALTHY, 'pg1', failing(name)), metric, 'pg1')).to.deep.equal([]);
     }
     expect(text(SILENT_STANDBY)).to.include(
-      'pg1 is less than 5s behind, the lag of pg2 is unknown',
+      'pg1 is less than 5s behind, the lag on pg2 is unknown',
     );
   });
 

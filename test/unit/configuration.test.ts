@@ -95,7 +95,7 @@ const rows: readonly Row[] = [
     situation: withState(waiting, { fenced: ['pg2'] }),
     rule: 'restart-pending',
     because:
-      /postponed: .* while pg2 is fenced; run pgswarm unfence orders pg2, .* pgswarm restart orders pg1$/,
+      /postponed: .* while pg2 is fenced\. Run `pgswarm unfence orders pg2`, .* `pgswarm restart orders pg1`$/,
   },
   {
     name: 'only the unfenced standby restarts if it cannot be promoted',
@@ -139,7 +139,8 @@ const rows: readonly Row[] = [
     name: 'restarting the only synchronous standby would block commits',
     situation: told(running({ replication: SYNCHRONOUS }), MORE),
     rule: 'restart-pending',
-    because: /restarting pg2 .* remaining: 0\); to restart anyway, run: pgswarm restart orders pg2/,
+    because:
+      /restarting pg2 .* remaining: 0\)\. To restart anyway, run: pgswarm restart orders pg2/,
   },
   {
     name: 'repeated rollouts have not applied the change',
@@ -409,7 +410,7 @@ describe('configuration', () => {
 
   it('postpones restarts while another container is shutting down', () => {
     const leaving = withReport(told(three, MORE), 'pg3', { isLeaving: true });
-    expect(decide(leaving).because).to.match(/postponed: the container of pg3 is being replaced/);
+    expect(decide(leaving).because).to.match(/postponed: the container for pg3 is being replaced/);
   });
 
   it('replaces the container of a primary that restarts first', () => {

@@ -50,7 +50,7 @@ describe('the consequences of a spec change', () => {
   it('removing a server leaves its volumes', () => {
     const after = spec({ servers: spec().servers.slice(0, 1) });
     expect(texts(spec(), after)).to.deep.equal([
-      'note: the volumes of pg2 stay on its node until you remove them: pgswarm.orders.pg2.data and pgswarm.orders.pg2.archive',
+      'note: the volumes for pg2 will remain on its node until you remove them: pgswarm.orders.pg2.data and pgswarm.orders.pg2.archive',
     ]);
   });
 

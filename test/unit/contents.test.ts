@@ -49,7 +49,7 @@ describe('collation version mismatches', () => {
     const everywhere = withReport(there, 'pg2', withCollations(seen()));
     expect(conditionOf(everywhere)).to.equal(
       'pg1, database shop: the default collation was created with version 153.14, but the image provides version 153.120; ' +
-        'index scans may miss rows (public.item_name_idx). To fix this, run in that database: ' +
+        'index scans may miss rows (public.item_name_idx). To fix this, connect to the affected database and run: ' +
         'REINDEX INDEX CONCURRENTLY public.item_name_idx; ALTER DATABASE shop REFRESH COLLATION VERSION;',
     );
   });
@@ -91,7 +91,7 @@ describe('warnings about unreplicated objects', () => {
 
   it('list unlogged tables', () => {
     expect(describeUnreplicatedObjects(contents)).to.deep.equal([
-      'The change of primary empties 7 unlogged tables (app: public.cache, app: public.session and 5 more).',
+      'Changing the primary will empty 7 unlogged tables (app: public.cache, app: public.session and 5 more).',
     ]);
     expect(describeUnreplicatedObjects(undefined)).to.deep.equal([]);
   });
@@ -110,7 +110,7 @@ describe('warnings about unreplicated objects', () => {
         .map(({ because }) => because);
     expect(findingsOn('pg1')).to.deep.equal([]);
     expect(findingsOn('pg2')).to.deep.equal([
-      "pg2 retains 3GB of WAL for the inactive logical replication slot feed. If the slot is no longer needed, run on pg2: select pg_drop_replication_slot('feed');",
+      "pg2 is retaining 3GB of WAL for the inactive logical replication slot feed. If the slot is no longer needed, connect to pg2 and run: select pg_drop_replication_slot('feed');",
     ]);
   });
 

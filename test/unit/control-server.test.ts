@@ -397,7 +397,7 @@ describe("the operator's control API", () => {
         status: 500,
         body: {
           code: 'InternalError',
-          message: 'An internal error occurred in the operator. See its log for details.',
+          message: 'An internal error occurred in the operator. See the operator log for details.',
         },
       },
       {

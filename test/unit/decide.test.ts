@@ -306,7 +306,7 @@ const ROOM: VolumeSpace = {
 const BROKEN: RecoveryWindowReport = {
   timeline: 1,
   points: null,
-  because: 'later points are not recoverable',
+  because: 'cannot recover beyond a gap in the archived WAL',
   isDisturbed: true,
 };
 
@@ -391,7 +391,7 @@ const RESTORES: readonly Case[] = [
     name: 'a restore that missed its target cannot be accepted',
     situation: restoring({ current: ORDER, decision: 'accept' }, onCopy('ended')),
     rule: 'restore-wait',
-    because: /choose a different recovery target/,
+    because: /Choose a different recovery target/,
   },
   {
     name: 'accepted',
@@ -570,7 +570,7 @@ const CASES: readonly Case[] = [
     name: 'the state record has no image yet',
     situation: { ...withoutImage(pair), image: 'pgswarm:newer' },
     rule: 'record-image',
-    because: /^the servers run pgswarm:test/,
+    because: /^the servers' current image pgswarm:test/,
   },
   {
     name: 'a new operator image outside the update window',
@@ -619,7 +619,7 @@ const CASES: readonly Case[] = [
       volume: { kind: 'foreign', detail: 'it holds PG_VERSION' },
     }),
     rule: 'volume-unusable',
-    because: /could not use the data volume of pg2 on n2: it holds PG_VERSION/,
+    because: /could not use the data volume for pg2 on n2: it holds PG_VERSION/,
   },
   {
     name: 'retained volumes, declared primary ahead',
@@ -648,7 +648,8 @@ const CASES: readonly Case[] = [
     name: 'retained volumes with an unaccepted restore',
     situation: withReport(fresh('both'), 'pg1', { restored: COPY, protocol: 3 }),
     rule: 'await-servers',
-    because: /^pg1 is reverting to its original data because a restore was never accepted$/,
+    because:
+      /^pg1 is reverting to its original data because an earlier in-place restore was not accepted$/,
   },
   {
     name: 'retained volumes with an unaccepted restore under an earlier version',
@@ -702,7 +703,7 @@ const CASES: readonly Case[] = [
     }),
     rule: 'upstream-passed-over',
     because:
-      /pg3 is replicating from pg1 instead of pg2: pg2 must first stream for 20 s without interruption/,
+      /pg3 is replicating from pg1 instead of pg2: pg2 must stream for 20 s without interruption/,
   },
   {
     name: 'the standby is not reporting',
@@ -752,7 +753,7 @@ const CASES: readonly Case[] = [
     name: 'archiving is paused',
     situation: withReport(pair, 'pg1', { archive: { ...ARCHIVE, pausedLeftMs: 60_000 } }),
     rule: 'archive-paused',
-    because: /archiving on pg1 is paused for another 1m/,
+    because: /archiving on pg1 was paused and will resume in 1m/,
   },
   {
     name: 'a data volume is about to be full',
@@ -800,13 +801,14 @@ const CASES: readonly Case[] = [
     ),
     rule: 'archive-paused',
     because:
-      /pg1 is paused by ada for another 1m; to resume now, run: pgswarm archive resume orders/,
+      /pg1 was paused by ada and will resume in 1m; to resume now, run: pgswarm archive resume orders/,
   },
   {
     name: 'every archive has a gap in its recovery window',
     situation: withReport(pair, 'pg1', { archive: { ...ARCHIVE, window: BROKEN } }),
     rule: 'recovery-window-broken',
-    because: /later points are not recoverable; to start a new window, take a backup/,
+    because:
+      /cannot recover beyond a gap in the archived WAL\. To start a new recovery window, run: pgswarm backup/,
   },
   {
     name: 'one archive has a gap, and the other one has none',
@@ -821,7 +823,7 @@ const CASES: readonly Case[] = [
     name: 'a requested backup runs on the standby',
     situation: withState(pair, { backup: { request: REQUEST, begun: null } }),
     rule: 'backup-begin',
-    because: /pg2 can take backup 20260101T001000Z/,
+    because: /pg2 is available to take backup 20260101T001000Z/,
   },
   {
     name: 'a backup is requested on a stopped server',
@@ -872,7 +874,7 @@ const CASES: readonly Case[] = [
     name: 'a requested load starts on the primary',
     situation: withState(pair, { load: { request: LOAD, begun: null } }),
     rule: 'load-begin',
-    because: /pg1 can load database app from backup d1/,
+    because: /pg1 is ready to load database app from backup d1/,
   },
   {
     name: 'a dump is being loaded',
@@ -901,7 +903,7 @@ const CASES: readonly Case[] = [
     name: 'a requested drill runs on the standby',
     situation: withState(pair, { rehearsal: { request: DRILL, begun: null } }),
     rule: 'rehearsal-begin',
-    because: /pg2 can run a restore drill/,
+    because: /pg2 is available to run a restore drill/,
   },
   ...[
     { name: 'time', point: { kind: 'time', time: '2026-01-01T00:00:02Z' } } as const,
@@ -923,7 +925,7 @@ const CASES: readonly Case[] = [
       { backups: [YOUNGER_BACKUP] },
     ),
     rule: 'rehearsal-begin',
-    because: /pg1 can run a preview/,
+    because: /pg1 is available to run a preview/,
   })),
   {
     name: 'a drill runs on the primary if the standby has no backups',
@@ -931,20 +933,20 @@ const CASES: readonly Case[] = [
       backups: [BACKUP],
     }),
     rule: 'rehearsal-begin',
-    because: /pg1 can run a restore drill/,
+    because: /pg1 is available to run a restore drill/,
   },
   ...[
     {
       first: PROTOCOL_VERSION,
       second: PROTOCOL_VERSION,
       rule: 'rehearsal-begin',
-      who: /pg2 can run an off-site restore drill/,
+      who: /pg2 is available to run an off-site restore drill/,
     },
     {
       first: PROTOCOL_VERSION,
       second: 8,
       rule: 'rehearsal-begin',
-      who: /pg1 can run an off-site restore drill/,
+      who: /pg1 is available to run an off-site restore drill/,
     },
     {
       first: 8,
@@ -1162,7 +1164,7 @@ const CASES: readonly Case[] = [
       refusal: { generation: 2, to: 'pg2', because: 'it was slow', at: asked.now, attempts: 1 },
     }),
     rule: 'switchover-refused',
-    because: /it was slow; the switchover will be retried at 2026-01-01T00:11:00/,
+    because: /it was slow\. The switchover will be retried at 2026-01-01T00:11:00/,
   },
   {
     name: 'the CHECKPOINT is not done',
@@ -1220,7 +1222,7 @@ const CASES: readonly Case[] = [
     name: 'on shared storage, and the new primary has its copy',
     situation: sharedTaken,
     rule: 'shared-data-taken',
-    because: /pg2 has copied the data directory of pg1/,
+    because: /pg2 has copied the data directory from pg1/,
   },
   {
     name: 'stopped, but the target lacks the last byte',
@@ -1308,7 +1310,8 @@ const CASES: readonly Case[] = [
       nodes: pair.observation.swarm!.nodes.map((node) => ({ ...node, state: 'down' })),
     }),
     rule: 'delete-await-stop',
-    because: /^could not stop pgswarm-orders-pg1 because n1 is down; .* docker node rm --force n1$/,
+    because:
+      /^could not stop pgswarm-orders-pg1 because n1 is down\. .* docker node rm --force n1$/,
   },
   {
     name: 'deleted with its volumes',
@@ -1417,7 +1420,7 @@ const CASES: readonly Case[] = [
     ),
     rule: 'replication-of-tables',
     because:
-      /^subscription sales may be missing changes: pg2 may have confirmed .* unknown until pg2 rejoins.* connect to database app, run `ALTER SUBSCRIPTION "sales" DISABLE`, truncate the tables, and then run `DROP SUBSCRIPTION "sales"`\./,
+      /^subscription sales may be missing changes: changes that pg2 had acknowledged .* may have been lost .* cannot be verified until pg2 rejoins.* connect to database app, run `ALTER SUBSCRIPTION "sales" DISABLE`, truncate the tables, and then run `DROP SUBSCRIPTION "sales"`\./,
   },
   {
     name: 'the tables of a subscription were copied again after a loss',
@@ -1443,7 +1446,7 @@ const CASES: readonly Case[] = [
       },
     }),
     rule: 'slot-left',
-    because: /^pg2 retains 2GB of WAL for the inactive logical replication slot feed/,
+    because: /^pg2 is retaining 2GB of WAL for the inactive logical replication slot feed/,
   },
   {
     name: 'a phase of a later version',
@@ -1451,7 +1454,8 @@ const CASES: readonly Case[] = [
       change: { ...promoting.state!.change!, phase: 'draining' as 'stopping' },
     }),
     rule: 'change-unknown',
-    because: /^a newer pgswarm version started a switchover from pg1 \(phase draining\)/,
+    because:
+      /^this operator cannot continue the switchover from pg1 \(phase draining\), which was started by a newer pgswarm version/,
   },
   { name: 'a healthy pair', situation: pair, rule: 'steady' },
 ];
@@ -1513,7 +1517,7 @@ describe('decide', () => {
     const { rule, findings } = decide({ ...lacking, observation: { ...observation, updates } });
     expect(rule).not.to.equal('image-again');
     expect(JSON.stringify(findings)).to.include(
-      'private registry, run docker login r.example.com, then pgswarm install; without a registry, run pgswarm image load r.example.com/pg:1',
+      'private registry, run `docker login r.example.com` and then `pgswarm install`. If you do not use a registry, run `pgswarm image load r.example.com/pg:1`',
     );
     // A registry login cannot help with an image that exists only locally.
     const local = decide(unfetched(pair));

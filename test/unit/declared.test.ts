@@ -155,13 +155,13 @@ describe('declared roles and databases', () => {
       databases: [{ name: 'orders', owner: 'staff' }, { name: 'template1' }, { name: 'shop' }],
     });
     expect(found.map(({ path, message }) => `${path}: ${message}`)).to.deep.equal([
-      'spec.roles[0].name: role "shop" is already declared by `spec.postgres.owner`',
+      'spec.roles[0].name: role "shop" is already declared in `spec.postgres.owner`',
       'spec.roles[1].name: the name "postgres" is reserved by PostgreSQL or pgswarm',
       'spec.roles[3].name: "reports" is declared more than once',
       'spec.roles[4].name: the name "pgswarm_replication" is reserved by PostgreSQL or pgswarm',
       'spec.databases[1].name: the name "template1" is reserved by PostgreSQL or pgswarm',
-      'spec.databases[0].owner: the owner of "orders" is declared by `spec.postgres.owner`',
-      'spec.roles[2].memberOf[1]: membership in pg_execute_server_program is too privileged to be granted in a cluster file',
+      'spec.databases[0].owner: the owner of database "orders" is already set in `spec.postgres.owner`',
+      'spec.roles[2].memberOf[1]: membership in the privileged role pg_execute_server_program cannot be granted in a cluster file',
     ]);
   });
 });

@@ -129,7 +129,7 @@ describe('pgswarm doctor', () => {
   it('reports a port conflict and fails', async () => {
     const { code, text } = await ask(SWARM);
     expect(text).to.match(
-      /^error: Server \w+ of \w+ needs port 5432 on n1, which is also published by\s+the\s+container old/,
+      /^error: Server \w+ in cluster \w+ needs port 5432 on n1, but that port is also\s+published\s+by\s+the\s+container old/,
     );
     expect(text).to.include('\n  → Set a different `port` for server');
     expect(code).to.equal(1);

@@ -212,7 +212,7 @@ describe('doctor', () => {
             container({ service: 'pgswarm-a-pg1', log: { driver: 'json-file', sizeMax: '10m' } }),
           ],
         },
-        says: ['warning: The logs of pgswarm_operator on n1 have no size limit.'],
+        says: ['warning: No log size limit is set for pgswarm_operator on n1.'],
         remedy: '"log-driver": "local"',
       },
       { that: 'has enough disk space', seen: disk(50), says: [] },
@@ -254,7 +254,9 @@ describe('doctor', () => {
       {
         that: 'have two managers',
         seen: { nodes: [node(1), node(2)] },
-        says: ['warning: The Swarm has two managers, n1 and n2, and loses quorum if either fails.'],
+        says: [
+          'warning: The Swarm has two managers, n1 and n2, and will lose quorum if either fails.',
+        ],
       },
       {
         that: 'have four managers',
@@ -262,7 +264,7 @@ describe('doctor', () => {
           nodes: [1, 2, 3, 4].map((number) => node(number)),
           tasks: [...operators, task(OPERATOR, 'id-n4')],
         },
-        says: ['note: The Swarm has 4 managers but tolerates no more failures than with 3.'],
+        says: ['note: The Swarm has 4 managers, which provides no more fault tolerance than 3.'],
       },
       {
         that: 'include an unreachable manager',
@@ -304,7 +306,9 @@ describe('doctor', () => {
         seen: {
           nodes: [node(1), node(2), node(3), node(4, { ...worker, hostname: 'n3', state: 'down' })],
         },
-        says: ['note: n3 has 2 entries in the Swarm, of which one is ready.'],
+        says: [
+          "note: n3 appears 2 times in the Swarm's node list, and only one of the entries is ready.",
+        ],
         remedy: 'docker node rm id-n4',
       },
       {
@@ -327,7 +331,7 @@ describe('doctor', () => {
           clusters: [mine],
           tasks: [...operators, task(OPERATOR, 'id-n4')],
         },
-        says: ['error: Could not determine the node for server pg2 of orders.'],
+        says: ['error: Could not determine the node for server pg2 in cluster orders.'],
       },
     ]);
   });
@@ -338,15 +342,15 @@ describe('doctor', () => {
         that: 'a cluster subnet overlaps another Swarm network',
         seen: { clusters: [mine], networks: [...networks, network('web', '10.0.0.0/16')] },
         says: [
-          'error: Network pgswarm_control: 10.0.1.0/24 overlaps 10.0.0.0/16, the subnet of Docker network web.',
-          'error: Network pgswarm-orders: 10.0.200.0/24 overlaps 10.0.0.0/16, the subnet of Docker network web.',
+          'error: Network pgswarm_control: 10.0.1.0/24 overlaps 10.0.0.0/16, the subnet used by Docker network web.',
+          'error: Network pgswarm-orders: 10.0.200.0/24 overlaps 10.0.0.0/16, the subnet used by Docker network web.',
         ],
       },
       {
         that: 'a cluster subnet overlaps a local network',
         seen: { clusters: [mine], networks: [...networks, network('web', '10.0.200.0/24', true)] },
         says: [
-          'error: Network pgswarm-orders: 10.0.200.0/24 overlaps 10.0.200.0/24, the subnet of Docker network web.',
+          'error: Network pgswarm-orders: 10.0.200.0/24 overlaps 10.0.200.0/24, the subnet used by Docker network web.',
         ],
         remedy: 'such as 10.0.201.0/24',
       },
@@ -362,7 +366,7 @@ describe('doctor', () => {
           networks: [...networks, network('pgswarm-orders', '10.0.1.0/24')],
         },
         says: [
-          'error: Network pgswarm-orders: 10.0.1.0/24 overlaps 10.0.1.0/24, the subnet of Docker network pgswarm_control.',
+          'error: Network pgswarm-orders: 10.0.1.0/24 overlaps 10.0.1.0/24, the subnet used by Docker network pgswarm_control.',
         ],
       },
       {
@@ -372,9 +376,9 @@ describe('doctor', () => {
           networks: [...networks, network('pgswarm-orders', '10.0.200.0/24')],
         },
         says: [
-          'error: Network pgswarm-ledger: 10.0.200.0/24 overlaps 10.0.200.0/24, the subnet of cluster orders.',
+          'error: Network pgswarm-ledger: 10.0.200.0/24 overlaps 10.0.200.0/24, the subnet used by cluster orders.',
         ],
-        remedy: 'Set a different subnet, such as 10.0.201.0/24, in the cluster file of ledger',
+        remedy: 'Set a different subnet, such as 10.0.201.0/24, in the cluster file for ledger',
       },
       {
         that: 'a subnet contains node addresses',
@@ -398,7 +402,7 @@ describe('doctor', () => {
           services: [...services, service('old', port('ingress'))],
         },
         says: [
-          'error: Server pg1 of orders needs port 5432 on n1, which is also published by the service old.',
+          'error: Server pg1 in cluster orders needs port 5432 on n1, but that port is also published by the service old.',
         ],
       },
       {
@@ -423,7 +427,7 @@ describe('doctor', () => {
         that: 'the port is used by a local container',
         seen: { clusters: [mine], containers: [container({ name: 'old', ports: [5432] })] },
         says: [
-          'error: Server pg1 of orders needs port 5432 on n1, which is also published by the container old.',
+          'error: Server pg1 in cluster orders needs port 5432 on n1, but that port is also published by the container old.',
         ],
       },
       {
@@ -492,7 +496,7 @@ describe('doctor', () => {
           operator: { kind: 'silent', because: 'answered 401' },
         },
         says: [
-          'warning: The operators are starting, and the operator on n1 is not responding yet.',
+          'warning: The operator on n1 is not responding yet because the operator service is still starting.',
         ],
       },
       {
@@ -501,7 +505,9 @@ describe('doctor', () => {
           services: [service(OPERATOR, { isOperator: true, isUpdating: true })],
           operator: { kind: 'silent', because: 'answered 401' },
         },
-        says: ['warning: The operators are starting'],
+        says: [
+          'warning: The operator on n1 is not responding yet because the operator service is still starting',
+        ],
       },
       {
         that: 'cannot pull its image from a registry',
@@ -533,7 +539,7 @@ describe('doctor', () => {
           ],
         },
         says: [
-          'warning: The container of pgswarm-orders-pg1 is not running on n1: pending, no suit',
+          'warning: The container for pgswarm-orders-pg1 is not running on n1: pending, no suit',
         ],
       },
     ]);

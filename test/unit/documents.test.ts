@@ -157,7 +157,7 @@ const TEXTS = [
     name: 'a known but unsupported kind',
     text: 'apiVersion: pgswarm.dev/v1\nkind: ScheduledBackup\nspec: { x: 1 }\n',
     findings: [
-      'kind: the kind ScheduledBackup is not supported by this version of pgswarm → define the schedule under spec.backup.schedules in the PostgresCluster',
+      'kind: the kind ScheduledBackup is not supported by this version of pgswarm → define the schedule under spec.backup.schedules in the PostgresCluster document',
     ],
   },
   {
@@ -227,8 +227,8 @@ const TEXTS = [
     name: 'ambiguous and empty node selectors',
     text: `${HEAD}${SPEC}    - { name: pg2, node: { hostname: n2, labels: { rack: b } } }\n    - { name: pg3, node: {} }\n`,
     findings: [
-      'spec.servers[1].node: the node is specified in 2 different ways: hostname, labels → specify exactly one of `hostname`, `id` and `labels`',
-      'spec.servers[2].node: no node is specified → specify exactly one of `hostname`, `id` and `labels`',
+      'spec.servers[1].node: only one node selector is allowed, but found 2: hostname, labels → specify exactly one of `hostname`, `id` or `labels`',
+      'spec.servers[2].node: no node is specified → specify exactly one of `hostname`, `id` or `labels`',
     ],
   },
   {
@@ -295,7 +295,7 @@ const TEXTS = [
       'spec.postgres.parameters.io_method: PostgreSQL 17 has no parameter io_method → remove this parameter, which exists only in PostgreSQL 18',
       'spec.postgres.parameters.jit: jit requires a Boolean value → use on or off',
       'spec.postgres.parameters.max_connections: invalid value "10MB" for max_connections: this parameter does not accept a unit → use 10',
-      "spec.postgres.parameters.port: port is managed by pgswarm: PostgreSQL always listens on 5432 in its container → set the server's `port` under `spec.servers`",
+      "spec.postgres.parameters.port: port is managed by pgswarm: PostgreSQL always listens on port 5432 inside its container → set the server's `port` under `spec.servers`",
       'spec.postgres.parameters.shared_buffers: invalid value "64mb" for shared_buffers: unknown unit mb → use 64MB',
       'spec.postgres.parameters.work_men: PostgreSQL 17 has no parameter work_men → did you mean work_mem?',
     ],

@@ -41,7 +41,7 @@ describe('hba lines translated for PgBouncer', () => {
   });
 
   const NET = '192.0.2.0/24';
-  const ADDRESSES = 'addresses other than IP ranges and all';
+  const ADDRESSES = 'addresses other than IP ranges and "all"';
   const everywhere = ['host all "web" 0.0.0.0/0 reject', 'host all "web" ::/0 reject'];
   for (const [line, unsupported, rules] of [
     ['host samerole all all scram-sha-256', 'samerole', []],
@@ -51,7 +51,7 @@ describe('hba lines translated for PgBouncer', () => {
     ['host all web db reject', ADDRESSES, everywhere],
     ['host all web 192.0.2.08/32 reject', ADDRESSES, everywhere],
     ['host all web ::1 255.0.0.0 reject', ADDRESSES, everywhere],
-    ['host all web all ldap ldapserver=x', 'the method ldap', everywhere],
+    ['host all web all ldap ldapserver=x', 'the ldap authentication method', everywhere],
     [
       `hostssl all all ${NET} scram-sha-256 clientcert=verify-full`,
       'authentication options',

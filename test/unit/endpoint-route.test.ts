@@ -39,13 +39,13 @@ describe('endpoint routing', () => {
     {
       name: 'pauses clients if no server responds',
       reports: [],
-      rw: 'no server accepts writes',
-      ro: 'no server accepts writes',
+      rw: 'no server is accepting writes',
+      ro: 'no server is accepting writes',
     },
     {
       name: 'pauses writes but serves reads without a primary',
       reports: [report('pg2'), report('pg3', { serves: 'nothing' })],
-      rw: 'no server accepts writes',
+      rw: 'no server is accepting writes',
       ro: 'pg2',
     },
     {

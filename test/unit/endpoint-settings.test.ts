@@ -75,8 +75,8 @@ describe('endpoint ports', () => {
     });
     const found = checkSpec(mine, others).map(({ path, message }) => `${path}: ${message}`);
     expect(found).to.include.members([
-      'spec.endpoint.port: port 6432 on this node is already used by the endpoint of cluster invoices',
-      'spec.servers[0].port: port 6433 on this node is already used by the endpoint of cluster invoices',
+      'spec.endpoint.port: port 6432 on this node is already used by the endpoint for cluster invoices',
+      'spec.servers[0].port: port 6433 on this node is already used by the endpoint for cluster invoices',
     ]);
   });
 });

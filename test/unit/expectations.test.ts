@@ -115,7 +115,7 @@ describe('estimated data loss', () => {
     }).loss;
     expect(bytesMax).to.equal(null);
     expect(because).to.equal(
-      'commits of the database logs (synchronous_commit); all other commits wait for a standby',
+      'commits from the database logs (because of synchronous_commit); all other commits wait for a standby',
     );
   });
   it('is unbounded with asynchronous replication', () =>
@@ -151,7 +151,7 @@ describe('limits of the estimates', () => {
   it('does not promise zero data loss on shared storage', () => {
     const { loss } = computeClusterEstimates(automatic({ sharedStorage: { path: '/mnt/data' } }));
     expect(loss.bytesMax).to.equal(null);
-    expect(loss.because).to.include('paused');
+    expect(loss.because).to.include('machine freezes');
   });
 
   it("limits a long lease to the operator's leadership, less the fencing margin", () => {

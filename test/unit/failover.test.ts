@@ -180,13 +180,13 @@ const CASES: readonly Case[] = [
     ),
     rule: 'failover-in-doubt',
     because:
-      /^pg1 may still be accepting writes .* a response from pg2 and pg3; if pg1 is certainly down, /,
+      /^pg1 may still be accepting writes .* a response from pg2 and pg3\. If you are sure that pg1 is down, /,
   },
   {
     name: 'expired lease, one active promise, and the primary may skip a peer',
     situation: withReport(lost, 'pg2', { promiseLeftMs: 3000 }),
     rule: 'failover-in-doubt',
-    because: /requires a response from pg2;/,
+    because: /requires a response from pg2\./,
   },
   {
     name: 'expired lease, one active promise, and the primary needs both',
@@ -197,7 +197,7 @@ const CASES: readonly Case[] = [
     name: 'expired lease and an unreachable peer',
     situation: withReport(lost, 'pg3', null),
     rule: 'failover-in-doubt',
-    because: /requires a response from pg3;/,
+    because: /requires a response from pg3\./,
   },
   {
     name: "expired lease and an unreachable peer, but the primary's container has exited",
@@ -389,7 +389,7 @@ const CASES: readonly Case[] = [
     situation: later(withReport(answered, 'pg3', null)),
     rule: 'failover-await',
     because:
-      /a response from pg3; if pg1 is certainly down, run: pgswarm promote orders SERVER --primary-is-dead/,
+      /a response from pg3\. If you are sure that pg1 is down, run: pgswarm promote orders SERVER --primary-is-dead/,
   },
   {
     name: 'a standby is unreachable, but the primary needs every promise',
@@ -452,13 +452,13 @@ const CASES: readonly Case[] = [
     name: 'the old primary can still write',
     situation: granted(withHarmless(answered, null), LEASED),
     rule: 'failover-await',
-    because: /may still accept writes/,
+    because: /may still be accepting writes/,
   },
   {
     name: 'the lease expired after the roll call began',
     situation: withHarmless(answered, null),
     rule: 'failover-count-again',
-    because: /the lease of pg1 has expired/,
+    because: /the lease held by pg1 has expired/,
   },
   {
     name: 'the old primary confirmed its shutdown before the lease expired',
@@ -612,7 +612,7 @@ const CASES: readonly Case[] = [
     name: 'the spec adopts the new primary',
     situation: withState(trio, { override: { ...override, declared: 'pg2', to: 'pg1' } }),
     rule: 'override-over',
-    because: /pg1 is primary, as declared/,
+    because: /the current primary pg1 matches the cluster file/,
   },
   {
     name: 'the override was cleared after a third server was declared primary',
@@ -649,13 +649,13 @@ const CASES: readonly Case[] = [
     name: "the primary's volume is full and a standby has disk space",
     situation: withRoom(withRoom(trio, 'pg1', 1024), 'pg3', 1024 ** 3),
     rule: 'switchover-begin',
-    because: /pg3 .* the data volume of pg1 is full/,
+    because: /pg3 .* the data volume for pg1 is full/,
   },
   {
     name: 'the primary is read-only for lack of disk space and a standby has enough',
     situation: withReport(withRoom(trio, 'pg3', 1024 ** 3), 'pg1', { dataVolume: FULL }),
     rule: 'switchover-begin',
-    because: /pg3 .* the data volume of pg1 is full/,
+    because: /pg3 .* the data volume for pg1 is full/,
   },
   {
     name: 'the primary is read-only and the standby is also low on disk space',
@@ -708,7 +708,7 @@ const CASES: readonly Case[] = [
     name: 'skipping is enabled once there are two peers',
     situation: needingAll(trio),
     rule: 'contract-narrow',
-    because: /of which 1 may be unreachable\)$/,
+    because: /lease extensions tolerate 1 unreachable standby\)$/,
   },
   {
     name: 'the primary has confirmed another peer',
@@ -943,7 +943,7 @@ describe('failover', () => {
     expect(fit).to.deep.equal([]);
     expect(rejected.map(({ server, because }) => `${server}: ${because}`)).to.deep.equal([
       "pg2: the server's container is shutting down",
-      'pg3: the server is fenced by `pgswarm fence`',
+      'pg3: the server was fenced with `pgswarm fence`',
     ]);
   });
 

@@ -32,7 +32,7 @@ describe('a subnet conflict', () => {
   for (const driver of ['overlay', 'bridge']) {
     it(`names the ${driver} network and suggests a free subnet`, () => {
       expect(found([], [network('shop_default', '10.0.200.128/25', driver)])).to.deep.equal([
-        'spec.network.subnet: 10.0.200.0/24 overlaps 10.0.200.128/25, the subnet of Docker network shop_default → choose an unused private range, such as 10.0.201.0/24',
+        'spec.network.subnet: 10.0.200.0/24 overlaps 10.0.200.128/25, the subnet used by Docker network shop_default → choose an unused private range, such as 10.0.201.0/24',
       ]);
     });
   }
@@ -54,7 +54,7 @@ describe('a subnet conflict', () => {
     const ledger = { cluster: 'ledger', subnet: '10.0.200.0/24' };
     const findings = found([ledger], [network('pgswarm-ledger', '10.0.200.0/24')]);
     expect(findings).to.have.length(1);
-    expect(findings[0]).to.include('the subnet of cluster ledger');
+    expect(findings[0]).to.include('the subnet used by cluster ledger');
   });
 
   it("with a node's address is a warning", () => {
@@ -95,7 +95,7 @@ describe('the operator, when another network uses the subnet', () => {
     const { decision, situation } = settle(withSwarm(empty(), { networks: [rival] }));
     expect(decision.rule).to.equal('network-overlaps');
     expect(decision.because).to.equal(
-      '10.0.200.0/24 overlaps 10.0.0.0/16, the subnet of the network shop_default: remove that network, or apply the cluster with a different subnet, such as 10.1.0.0/24',
+      'subnet 10.0.200.0/24 overlaps the existing network shop_default (10.0.0.0/16): remove the conflicting network, or apply the cluster file with a different subnet, such as 10.1.0.0/24',
     );
     expect(situation.observation.swarm?.services).to.deep.equal([]);
   });

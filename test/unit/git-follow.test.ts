@@ -105,7 +105,7 @@ const CASES: readonly Case[] = [
     name: 'rewritten history',
     known: known({ isDescendant: false }),
     is: 'take',
-    says: /rewritten: bbbbbbb does not descend from aaaaaaa/,
+    says: /rewritten: bbbbbbb is not a descendant of aaaaaaa/,
   },
   {
     name: 'rewritten history with an unchanged file',
@@ -119,7 +119,7 @@ const CASES: readonly Case[] = [
     head: { repository: '/other.git' },
     known: known({ isDescendant: false }),
     is: 'take',
-    says: /now tracking main of \/other\.git/,
+    says: /now tracking branch main in \/other\.git/,
   },
   {
     name: 'a removed file',

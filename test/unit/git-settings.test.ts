@@ -74,7 +74,7 @@ describe('Git settings', () => {
     [{ REPOSITORY: 'https://me:hunter2@git.example.com/fleet.git' }, /must not contain a password/],
     [
       { REPOSITORY: 'https://ghp_hunter2@git.example.com/fleet.git' },
-      /if the user name is a token/,
+      /If the user name is a token/,
     ],
     [
       { REPOSITORY: 'https://me:hun@ter2@git.example.com/fleet.git' },

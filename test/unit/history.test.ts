@@ -147,7 +147,7 @@ describe("the operator's event journal", () => {
     const asked = failureOf(journal.read('d', ''));
     await seconds.tickAsync(2_000);
     seconds.restore();
-    expect((await asked).message).to.include('reading from the disk timed out after 2 s');
+    expect((await asked).message).to.include('disk read timed out after 2 s');
     expect(await readFile(__filename, 'utf8')).to.include('that hangs');
     comeBack();
     expect(await journal.read('d', '')).to.deep.equal([entry(1)]);

@@ -200,7 +200,9 @@ describe('pgswarm init', () => {
     });
 
     it('is never guessed for an installed image', () => {
-      expect(() => detect('pgswarm:dev')).to.throw('installed image pgswarm:dev is unknown');
+      expect(() => detect('pgswarm:dev')).to.throw(
+        'could not determine the PostgreSQL version of the installed image pgswarm:dev',
+      );
     });
 
     it('defaults to 17 with a warning if pgswarm is not installed', () => {

@@ -81,7 +81,7 @@ describe('a root key rotation', () => {
     const { observation } = ready;
     const reports = { ...observation.reports, pg1: { report: unseen, seenAtMs: ready.nowMs } };
     expect(decide({ ...ready, observation: { ...observation, reports } }).because).to.match(
-      /pg1 has not checked its database roles yet$/,
+      /pg1 has not reconciled its database roles yet$/,
     );
     const changed = withReport(ready, 'pg1', { isPasswordChanged: true });
     const [step] = decide(changed).steps;

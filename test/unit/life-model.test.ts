@@ -41,7 +41,7 @@ describe('comparing cluster contents', () => {
     );
     expect(others).to.deep.equal([]);
     expect(complaint).to.equal(
-      'app.t has 2 rows of 2, 3 are wrong (1: missing instead of a; 2: c instead of b; 3: d instead of none)',
+      'app.t has 2 rows, expected 2; 3 differ (1: missing instead of a; 2: c instead of b; 3: d instead of none)',
     );
   });
 
@@ -49,9 +49,7 @@ describe('comparing cluster contents', () => {
     expect(differences({ ...table({}), d1: EMPTY }, table({}))).to.deep.equal([
       'the database d1 is missing',
     ]);
-    expect(differences({ app: EMPTY }, table({}))).to.deep.equal([
-      'the table app.t is there again',
-    ]);
+    expect(differences({ app: EMPTY }, table({}))).to.deep.equal(['the table app.t is unexpected']);
   });
 
   it('allows an unlogged table to be empty, but not partially filled', () => {
@@ -118,6 +116,6 @@ describe('the lifecycle model', () => {
     const verbs = new Set(steps.map(({ verb }) => verb));
     expect(verbs).to.include('restore').and.not.include('undo');
     expect(parseSteps(steps.map(stepText).join(' '))).to.deep.equal(steps);
-    expect(() => parseSteps('dance.1')).to.throw('dance.1 is no step');
+    expect(() => parseSteps('dance.1')).to.throw('invalid step "dance.1"');
   });
 });

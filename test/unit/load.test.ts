@@ -64,7 +64,7 @@ describe('loading a dump', () => {
     expect(told(rebooted, 'pg1')).to.equal(null);
     const { lastLoad } = afterRecord(rebooted).state!;
     expect(lastLoad?.problem).to.match(
-      /restarted; the load may be incomplete, .*pgswarm_kept_20261121t180000000z exists, it contains the original data/,
+      /restarted; the dump may have been only partially loaded, .*pgswarm_kept_20261121t180000000z exists, it contains the original data/,
     );
   });
 

@@ -139,7 +139,8 @@ const rows: readonly Row[] = [
     name: 'a fenced primary',
     situation: withState(pair, { fenced: ['pg1'] }),
     rule: 'primary-fenced',
-    because: /accepts no writes; to start the server, run: pgswarm unfence orders pg1$/,
+    because:
+      /cannot accept writes because the primary pg1 is fenced\. To start the server, run: pgswarm unfence orders pg1$/,
   },
   {
     name: 'a standby with a pending reclone',
@@ -189,13 +190,13 @@ const ends: readonly {
   {
     name: 'the volume is empty and will be cloned anyway',
     situation: withReport(copied, 'pg2', { volume: { kind: 'empty' } }),
-    because: /^the data volume of pg2 is empty and will be cloned from the primary$/,
+    because: /^pg2 has an empty data volume and will be cloned from the primary$/,
   },
   {
     name: 'the instance manager does not support recloning',
     situation: withReport(copied, 'pg2', { protocol: 2 }),
     because:
-      /earlier version .*; first run: pgswarm upgrade orders; the server's data was not changed$/,
+      /earlier version .*\. To upgrade, run: pgswarm upgrade orders; the server's data was not changed$/,
   },
 ];
 
@@ -249,7 +250,7 @@ describe('maintenance', () => {
       const view = buildClusterView(situation, situation.state!);
       const waits = maintenanceRules.find(({ id }) => id === 'reclone-waits');
       expect(waits?.evaluate(view)?.because).to.equal(
-        `the reclone of pg2 is postponed: ${because}`,
+        `recloning pg2 has been postponed: ${because}`,
       );
     });
   }

@@ -669,7 +669,7 @@ const rows: readonly Row[] = [
       kind: 'reclone',
       upstream: UPSTREAM,
       because:
-        'this server has replayed WAL that pg2 never wrote, starting at 0/60; pg_rewind cannot fix this problem',
+        'this server has replayed WAL that pg2 never wrote, starting at 0/60; pg_rewind can only repair a timeline divergence',
     },
   },
   {

@@ -45,7 +45,8 @@ const rows: readonly Row[] = [
     name: 'an unknown host name',
     selector: { hostname: 'n9' },
     nodes: [rackA],
-    problem: /^No Swarm node has the host name n9\. The Swarm has a1 \(a1\)\. .*join/,
+    problem:
+      /^No Swarm node has the host name n9\. The Swarm has a1 \(a1\)\. .*add the machine to the Swarm/,
   },
   {
     name: 'an unknown label',

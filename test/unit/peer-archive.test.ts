@@ -135,7 +135,7 @@ describe('the peer archive client', () => {
     await peer(whole, Buffer.alloc(32, 2));
     expect(await open()).to.equal('unreachable');
     expect(await client.listArchive('pg2').catch(errorMessage)).to.include(
-      'could not list the archive of pg2',
+      'could not list the archived files on pg2',
     );
   });
 });

@@ -380,7 +380,7 @@ describe('requesting promises from peers', () => {
       named('pg2', '127.0.0.2');
       open();
       expect(becauseOf(await ask('pg2'))).to.deep.equal([
-        '127.0.0.2 returned HTTP 500: {"code":"InternalError","message":"An internal error occurred in the instance manager. See its log for details."}',
+        '127.0.0.2 returned HTTP 500: {"code":"InternalError","message":"An internal error occurred in the instance manager. See the instance manager log for details."}',
       ]);
     });
 

@@ -58,12 +58,18 @@ describe('a promise', () => {
     },
     { because: 'this server is pg2, not pg3', asked: { to: 'pg3' } },
     { because: 'pg2 cannot extend its own lease', asked: { from: 'pg2' } },
-    { because: 'pg2 is already in term 5, but pg1 was the primary in term 4', self: { term: 5 } },
     {
-      because: 'pg2 is already in term 6, but pg1 was the primary in term 4',
+      because: 'the request from pg1 is for term 4, but pg2 is already in term 5',
+      self: { term: 5 },
+    },
+    {
+      because: 'the request from pg1 is for term 4, but pg2 is already in term 6',
       self: { term: 6, task: 'primary' },
     },
-    { because: 'pg2 is itself the assigned primary for term 4', self: { task: 'primary' } },
+    {
+      because: "pg2 cannot extend another server's lease because it is the primary for term 4",
+      self: { task: 'primary' },
+    },
     {
       because: 'pg2 cannot extend the lease because a failover has started',
       self: { rollCall: 'failover-1' },

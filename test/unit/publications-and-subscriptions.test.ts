@@ -159,7 +159,7 @@ const SUBSCRIPTIONS: readonly {
     publisher: { slot: { ...SLOT, isActive: false, isLost: true } },
     statements: [],
     problem:
-      /invalidated slot with the same name exists\. Run on the publisher: SELECT pg_drop_replication_slot\('reports_sales_1'\)/,
+      /invalidated slot with the same name exists\. To drop it, run this statement on the publisher: SELECT pg_drop_replication_slot\('reports_sales_1'\)/,
   },
   {
     what: 'does not reuse an active slot',
@@ -177,13 +177,14 @@ const SUBSCRIPTIONS: readonly {
     what: 'waits for its publication',
     publisher: { publications: [] },
     statements: [],
-    problem: /^the publisher has no publication sales$/,
+    problem: /^publication sales does not exist on the publisher$/,
   },
   {
     what: 'waits for its tables',
     tables: { ...BEGIN, missing: [orders] },
     statements: [],
-    problem: /^database reports has no table "public"."orders"\. Create each missing table/,
+    problem:
+      /^table "public"."orders" does not exist in database reports\. Create each missing table/,
   },
   {
     what: 'does not copy into a non-empty table without a key',
@@ -390,7 +391,7 @@ describe('logical replication', () => {
     const subscriptions = [{ name: 'ü'.repeat(32) }];
     expect(checked({ postgres: { version: 15 }, subscriptions })).to.deep.equal([
       `spec.subscriptions[0].name: the name "${'ü'.repeat(32)}" is longer than 63 bytes`,
-      "spec.subscriptions: subscriptions are not supported on PostgreSQL 15, which applies changes and runs other roles' triggers as a superuser",
+      "spec.subscriptions: subscriptions are not supported on PostgreSQL 15, because that version applies changes as a superuser and would run other roles' triggers with superuser privileges",
     ]);
     const many = ['a', 'b', 'c', 'd'].map((name) => ({ name }));
     expect(checked({ postgres, subscriptions: many })).to.have.length(1);

@@ -60,13 +60,13 @@ const rows: readonly {
     rung: 'reclone',
     because:
       'pg2 has already removed WAL segment 000000010000000000000003; ' +
-      'pg_rewind cannot fix this problem',
+      'pg_rewind can only repair a timeline divergence',
   },
   {
     name: 'reclones a server that has not diverged but cannot replicate',
     facts: { failed: { start: 'not in this history' } },
     rung: 'reclone',
-    because: 'not in this history; pg_rewind cannot fix this problem',
+    because: 'not in this history; pg_rewind can only repair a timeline divergence',
   },
   {
     name: 'starts a server despite an earlier failed rewind',

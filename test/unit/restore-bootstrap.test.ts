@@ -150,7 +150,7 @@ describe('a cluster with spec.bootstrap.restore', () => {
     expect(situation.state?.primary).to.equal('pg1');
     const messages = situation.state?.events.map(({ message }) => message).join('\n');
     expect(messages).to.match(
-      /pg1 was restored from pgswarm\.shop\.pg1\.archive, to 2026-11-21T17:14:59Z, .* no backup yet, so run: pgswarm backup orders/,
+      /pg1 was restored from pgswarm\.shop\.pg1\.archive, to 2026-11-21T17:14:59Z, .* first backup, run: pgswarm backup orders/,
     );
   });
 

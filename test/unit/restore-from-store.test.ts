@@ -315,7 +315,7 @@ describe('reading an off-site store', () => {
       expect(code, text).to.equal(0);
       expect(text).to.match(/b2 +base .* 2026-11-21T09:00:00Z +1 +complete/);
       expect(text).to.match(/b1 .* unreadable/);
-      expect(text).to.include('A restore from backup b2 reaches 0/4000300 on timeline 1.');
+      expect(text).to.include('Backup b2 can be recovered up to LSN 0/4000300 on timeline 1.');
     });
 
     it('finds a corrupt dump with --verify, and does not download it', async () => {

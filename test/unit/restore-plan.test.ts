@@ -63,7 +63,7 @@ describe('restore planning', () => {
     const { message } = await failureOf(
       planRestore({ target: parsed.target, backup: null }, sources),
     );
-    expect(message).to.include('damaged WAL (segment 000000010000000000000010)');
+    expect(message).to.include('damaged WAL files (segment 000000010000000000000010)');
   });
 
   const rows: readonly {
@@ -154,7 +154,7 @@ describe('restore planning', () => {
       name: 'fails if there is no backup',
       target: { latest: true },
       backups: [],
-      plan: 'the archive contains no backup',
+      plan: 'the archive contains no backups',
     },
   ];
   for (const { name, target: document, backup = null, plan: expected, ...world } of rows) {

@@ -94,7 +94,7 @@ describe('the recovery target search', () => {
       name: 'a time after the last commit in a possibly incomplete archive',
       target: { time: hour(25) },
       nowMs: null,
-      plan: /so earlier commits may also be missing\. Use the recovery target "latest"/,
+      plan: /so it may not be complete up to that point\. Use the recovery target "latest"/,
     },
     {
       name: 'a time in the future',
@@ -143,7 +143,7 @@ describe('the recovery target search', () => {
     expect(target.isExclusive).to.equal(true);
     expect(backups).to.deep.equal(['a']);
     expect(caveat).to.match(
-      /a DROP DATABASE was in progress .* no transactions were committed between these two positions/,
+      /a DROP DATABASE was in progress .* no transactions were committed between that LSN and the recovery target/,
     );
   });
 });

@@ -180,7 +180,10 @@ describe('a finished recovery', () => {
       log: [...RESTORED, ...DONE, NOT_REACHED],
       is: 'failed',
       reason: 'TargetNotReached',
-      says: ['ended before the recovery target (restore point "nowhere")', 'Check the name'],
+      says: [
+        'ended before the recovery target (restore point "nowhere")',
+        'Check the restore point name',
+      ],
     },
     {
       name: 'does not find the transaction',

@@ -235,7 +235,7 @@ describe('restore target', () => {
     {
       name: 'immediate: false',
       document: { immediate: false },
-      messages: ['spec.target.immediate: immediate can only be true'],
+      messages: ['spec.target.immediate: immediate must be true if it is specified'],
     },
     {
       name: 'exclusive with a restore point',

@@ -25,8 +25,8 @@ describe('a leader without the root key', () => {
     });
     expect(said).to.deep.equal([
       'Could not mount the root key; retrying',
-      'Mounted the root key; Swarm will restart the operators once',
-      'Mounted the root key; Swarm will restart the operators once',
+      'Mounted the root key; Swarm will restart the operators to apply the change',
+      'Mounted the root key; Swarm will restart the operators to apply the change',
     ]);
   });
 });

@@ -225,7 +225,7 @@ describe('S3Store', () => {
       replies = [each];
       const failure = await failureOf(open({}, '', { idleMs: 50 }).get('a', signal));
       expect(failure.code).to.equal('RemoteUnreachable');
-      expect(failure.message).to.include('without progress');
+      expect(failure.message).to.include('of inactivity');
     }
   });
 
@@ -368,7 +368,7 @@ describe('S3Store', () => {
       return folder;
     });
     const script = `(async () => {
-      require('./src/adapters/remote/remote');
+      require('./src/adapters/remote/off-site-repository');
       for (const folder of process.argv.slice(1)) {
         await require('./src/adapters/remote/s3-loader').preloadS3Client(folder, { warn() {} });
         console.log(String(Object.keys(require.cache).some((path) => path.includes('@smithy'))));

@@ -76,7 +76,9 @@ describe('shared storage', () => {
       return [...fit.map(({ server }) => server.name), ...rejected.map(({ because }) => because)];
     };
     expect(judged(seen)).to.deep.equal(['pg2']);
-    expect(judged({ ...seen, volumeId: 'other' }).join()).to.match(/cannot find the data of pg1/);
+    expect(judged({ ...seen, volumeId: 'other' }).join()).to.match(
+      /cannot find pg1's data directory/,
+    );
   });
 
   it('is mounted on every server, with a separate folder for each', () => {

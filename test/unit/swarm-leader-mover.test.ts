@@ -94,6 +94,6 @@ describe('Swarm leader placement', () => {
     await first;
     const left = node(1, { isManager: false, ...labelled(formatMoveStartedLabel(NOW)) });
     await lead.consider([left, node(2), node(3)], on(1), false);
-    expect(calls.slice(1)).to.deep.equal(['Could not transfer the Swarm leadership', 'finish id1']);
+    expect(calls.slice(1)).to.deep.equal(['Could not transfer Swarm leadership', 'finish id1']);
   });
 });

@@ -204,7 +204,7 @@ const CASES: readonly Case[] = [
     situation: streaming(asked, {}),
     rule: 'sync-reduced',
     because:
-      /wait for no standby, but the spec requires 1 synchronous standby; a failover may lose/,
+      /wait for no standby, but the spec requires 1 synchronous standby\. Until enough standbys are streaming, a failover may lose/,
     reasons: ['SyncReduced'],
   },
   {

@@ -73,31 +73,31 @@ describe('the quorum of a failover', () => {
     {
       guaranteed: null,
       answered: ['pg2', 'pg3'],
-      missing: 'no standby is known to have every commit yet',
+      missing: 'no standby has been confirmed to have all commits yet',
     },
     {
       guaranteed: set('1 of pg2'),
       answered: ['pg3'],
       missing:
-        'every commit is replicated to pg2, so failover requires a response from pg2; missing: pg2',
+        'every commit is replicated to pg2, so failover requires a response from pg2 (no response from pg2)',
     },
     {
       guaranteed: set('1 of pg2 pg3'),
       answered: ['pg3'],
       missing:
-        'a commit may exist on only 1 of pg2, pg3, so failover requires a response from pg2 and pg3; missing: pg2',
+        'commits are only guaranteed to reach 1 of pg2, pg3, so failover requires a response from pg2 and pg3 (no response from pg2)',
     },
     {
       guaranteed: set('2 of pg2 pg3 pg4'),
       answered: ['pg3', 'pg5'],
       missing:
-        'a commit may exist on only 2 of pg2, pg3, pg4, so failover requires a response from 2 of pg2, pg3, pg4; missing: pg2, pg4',
+        'commits are only guaranteed to reach 2 of pg2, pg3, pg4, so failover requires a response from 2 of pg2, pg3, pg4 (no response from pg2, pg4)',
     },
     {
       guaranteed: set('2 of pg2 pg3'),
       answered: [],
       missing:
-        'every commit is replicated to pg2 and pg3, so failover requires a response from 1 of pg2, pg3; missing: pg2, pg3',
+        'every commit is replicated to pg2 and pg3, so failover requires a response from 1 of pg2, pg3 (no response from pg2, pg3)',
     },
   ];
   for (const { guaranteed, answered, missing } of CASES) {

@@ -118,7 +118,7 @@ const rows: readonly Row[] = [
     lose: 'n1,n2',
     outcome: 'waits',
     because:
-      /failover requires a response from pg2; if pg1 is certainly down, run: pgswarm promote orders/,
+      /failover requires a response from pg2\. If you are sure that pg1 is down, run: pgswarm promote orders/,
   },
   {
     name: 'the primary and standby containers, with the exit confirmed by Swarm',
@@ -226,14 +226,14 @@ const rows: readonly Row[] = [
     lose: 'pg1',
     outcome: 'promoted',
     successor: 'pg2',
-    because: /commits then block until/,
+    because: /after the promotion, commits block until/,
   },
   {
     name: 'the primary and a standby that may have the only copy of a commit',
     in: withTask(synchronous('required')),
     lose: 'pg1,pg2',
     outcome: 'waits',
-    because: /failover requires a response from .*; missing: pg2/,
+    because: /failover requires a response from .* \(no response from pg2/,
   },
 ];
 

@@ -17,7 +17,7 @@ export interface PostgresCluster {
    */
   metadata: {
     /**
-     * Name of the cluster. It is part of the names of the cluster's Docker objects and cannot be changed later. Use at most 30 lowercase letters, digits and hyphens.
+     * Name of the cluster. It is used to name the cluster's Docker objects and cannot be changed later. Use at most 30 lowercase letters, digits and hyphens.
      */
     name: string;
   };
@@ -64,7 +64,7 @@ export interface PostgresCluster {
       owner?: string;
     };
     /**
-     * Login roles in addition to `postgres.owner`. Removing a role from the file does not drop it; use `DROP ROLE` to do so.
+     * Login roles to create in addition to `postgres.owner`. Removing a role from the file does not drop it; use `DROP ROLE` to do so.
      *
      * @maxItems 200
      *
@@ -76,7 +76,7 @@ export interface PostgresCluster {
        */
       name: string;
       /**
-       * How the password is set. With `generated`, pgswarm generates a password, which `pgswarm connect --as` prints; a password that you set with `ALTER ROLE` is preserved. With `none`, you set the password yourself.
+       * How the password is set. With `generated`, pgswarm generates a password, which you can display with `pgswarm connect --as`. pgswarm does not overwrite a password that you set with `ALTER ROLE`. With `none`, you set the password yourself.
        */
       password?: 'generated' | 'none';
       /**
@@ -88,7 +88,7 @@ export interface PostgresCluster {
        */
       access?: 'reader' | 'dump' | 'monitor' | 'replication';
       /**
-       * Roles in which this role is granted membership.
+       * Roles that this role is a member of.
        *
        * @maxItems 50
        *
@@ -110,7 +110,7 @@ export interface PostgresCluster {
       };
     }[];
     /**
-     * Databases in addition to `postgres.database`. You can also list the initial database to declare its extensions and settings. Removing a database from the file does not drop it; use `DROP DATABASE` to do so.
+     * Databases to create in addition to `postgres.database`. You can also list the initial database to declare its extensions and settings. Removing a database from the file does not drop it; use `DROP DATABASE` to do so.
      *
      * @maxItems 200
      *
@@ -152,7 +152,7 @@ export interface PostgresCluster {
       };
     }[];
     /**
-     * Logical replication publications, as created by `CREATE PUBLICATION`. They require `wal_level: logical` under `postgres.parameters`. Removing a publication from the file drops it if pgswarm created it.
+     * Logical replication publications, as created by `CREATE PUBLICATION`. They require `wal_level: logical` under `postgres.parameters`. A publication that pgswarm created is dropped when you remove it from the file.
      *
      * @maxItems 200
      *
@@ -177,7 +177,7 @@ export interface PostgresCluster {
        */
       tables?: string[];
       /**
-       * Schemas whose tables are all published, including tables created later.
+       * Schemas to publish. All tables in these schemas are published, including tables created later.
        *
        * @minItems 1
        * @maxItems 100
@@ -238,11 +238,11 @@ export interface PostgresCluster {
          */
         database?: string;
         /**
-         * Role on the publisher. It must be allowed to replicate and to read the tables (`access: replication`).
+         * Role used to connect to the publisher. It needs the replication privilege and read access to the published tables (`access: replication`).
          */
         user: string;
         /**
-         * Docker secret that contains the password of `user`. Changing the secret causes a rolling restart.
+         * Docker secret that contains the password for `user`. Changing the secret causes a rolling restart.
          */
         passwordSecret: string;
         /**
@@ -256,11 +256,11 @@ export interface PostgresCluster {
      */
     network?: {
       /**
-       * IPv4 subnet of the cluster's network. It must not overlap other clusters or your own networks. Physical replication is allowed only from this subnet. By default, a new cluster is permanently assigned the first free subnet, starting at 10.0.200.0/24.
+       * IPv4 subnet of the cluster's network. It must not overlap the subnets of other clusters or of your own networks. Physical replication is allowed only from this subnet. By default, a new cluster is permanently assigned the first free subnet, starting at 10.0.200.0/24.
        */
       subnet?: string;
       /**
-       * MTU of the network between the nodes. Set this field if the MTU is below 1500, as on VPNs and in some clouds; otherwise, connections succeed but cloning hangs. Docker subtracts its own overhead. Applies only when the network is created.
+       * MTU of the network between the nodes. Set this field if the MTU is below 1500, as is common on VPNs and some cloud networks. If the value is too high, connections succeed but cloning a standby hangs. Docker subtracts its own overhead from this value. Applies only when the network is created.
        */
       mtu?: number;
       /**
@@ -273,18 +273,18 @@ export interface PostgresCluster {
      */
     primary: string;
     /**
-     * Servers of the cluster. Each server is a PostgreSQL instance pinned to the node that stores its data.
+     * Servers in the cluster. Each server is a PostgreSQL instance pinned to the node that stores its data.
      *
      * @minItems 1
      * @maxItems 16
      */
     servers: Server[];
     /**
-     * Stores the data on storage shared by all servers' nodes, instead of keeping a copy on each node. Only the primary runs PostgreSQL. If its node fails, another server starts with the same data. This field cannot be added or removed once the cluster has data. Specify either `path`, or `driver` and `options`.
+     * Keeps the data on shared storage that every server can access, instead of keeping a copy on each node. Only the primary runs PostgreSQL. If its node fails, another server starts with the same data. This field cannot be added or removed once the cluster has data. Specify either `path`, or `driver` and `options`.
      */
     sharedStorage?: {
       /**
-       * Directory at which the storage is mounted on every node. It must be writable by UID 999.
+       * Mount point of the shared storage on every node. It must be writable by UID 999.
        */
       path?: string;
       /**
@@ -377,7 +377,7 @@ export interface PostgresCluster {
      */
     switchover?: {
       /**
-       * Maximum replication lag of the switchover target. A switchover to a standby with more lag is rejected, because catching up would prolong write downtime.
+       * Maximum replication lag of the switchover target. The switchover is rejected if the target is further behind, because catching up would prolong write downtime.
        */
       maxLag?: string;
       /**
@@ -390,7 +390,7 @@ export interface PostgresCluster {
      */
     update?: {
       /**
-       * How the primary is updated. With `automatic`, pgswarm switches over to a standby, restarts the old primary, and switches back if that server is the declared primary. With `supervised`, the primary is not updated until you run `pgswarm restart` or `pgswarm promote`.
+       * How the primary is updated. With `automatic`, pgswarm switches over to a standby and restarts the old primary. It then switches back if the old primary is the declared primary. With `supervised`, the primary is not updated until you run `pgswarm restart` or `pgswarm promote`.
        */
       primary?: 'automatic' | 'supervised';
       /**
@@ -420,7 +420,7 @@ export interface PostgresCluster {
        */
       mode?: 'automatic' | 'manual';
       /**
-       * Duration of the primary's lease. An isolated primary is fenced within this time, and no standby is promoted until then.
+       * Duration of the primary's lease. An isolated primary fences itself within this time, and the operator waits for the lease to expire before promoting a standby.
        */
       ttl?: string;
       /**
@@ -432,7 +432,7 @@ export interface PostgresCluster {
        */
       delay?: string;
       /**
-       * Failover priority of each server. Among candidates with the same data, the one with the highest priority is promoted. A server with priority 0 is never promoted. The default priority is 100.
+       * Failover priority of each server. If several candidates are equally up to date, the one with the highest priority is promoted. A server with priority 0 is never promoted. The default priority is 100.
        */
       priorities?: {
         /**
@@ -458,13 +458,13 @@ export interface PostgresCluster {
        */
       compression?: 'zstd' | 'lz4' | 'gzip' | 'none';
       /**
-       * Interval after which the primary switches to a new WAL segment, or `0s` to disable forced switches. This limits the lag of servers with `replication: archive`, which receive only complete 16 MB segments. The setting has no effect without such servers, because every archive copies the open segment within a second or two.
+       * Interval after which the primary switches to a new WAL segment, or `0s` to disable forced switches. This limits the lag of servers with `replication: archive`, which receive only complete 16 MB segments. The setting has no effect if there are no such servers, because the partially written segment is copied to every archive within a second or two.
        */
       timeout?: string;
       remote?: RemoteArchive;
     };
     /**
-     * CPU and memory limits and reservations for each server, like `deploy.resources` in a stack file. If omitted, no limits apply except those set with `docker service update`. A change replaces the servers' containers one at a time.
+     * CPU and memory limits and reservations for each server, like `deploy.resources` in a stack file. If omitted, no limits apply except those set with `docker service update`. When this field changes, the servers' containers are replaced one at a time.
      */
     resources?: {
       /**
@@ -547,7 +547,7 @@ export interface PostgresCluster {
         maxAge?: string;
       };
       /**
-       * Restore drills verify that the data can be restored and measure the recovery time. A standby, or the primary if there is none, restores the newest backup and all WAL to a temporary copy on its archive volume, checks the copy, and deletes it.
+       * Restore drills verify that the data can be restored and measure the recovery time. A drill restores the newest backup and all WAL to a temporary copy on the archive volume, checks the copy, and deletes it. Drills run on a standby, or on the primary if there is no standby.
        */
       drill?: {
         /**
@@ -567,7 +567,7 @@ export interface PostgresCluster {
          */
         server?: string;
         /**
-         * Whether to download the backup and WAL from the off-site copy (`archive.remote`), which simulates the loss of every node.
+         * Whether the drill restores from the off-site copy (`archive.remote`) instead of the local archive. This simulates the loss of all nodes.
          */
         remote?: boolean;
       };
@@ -585,7 +585,7 @@ export interface PostgresCluster {
  */
 export interface Server {
   /**
-   * Name of the server. It must be unique in the cluster and must not be reused for different data. Use at most 30 lowercase letters, digits and hyphens.
+   * Name of the server, which must be unique in the cluster. Do not reuse the name for a server with different data. Use at most 30 lowercase letters, digits and hyphens.
    */
   name: string;
   node: NodeChoice;
@@ -602,11 +602,11 @@ export interface Server {
    */
   hotStandby?: boolean;
   /**
-   * Delay before this standby replays each commit, which gives you time to notice a mistake. A delayed standby is never promoted automatically and is never synchronous.
+   * How long this standby waits before replaying each commit. The delay gives you time to react to a mistake before it reaches the standby. A delayed standby is never promoted automatically and is never synchronous.
    */
   applyDelay?: string;
   /**
-   * Standby from which this server streams instead of the primary (cascading replication). The upstream must be a streaming standby without `applyDelay`. While the upstream cannot forward WAL, this server streams from the next server up the chain, and ultimately from the primary. A cascaded standby is never synchronous.
+   * Name of a standby to stream from instead of the primary (cascading replication). The upstream must be a streaming standby without `applyDelay`. If the upstream cannot forward WAL, this server temporarily streams from the next server up the chain, or from the primary as a last resort. A cascaded standby is never synchronous.
    */
   upstream?: string;
 }
@@ -633,7 +633,7 @@ export interface NodeChoice {
   };
 }
 /**
- * Restores a backup and subsequent WAL from another cluster's archive. The source cluster does not have to exist anymore, and is never modified.
+ * Restores a backup and subsequent WAL from another cluster's archive. The source cluster is never modified, and the restore works even if that cluster has been deleted.
  */
 export interface RestoreSource {
   /**
@@ -641,7 +641,7 @@ export interface RestoreSource {
    */
   from?: string;
   /**
-   * Server of the source cluster whose archive volume is read. The volume must be on the same node as this cluster's `primary`.
+   * Name of the source server whose archive volume is used for the restore. The volume must be on the same node as this cluster's `primary`.
    */
   server?: string;
   /**
@@ -661,7 +661,7 @@ export interface RestoreSource {
    */
   target: {
     /**
-     * Timestamp, including a time zone, up to which commits are recovered.
+     * Timestamp to recover to. It must include a time zone.
      */
     time?: string;
     /**
@@ -704,7 +704,7 @@ export interface RemoteArchive {
    */
   volume?: string;
   /**
-   * Docker secret that contains the off-site keys. It requires the line `encryption-key = …` and, for S3, `access-key-id = …` and `secret-access-key = …`. Keep a copy of the secret off-site, because the backups cannot be decrypted without the key.
+   * Docker secret that contains the encryption key and credentials for the off-site copy. It must contain the line `encryption-key = …` and, for S3, `access-key-id = …` and `secret-access-key = …`. Keep a copy of the secret off-site, because the backups cannot be decrypted without the key.
    */
   secret: string;
 }
@@ -721,7 +721,7 @@ export interface S3Bucket {
    */
   endpoint?: string;
   /**
-   * Region of the bucket. Stores without regions accept any value.
+   * Region of the bucket. If the object store does not use regions, you can specify any value.
    */
   region?: string;
   /**
@@ -729,7 +729,7 @@ export interface S3Bucket {
    */
   prefix?: string;
   /**
-   * Whether requests name the bucket in the path (`https://host/bucket`) or in the host name (`https://bucket.host`). If omitted, `path` is used.
+   * S3 addressing style, either path-style (`https://host/bucket`) or virtual-hosted-style (`https://bucket.host`). Defaults to `path`.
    */
   addressing?: 'path' | 'virtual-host';
 }
@@ -750,7 +750,7 @@ export interface Schedule {
    */
   timeZone?: string;
   /**
-   * Backup method. `base` copies the whole server with pg_basebackup. `dump` exports the databases with pg_dump. `snapshot` copies the whole server at the file system level, which takes almost no time or disk space if the file system can clone files.
+   * Backup method. `base` copies the entire data directory with pg_basebackup. `dump` exports the databases with pg_dump. `snapshot` copies the data directory at the file system level, which takes almost no time or disk space if the file system supports file cloning.
    */
   method?: 'base' | 'dump' | 'snapshot';
   /**
