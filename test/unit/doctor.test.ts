@@ -306,9 +306,7 @@ describe('doctor', () => {
         seen: {
           nodes: [node(1), node(2), node(3), node(4, { ...worker, hostname: 'n3', state: 'down' })],
         },
-        says: [
-          "note: n3 appears 2 times in the Swarm's node list, and only one of the entries is ready.",
-        ],
+        says: ['note: n3 appears 2 times in the node list, and only one entry is ready.'],
         remedy: 'docker node rm id-n4',
       },
       {

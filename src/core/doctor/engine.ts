@@ -149,5 +149,5 @@ const selinuxFinding = (hostname: string): DoctorFinding => ({
   code: 'SocketLabelled',
   what: `SELinux on ${hostname} may deny the operators access to the Docker socket.`,
   why: `The operators need access to ${SOCKET}. A stack file cannot exempt them from SELinux because Swarm ignores \`security_opt\`.`,
-  remedy: 'If the operators log "permission denied", adjust the SELinux policy on each manager.',
+  remedy: 'If an operator logs "permission denied", adjust the SELinux policy.',
 });

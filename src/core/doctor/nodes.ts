@@ -36,7 +36,7 @@ export function checkDuplicateHostnames(inputs: Nodes): DoctorFinding[] {
     return {
       severity: 'note',
       code: 'NodesLeft',
-      what: `${hostname} appears ${nodes.length} times in the Swarm's node list, and ${ready.length === 0 ? 'none' : 'only one'} of the entries is ready.`,
+      what: `${hostname} appears ${nodes.length} times in the node list, and ${ready.length === 0 ? 'no' : 'only one'} entry is ready.`,
       why: 'Stale entries are usually caused by a machine leaving and rejoining the Swarm.',
       remedy: `Remove the stale entries: \`docker node rm ${staleIds.join(' ')}\`.`,
     };

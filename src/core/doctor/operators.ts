@@ -105,7 +105,7 @@ function notRunning(
 ): DoctorFinding {
   const reasons = missing.map(
     ({ hostname, id }) =>
-      `${hostname}: ${describeTaskProblem(tasks, service, id) ?? 'no task was started'}`,
+      `${hostname}: ${describeTaskProblem(tasks, service, id)?.text ?? 'no task was started'}`,
   );
   return {
     severity: isNone && !isStarting(service) ? 'error' : 'warning',
@@ -136,14 +136,15 @@ function describeTaskProblem(
   tasks: readonly TaskDiagnostics[],
   { id }: ServiceDiagnostics,
   node: string,
-): string | null {
+): { readonly text: string; readonly hasError: boolean } | null {
   const own = tasks
     .filter(({ serviceId, nodeId }) => serviceId === id && nodeId === node)
     .toSorted((a, b) => b.createdAt.localeCompare(a.createdAt));
   const [newest] = own;
   if (newest === undefined || newest.state === 'running') return null;
   const error = own.find((task) => task.error !== null)?.error ?? null;
-  return error === null ? newest.state : `${newest.state}, ${error}`;
+  const hasError = error !== null;
+  return { text: hasError ? `${newest.state}, ${error}` : newest.state, hasError };
 }
 
 /** Finds servers whose containers fail to start, for example because the node lacks the image. */
@@ -165,14 +166,14 @@ export function checkServerStartup({
         const problem =
           isWanted && state === 'ready' ? describeTaskProblem(tasks, service, id) : null;
         // A task without an error is still starting.
-        if (problem?.includes(', ') !== true) return [];
+        if (problem?.hasError !== true) return [];
         return [
           {
             severity: 'warning',
             code: 'ServerNotStarted',
-            what: `The container for ${service.name} is not running on ${hostname}: ${problem}.`,
+            what: `The container for ${service.name} is not running on ${hostname}: ${problem.text}.`,
             why: 'Swarm will keep trying to start the container.',
-            remedy: isImageError(problem)
+            remedy: isImageError(problem.text)
               ? missingImageHint(service.image)
               : `For details, run \`docker service ps --no-trunc ${service.name}\`.`,
           },
