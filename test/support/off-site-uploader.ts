@@ -116,6 +116,7 @@ export class Uploader {
   drill: DrillDamagedParts | undefined;
   repairedAtMs = 0;
   confirmEveryMs = Infinity;
+  scrubEveryMs = Infinity;
   keep: number | null = null;
   primary: TimedPosition = { timeline: 1, lsn: lsnAt(1), at: new Date(0).toISOString() };
   #histories: TimelineHistories = {};
@@ -171,6 +172,7 @@ export class Uploader {
       spoolDirectory: this.directory,
       listEveryMs,
       openEveryMs: 0,
+      scrubEveryMs: this.scrubEveryMs,
       confirmEveryMs: this.confirmEveryMs,
       log,
     });
@@ -214,15 +216,18 @@ export class Uploader {
     this.commit(lsn, 2);
   }
 
-  backUp(segment: number, data = randomBytes(100)): string {
+  backUp(segment: number, data = randomBytes(100), method = 'base'): string {
     const id = `20200101T00000${segment}Z`;
     const at = `2020-01-01T00:00:0${segment}.000Z`;
     const { timeline } = this.primary;
     const description = JSON.stringify({
-      ...{ id, method: 'base', parent: null, format: 'tar', compression: 'none' },
+      ...{ id, method, parent: null, format: 'tar', compression: 'none' },
       ...{ cluster: 'orders', server: 'pg1', systemIdentifier: '7', postgresVersion: '17.6' },
       ...{ startedAt: at, stoppedAt: at, bytes: data.length, because: 'test', spec: null },
-      wal: { timeline, startLsn: lsnAt(segment, 1), stopLsn: lsnAt(segment, 2) },
+      wal:
+        method === 'dump'
+          ? null
+          : { timeline, startLsn: lsnAt(segment, 1), stopLsn: lsnAt(segment, 2) },
     });
     const sha256 = createHash('sha256').update(data).digest('hex');
     this.backups.set(id, { description: Buffer.from(description), data, sha256 });

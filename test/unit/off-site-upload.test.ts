@@ -184,7 +184,38 @@ describe('off-site uploads', () => {
       reportByDrill(damage(/backups/, (bytes) => bytes));
       const report = await server.until((each) => each.store?.checkedDrill === 'd1');
       expect(report.store?.obstacle).to.equal(null);
-      expect([store.count('get', /backups/), store.count('put', /backups/)]).to.deep.equal([1, 1]);
+      expect([store.count('get', /backups/), store.count('put', /backups/)]).to.deep.equal([2, 1]);
+    });
+
+    it('verifies a final part of unknown size once', async () => {
+      const id = server.backUp(2, randomBytes(100), 'dump');
+      await server.until(({ backups }) => backups === 2);
+      server.stop();
+      const name = damage(new RegExp(`backups/${id}`), () => randomBytes(4096));
+      store.refuse('put');
+      store.requests.length = 0;
+      server.start(store, [KEY]);
+      const report = await server.untilListed();
+      expect(report.backups).to.equal(1);
+      expect(report.store?.warnings.join()).to.include(name);
+      await server.untilListed();
+      expect(store.count('get', /backups/)).to.equal(2);
+    });
+
+    it('finds and repairs damage inside a dump without reading physical backups', async () => {
+      const data = randomBytes(PART_BYTES);
+      const id = server.backUp(2, data, 'dump');
+      await server.until(({ backups }) => backups === 2);
+      const name = damage(new RegExp(`backups/${id}`), changes.overwritten);
+      store.refuse('put');
+      server.scrubEveryMs = 0;
+      server.start(store, [KEY]);
+      const report = await server.until(({ backups }) => backups === 1);
+      expect(report.store?.warnings.join()).to.include(name);
+      store.heal();
+      await server.until(() => !store.objects.has(`${BASE}/${name}`));
+      expect(store.count('get', /backups.*01Z/)).to.equal(1);
+      expect(await hasBackup(id, data)).to.equal(true);
     });
   });
 

@@ -4,6 +4,7 @@
  * transfer error never causes an intact upload to be deleted.
  */
 import { hasWrongSize, partId } from '../../core/remote/damage';
+import { BACKUPS_PREFIX } from '../../core/remote/items';
 import { type ListedPart, type UploadPart } from '../../core/remote/parts';
 import { type DrillDamagedParts } from '../../core/remote/report';
 import { markDamaged, type ItemUpload, type StoreIndex } from '../../core/remote/store-index';
@@ -12,6 +13,8 @@ import { hasErrorCode, isUnreadableObjectError } from './failures';
 export class DamagedObjectDetector {
   readonly #reported: ReadonlySet<string> | null;
   readonly #suspects: UploadPart[] = [];
+  /** Final parts of backups, when there is no earlier size to compare with. */
+  readonly #unverified = new Set<UploadPart>();
   readonly #known: UploadPart[] = [];
 
   /**
@@ -34,6 +37,8 @@ export class DamagedObjectDetector {
       hasWrongSize(part, previous?.finalBytes ?? null)
     ) {
       this.#suspects.push(part);
+    } else if (isNewFinalBackupPart(part, previous)) {
+      this.#unverified.add(part);
     }
   }
 
@@ -42,16 +47,27 @@ export class DamagedObjectDetector {
     download: (part: UploadPart, run: ItemUpload) => Promise<unknown>,
   ): Promise<void> {
     for (const part of this.#known) markDamaged(index.find(part.item, part.run), part.index);
-    for (const part of this.#suspects) {
+    for (const part of [...this.#suspects, ...this.#unverified]) {
       const run = index.find(part.item, part.run);
       if (run?.damagedPart !== null) continue;
       try {
         await download(part, run);
       } catch (error) {
+        if (this.#isOnlyKeyMissing(part, run, error)) continue;
         if (hasErrorCode(error, 'RemoteGone')) index.remove(part);
         else if (isUnreadableObjectError(error)) markDamaged(run, part.index);
         else throw error;
       }
     }
   }
+
+  /** An upload whose key is not in the secret is not damaged. Key detection reports it later. */
+  #isOnlyKeyMissing(part: UploadPart, run: ItemUpload, error: unknown): boolean {
+    return (
+      this.#unverified.has(part) && run.key === null && hasErrorCode(error, 'RemoteKeyMissing')
+    );
+  }
 }
+
+const isNewFinalBackupPart = (part: UploadPart, previous: ItemUpload | undefined): boolean =>
+  part.isLast && part.item.startsWith(BACKUPS_PREFIX) && previous?.last !== part.index;

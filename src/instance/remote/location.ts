@@ -99,6 +99,13 @@ export class OffSiteLocation {
     );
   }
 
+  /** The item names of the dumps that have readable metadata. */
+  get dumpItems(): readonly string[] {
+    return this.described
+      .filter(({ method }) => method === 'dump')
+      .map(({ id }) => BACKUPS_PREFIX + id);
+  }
+
   async list(work: WorkerRun, drill?: DrillDamagedParts): Promise<void> {
     const startedAtMs = performance.now();
     const index = new StoreIndex(this.segmentBytes);
@@ -179,6 +186,21 @@ export class OffSiteLocation {
         });
       }
       throw error;
+    }
+  }
+
+  /** Downloads a part of a readable upload, and updates the index if it is damaged or missing. */
+  async verifyPart(part: UploadPart, { signal }: WorkerRun): Promise<void> {
+    try {
+      await this.remote.getPart(this.base, part, signal);
+    } catch (error) {
+      if (hasErrorCode(error, 'RemoteGone')) {
+        this.#change(part.item, (index) => index.remove(part));
+      } else if (isUnreadableObjectError(error)) {
+        this.#change(part.item, (index) =>
+          markDamaged(index.find(part.item, part.run), part.index),
+        );
+      } else throw error;
     }
   }
 

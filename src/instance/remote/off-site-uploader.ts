@@ -73,6 +73,11 @@ export class OffSiteUploader {
         if ((await this.#session?.uploadOpenSegment(work)) === true) this.#openDueAtMs = dueAtMs;
       },
     });
+    this.#start('dump-scrub', {
+      maxBackoffMs: 60 * POLL_MS,
+      isDue: () => this.#session?.scrubber.isDue === true,
+      run: async (work) => await this.#session?.scrubber.run(work),
+    });
     for (const name of ['backups', 'reencryption', 'cleanup', 'retention'] as const) {
       this.#start(name, {
         intervalMs: name === 'cleanup' ? 10 * POLL_MS : 2 * POLL_MS,

@@ -37,6 +37,7 @@ import { type RetentionContext } from '../retention/retention';
 import { type WorkerRun } from '../workers/worker';
 import { BackupUploader } from './backup-upload';
 import { OffSiteDeleter } from './deletions';
+import { DumpScrubber } from './dump-scrub';
 import { MultipartUploader } from './item-writer';
 import { type StoreListingStats, type OffSiteLocation } from './location';
 import { OpenSegmentRepairer } from './open-repair';
@@ -56,6 +57,8 @@ export interface OffSiteSessionOptions {
   readonly listEveryMs: number;
   /** How often to verify that the uploaded parts of the open WAL segment still exist. */
   readonly confirmEveryMs?: number;
+  /** The interval between downloads that verify a part of a dump. */
+  readonly scrubEveryMs?: number;
   readonly log: Log;
 }
 
@@ -85,6 +88,7 @@ const DELETION_PERMIT_MS = 10_000;
 export class OffSiteSession {
   readonly location: OffSiteLocation;
   readonly wal: WalUploader;
+  readonly scrubber: DumpScrubber;
   readonly transfers: Readonly<
     Record<'backups' | 'reencryption' | 'cleanup' | 'retention', LongRunningTransfer>
   >;
@@ -117,6 +121,7 @@ export class OffSiteSession {
       archive: async () => await this.#currentArchive(),
       firstUrgentSegment: () => this.#firstUrgentSegment(),
     });
+    this.scrubber = new DumpScrubber(location, options.scrubEveryMs);
     this.#open = new OpenSegmentUploader(location, options.confirmEveryMs);
     this.#openRepair = new OpenSegmentRepairer(location, this.#open);
     this.#backups = new BackupUploader({ ...options, location, localIds: () => this.#localIds });
