@@ -342,6 +342,12 @@ describe('status text and metrics', () => {
     expect(values(silent, 'cluster_backups', 'base')).to.deep.equal([]);
   });
 
+  it('withhold the archive lag of a server that receives no WAL', () => {
+    const idle = withReport(HEALTHY, 'pg2', { postgres: { state: 'unknown' } });
+    expect(values(HEALTHY, 'server_archive_behind_seconds', 'pg2')).to.have.length(1);
+    expect(values(idle, 'server_archive_behind_seconds', 'pg2')).to.deep.equal([]);
+  });
+
   it('withhold stale measurements', () => {
     for (const [name, metric] of [
       ['open-segment', 'server_archive_behind_seconds'],

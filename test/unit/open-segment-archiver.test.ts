@@ -77,6 +77,25 @@ describe('open segment archiving', () => {
     });
   }
 
+  for (const [kind, damage] of Object.entries({
+    missing: (path: string) => rmSync(path),
+    overwritten: (path: string) => writeFileSync(path, Buffer.alloc(0x100)),
+  })) {
+    it(`withdraws a copy that is ${kind} while PostgreSQL is stopped`, async () => {
+      const end = { timeline: 1, lsn: '0/500100' };
+      await following.follow(end);
+      await following.follow(null);
+      expect(following.copied).to.include(end);
+      damage(following.segment!.path);
+      following.reset();
+      clock.tick(86_400_000);
+      await following.follow(null);
+      expect(following.copied).to.equal(null);
+      await following.follow(end);
+      expect(following.copied).to.include(end);
+    });
+  }
+
   it('does not mistake an unreadable directory of open segments for an empty one', async () => {
     await store.open();
     expect(await listPartialSegments(store)).to.deep.equal([]);

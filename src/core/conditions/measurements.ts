@@ -2,6 +2,7 @@
  * Prepares a server's measurements for display. Stale values are hidden unless they indicate a
  * problem.
  */
+import { reportedWalEnd } from '../archive/archive-lag';
 import { archiveStatus, type ArchiveStatus } from '../archive/status';
 import { type VolumeSpace } from '../disk-space';
 import { type Report } from '../protocol';
@@ -25,9 +26,12 @@ export function archiveStatusForDisplay(report: Report | null, now: string): Arc
   const isRecent = isMeasurementFresh(report, ARCHIVE_CONTENTS_MEASUREMENT);
   const room = spaceForDisplay(status.room, isRecent);
   const isLagging = behindMs !== null && behindMs > ARCHIVE_LAG_MEASUREMENT.maxAgeMs;
+  // The lag is relative to the server's own WAL, so it stays at zero while no WAL arrives.
+  const hasWalEnd = report !== null && reportedWalEnd(report.postgres) !== null;
+  const isLagKnown = hasWalEnd && isMeasurementFresh(report, ARCHIVE_LAG_MEASUREMENT);
   return {
     ...status,
-    behindMs: isLagging || isMeasurementFresh(report, ARCHIVE_LAG_MEASUREMENT) ? behindMs : null,
+    behindMs: isLagging || isLagKnown ? behindMs : null,
     freeBytes: room?.freeBytes ?? null,
     room,
     recoveryWindow: isRecent || recoveryWindow?.isDisturbed === true ? recoveryWindow : null,

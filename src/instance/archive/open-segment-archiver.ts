@@ -56,7 +56,7 @@ export class OpenSegmentArchiver {
 
   /** The position up to which the open segment is archived. */
   get copied(): TimestampedWalPosition | null {
-    return this.#copied;
+    return this.#segment.end === null ? null : this.#copied;
   }
 
   get failure(): ArchivingFailure | null {
@@ -96,7 +96,9 @@ export class OpenSegmentArchiver {
     this.measureLagMs(end);
     const { archiver } = this.#options;
     const isPaused = archiver.state.pausedForMs !== null;
-    if (end !== null && !isPaused && !archiver.isQuiet) await this.#copy(end, this.#observed);
+    if (archiver.isQuiet) return;
+    if (end === null || isPaused) await this.#segment.verify();
+    else await this.#copy(end, this.#observed);
   }
 
   async #copy(end: WalEnd, observed: TimestampedWalPosition | null): Promise<void> {

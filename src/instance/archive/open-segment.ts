@@ -66,6 +66,8 @@ export const openSegmentDirectory = (archive: string): string => join(archive, O
 export class OpenSegmentCopier {
   readonly #options: OpenSegmentCopierOptions;
   #copy: Copy | null = null;
+  /** The copy that `#end` describes. Unlike `#copy`, it survives a reset or a failed write. */
+  #lastCopy: Copy | null = null;
   #end: WalEnd | null = null;
   #verifiedAtMs = performance.now();
 
@@ -115,6 +117,21 @@ export class OpenSegmentCopier {
       throw explainVolumeError(error, { attempted, archive: store.directory });
     }
     this.#end = end;
+    this.#lastCopy = this.#copy;
+  }
+
+  /** Checks the copy without writing to it, and forgets its position if it is missing or damaged. */
+  async verify(): Promise<void> {
+    const copy = this.#lastCopy;
+    if (copy === null) return;
+    const { name: segment, timeline } = copy;
+    if (this.#options.store.has({ kind: 'segment', timeline, segment })) return;
+    let isIntact = false;
+    try {
+      isIntact = await this.#isIntact(copy);
+    } finally {
+      if (!isIntact) [this.#copy, this.#lastCopy, this.#end] = [null, null, null];
+    }
   }
 
   /**
