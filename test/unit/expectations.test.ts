@@ -29,7 +29,7 @@ describe('estimated write downtime', () => {
     {
       name: 'a longer lease',
       spec: automatic({}, { ttlMs: 30_000 }),
-      node: [29_000, 29_800, 31_500],
+      node: [4000, 5300, 31_500],
     },
     { name: 'a delay', spec: automatic({}, { delayMs: 2_000 }), node: [6000, 6800, 8500] },
     { name: 'manual failover', spec: spec(), node: [] },

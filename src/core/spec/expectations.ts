@@ -143,15 +143,18 @@ export const estimateDowntime = (spec: Spec, fault: Fault): DowntimeEstimate => 
 /**
  * Failover must wait for the primary's lease to expire. The lease was last renewed at most one
  * heartbeat before the failure. In the worst case, the operator also times out waiting for a
- * potentially better candidate.
+ * potentially better candidate. A lease from the operator never outlasts the operator's leadership,
+ * so a longer `ttl` applies only if a standby has just extended the lease or restarted.
  */
 function nodeLost({ failover, sharedStorage }: Spec): DurationRange {
   const startMs = sharedStorage === undefined ? 0 : START_OF_COPY_MS;
-  const leaseMs = failover.ttlMs + failover.delayMs + startMs;
+  const { leaseMs, renewEveryMs } = LEADERSHIP_TIMING;
+  const { ttlMs } = failover;
+  const laterMs = failover.delayMs + startMs;
   return plus(PROMOTION_DURATION, {
-    bestMs: leaseMs - HEARTBEAT_MS,
-    typicalMs: leaseMs - HEARTBEAT_MS / 2,
-    worstMs: leaseMs + STRAGGLER_TIMEOUT_MS,
+    bestMs: Math.min(ttlMs, leaseMs - renewEveryMs) + laterMs - HEARTBEAT_MS,
+    typicalMs: Math.min(ttlMs, leaseMs - renewEveryMs / 2) + laterMs - HEARTBEAT_MS / 2,
+    worstMs: ttlMs + laterMs + STRAGGLER_TIMEOUT_MS,
   });
 }
 
