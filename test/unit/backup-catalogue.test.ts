@@ -78,6 +78,12 @@ describe('the backup catalogue', () => {
     expect(readdirSync(at('incoming'))).to.deep.equal([]);
   });
 
+  it('recreates directories that were removed while it was open', async () => {
+    for (const name of ['backups', 'incoming']) rmSync(at(name), { recursive: true });
+    await put('a');
+    expect(await listed()).to.deep.equal(['a']);
+  });
+
   it('marks only locally taken backups as unverified, until they are verified', async () => {
     await catalogue.withWorkDirectory('backup', 'a', async (directory) => {
       writeFileSync(join(directory, UNVERIFIED_MARKER_FILE), '');

@@ -250,6 +250,7 @@ export class BackupCatalogue {
     const directory = this.#incoming(name);
     try {
       await rm(directory, { recursive: true, force: true });
+      await this.#createDirectories();
       await mkdir(directory, { mode: 0o700 });
       return await work(directory);
     } finally {
@@ -350,10 +351,19 @@ export class BackupCatalogue {
     return served.paths.get(path) ?? null;
   }
 
-  async #prepare(): Promise<void> {
+  /** Restores removed subdirectories. An archive directory that has disappeared is not recreated. */
+  async #createDirectories(): Promise<void> {
     for (const name of [BACKUPS, INCOMING]) {
-      await mkdir(join(this.#directory, name), { recursive: true, mode: 0o700 });
+      await mkdir(join(this.#directory, name), { mode: 0o700 }).catch((error: unknown) => {
+        if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+      });
     }
+    await syncDirectory(this.#directory);
+  }
+
+  async #prepare(): Promise<void> {
+    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+    await this.#createDirectories();
     for (const name of await readdir(join(this.#directory, INCOMING))) {
       if (!WORK_DIRECTORY_PATTERN.test(name)) continue;
       // Rename first, so that an orphaned child process cannot create more files in the directory.
@@ -362,12 +372,11 @@ export class BackupCatalogue {
       await rm(this.#incoming(removed), { recursive: true, force: true, maxRetries: 3 });
     }
     await this.#syncDirectories();
-    await syncDirectory(this.#directory);
   }
 
   async #has(id: string): Promise<boolean> {
     assertValidId(id);
-    return (await readdir(join(this.#directory, BACKUPS))).includes(id);
+    return (await this.ids()).includes(id);
   }
 
   async #read(id: string): Promise<CataloguedBackup | BrokenBackup> {
