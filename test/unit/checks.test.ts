@@ -353,6 +353,13 @@ const RESOURCES: readonly Row[] = [
     ],
   },
   {
+    name: 'shared_buffers above the limit',
+    document: limited('768MB', '2GB'),
+    findings: [
+      'spec.postgres.parameters.shared_buffers: 2GB exceeds the memory limit, so PostgreSQL may run out of memory and be killed',
+    ],
+  },
+  {
     name: 'reservations above the limits',
     document: limited('1GB', '256MB', { cpus: 4, memory: '2GB' }),
     findings: [

@@ -86,7 +86,13 @@ describe('reading an off-site store', () => {
     const description = {
       ...{ id, method: 'base', parent: null, format: 'tar', compression: 'none', cluster: 'a' },
       ...{ server: 'pg1', systemIdentifier: upload.database ?? '7', postgresVersion: '17.6' },
-      ...{ startedAt: at, stoppedAt: at, bytes: DATA.length, because: '', spec: null },
+      ...{
+        startedAt: at,
+        stoppedAt: at,
+        bytes: DATA.length,
+        because: 'requested; omitted data',
+        spec: null,
+      },
       wal: { timeline, startLsn: position(number), stopLsn: position(number + 0.25) },
       ...(upload.isDump && { method: 'dump', wal: null }),
     };
@@ -334,7 +340,10 @@ describe('reading an off-site store', () => {
       await backup(1, 3, { isDump: true });
       const download = (id: string) => list('--download', id, '--to', join(root, 'out'));
       expect((await download('b2')).text).to.include('no dump with this ID');
-      expect((await download('b3')).code).to.equal(0);
+      const { code, text } = await download('b3');
+      expect(code).to.equal(0);
+      expect(text).to.include('b3: omitted data');
+      expect((await list()).text).to.include('b3: omitted data');
       expect((await download('b3')).text).to.include('already exists');
       expect(readFileSync(join(root, 'out/data')).equals(DATA)).to.equal(true);
     });

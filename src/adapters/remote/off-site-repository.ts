@@ -146,7 +146,11 @@ export async function openOffSiteRepository({
 }: OffSiteRepositoryOptions): Promise<OffSiteRepository> {
   const file = join(secretsDirectory, REMOTE_SECRET_FILE);
   const text = await readFile(file, 'utf8').catch((error: unknown) => {
-    const message = `the Docker secret ${spec.secret} for \`archive.remote\` is not mounted in this container yet: ${errorMessage(error)}`;
+    const secret = `the Docker secret ${spec.secret} for \`archive.remote\``;
+    const message =
+      (error as NodeJS.ErrnoException).code === 'ENOENT'
+        ? `${secret} is not mounted in this container yet`
+        : `could not read ${secret}: ${errorMessage(error)}`;
     throw new OperatingError('transient', 'RemoteSecretMissing', message, error);
   });
   const keys = parseOffSiteSecret(text);

@@ -1,6 +1,7 @@
 /** `pgswarm backup` requests a backup, and `pgswarm backups` lists the existing ones. */
 import { type BackupMethod } from '../../core/backup/backup';
 import { describeScheduleFailure } from '../../core/backup/health';
+import { parseBackupRemarks } from '../../core/backup/remarks';
 import { buildBackupStatuses } from '../../core/backup/status';
 import { type BackupRequest, type BackupResult } from '../../core/backup/task';
 import { type BackupStatus, type ScheduleStatus, type Status } from '../../core/status';
@@ -181,13 +182,8 @@ export function formatBackups(status: Status, now: Date): string {
   );
 }
 
-/**
- * Describes how a backup differs from what was requested. The `because` field is a
- * semicolon-separated list in which the first item identifies the requester and the remaining items
- * describe the differences.
- */
 function backupRemarks({ id, because, partly }: BackupStatus): readonly string[] {
-  const [, ...remarks] = because.split('; ');
+  const remarks = parseBackupRemarks(because);
   const text = [...remarks, ...(partly === undefined ? [] : [partly])].join('; ');
   return text === '' ? [] : [`${id}: ${text}`];
 }

@@ -73,8 +73,9 @@ export async function run(
         options.output,
       );
     }
-    await downloadDump(location, download, to);
+    const remarks = await downloadDump(location, download, to);
     output.note(`Downloaded dump ${download} to ${to}.`);
+    if (remarks.length > 0) output.note(`${download}: ${remarks.join('; ')}`);
     return EXIT_SUCCESS;
   } finally {
     await rm(directory, { recursive: true, force: true });
@@ -136,6 +137,9 @@ function formatDatabaseListing(database: DatabaseListing, overallProblem: string
     ...(reaches === null || problem === null || problem === overallProblem
       ? []
       : [`Problem: ${problem}`]),
+    ...backups.flatMap(({ id, remarks }) =>
+      remarks === undefined ? [] : `${id}: ${remarks.join('; ')}`,
+    ),
     ...unreadable.slice(0, UNREADABLE_SHOWN).map((each) => `Unreadable: ${each.problem}`),
     ...(hidden > 0 ? [`${hidden} more items are unreadable. Use -o json to list them all.`] : []),
   ];

@@ -42,6 +42,8 @@ export interface ScheduleStatus {
   readonly failure?: ScheduleFailure;
 }
 
+const NEWEST_DUMP = 'kept: newest dump';
+
 export function buildBackupStatuses({ servers }: ClusterView): readonly BackupStatus[] {
   const copies = servers.flatMap(({ name, report, lastReport }) =>
     (lastReport?.backups ?? []).map((backup) => ({ name, report, backup })),
@@ -52,9 +54,14 @@ export function buildBackupStatuses({ servers }: ClusterView): readonly BackupSt
     const [first] = backupCopies;
     if (first === undefined) return [];
     const { verification: _, ...summary } = first.backup;
+    // A server that has not yet processed a later dump still reports this dump as the newest.
+    const hasLaterDump = copies.some(
+      ({ backup }) => backup.retention === NEWEST_DUMP && backup.stoppedAt > summary.stoppedAt,
+    );
     const retentionDecisions = new Set(
       backupCopies.flatMap(({ backup }) => backup.retention ?? []),
     );
+    if (hasLaterDump) retentionDecisions.delete(NEWEST_DUMP);
     const verified = backupCopies.flatMap(({ backup }) =>
       backup.verification?.problem === null ? backup.verification.at : [],
     );

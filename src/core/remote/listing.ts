@@ -5,6 +5,7 @@
 import { type WalEnd } from '../archive/archive-lag';
 import { chooseBackup, type RestoreRequest } from '../archive/choose-backup';
 import { type Backup } from '../backup/backup';
+import { parseBackupRemarks } from '../backup/remarks';
 import { findLaterWal, furthestRecoverablePoint } from '../restore/later-wal';
 import { DRILL_RECOVERY_TARGET } from '../restore/scratch-restore';
 import { chooseDatabase, planDownload } from './choose';
@@ -45,6 +46,8 @@ type Details = Pick<Backup, 'method' | 'parent' | 'startedAt' | 'stoppedAt' | 'b
 export interface ListedBackup extends Partial<Details> {
   readonly id: string;
   readonly state: 'complete' | 'incomplete' | 'unreadable';
+  /** How the backup differs from what was requested, such as data omitted from a dump. */
+  readonly remarks?: readonly string[];
 }
 
 export const LATEST_RESTORE_REQUEST: RestoreRequest = {
@@ -91,5 +94,16 @@ function listedBackup(id: string, { backups, items, unreadable }: StoredDatabase
   const { method, parent, startedAt, stoppedAt, bytes, wal } = backup;
   const upload = items.get(`backups/${id}`)?.whole == null ? 'incomplete' : 'complete';
   const state = unreadable.has(`backups/${id}`) ? 'unreadable' : upload;
-  return { id, state, method, parent, startedAt, stoppedAt, bytes, wal };
+  const remarks = parseBackupRemarks(backup.because);
+  return {
+    id,
+    state,
+    method,
+    parent,
+    startedAt,
+    stoppedAt,
+    bytes,
+    wal,
+    ...(remarks.length > 0 && { remarks }),
+  };
 }

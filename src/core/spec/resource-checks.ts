@@ -64,7 +64,8 @@ function checkBuffers(limit: number, parameters: Parameters): Finding[] {
     typeof sharedBuffers === 'number' ? `${sharedBuffers * 8}kB` : String(sharedBuffers),
   );
   if (parsed.kind === 'problem' || parsed.value <= limit / 2) return [];
-  const message = `${String(sharedBuffers)} is more than half of the memory limit, so PostgreSQL may run out of memory and be killed`;
+  const comparison = parsed.value > limit ? 'exceeds' : 'is more than half of';
+  const message = `${String(sharedBuffers)} ${comparison} the memory limit, so PostgreSQL may run out of memory and be killed`;
   return [warningAt(at, message, hint)];
 }
 

@@ -2,16 +2,17 @@
 import { existsSync } from 'node:fs';
 import { mkdtemp, rename, rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import { parseBackupRemarks } from '../../core/backup/remarks';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { unpackBackupStream } from '../remote/packed-backup';
 import { StoreReader, type StoreLocation } from './store-reader';
 
-/** Creates `destination` only when the download is complete. */
+/** Creates `destination` only when the download is complete. Returns the dump's remarks. */
 export async function downloadDump(
   location: StoreLocation,
   id: string,
   destination: string,
-): Promise<void> {
+): Promise<readonly string[]> {
   const refuse = (code: string, cause: string): never => {
     throw new OperatingError('refused', code, `could not download dump ${id}: ${cause}`);
   };
@@ -38,4 +39,7 @@ export async function downloadDump(
   });
   const problem = reader.unreadable.get(item);
   if (problem !== undefined) refuse('RemoteDamaged', problem);
+  return reader.backups
+    .filter((each) => each.id === id)
+    .flatMap(({ because }) => parseBackupRemarks(because));
 }
