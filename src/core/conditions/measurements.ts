@@ -19,6 +19,12 @@ const spaceForDisplay = (space: VolumeSpace | null, isRecent: boolean): VolumeSp
 export const dataVolumeForDisplay = (report: Report | null): VolumeSpace | null =>
   spaceForDisplay(report?.dataVolume ?? null, isMeasurementFresh(report, DATA_SPACE_MEASUREMENT));
 
+/** The lag is relative to the server's own WAL, so it stays at zero while no WAL arrives. */
+const isLagKnown = (report: Report | null): boolean =>
+  report !== null &&
+  reportedWalEnd(report.postgres) !== null &&
+  isMeasurementFresh(report, ARCHIVE_LAG_MEASUREMENT);
+
 export function archiveStatusForDisplay(report: Report | null, now: string): ArchiveStatus | null {
   const status = archiveStatus(report?.archive ?? null, now);
   if (status === null) return null;
@@ -26,12 +32,9 @@ export function archiveStatusForDisplay(report: Report | null, now: string): Arc
   const isRecent = isMeasurementFresh(report, ARCHIVE_CONTENTS_MEASUREMENT);
   const room = spaceForDisplay(status.room, isRecent);
   const isLagging = behindMs !== null && behindMs > ARCHIVE_LAG_MEASUREMENT.maxAgeMs;
-  // The lag is relative to the server's own WAL, so it stays at zero while no WAL arrives.
-  const hasWalEnd = report !== null && reportedWalEnd(report.postgres) !== null;
-  const isLagKnown = hasWalEnd && isMeasurementFresh(report, ARCHIVE_LAG_MEASUREMENT);
   return {
     ...status,
-    behindMs: isLagging || isLagKnown ? behindMs : null,
+    behindMs: isLagging || isLagKnown(report) ? behindMs : null,
     freeBytes: room?.freeBytes ?? null,
     room,
     recoveryWindow: isRecent || recoveryWindow?.isDisturbed === true ? recoveryWindow : null,
