@@ -305,18 +305,22 @@ function assemble(
     scratch: scratchRootDirectory(environment.archiveVolume),
   });
   const { cluster, secretsDirectory } = environment;
+  const loadingDatabase = (): string | null => backups.loadingDatabase;
   for (const worker of [
     room,
     summaries,
     strays,
     restoring,
-    createRolesWorker({ machine, secrets, state, postgres }),
+    createRolesWorker({ machine, secrets, state, postgres, loadingDatabase }),
     new DatabaseInspector({ state, postgres, address: machine }),
     new ParameterLimitsMonitor({ state, machine, directory, binDirectory }),
-    new DeclaredObjectsReconciler({ machine, secrets, secretsDirectory, state, postgres, log }),
+    new DeclaredObjectsReconciler({
+      ...{ machine, secrets, secretsDirectory, state, postgres, log },
+      loadingDatabase,
+    }),
     new LogicalReplicationReconciler({
       ...{ cluster, machine, binDirectory, secretsDirectory, state, postgres, log },
-      isLoading: () => backups.report().load?.state === 'running',
+      isLoading: () => loadingDatabase() !== null,
     }),
   ]) {
     supervisor.start(worker);

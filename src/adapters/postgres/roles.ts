@@ -35,6 +35,8 @@ export interface DesiredRoles {
   };
   /** The login roles used by endpoints. If omitted, existing endpoint roles are left unchanged. */
   readonly endpoints?: readonly EndpointLogin[];
+  /** Whether a dump is being loaded into the database, in which case pg_restore must create it. */
+  readonly isLoading?: () => boolean;
 }
 
 export interface EnsureRolesResult {
@@ -73,7 +75,7 @@ const REPLICATION_SETTINGS: Readonly<Record<string, string>> = {
 /** Creates or corrects the roles and the database. Writes nothing if they are already correct. */
 export async function ensureRoles(
   connection: LocalConnection,
-  { owner, database, passwords, endpoints }: DesiredRoles,
+  { owner, database, passwords, endpoints, isLoading }: DesiredRoles,
 ): Promise<EnsureRolesResult> {
   const replication = await find(connection, REPLICATION_ROLE);
   const isOurs = verifierMatchesPassword(replication?.rolpassword ?? null, passwords.replication);
@@ -89,7 +91,7 @@ export async function ensureRoles(
     ...REPLICATION_SETTINGS,
     [OWNER_VERIFIER_SETTING]: nextVerifierDigest(passwords.owner, verifier, given),
   });
-  await ensureDatabase(connection, database, owner);
+  if (isLoading?.() !== true) await ensureDatabase(connection, database, owner);
   if (endpoints !== undefined) await ensureEndpointRoles(connection, database, endpoints);
   return { isPasswordChanged: verifier === null && passwords.owner !== null };
 }

@@ -204,6 +204,10 @@ export class BackupManager {
     };
   }
 
+  get loadingDatabase(): string | null {
+    return this.#loads.database;
+  }
+
   load(order: DumpLoadInstruction | null): void {
     this.#loads.applyOrder(order);
   }

@@ -23,9 +23,15 @@ export class DumpLoader {
   readonly #options: DumpLoaderOptions;
   readonly #closed = new AbortController();
   #work: DumpLoadProgress | null = null;
+  #database: string | null = null;
 
   constructor(options: DumpLoaderOptions) {
     this.#options = options;
+  }
+
+  /** The database that is being loaded, or null if no load is running. */
+  get database(): string | null {
+    return this.#work?.state === 'running' ? this.#database : null;
   }
 
   get work(): DumpLoadProgress | null {
@@ -64,6 +70,7 @@ export class DumpLoader {
     const setProgress = (state: DumpLoadProgress['state'], words: string): void => {
       this.#work = { id, state, words: truncate(words) };
     };
+    this.#database = database;
     log.info('Loading a dump', { backup, database });
     setProgress('running', 'starting');
     try {

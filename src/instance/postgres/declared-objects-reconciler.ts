@@ -27,6 +27,8 @@ export interface DeclaredObjectsReconcilerOptions {
   readonly secretsDirectory: string;
   readonly state: LocalState;
   readonly postgres: LocalPostgres;
+  /** This database is skipped, because pg_restore fails if another session creates it first. */
+  readonly loadingDatabase: () => string | null;
   readonly log: Log;
 }
 
@@ -82,7 +84,7 @@ export class DeclaredObjectsReconciler implements Worker {
       // Skip passwords that were changed with `pgswarm password`, and passwords whose secret will
       // not be mounted until the container is replaced.
       roles: roles.map((role) => (shouldSkipPassword(role) ? { ...role, password: 'none' } : role)),
-      databases,
+      databases: databases.filter(({ name }) => name !== this.#options.loadingDatabase()),
       passwordOf,
     });
     const changed = await ensureLogins(machine, logins, passwordOf);

@@ -17,12 +17,14 @@ interface RoleDependencies {
   readonly machine: ServerEnvironment;
   readonly secrets: Pick<ClusterKeys, 'controls' | 'owner' | 'replication'>;
   readonly state: LocalState;
+  readonly loadingDatabase?: () => string | null;
 }
 
 /**
  * Uses a new connection, because privileges must be granted in the database that new sessions use.
  */
-export async function reconcileRoles({ machine, secrets, state }: RoleDependencies): Promise<void> {
+export async function reconcileRoles(dependencies: RoleDependencies): Promise<void> {
+  const { machine, secrets, state, loadingDatabase } = dependencies;
   const settings = getAssignedSettings(state);
   const { owner, database } = settings;
   const connection = new LocalConnection(machine);
@@ -36,7 +38,9 @@ export async function reconcileRoles({ machine, secrets, state }: RoleDependenci
     // `logins` setting instead.
     const isChanged = Object.hasOwn(settings.logins ?? {}, owner);
     const passwords = { replication, owner: isChanged ? null : secrets.owner };
-    const result = await ensureRoles(connection, { owner, database, passwords, endpoints });
+    const isLoading = (): boolean => loadingDatabase?.() === database;
+    const desired = { owner, database, passwords, endpoints, isLoading };
+    const result = await ensureRoles(connection, desired);
     state.set({ rolesEnsured: settings, isPasswordChanged: result.isPasswordChanged });
   } finally {
     connection.close();
