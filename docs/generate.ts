@@ -8,7 +8,7 @@ import { type AnyStateNode } from 'xstate';
 import { RULES } from '../src/core/decide';
 import { type Rule, type RuleSection } from '../src/core/rules/rule';
 import { renderCliReference } from '../src/cli/reference';
-import { clusterMachine } from '../src/operator/cluster/cluster-machine';
+import { createClusterStateMachine } from '../src/operator/cluster/cluster-machine';
 import { lifecycleMachine } from '../src/instance/lifecycle-machine';
 import { renderMetrics } from './metrics-reference';
 import { workerMachine } from '../src/instance/workers/worker-machine';
@@ -95,7 +95,7 @@ ${sections.join('\n\n')}
 }
 
 function renderMachines(): string {
-  const cluster = clusterMachine({
+  const cluster = createClusterStateMachine({
     observe: () => Promise.resolve('done'),
     decide: () => ({ hasSteps: false }),
     apply: () => Promise.resolve('done'),
@@ -104,7 +104,7 @@ function renderMachines(): string {
   return `# State machines
 
 Generated from the machine definitions by \`npm run generate\`. The first two take their actions from
-\`decide\` (the operator, see [the rules](rules.md)) or \`nextAction\` (the instance manager).
+\`decide\` (the operator, see [the rules](rules.md)) or \`chooseNextAction\` (the instance manager).
 
 ## Operator reconciliation loop (one per cluster)
 

@@ -1,4 +1,4 @@
 /** A rejection handler that ignores an AbortError and rethrows any other error. */
-export function ignoreAbort(error: unknown): void {
+export function ignoreAbortError(error: unknown): void {
   if (!(error instanceof Error) || error.name !== 'AbortError') throw error;
 }

@@ -9,7 +9,7 @@ import { errorMessage, OperatingError } from '../core/errors';
 import {
   ENDPOINT_ROLE,
   ROOT_KEY_FILE,
-  type Fingerprints,
+  type KeyFingerprints,
   type KeyPurpose,
   type SecretPurpose,
 } from '../core/names';
@@ -82,12 +82,12 @@ export function deriveOperatorKey(rootKey: Buffer): Buffer {
 }
 
 /** Derives the access token for the web page. Changing `salt` revokes the token. */
-export function derivePageToken(rootKey: Buffer, salt: string): string {
+export function deriveWebPageToken(rootKey: Buffer, salt: string): string {
   return hkdf(rootKey, salt, 'pgswarm/*/page', PASSWORD_BYTES).toString('hex');
 }
 
 /** Decodes the cluster's control key into the raw bytes used for signing. */
-export const controlKey = (secrets: Pick<ClusterSecrets, 'control'>): Buffer =>
+export const decodeControlKey = (secrets: Pick<ClusterSecrets, 'control'>): Buffer =>
   Buffer.from(secrets.control, 'hex');
 
 /** Returns a short hash that identifies a value without revealing it, for use in secret names. */
@@ -98,10 +98,10 @@ export function fingerprint(value: string): string {
     .slice(0, FINGERPRINT_DIGITS);
 }
 
-export function fingerprints(
+export function computeSecretFingerprints(
   secrets: ClusterSecrets,
   next: ClusterSecrets | null = null,
-): Fingerprints {
+): KeyFingerprints {
   return {
     control: fingerprint(secrets.control),
     replication: fingerprint(secrets.replication),

@@ -3,7 +3,7 @@ import { readFile, statfs } from 'node:fs/promises';
 import { hostname, networkInterfaces } from 'node:os';
 import { type HostDiagnostics } from '../core/doctor/diagnostics';
 
-export interface NodeToInspect {
+export interface NodeInspectionTarget {
   readonly hostname: string;
   /** The node's address in the Swarm. */
   readonly address: string;
@@ -15,7 +15,9 @@ export interface NodeToInspect {
  * Inspects the local machine. Returns null if this process runs in a container or on a machine
  * other than `node`, because it cannot see the node's interfaces and directories from there.
  */
-export async function inspectLocalMachine(node: NodeToInspect): Promise<HostDiagnostics | null> {
+export async function inspectLocalMachine(
+  node: NodeInspectionTarget,
+): Promise<HostDiagnostics | null> {
   const name = findInterface(node.address);
   if (name === null || hostname() !== node.hostname) return null;
   return { link: await readLinkInfo(name), disk: await readDiskUsage(node.folder) };

@@ -47,12 +47,12 @@ const DOCKER_HUB = 'https://index.docker.io/v1/';
 const TOKEN_USER = '<token>';
 
 /** Header value that clears the credentials Swarm has stored for a service. */
-export const NO_CREDENTIALS = encodeRegistryAuth({ serveraddress: '' });
+export const ANONYMOUS_REGISTRY_AUTH = encodeRegistryAuth({ serveraddress: '' });
 
 /**
  * Returns the X-Registry-Auth value, or null if the user is not logged in to the image's registry.
  */
-export async function registryAuth(
+export async function resolveRegistryAuth(
   image: string,
   environment: Environment = process.env,
 ): Promise<string | null> {

@@ -8,17 +8,17 @@ import { scryptSync } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isLocalImage, imageRegistry } from '../core/swarm/image-name';
-import { REGISTRY_FILE, registrySecretName } from '../core/names';
+import { REGISTRY_CREDENTIALS_FILE, registrySecretName } from '../core/names';
 import {
   encodeRegistryAuth,
   findStoredCredentials,
   type RegistryCredentials,
   type DockerConfig,
 } from './registry-credentials';
-import { fallbackIfMissing } from './files/missing';
+import { fallbackIfFileMissing } from './files/missing';
 
 /** Returns the X-Registry-Auth value for an image, or null if its registry has no credentials. */
-export type RegistryAuth = (image: string) => string | null;
+export type RegistryAuthLookup = (image: string) => string | null;
 
 const SECRETS_DIRECTORY = '/run/secrets';
 const FINGERPRINT_BYTES = 4;
@@ -41,7 +41,9 @@ export function buildRegistrySecret({
   const text = JSON.stringify({ auths: { [server]: { ...basic, ...tokens } } });
   // The fingerprint appears in the secret's name, which is not confidential, so use a slow hash to
   // resist password guessing.
-  const fingerprint = scryptSync(text, REGISTRY_FILE, FINGERPRINT_BYTES).toString('hex');
+  const fingerprint = scryptSync(text, REGISTRY_CREDENTIALS_FILE, FINGERPRINT_BYTES).toString(
+    'hex',
+  );
   return { name: registrySecretName(fingerprint), text };
 }
 
@@ -54,7 +56,7 @@ const base64 = (text: string): string => Buffer.from(text).toString('base64');
 export function loadMountedRegistryAuth(
   onBroken: (file: string) => void,
   directory: string = SECRETS_DIRECTORY,
-): RegistryAuth {
+): RegistryAuthLookup {
   // Generated per-registry secrets take precedence over a user-supplied file, which may cover
   // several registries. The generated secrets are distinguished by their longer names.
   const configs = listSecretFiles(directory)
@@ -75,11 +77,14 @@ export function loadMountedRegistryAuth(
 function listSecretFiles(directory: string): readonly string[] {
   try {
     return readdirSync(directory)
-      .filter((name) => name === REGISTRY_FILE || name.startsWith(`${REGISTRY_FILE}.`))
+      .filter(
+        (name) =>
+          name === REGISTRY_CREDENTIALS_FILE || name.startsWith(`${REGISTRY_CREDENTIALS_FILE}.`),
+      )
       .map((name) => join(directory, name));
   } catch (error) {
     // The directory does not exist if no secret is mounted.
-    return fallbackIfMissing([])(error);
+    return fallbackIfFileMissing([])(error);
   }
 }
 

@@ -1,7 +1,7 @@
 /** Options shared by several commands, and parsers for option values. */
 import { InvalidArgumentError, Option } from 'commander';
 import { parseDuration, parseSize, type ParsedQuantity } from '../core/spec/quantities';
-import { type StartTime } from './commands/events';
+import { type EventsStartTime } from './commands/events';
 
 export const outputFormatOption = (...choices: readonly string[]): Option =>
   new Option('-o, --output <FORMAT>', 'machine-readable output format').choices([...choices]);
@@ -30,7 +30,7 @@ export function parseCountOption(text: string): number {
  * Parses a duration or a timestamp. A timestamp must include a time zone, because the CLI and the
  * servers may be in different time zones.
  */
-export function parseSinceOption(text: string): StartTime {
+export function parseSinceOption(text: string): EventsStartTime {
   const ago = parseDuration(text);
   if (ago.kind === 'value') return { agoMs: ago.value };
   const at = new Date(text);
@@ -65,5 +65,5 @@ export function parsePortOption(text: string): number {
   throw new InvalidArgumentError('The port must be between 1 and 65535.');
 }
 
-export const parsePortOrOff = (text: string): string =>
+export const parsePortOrOffOption = (text: string): string =>
   text === 'off' ? text : String(parsePortOption(text));

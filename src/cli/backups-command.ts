@@ -1,13 +1,16 @@
 /** Defines `pgswarm backups`, which lists the backups in a running cluster or an off-site store. */
 import { type Command } from 'commander';
 import { outputFormatOption } from './arguments';
-import { type StoreBackupsOptions } from './commands/store-backups';
+import { type ListOffSiteBackupsOptions } from './commands/store-backups';
 import { type ExitCode } from './exit';
 import { lazyCommands } from './lazy';
 import { type CliPorts } from './ports';
 import { createCommandWithHelp } from './text/describe';
 
-export function backupsCommand(ports: CliPorts, setExitCode: (code: ExitCode) => void): Command {
+export function createBackupsCommand(
+  ports: CliPorts,
+  setExitCode: (code: ExitCode) => void,
+): Command {
   return createCommandWithHelp('backups')
     .argument('<CLUSTER>', 'name of the cluster')
     .addOption(outputFormatOption('json', 'yaml'))
@@ -23,7 +26,7 @@ export function backupsCommand(ports: CliPorts, setExitCode: (code: ExitCode) =>
     )
     .option('--download <DUMP>', 'download and decrypt the specified dump (requires --key-file)')
     .option('--to <PATH>', 'directory to create for the downloaded dump (requires --download)')
-    .action(async (cluster: string, options: StoreBackupsOptions) => {
+    .action(async (cluster: string, options: ListOffSiteBackupsOptions) => {
       const isStore = Object.keys(options).some((name) => name !== 'output');
       const list = isStore ? lazyCommands.storeBackups().run : lazyCommands.backup().runBackups;
       setExitCode(await list(ports, cluster, options));

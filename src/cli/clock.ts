@@ -1,7 +1,7 @@
 /** The clock that commands use for polling and timeouts. */
 import { performance } from 'node:perf_hooks';
 import { setTimeout } from 'node:timers/promises';
-import { ignoreAbort } from '../adapters/abort';
+import { ignoreAbortError } from '../adapters/abort';
 
 export interface CliClock {
   monotonicMs(): number;
@@ -17,7 +17,7 @@ export const createClock = (signal: AbortSignal): CliClock => ({
       await setTimeout(ms, undefined, { signal });
       return true;
     } catch (error) {
-      ignoreAbort(error);
+      ignoreAbortError(error);
       return false;
     }
   },

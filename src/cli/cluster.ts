@@ -13,11 +13,11 @@ import { specRecordName, stateRecordName, type KeyPurpose } from '../core/names'
 import { type Observation, type ObservedSwarm } from '../core/observation';
 import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../core/situation';
 import { type SpecRecord } from '../core/spec/spec';
-import { initialState, type ClusterState } from '../core/state';
-import { buildClusterStatus, type Status } from '../core/status';
+import { createInitialClusterState, type ClusterState } from '../core/state';
+import { buildClusterStatus, type ClusterStatus } from '../core/status';
 import { type ClusterStatusResponse } from '../operator/operator';
 import { type Store, type StoredRecord } from '../core/ports';
-import { commandError } from './exit';
+import { createCommandError } from './exit';
 import { type CliPorts, type SwarmAccess } from './ports';
 
 /** The dependencies needed to load a cluster. */
@@ -26,7 +26,7 @@ type ClusterLoadPorts = Pick<CliPorts, 'connect' | 'now'>;
 export interface LoadedCluster {
   readonly situation: ClusterSnapshot;
   readonly view: ClusterView;
-  readonly status: Status;
+  readonly status: ClusterStatus;
   /** The error message if the operator could not be queried, or null if the query succeeded. */
   readonly silence: string | null;
 }
@@ -51,7 +51,10 @@ export async function readSpec(store: Store, cluster: string): Promise<StoredRec
       ? 'Create a cluster with: pgswarm apply -f FILE'
       : `Existing clusters: ${existingClusters.join(', ')}.`;
   const question = suggestion === null ? '' : ` Did you mean ${suggestion}?`;
-  throw commandError('UnknownCluster', `Cluster ${cluster} does not exist.${question} ${advice}`);
+  throw createCommandError(
+    'UnknownCluster',
+    `Cluster ${cluster} does not exist.${question} ${advice}`,
+  );
 }
 
 /**
@@ -104,7 +107,10 @@ export async function loadClusterWithSpec(
         ? null
         : (queryResult.answer?.fingerprints ?? extractFingerprints(cluster, swarm)),
   };
-  const view = buildClusterView(situation, situation.state ?? initialState(cluster, '', 0));
+  const view = buildClusterView(
+    situation,
+    situation.state ?? createInitialClusterState(cluster, '', 0),
+  );
   const reportedStatus = queryResult.answer?.status ?? null;
   const status =
     reportedStatus === null
@@ -114,7 +120,7 @@ export async function loadClusterWithSpec(
 }
 
 /** Defaults for status fields that older operators omit. */
-const STATUS_DEFAULTS: Partial<Status> = { givenUp: [] };
+const STATUS_DEFAULTS: Partial<ClusterStatus> = { givenUp: [] };
 
 interface OperatorQueryResult {
   readonly answer: ClusterStatusResponse | null;

@@ -5,7 +5,7 @@
 import { type Argument, type Command, type Option } from 'commander';
 
 /** Fetches names from the Swarm for use as completion candidates. */
-export interface NameLookup {
+export interface CompletionNameProvider {
   readonly clusters: () => Promise<readonly string[]>;
   readonly servers: (cluster: string) => Promise<readonly string[]>;
   readonly nodes: (cluster: string) => Promise<readonly string[]>;
@@ -16,7 +16,7 @@ export interface CompletionCandidate {
   readonly about: string;
 }
 
-export type Completion =
+export type ShellCompletionResult =
   | { readonly kind: 'candidates'; readonly candidates: readonly CompletionCandidate[] }
   /** Use the shell's own file name completion. */
   | { readonly kind: 'files' };
@@ -28,8 +28,8 @@ export type Completion =
 export async function completeCommandLine(
   program: Command,
   words: readonly string[],
-  names: NameLookup,
-): Promise<Completion> {
+  names: CompletionNameProvider,
+): Promise<ShellCompletionResult> {
   const current = words.at(-1) ?? '';
   const found = await findCandidates(program, words.slice(0, -1), current, names);
   if (found === 'files') return { kind: 'files' };
@@ -41,7 +41,7 @@ async function findCandidates(
   program: Command,
   before: readonly string[],
   current: string,
-  names: NameLookup,
+  names: CompletionNameProvider,
 ): Promise<readonly CompletionCandidate[] | 'files'> {
   const [name, ...rest] = before;
   if (name === undefined) return program.commands.flatMap(asCandidate);
@@ -93,7 +93,7 @@ async function optionValues(
   option: Option,
   [cluster = '']: readonly string[],
   current: string,
-  names: NameLookup,
+  names: CompletionNameProvider,
 ): Promise<readonly CompletionCandidate[] | 'files'> {
   if (option.argChoices !== undefined) return toCandidates(option.argChoices);
   if (option.flags.includes('<FILE>')) return 'files';
@@ -107,7 +107,7 @@ async function optionValues(
 async function argumentValues(
   argument: Argument,
   positionalArgs: readonly string[],
-  names: NameLookup,
+  names: CompletionNameProvider,
 ): Promise<readonly CompletionCandidate[]> {
   if (argument.argChoices !== undefined) return toCandidates(argument.argChoices);
   if (argument.name() === 'CLUSTER') return toCandidates(await names.clusters());
@@ -124,7 +124,7 @@ export type Shell = 'bash' | 'zsh' | 'fish';
  * Formats the result for the completion scripts. Each line contains a candidate, optionally
  * followed by a tab and a description.
  */
-export const formatCompletion = (completion: Completion): string =>
+export const formatCompletion = (completion: ShellCompletionResult): string =>
   completion.kind === 'files'
     ? ':files'
     : completion.candidates

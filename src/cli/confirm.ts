@@ -1,21 +1,21 @@
 /** Confirmation prompt for irreversible actions. */
-import { commandError } from './exit';
+import { createCommandError } from './exit';
 import { type CliPorts } from './ports';
 
 /** Throws unless the user types `word`. Without a terminal, the command requires `--yes`. */
-export async function confirm(
+export async function requireConfirmation(
   { output }: CliPorts,
   { warning, word }: { readonly warning: string; readonly word: string },
 ): Promise<void> {
   output.note(warning);
   const answer = await output.ask(`Type ${word} to continue: `);
   if (answer === null) {
-    throw commandError(
+    throw createCommandError(
       'NotConfirmed',
       'Cannot ask for confirmation without a terminal. Use --yes to confirm.',
     );
   }
   if (answer.trim() !== word) {
-    throw commandError('NotConfirmed', 'Cancelled. No changes were made.');
+    throw createCommandError('NotConfirmed', 'Cancelled. No changes were made.');
   }
 }

@@ -1,7 +1,7 @@
 /** Reads and validates cluster files, and prints the findings. */
 import { type ExistingCluster } from '../core/spec/existing-clusters';
 import { type ValidationContext } from '../core/spec/free-subnet';
-import { formatFindings, type Finding } from '../core/spec/findings';
+import { formatFindings, type ValidationFinding } from '../core/spec/findings';
 import { type Spec } from '../core/spec/spec';
 import { readDocument, readStandardInput, validateDocument } from '../adapters/files/documents';
 import { type CliOutput } from './text/output';
@@ -12,7 +12,7 @@ export interface FileValidationResult {
   /** The parsed spec, or null if validation failed. */
   readonly spec: Spec | null;
   readonly document: unknown;
-  readonly findings: readonly Finding[];
+  readonly findings: readonly ValidationFinding[];
 }
 
 /** Reads and validates a cluster file. If the path is `-`, reads from standard input. */
@@ -32,7 +32,7 @@ export function printFindings(output: CliOutput, { file, findings }: FileValidat
   output.note(paintFindings(output, findings));
 }
 
-function paintFindings({ paint }: CliOutput, findings: readonly Finding[]): string {
+function paintFindings({ paint }: CliOutput, findings: readonly ValidationFinding[]): string {
   return formatFindings(findings)
     .split('\n')
     .map((line) => {

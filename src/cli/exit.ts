@@ -9,5 +9,5 @@ export const EXIT_USAGE = 2;
 export type ExitCode = typeof EXIT_SUCCESS | typeof EXIT_FAILURE | typeof EXIT_USAGE;
 
 /** Creates an error that fails the command and prints `sentence` to standard error. */
-export const commandError = (code: string, sentence: string): OperatingError =>
+export const createCommandError = (code: string, sentence: string): OperatingError =>
   new OperatingError('refused', code, sentence);

@@ -15,7 +15,10 @@ import { type DoctorOptions } from './commands/doctor';
 import { type PlanOptions } from './commands/plan';
 import { type ValidateOptions } from './commands/validate';
 
-export function fileCommands(ports: CliPorts, setExitCode: (code: ExitCode) => void): Command[] {
+export function createClusterFileCommands(
+  ports: CliPorts,
+  setExitCode: (code: ExitCode) => void,
+): Command[] {
   return [
     createCommandWithHelp('doctor')
       .addOption(outputFormatOption('json', 'yaml'))

@@ -4,7 +4,7 @@ import { mergeHistories, type HistoryEntry } from '../core/history';
 import { readState } from './cluster';
 import { type CliPorts } from './ports';
 
-export interface HistoryResult {
+export interface EventHistoryResult {
   readonly entries: readonly HistoryEntry[];
   /**
    * The error that occurred while fetching the event history from the operators, or null on
@@ -21,7 +21,7 @@ export async function loadEventHistory(
   { connect }: CliPorts,
   cluster: string,
   since: string | null,
-): Promise<HistoryResult> {
+): Promise<EventHistoryResult> {
   const { store, operator } = connect();
   let silence: string | null = null;
   const operatorHistory = operator.history(cluster, since).catch((error: unknown) => {

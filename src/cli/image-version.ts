@@ -1,7 +1,7 @@
 /** Checks an image's PostgreSQL major version, which must match the data directory. */
 import { postgresVersionFromEnv } from '../core/building/base';
 import { type Spec } from '../core/spec/spec';
-import { commandError } from './exit';
+import { createCommandError } from './exit';
 import { type CliPorts } from './ports';
 
 /**
@@ -18,5 +18,5 @@ export async function assertImagePostgresVersion(
   const imageVersion = imageInfo === null ? null : postgresVersionFromEnv(imageInfo.environment);
   if (imageVersion === null || imageVersion === version) return;
   const text = `Cannot use ${image} for ${cluster}: the image contains PostgreSQL ${imageVersion}, but spec.postgres.version is ${version}. Build a matching image with: pgswarm image build --postgres ${version}`;
-  throw commandError('VersionMismatch', text);
+  throw createCommandError('VersionMismatch', text);
 }

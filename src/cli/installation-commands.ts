@@ -4,7 +4,7 @@ import {
   parseCountOption,
   collectNameList,
   parsePortOption,
-  parsePortOrOff,
+  parsePortOrOffOption,
   parseSecondsOption,
 } from './arguments';
 import { createCommandWithHelp } from './text/describe';
@@ -17,7 +17,7 @@ import { type InstallOptions, type UpgradeOptions } from './commands/install';
 
 type ExitCodeHandler = (code: ExitCode) => void;
 
-export const installationCommands = (
+export const createInstallationCommands = (
   ports: CliPorts,
   setExitCode: ExitCodeHandler,
 ): readonly Command[] => [
@@ -46,7 +46,7 @@ export const installationCommands = (
         name: string | undefined,
         options: ImageOptions,
       ) => {
-        setExitCode(await lazyCommands.image()[action](ports, name, options));
+        setExitCode(await lazyCommands.image().IMAGE_SUBCOMMANDS[action](ports, name, options));
       },
     ),
   addInstallOptions(createCommandWithHelp('install'))
@@ -115,7 +115,7 @@ const addInstallOptions = (install: Command): Command =>
     )
     .option('--move-swarm-lead', 'move Swarm leadership away from nodes that run a primary')
     .option('--no-move-swarm-lead', 'do not move Swarm leadership (default)')
-    .option('--metrics-port <PORT>', 'metrics port, or off; default 7701', parsePortOrOff)
+    .option('--metrics-port <PORT>', 'metrics port, or off; default 7701', parsePortOrOffOption)
     .addOption(
       new Option('--log-level <LEVEL>', 'log level; default info').choices([
         'error',

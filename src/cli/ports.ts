@@ -1,9 +1,9 @@
 /** The external dependencies of the commands, injected so that tests can replace them. */
-import { type Recording } from '../core/memory/recording';
+import { type DecisionRecording } from '../core/memory/recording';
 import { type HistoryEntry } from '../core/history';
 import { type ObservedSwarm } from '../core/observation';
 import { type ClusterStatusResponse } from '../operator/operator';
-import { type PageAccess } from '../operator/page';
+import { type WebPageAccess } from '../operator/page';
 import { type Store } from '../core/ports';
 import { type SwarmDiagnostics } from '../adapters/swarm/diagnostics';
 import { type ImageClient } from '../adapters/swarm/images';
@@ -84,7 +84,7 @@ export interface OperatorClient {
    */
   history(name: string, since: string | null): Promise<readonly HistoryEntry[]>;
   /** Returns the leading operator's recent observations and decisions. */
-  recordings(name: string): Promise<readonly Recording[]>;
+  recordings(name: string): Promise<readonly DecisionRecording[]>;
   /**
    * Returns the credentials for a database role declared in the spec. Defaults to the database
    * owner.
@@ -104,7 +104,7 @@ export interface OperatorClient {
    */
   version(): Promise<string | null>;
   /** Returns the web page's port and access token. Throws if the page is disabled. */
-  page(): Promise<PageAccess>;
+  page(): Promise<WebPageAccess>;
 }
 
 export interface Credentials {

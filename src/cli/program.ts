@@ -9,12 +9,12 @@ import {
   parseSecondsOption,
   parseSinceOption,
 } from './arguments';
-import { backupsCommand } from './backups-command';
+import { createBackupsCommand } from './backups-command';
 import { createCommandWithHelp } from './text/describe';
 import { version } from '../adapters/version';
 import { type ExitCode } from './exit';
-import { fileCommands } from './file-commands';
-import { installationCommands } from './installation-commands';
+import { createClusterFileCommands } from './file-commands';
+import { createInstallationCommands } from './installation-commands';
 import { lazyCommands } from './lazy';
 import { type CliPorts } from './ports';
 import { type Shell } from './completion';
@@ -31,8 +31,8 @@ import { type ReportOptions } from './commands/report';
 import { type RestartOptions } from './commands/restart';
 import { type SimulateOptions } from './commands/simulate';
 import { type StatusOptions } from './commands/status';
-import { type WhyOptions } from './commands/why';
-import { archiveCommands, restoreCommands } from './recovery-commands';
+import { type WhyCommandOptions } from './commands/why';
+import { createArchiveCommands, createRestoreCommands } from './recovery-commands';
 import { addVerboseOption, hasVerboseOption } from './verbose';
 
 type ExitCodeHandler = (code: ExitCode) => void;
@@ -55,14 +55,14 @@ export function buildProgram(basePorts: CliPorts, setExitCode: ExitCodeHandler):
     })
     .helpCommand('help [COMMAND]', 'show help for a command');
   const commands = [
-    ...fileCommands(ports, setExitCode),
+    ...createClusterFileCommands(ports, setExitCode),
     ...inspectionCommands(ports, setExitCode),
     ...reportingCommands(ports, setExitCode),
     ...actionCommands(ports, setExitCode),
-    ...archiveCommands(ports, setExitCode),
-    ...restoreCommands(ports, setExitCode),
+    ...createArchiveCommands(ports, setExitCode),
+    ...createRestoreCommands(ports, setExitCode),
     ...maintenanceCommands(ports, setExitCode),
-    ...installationCommands(ports, setExitCode),
+    ...createInstallationCommands(ports, setExitCode),
     createCommandWithHelp('completion')
       .addArgument(
         new Argument('<SHELL>', 'shell to generate the script for').choices([
@@ -113,7 +113,7 @@ function inspectionCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comm
     createCommandWithHelp('why')
       .argument('<CLUSTER>', 'name of the cluster')
       .addOption(outputFormatOption('json', 'yaml'))
-      .action(async (cluster: string, options: WhyOptions) => {
+      .action(async (cluster: string, options: WhyCommandOptions) => {
         setExitCode(await lazyCommands.why().run(ports, cluster, options));
       }),
     createCommandWithHelp('simulate')
@@ -173,7 +173,7 @@ function reportingCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Comma
     createCommandWithHelp('page').action(async () => {
       setExitCode(await lazyCommands.page().run(ports));
     }),
-    backupsCommand(ports, setExitCode),
+    createBackupsCommand(ports, setExitCode),
     createCommandWithHelp('logs')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument('[SERVER]', 'show logs for this server only')

@@ -4,7 +4,7 @@ import { describeSpecSource } from '../core/history';
 import { isSameSpec } from '../core/spec/compare';
 import { listChangeConsequences, type SpecChangeConsequence } from '../core/spec/consequences';
 import { hasErrors } from '../core/spec/findings';
-import { NO_CLUSTER, specRecordName } from '../core/names';
+import { NO_CLUSTER_LABEL_VALUE, specRecordName } from '../core/names';
 import { type Spec, type SpecRecord } from '../core/spec/spec';
 import { listExistingClusters } from '../operator/accept-spec';
 import { validateClusterFile, printFindings } from './documents';
@@ -36,7 +36,7 @@ export async function buildSpecProposal(
   const { store } = access;
   const [others, swarm] = await Promise.all([
     listExistingClusters(store),
-    access.observe(NO_CLUSTER),
+    access.observe(NO_CLUSTER_LABEL_VALUE),
   ]);
   const checked = validateClusterFile(file, others, swarm);
   printFindings(ports.output, checked);
@@ -114,7 +114,7 @@ export function formatSpecChanges(
 }
 
 /** Formats the consequences of a change, if there are any, preceded by a blank line. */
-export function formatConsequences(
+export function formatSpecChangeConsequences(
   consequences: readonly SpecChangeConsequence[],
   paint: TextStyler,
 ): readonly string[] {

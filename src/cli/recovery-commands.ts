@@ -6,13 +6,16 @@ import { type ExitCode } from './exit';
 import { lazyCommands } from './lazy';
 import { type CliPorts } from './ports';
 import { addRecoveryTargetOptions } from './restore-target';
-import { type ArchiveOptions } from './commands/archive';
+import { type ArchiveCommandOptions } from './commands/archive';
 import { type BackupOptions } from './commands/backup';
 import { type DrillOptions } from './commands/drill';
-import { type LoadOptions } from './commands/load';
+import { type LoadDumpOptions } from './commands/load';
 import { type RestoreOptions } from './commands/restore';
 
-export function archiveCommands(ports: CliPorts, setExitCode: (code: ExitCode) => void): Command[] {
+export function createArchiveCommands(
+  ports: CliPorts,
+  setExitCode: (code: ExitCode) => void,
+): Command[] {
   return [
     createCommandWithHelp('archive')
       .addArgument(new Argument('<ACTION>', 'pause or resume').choices(['pause', 'resume']))
@@ -23,9 +26,13 @@ export function archiveCommands(ports: CliPorts, setExitCode: (code: ExitCode) =
           .argParser(parseDurationOption)
           .default(30 * 60_000, '30m'),
       )
-      .action(async (action: 'pause' | 'resume', cluster: string, options: ArchiveOptions) => {
-        setExitCode(await lazyCommands.archive()[action](ports, cluster, options));
-      }),
+      .action(
+        async (action: 'pause' | 'resume', cluster: string, options: ArchiveCommandOptions) => {
+          setExitCode(
+            await lazyCommands.archive().ARCHIVE_SUBCOMMANDS[action](ports, cluster, options),
+          );
+        },
+      ),
     createCommandWithHelp('backup')
       .argument('<CLUSTER>', 'name of the cluster')
       .option('--server <SERVER>', 'server to take the backup on')
@@ -61,7 +68,10 @@ export function archiveCommands(ports: CliPorts, setExitCode: (code: ExitCode) =
   ];
 }
 
-export function restoreCommands(ports: CliPorts, setExitCode: (code: ExitCode) => void): Command[] {
+export function createRestoreCommands(
+  ports: CliPorts,
+  setExitCode: (code: ExitCode) => void,
+): Command[] {
   return [
     addRecoveryTargetOptions(
       createCommandWithHelp('restore').argument('<CLUSTER>', 'name of the cluster'),
@@ -83,7 +93,7 @@ export function restoreCommands(ports: CliPorts, setExitCode: (code: ExitCode) =
       .option('--replace', 'replace an existing database')
       .option('--yes', 'do not ask for confirmation')
       .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 86_400)
-      .action(async (cluster: string, backup: string, options: LoadOptions) => {
+      .action(async (cluster: string, backup: string, options: LoadDumpOptions) => {
         setExitCode(await lazyCommands.load().run(ports, cluster, backup, options));
       }),
   ];

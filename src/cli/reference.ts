@@ -1,7 +1,7 @@
 /** Generates the command reference from the command-line parser. */
 import { type Argument, type Command, type Option } from 'commander';
 import { COMMAND_DESCRIPTIONS } from './text/descriptions';
-import { commandError } from './exit';
+import { createCommandError } from './exit';
 import { plainTextStyler } from './text/output';
 import { type CliPorts } from './ports';
 import { buildProgram } from './program';
@@ -80,7 +80,7 @@ export const NOOP_CLI_PORTS: CliPorts = {
     paint: plainTextStyler,
   },
   connect: () => {
-    throw commandError(
+    throw createCommandError(
       'NoSwarm',
       'Cannot connect to a Swarm while generating the command reference.',
     );

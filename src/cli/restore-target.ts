@@ -1,9 +1,13 @@
 /** Command-line options for the recovery target. */
 import { type Command } from 'commander';
-import { parseTarget, type RestoreTarget, type TargetDocument } from '../core/restore/target';
-import { commandError } from './exit';
+import {
+  parseRecoveryTarget,
+  type RestoreTarget,
+  type RecoveryTargetDocument,
+} from '../core/restore/target';
+import { createCommandError } from './exit';
 
-export interface RecoveryTargetOptions extends Omit<TargetDocument, 'action'> {
+export interface RecoveryTargetOptions extends Omit<RecoveryTargetDocument, 'action'> {
   /** ID of the backup to restore from. */
   readonly backup?: string;
 }
@@ -27,11 +31,11 @@ export const addRecoveryTargetOptions = (command: Command): Command =>
  * locks of in-progress transactions. For example, the user could not inspect a table that was about
  * to be dropped.
  */
-export function parseTargetOptions(options: RecoveryTargetOptions): RestoreTarget {
+export function parseRecoveryTargetOptions(options: RecoveryTargetOptions): RestoreTarget {
   const { time, lsn, xid, name, immediate, latest, exclusive, timeline } = options;
   const point = { time, lsn, xid, name, immediate, latest, exclusive, timeline };
-  const parsed = parseTarget({ ...point, action: 'promote' }, '');
+  const parsed = parseRecoveryTarget({ ...point, action: 'promote' }, '');
   if (parsed.kind === 'target') return parsed.target;
   const problems = parsed.findings.map(({ message, hint }) => `${message}: ${hint}`).join('; ');
-  throw commandError('TargetInvalid', `Invalid recovery target: ${problems}`);
+  throw createCommandError('TargetInvalid', `Invalid recovery target: ${problems}`);
 }

@@ -2,7 +2,7 @@
 import { findClosestMatch } from '../core/spec/suggestions';
 import { type ServerSpec, type Spec } from '../core/spec/spec';
 import { type ClusterState } from '../core/state';
-import { commandError } from './exit';
+import { createCommandError } from './exit';
 
 /** Returns the named server. If it does not exist, the error lists the cluster's servers. */
 export function requireServer({ cluster, servers }: Spec, name: string): ServerSpec {
@@ -12,7 +12,7 @@ export function requireServer({ cluster, servers }: Spec, name: string): ServerS
   const suggestion = findClosestMatch(name, names);
   const question = suggestion === null ? '' : ` Did you mean ${suggestion}?`;
   const sentence = `Cluster ${cluster} has no server named ${name}.${question} Available servers: ${names.join(', ')}.`;
-  throw commandError('UnknownServer', sentence);
+  throw createCommandError('UnknownServer', sentence);
 }
 
 /** Explains why commits would block without this standby, or returns null if they would not. */

@@ -5,9 +5,9 @@
 import { OperatingError } from '../core/errors';
 import { type Store } from '../core/ports';
 import { type ClusterState } from '../core/state';
-import { withEvent } from '../core/transitions/roles';
+import { appendClusterEvent } from '../core/transitions/roles';
 import { readSpec, readState } from './cluster';
-import { commandError } from './exit';
+import { createCommandError } from './exit';
 import { type CliPorts } from './ports';
 
 export interface UserRequest {
@@ -22,7 +22,7 @@ export interface UserRequest {
   readonly grant: (state: ClusterState) => ClusterState;
 }
 
-export interface SubmitResult {
+export interface SubmitRequestResult {
   readonly before: ClusterState;
   /** The updated state. This is the same object as `before` if the request changed nothing. */
   readonly after: ClusterState;
@@ -32,7 +32,7 @@ export interface SubmitResult {
  * Maximum number of write attempts. Conflicts with the leading operator's writes are expected, but
  * rarely occur this many times in a row.
  */
-const ATTEMPTS_MAX = 5;
+const MAX_ATTEMPTS = 5;
 
 /**
  * Submits a request. The `grant` callback can reject the request by throwing. After a write
@@ -42,18 +42,21 @@ export async function submitRequest(
   ports: CliPorts,
   cluster: string,
   request: UserRequest,
-): Promise<SubmitResult> {
+): Promise<SubmitRequestResult> {
   const { store } = ports.connect();
   const granted = await retryOnConflict(async () => {
     const record = await readState(store, cluster);
     if (record === null) {
-      throw commandError('NoRecord', `The operator has not processed cluster ${cluster} yet.`);
+      throw createCommandError(
+        'NoRecord',
+        `The operator has not processed cluster ${cluster} yet.`,
+      );
     }
     const before = record.value;
     const after = request.grant(before);
     if (after !== before) {
       const event = { at: ports.now().toISOString(), rule: request.verb, message: request.message };
-      await store.update(record, withEvent(after, event));
+      await store.update(record, appendClusterEvent(after, event));
     }
     return { before, after };
   });
@@ -75,8 +78,8 @@ async function retryOnConflict<T>(write: () => Promise<T>): Promise<T> {
       return await write();
     } catch (error) {
       if (!(error instanceof OperatingError) || error.kind !== 'stale') throw error;
-      if (attempt < ATTEMPTS_MAX) continue;
-      throw commandError(
+      if (attempt < MAX_ATTEMPTS) continue;
+      throw createCommandError(
         'Stale',
         'Could not update the cluster state because of concurrent changes. Try again.',
       );

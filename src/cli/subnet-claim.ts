@@ -5,9 +5,9 @@
  * other clusters simply use the next subnet.
  */
 import { errorMessage, OperatingError } from '../core/errors';
-import { NO_CLUSTER } from '../core/names';
+import { NO_CLUSTER_LABEL_VALUE } from '../core/names';
 import { type Store, type StoredRecord } from '../core/ports';
-import { withDefaults } from '../core/spec/defaults';
+import { applySpecDefaults } from '../core/spec/defaults';
 import { chooseClusterSubnet } from '../core/spec/free-subnet';
 import { type PostgresCluster } from '../core/spec/generated';
 import {
@@ -29,7 +29,7 @@ const ATTEMPTS_MAX = 100;
  * Stores the spec of a new cluster. Chooses a different subnet if the default subnet is already in
  * use.
  */
-export async function acceptNewCluster(
+export async function storeNewClusterSpec(
   ports: CliPorts,
   submission: SpecSubmission,
 ): Promise<AcceptSpecResult> {
@@ -38,7 +38,7 @@ export async function acceptNewCluster(
   const document = submission.document as PostgresCluster;
   if (document.spec.network?.subnet !== undefined) return await acceptSpec(store, submission);
   const { cluster } = submission.spec;
-  const swarm = await access.observe(NO_CLUSTER);
+  const swarm = await access.observe(NO_CLUSTER_LABEL_VALUE);
   const competingClaims: Claim[] = [];
   let { subnet } = submission.spec.network;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
@@ -55,7 +55,10 @@ export async function acceptNewCluster(
         swarm,
       );
       if (free === subnet) {
-        return await acceptSpec(store, { ...submission, spec: withDefaults(document, subnet) });
+        return await acceptSpec(store, {
+          ...submission,
+          spec: applySpecDefaults(document, subnet),
+        });
       }
       subnet = free;
     } finally {

@@ -1,13 +1,18 @@
 /** Polls a cluster until it reaches the desired state, and prints progress messages. */
 import { errorMessage, OperatingError } from '../core/errors';
-import { isServing, unmetRequirement, type Condition, type Status } from '../core/status';
+import {
+  isClusterServing,
+  findUnmetRequiredCondition,
+  type Condition,
+  type ClusterStatus,
+} from '../core/status';
 import { loadCluster, type LoadedCluster } from './cluster';
-import { EXIT_SUCCESS, commandError, type ExitCode } from './exit';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from './exit';
 import { type CliPorts } from './ports';
 import { formatRuleSuffix } from './verbose';
 import { createProgressPrinter } from './text/progress';
 
-export interface WaitGoal {
+export interface ClusterWaitOptions {
   readonly cluster: string;
   readonly seconds: number;
   /**
@@ -33,7 +38,10 @@ const REFUSAL_GRACE_PERIOD_MS = 10_000;
  * Waits until the goal is reached and returns the cluster's state at that time. Throws on timeout
  * or if a problem blocks the goal.
  */
-export async function waitForCluster(ports: CliPorts, goal: WaitGoal): Promise<LoadedCluster> {
+export async function waitForCluster(
+  ports: CliPorts,
+  goal: ClusterWaitOptions,
+): Promise<LoadedCluster> {
   const startedMs = ports.clock.monotonicMs();
   const show = createProgressPrinter(ports);
   for (;;) {
@@ -43,13 +51,14 @@ export async function waitForCluster(ports: CliPorts, goal: WaitGoal): Promise<L
     // operator may simply not have read the request yet.
     if (poll.known?.status.decision.rule !== 'steady') show(poll.sentence);
     const refused = poll.known === null ? null : goal.refused(poll.known);
-    if (refused !== null) throw commandError(refused.reason, `${goal.cluster}: ${refused.message}`);
+    if (refused !== null)
+      throw createCommandError(refused.reason, `${goal.cluster}: ${refused.message}`);
     if (ports.clock.monotonicMs() - startedMs >= goal.seconds * 1000) {
       const text = `Timed out after ${goal.seconds} s waiting for ${goal.missed}: ${poll.sentence}`;
-      throw commandError('NotReachedInTime', text);
+      throw createCommandError('NotReachedInTime', text);
     }
     if (!(await ports.clock.pause(POLL_INTERVAL_MS))) {
-      throw commandError('Interrupted', 'Interrupted');
+      throw createCommandError('Interrupted', 'Interrupted');
     }
   }
 }
@@ -67,7 +76,7 @@ async function pollCluster(ports: CliPorts, cluster: string): Promise<PollResult
     const { rule, because } = known.status.decision;
     // Even if the operator has nothing to do, a required condition may still be waiting for
     // reports. In that case, show the condition's message.
-    const unmet = rule === 'steady' ? unmetRequirement(known.status) : undefined;
+    const unmet = rule === 'steady' ? findUnmetRequiredCondition(known.status) : undefined;
     return {
       known,
       sentence: known.silence ?? unmet?.message ?? because + formatRuleSuffix(ports, rule),
@@ -126,10 +135,10 @@ export function addStillRunningHint(error: unknown, cluster: string): unknown {
   if (!(error instanceof OperatingError)) return error;
   if (error.code !== 'NotReachedInTime' && error.code !== 'Interrupted') return error;
   const sentence = `${error.message}. The operation continues in the background. See: pgswarm why ${cluster}`;
-  return commandError(error.code, sentence);
+  return createCommandError(error.code, sentence);
 }
 
-function printReady({ output }: CliPorts, { cluster, primary, servers }: Status): ExitCode {
+function printReady({ output }: CliPorts, { cluster, primary, servers }: ClusterStatus): ExitCode {
   const count = servers.length - 1;
   const standbys = count === 1 ? '1 standby streaming' : `${count} standbys streaming`;
   const others = count === 0 ? '' : `, ${standbys}`;
@@ -137,10 +146,10 @@ function printReady({ output }: CliPorts, { cluster, primary, servers }: Status)
   return EXIT_SUCCESS;
 }
 
-function isReady(status: Status, generation: number): boolean {
+function isReady(status: ClusterStatus, generation: number): boolean {
   return (
     status.generation >= generation &&
-    isServing(status) &&
+    isClusterServing(status) &&
     status.primary === status.declaredPrimary &&
     !isCreatingDatabases(status) &&
     // Delayed standbys do not have to be streaming. A separate condition checks whether they are
@@ -149,7 +158,7 @@ function isReady(status: Status, generation: number): boolean {
   );
 }
 
-const isCreatingDatabases = ({ conditions }: Status): boolean =>
+const isCreatingDatabases = ({ conditions }: ClusterStatus): boolean =>
   conditions.some(({ reason, status }) => status === 'False' && reason === 'BeingMade');
 
 /**
@@ -183,7 +192,7 @@ export function createGracePeriodFilter({
   };
 }
 
-export const getServerState = ({ servers }: Status, server: string): string =>
+export const getServerState = ({ servers }: ClusterStatus, server: string): string =>
   servers.find(({ name }) => name === server)?.state ?? 'unknown';
 
 /** Reasons that indicate that `PrimaryAsDeclared` is only temporarily false. */
@@ -199,7 +208,7 @@ const TRANSIENT_REASONS: readonly string[] = [
  * Returns the `PrimaryAsDeclared` condition if it is false for a non-transient reason. Otherwise
  * returns null.
  */
-export const findPrimaryMismatch = ({ conditions }: Status): Condition | null =>
+export const findPrimaryMismatch = ({ conditions }: ClusterStatus): Condition | null =>
   conditions.find(
     ({ type, status, reason }) =>
       type === 'PrimaryAsDeclared' && status === 'False' && !TRANSIENT_REASONS.includes(reason),
@@ -226,7 +235,7 @@ const BLOCKING_REASONS: ReadonlySet<string> = new Set([
 ]);
 
 /** Returns a failed condition that requires user intervention, or null if there is none. */
-export function findBlockingCondition(status: Status): Condition | null {
+export function findBlockingCondition(status: ClusterStatus): Condition | null {
   const refused = status.conditions.find(
     (each) => each.status === 'False' && BLOCKING_REASONS.has(each.reason),
   );

@@ -4,23 +4,23 @@
  * cascading standby's upstream is chosen based on the server reports (`replication/cascade.ts`).
  */
 import { nodeHostNames } from './swarm/nodes';
-import { endpointSettings } from './endpoint/settings';
+import { buildEndpointSettings } from './endpoint/settings';
 import { assignedLeaseContract } from './failover/contract';
 import { type BackupInstruction } from './backup/backup';
-import { buildLoadInstruction, type DumpLoadInstruction } from './backup/load';
+import { buildDumpLoadInstruction, type DumpLoadInstruction } from './backup/load';
 import { cascadingStandbys, cascadingStandbyLsns, chooseUpstream } from './replication/cascade';
-import { isDelayed, usesLogShipping } from './replication/delayed';
+import { hasDelayedReplay, usesLogShipping } from './replication/delayed';
 import { type Lsn } from './postgres/lsn';
 import { POSTGRES_PORT, slotName } from './names';
 import {
-  HEARTBEAT_MS,
-  MIN_PROTOCOL_CASCADING,
-  MIN_PROTOCOL_EARLY_REJOIN,
-  MIN_PROTOCOL_LOGICAL_REPLICATION,
+  HEARTBEAT_INTERVAL_MS,
+  MIN_PROTOCOL_FOR_CASCADING,
+  MIN_PROTOCOL_FOR_EARLY_REJOIN,
+  MIN_PROTOCOL_FOR_LOGICAL_REPLICATION,
   type Assignment,
   type InstanceSettings,
   type ServerLocation,
-  type Task,
+  type AssignedTask,
   type Upstream,
 } from './protocol';
 import { chooseOffSiteUploader } from './remote/uploader';
@@ -28,20 +28,20 @@ import { activeRecloneId } from './replication/reclone';
 import { type ScratchRestoreInstruction } from './restore/scratch-restore';
 import {
   slotsAwaitingSync,
-  outdatedSlots,
+  findOutdatedLogicalSlots,
   synchronizedStandbySlots,
 } from './replication/subscribers';
 import { serversWithAbandonedSlots } from './replication/abandoned-slots';
-import { volumeObstacle } from './servers/volume';
+import { findDataVolumeProblem } from './servers/volume';
 import { syncStateForNewPrimary } from './replication/sync-candidates';
 import { activeRestartId } from './restarts/rollout';
 import {
   volumeIdForTerm,
-  idleTask,
+  buildIdleTask,
   usesSharedStorage,
   buildTakeoverTask,
 } from './shared-storage/shared-storage';
-import { unlistedPrimary, type ServerView, type ClusterView } from './situation';
+import { findPrimaryMissingFromSpec, type ServerView, type ClusterView } from './situation';
 import { type DelayedStandbySpec, type ServerSpec, type Spec } from './spec/spec';
 import { type ClusterState } from './state';
 
@@ -50,9 +50,9 @@ import { type ClusterState } from './state';
  * every LSN change immediately, so a shorter interval would only take CPU time away from the
  * switchover.
  */
-const REPORT_WHILE_STOPPING_MS = 100;
-const REPORT_WHILE_CHECKPOINTING_MS = 250;
-const REPORT_WHILE_ELECTING_MS = 250;
+const STOPPING_REPORT_INTERVAL_MS = 100;
+const CHECKPOINTING_REPORT_INTERVAL_MS = 250;
+const ELECTING_REPORT_INTERVAL_MS = 250;
 
 /**
  * Whether servers should switch to the new key during a key rotation. A server that does not have
@@ -154,7 +154,9 @@ function loadOrder(
   server: ServerView,
 ): DumpLoadInstruction | null {
   if (load === null || load.begun?.server !== server.name || primary !== server.name) return null;
-  return server.report?.bootId === load.begun.bootId ? buildLoadInstruction(load.request) : null;
+  return server.report?.bootId === load.begun.bootId
+    ? buildDumpLoadInstruction(load.request)
+    : null;
 }
 
 /** Returns the host names and addresses of the node that publishes the server's port. */
@@ -169,7 +171,7 @@ function nodeNamesField({ swarm }: ClusterView, { nodeId }: ServerView): Pick<As
  */
 export function findAssignment(view: ClusterView | null, name: string): Assignment | null {
   if (view === null) return null;
-  const unlisted = name === view.state.primary ? unlistedPrimary(view) : null;
+  const unlisted = name === view.state.primary ? findPrimaryMissingFromSpec(view) : null;
   const server = view.servers.find((each) => each.name === name) ?? unlisted;
   return server === null ? null : buildAssignment(view, server);
 }
@@ -211,7 +213,7 @@ function buildInstanceSettings(spec: Spec, late: DelayedStandbySpec | undefined)
     ...(roles === undefined ? {} : { roles }),
     ...(databases === undefined ? {} : { databases }),
     ...(spec.tls?.mode === 'required' ? { isTlsRequired: true as const } : {}),
-    ...(endpoint === undefined ? {} : { endpoint: endpointSettings(spec, endpoint) }),
+    ...(endpoint === undefined ? {} : { endpoint: buildEndpointSettings(spec, endpoint) }),
   };
   return late === undefined ? settings : { ...settings, late };
 }
@@ -224,7 +226,7 @@ function buildLogicalSettings(
   { publications = [], subscriptions = [], replication }: Spec,
   { lastReport }: ServerView,
 ): Pick<InstanceSettings, 'logical'> {
-  if ((lastReport?.protocol ?? 1) < MIN_PROTOCOL_LOGICAL_REPLICATION) return {};
+  if ((lastReport?.protocol ?? 1) < MIN_PROTOCOL_FOR_LOGICAL_REPLICATION) return {};
   const isSynchronous = subscriptions.length > 0 && replication.synchronous !== null;
   return {
     logical: { publications, subscriptions, ...(isSynchronous ? { isSynchronous: true } : {}) },
@@ -252,34 +254,35 @@ const isFinalRollCall = ({ change }: ClusterState): boolean =>
   change?.phase === 'electing' && change.harmless !== null;
 
 function reportEveryMs({ change }: ClusterState, server: string): number {
-  if (change?.phase === 'electing') return REPORT_WHILE_ELECTING_MS;
-  if (change === null || (server !== change.from && server !== change.to)) return HEARTBEAT_MS;
-  if (change.phase === 'checkpointing') return REPORT_WHILE_CHECKPOINTING_MS;
-  return server === change.to ? REPORT_WHILE_STOPPING_MS : HEARTBEAT_MS;
+  if (change?.phase === 'electing') return ELECTING_REPORT_INTERVAL_MS;
+  if (change === null || (server !== change.from && server !== change.to))
+    return HEARTBEAT_INTERVAL_MS;
+  if (change.phase === 'checkpointing') return CHECKPOINTING_REPORT_INTERVAL_MS;
+  return server === change.to ? STOPPING_REPORT_INTERVAL_MS : HEARTBEAT_INTERVAL_MS;
 }
 
-const wait = (because: string): Task => ({ kind: 'wait', because });
+const wait = (because: string): AssignedTask => ({ kind: 'wait', because });
 
-function taskFor(view: ClusterView, server: ServerView): Task {
+function taskFor(view: ClusterView, server: ServerView): AssignedTask {
   const { state } = view;
   if (view.situation.record.deletion !== null) return wait('the cluster is being deleted');
   if (state.systemIdentifier === null) return bootstrapTask(view, server);
   if (state.fenced.includes(server.name)) {
     return { kind: 'stop', because: 'the server was fenced with `pgswarm fence`' };
   }
-  const obstacle = volumeObstacle(server, view);
+  const obstacle = findDataVolumeProblem(server, view);
   if (obstacle !== null) return wait(obstacle);
   return restoreTask(state, server.name) ?? taskInRole(view, server);
 }
 
-const taskInRole = (view: ClusterView, server: ServerView): Task =>
+const taskInRole = (view: ClusterView, server: ServerView): AssignedTask =>
   server.name === view.state.primary ? primaryTask(view, server) : standbyTask(view, server);
 
 /**
  * During an in-place restore, the other servers stay stopped with their data untouched until the
  * restore is accepted or abandoned.
  */
-function restoreTask({ restore }: ClusterState, server: string): Task | null {
+function restoreTask({ restore }: ClusterState, server: string): AssignedTask | null {
   if (restore?.current == null) return null;
   if (server !== restore.server) {
     return { kind: 'stop', because: `${restore.server} is being restored` };
@@ -292,14 +295,14 @@ const runsRestoredCopy = (state: ClusterState, server: string): boolean =>
   restoreTask(state, server)?.kind === 'restored';
 
 /** During bootstrap, one server initialises its volume while the others wait. */
-function bootstrapTask({ state, spec }: ClusterView, { name, volume }: ServerView): Task {
+function bootstrapTask({ state, spec }: ClusterView, { name, volume }: ServerView): AssignedTask {
   if (state.initialising !== name) return wait('the cluster has no primary yet');
   return volume?.kind === 'empty'
     ? { kind: 'initialise', volumeId: volumeIdForTerm(state, name), ...spec.bootstrap }
     : wait('the server is initialized and is about to become the first primary');
 }
 
-function primaryTask(view: ClusterView, server: ServerView): Task {
+function primaryTask(view: ClusterView, server: ServerView): AssignedTask {
   const { volume } = server;
   const { state } = view;
   const { change } = state;
@@ -346,10 +349,10 @@ const acceptedRestore = ({ restore }: ClusterState): { readonly accepted?: strin
     ? { accepted: restore.current.id }
     : {};
 
-function standbyTask(view: ClusterView, server: ServerView): Task {
+function standbyTask(view: ClusterView, server: ServerView): AssignedTask {
   const { name, spec, volume } = server;
   const { state, primary } = view;
-  if (usesSharedStorage(view)) return idleTask(view, name);
+  if (usesSharedStorage(view)) return buildIdleTask(view, name);
   // Keep the old primary stopped until the promotion has finished, so that the two servers do not
   // compete for resources. Start it earlier only if the new primary needs it as a synchronous
   // standby.
@@ -362,14 +365,14 @@ function standbyTask(view: ClusterView, server: ServerView): Task {
   if (volume?.kind !== 'empty') {
     const recloneFor = activeRecloneId(view, server);
     // A delayed standby is not a failover candidate, so it needs no slots for other servers.
-    const slots = isDelayed(spec) ? [] : slotsOfOthers(view, server);
+    const slots = hasDelayedReplay(spec) ? [] : slotsOfOthers(view, server);
     return {
       kind: 'standby',
       upstream,
       slots,
       sync: syncStateForNewPrimary(view, name).wanted,
       ...synchronizedStandbySlots(view, server, slots),
-      ...outdatedSlots(view, server),
+      ...findOutdatedLogicalSlots(view, server),
       restartFor: activeRestartId(view, server),
       ...(recloneFor === null ? {} : { recloneFor }),
       ...endOfOldPrimary(state, name),
@@ -416,7 +419,7 @@ function isNeededAsSyncStandby(
   const { wanted } = state.sync;
   if (state.change?.kind !== 'switchover' || state.change.shutdownLsn === null) return false;
   if (wanted?.names.includes(name) !== true) return false;
-  if ((report?.protocol ?? 1) < MIN_PROTOCOL_EARLY_REJOIN) return false;
+  if ((report?.protocol ?? 1) < MIN_PROTOCOL_FOR_EARLY_REJOIN) return false;
   const others = servers.filter(
     (other) => other.name !== name && other.asStandby !== null && wanted.names.includes(other.name),
   );
@@ -440,7 +443,7 @@ function idleSlots(
   { report }: ServerView,
 ): { readonly idleSlots?: readonly string[] } {
   const idle = cascadingStandbys(view).map(({ name }) => slotName(name));
-  const isSupported = (report?.protocol ?? 1) >= MIN_PROTOCOL_CASCADING;
+  const isSupported = (report?.protocol ?? 1) >= MIN_PROTOCOL_FOR_CASCADING;
   return idle.length > 0 && isSupported ? { idleSlots: idle } : {};
 }
 

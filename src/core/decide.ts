@@ -2,11 +2,11 @@
  * Evaluates the rule table, whose sections are ordered by safety. The first rule that returns steps
  * determines the decision. If none does, the first waiting rule is reported, and if no rule
  * matches, the cluster is steady. A blocking rule prevents later rules from acting, but not from
- * being evaluated for conditions (`diagnose`).
+ * being evaluated for conditions (`collectRuleFindings`).
  */
 import { describeCommit } from './git/source';
 import { type Step } from './steps';
-import { initialState } from './state';
+import { createInitialClusterState } from './state';
 import { buildClusterView, type ClusterSnapshot, type ClusterView } from './situation';
 import { type RaisedCondition, type Rule } from './rules/rule';
 import { archiveRules } from './rules/archive';
@@ -20,13 +20,13 @@ import { databaseRules } from './rules/databases';
 import { deletionRules } from './rules/deletion';
 import { endpointRules } from './rules/endpoints';
 import { failoverRules } from './rules/failover';
-import { keyRules } from './rules/keys';
+import { keyRotationRules } from './rules/keys';
 import { dumpLoadRules } from './rules/load';
-import { lossRules } from './rules/losses';
+import { dataLossRules } from './rules/losses';
 import { maintenanceRules } from './rules/maintenance';
 import { swarmObjectRules } from './rules/objects';
 import { promotionRules, promotionWaitRules } from './rules/promotion';
-import { scheduleRules } from './rules/schedules';
+import { backupScheduleRules } from './rules/schedules';
 import { diskSpaceRules } from './rules/disk-space';
 import { safetyRules } from './rules/safety';
 import { serverRules } from './rules/servers';
@@ -37,8 +37,8 @@ import { scratchRestoreRules } from './rules/scratch-restores';
 import { switchoverRequestRules } from './rules/request';
 import { restoreRules } from './rules/restore';
 import { switchoverRules } from './rules/switchover';
-import { synchronousRules } from './rules/synchronous';
-import { withEvent } from './transitions/roles';
+import { synchronousReplicationRules } from './rules/synchronous';
+import { appendClusterEvent } from './transitions/roles';
 
 /** All rules, in evaluation order. */
 export const RULES: readonly Rule[] = [
@@ -51,11 +51,11 @@ export const RULES: readonly Rule[] = [
   ...promotionWaitRules,
   ...switchoverRules,
   ...leaseContractRules,
-  ...synchronousRules,
-  ...lossRules,
+  ...synchronousReplicationRules,
+  ...dataLossRules,
   ...imageRules,
   ...swarmObjectRules,
-  ...keyRules,
+  ...keyRotationRules,
   ...bootstrapRules,
   ...configurationRules,
   ...maintenanceRules,
@@ -66,7 +66,7 @@ export const RULES: readonly Rule[] = [
   ...collationRules,
   ...archiveRules,
   ...diskSpaceRules,
-  ...scheduleRules,
+  ...backupScheduleRules,
   ...backupRules,
   ...scratchRestoreRules,
   ...drillScheduleRules,
@@ -103,7 +103,7 @@ function registerCluster(situation: ClusterSnapshot): Decision {
   const { record, newUid, leaderEpoch } = situation;
   const { image } = situation;
   const first = {
-    ...initialState(record.spec.cluster, newUid, leaderEpoch),
+    ...createInitialClusterState(record.spec.cluster, newUid, leaderEpoch),
     image,
     imageEpoch: leaderEpoch,
   };
@@ -115,7 +115,7 @@ function registerCluster(situation: ClusterSnapshot): Decision {
   const { source } = record;
   const by = source.kind === 'git' ? ` (${describeCommit(source.commit)})` : '';
   const event = { at: situation.now, rule: 'declare', message: `the cluster was declared${by}` };
-  const next = withEvent(first, event);
+  const next = appendClusterEvent(first, event);
   const summary = `register the cluster ${view.spec.cluster}`;
   return { rule: 'declare', because, steps: [{ kind: 'record', next, summary }], findings: [] };
 }
@@ -158,7 +158,10 @@ function evaluate(view: ClusterView): Decision {
  * reach. This is a separate function because `decide` must return as quickly as possible during a
  * failover.
  */
-export function diagnose(view: ClusterView, decision: Decision | null): readonly RuleFinding[] {
+export function collectRuleFindings(
+  view: ClusterView,
+  decision: Decision | null,
+): readonly RuleFinding[] {
   const isDeleting = view.situation.record.deletion !== null;
   const wasReached = (id: string): boolean =>
     decision?.findings.some(({ rule }) => rule === id) === true;

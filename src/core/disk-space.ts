@@ -82,7 +82,7 @@ export function classifyVolumeSpace(
 }
 
 /** Formats disk space, such as `512MB of 20GB free, full in about 40m at the current rate`. */
-export function describeSpace({ freeBytes, sizeBytes, fullInMs }: VolumeSpace): string {
+export function describeVolumeSpace({ freeBytes, sizeBytes, fullInMs }: VolumeSpace): string {
   const free = `${formatRoughSize(freeBytes)} of ${formatRoughSize(sizeBytes)} free`;
   return fullInMs === null
     ? free

@@ -5,11 +5,11 @@
  */
 /* eslint-disable no-restricted-syntax */
 import { type BackupResult } from './backup/task';
-import { truncateToSizeLimit } from './record-size';
+import { truncateStateRecord } from './record-size';
 import { type Spec, type SpecRecord } from './spec/spec';
-import { initialState, type ClusterState, type RoleChange } from './state';
-import { decodeStoredContract, encodeStoredContract } from './stored-contract';
-import { withLosses } from './transitions/losses';
+import { createInitialClusterState, type ClusterState, type RoleChange } from './state';
+import { decodeStoredLeaseContract, encodeStoredLeaseContract } from './stored-contract';
+import { setDataLossRecords } from './transitions/losses';
 
 /**
  * Infers a missing `cause` from the text of the reason. Current versions also omit `cause` when
@@ -36,13 +36,13 @@ const withCancelledFlag = (result: BackupResult): BackupResult =>
 function withLossVerdict(state: ClusterState): ClusterState {
   const { lastChange, losses, events, change } = state;
   if (lastChange?.kind !== 'failover' || lastChange.from === null) return state;
-  if (lastChange.terms !== undefined) return withLosses(state, losses);
+  if (lastChange.terms !== undefined) return setDataLossRecords(state, losses);
   const { from: server, at, lostBytes } = lastChange;
   const finished = events.findLast((event) => event.rule === 'promotion-finish' && event.at === at);
   const term = (finished?.term ?? state.term - Number(change?.phase === 'promoting')) - 1;
   const isListed = losses.some((loss) => loss.term === term && loss.server === server);
   const unknown = { term, server, at, estimatedBytes: lostBytes || null, measured: null };
-  return withLosses(
+  return setDataLossRecords(
     { ...state, lastChange: { ...lastChange, terms: [term] } },
     isListed ? losses : [...losses, unknown],
   );
@@ -51,7 +51,10 @@ function withLossVerdict(state: ClusterState): ClusterState {
 /** Fills in the fields that are missing from a state record written by an earlier version. */
 function upgradeState(record: ClusterState): ClusterState {
   const { cluster, uid, leaderEpoch } = record;
-  const state = { ...initialState(cluster, uid, leaderEpoch), ...decodeStoredContract(record) };
+  const state = {
+    ...createInitialClusterState(cluster, uid, leaderEpoch),
+    ...decodeStoredLeaseContract(record),
+  };
   const { change, lastBackup } = state;
   return {
     ...withLossVerdict(state),
@@ -75,7 +78,7 @@ const UPGRADES: readonly (readonly [suffix: string, upgrade: (record: never) => 
 ];
 
 /** Converts a stored record of any supported version to the current form. */
-export function upgradeRecord(name: string, record: unknown): unknown {
+export function upgradeStoredRecord(name: string, record: unknown): unknown {
   const [, upgrade] = UPGRADES.find(([suffix]) => name.endsWith(suffix)) ?? [];
   return upgrade === undefined ? record : upgrade(record as never);
 }
@@ -85,4 +88,6 @@ export function upgradeRecord(name: string, record: unknown): unknown {
  * read.
  */
 export const toStoredRecord = (name: string, record: unknown): unknown =>
-  name.endsWith(STATE) ? encodeStoredContract(truncateToSizeLimit(record as ClusterState)) : record;
+  name.endsWith(STATE)
+    ? encodeStoredLeaseContract(truncateStateRecord(record as ClusterState))
+    : record;

@@ -4,12 +4,12 @@
  */
 import { decide, type Decision } from './decide';
 import { simulateInstances, simulateStep } from './model';
-import { describeSwitchoverLosses } from './replication/subscribers';
+import { describeObjectsLostInSwitchover } from './replication/subscribers';
 import { buildClusterView, type ClusterSnapshot } from './situation';
-import { type LastChange } from './state';
+import { type LastRoleChange } from './state';
 import { describeStep } from './steps';
 
-export interface Forecast {
+export interface ReconciliationForecast {
   readonly lines: readonly ForecastLine[];
   /** The last simulated decision: either `steady`, or a rule that is still waiting. */
   readonly end: Decision;
@@ -36,7 +36,7 @@ const SWITCHOVER_GAP = 'about 0.4 s (measured: 0.3 to 1.8 s; no transaction is l
 const IN_PLACE_GAP = 'the duration of a PostgreSQL restart';
 const RESTART_GAP = "about 10 s (Swarm replaces the primary's container)";
 
-export function forecast(situation: ClusterSnapshot): Forecast {
+export function forecastReconciliation(situation: ClusterSnapshot): ReconciliationForecast {
   const lines: ForecastLine[] = [];
   let now = situation;
   for (let round = 0; round < ROUNDS_MAX; round += 1) {
@@ -82,7 +82,7 @@ function describeMissingObjects(
   const view = buildClusterView(situation, situation.state);
   const others = view.servers.filter(({ name }) => name !== view.state.primary);
   const target = others.find(({ name }) => name === successor) ?? others[0];
-  return describeSwitchoverLosses(view, target?.name ?? '');
+  return describeObjectsLostInSwitchover(view, target?.name ?? '');
 }
 
 function estimateWriteDowntime(
@@ -104,7 +104,7 @@ function estimateWriteDowntime(
   return isRestarted ? RESTART_GAP : null;
 }
 
-function estimateSwitchoverDowntime(last: LastChange | null | undefined): string {
+function estimateSwitchoverDowntime(last: LastRoleChange | null | undefined): string {
   const gapMs = last?.kind === 'switchover' ? last.writeGapMs : null;
   return gapMs == null
     ? SWITCHOVER_GAP

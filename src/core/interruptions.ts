@@ -4,18 +4,18 @@
  * history. Repeated interruptions are merged into one event with a count, so that they do not
  * displace other events.
  */
-import { type Interruption } from './protocol';
+import { type PostgresInterruption } from './protocol';
 import { type ClusterState } from './state';
 
 /** The number of interruptions that a server retains. */
-export const INTERRUPTIONS_MAX = 5;
+export const MAX_RETAINED_INTERRUPTIONS = 5;
 
 /** The reported interruptions that are not in the history yet, oldest first. */
-export function newInterruptions(
+export function findNewInterruptions(
   { interruptions: known = {} }: Pick<ClusterState, 'interruptions'>,
   server: string,
-  reported: readonly Interruption[],
-): readonly Interruption[] {
+  reported: readonly PostgresInterruption[],
+): readonly PostgresInterruption[] {
   const last = reported.findIndex(({ id }) => id === known[server]);
   return reported.slice(last + 1);
 }

@@ -13,7 +13,7 @@ import {
   type PostgresReport,
   type Report,
   type StreamingStandby,
-  type Task,
+  type AssignedTask,
   type VolumeReport,
   type VolumeTag,
 } from './protocol';
@@ -27,7 +27,7 @@ import {
 } from './situation';
 import { type Step } from './steps';
 import { chooseUpstream } from './replication/cascade';
-import { renderSyncNames } from './replication/sync';
+import { renderSynchronousStandbyNames } from './replication/sync';
 
 /** The system identifier of a database cluster that the model has initialised. */
 const NEW_SYSTEM_IDENTIFIER = '7000000000000000001';
@@ -279,7 +279,7 @@ function simulateDeclaredObjects(
 function simulateSlotSync(
   { primary }: ClusterView,
   { report }: ServerView,
-  task: Task,
+  task: AssignedTask,
 ): Pick<Report, 'logicalSlots'> {
   if (task.kind !== 'standby' || task.subscribersAwait == null) return {};
   if (task.upstream.through !== undefined) return {};
@@ -291,7 +291,7 @@ function simulateSlotSync(
 }
 
 /** Models shared storage on which every idle server can read the primary's data. */
-function simulateSharedStorage({ state }: ClusterView, task: Task): Pick<Report, 'shared'> {
+function simulateSharedStorage({ state }: ClusterView, task: AssignedTask): Pick<Report, 'shared'> {
   if (task.kind !== 'idle') return {};
   const volumeId = state.volumes[task.holder]?.volumeId ?? null;
   return { shared: { volumeId, canClone: true, bytes: 0 } };
@@ -308,7 +308,7 @@ function simulateLogicalReplication(
 
 /** Marks the task's one-time restart and reclone requests as done. */
 function requestsDone(
-  task: Task,
+  task: AssignedTask,
   { restartedFor, reclonedFor }: Report,
 ): Pick<Report, 'restartedFor' | 'reclonedFor'> {
   const restartFor = 'restartFor' in task ? task.restartFor : null;
@@ -345,7 +345,7 @@ type Outcome = Pick<Report, 'volume' | 'postgres' | 'checkpointedFor'> & {
   readonly text: string | null;
 };
 
-function simulateTask(view: ClusterView, server: ServerView, task: Task): Outcome | null {
+function simulateTask(view: ClusterView, server: ServerView, task: AssignedTask): Outcome | null {
   const { report } = server;
   const volume: VolumeReport = report?.volume ?? { kind: 'empty' };
   const checkpointedFor = report?.checkpointedFor ?? null;
@@ -420,7 +420,7 @@ function stoppedServer(
 }
 
 const describeInitialization = (
-  { restore }: Extract<Task, { kind: 'initialise' }>,
+  { restore }: Extract<AssignedTask, { kind: 'initialise' }>,
   server: string,
 ): string =>
   restore === undefined
@@ -470,7 +470,7 @@ function primaryReport(view: ClusterView, server: ServerView): PostgresReport {
     timeline: view.state.term,
     lsn,
     standbys,
-    syncNames: renderSyncNames(view.state.sync.wanted),
+    syncNames: renderSynchronousStandbyNames(view.state.sync.wanted),
     isSyncInForce: true,
     pendingRestart: [],
   };

@@ -9,11 +9,11 @@ export const CLUSTER_LABEL = 'dev.pgswarm.cluster';
  * A placeholder that is never a valid cluster name. Pass it to `Swarm.observe` to list nodes and
  * networks without any cluster-specific objects.
  */
-export const NO_CLUSTER = '-';
+export const NO_CLUSTER_LABEL_VALUE = '-';
 /** The label set on Docker objects that belong to a server. Its value is the server name. */
 export const SERVER_LABEL = 'dev.pgswarm.server';
 /** The label that holds a stored record's contents as JSON. */
-export const PAYLOAD_LABEL = 'dev.pgswarm.payload';
+export const RECORD_PAYLOAD_LABEL = 'dev.pgswarm.payload';
 
 /** Overlay network between the operators and all instances; created by `pgswarm install`. */
 export const CONTROL_NETWORK = 'pgswarm_control';
@@ -34,7 +34,7 @@ export const INSTANCE_PORT = 7701;
  */
 export const METRICS_PORT = INSTANCE_PORT;
 /** Default port of the web page. */
-export const PAGE_PORT = 7780;
+export const WEB_PAGE_PORT = 7780;
 /** The port on which an instance manager receives the primary's requests for a lease extension. */
 export const PEER_PORT = 7702;
 /** PostgreSQL's port inside every instance's container. */
@@ -46,7 +46,7 @@ export const PREVIEW_PORT = 5433;
 /** Where the operator listens for the CLI, inside its container. */
 export const OPERATOR_SOCKET = '/run/pgswarm/operator.sock';
 
-export const LEADER_RECORD = 'pgswarm.leader';
+export const LEADER_RECORD_NAME = 'pgswarm.leader';
 export const specRecordName = (cluster: string): string => `pgswarm.${cluster}.spec`;
 export const stateRecordName = (cluster: string): string => `pgswarm.${cluster}.state`;
 
@@ -60,7 +60,7 @@ export const serviceName = (cluster: string, server: string): string =>
 export const endpointServiceName = (cluster: string, server: string, kind: 'rw' | 'ro'): string =>
   `${serviceName(cluster, server)}_${kind}`;
 /** Whether a cluster's service is an endpoint rather than a server. */
-export const isEndpoint = (service: string): boolean => service.includes('_');
+export const isEndpointService = (service: string): boolean => service.includes('_');
 /** The endpoint's DNS alias on the application network, where it uses PostgreSQL's default port. */
 export const endpointAlias = (cluster: string, kind: 'rw' | 'ro'): string =>
   kind === 'rw' ? cluster : `${cluster}-ro`;
@@ -85,35 +85,35 @@ export const NEXT_ROOT_KEY_FILE = `${ROOT_KEY_FILE}.next`;
  * Docker's config.json. A user-supplied secret is mounted under exactly this name. `pgswarm
  * install` appends the registry name for the secrets that it creates.
  */
-export const REGISTRY_FILE = 'pgswarm.registry';
+export const REGISTRY_CREDENTIALS_FILE = 'pgswarm.registry';
 /**
  * Swarm secrets are immutable, so the name includes a fingerprint that changes with the
  * credentials.
  */
 export const registrySecretName = (fingerprint: string): string =>
-  `${REGISTRY_FILE}.${fingerprint}`;
+  `${REGISTRY_CREDENTIALS_FILE}.${fingerprint}`;
 
 export type KeyPurpose = 'control' | 'replication' | 'owner' | 'endpoint';
 /** What a secret is used for. During a key rotation, the `next` secret holds all the new keys. */
 export type SecretPurpose = KeyPurpose | 'next';
 /** `next` is the fingerprint of the replacement control key; absent if there is none. */
-export type Fingerprints = Readonly<Record<KeyPurpose, string>> & { readonly next?: string };
+export type KeyFingerprints = Readonly<Record<KeyPurpose, string>> & { readonly next?: string };
 /** Swarm secrets are immutable, so the fingerprint gives each new key a new name. */
 export const secretName = (cluster: string, purpose: SecretPurpose, fingerprint: string): string =>
   `pgswarm.${cluster}.${purpose}.${fingerprint}`;
 /** The secret file that holds the user-supplied TLS certificate. */
 export const CERTIFICATE_FILE = 'tls';
 /** The secret file that holds the credentials for `spec.archive.remote`. */
-export const REMOTE_SECRET_FILE = 'remote';
+export const OFF_SITE_CREDENTIALS_FILE = 'remote';
 /** The secret file that holds a declared role's password. */
-export const passwordFile = (role: string): string => `password.${role}`;
+export const rolePasswordFileName = (role: string): string => `password.${role}`;
 /**
  * The file that holds the password for connecting to a publisher. It is named after the Swarm
  * secret that provides it.
  */
 export const subscriptionPasswordFile = (secret: string): string => `publisher.${secret}`;
 /** The path of a secret inside an instance's container. */
-export const secretFile = (purpose: SecretPurpose): string => `/run/secrets/${purpose}`;
+export const secretFilePath = (purpose: SecretPurpose): string => `/run/secrets/${purpose}`;
 
 /**
  * Whether a service or secret name has this cluster's prefix. The test is not exact: a service of

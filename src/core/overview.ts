@@ -1,11 +1,11 @@
 /**
  * The data for the web page: a summary of every cluster and the details of the selected cluster.
  */
-import { conditionHeadline } from './conditions/headlines';
+import { getConditionHeadline } from './conditions/headlines';
 import { type Decision, type RuleFinding } from './decide';
-import { offSiteSummary } from './remote/summary';
+import { formatOffSiteSummary } from './remote/summary';
 import { type ClusterEvent, type ClusterState, type RoleChange } from './state';
-import { type Phase, type ServerStatus, type Status } from './status';
+import { type ClusterPhase, type ServerStatus, type ClusterStatus } from './status';
 import { describeStep } from './steps';
 
 export interface Overview {
@@ -18,7 +18,7 @@ export interface Overview {
 
 export interface ClusterSummary {
   readonly name: string;
-  readonly phase: Phase;
+  readonly phase: ClusterPhase;
   readonly primary: string | null;
   readonly servers: readonly ServerSummary[];
   /** The messages of failed conditions and warnings. */
@@ -30,7 +30,7 @@ export type ServerSummary = Pick<
   'name' | 'node' | 'role' | 'state' | 'streaming' | 'late' | 'lagBytes'
 >;
 
-export interface ClusterDetail extends Status {
+export interface ClusterDetail extends ClusterStatus {
   /** The headline of each false condition, keyed by type. Operators before 0.3.0 omit this. */
   readonly headlines?: Readonly<Record<string, string>>;
   /** The cluster's recent events, oldest first. */
@@ -48,7 +48,7 @@ export interface ClusterDetail extends Status {
 }
 
 /** `status` is null until the cluster has been observed for the first time. */
-export function buildClusterSummary(name: string, status: Status | null): ClusterSummary {
+export function buildClusterSummary(name: string, status: ClusterStatus | null): ClusterSummary {
   if (status === null) return { name, phase: 'Creating', primary: null, servers: [], troubles: [] };
   const failed = status.conditions.filter((each) => each.status === 'False');
   return {
@@ -69,7 +69,7 @@ export function buildClusterSummary(name: string, status: Status | null): Cluste
 }
 
 export function buildClusterDetail(
-  status: Status,
+  status: ClusterStatus,
   { events, change, sync }: ClusterState,
   { rule, steps, findings }: Pick<Decision, 'rule' | 'steps' | 'findings'>,
 ): ClusterDetail {
@@ -79,7 +79,7 @@ export function buildClusterDetail(
     events,
     change,
     synchronousStandbys: sync.wanted?.names ?? [],
-    offSiteSummary: status.offSite === undefined ? null : offSiteSummary(status.offSite),
+    offSiteSummary: status.offSite === undefined ? null : formatOffSiteSummary(status.offSite),
     steps: steps.map(describeStep),
     findings: findings.flatMap((each) =>
       each.rule === rule ? [] : [{ rule: each.rule, because: each.because }],
@@ -89,11 +89,11 @@ export function buildClusterDetail(
 
 export const buildConditionHeadlines = ({
   conditions,
-}: Pick<Status, 'conditions'>): Readonly<Record<string, string>> =>
+}: Pick<ClusterStatus, 'conditions'>): Readonly<Record<string, string>> =>
   Object.fromEntries(
     conditions
       .filter(({ status }) => status === 'False')
-      .map(({ type, reason }) => [type, conditionHeadline({ type, reason })]),
+      .map(({ type, reason }) => [type, getConditionHeadline({ type, reason })]),
   );
 
 /** An incremental update. Omitted fields are unchanged. */

@@ -14,7 +14,7 @@ import type { VolumeSpace } from './disk-space';
 import type { LogicalSlotReport } from './postgres/logical-slots';
 import type { LoginRotations } from './postgres/logins';
 import type { Lsn } from './postgres/lsn';
-import type { StoreReport, UploadContext } from './remote/report';
+import type { OffSiteStoreReport, UploadContext } from './remote/report';
 import type { BootstrapRestore } from './restore/bootstrap';
 import type { ScratchRestoreInstruction, ScratchRestoreProgress } from './restore/scratch-restore';
 import type {
@@ -49,46 +49,46 @@ import { type WorkerReport } from './workers';
  */
 export const PROTOCOL_VERSION = 13;
 /** First version that can reclone a standby that still has data. */
-export const MIN_PROTOCOL_RECLONE = 3;
+export const MIN_PROTOCOL_FOR_RECLONE = 3;
 /** First version that uploads to off-site storage. */
-export const MIN_PROTOCOL_OFF_SITE = 7;
+export const MIN_PROTOCOL_FOR_OFF_SITE = 7;
 /**
  * First protocol version that rolls back an unfinished in-place restore after the cluster has been
  * recreated. Such a restore can no longer be accepted.
  */
-export const MIN_PROTOCOL_RESTORE_ROLLBACK = 3;
+export const MIN_PROTOCOL_FOR_RESTORE_ROLLBACK = 3;
 
 /** First version that announces the primary to endpoints and lets them look up passwords. */
-export const MIN_PROTOCOL_ENDPOINTS = 4;
+export const MIN_PROTOCOL_FOR_ENDPOINTS = 4;
 /**
  * First protocol version in which a switchover target can be promoted as soon as the old primary
  * has shut down, without waiting for lease extensions to expire.
  */
-export const MIN_PROTOCOL_HANDOVER = 5;
+export const MIN_PROTOCOL_FOR_HANDOVER = 5;
 /** First version that holds two sets of keys during a rotation. */
-export const MIN_PROTOCOL_KEY_ROTATION = 6;
+export const MIN_PROTOCOL_FOR_KEY_ROTATION = 6;
 /**
  * First protocol version in which the old primary can start rejoining as a standby while the new
  * primary is being promoted.
  */
-export const MIN_PROTOCOL_EARLY_REJOIN = 6;
+export const MIN_PROTOCOL_FOR_EARLY_REJOIN = 6;
 /** First version that creates the roles and databases declared in the spec. */
-export const MIN_PROTOCOL_DATABASES = 4;
+export const MIN_PROTOCOL_FOR_DATABASES = 4;
 /** First version in which a primary can extend its lease without reaching every peer. */
-export const MIN_PROTOCOL_PEER_SKIPPING = 8;
+export const MIN_PROTOCOL_FOR_PEER_SKIPPING = 8;
 /** First version that can stream from another standby. */
-export const MIN_PROTOCOL_CASCADING = 9;
+export const MIN_PROTOCOL_FOR_CASCADING = 9;
 /** First version that manages logical replication slots. */
-export const MIN_PROTOCOL_LOGICAL_SLOTS = 10;
+export const MIN_PROTOCOL_FOR_LOGICAL_SLOTS = 10;
 /** First version that creates publications and subscriptions. */
-export const MIN_PROTOCOL_LOGICAL_REPLICATION = 11;
+export const MIN_PROTOCOL_FOR_LOGICAL_REPLICATION = 11;
 /** First version that can run a restore drill from the off-site copy. */
-export const MIN_PROTOCOL_OFF_SITE_DRILLS = 12;
+export const MIN_PROTOCOL_FOR_OFF_SITE_DRILLS = 12;
 
 /** The heartbeat interval when nothing changes. */
-export const HEARTBEAT_MS = 1000;
+export const HEARTBEAT_INTERVAL_MS = 1000;
 /** A report older than this is stale, and its server's state is `unknown`. */
-export const REPORT_AGE_MAX_MS = 3500;
+export const REPORT_MAX_AGE_MS = 3500;
 /** How long an instance manager waits for a response before also trying the other operators. */
 export const HEARTBEAT_TIMEOUT_MS = 1500;
 /**
@@ -97,7 +97,7 @@ export const HEARTBEAT_TIMEOUT_MS = 1500;
  */
 export const HEARTBEAT_RESPONSE_MAX_AGE_MS = 3500;
 /** A long poll is answered after this time even if the assignment has not changed. */
-export const WATCH_TIMEOUT_MS = 20_000;
+export const ASSIGNMENT_POLL_TIMEOUT_MS = 20_000;
 
 // ── instance → leader ────────────────────────────────────────────────────────────────────────
 
@@ -121,7 +121,7 @@ export interface Report {
   readonly obeys: {
     readonly leaderEpoch: number;
     readonly term: number;
-    readonly task: Task['kind'];
+    readonly task: AssignedTask['kind'];
     /** The lease contract that the primary is currently applying. */
     readonly contract: LeaseContract | null;
     /**
@@ -159,7 +159,7 @@ export interface Report {
    * WAL that this server had but the new primary never received, as measured when this server
    * rejoined.
    */
-  readonly divergence: Divergence | null;
+  readonly divergence: WalDivergence | null;
   /**
    * A past term of this former primary for which it has verified that every commit reached the new
    * primary.
@@ -251,11 +251,11 @@ export interface Report {
    * Recent interruptions, oldest first. Absent if there have been none since the instance manager
    * started. Older versions omit this field.
    */
-  readonly interruptions?: readonly Interruption[];
+  readonly interruptions?: readonly PostgresInterruption[];
 }
 
 /** An event in which PostgreSQL exited unexpectedly or terminated all of its sessions. */
-export interface Interruption {
+export interface PostgresInterruption {
   readonly id: string;
   readonly reason: InterruptionReason;
   /** Completes a sentence that begins `PostgreSQL on pg1`, for example `was stopped: …`. */
@@ -389,7 +389,7 @@ export interface OffSiteReport {
    * The state of the off-site store. Absent until its contents have been listed. Versions before
    * 0.3.0 omit this field.
    */
-  readonly store?: StoreReport;
+  readonly store?: OffSiteStoreReport;
   readonly problem: (Problem & { readonly forMs: number }) | null;
 }
 
@@ -479,11 +479,11 @@ export interface PrimaryReport {
   /** Free space on the data volume; absent if it could not be measured. */
   readonly freeBytes?: number;
   /** Client connection counts. Older versions omit this field. */
-  readonly connections?: Connections;
+  readonly connections?: ClientConnectionCounts;
 }
 
 /** Client connection counts. Superusers can connect beyond `allowed`. */
-export interface Connections {
+export interface ClientConnectionCounts {
   readonly used: number;
   readonly allowed: number;
 }
@@ -530,7 +530,7 @@ export interface StandbyReport {
   /** Free space on the data volume; absent if it could not be measured. */
   readonly freeBytes?: number;
   /** Client connection counts. Older versions omit this field. */
-  readonly connections?: Connections;
+  readonly connections?: ClientConnectionCounts;
 }
 
 export interface Problem {
@@ -541,7 +541,7 @@ export interface Problem {
 }
 
 /** WAL that a former primary wrote after the point at which the new timeline forked. */
-export interface Divergence {
+export interface WalDivergence {
   /** The last term in which this server was the primary, according to its own records. */
   readonly term: number;
   readonly timeline: number;
@@ -574,7 +574,7 @@ export interface Assignment {
   /** An instance ignores an assignment whose epoch or term is older than the last it accepted. */
   readonly leaderEpoch: number;
   readonly term: number;
-  readonly task: Task;
+  readonly task: AssignedTask;
   readonly settings: InstanceSettings;
   /** The spec generation from which the settings were derived. Older operators omit this field. */
   readonly generation?: number;
@@ -614,7 +614,7 @@ export interface Assignment {
   readonly copiesOffSite?: true;
 }
 
-export type Task =
+export type AssignedTask =
   /** Do not start PostgreSQL, but leave a running primary or standby alone. */
   | { readonly kind: 'wait'; readonly because: string }
   /**
@@ -643,7 +643,7 @@ export type Task =
       readonly isAboutToStop?: true;
       /** The lease settings, or null if no lease is required (`failover.mode: manual`). */
       readonly contract: LeaseContract | null;
-      readonly sync: SyncSet | null;
+      readonly sync: SyncStandbySet | null;
       /**
        * The ID of a restart request. The instance restarts PostgreSQL once per ID and reports when
        * it has finished.
@@ -679,7 +679,7 @@ export type Task =
        * The synchronous replication settings that will take effect as soon as this standby is
        * promoted.
        */
-      readonly sync: SyncSet | null;
+      readonly sync: SyncStandbySet | null;
       /**
        * The value of `synchronized_standby_slots` to use if this standby is promoted. Any non-null
        * value also enables synchronization of the primary's logical slots.
@@ -744,7 +744,7 @@ export interface LeaseContract {
  * A commit is acknowledged once it has been replicated to `number` of the servers in `names`. The
  * names are sorted.
  */
-export interface SyncSet {
+export interface SyncStandbySet {
   readonly number: number;
   readonly names: readonly string[];
 }
@@ -820,7 +820,7 @@ export interface InstanceSettings {
   readonly roles?: readonly RoleSpec[];
   readonly databases?: readonly DatabaseSpec[];
   /** Older operators omit this field, in which case no publication or subscription is dropped. */
-  readonly logical?: LogicalSettings;
+  readonly logical?: LogicalReplicationSettings;
   /** Roles whose password was changed by `pgswarm password`; absent if none. */
   readonly logins?: LoginRotations;
   /**
@@ -834,7 +834,7 @@ export interface InstanceSettings {
   readonly endpoint?: EndpointSettings;
 }
 
-export interface LogicalSettings {
+export interface LogicalReplicationSettings {
   readonly publications: readonly PublicationSpec[];
   readonly subscriptions: readonly SubscriptionSpec[];
   /**

@@ -25,7 +25,7 @@ const VERBATIM: readonly string[] = ['.backup.begun.order.spec', '.rehearsal.beg
  * Truncates long strings and drops old events. Decisions are not affected, because names, IDs and
  * LSNs are far too short to be truncated.
  */
-export function truncateToSizeLimit(state: ClusterState): ClusterState {
+export function truncateStateRecord(state: ClusterState): ClusterState {
   const truncated = truncateStrings(state, '') as ClusterState;
   if (jsonByteLength(truncated) <= TARGET_BYTES) return truncated;
   const fields = { ...truncated, events: [] };

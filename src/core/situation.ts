@@ -3,10 +3,10 @@
  * spec, the state record and recent observations. Stale observations are filtered out here, so that
  * no rule can use them by mistake.
  */
-import { desiredObjects, resolveNode, type DesiredObjects } from './swarm/desired';
-import { desiredEndpoints, type DesiredEndpoints } from './swarm/endpoints';
+import { buildDesiredSwarmObjects, resolveNode, type DesiredSwarmObjects } from './swarm/desired';
+import { buildDesiredEndpoints, type DesiredEndpoints } from './swarm/endpoints';
 import { nodeHostNames } from './swarm/nodes';
-import { recordedImage } from './swarm/image';
+import { getRecordedImage } from './swarm/image';
 import {
   type ObservedNode,
   type Observation,
@@ -15,14 +15,14 @@ import {
   type ObservedTask,
 } from './observation';
 import {
-  REPORT_AGE_MAX_MS,
+  REPORT_MAX_AGE_MS,
   type PrimaryReport,
   type Report,
   type StandbyReport,
   type VolumeReport,
   type VolumeTag,
 } from './protocol';
-import { serviceName, type Fingerprints } from './names';
+import { serviceName, type KeyFingerprints } from './names';
 import { type NodeSelector, type ServerSpec, type Spec, type SpecRecord } from './spec/spec';
 import { type ClusterState } from './state';
 
@@ -44,7 +44,7 @@ export interface ClusterSnapshot {
   /**
    * The fingerprints of the cluster's derived keys; null until the cluster's state record exists.
    */
-  readonly fingerprints: Fingerprints | null;
+  readonly fingerprints: KeyFingerprints | null;
 }
 
 export interface ClusterView {
@@ -62,7 +62,7 @@ export interface ClusterView {
   readonly nowMs: number;
 }
 
-export interface DesiredSwarmState extends DesiredObjects {
+export interface DesiredSwarmState extends DesiredSwarmObjects {
   /** Null if the spec declares no endpoint. */
   readonly endpoints: DesiredEndpoints | null;
 }
@@ -96,7 +96,7 @@ export interface ServerView {
  * The maximum age of a Swarm observation. If the last observation is older, the state of the Swarm
  * is treated as unknown.
  */
-export const SWARM_AGE_MAX_MS = 60_000;
+export const SWARM_STATE_MAX_AGE_MS = 60_000;
 /** How long a new leading operator waits for reports before it considers a server unresponsive. */
 export const INITIAL_REPORT_GRACE_MS = 4_000;
 
@@ -105,7 +105,7 @@ export function buildClusterView(situation: ClusterSnapshot, state: ClusterState
   const { record, observation, nowMs } = situation;
   const observed = observation.swarm;
   const swarm =
-    observed !== null && nowMs - observed.seenAtMs <= SWARM_AGE_MAX_MS ? observed : null;
+    observed !== null && nowMs - observed.seenAtMs <= SWARM_STATE_MAX_AGE_MS ? observed : null;
   const servers = record.spec.servers.map((server) => serverView(situation, server, swarm));
   let desired: DesiredSwarmState | null | undefined;
   return {
@@ -138,7 +138,7 @@ function desiredFor(
   const { spec } = situation.record;
   const inputs = {
     uid: state.uid,
-    image: recordedImage(state, situation.observation.swarm?.services ?? [], situation.image),
+    image: getRecordedImage(state, situation.observation.swarm?.services ?? [], situation.image),
     nodeIds: Object.fromEntries(
       servers.flatMap((server) => (server.nodeId === null ? [] : [[server.name, server.nodeId]])),
     ),
@@ -157,7 +157,10 @@ function desiredFor(
         ? (serverBeingInitialized({ state, servers }) ?? spec.primary)
         : null,
   };
-  return { ...desiredObjects(spec, inputs), endpoints: desiredEndpoints(spec, inputs) };
+  return {
+    ...buildDesiredSwarmObjects(spec, inputs),
+    endpoints: buildDesiredEndpoints(spec, inputs),
+  };
 }
 
 export const endpointNodes = (
@@ -188,7 +191,7 @@ function reportFields(
   server: string,
 ): Pick<ServerView, 'report' | 'lastReport' | 'lastSeenMs' | 'volume' | 'asPrimary' | 'asStandby'> {
   const observed = observation.reports[server];
-  const isFresh = observed !== undefined && nowMs - observed.seenAtMs <= REPORT_AGE_MAX_MS;
+  const isFresh = observed !== undefined && nowMs - observed.seenAtMs <= REPORT_MAX_AGE_MS;
   const report = isFresh ? observed.report : null;
   const forgottenAtMs = observation.volumesForgottenAtMs?.[server] ?? -Infinity;
   // A server that is running on a restored copy counts as neither primary nor standby, because the
@@ -254,7 +257,11 @@ export function isStreaming(server: ServerView, view: ClusterView): boolean {
  * another server is promoted. Its placement is not reconciled, because the spec no longer defines
  * its node or port.
  */
-export function unlistedPrimary({ primary, state, situation }: ClusterView): ServerView | null {
+export function findPrimaryMissingFromSpec({
+  primary,
+  state,
+  situation,
+}: ClusterView): ServerView | null {
   if (primary !== null || state.primary === null) return null;
   return serverView(situation, { name: state.primary, node: { hostname: '' }, port: 0 }, null);
 }
@@ -273,7 +280,7 @@ export const serverBeingInitialized = ({
  * Whether this operator has been the leader long enough for every healthy server to have reported
  * to it.
  */
-export function hasReportGraceElapsed(view: ClusterView): boolean {
+export function hasReportGracePeriodElapsed(view: ClusterView): boolean {
   return view.nowMs - view.situation.observation.leadingSinceMs > INITIAL_REPORT_GRACE_MS;
 }
 

@@ -1,12 +1,12 @@
 import { type LoginRotations } from './postgres/logins';
-import type { ArchivePauses } from './archive/pause';
-import type { LoadResult, LoadTask } from './backup/load';
+import type { ArchivePausesByServer } from './archive/pause';
+import type { DumpLoadResult, DumpLoadTask } from './backup/load';
 import type { BackupResult, BackupTask, ScheduleFailure } from './backup/task';
 import type { Lsn } from './postgres/lsn';
 import type { DrillFinding } from './remote/drill-finding';
 import type { ScratchRestoreResult, ScratchRestoreTask } from './restore/scratch-restore';
 import type { RestoreResult, RestoreTask } from './restore/task';
-import type { LeaseContract, Divergence, SyncSet } from './protocol';
+import type { LeaseContract, WalDivergence, SyncStandbySet } from './protocol';
 
 /**
  * The cluster's state record. It holds everything that must survive an operator restart and cannot
@@ -42,7 +42,7 @@ export interface ClusterState {
    * The data volume that each server is expected to use. A server has no entry until its volume has
    * been initialized.
    */
-  readonly volumes: Readonly<Record<string, KnownVolume>>;
+  readonly volumes: Readonly<Record<string, RegisteredVolume>>;
   /** The timeline of this term's primary; null until it has been reported. */
   readonly timeline: number | null;
   /**
@@ -51,7 +51,7 @@ export interface ClusterState {
    * heartbeats do not prove that it has stopped.
    */
   readonly contract: LeaseContract | null;
-  readonly sync: SyncState;
+  readonly sync: SyncReplicationState;
   /**
    * The servers' image, unless the spec sets one. It changes on request or during the spec's update
    * window. Absent in records from earlier versions, in which case the servers keep their current
@@ -88,10 +88,10 @@ export interface ClusterState {
   /** The number of rollouts that the operator has started for a given spec generation. */
   readonly rollouts: RolloutCounter | null;
   /** The servers on which archiving is paused, and when each pause expires. */
-  readonly archivePauses: ArchivePauses;
+  readonly archivePauses: ArchivePausesByServer;
   /** The pending or running task that loads a dump into the primary. */
-  readonly load: LoadTask | null;
-  readonly lastLoad: LoadResult | null;
+  readonly load: DumpLoadTask | null;
+  readonly lastLoad: DumpLoadResult | null;
   /** The requested or running backup. */
   readonly backup: BackupTask | null;
   readonly lastBackup: BackupResult | null;
@@ -120,10 +120,10 @@ export interface ClusterState {
   readonly restoredTerms?: readonly number[];
   /**
    * The terms that ended in a failover while synchronous replication protected all acknowledged
-   * commits. Limited to `LOSSES_MAX` entries.
+   * commits. Limited to `MAX_DATA_LOSS_RECORDS` entries.
    */
   readonly synchronousTerms?: readonly number[];
-  /** The recorded data losses, newest last and limited to `LOSSES_MAX` entries. */
+  /** The recorded data losses, newest last and limited to `MAX_DATA_LOSS_RECORDS` entries. */
   readonly losses: readonly DataLoss[];
   /** A counter that provides unique ids for role changes, rollouts and restores. */
   readonly changes: number;
@@ -131,14 +131,14 @@ export interface ClusterState {
   readonly change: RoleChange | null;
   /** The last aborted switchover. Used to compute the backoff before the next attempt. */
   readonly refusal: AbortedSwitchover | null;
-  readonly lastChange: LastChange | null;
-  /** The cluster's events, newest last and limited to `EVENTS_MAX` entries. */
+  readonly lastChange: LastRoleChange | null;
+  /** The cluster's events, newest last and limited to `MAX_STORED_EVENTS` entries. */
   readonly events: readonly ClusterEvent[];
   /** For each server, the ID of the last PostgreSQL interruption that was recorded in `events`. */
   readonly interruptions?: Readonly<Record<string, string>>;
 }
 
-export interface KnownVolume {
+export interface RegisteredVolume {
   readonly volumeId: string;
 }
 
@@ -147,11 +147,11 @@ export interface KnownVolume {
  * `guaranteed` differ only during a transition, until PostgreSQL has applied the new set and its
  * standbys have caught up.
  */
-export interface SyncState {
+export interface SyncReplicationState {
   /** The synchronous standbys that the primary is instructed to wait for. */
-  readonly wanted: SyncSet | null;
+  readonly wanted: SyncStandbySet | null;
   /** Every acknowledged commit has been replicated to at least `number` servers in this set. */
-  readonly guaranteed: SyncSet | null;
+  readonly guaranteed: SyncStandbySet | null;
   /**
    * The primary's LSN when `wanted` took effect. Once enough standbys in `wanted` have flushed WAL
    * up to this LSN, `wanted` becomes the guaranteed set.
@@ -257,7 +257,7 @@ export interface DataLoss {
    * received.
    */
   readonly estimatedBytes: number | null;
-  readonly measured: Divergence | null;
+  readonly measured: WalDivergence | null;
   /**
    * Set if the user discarded the data by accepting a restore. Otherwise, the data was lost in a
    * failover.
@@ -269,10 +269,10 @@ export interface DataLoss {
   readonly subscriptions?: readonly number[];
 }
 
-export type ChangePhase = 'electing' | 'checkpointing' | 'stopping' | 'promoting';
+export type RoleChangePhase = 'electing' | 'checkpointing' | 'stopping' | 'promoting';
 
 /** Why a role change was started. Only causes that affect later decisions are recorded. */
-export type ChangeCause =
+export type RoleChangeCause =
   /** The primary still sends reports but cannot accept writes. */
   | 'unusable'
   /** A switchover is needed so that the primary can be restarted. */
@@ -285,11 +285,11 @@ export interface RoleChange {
   readonly from: string;
   /** The new primary; null until a failover has chosen one. */
   readonly to: string | null;
-  readonly phase: ChangePhase;
+  readonly phase: RoleChangePhase;
   /** The reason as a clause, such as `its lease expired` or `declared in generation 4`. */
   readonly reason: string;
   /** Absent if the cause does not affect any decision. */
-  readonly cause?: ChangeCause;
+  readonly cause?: RoleChangeCause;
   /**
    * In a failover, the evidence that the old primary can no longer write; null while it may still
    * be writing. The evidence always predates the current roll call, so the LSNs reported in that
@@ -322,7 +322,7 @@ export interface RoleChange {
 }
 
 /** `none` is used only if the new primary is proven to have every acknowledged commit. */
-export type LossVerdict = 'none' | 'unknown' | 'measured';
+export type DataLossVerdict = 'none' | 'unknown' | 'measured';
 
 export interface AbortedSwitchover {
   readonly generation: number;
@@ -333,7 +333,7 @@ export interface AbortedSwitchover {
   readonly attempts: number;
 }
 
-export interface LastChange {
+export interface LastRoleChange {
   readonly kind: 'initialised' | 'adopted' | 'switchover' | 'failover' | 'restore';
   readonly from: string | null;
   readonly to: string;
@@ -355,7 +355,7 @@ export interface LastChange {
    * always `unknown`, because a positive `lostBytes` would trigger the data loss alert.
    * Measurements are stored in `ClusterState.losses`.
    */
-  readonly loss?: LossVerdict;
+  readonly loss?: DataLossVerdict;
   /**
    * The terms that ended with this failover. There is more than one if an elected standby failed
    * during promotion.
@@ -380,7 +380,11 @@ export interface ClusterEvent {
 }
 
 /** Creates the state record for a new cluster. */
-export function initialState(cluster: string, uid: string, leaderEpoch: number): ClusterState {
+export function createInitialClusterState(
+  cluster: string,
+  uid: string,
+  leaderEpoch: number,
+): ClusterState {
   return {
     cluster,
     uid,
@@ -421,5 +425,5 @@ export function initialState(cluster: string, uid: string, leaderEpoch: number):
 }
 
 /** Limits `events` to keep the state record well below Swarm's label size limit. */
-export const EVENTS_MAX = 100;
-export const LOSSES_MAX = 20;
+export const MAX_STORED_EVENTS = 100;
+export const MAX_DATA_LOSS_RECORDS = 20;

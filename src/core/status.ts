@@ -3,7 +3,7 @@ import { type ArchiveStatus } from './archive/status';
 import { type BackupResult } from './backup/task';
 import { type ScratchRestoreResult } from './restore/scratch-restore';
 import { type VolumeSpace } from './disk-space';
-import { isSameImage, recordedImage } from './swarm/image';
+import { isSameImage, getRecordedImage } from './swarm/image';
 import {
   buildBackupStatuses,
   buildScheduleStatuses,
@@ -11,49 +11,53 @@ import {
   type ScheduleStatus,
 } from './backup/status';
 import { archiveStatusForDisplay, dataVolumeForDisplay } from './conditions/measurements';
-import { AWAITING_EVIDENCE, verdictToCondition, type Condition } from './conditions/tracking';
+import {
+  AWAITING_EVIDENCE_REASON,
+  verdictToCondition,
+  type Condition,
+} from './conditions/tracking';
 import { REQUIRED_CONDITION_TYPES, evaluateConditions } from './conditions/verdicts';
-import { collectWarnings, type Warning } from './conditions/warnings';
+import { collectWarnings, type ClusterWarning } from './conditions/warnings';
 import { type WorkerReport } from './workers';
 import { isReplicatingAsDeclared } from './servers/following';
-import { volumeObstacle } from './servers/volume';
+import { findDataVolumeProblem } from './servers/volume';
 import {
   buildUpstreamStatus,
   isReceivingPrimaryData,
   type UpstreamStatus,
 } from './replication/cascade';
-import { describeReplicationMode, isDelayed } from './replication/delayed';
-import { switchoverObstacle } from './failover/switchover-obstacle';
+import { describeReplicationMode, hasDelayedReplay } from './replication/delayed';
+import { findSwitchoverObstacle } from './failover/switchover-obstacle';
 import { type AppliedGitRevision } from './git/source';
 import { replayLagBytes } from './replication/replay-lag';
-import { type Connections } from './protocol';
+import { type ClientConnectionCounts } from './protocol';
 import { type Decision } from './decide';
-import { offSiteStatus, type OffSiteStatus } from './remote/status';
+import { buildOffSiteStatus, type OffSiteStatus } from './remote/status';
 import {
   isIdleOnSharedStorage,
   usesSharedStorage,
-  sharedTakeoverObstacle,
+  findSharedStorageTakeoverBlocker,
 } from './shared-storage/shared-storage';
 import { endpointNodes, type ServerView, type ClusterView } from './situation';
 import { type SpecSource } from './spec/spec';
 import {
-  type LastChange,
+  type LastRoleChange,
   type DataLoss,
   type PrimaryOverride,
   type ClusterPause,
   type PromotionRequest,
 } from './state';
 import { findSwarmLeaderOnPrimaryNode } from './failover/swarm-lead';
-import { findSubscriptionLoss, type Subscription } from './replication/lost-changes';
+import { findSubscriptionDataLoss, type Subscription } from './replication/lost-changes';
 import { buildReplicationStatus, type ReplicationStatus } from './replication/replication-status';
 import { describeSyncSet } from './replication/sync';
-import { findUnsafeSlots, type UnsafeSlot } from './replication/subscribers';
+import { findUnsynchronizedSlots, type UnsynchronizedSlot } from './replication/subscribers';
 
 export type { BackupStatus, ScheduleStatus } from './backup/status';
 export type { Condition } from './conditions/tracking';
-export type { SourceProblem } from './conditions/verdict';
+export type { GitSourceProblem } from './conditions/verdict';
 
-export interface Status {
+export interface ClusterStatus {
   readonly cluster: string;
   readonly generation: number;
   /** The servers' image. Older operators omit this field. */
@@ -72,7 +76,7 @@ export interface Status {
   readonly source: SpecSource & { readonly appliedAt: string };
   /** The last Git revision applied, or null if none has been applied. */
   readonly followed: AppliedGitRevision | null;
-  readonly phase: Phase;
+  readonly phase: ClusterPhase;
   readonly paused: boolean;
   readonly primary: string | null;
   readonly declaredPrimary: string;
@@ -86,9 +90,9 @@ export interface Status {
   readonly pause: ClusterPause | null;
   /** The user's pending promotion request. */
   readonly request: PromotionRequest | null;
-  readonly synchronous: SynchronousStatus | null;
+  readonly synchronous: SyncReplicationStatus | null;
   /** The primary's lease, or null if the primary does not need one. */
-  readonly lease: Lease | null;
+  readonly lease: PrimaryLeaseStatus | null;
   /** Data lost in failovers, newest last. */
   readonly losses: readonly DataLoss[];
   /** Data discarded by accepted restores, newest last. */
@@ -96,10 +100,10 @@ export interface Status {
   readonly servers: readonly ServerStatus[];
   readonly conditions: readonly Condition[];
   /** The cluster's warnings. Operators older than 0.3.0 omit this field. */
-  readonly warnings?: readonly Warning[];
+  readonly warnings?: readonly ClusterWarning[];
   /** Addresses (`host:port`) for applications; absent if the operator predates 0.3.0. */
   readonly endpoints?: readonly string[];
-  readonly lastChange: LastChange | null;
+  readonly lastChange: LastRoleChange | null;
   /** A description of the requested or running backup; null if there is none. */
   readonly backupUnderWay: string | null;
   readonly lastBackup: BackupResult | null;
@@ -115,7 +119,7 @@ export interface Status {
    */
   readonly subscriptions?: readonly SubscriptionStatus[];
   /** Failover slots that are not synchronized to every standby; absent if there are none. */
-  readonly unsafeSlots?: readonly UnsafeSlot[];
+  readonly unsafeSlots?: readonly UnsynchronizedSlot[];
   /** The backup schedules, in spec order. */
   readonly schedules: readonly ScheduleStatus[];
   /** The rule id and explanation of the current decision. */
@@ -129,7 +133,7 @@ export interface SubscriptionStatus extends Subscription {
   readonly lacksSince?: string;
 }
 
-export type Phase =
+export type ClusterPhase =
   | 'Creating'
   | 'Switchover'
   | 'Failover'
@@ -140,7 +144,7 @@ export type Phase =
   | 'Deleting';
 
 /** The synchronous standby sets, formatted for display, such as `1 of pg2, pg3`. */
-export interface SynchronousStatus {
+export interface SyncReplicationStatus {
   /** The requested synchronous standbys, or null if replication is asynchronous. */
   readonly wanted: string | null;
   /**
@@ -151,7 +155,7 @@ export interface SynchronousStatus {
 }
 
 /** The status and settings of the primary's lease. */
-export interface Lease {
+export interface PrimaryLeaseStatus {
   readonly ttlMs: number;
   /** The time remaining on the most recent lease, or null if unknown. */
   readonly leftMs: number | null;
@@ -197,7 +201,7 @@ export interface ServerStatus {
   /** Why replay is blocked and how to resume it; absent if it is not blocked. */
   readonly replayHeldBy?: string;
   /** The client connection counts; null if unknown. */
-  readonly connections: Connections | null;
+  readonly connections: ClientConnectionCounts | null;
   /** Disk space on the data volume; null if unknown. */
   readonly dataVolume: VolumeSpace | null;
   /** The status of the WAL archive; null if unknown. */
@@ -223,7 +227,7 @@ export function buildClusterStatus(
   view: ClusterView,
   decision: Decision,
   conditions: readonly Condition[] = evaluateConditions(view, decision).map(verdictToCondition),
-): Status {
+): ClusterStatus {
   const { spec, state } = view;
   return {
     cluster: spec.cluster,
@@ -254,27 +258,27 @@ export function buildClusterStatus(
     rehearsalUnderWay: findingMessage('rehearsal-waits', decision),
     lastDrill: state.lastDrill,
     backups: buildBackupStatuses(view),
-    ...offSiteStatus(view),
+    ...buildOffSiteStatus(view),
     ...swarmLeadOf(view),
     ...subscriptionsOf(view),
-    ...findUnsafeSlots(view),
+    ...findUnsynchronizedSlots(view),
     schedules: buildScheduleStatuses(view),
     decision: { rule: decision.rule, because: decision.because },
   };
 }
 
-function subscriptionsOf({ primary, state }: ClusterView): Pick<Status, 'subscriptions'> {
+function subscriptionsOf({ primary, state }: ClusterView): Pick<ClusterStatus, 'subscriptions'> {
   const { subscriptions = [] } = primary?.report?.logical ?? {};
   if (subscriptions.length === 0) return {};
   return {
     subscriptions: subscriptions.map((each) => {
-      const loss = findSubscriptionLoss(state.losses, each);
+      const loss = findSubscriptionDataLoss(state.losses, each);
       return loss === null ? each : { ...each, lacksSince: loss.at };
     }),
   };
 }
 
-function swarmLeadOf({ primary, swarm }: ClusterView): Pick<Status, 'swarmLead'> {
+function swarmLeadOf({ primary, swarm }: ClusterView): Pick<ClusterStatus, 'swarmLead'> {
   const node = primary?.nodeId ?? null;
   const lead =
     node === null ? null : findSwarmLeaderOnPrimaryNode(swarm?.nodes ?? [], new Set([node]));
@@ -286,13 +290,13 @@ function imagesOf({
   state,
   swarm,
   situation,
-}: ClusterView): Pick<Status, 'image' | 'upgrade'> {
+}: ClusterView): Pick<ClusterStatus, 'image' | 'upgrade'> {
   if (spec.image !== null) return { image: spec.image };
-  const image = recordedImage(state, swarm?.services ?? [], situation.image);
+  const image = getRecordedImage(state, swarm?.services ?? [], situation.image);
   return isSameImage(image, situation.image) ? { image } : { image, upgrade: situation.image };
 }
 
-function phaseOf(view: ClusterView, conditions: readonly Condition[]): Phase {
+function phaseOf(view: ClusterView, conditions: readonly Condition[]): ClusterPhase {
   if (view.situation.record.deletion !== null) return 'Deleting';
   if (view.state.systemIdentifier === null) return 'Creating';
   const { change, paused } = view.state;
@@ -302,7 +306,7 @@ function phaseOf(view: ClusterView, conditions: readonly Condition[]): Phase {
   return conditions.every(({ status }) => status === 'True') ? 'Ready' : 'Degraded';
 }
 
-function synchronousOf({ state, spec }: ClusterView): SynchronousStatus | null {
+function synchronousOf({ state, spec }: ClusterView): SyncReplicationStatus | null {
   const { wanted, guaranteed } = state.sync;
   const isConcerned =
     wanted !== null || guaranteed !== null || spec.replication.synchronous !== null;
@@ -313,7 +317,7 @@ function synchronousOf({ state, spec }: ClusterView): SynchronousStatus | null {
   };
 }
 
-function leaseOf({ state, situation, nowMs }: ClusterView): Lease | null {
+function leaseOf({ state, situation, nowMs }: ClusterView): PrimaryLeaseStatus | null {
   if (state.contract === null) return null;
   const ends = situation.observation.grants.map(({ endsAtMs }) => endsAtMs - nowMs);
   const leftMs = ends.length === 0 ? null : Math.max(0, Math.round(Math.max(...ends)));
@@ -322,16 +326,16 @@ function leaseOf({ state, situation, nowMs }: ClusterView): Lease | null {
 }
 
 /** Whether the cluster is running as declared. Archive problems do not affect the result. */
-export const isServing = (status: Status): boolean =>
-  ['Ready', 'Degraded'].includes(status.phase) && unmetRequirement(status) === undefined;
+export const isClusterServing = (status: ClusterStatus): boolean =>
+  ['Ready', 'Degraded'].includes(status.phase) && findUnmetRequiredCondition(status) === undefined;
 
 /**
  * Returns the first unmet condition that prevents a command such as `apply --wait` from succeeding.
  */
-export const unmetRequirement = ({ conditions }: Status): Condition | undefined =>
+export const findUnmetRequiredCondition = ({ conditions }: ClusterStatus): Condition | undefined =>
   conditions
     .filter(({ type }) => REQUIRED_CONDITION_TYPES.includes(type))
-    .find(({ status, reason }) => status === 'False' || reason === AWAITING_EVIDENCE);
+    .find(({ status, reason }) => status === 'False' || reason === AWAITING_EVIDENCE_REASON);
 
 function endpointsOf({ spec: { endpoint, servers }, swarm }: ClusterView): readonly string[] {
   if (endpoint === undefined) return [];
@@ -351,7 +355,7 @@ function serverStatus(view: ClusterView, server: ServerView): ServerStatus {
     known: server.report !== null,
     streaming: isReceivingPrimaryData(server, view),
     ...(follows === null ? {} : { follows }),
-    late: isDelayed(server.spec),
+    late: hasDelayedReplay(server.spec),
     ...positionsOf(view, server),
     ...replicationOf(view, server),
     connections: (server.asPrimary ?? server.asStandby)?.connections ?? null,
@@ -359,7 +363,7 @@ function serverStatus(view: ClusterView, server: ServerView): ServerStatus {
     archive: archiveStatusForDisplay(server.report, view.situation.now),
     ...(workers === undefined ? {} : { workers }),
     ...(certificateExpiresAt === undefined ? {} : { certificateExpiresAt }),
-    ...switchoverEligibility(view, server),
+    ...checkSwitchoverEligibility(view, server),
   };
 }
 
@@ -415,7 +419,9 @@ function stateOf(view: ClusterView, server: ServerView): string {
     report.problem === null &&
     report.postgres.state === 'stopped'
   ) {
-    return sharedTakeoverObstacle(server, view) === null ? 'ready to take over' : 'not ready';
+    return findSharedStorageTakeoverBlocker(server, view) === null
+      ? 'ready to take over'
+      : 'not ready';
   }
   return report.problem === null
     ? report.postgres.state
@@ -424,21 +430,22 @@ function stateOf(view: ClusterView, server: ServerView): string {
 
 function standbyState(server: ServerView, view: ClusterView): string {
   const streams = isReceivingPrimaryData(server, view);
-  if (!isDelayed(server.spec)) return streams ? 'streaming' : 'not streaming';
+  if (!hasDelayedReplay(server.spec)) return streams ? 'streaming' : 'not streaming';
   return isReplicatingAsDeclared(server, view)
     ? describeReplicationMode(server.spec, streams)
     : 'behind the archive';
 }
 
 /** Whether a switchover to this server could begin now, together with an explanation. */
-export function switchoverEligibility(
+export function checkSwitchoverEligibility(
   view: ClusterView,
   server: ServerView,
 ): { readonly eligible: boolean; readonly because: string } {
   if (server.name === view.state.primary) {
     return { eligible: false, because: 'the server is already the primary' };
   }
-  const because = volumeObstacle(server, view) ?? switchoverObstacle(view, server)?.because ?? null;
+  const because =
+    findDataVolumeProblem(server, view) ?? findSwitchoverObstacle(view, server)?.because ?? null;
   return because === null
     ? {
         eligible: true,

@@ -6,7 +6,7 @@
 import type { SecretPurpose } from './names';
 import type { ClusterState } from './state';
 
-export type Step = SwarmStep | RecordStep | RemoveRecordsStep;
+export type Step = SwarmStep | WriteStateRecordStep | RemoveRecordsStep;
 
 export type SwarmStep =
   | { readonly kind: 'create-network'; readonly network: DesiredNetwork }
@@ -40,7 +40,7 @@ export type SwarmStep =
     };
 
 /** Writes the state record, from which the assignments are derived. */
-export interface RecordStep {
+export interface WriteStateRecordStep {
   readonly kind: 'record';
   readonly next: ClusterState;
   /** The effect of the write, such as `stop PostgreSQL on pg1`. */

@@ -18,14 +18,14 @@ interface StoredClusterState extends ClusterState {
   readonly contractSkipping?: LeaseContract & { readonly leaderEpoch: number };
 }
 
-export function encodeStoredContract(state: ClusterState): StoredClusterState {
+export function encodeStoredLeaseContract(state: ClusterState): StoredClusterState {
   const { contract, leaderEpoch } = state;
   return contract === null || skippablePeerCount(contract) === 0
     ? state
     : { ...state, contract: null, contractSkipping: { leaderEpoch, ...contract } };
 }
 
-export function decodeStoredContract({
+export function decodeStoredLeaseContract({
   contractSkipping,
   ...state
 }: StoredClusterState): ClusterState {

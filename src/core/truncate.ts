@@ -1,6 +1,6 @@
 /** Limits the length of messages that are stored or reported. */
 
-export const MESSAGE_MAX_LENGTH = 4000;
+export const MAX_MESSAGE_LENGTH = 4000;
 
 const OMISSION = ' […] ';
 
@@ -8,7 +8,7 @@ const OMISSION = ' […] ';
  * Shortens a message by removing its middle, which preserves the cause at the start and the hint at
  * the end.
  */
-export function truncate(text: string, maxLength = MESSAGE_MAX_LENGTH): string {
+export function truncate(text: string, maxLength = MAX_MESSAGE_LENGTH): string {
   if (text.length <= maxLength) return text;
   const half = Math.floor((maxLength - OMISSION.length) / 2);
   // Do not split a surrogate pair.

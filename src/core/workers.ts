@@ -22,5 +22,5 @@ export interface WorkerFailure {
   readonly forMs: number;
 }
 
-export const WORKER_STALLED = 'WorkerStalled';
-export const WORKER_FAILED = 'WorkerFailed';
+export const WORKER_STALLED_CODE = 'WorkerStalled';
+export const WORKER_FAILED_CODE = 'WorkerFailed';

@@ -4,14 +4,17 @@
  */
 import { Client } from 'pg';
 
-export interface ConsoleAddress {
+export interface PgBouncerConsoleAddress {
   readonly directory: string;
   readonly port: number;
 }
 
 const CONNECT_MAX_MS = 2000;
 
-export async function openAdminConsole({ directory, port }: ConsoleAddress): Promise<Client> {
+export async function openAdminConsole({
+  directory,
+  port,
+}: PgBouncerConsoleAddress): Promise<Client> {
   const client = new Client({
     host: directory,
     port,

@@ -25,7 +25,7 @@ export interface EndpointEnvironment {
 }
 
 /** Throws `EnvironmentIncomplete` if a required variable is not set. */
-export function parseEnvironment(variables: NodeJS.ProcessEnv): EndpointEnvironment {
+export function parseEndpointEnvironment(variables: NodeJS.ProcessEnv): EndpointEnvironment {
   const text = (name: string, fallback?: string): string => {
     const value = variables[name] ?? fallback;
     if (value !== undefined && value !== '') return value;

@@ -12,8 +12,8 @@ import { loadCustomCertificate } from '../adapters/tls/custom-certificate';
 import { CERTIFICATE_FILE } from '../core/names';
 import { errorMessage } from '../core/errors';
 import { createLog, type Log } from '../adapters/log';
-import { chooseRoute, type Route, type RouteReport } from '../core/endpoint/route';
-import { parseEnvironment, readEndpointKey, type EndpointEnvironment } from './environment';
+import { chooseRoute, type EndpointRoute, type ServerRoutingReport } from '../core/endpoint/route';
+import { parseEndpointEnvironment, readEndpointKey, type EndpointEnvironment } from './environment';
 import { RouteWatcher } from './route-watcher';
 import { Pooler } from './pooler';
 
@@ -25,7 +25,7 @@ const RENEW_EVERY_MS = 20 * 24 * 60 * 60_000;
 
 /** Runs until SIGTERM, SIGINT or the exit of PgBouncer. Returns the process exit code. */
 export async function runEndpoint(variables: NodeJS.ProcessEnv): Promise<number> {
-  const environment = parseEnvironment(variables);
+  const environment = parseEndpointEnvironment(variables);
   const { cluster, kind, directory, port } = environment;
   const log = createLog({ component: 'endpoint', cluster, kind });
   const key = await readEndpointKey(environment);
@@ -96,7 +96,7 @@ class Router {
   readonly #exchange: SignedHttpClient;
   readonly #endpoint = randomUUID();
   readonly #watchers = new Map<string, RouteWatcher>();
-  readonly #reports = new Map<string, RouteReport>();
+  readonly #reports = new Map<string, ServerRoutingReport>();
   #route = '';
 
   constructor(environment: EndpointEnvironment, parts: RouterDependencies) {
@@ -138,7 +138,7 @@ class Router {
     }
   }
 
-  #handleReport(server: string, report: RouteReport | null, because: string): void {
+  #handleReport(server: string, report: ServerRoutingReport | null, because: string): void {
     if (report === null) {
       const { log } = this.#dependencies;
       if (this.#reports.delete(server)) log.warn('Lost contact with a server', { server, because });
@@ -149,7 +149,7 @@ class Router {
     if (newest !== undefined) this.#watchServers(newest.servers);
   }
 
-  #applyRoute(route: Route): void {
+  #applyRoute(route: EndpointRoute): void {
     const text = JSON.stringify(route);
     if (text === this.#route) return;
     this.#route = text;

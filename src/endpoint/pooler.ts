@@ -17,7 +17,7 @@ import {
   parsePgBouncerVersion,
   type PoolerEnvironment,
 } from '../core/endpoint/pgbouncer';
-import { type Route, type RouteReport } from '../core/endpoint/route';
+import { type EndpointRoute, type ServerRoutingReport } from '../core/endpoint/route';
 import { errorMessage } from '../core/errors';
 import { openAdminConsole } from './console';
 
@@ -52,8 +52,8 @@ export class Pooler {
   #console: Client;
   /** A separate connection for PAUSE, which blocks while any transaction is open. */
   #pauseConnection: Client;
-  #desiredRoute: Route = { kind: 'held', because: 'no server has reported its status yet' };
-  #applied: Route | null = null;
+  #desiredRoute: EndpointRoute = { kind: 'held', because: 'no server has reported its status yet' };
+  #applied: EndpointRoute | null = null;
   #isApplying = false;
   #isPaused = false;
   #isDrained = false;
@@ -124,7 +124,7 @@ export class Pooler {
     return route?.kind === 'open' && route.to.every((each) => each.server !== server);
   }
 
-  send(route: Route): void {
+  send(route: EndpointRoute): void {
     this.#desiredRoute = route;
     void this.#apply();
   }
@@ -207,7 +207,7 @@ export class Pooler {
     this.#options.onLeft();
   }
 
-  async #open(to: readonly RouteReport[]): Promise<void> {
+  async #open(to: readonly ServerRoutingReport[]): Promise<void> {
     await writeSettings(this.#machine, to);
     await this.#console.query('RELOAD');
     if (this.#isPaused) {
@@ -279,7 +279,7 @@ const settingsFile = ({ files }: PoolerEnvironment): string =>
 
 async function writeSettings(
   machine: PoolerEnvironment,
-  to: readonly RouteReport[],
+  to: readonly ServerRoutingReport[],
 ): Promise<void> {
   const hba = to[0]?.settings.hba;
   if (hba !== undefined) await writeAtomically(machine.files.hba, `${hba.join('\n')}\n`);

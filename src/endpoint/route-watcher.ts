@@ -1,11 +1,14 @@
 /** Long-polls one server for its route report, so that changes are seen immediately. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { queryDns } from '../adapters/control/dns';
-import { ROUTE_PATH, type EndpointRouteResponse } from '../adapters/control/peer-server';
+import {
+  ENDPOINT_ROUTE_API_PATH,
+  type EndpointRouteResponse,
+} from '../adapters/control/peer-server';
 import { type SignedHttpClient } from '../adapters/control/signed-client';
-import { type RouteReport } from '../core/endpoint/route';
+import { type ServerRoutingReport } from '../core/endpoint/route';
 import { errorMessage, OperatingError } from '../core/errors';
-import { ignoreAbort } from '../adapters/abort';
+import { ignoreAbortError } from '../adapters/abort';
 
 export interface RouteWatcherOptions {
   readonly server: string;
@@ -19,7 +22,7 @@ export interface RouteWatcherOptions {
    */
   readonly hasLeft: () => boolean;
   /** If the request failed, `report` is null and `because` gives the cause. */
-  readonly onReport: (report: RouteReport | null, because: string) => void;
+  readonly onReport: (report: ServerRoutingReport | null, because: string) => void;
 }
 
 /**
@@ -117,7 +120,12 @@ export class RouteWatcher {
     };
     const answer = await exchange.ask(
       { host: this.#address, port: peerPort },
-      { path: ROUTE_PATH, body: JSON.stringify(request), timeoutMs: RESPONSE_TIMEOUT_MS, signal },
+      {
+        path: ENDPOINT_ROUTE_API_PATH,
+        body: JSON.stringify(request),
+        timeoutMs: RESPONSE_TIMEOUT_MS,
+        signal,
+      },
     );
     if (answer.status === 200) return JSON.parse(answer.body) as EndpointRouteResponse;
     throw new OperatingError(
@@ -138,7 +146,7 @@ export class RouteWatcher {
     this.#digest = null;
     this.#options.onReport(null, because);
     const { signal } = this.#ended;
-    await sleep(this.#retryMs, undefined, { signal }).catch(ignoreAbort);
+    await sleep(this.#retryMs, undefined, { signal }).catch(ignoreAbortError);
     this.#retryMs = Math.min(this.#retryMs * 2, RETRY_MAX_MS);
   }
 }

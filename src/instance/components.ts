@@ -1,6 +1,6 @@
 /** Adapts the background components to the `InstanceComponent` interface. */
 import {
-  HEARTBEAT_MS,
+  HEARTBEAT_INTERVAL_MS,
   type Assignment,
   type InstanceSettings,
   type PostgresReport,
@@ -19,10 +19,10 @@ import { type ScratchRestoreRunner } from './restore/scratch-restores';
 import { type RestoreMonitor } from './restore/restore-monitor';
 import { type SharedStorageMonitor } from './shared-storage/shared-storage-monitor';
 import { type DiskSpaceMonitor } from './volume/disk-space-monitor';
-import { type Supervisor } from './workers/supervisor';
+import { type WorkerSupervisor } from './workers/supervisor';
 
 export interface BackgroundComponents {
-  readonly supervisor: Supervisor;
+  readonly supervisor: WorkerSupervisor;
   readonly keys: ClusterKeys;
   readonly diskSpace: DiskSpaceMonitor;
   readonly archive: Archive;
@@ -133,7 +133,7 @@ function deferArchiveWork(
   const isRoleChangeAnnounced = task.kind === 'standby' && task.isRoleChanging === true;
   // Servers that take part in a role change detect it from their shorter report interval. Other
   // standbys are notified through `isRoleChanging`.
-  const isChanging = reportEveryMs < HEARTBEAT_MS || isRoleChangeAnnounced;
+  const isChanging = reportEveryMs < HEARTBEAT_INTERVAL_MS || isRoleChangeAnnounced;
   archive.deferBackgroundWork(isChanging ? (rollCall === null ? 'preparing' : 'changing') : null);
   if (!isRoleChangeAnnounced) archive.resumeWalRestore();
   else if (rollCall !== null && postgres.state === 'standby' && isStreaming(postgres)) {

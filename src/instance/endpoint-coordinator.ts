@@ -7,11 +7,11 @@ import { createHash } from 'node:crypto';
 import {
   type EndpointRouteResponse,
   type EndpointRouteRequest,
-  type EndpointsPort,
+  type EndpointRoutingPort,
 } from '../adapters/control/peer-server';
 import { type SigningKeys } from '../adapters/control/signing';
 import { type Log } from '../adapters/log';
-import { type RouteReport } from '../core/endpoint/route';
+import { type ServerRoutingReport } from '../core/endpoint/route';
 import { OperatingError } from '../core/errors';
 
 /**
@@ -20,17 +20,17 @@ import { OperatingError } from '../core/errors';
  */
 const LONG_POLL_TIMEOUT_MS = 1000;
 /** An endpoint is considered disconnected if it does not poll within this timeout. */
-const GONE_AFTER_MS = 3000;
+const ENDPOINT_INACTIVITY_TIMEOUT_MS = 3000;
 /** How long a shutdown waits for open transactions to finish. */
-const HOLD_MAX_MS = 1000;
+const DRAIN_TIMEOUT_MS = 1000;
 
-export class EndpointCoordinator implements EndpointsPort {
+export class EndpointCoordinator implements EndpointRoutingPort {
   readonly key: SigningKeys;
   readonly #log: Log;
   /** The most recent request from each endpoint. */
   readonly #lastRequests = new Map<string, { readonly atMs: number; readonly isHeld: boolean }>();
   readonly #waiting = new Set<() => void>();
-  #report: () => RouteReport | null = () => null;
+  #report: () => ServerRoutingReport | null = () => null;
   #digest = '';
   #pendingStops = 0;
 
@@ -43,7 +43,7 @@ export class EndpointCoordinator implements EndpointsPort {
    * Sets the callback that builds the routing report. The callback returns null until endpoints are
    * configured.
    */
-  setReportSource(report: () => RouteReport | null): void {
+  setReportSource(report: () => ServerRoutingReport | null): void {
     this.#report = report;
   }
 
@@ -77,7 +77,7 @@ export class EndpointCoordinator implements EndpointsPort {
     try {
       this.changed();
       const sinceMs = performance.now();
-      const untilMs = sinceMs + HOLD_MAX_MS;
+      const untilMs = sinceMs + DRAIN_TIMEOUT_MS;
       while (this.#hasUndrainedEndpoint() && performance.now() < untilMs) {
         await this.#waitForChange(AbortSignal.timeout(Math.ceil(untilMs - performance.now())));
       }
@@ -95,7 +95,7 @@ export class EndpointCoordinator implements EndpointsPort {
     }
   }
 
-  #snapshot(): { readonly report: RouteReport | null; readonly digest: string } {
+  #snapshot(): { readonly report: ServerRoutingReport | null; readonly digest: string } {
     const current = this.#report();
     const report =
       current === null
@@ -108,7 +108,7 @@ export class EndpointCoordinator implements EndpointsPort {
   #hasUndrainedEndpoint(): boolean {
     const nowMs = performance.now();
     for (const [endpoint, { atMs }] of this.#lastRequests) {
-      if (nowMs - atMs > GONE_AFTER_MS) this.#lastRequests.delete(endpoint);
+      if (nowMs - atMs > ENDPOINT_INACTIVITY_TIMEOUT_MS) this.#lastRequests.delete(endpoint);
     }
     return [...this.#lastRequests.values()].some(({ isHeld }) => !isHeld);
   }

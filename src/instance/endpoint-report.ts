@@ -1,5 +1,5 @@
 /** Builds the status report that endpoints use to route client connections. */
-import { type RouteReport } from '../core/endpoint/route';
+import { type ServerRoutingReport } from '../core/endpoint/route';
 import { type Assignment, type PostgresReport } from '../core/protocol';
 
 export interface RouteReportInput {
@@ -13,7 +13,7 @@ export interface RouteReportInput {
 }
 
 /** Returns null if no endpoint is configured or this server's address is unknown. */
-export function buildRouteReport(input: RouteReportInput): RouteReport | null {
+export function buildRouteReport(input: RouteReportInput): ServerRoutingReport | null {
   const { assignment, address, port } = input;
   const endpoint = assignment?.settings.endpoint;
   if (assignment === null || endpoint === undefined || address === null) return null;
@@ -34,7 +34,7 @@ export function buildRouteReport(input: RouteReportInput): RouteReport | null {
 function determineServedTraffic(
   { postgres, isSecluded }: RouteReportInput,
   { settings }: Assignment,
-): RouteReport['serves'] {
+): ServerRoutingReport['serves'] {
   if (isSecluded) return 'nothing';
   if (postgres.state === 'primary') return 'writes';
   const isCurrent = postgres.state === 'standby' && postgres.isWarm !== true;

@@ -67,7 +67,7 @@ const RUN_DIRECTORY = '/run/pgswarm';
  * Parses the environment variables. Throws `EnvironmentIncomplete` if a variable is missing or
  * invalid.
  */
-export function parseEnvironment(variables: NodeJS.ProcessEnv): InstanceEnvironment {
+export function parseInstanceEnvironment(variables: NodeJS.ProcessEnv): InstanceEnvironment {
   const text = (name: string, fallback?: string): string => {
     const value = variables[name] ?? fallback;
     if (value !== undefined && value !== '') return value;

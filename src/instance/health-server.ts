@@ -10,14 +10,14 @@ import { type MetricsRegistry } from '../adapters/metrics/exposition';
 import { limitConnections } from '../adapters/control/connection-limits';
 import { withErrorHandling, errorToResponse, parseRequestUrl } from '../adapters/control/json-http';
 import { type Log } from '../adapters/log';
-import { lsnBytes } from '../core/postgres/lsn';
-import { type Report, type Task } from '../core/protocol';
+import { lsnToBytes } from '../core/postgres/lsn';
+import { type Report, type AssignedTask } from '../core/protocol';
 import { isStreaming } from './postgres/stream-failures';
 
 export interface InstanceHealth {
   /** This instance's report. It contains no secrets. */
   readonly report: Omit<Report, 'sequence'>;
-  readonly task: Task | null;
+  readonly task: AssignedTask | null;
   /** Time since the leading operator last responded, or null if it never has. */
   readonly contactAgeMs: number | null;
   /** Time since the last iteration of the heartbeat loop. */
@@ -32,7 +32,7 @@ export interface HealthCheckResult {
 }
 
 /** The heartbeat loop is considered stuck if no iteration occurs within this interval. */
-const HEARTBEAT_AGE_MAX_MS = 15_000;
+const HEARTBEAT_MAX_AGE_MS = 15_000;
 const LAG_BYTES_PATTERN = /^\d+$/;
 
 /**
@@ -43,7 +43,7 @@ export function checkInstanceHealth({
   task,
   heartAgeMs,
 }: InstanceHealth): HealthCheckResult {
-  if (heartAgeMs > HEARTBEAT_AGE_MAX_MS) return unhealthy('the heartbeat loop is stuck');
+  if (heartAgeMs > HEARTBEAT_MAX_AGE_MS) return unhealthy('the heartbeat loop is stuck');
   const shouldRun = task?.kind === 'primary' || task?.kind === 'standby';
   const { state } = report.postgres;
   if (!shouldRun || state === 'primary' || state === 'standby') {
@@ -69,13 +69,14 @@ export function checkReplicaHealth(
   if (postgres.state !== 'standby') return unhealthy(`PostgreSQL: ${postgres.state}`);
   if (!isStreaming(postgres)) return unhealthy('the standby is not streaming');
   const { receivedLsn, replayedLsn } = postgres;
-  const lagBytes = receivedLsn === null ? 0 : Number(lsnBytes(receivedLsn) - lsnBytes(replayedLsn));
+  const lagBytes =
+    receivedLsn === null ? 0 : Number(lsnToBytes(receivedLsn) - lsnToBytes(replayedLsn));
   if (lagBytesMax === null || lagBytes <= lagBytesMax) return healthy('streaming standby');
   return unhealthy(`replay lag of ${lagBytes} bytes exceeds the limit of ${lagBytesMax} bytes`);
 }
 
 /** Starts the HTTP server. The caller must close it. */
-export async function serveHealth(
+export async function startHealthServer(
   port: number,
   health: () => InstanceHealth,
   metrics: Pick<MetricsRegistry, 'text' | 'contentType'>,

@@ -1,5 +1,5 @@
 /** The instance manager's Prometheus metrics: current state and event counters. */
-import { type ControlPort } from '../adapters/control/client';
+import { type ControlClientPort } from '../adapters/control/client';
 import { MetricsRegistry } from '../adapters/metrics/exposition';
 import { processMetricSource } from '../adapters/metrics/process-source';
 import {
@@ -74,7 +74,7 @@ export class InstanceMetrics implements PostgresMetricsRecorder, ArchiveMetricsR
   }
 
   /** Wraps the operator client to record heartbeat latency and failures. */
-  timed(control: ControlPort): ControlPort {
+  timed(control: ControlClientPort): ControlClientPort {
     const events = this.#events;
     return {
       beat: async (report) => {

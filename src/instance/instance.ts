@@ -8,7 +8,7 @@ import { errorMessage } from '../core/errors';
 import {
   answerPromiseRequest,
   extendPromiseDeadline,
-  promiseLeftMs,
+  remainingPromiseMs,
 } from '../core/failover/promise';
 import {
   type Assignment,
@@ -21,8 +21,8 @@ import { type InstanceHealth } from './health-server';
 import { lifecycleMachine, type LifecyclePorts } from './lifecycle-machine';
 import { LocalState } from './local-state';
 import { isActionSuperseded, type InstanceAction } from './next-action/action';
-import { type LocalFacts } from './next-action/facts';
-import { nextAction } from './next-action/next-action';
+import { type LocalServerFacts } from './next-action/facts';
+import { chooseNextAction } from './next-action/next-action';
 import {
   assignmentRejectionReason,
   shouldDeferAssignment,
@@ -45,7 +45,7 @@ const URGENT_REPORT_MS = 200;
 const URGENT_POLL_MS = 5;
 
 /** How long a terminating primary waits for a switchover. */
-const HANDOVER_MAX_MS = 15_000;
+const SHUTDOWN_SWITCHOVER_TIMEOUT_MS = 15_000;
 const VOLATILE_SPACE_FIELDS: readonly string[] = ['freeBytes', 'fullInMs'];
 /** Report fields that change with every WAL file. */
 const VOLATILE_ARCHIVE_FIELDS: readonly string[] = [
@@ -169,7 +169,7 @@ export class Instance {
       return;
     }
     this.#options.log.info('Requesting a switchover before shutting down the primary');
-    this.#handover = setTimeout(() => this.#end(), HANDOVER_MAX_MS);
+    this.#handover = setTimeout(() => this.#end(), SHUTDOWN_SWITCHOVER_TIMEOUT_MS);
     this.#state.set({ isLeaving: true });
   }
 
@@ -288,7 +288,7 @@ export class Instance {
 
   get #promiseLeftMs(): number | null {
     const ttlMs = this.#state.values.assignment?.ttlMs ?? 0;
-    return promiseLeftMs(this.#promisedUntilMs, this.#bootedAtMs, ttlMs, performance.now());
+    return remainingPromiseMs(this.#promisedUntilMs, this.#bootedAtMs, ttlMs, performance.now());
   }
 
   /**
@@ -365,7 +365,7 @@ export class Instance {
 
   #createLifecyclePorts(): LifecyclePorts {
     return {
-      decide: (heldBack) => nextAction(this.#facts(), heldBack),
+      decide: (heldBack) => chooseNextAction(this.#facts(), heldBack),
       isSuperseded: (action) => {
         const task = this.#state.values.assignment?.task;
         return task !== undefined && isActionSuperseded(action, task);
@@ -377,7 +377,7 @@ export class Instance {
     };
   }
 
-  #facts(): LocalFacts {
+  #facts(): LocalServerFacts {
     const { mayBegin } = this.#lease;
     const task = this.#state.values.assignment?.task;
     const isHandedOver = task?.kind === 'primary' && task.isHandedOver === true;

@@ -4,23 +4,23 @@ import {
   type Assignment,
   type LeaseContract,
   type DeclaredObjectsReport,
-  type Divergence,
+  type WalDivergence,
   type InstanceSettings,
-  type Interruption,
+  type PostgresInterruption,
   type InterruptionReason,
   type LogicalReplicationReport,
-  type LogicalSettings,
+  type LogicalReplicationSettings,
   type PostgresReport,
   type Problem,
   type Report,
   type Upstream,
   type VolumeReport,
 } from '../core/protocol';
-import { INTERRUPTIONS_MAX } from '../core/interruptions';
+import { MAX_RETAINED_INTERRUPTIONS } from '../core/interruptions';
 import { type DatabaseContentsReport } from '../core/postgres/contents';
 import { type Lsn } from '../core/postgres/lsn';
 import { type InitialDatabase, type ServerDetails } from '../adapters/postgres/observe';
-import { type LocalFacts, type LeasePermissions } from './next-action/facts';
+import { type LocalServerFacts, type LeasePermissions } from './next-action/facts';
 import { type InstanceComponent, type ComponentReportFields } from './instance-component';
 import { type RejoinState } from './rejoin/rejoin-method';
 import { EMPTY_VOLUME_MARKERS, type VolumeMarkers } from './volume/volume';
@@ -89,7 +89,7 @@ interface LocalStateValues {
    * Null before the first pass.
    */
   readonly logical:
-    (Omit<LogicalReplicationReport, 'isDone'> & { readonly of: LogicalSettings }) | null;
+    (Omit<LogicalReplicationReport, 'isDone'> & { readonly of: LogicalReplicationSettings }) | null;
   readonly checkpointedFor: string | null;
   readonly restartedFor: string | null;
   /**
@@ -104,18 +104,18 @@ interface LocalStateValues {
   /** ID of a restore that reached the end of WAL before its recovery target. */
   readonly missed: string | null;
   readonly isLeaving: boolean;
-  readonly divergence: Divergence | null;
+  readonly divergence: WalDivergence | null;
   readonly busy: string | null;
   readonly problem: Problem | null;
   /** Null until the databases have been inspected. */
   readonly contents: DatabaseContentsReport | null;
   /** The most recent interruptions, oldest first. */
-  readonly interruptions: readonly Interruption[];
+  readonly interruptions: readonly PostgresInterruption[];
 }
 
 export interface PersistedVolumeState {
   readonly marks: VolumeMarkers;
-  readonly divergence: Divergence | null;
+  readonly divergence: WalDivergence | null;
 }
 
 export interface LocalStateOptions {
@@ -227,7 +227,7 @@ export class LocalState {
     const id = `${this.#options.identity.bootId}.${this.#interruptions}`;
     const all = [...this.#values.interruptions, { id, reason, message }];
     this.#options.onInterruption?.(reason);
-    this.set({ interruptions: all.slice(-INTERRUPTIONS_MAX) });
+    this.set({ interruptions: all.slice(-MAX_RETAINED_INTERRUPTIONS) });
   }
 
   /** Any start of PostgreSQL satisfies a pending restart request. */
@@ -262,8 +262,8 @@ export class LocalState {
   /** Collects the state needed to choose the next action. */
   facts(
     observation: PostgresObservation,
-    permissions: LeasePermissions & Pick<LocalFacts, 'isToLeave'>,
-  ): LocalFacts {
+    permissions: LeasePermissions & Pick<LocalServerFacts, 'isToLeave'>,
+  ): LocalServerFacts {
     const { assignment, volume, upstream, checkpointedFor } = this.#values;
     const { report, rare, silence, streamProblem, isOutOfReach } = observation;
     return {

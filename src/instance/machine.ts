@@ -1,6 +1,6 @@
-import { writeDurably } from '../adapters/postgres/durable-files';
-import { majorVersion } from '../adapters/postgres/new-data-directory';
-import { streamPassfile, type ServerEnvironment } from '../core/postgres/settings';
+import { writeFileDurably } from '../adapters/postgres/durable-files';
+import { detectPostgresMajorVersion } from '../adapters/postgres/new-data-directory';
+import { streamingPassfilePath, type ServerEnvironment } from '../core/postgres/settings';
 import { mkdir, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TlsFiles } from '../adapters/tls/certificates';
@@ -16,15 +16,15 @@ export async function prepareHost(
   const { runDirectory, memoryDirectory, dataVolume } = environment;
   await mkdir(memoryDirectory, { recursive: true, mode: 0o700 });
   const passfile = join(memoryDirectory, 'passfile');
-  const passfiles = [passfile, streamPassfile({ passfile })];
-  for (const path of passfiles) await writeDurably(path, formatPgpassEntry(keys));
+  const passfiles = [passfile, streamingPassfilePath({ passfile })];
+  for (const path of passfiles) await writeFileDurably(path, formatPgpassEntry(keys));
   keys.registerPasswordFiles(...passfiles);
   // The instance manager must start even if the volume is unusable, so that it can report the
   // problem.
   const volume = await statfs(dataVolume).catch(() => ({ blocks: 0, bsize: 0 }));
   return {
     server: environment.server,
-    majorVersion: await majorVersion(environment.binDirectory),
+    majorVersion: await detectPostgresMajorVersion(environment.binDirectory),
     port: environment.postgresPort,
     socketDirectory: runDirectory,
     passfile,

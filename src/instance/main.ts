@@ -10,19 +10,19 @@ import { createLog, type Log } from '../adapters/log';
 import { preloadS3Client } from '../adapters/remote/s3-loader';
 import { openOffSiteRepository } from '../adapters/remote/off-site-repository';
 import { selectBaseBackups } from '../core/archive/backups';
-import { reportedWalEnd } from '../core/archive/archive-lag';
+import { getReportedWalEndPosition } from '../core/archive/archive-lag';
 import { type Upstream, type VolumeReport } from '../core/protocol';
 import { type ServerEnvironment } from '../core/postgres/settings';
 import { Archive } from './archive/archive';
 import { BackupManager } from './backup/backups';
 import { OffSiteUploader } from './remote/off-site-uploader';
 import { readClusterKeys, type ClusterKeys } from './cluster-keys';
-import { parseEnvironment, type InstanceEnvironment } from './environment';
+import { parseInstanceEnvironment, type InstanceEnvironment } from './environment';
 import { EndpointCoordinator } from './endpoint-coordinator';
 import { buildRouteReport } from './endpoint-report';
 import { DatabaseInspector } from './postgres/database-inspector';
 import { startWatchdog } from './lease/watchdog';
-import { serveHealth } from './health-server';
+import { startHealthServer } from './health-server';
 import { Instance } from './instance';
 import { InstanceMetrics } from './instance-metrics';
 import { LocalPostgres } from './postgres/local-postgres';
@@ -33,7 +33,7 @@ import { createInstanceComponents } from './components';
 import { type InstanceRuntime } from './ports';
 import { scratchRootDirectory } from './restore/scratch-copy';
 import { ScratchRestoreRunner } from './restore/scratch-restores';
-import { WalSwitcher } from './restore/wal-switcher';
+import { WalSegmentSwitcher } from './restore/wal-switcher';
 import { createRolesWorker } from './postgres/roles';
 import { DeclaredObjectsReconciler } from './postgres/declared-objects-reconciler';
 import { LogicalReplicationReconciler } from './postgres/logical-reconciler';
@@ -47,21 +47,21 @@ import { WalConsistencyMonitor } from './postgres/wal-consistency-monitor';
 import { SuperuserAccess } from './postgres/superuser-access';
 import { allowSuperuserLogins } from './postgres/configuration';
 import { WalSummarizerController } from './postgres/wal-summarizer';
-import { examineVolume, isVolumeRejected, createVolumeCheckWorker } from './volume/startup';
+import { inspectDataVolume, isVolumeRejected, createVolumeCheckWorker } from './volume/startup';
 import { dataDirectory, spoolDirectoryPath } from './volume/volume';
-import { Supervisor } from './workers/supervisor';
+import { WorkerSupervisor } from './workers/supervisor';
 
 /** Runs until SIGTERM or SIGINT, waits for PostgreSQL to stop, and returns the exit code. */
 export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number> {
-  const environment = parseEnvironment(variables);
+  const environment = parseInstanceEnvironment(variables);
   const { cluster, server } = environment;
   const log = createLog({ component: 'instance', cluster, server });
-  const supervisor = new Supervisor(log);
+  const supervisor = new WorkerSupervisor(log);
   await preloadS3Client(environment.secretsDirectory, log);
   const keys = await readClusterKeys(environment.secretsDirectory);
   const certificate = new ServerCertificate(environment, keys, log);
   const machine = await prepareHost(environment, keys, await certificate.prepare());
-  const { volume, remembered } = await examineVolume(environment, log);
+  const { volume, remembered } = await inspectDataVolume(environment, log);
   log.info('Instance manager started', { volume: volume.kind, postgres: machine.majorVersion });
   const metrics = new InstanceMetrics(environment);
   const { operators, operatorPort } = environment;
@@ -92,7 +92,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
   metrics.show(() => instance.health());
   const servers = [
     servePeers(dependencies, instance),
-    await serveHealth(environment.httpPort, () => instance.health(), metrics.exposition, log),
+    await startHealthServer(environment.httpPort, () => instance.health(), metrics.exposition, log),
   ];
   await runUntilShutdown(instance, volume, base);
   await dependencies.archive.finish();
@@ -119,7 +119,7 @@ interface BaseDependencies {
   readonly ownAddress: LocalAddressResolver;
   readonly endpoints: EndpointCoordinator;
   readonly superusers: SuperuserAccess;
-  readonly supervisor: Supervisor;
+  readonly supervisor: WorkerSupervisor;
   readonly log: Log;
 }
 
@@ -285,12 +285,12 @@ function assemble(
   // Do not copy the current WAL segment until the restore is accepted, because its WAL may still be
   // discarded.
   archive.startWorkers(supervisor, () =>
-    restored() === null ? reportedWalEnd(postgres.report) : null,
+    restored() === null ? getReportedWalEndPosition(postgres.report) : null,
   );
   const missed = (): string | null => state.values.missed;
   const upstream = (): Upstream | null => state.values.upstream;
   const password = (): string => secrets.replication;
-  const present = new WalSwitcher({ archive, postgres, upstream, password, log });
+  const present = new WalSegmentSwitcher({ archive, postgres, upstream, password, log });
   trials.setWalSwitcher(present);
   const restoring = new RestoreMonitor({
     archive,

@@ -5,12 +5,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { explainFailure } from '../adapters/postgres/failures';
 import { clearSlotXmins } from '../adapters/postgres/feedback';
 import { LocalConnection } from '../adapters/postgres/local-connection';
-import { initialiseDirectory } from '../adapters/postgres/new-data-directory';
+import { initDataDirectory } from '../adapters/postgres/new-data-directory';
 import { advanceSlots, dropStaleLogicalSlots, ensureSlots } from '../adapters/postgres/slots';
-import { CHECKPOINT_SQL, FILL_SEGMENT_SQL } from '../adapters/postgres/sql';
+import { CHECKPOINT_SQL, FILL_WAL_SEGMENT_SQL } from '../adapters/postgres/sql';
 import { errorMessage } from '../core/errors';
 import { renderSettings } from '../core/postgres/settings';
-import { renderSyncNames } from '../core/replication/sync';
+import { renderSynchronousStandbyNames } from '../core/replication/sync';
 import {
   reconfigurePostgres,
   renderAssignedHba,
@@ -18,7 +18,7 @@ import {
   validateAndWriteSettings,
 } from './postgres/configuration';
 import {
-  writeHba,
+  writeHbaFile,
   writeRecoveryConfig,
   writeSynchronizedSlots,
   writeSyncStandbyConfig,
@@ -31,8 +31,8 @@ import {
 import { type InstanceAction } from './next-action/action';
 import { type ActionContext, type ActionDependencies } from './action-context';
 import { runUpstreamComparison } from './rejoin/compare';
-import { reclone } from './rejoin/reclone';
-import { rewind } from './rejoin/rewind';
+import { recloneDataDirectory } from './rejoin/reclone';
+import { rewindToUpstream } from './rejoin/rewind';
 import { completeRejoin } from './rejoin/complete-rejoin';
 import { clearRecoveryTarget } from './restore/in-place';
 import { createRestoreInitializer } from './restore/new-cluster';
@@ -63,7 +63,7 @@ type ActionHandler<Kind extends InstanceAction['kind']> = (
 const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandler<Kind> } = {
   initialise: async (context, { volumeId, restore }, signal) => {
     const write =
-      restore === undefined ? initialiseDirectory : createRestoreInitializer(context, restore);
+      restore === undefined ? initDataDirectory : createRestoreInitializer(context, restore);
     await populateDataDirectory(context, signal, write, createVolumeCommitter(context, volumeId));
   },
   clone: async (context, { volumeId, from }, signal) =>
@@ -75,9 +75,9 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   'take-over': takeOverSharedData,
   'discard-data': discardOutdatedData,
   compare: runUpstreamComparison,
-  rewind,
+  rewind: rewindToUpstream,
   reclone: async (context, action, signal) =>
-    await reclone(
+    await recloneDataDirectory(
       context,
       action,
       signal,
@@ -174,7 +174,7 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     await openArchive(context);
     await restoreDataDirectory(context, action, signal, async (directory) => {
       await validateAndWriteSettings({ environment }, directory, renderSettings(settings, machine));
-      await writeHba(
+      await writeHbaFile(
         directory,
         await renderAssignedHba(context),
         async () => await Promise.resolve(),
@@ -214,8 +214,8 @@ async function setSync(
 ): Promise<void> {
   await writeSyncStandbyConfig(dataDirectory(environment.dataVolume), sync);
   await postgres.reload();
-  await postgres.untilSetting('synchronous_standby_names', renderSyncNames(sync));
-  state.set({ syncApplied: renderSyncNames(sync) });
+  await postgres.untilSetting('synchronous_standby_names', renderSynchronousStandbyNames(sync));
+  state.set({ syncApplied: renderSynchronousStandbyNames(sync) });
 }
 
 /** Time for the leading operator to receive a report and respond. */
@@ -254,7 +254,7 @@ async function checkpoint(
     await connection.query(CHECKPOINT_SQL, { timeoutMs: CHECKPOINT_MAX_MS });
     if (isAboutToStop === true) {
       await connection
-        .query(FILL_SEGMENT_SQL, { timeoutMs: FILL_MAX_MS })
+        .query(FILL_WAL_SEGMENT_SQL, { timeoutMs: FILL_MAX_MS })
         .catch((error: unknown) => {
           // Not fatal: the shutdown only takes slightly longer.
           log.info('Could not pad the current WAL segment before shutdown', {

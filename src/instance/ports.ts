@@ -1,6 +1,6 @@
 /** The instance's external dependencies, provided by `main` and replaced in the simulation. */
 import { type Log } from '../adapters/log';
-import { type ControlPort } from '../adapters/control/client';
+import { type ControlClientPort } from '../adapters/control/client';
 import { type InterruptionReason, type PromiseRequest, type VolumeReport } from '../core/protocol';
 import { type LocalPostgres } from './postgres/local-postgres';
 import { type InstanceIdentity, type LocalState, type PersistedVolumeState } from './local-state';
@@ -61,7 +61,7 @@ export interface InstanceOptions {
   readonly volume: VolumeReport;
   readonly remembered?: PersistedVolumeState;
   readonly stopGraceMs: number;
-  readonly control: ControlPort;
+  readonly control: ControlClientPort;
   readonly peers: PeersPort;
   readonly log: Log;
   /** Returns this server's address on the cluster network, or null if unknown. */

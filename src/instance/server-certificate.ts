@@ -16,7 +16,7 @@ import { CERTIFICATE_FILE } from '../core/names';
 import { type Report } from '../core/protocol';
 import { type ClusterKeys } from './cluster-keys';
 import { type InstanceEnvironment } from './environment';
-import { type SupervisedWorker, type Supervisor } from './workers/supervisor';
+import { type SupervisedWorker, type WorkerSupervisor } from './workers/supervisor';
 
 const DAY_MS = 24 * 60 * 60_000;
 /** Renew when a third of the validity period remains. */
@@ -96,7 +96,7 @@ export class ServerCertificate {
   }
 
   /** `reload` tells PostgreSQL to read the renewed certificate. */
-  startRenewal(supervisor: Supervisor, reload: () => Promise<void>): void {
+  startRenewal(supervisor: WorkerSupervisor, reload: () => Promise<void>): void {
     this.#worker = supervisor.start({
       name: 'certificate',
       intervalMs: CHECK_INTERVAL_MS,

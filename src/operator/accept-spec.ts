@@ -41,9 +41,9 @@ export interface AcceptSpecResult {
 }
 
 /** Number of applied file digests to remember per cluster. */
-const DIGESTS_MAX = 50;
+const MAX_DIGESTS = 50;
 /** The maximum number of attempts if a write conflicts with a concurrent write. */
-const TRIES_MAX = 5;
+const MAX_WRITE_ATTEMPTS = 5;
 
 /**
  * Stores the submitted spec as the next generation if it differs from the current spec. Throws a
@@ -58,7 +58,7 @@ export async function acceptSpec(
       return await trySubmit(store, submission);
     } catch (error) {
       const isStale = error instanceof OperatingError && error.kind === 'stale';
-      if (!isStale || attempt >= TRIES_MAX) throw error;
+      if (!isStale || attempt >= MAX_WRITE_ATTEMPTS) throw error;
     }
   }
 }
@@ -67,7 +67,7 @@ async function trySubmit(store: Store, submission: SpecSubmission): Promise<Acce
   const { cluster } = submission.spec;
   const present = await store.read<SpecRecord>(specRecordName(cluster));
   requireOrder(submission, present?.value ?? null);
-  requireGeneration(submission, present?.value.generation ?? 0);
+  assertExpectedGeneration(submission, present?.value.generation ?? 0);
   if (present === null) {
     await store.create(specRecordName(cluster), buildRecord(submission, 1, null), {
       [CLUSTER_LABEL]: cluster,
@@ -95,7 +95,7 @@ function requireOrder({ commit }: SpecSubmission, present: SpecRecord | null): v
 }
 
 /** Enforces `--if-generation`, which protects against overwriting another user's change. */
-export function requireGeneration(
+export function assertExpectedGeneration(
   { spec: { cluster }, replaces }: Pick<SpecSubmission, 'spec' | 'replaces'>,
   present: number,
 ): void {
@@ -143,7 +143,7 @@ function sourceHistory(
 }
 
 const withDigest = (digests: readonly string[], digest: string | null): readonly string[] =>
-  digest === null || digests.includes(digest) ? digests : [...digests, digest].slice(-DIGESTS_MAX);
+  digest === null || digests.includes(digest) ? digests : [...digests, digest].slice(-MAX_DIGESTS);
 
 async function updateSourceHistory(
   store: Store,

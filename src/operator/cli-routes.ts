@@ -3,18 +3,18 @@ import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type ApiRequest, type ApiRoute } from '../adapters/control/routes';
-import { controlKey, deriveRolePassword } from '../adapters/keys';
+import { decodeControlKey, deriveRolePassword } from '../adapters/keys';
 import { generateCaCertificate } from '../adapters/tls/certificates';
 import { version } from '../adapters/version';
 import { OperatingError } from '../core/errors';
 import { loginName } from '../core/postgres/logins';
 import { type Keyring } from './keyring';
 import { type Operator } from './operator';
-import { type PageAccess } from './page';
+import { type WebPageAccess } from './page';
 import { requestSuperuserLogin } from './superuser-access';
 
 /** Login details for a database role. `owner` is the login name. */
-export interface Credentials {
+export interface DatabaseCredentials {
   readonly owner: string;
   readonly database: string;
   readonly password: string;
@@ -23,10 +23,10 @@ export interface Credentials {
 }
 
 /** `page` is null if the web page is disabled. */
-export const cliRoutes = (
+export const createCliRoutes = (
   operator: Operator,
   keyring: Keyring,
-  page: PageAccess | null,
+  page: WebPageAccess | null,
 ): readonly ApiRoute[] => [
   { method: 'GET', path: '/v1/clusters', answer: () => operator.clusters() },
   {
@@ -85,7 +85,7 @@ function refusePage(): never {
  * Creates the route that returns the secret ID for the next root key. The operator generates the
  * key, so it never travels over the CLI's Docker connection.
  */
-export const nextRootKeyRoute = (ensureKey: () => Promise<string>): ApiRoute => ({
+export const createNextRootKeyRoute = (ensureKey: () => Promise<string>): ApiRoute => ({
   method: 'GET',
   path: '/v1/next-root-key',
   answer: async () => ({ id: await ensureKey() }),
@@ -98,7 +98,7 @@ export const GIT_PUSH_NOTIFICATION: ApiRequest = {
   body: null,
 };
 
-export const gitPushRoute = (requestPoll: () => void): ApiRoute => ({
+export const createGitPushRoute = (requestPoll: () => void): ApiRoute => ({
   method: 'POST',
   path: GIT_PUSH_NOTIFICATION.path,
   answer: requestPoll,
@@ -112,7 +112,7 @@ function roleCredentials(
   operator: Operator,
   keyring: Keyring,
   { cluster, role }: { readonly cluster: string; readonly role: string },
-): Credentials {
+): DatabaseCredentials {
   const { spec, uid, key, passwordsChanged } = operator.controller(cluster);
   const secrets = uid === null ? null : keyring.secrets(cluster, uid, key);
   if (spec === null || secrets === null) throw notCreatedYet(cluster);
@@ -128,7 +128,7 @@ function roleCredentials(
   return {
     owner: loginName(role, login),
     database: databases.find(({ owner }) => owner === role)?.name ?? postgres.database,
-    password: deriveRolePassword(controlKey(secrets), role, login?.number),
+    password: deriveRolePassword(decodeControlKey(secrets), role, login?.number),
     isChanged:
       declared.password === 'none' ||
       declared.passwordSecret !== undefined ||
@@ -141,7 +141,7 @@ async function superuserCredentials(
   operator: Operator,
   keyring: Keyring,
   { cluster, by }: { readonly cluster: string; readonly by: string },
-): Promise<Credentials> {
+): Promise<DatabaseCredentials> {
   const { spec, uid, key } = operator.controller(cluster);
   const secrets = uid === null ? null : keyring.secrets(cluster, uid, key);
   const primary = operator.answer(cluster).status?.primary ?? null;
@@ -177,7 +177,7 @@ function notCreatedYet(cluster: string): OperatingError {
   return new OperatingError('transient', 'NoCredentials', message);
 }
 
-function credentials(operator: Operator, keyring: Keyring, cluster: string): Credentials {
+function credentials(operator: Operator, keyring: Keyring, cluster: string): DatabaseCredentials {
   const { spec, uid, key, isPasswordChanged: isChanged } = operator.controller(cluster);
   const secrets = uid === null ? null : keyring.secrets(cluster, uid, key);
   if (spec === null || secrets === null) throw notCreatedYet(cluster);
@@ -188,7 +188,7 @@ function credentials(operator: Operator, keyring: Keyring, cluster: string): Cre
   return {
     owner: loginName(owner, login),
     database,
-    password: deriveRolePassword(controlKey(secrets), owner, login.number),
+    password: deriveRolePassword(decodeControlKey(secrets), owner, login.number),
     isChanged: controller.passwordsChanged.includes(owner),
   };
 }

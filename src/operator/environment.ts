@@ -2,7 +2,7 @@
 import { parseGitSettings, type GitSettingsResult as GitSource } from '../core/git/settings';
 import { parseAllowlists, type SpecAllowlists } from '../core/spec/allowlists';
 import { parseMetricsPort } from './metrics-port';
-import { parsePageSettings, type PageSettings } from './page';
+import { parseWebPageSettings, type WebPageSettings } from './page';
 
 export interface OperatorEnvironment {
   /** Host name of the operator's node. */
@@ -19,16 +19,16 @@ export interface OperatorEnvironment {
   /** Directory for the local copy of the Git repository. */
   readonly gitCache: string;
   /** Null if the web page is disabled. */
-  readonly page: PageSettings | null;
+  readonly page: WebPageSettings | null;
   /** Whether to move the Swarm leadership away from nodes that run a primary. */
   readonly movesSwarmLead: boolean;
   /** Restrictions on cluster files that come from the watched directory or from Git. */
   readonly allowed: SpecAllowlists;
 }
 
-export function parseEnvironment(variables: NodeJS.ProcessEnv): OperatorEnvironment {
+export function parseOperatorEnvironment(variables: NodeJS.ProcessEnv): OperatorEnvironment {
   const git = parseGitSettings(variables);
-  const page = parsePageSettings(variables);
+  const page = parseWebPageSettings(variables);
   return {
     node: variables['PGSWARM_NODE'] ?? 'node',
     image: variables['PGSWARM_IMAGE'] ?? null,
@@ -51,7 +51,7 @@ export function parseEnvironment(variables: NodeJS.ProcessEnv): OperatorEnvironm
 }
 
 /** Returns the ports that the operator service publishes on every manager. */
-const publishedPorts = (git: GitSource, page: PageSettings | null): readonly number[] => [
+const publishedPorts = (git: GitSource, page: WebPageSettings | null): readonly number[] => [
   ...(page === null ? [] : [page.port]),
   ...(git.kind === 'settings' && git.settings.webhook !== null ? [git.settings.webhook.port] : []),
 ];

@@ -1,15 +1,15 @@
 /** Wrappers that collect metrics for the control loop and the store. */
 import { OperatingError, type ErrorKind } from '../core/errors';
 import { type Clock, type Store } from '../core/ports';
-import { type ClusterLoop } from './cluster/cluster-machine';
-import { type OperatorMeter } from './operator-metrics';
+import { type ClusterReconcileLoop } from './cluster/cluster-machine';
+import { type OperatorMetricsRecorder } from './operator-metrics';
 
 /** Wraps the control loop to measure the duration of each iteration, including failed ones. */
-export function instrumentLoop(
-  loop: ClusterLoop,
+export function instrumentReconcileLoop(
+  loop: ClusterReconcileLoop,
   { monotonicMs }: Pick<Clock, 'monotonicMs'>,
-  meter: Pick<OperatorMeter, 'round'>,
-): ClusterLoop {
+  meter: Pick<OperatorMetricsRecorder, 'round'>,
+): ClusterReconcileLoop {
   let beganMs = monotonicMs();
   const ended = (failure: ErrorKind | null): void => meter.round(monotonicMs() - beganMs, failure);
   return {
@@ -39,7 +39,10 @@ export function instrumentLoop(
 const recordType = (name: string): string => name.split('.').at(-1) ?? '';
 
 /** Counts store writes by record type and outcome. */
-export function instrumentStore(store: Store, meter: Pick<OperatorMeter, 'written'>): Store {
+export function instrumentStore(
+  store: Store,
+  meter: Pick<OperatorMetricsRecorder, 'written'>,
+): Store {
   const counted = async <T>(name: string, writing: Promise<T>): Promise<T> => {
     try {
       const written = await writing;

@@ -11,7 +11,7 @@ import { historyEntryKey, type HistoryEntry } from '../core/history';
 import { type Log } from '../adapters/log';
 import { awaitWithTimeout } from '../adapters/timeout';
 
-export interface Journal {
+export interface EventJournal {
   /** Appends entries in the background, skipping duplicates. */
   readonly add: (cluster: string, entries: readonly HistoryEntry[]) => void;
   /**
@@ -24,26 +24,26 @@ export interface Journal {
 }
 
 /** Files are rotated at this size. One decision takes about 300 bytes. */
-const FILE_BYTES_MAX = 4 * 1024 * 1024;
+const MAX_FILE_BYTES = 4 * 1024 * 1024;
 /** Limits the size of a response to the CLI. */
-const ENTRIES_READ_MAX = 5_000;
+const MAX_ENTRIES_PER_READ = 5_000;
 
 /**
  * The number of recent entries remembered for deduplication, which is needed because each new
  * leader adds all events from the state record again.
  */
-const KEYS_MAX = 1_000;
+const MAX_DEDUPLICATION_KEYS = 1_000;
 
 /**
  * The read timeout. It is shorter than the CLI's request timeout, so that the CLI can fall back to
  * the events in the state record.
  */
-const READ_MS = 2_000;
+const READ_TIMEOUT_MS = 2_000;
 /**
  * The maximum number of queued operations, in case the volume hangs. Further entries are dropped,
  * but recent events remain available in the state record.
  */
-const WAITING_MAX = 100;
+const MAX_QUEUED_OPERATIONS = 100;
 
 const DAY_MS = 86_400_000;
 const TIDY_EVERY_MS = DAY_MS;
@@ -51,7 +51,7 @@ const TIDY_EVERY_MS = DAY_MS;
 const RETENTION_MS = 30 * DAY_MS;
 const FILE = /^(?<cluster>[^.]+)\.jsonl(\.1)?$/;
 
-export class FileJournal implements Journal {
+export class FileEventJournal implements EventJournal {
   readonly #directory: string;
   readonly #log: Log;
   /** The last operation in the queue. */
@@ -79,11 +79,12 @@ export class FileJournal implements Journal {
 
   async read(cluster: string, since: string): Promise<readonly HistoryEntry[]> {
     let isAwaited = true;
-    const timeoutError = (): Error => new Error(`disk read timed out after ${READ_MS / 1000} s`);
+    const timeoutError = (): Error =>
+      new Error(`disk read timed out after ${READ_TIMEOUT_MS / 1000} s`);
     try {
       const read = this.#enqueue(() => (isAwaited ? this.#entries(cluster) : NOTHING));
-      const entries = await awaitWithTimeout(READ_MS, read, timeoutError);
-      return entries.filter(({ at }) => at >= since).slice(-ENTRIES_READ_MAX);
+      const entries = await awaitWithTimeout(READ_TIMEOUT_MS, read, timeoutError);
+      return entries.filter(({ at }) => at >= since).slice(-MAX_ENTRIES_PER_READ);
     } catch (error) {
       this.#logError(errorMessage(error));
       const text = `could not read the event history from the leading operator's volume: ${errorMessage(error)}`;
@@ -107,7 +108,7 @@ export class FileJournal implements Journal {
    * thread pool that Node.js uses for both file access and DNS lookups.
    */
   async #enqueue<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#waiting >= WAITING_MAX) throw new Error('the disk is not responding');
+    if (this.#waiting >= MAX_QUEUED_OPERATIONS) throw new Error('the disk is not responding');
     this.#waiting += 1;
     const done = this.#last.then(work).finally(() => (this.#waiting -= 1));
     // The caller receives the error through `done`; the queue continues.
@@ -129,7 +130,7 @@ export class FileJournal implements Journal {
     await appendFile(this.#file(cluster), `${start}${lines}`, { mode: 0o600 });
     this.#written.add(cluster);
     for (const entry of newEntries) keys.add(historyEntryKey(entry));
-    this.#keys.set(cluster, new Set([...keys].slice(-KEYS_MAX)));
+    this.#keys.set(cluster, new Set([...keys].slice(-MAX_DEDUPLICATION_KEYS)));
     this.#lastError = null;
   }
 
@@ -145,7 +146,9 @@ export class FileJournal implements Journal {
 
   async #open(cluster: string): Promise<Set<string>> {
     await mkdir(this.#directory, { recursive: true, mode: 0o700 });
-    return new Set((await this.#entries(cluster)).slice(-KEYS_MAX).map(historyEntryKey));
+    return new Set(
+      (await this.#entries(cluster)).slice(-MAX_DEDUPLICATION_KEYS).map(historyEntryKey),
+    );
   }
 
   async #entries(cluster: string): Promise<readonly HistoryEntry[]> {
@@ -155,7 +158,7 @@ export class FileJournal implements Journal {
 
   async #rotate(cluster: string): Promise<void> {
     const file = this.#file(cluster);
-    if ((await fileSize(file)) >= FILE_BYTES_MAX) await rename(file, `${file}.1`);
+    if ((await fileSize(file)) >= MAX_FILE_BYTES) await rename(file, `${file}.1`);
   }
 
   #logError(message: string): void {

@@ -3,11 +3,11 @@
  * accepts a "not leader" response only if it is signed.
  */
 import {
-  controlKey,
+  decodeControlKey,
   deriveOperatorKey,
-  derivePageToken,
+  deriveWebPageToken,
   deriveSecrets,
-  fingerprints,
+  computeSecretFingerprints,
   serializeNextSecrets,
   readRootKey,
   type ClusterSecrets,
@@ -16,7 +16,7 @@ import {
   NEXT_ROOT_KEY_FILE,
   ROOT_KEY_FILE,
   stateRecordName,
-  type Fingerprints,
+  type KeyFingerprints,
   type SecretPurpose,
 } from '../core/names';
 import { type ClusterState } from '../core/state';
@@ -26,9 +26,9 @@ import { type Clock, type Store } from '../core/ports';
  * How long a cluster's UID is cached. This limits how long followers use a stale UID after the
  * cluster is recreated.
  */
-const UID_AGE_MAX_MS = 5_000;
+const UID_CACHE_TTL_MS = 5_000;
 /** Limits concurrent lookups of unknown cluster names, so that they cannot overload Docker. */
-const UNKNOWN_LOOKUPS_MAX = 32;
+const MAX_UNKNOWN_CLUSTER_LOOKUPS = 32;
 
 /** A valid cluster name, as defined by the schema. */
 const NAME = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
@@ -37,7 +37,7 @@ interface KnownSecrets {
   readonly secrets: ClusterSecrets;
   /** The secrets derived from the next root key, or null if no rotation is in progress. */
   readonly next: ClusterSecrets | null;
-  readonly fingerprints: Fingerprints;
+  readonly fingerprints: KeyFingerprints;
   /** The valid control keys, newest first. */
   readonly controlKeys: readonly Buffer[];
 }
@@ -84,7 +84,7 @@ export class Keyring {
 
   /** Returns the web page's access token, or null without a root key. */
   pageToken(salt: string): string | null {
-    return this.rootKey === null ? null : derivePageToken(this.rootKey, salt);
+    return this.rootKey === null ? null : deriveWebPageToken(this.rootKey, salt);
   }
 
   /**
@@ -119,7 +119,7 @@ export class Keyring {
     return known?.next == null ? null : serializeNextSecrets(known.next);
   }
 
-  fingerprints(cluster: string, uid: string): Fingerprints | null {
+  fingerprints(cluster: string, uid: string): KeyFingerprints | null {
     return this.#cachedSecrets(cluster, uid)?.fingerprints ?? null;
   }
 
@@ -149,8 +149,8 @@ export class Keyring {
     const known = {
       secrets,
       next,
-      fingerprints: fingerprints(secrets, next),
-      controlKeys: [next, secrets].filter((each) => each !== null).map(controlKey),
+      fingerprints: computeSecretFingerprints(secrets, next),
+      controlKeys: [next, secrets].filter((each) => each !== null).map(decodeControlKey),
     };
     this.#secrets.set(name, known);
     return known;
@@ -159,7 +159,7 @@ export class Keyring {
   async #lookUpUid(cluster: string): Promise<string | null> {
     const nowMs = this.#ports.clock.monotonicMs();
     const known = this.#uids.get(cluster);
-    if (known !== undefined && nowMs - known.readAtMs < UID_AGE_MAX_MS) return known.uid;
+    if (known !== undefined && nowMs - known.readAtMs < UID_CACHE_TTL_MS) return known.uid;
     const uid =
       known === undefined ? await this.#lookUpUnknownCluster(cluster) : await this.#read(cluster);
     // Keep the cached uid while the store is unavailable, for example during a Raft election.
@@ -170,7 +170,7 @@ export class Keyring {
   }
 
   async #lookUpUnknownCluster(cluster: string): Promise<string | null | undefined> {
-    if (this.#unknownLookups >= UNKNOWN_LOOKUPS_MAX || !NAME.test(cluster)) return null;
+    if (this.#unknownLookups >= MAX_UNKNOWN_CLUSTER_LOOKUPS || !NAME.test(cluster)) return null;
     this.#unknownLookups += 1;
     try {
       return await this.#read(cluster);

@@ -19,9 +19,9 @@ import {
   type LeadershipPeriod,
   type OperatorIdentity,
 } from '../core/failover/leadership';
-import { LEADER_RECORD } from '../core/names';
+import { LEADER_RECORD_NAME } from '../core/names';
 import { type Clock, type Store, type StoredRecord } from '../core/ports';
-import { ignoreAbort } from '../adapters/abort';
+import { ignoreAbortError } from '../adapters/abort';
 
 export interface LeaderElectionPorts {
   readonly store: Store;
@@ -135,7 +135,7 @@ export class LeaderElection {
       const startedMs = this.#nowMs();
       await this.#runIteration();
       const waitMs = Math.max(LOST_RACE_PAUSE_MS, startedMs + this.#intervalMs() - this.#nowMs());
-      await pause(waitMs, undefined, { signal }).catch(ignoreAbort);
+      await pause(waitMs, undefined, { signal }).catch(ignoreAbortError);
     }
   }
 
@@ -213,7 +213,9 @@ export class LeaderElection {
   }
 
   async #readRecord(): Promise<void> {
-    const record = await this.#withTimeout(this.#ports.store.read<LeaderRecord>(LEADER_RECORD));
+    const record = await this.#withTimeout(
+      this.#ports.store.read<LeaderRecord>(LEADER_RECORD_NAME),
+    );
     this.#lastEpoch = Math.max(this.#lastEpoch, record?.value.epoch ?? 0);
     // Read the clock after the response arrives, so that the timestamp is never earlier than the
     // start of the observed renewal.
@@ -253,7 +255,7 @@ export class LeaderElection {
     );
     const next = claimLeaderRecord(record?.value ?? null, self, lastEpoch);
     const written = await this.#withTimeout(
-      record === null ? store.create(LEADER_RECORD, next) : store.update(record, next),
+      record === null ? store.create(LEADER_RECORD_NAME, next) : store.update(record, next),
     );
     this.#observed = { record: written, firstSeenMs: this.#nowMs() };
     if (this.#stop.signal.aborted) return;

@@ -9,8 +9,8 @@ import { type ApiRoute } from '../adapters/control/routes';
 import { createControlServer, OPERATOR_IDENTITY } from '../adapters/control/server';
 import { createLog, type Log } from '../adapters/log';
 import { serveMetrics } from '../adapters/metrics/metrics-server';
-import { loadMountedRegistryAuth, type RegistryAuth } from '../adapters/registry-secrets';
-import { openDocker, requireManager, type Docker } from '../adapters/swarm/docker';
+import { loadMountedRegistryAuth, type RegistryAuthLookup } from '../adapters/registry-secrets';
+import { createDockerClient, requireSwarmManager, type Docker } from '../adapters/swarm/docker';
 import {
   finishLeadershipTransfer,
   transferSwarmLeadership,
@@ -22,26 +22,26 @@ import {
   finishRootKeyRotation,
   type RootKeyMountResult,
 } from '../adapters/swarm/root-key';
-import { createStore } from '../adapters/swarm/store';
-import { createSwarm } from '../adapters/swarm/swarm';
+import { createSwarmStore } from '../adapters/swarm/store';
+import { createSwarmAdapter } from '../adapters/swarm/swarm';
 import { errorMessage } from '../core/errors';
 import { type GitSettingsResult as GitSource } from '../core/git/settings';
 import { OPERATOR_PORT, OPERATOR_SOCKET } from '../core/names';
 import { parseOperatorArguments, OPERATOR_USAGE } from './arguments';
-import { cliRoutes, nextRootKeyRoute, gitPushRoute } from './cli-routes';
-import { parseEnvironment, type OperatorEnvironment } from './environment';
+import { createCliRoutes, createNextRootKeyRoute, createGitPushRoute } from './cli-routes';
+import { parseOperatorEnvironment, type OperatorEnvironment } from './environment';
 import { createGitPoller } from './git/source';
 import { serveWebhook } from './git/webhook';
-import { FileJournal } from './journal';
+import { FileEventJournal } from './journal';
 import { Keyring } from './keyring';
 import { LeaderElection } from './leadership';
 import { instrumentStore } from './instrumentation';
 import { Operator } from './operator';
 import { OperatorMetrics } from './operator-metrics';
 import { SwarmLeaderMover } from './swarm-leader-mover';
-import { pageAccess, servePage, type PageAccess } from './page';
+import { createWebPageAccess, serveWebPage, type WebPageAccess } from './page';
 import { type Clock, type Swarm } from '../core/ports';
-import { instanceImage, findControlAddress, retryUntilSuccess } from './startup';
+import { resolveInstanceImage, findControlNetworkAddress, retryUntilSuccess } from './startup';
 import { watchSpecDirectory } from './folder/watched-folder';
 import { keepRootKeyMounted } from './root-key-mount';
 
@@ -60,12 +60,12 @@ export async function runOperator(
     process.stdout.write(OPERATOR_USAGE);
     return 0;
   }
-  const environment = parseEnvironment(call.environment);
+  const environment = parseOperatorEnvironment(call.environment);
   const log = createLog({ component: 'operator', node: environment.node });
-  const docker = openDocker();
-  await retryUntilSuccess(log, () => requireManager(docker));
-  const address = await retryUntilSuccess(log, findControlAddress);
-  const image = await retryUntilSuccess(log, () => instanceImage(docker, environment.image));
+  const docker = createDockerClient();
+  await retryUntilSuccess(log, () => requireSwarmManager(docker));
+  const address = await retryUntilSuccess(log, findControlNetworkAddress);
+  const image = await retryUntilSuccess(log, () => resolveInstanceImage(docker, environment.image));
   const parts = assemble(docker, log, { address, image, environment });
   const close = await serve(parts, { address, metricsAt: environment.metricsPort });
   parts.leadership.start();
@@ -89,7 +89,7 @@ interface Components {
   readonly sources: readonly Source[];
   readonly git: GitSource;
   readonly routes: readonly ApiRoute[];
-  readonly page: PageAccess | null;
+  readonly page: WebPageAccess | null;
   readonly metrics: OperatorMetrics;
   readonly log: Log;
 }
@@ -109,13 +109,13 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
   const { address, image, environment } = settings;
   const { node, history, git } = environment;
   const metrics = new OperatorMetrics();
-  const store = instrumentStore(createStore(docker), metrics);
+  const store = instrumentStore(createSwarmStore(docker), metrics);
   const keyring = new Keyring({ store, clock });
   const valueOf: SecretValueProvider = ({ cluster, purpose }) => {
     const uid = operator.uidOf(cluster);
     return uid === null ? null : keyring.valueOf(cluster, uid, purpose);
   };
-  const swarm = createSwarm(docker, clock, valueOf, registryLogins(log));
+  const swarm = createSwarmAdapter(docker, clock, valueOf, registryLogins(log));
   const leadership: LeaderElection = new LeaderElection({
     store,
     clock,
@@ -139,7 +139,7 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
     newUid: randomUUID,
     meter: metrics,
     swarmLead: createSwarmLeaderMover(docker, log, environment.movesSwarmLead),
-    ...(history === null ? {} : { journal: new FileJournal(history, log) }),
+    ...(history === null ? {} : { journal: new FileEventJournal(history, log) }),
     fingerprints: (cluster, uid) => keyring.fingerprints(cluster, uid),
   });
   const { allowed } = environment;
@@ -149,11 +149,11 @@ function assemble(docker: Docker, log: Log, settings: Settings): Components {
   const folders = { cache: environment.gitCache, run };
   const repository = createGitPoller(git, { ...surroundings, folders });
   const sources = [directoryWatcher, repository].filter((source) => source !== null);
-  const page = pageAccess(environment.page, keyring);
+  const page = createWebPageAccess(environment.page, keyring);
   const routes = [
-    ...cliRoutes(operator, keyring, page),
-    nextRootKeyRoute(async () => await ensureNextRootKey(docker)),
-    gitPushRoute(() => repository?.look()),
+    ...createCliRoutes(operator, keyring, page),
+    createNextRootKeyRoute(async () => await ensureNextRootKey(docker)),
+    createGitPushRoute(() => repository?.look()),
   ];
   const lead = async (epoch: number, areLeasesOver: boolean): Promise<void> => {
     if (keyring.rootKey === null) {
@@ -196,7 +196,7 @@ const createSwarmLeaderMover = (docker: Docker, log: Log, isWanted: boolean): Sw
   });
 
 /** Loads registry credentials for cluster services. An invalid secret only causes a warning. */
-const registryLogins = (log: Log): RegistryAuth =>
+const registryLogins = (log: Log): RegistryAuthLookup =>
   loadMountedRegistryAuth((file) =>
     log.warn(
       'Ignoring an invalid registry secret: expected a Docker config.json file containing credentials',
@@ -242,7 +242,7 @@ async function serve(
   control.listen(OPERATOR_PORT, host);
   const metricsServer = await startMetricsServer(metrics, { port: metricsAt, host }, log);
   const socket = await openLocalServer(local);
-  const closePage = servePage(page, local);
+  const closePage = serveWebPage(page, local);
   const closeWebhook = serveWebhook(git, local);
   const stopWatching = swarm.watch((what) => operator.changed(what));
   return () => {

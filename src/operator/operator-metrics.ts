@@ -3,20 +3,20 @@ import { MetricsRegistry } from '../adapters/metrics/exposition';
 import { processMetricSource } from '../adapters/metrics/process-source';
 import { type ErrorKind } from '../core/errors';
 import { clusterMetricFamilies, collectClusterSamples } from '../core/metrics/cluster';
-import { buildSamples } from '../core/metrics/family';
+import { buildMetricSamples } from '../core/metrics/family';
 import { operatorEventMetricFamilies, operatorMetricFamilies } from '../core/metrics/operator';
-import { type Status } from '../core/status';
+import { type ClusterStatus } from '../core/status';
 
 /** Records operator events as metrics. */
-export interface OperatorMeter {
+export interface OperatorMetricsRecorder {
   /** Called after each iteration of a cluster's control loop. */
   round(durationMs: number, failure: ErrorKind | null): void;
   /** Called when a decision's rule or reason differs from the previous decision's. */
   decided(rule: string): void;
-  written(record: string, outcome: WriteOutcome): void;
+  written(record: string, outcome: StoreWriteOutcome): void;
 }
 
-export type WriteOutcome = 'done' | 'stale' | 'failed';
+export type StoreWriteOutcome = 'done' | 'stale' | 'failed';
 
 /** Values that are read at scrape time. */
 export interface OperatorGaugeSources {
@@ -25,10 +25,10 @@ export interface OperatorGaugeSources {
   /** Names of the clusters that this operator manages. */
   readonly clusters: () => readonly string[];
   /** Returns null if the cluster has not been loaded yet. */
-  readonly statusOf: (cluster: string) => Status | null;
+  readonly statusOf: (cluster: string) => ClusterStatus | null;
 }
 
-export class OperatorMetrics implements OperatorMeter {
+export class OperatorMetrics implements OperatorMetricsRecorder {
   readonly exposition = new MetricsRegistry();
   readonly #events = this.exposition.events(operatorEventMetricFamilies);
 
@@ -38,7 +38,7 @@ export class OperatorMetrics implements OperatorMeter {
       families: operatorMetricFamilies,
       read: () => {
         const leftMs = leadingLeftMs();
-        return buildSamples(
+        return buildMetricSamples(
           {},
           {
             pgswarm_operator_leader: leftMs > 0,
@@ -70,7 +70,7 @@ export class OperatorMetrics implements OperatorMeter {
     this.#events.count('pgswarm_operator_decisions_total', { rule });
   }
 
-  written(record: string, outcome: WriteOutcome): void {
+  written(record: string, outcome: StoreWriteOutcome): void {
     this.#events.count('pgswarm_operator_store_writes_total', { record, outcome });
   }
 }

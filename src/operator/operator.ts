@@ -7,7 +7,7 @@ import { type Observation } from '../core/observation';
 import { OperatingError, errorMessage } from '../core/errors';
 import { buildClusterSummary, type Overview } from '../core/overview';
 import { type ObservedNode } from '../core/observation';
-import { hasClusterPrefix, type Fingerprints } from '../core/names';
+import { hasClusterPrefix, type KeyFingerprints } from '../core/names';
 import {
   findBetterLeaderNode,
   trackTopologyStability,
@@ -15,7 +15,7 @@ import {
 } from '../core/failover/placement';
 import { type HeartbeatResponse, type NotLeaderResponse, type Report } from '../core/protocol';
 import { type SpecRecord } from '../core/spec/spec';
-import { type SourceProblem, type Status } from '../core/status';
+import { type GitSourceProblem, type ClusterStatus } from '../core/status';
 import { type SwarmLeaderMover } from './swarm-leader-mover';
 import { ClusterController, type ControllerPorts } from './cluster/controller';
 
@@ -48,12 +48,12 @@ export interface OperatorPorts extends Omit<
 
 /** The response to the CLI's cluster query. Times in `observation` are compared with `nowMs`. */
 export interface ClusterStatusResponse {
-  readonly status: Status | null;
+  readonly status: ClusterStatus | null;
   readonly observation: Observation;
   /** The leader's monotonic clock reading when the response was created. */
   readonly nowMs: number;
   /** The cluster's key fingerprints, or null if it has no keys yet. Older operators omit this. */
-  readonly fingerprints?: Fingerprints | null;
+  readonly fingerprints?: KeyFingerprints | null;
 }
 
 const SPEC_RECORD = /^pgswarm\.(?<cluster>[^.]+)\.spec$/;
@@ -173,7 +173,7 @@ export class Operator {
   }
 
   /** Records a problem with a cluster's Git source. Passing null clears the problem. */
-  setSourceProblem(cluster: string, problem: SourceProblem | null): void {
+  setSourceProblem(cluster: string, problem: GitSourceProblem | null): void {
     this.#controllers.get(cluster)?.setSourceProblem(problem);
   }
 

@@ -1,22 +1,22 @@
 /** The optional web page, which every operator serves on a separate port. */
 import { createLeaderDispatcher, type LocalServerPorts } from '../adapters/control/local-server';
-import { createPageServer } from '../adapters/page/server';
+import { createWebPageServer } from '../adapters/page/server';
 import { OperatingError } from '../core/errors';
 import { type Keyring } from './keyring';
 
-export interface PageAccess {
+export interface WebPageAccess {
   readonly port: number;
   readonly token: string;
 }
 
-export interface PageSettings {
+export interface WebPageSettings {
   readonly port: number;
   /** Changing the salt changes the access token. */
   readonly salt: string;
 }
 
 /** Parses the `PGSWARM_PAGE_*` variables. Returns null if the page is disabled. */
-export function parsePageSettings(variables: NodeJS.ProcessEnv): PageSettings | null {
+export function parseWebPageSettings(variables: NodeJS.ProcessEnv): WebPageSettings | null {
   const port = variables['PGSWARM_PAGE_PORT'] ?? '';
   const salt = variables['PGSWARM_PAGE_SALT'] ?? '';
   if (port === '') return null;
@@ -26,7 +26,10 @@ export function parsePageSettings(variables: NodeJS.ProcessEnv): PageSettings | 
 }
 
 /** Returns null if the page is disabled or there is no root key to derive the token from yet. */
-export function pageAccess(settings: PageSettings | null, keyring: Keyring): PageAccess | null {
+export function createWebPageAccess(
+  settings: WebPageSettings | null,
+  keyring: Keyring,
+): WebPageAccess | null {
   const token = settings === null ? null : keyring.pageToken(settings.salt);
   return settings === null || token === null ? null : { port: settings.port, token };
 }
@@ -35,11 +38,11 @@ export function pageAccess(settings: PageSettings | null, keyring: Keyring): Pag
  * Starts the web server and returns a function that stops it. Failure to bind the port is not
  * fatal.
  */
-export function servePage(access: PageAccess | null, ports: LocalServerPorts): () => void {
+export function serveWebPage(access: WebPageAccess | null, ports: LocalServerPorts): () => void {
   if (access === null) return () => undefined;
   const { log } = ports;
   const { port, token } = access;
-  const server = createPageServer({ token, ask: createLeaderDispatcher(ports), log });
+  const server = createWebPageServer({ token, ask: createLeaderDispatcher(ports), log });
   server.on('error', (error) => {
     log.error('Could not serve the web page', { port, message: error.message });
   });

@@ -3,10 +3,10 @@ import { OperatingError } from '../core/errors';
 import { stateRecordName } from '../core/names';
 import { type Store } from '../core/ports';
 import { type ClusterEvent, type ClusterState } from '../core/state';
-import { withEvent } from '../core/transitions/roles';
+import { appendClusterEvent } from '../core/transitions/roles';
 
 /** The maximum number of attempts if a write conflicts with one of the controller's writes. */
-const TRIES_MAX = 5;
+const MAX_WRITE_ATTEMPTS = 5;
 
 /**
  * Returns true if the event was written. An event already in the state record is skipped, so that a
@@ -21,11 +21,11 @@ export async function recordClusterEvent(
     const present = await store.read<ClusterState>(stateRecordName(cluster));
     if (present === null || isKnown(present.value, event)) return false;
     try {
-      await store.update(present, withEvent(present.value, event));
+      await store.update(present, appendClusterEvent(present.value, event));
       return true;
     } catch (error) {
       const isStale = error instanceof OperatingError && error.kind === 'stale';
-      if (!isStale || attempt === TRIES_MAX) throw error;
+      if (!isStale || attempt === MAX_WRITE_ATTEMPTS) throw error;
     }
   }
 }

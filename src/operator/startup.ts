@@ -29,7 +29,7 @@ export async function retryUntilSuccess<T>(log: Log, attempt: () => Promise<T>):
 }
 
 /** Returns this operator's `host:port` on the control network. */
-export async function findControlAddress(): Promise<string> {
+export async function findControlNetworkAddress(): Promise<string> {
   const own = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
   const operators = await lookup(`tasks.${OPERATOR_SERVICE}`, { all: true, family: 4 });
   const mine = operators.find(({ address }) => own.some((each) => each.address === address));
@@ -39,7 +39,7 @@ export async function findControlAddress(): Promise<string> {
 }
 
 /** Returns the configured default server image, falling back to the operator's own image. */
-export async function instanceImage(
+export async function resolveInstanceImage(
   docker: Docker,
   configuredImage: string | null,
 ): Promise<string> {

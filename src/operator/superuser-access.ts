@@ -3,9 +3,9 @@
  * between them.
  */
 import { randomUUID } from 'node:crypto';
-import { SUPERUSER_PATH } from '../adapters/control/peer-server';
+import { SUPERUSER_API_PATH } from '../adapters/control/peer-server';
 import { SignedHttpClient } from '../adapters/control/signed-client';
-import { controlKey, deriveSuperuserPassword } from '../adapters/keys';
+import { decodeControlKey, deriveSuperuserPassword } from '../adapters/keys';
 import { errorMessage, OperatingError } from '../core/errors';
 import { PEER_PORT, serviceName, SUPERUSER_ROLE } from '../core/names';
 
@@ -24,14 +24,18 @@ export async function requestSuperuserLogin({
   control,
   by,
 }: SuperuserLoginRequest): Promise<{ readonly role: string; readonly password: string }> {
-  const key = controlKey({ control });
+  const key = decodeControlKey({ control });
   const exchange = new SignedHttpClient(cluster, key);
   const id = randomUUID();
   const attempted = `could not request temporary superuser access from server ${primary}`;
   try {
     const at = { host: serviceName(cluster, primary), port: PEER_PORT };
     const body = JSON.stringify({ to: primary, id, by });
-    const answer = await exchange.ask(at, { path: SUPERUSER_PATH, body, timeoutMs: TIMEOUT_MS });
+    const answer = await exchange.ask(at, {
+      path: SUPERUSER_API_PATH,
+      body,
+      timeoutMs: TIMEOUT_MS,
+    });
     if (answer.status === 200) {
       return { role: SUPERUSER_ROLE, password: deriveSuperuserPassword(key, id) };
     }

@@ -60,7 +60,7 @@ export function renderHeadline(cluster, nowMs) {
 const renderFact = (name, value) => h('div', {}, h('dt', {}, name), h('dd', {}, value));
 
 /**
- * @param {import('../core/state').LastChange} change
+ * @param {import('../core/state').LastRoleChange} change
  * @param {number} nowMs
  */
 function renderLastChange(change, nowMs) {
@@ -73,7 +73,7 @@ function renderLastChange(change, nowMs) {
   return h('span', {}, `${text.join(', ')}, `, renderTime(at, formatRelativeTime(at, nowMs)));
 }
 
-/** @param {import('../core/state').LastChange} failover */
+/** @param {import('../core/state').LastRoleChange} failover */
 function formatDataLoss({ loss, lostBytes }) {
   if (loss === 'none') return 'no data lost';
   if (loss === 'measured') return `${formatBytes(lostBytes)} lost`;

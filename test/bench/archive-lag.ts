@@ -19,8 +19,12 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Command } from 'commander';
 import { Client } from 'pg';
-import { compareLsn, formatLsn, lsnBytes, type Lsn } from '../../src/core/postgres/lsn';
-import { parseSegment, segmentEnd, SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
+import { compareLsn, formatLsn, lsnToBytes, type Lsn } from '../../src/core/postgres/lsn';
+import {
+  parseWalSegmentName,
+  segmentEndLsn,
+  DEFAULT_WAL_SEGMENT_BYTES,
+} from '../../src/core/archive/wal-files';
 import { FakeLeader } from '../integration/support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from '../integration/support/instance-process';
 import { isPrimary } from '../integration/support/reports';
@@ -45,11 +49,11 @@ function archivedLsn(archive: string): Lsn {
   const ends = readdirSync(archive, { recursive: true, encoding: 'utf8' }).flatMap((path) => {
     const [, isOpen, name = ''] =
       /(open|wal\/[0-9A-F]{16})\/([0-9A-F]{24})(?:$|-)/.exec(path) ?? [];
-    const segment = parseSegment(name, SEGMENT_BYTES_DEFAULT);
+    const segment = parseWalSegmentName(name, DEFAULT_WAL_SEGMENT_BYTES);
     if (segment === null) return [];
-    if (isOpen !== 'open') return [segmentEnd(segment.number, SEGMENT_BYTES_DEFAULT)];
+    if (isOpen !== 'open') return [segmentEndLsn(segment.number, DEFAULT_WAL_SEGMENT_BYTES)];
     const { size = 0 } = statSync(join(archive, path), { throwIfNoEntry: false }) ?? {};
-    return [formatLsn(BigInt(segment.number * SEGMENT_BYTES_DEFAULT + size))];
+    return [formatLsn(BigInt(segment.number * DEFAULT_WAL_SEGMENT_BYTES + size))];
   });
   return ends.reduce((far, each) => (compareLsn(each, far) > 0 ? each : far), '0/0');
 }
@@ -120,7 +124,7 @@ async function main({ samples }: { readonly samples: number }): Promise<void> {
         // A random pause keeps commits from synchronizing with the polling interval.
         await sleep(PAUSE_MS * Math.random());
       }
-      const bytes = Number(lsnBytes(await currentLsn(client)) - lsnBytes(beganLsn));
+      const bytes = Number(lsnToBytes(await currentLsn(client)) - lsnToBytes(beganLsn));
       const rate = bytes / 1e6 / ((performance.now() - beganAtMs) / 1000);
       for (const [name, all] of [
         ['pgswarm', own],

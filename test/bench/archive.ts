@@ -13,7 +13,7 @@ import { join, resolve } from 'node:path';
 import { Command } from 'commander';
 import { type Compression } from '../../src/core/archive/stored-files';
 import { formatSegmentName } from '../../src/core/archive/wal-files';
-import { availableCompressions } from '../../src/instance/archive/filters';
+import { listAvailableCompressionMethods } from '../../src/instance/archive/filters';
 import { ArchiverProcess, childCpuTimeMs } from '../integration/support/archiver-process';
 import { seconds, step } from '../lab/progress';
 import { PgBackRest } from './pgbackrest';
@@ -56,7 +56,7 @@ const program = new Command('bench:archive')
 
 async function main({ segments, rounds, directory, gzip = false }: Options): Promise<void> {
   const place = await mkdtemp(join(directory, 'pgswarm-bench-'));
-  const kinds = (await availableCompressions()).filter((each) => gzip || each !== 'gzip');
+  const kinds = (await listAvailableCompressionMethods()).filter((each) => gzip || each !== 'gzip');
   try {
     const names = await step(`writing ${segments} segments`, () => writeWal(place, segments));
     // The kernel is slow to use memory for the first time, so the first burst is not measured.

@@ -1,7 +1,7 @@
 /** Installs the operator in a lab and runs the CLI against it, as a user would. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Status } from '../../src/core/status';
+import { type ClusterStatus } from '../../src/core/status';
 import { productImage } from '../lab/images';
 import { Lab, type UpOptions } from '../lab/lab';
 import { resourceName } from '../lab/nodes';
@@ -60,18 +60,18 @@ export class Installation {
   }
 
   /** Returns null if the cluster does not exist or the status command fails. */
-  async status(cluster: string): Promise<Status | null> {
+  async status(cluster: string): Promise<ClusterStatus | null> {
     const { code, stdout } = await this.#try(['status', cluster, '-o', 'json']);
-    return code === 0 ? (JSON.parse(stdout) as Status) : null;
+    return code === 0 ? (JSON.parse(stdout) as ClusterStatus) : null;
   }
 
   /** Polls the status until `isReached` returns true. */
   async until(
     cluster: string,
     what: string,
-    isReached: (status: Status) => boolean,
-  ): Promise<Status> {
-    let last: Status | null = null;
+    isReached: (status: ClusterStatus) => boolean,
+  ): Promise<ClusterStatus> {
+    let last: ClusterStatus | null = null;
     return waitFor(`${cluster} to be ${what}`, statusMaxMs, async () => {
       last = await this.status(cluster);
       return last !== null && isReached(last) ? last : undefined;

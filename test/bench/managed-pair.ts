@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { load } from 'js-yaml';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Status } from '../../src/core/status';
+import { type ClusterStatus } from '../../src/core/status';
 import { type Installation } from './installation';
 
 /** The switchover result that `pgswarm status` reports. */
@@ -67,7 +67,7 @@ export class ManagedPair {
     await this.#installation.until(this.cluster, 'complete again', isWhole);
   }
 
-  async kill({ primary, servers }: Status): Promise<void> {
+  async kill({ primary, servers }: ClusterStatus): Promise<void> {
     const node = servers.find(({ name }) => name === primary)?.node;
     if (node == null) throw new Error(`${this.cluster} has no primary on a node`);
     // The trailing dot excludes the endpoint container, whose name has the same prefix.
@@ -104,7 +104,7 @@ export function withPrimary(text: string, server: string): string {
   return text.replace(line, `$1${server}`);
 }
 
-function nextServer({ servers, primary }: Status): string {
+function nextServer({ servers, primary }: ClusterStatus): string {
   const index = servers.findIndex(({ name }) => name === primary);
   const next = servers[(index + 1) % servers.length];
   if (next === undefined) throw new Error('the cluster has no servers');
@@ -112,7 +112,7 @@ function nextServer({ servers, primary }: Status): string {
 }
 
 /** `Degraded` is accepted because the load can trigger a disk space forecast warning. */
-const isWhole = ({ phase, primary, declaredPrimary, servers }: Status): boolean =>
+const isWhole = ({ phase, primary, declaredPrimary, servers }: ClusterStatus): boolean =>
   (phase === 'Ready' || phase === 'Degraded') &&
   primary === declaredPrimary &&
   servers.every(({ role, streaming }) => role === 'primary' || streaming);

@@ -35,7 +35,7 @@ const SETTLED_ROWS = 20;
 const TABLE = 'pgswarm_trace';
 /** Clients pause between inserts so that they do not saturate the CPUs. */
 const PAUSE_MS = 50;
-const WIDTH_MAX = 140;
+const MAX_LINE_WIDTH = 140;
 const SHOWN_FROM_MS = 20;
 
 const program = new Command('trace:switchover')
@@ -87,7 +87,7 @@ async function main({ lab, file, before, after, clients: count }: Options): Prom
     .toSorted((a, b) => a.atMs - b.atMs);
   for (const { atMs, who, what } of shown) {
     const ms = (atMs - clock(gap.fromMs)).toFixed(0).padStart(6);
-    console.log(`${ms}  ${who.padEnd(14)}  ${what.slice(0, WIDTH_MAX)}`);
+    console.log(`${ms}  ${who.padEnd(14)}  ${what.slice(0, MAX_LINE_WIDTH)}`);
   }
   const [stoppedMs, writableMs] = [clock(gap.fromMs), clock(gap.toMs)];
   const spans = [

@@ -3,12 +3,12 @@ import { join } from 'node:path';
 import { validateClusterFile } from '../../src/cli/documents';
 import { decide } from '../../src/core/decide';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
-import { buildClusterStatus, type Status } from '../../src/core/status';
+import { buildClusterStatus, type ClusterStatus } from '../../src/core/status';
 import { running } from '../support/cli-ports';
 
 export interface KeptCluster {
   readonly situation: ClusterSnapshot;
-  readonly status: Status;
+  readonly status: ClusterStatus;
 }
 
 export function clusterKept(): KeptCluster {

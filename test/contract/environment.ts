@@ -2,9 +2,9 @@
 import { createLog } from '../../src/adapters/log';
 import { findDockerEndpoint } from '../../src/adapters/swarm/endpoint';
 import { errorMessage } from '../../src/core/errors';
-import { parseEnvironment as parseEndpoint } from '../../src/endpoint/environment';
-import { parseEnvironment as parseInstance } from '../../src/instance/environment';
-import { parseEnvironment as parseOperator } from '../../src/operator/environment';
+import { parseEndpointEnvironment as parseEndpoint } from '../../src/endpoint/environment';
+import { parseInstanceEnvironment as parseInstance } from '../../src/instance/environment';
+import { parseOperatorEnvironment as parseOperator } from '../../src/operator/environment';
 
 /** The environments, keyed by program. */
 export type Environments = Readonly<Record<string, Environment>>;

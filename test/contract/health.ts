@@ -1,9 +1,9 @@
 /** Builds the health data of an instance manager in a healthy two-server cluster. */
-import { type Task } from '../../src/core/protocol';
+import { type AssignedTask } from '../../src/core/protocol';
 import { type InstanceHealth } from '../../src/instance/health-server';
 import { running } from '../support/world';
 
-const TASK: Task = {
+const TASK: AssignedTask = {
   kind: 'primary',
   slots: [],
   checkpointFor: null,

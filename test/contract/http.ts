@@ -11,10 +11,14 @@ import { dispatchRequest } from '../../src/adapters/control/routes';
 import { createWebhookServer } from '../../src/adapters/git/webhook';
 import { MetricsRegistry } from '../../src/adapters/metrics/exposition';
 import { serveMetrics } from '../../src/adapters/metrics/metrics-server';
-import { createPageServer } from '../../src/adapters/page/server';
+import { createWebPageServer } from '../../src/adapters/page/server';
 import { OperatingError, type ErrorKind } from '../../src/core/errors';
-import { serveHealth, type InstanceHealth } from '../../src/instance/health-server';
-import { cliRoutes, nextRootKeyRoute, gitPushRoute } from '../../src/operator/cli-routes';
+import { startHealthServer, type InstanceHealth } from '../../src/instance/health-server';
+import {
+  createCliRoutes,
+  createNextRootKeyRoute,
+  createGitPushRoute,
+} from '../../src/operator/cli-routes';
 import { type Keyring } from '../../src/operator/keyring';
 import { type Operator } from '../../src/operator/operator';
 import { running } from '../support/world';
@@ -39,7 +43,7 @@ const HEALTH = ['/healthz', '/primary', '/replica', '/replica?lag=0', '/replica?
 /** Returns the responses, keyed by server. */
 export async function answersOffered(): Promise<Readonly<Record<string, Answers>>> {
   const manager = (health: InstanceHealth): Promise<Server> =>
-    serveHealth(0, () => health, new MetricsRegistry(), LOG);
+    startHealthServer(0, () => health, new MetricsRegistry(), LOG);
   const metrics = await serveMetrics({ port: 0, host: '127.0.0.1' }, new MetricsRegistry(), LOG);
   const webhook = createWebhookServer({
     secret: () => Promise.resolve(TOKEN),
@@ -47,7 +51,7 @@ export async function answersOffered(): Promise<Readonly<Record<string, Answers>
     refused: () => undefined,
     log: LOG,
   });
-  const page = createPageServer({
+  const page = createWebPageServer({
     token: TOKEN,
     ask: () => Promise.resolve(jsonResponse({})),
     log: LOG,
@@ -99,9 +103,9 @@ function answered(status: number, body: string): Answered {
 /** Calls the leading operator's routes, which the CLI and other operators use. */
 async function questioned(): Promise<Answers> {
   const routes = [
-    ...cliRoutes(OPERATOR, KEYRING, { port: 1, token: TOKEN }),
-    gitPushRoute(nothing),
-    nextRootKeyRoute(() => Promise.resolve('id')),
+    ...createCliRoutes(OPERATOR, KEYRING, { port: 1, token: TOKEN }),
+    createGitPushRoute(nothing),
+    createNextRootKeyRoute(() => Promise.resolve('id')),
   ];
   const kinds: readonly ErrorKind[] = ['refused', 'stale', 'transient', 'fatal'];
   const questions = [

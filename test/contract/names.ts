@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { load } from 'js-yaml';
 import { RULES } from '../../src/core/decide';
 import { type Spec } from '../../src/core/spec/spec';
-import { desiredObjects } from '../../src/core/swarm/desired';
-import { desiredEndpoints } from '../../src/core/swarm/endpoints';
+import { buildDesiredSwarmObjects } from '../../src/core/swarm/desired';
+import { buildDesiredEndpoints } from '../../src/core/swarm/endpoints';
 import { alertRules } from '../support/monitoring';
 import { spec } from '../support/world';
 import { specsRead } from './spec';
@@ -94,8 +94,8 @@ function clusterNames(declared: Spec) {
     fingerprints: { control: 'f', replication: 'f', owner: 'f', endpoint: 'f' },
     first: null,
   };
-  const { network, secrets, services } = desiredObjects(declared, around);
-  const endpoints = desiredEndpoints(declared, around);
+  const { network, secrets, services } = buildDesiredSwarmObjects(declared, around);
+  const endpoints = buildDesiredEndpoints(declared, around);
   return {
     network: network.name,
     secrets: secrets.map(({ name }) => name),

@@ -3,7 +3,7 @@
  * a lagging standby catch up, and do not block the cluster when they fail.
  */
 import { expect } from 'chai';
-import { type BackupStatus, type Status } from '../../src/core/status';
+import { type BackupStatus, type ClusterStatus } from '../../src/core/status';
 import { eventually } from '../support/eventually';
 import { Deployment } from './deployment';
 import { describeInTurn } from '../support/turns';
@@ -78,7 +78,7 @@ describeInTurn(1, 'the archives of a pair', function () {
   };
   /** Waits for a backup, because a new leading operator may not have received any reports yet. */
   const backupThat = async (isIt: (backup: BackupStatus) => boolean): Promise<BackupStatus> => {
-    const isThere = ({ backups }: Status): boolean => backups.some(isIt);
+    const isThere = ({ backups }: ClusterStatus): boolean => backups.some(isIt);
     return (await deployment.until(CLUSTER, 'a backup', isThere)).backups.find(isIt)!;
   };
   const areEqual = async (): Promise<readonly string[]> =>

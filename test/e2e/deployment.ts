@@ -2,11 +2,11 @@
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { FILL_SEGMENT_SQL } from '../../src/adapters/postgres/sql';
+import { FILL_WAL_SEGMENT_SQL } from '../../src/adapters/postgres/sql';
 import { type LeaderRecord } from '../../src/core/failover/leadership';
-import { LEADER_RECORD } from '../../src/core/names';
+import { LEADER_RECORD_NAME } from '../../src/core/names';
 import { type ClusterState } from '../../src/core/state';
-import { type Status } from '../../src/core/status';
+import { type ClusterStatus } from '../../src/core/status';
 import { productImage } from '../lab/images';
 import { Lab, type UpOptions } from '../lab/lab';
 import { attempt, pause, run, waitFor, type Result } from '../lab/shell';
@@ -170,7 +170,7 @@ export class Deployment {
     return path;
   }
 
-  async status(cluster: string): Promise<Status | null> {
+  async status(cluster: string): Promise<ClusterStatus | null> {
     return await this.#observer.status(cluster);
   }
 
@@ -178,11 +178,11 @@ export class Deployment {
   async until(
     cluster: string,
     what: string,
-    isReached: (status: Status) => boolean,
+    isReached: (status: ClusterStatus) => boolean,
     patienceMs = DEFAULT_TIMEOUT_MS,
-  ): Promise<Status> {
+  ): Promise<ClusterStatus> {
     const signal = AbortSignal.timeout(patienceMs);
-    let last: Status | null = null;
+    let last: ClusterStatus | null = null;
     while (!signal.aborted) {
       last = await this.status(cluster).catch(() => null);
       if (last !== null && isReached(last)) return last;
@@ -200,7 +200,7 @@ export class Deployment {
   /**
    * Also waits for the standbys to stream, because the phase can be Ready before they reconnect.
    */
-  async ready(cluster: string, primary?: string): Promise<Status> {
+  async ready(cluster: string, primary?: string): Promise<ClusterStatus> {
     return this.until(
       cluster,
       `Ready${primary === undefined ? '' : ` with ${primary} as primary`}`,
@@ -231,20 +231,20 @@ export class Deployment {
 
   /** Returns the node of the leading operator. */
   async leaderNode(): Promise<string> {
-    const { holder } = await this.record<LeaderRecord>(LEADER_RECORD);
+    const { holder } = await this.record<LeaderRecord>(LEADER_RECORD_NAME);
     return /^(n\d+)-/.exec(holder)![1]!;
   }
 
   /** Kills the leading operator and waits for a new leader. */
   async killLeader(): Promise<void> {
-    const { epoch } = await this.record<LeaderRecord>(LEADER_RECORD);
+    const { epoch } = await this.record<LeaderRecord>(LEADER_RECORD_NAME);
     const node = await this.leaderNode();
     const [operator] = (await this.containers('pgswarm_operator')).filter(
       (container) => container.node === node,
     );
     await this.lab.exec(node, ['docker', 'kill', operator!.id]);
     await waitFor('another operator to lead', 60_000, async () => {
-      const record = await this.record<LeaderRecord>(LEADER_RECORD);
+      const record = await this.record<LeaderRecord>(LEADER_RECORD_NAME);
       return record.epoch > epoch ? true : undefined;
     });
   }
@@ -328,7 +328,7 @@ export class Deployment {
     const { primary } = await this.ready(cluster);
     const ask = async (server: string, query: string): Promise<string> =>
       (await this.asSuperuser(cluster, server, query)).trim();
-    await ask(primary ?? '', FILL_SEGMENT_SQL);
+    await ask(primary ?? '', FILL_WAL_SEGMENT_SQL);
     await ask(primary ?? '', 'checkpoint');
     const end = await ask(primary ?? '', 'select pg_current_wal_flush_lsn()');
     const replayed = `select pg_last_wal_replay_lsn() >= '${end}'`;

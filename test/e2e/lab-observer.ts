@@ -5,7 +5,7 @@
 import { openSwarm } from '../../src/cli/operator/swarm-access';
 import { loadCluster } from '../../src/cli/cluster';
 import { type SwarmAccess } from '../../src/cli/ports';
-import { type Status } from '../../src/core/status';
+import { type ClusterStatus } from '../../src/core/status';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { type Lab } from '../lab/lab';
 import { attempt, type Result } from '../lab/shell';
@@ -54,7 +54,7 @@ export class LabObserver {
   }
 
   /** Returns the cluster status, or null if it is currently unavailable. */
-  async status(cluster: string): Promise<Status | null> {
+  async status(cluster: string): Promise<ClusterStatus | null> {
     if (this.#manager === null && (await this.manager()) === null) return null;
     const { swarm } = this.#manager!;
     const ports = { connect: () => swarm, now: () => new Date() };
@@ -68,7 +68,7 @@ export class LabObserver {
    * Yields status updates from the web page's event stream, which is cheaper than polling. Ends
    * when the stream stops, for example because the operator exits.
    */
-  async *changes(cluster: string, signal: AbortSignal): AsyncGenerator<Status, void> {
+  async *changes(cluster: string, signal: AbortSignal): AsyncGenerator<ClusterStatus, void> {
     const nowMs = Date.now();
     const silence = new AbortController();
     let timer = setTimeout(() => silence.abort(), 2 * NODE_TIMEOUT_MS);

@@ -3,7 +3,7 @@
  * receive every row exactly once.
  */
 import { expect } from 'chai';
-import { type Status } from '../../src/core/status';
+import { type ClusterStatus } from '../../src/core/status';
 import { isSettled } from '../matrix/cluster';
 import { eventually } from '../support/eventually';
 import { describeInTurn } from '../support/turns';
@@ -114,7 +114,7 @@ describeInTurn(1, 'a subscriber on a real Swarm', function () {
   }
 
   /** Waits for a stable cluster, whose primary may differ from the declared one. */
-  const settled = async (isSo: (status: Status) => boolean): Promise<Status> =>
+  const settled = async (isSo: (status: ClusterStatus) => boolean): Promise<ClusterStatus> =>
     await deployment.until(
       SOURCE,
       'the expected primary with all standbys streaming',

@@ -3,7 +3,7 @@
  * primary and must end up with the same rows.
  */
 import { expect } from 'chai';
-import { type Status } from '../../src/core/status';
+import { type ClusterStatus } from '../../src/core/status';
 import { waitFor } from '../lab/shell';
 import { inNode } from '../matrix/faults';
 import { describeInTurn } from '../support/turns';
@@ -62,7 +62,7 @@ ${more}`;
     const text = cluster(SUBSCRIBER, primary, PORT + 1, isSubscribed ? more : '');
     await deployment.mustPgswarm('apply', '-f', deployment.file('reports.yaml', text));
   };
-  const follows = async (): Promise<Status> =>
+  const follows = async (): Promise<ClusterStatus> =>
     await deployment.until(SUBSCRIBER, 'a subscription that follows', (status) => {
       const [sales] = status.subscriptions ?? [];
       return sales?.problem === null && sales.copied === 1;

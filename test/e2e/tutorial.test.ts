@@ -1,6 +1,6 @@
 /** Runs the commands of the tutorial from start to finish. */
 import { expect } from 'chai';
-import { type Status } from '../../src/core/status';
+import { type ClusterStatus } from '../../src/core/status';
 import { isSettled } from '../matrix/cluster';
 import { readPage, shellLines } from '../support/doc-pages';
 import { Deployment } from './deployment';
@@ -28,14 +28,14 @@ describe('the tutorial', function () {
   });
 
   /** The states that the reader waits for: pg1 is promoted, then pg2 rejoins. */
-  const expectedStates = [({ primary }: Status) => primary === 'pg1', isSettled];
+  const expectedStates = [({ primary }: ClusterStatus) => primary === 'pg1', isSettled];
 
   /**
    * If the lost node was the Swarm leader, the status is unavailable until a new one is elected.
    */
   async function watch(): Promise<void> {
     const sight = expectedStates.shift()!;
-    const see = (): Promise<Status> =>
+    const see = (): Promise<ClusterStatus> =>
       deployment.until(CLUSTER, 'the state described in the tutorial', sight);
     await see().catch(async (error: unknown) => {
       if (!(await deployment.lab.restartAbsent())) throw error;

@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import { parseWalFile } from '../../src/core/archive/wal-files';
+import { parseWalFileName } from '../../src/core/archive/wal-files';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
 import { ArchiverProcess } from './support/archiver-process';
 import { freePort } from '../support/free-port';
@@ -288,7 +288,7 @@ describe('WAL archiving with PostgreSQL', function () {
       .map((name) => name.replace('.done', ''));
     expect(done.length).to.be.above(30);
     for (const name of done) {
-      expect(await store.get(parseWalFile(name)!, join(root, 'back')), name).to.equal(true);
+      expect(await store.get(parseWalFileName(name)!, join(root, 'back')), name).to.equal(true);
       const isSame = readFileSync(join(root, 'back')).equals(readFileSync(join(wal, name)));
       expect(isSame, name).to.equal(true);
     }

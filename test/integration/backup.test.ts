@@ -29,7 +29,7 @@ import {
   type BackupVerification,
 } from '../../src/core/backup/backup';
 import { renderManifestChecksum } from '../../src/core/backup/manifest';
-import { formatLsn, lsnBytes } from '../../src/core/postgres/lsn';
+import { formatLsn, lsnToBytes } from '../../src/core/postgres/lsn';
 import { type BackupListing } from '../../src/instance/backup/catalogue';
 import { unmount } from '../support/unmount';
 import { BackupProcess, type Failure } from './support/backup-process';
@@ -224,7 +224,7 @@ describe('base backups', function () {
     const backups = await manager(primary);
     const { id, wal } = await backups.run<CataloguedBackup>({ kind: 'take', order: order({}) });
     const data = folder(primary, 'backups', id, 'data');
-    const next = (lsnBytes(wal?.stopLsn ?? '') / SEGMENT_BYTES + 1n) * SEGMENT_BYTES;
+    const next = (lsnToBytes(wal?.stopLsn ?? '') / SEGMENT_BYTES + 1n) * SEGMENT_BYTES;
     const segment = primary.sql(`select pg_walfile_name('${formatLsn(next)}'::pg_lsn + 1)`);
     const begun = `select pg_current_wal_lsn() > '${formatLsn(next)}'::pg_lsn + 100`;
     await until(() => primary.sql(begun) === 't');

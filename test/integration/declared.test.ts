@@ -2,9 +2,9 @@
 import { expect } from 'chai';
 import {
   reconcileDeclaredObjects,
-  type DeclaredObjectsResult,
+  type ObjectReconciliationResult,
 } from '../../src/adapters/postgres/declared-objects';
-import { ensureLogins, type LoginsOutcome } from '../../src/adapters/postgres/logins';
+import { ensureLoginRoles, type EnsureLoginRolesResult } from '../../src/adapters/postgres/logins';
 import { verifierMatchesPassword } from '../../src/adapters/postgres/scram';
 import { type DatabaseSpec, type RoleSpec } from '../../src/core/spec/spec';
 import { BareServer } from './support/bare-server';
@@ -40,7 +40,7 @@ describe('declared roles and databases', () => {
     roles = ROLES,
     key = 'here',
     databases = DATABASES,
-  ): Promise<DeclaredObjectsResult> =>
+  ): Promise<ObjectReconciliationResult> =>
     await reconcileDeclaredObjects(server.address, {
       roles,
       databases,
@@ -108,7 +108,7 @@ describe('declared roles and databases', () => {
   });
 
   it('have the declared extension versions', async () => {
-    const wanted = async (version: string): Promise<DeclaredObjectsResult> =>
+    const wanted = async (version: string): Promise<ObjectReconciliationResult> =>
       await ensure(ROLES, 'here', [{ ...DATABASES[1]!, extensions: [`pg_trgm=${version}`] }]);
     const present = (): string =>
       server.sql("select extversion from pg_extension where extname = 'pg_trgm'", 'lists');
@@ -122,7 +122,7 @@ describe('declared roles and databases', () => {
   it('have the declared settings and keep settings made by a user', async () => {
     const wanted = async (
       settings: Readonly<Record<string, string>>,
-    ): Promise<DeclaredObjectsResult> =>
+    ): Promise<ObjectReconciliationResult> =>
       await ensure(ROLES, 'here', [{ ...DATABASES[1]!, settings }]);
     server.sql("alter database lists set work_mem = '5MB'");
     expect((await wanted({ synchronous_commit: 'local' })).problem).to.equal(null);
@@ -139,8 +139,11 @@ describe('declared roles and databases', () => {
 
   it('support password rotation without locking out clients', async () => {
     const first = passwordOf('clerk');
-    const change = async (number: number, isOverlapping: boolean): Promise<LoginsOutcome> =>
-      await ensureLogins(
+    const change = async (
+      number: number,
+      isOverlapping: boolean,
+    ): Promise<EnsureLoginRolesResult> =>
+      await ensureLoginRoles(
         server.address,
         { clerk: { number, isOverlapping } },
         (name, times) => `${name} ${times}`,
@@ -175,7 +178,11 @@ describe('declared roles and databases', () => {
       ['noreplication', 'f'],
     ] as const) {
       server.sql(`alter role feeder ${attribute}`);
-      await ensureLogins(server.address, { feeder: { number: 1, isOverlapping: true } }, () => 'x');
+      await ensureLoginRoles(
+        server.address,
+        { feeder: { number: 1, isOverlapping: true } },
+        () => 'x',
+      );
       expect(server.sql("select rolreplication from pg_roles where rolname = 'feeder_2'")).to.equal(
         expected,
       );
@@ -185,7 +192,7 @@ describe('declared roles and databases', () => {
   it('leave an unrelated role alone if its name collides with a login', async () => {
     server.sql('create role staff_2 login');
     const logins = { staff: { number: 1, isOverlapping: true } };
-    const { problem } = await ensureLogins(server.address, logins, () => 'x');
+    const { problem } = await ensureLoginRoles(server.address, logins, () => 'x');
     expect(problem).to.match(
       /^could not rotate the password for staff: an unrelated role named staff_2 already exists/,
     );

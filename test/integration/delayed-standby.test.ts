@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { compareLsn } from '../../src/core/postgres/lsn';
 import { slotName } from '../../src/core/names';
-import { type Report, type Task } from '../../src/core/protocol';
+import { type Report, type AssignedTask } from '../../src/core/protocol';
 import { type DelayedStandbySpec } from '../../src/core/spec/spec';
 import { eventually } from '../support/eventually';
 import { FakeLeader } from './support/fake-leader';
@@ -28,7 +28,7 @@ const DELAYED: DelayedStandbySpec = {
 
 /** The fields of a standby task other than its upstream. */
 const STANDBY = { slots: [], sync: null, restartFor: null } as const;
-const PRIMARY: Extract<Task, { kind: 'primary' }> = {
+const PRIMARY: Extract<AssignedTask, { kind: 'primary' }> = {
   kind: 'primary',
   slots: ['pg1', 'pg2'].map(slotName),
   checkpointFor: null,
@@ -74,7 +74,7 @@ describe('a delayed standby', function () {
     ...STANDBY,
   });
   /** Assigns a task to pg3 with the given delay settings. */
-  const assignLate = (task: Task, late: DelayedStandbySpec): void =>
+  const assignLate = (task: AssignedTask, late: DelayedStandbySpec): void =>
     leader.assign('pg3', task, { settings: { ...SETTINGS, late }, others: ['pg1', 'pg2'] });
   /** Waits until all WAL that the server has written so far is archived. */
   const archived = async (server: string, from: InstanceProcess): Promise<string> => {

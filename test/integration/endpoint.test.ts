@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { Client, DatabaseError } from 'pg';
 import { renderPgBouncerConfig } from '../../src/core/endpoint/pgbouncer';
-import { endpointSettings } from '../../src/core/endpoint/settings';
+import { buildEndpointSettings } from '../../src/core/endpoint/settings';
 import { eventually } from '../support/eventually';
 import { freePort } from '../support/free-port';
 import { itInTurn } from '../support/turns';
@@ -44,7 +44,10 @@ describe('PgBouncer in front of PostgreSQL', () => {
 
   /** PgBouncer connects through the socket, so PostgreSQL does not filter its clients again. */
   function writeConfiguration(hba: readonly string[]): void {
-    const settings = endpointSettings(spec({ postgres: { ...spec().postgres, hba } }), ENDPOINT);
+    const settings = buildEndpointSettings(
+      spec({ postgres: { ...spec().postgres, hba } }),
+      ENDPOINT,
+    );
     const files = {
       directory: server.directory,
       users: file('users'),

@@ -3,7 +3,7 @@
  * that.
  */
 import { expect } from 'chai';
-import { FILL_SEGMENT_SQL } from '../../src/adapters/postgres/sql';
+import { FILL_WAL_SEGMENT_SQL } from '../../src/adapters/postgres/sql';
 import { BareServer } from './support/bare-server';
 import { findBinDirectory, runAs } from './support/instance-process';
 
@@ -32,7 +32,7 @@ describe('the WAL segment of a primary that is about to stop', () => {
 
   it('is almost filled, and a second call adds nothing', () => {
     for (let count = 0; count < 2; count += 1) {
-      server.sql(FILL_SEGMENT_SQL);
+      server.sql(FILL_WAL_SEGMENT_SQL);
       const left = 16 * MB - (Number(server.sql(POSITION)) % (16 * MB));
       expect(left).to.be.within(MB, 2.5 * MB);
     }

@@ -15,8 +15,8 @@ import { specRecordName, stateRecordName } from '../../src/core/names';
 import { type ObservedSwarm } from '../../src/core/observation';
 import { parseAllowlists } from '../../src/core/spec/allowlists';
 import { type SpecRecord } from '../../src/core/spec/spec';
-import { type ClusterState, initialState } from '../../src/core/state';
-import { type SourceProblem } from '../../src/core/status';
+import { type ClusterState, createInitialClusterState } from '../../src/core/state';
+import { type GitSourceProblem } from '../../src/core/status';
 import { acceptSpec } from '../../src/operator/accept-spec';
 import { type GitPoller } from '../../src/operator/git/poller';
 import { createGitPoller } from '../../src/operator/git/source';
@@ -379,7 +379,7 @@ describe('syncing with a Git repository', () => {
 /** Simulates a leading operator with a store, and captures the problems that it reports. */
 class World {
   readonly store = new MemoryStore();
-  readonly troubles = new Map<string, SourceProblem | null>();
+  readonly troubles = new Map<string, GitSourceProblem | null>();
   readonly refusals = new Map<string, string | null>();
   readonly #said: unknown[] = [];
   readonly log = createLogger({
@@ -476,7 +476,9 @@ class World {
   async state(): Promise<ClusterState> {
     const name = stateRecordName('orders');
     const present = await this.store.read<ClusterState>(name);
-    return (present ?? (await this.store.create(name, initialState('orders', 'uid', 1)))).value;
+    return (
+      present ?? (await this.store.create(name, createInitialClusterState('orders', 'uid', 1)))
+    ).value;
   }
 
   async failOver(from: string, to: string): Promise<void> {

@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { compareLsn } from '../../src/core/postgres/lsn';
 import { slotName } from '../../src/core/names';
-import { type InstanceSettings, type Report, type Task } from '../../src/core/protocol';
+import { type InstanceSettings, type Report, type AssignedTask } from '../../src/core/protocol';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isFollowing, isPrimary, isStreaming } from './support/reports';
@@ -47,7 +47,10 @@ describe('an instance manager with PostgreSQL', () => {
     instances.push(new InstanceProcess(options));
     return instances.at(-1)!;
   };
-  const primary = (checkpointFor: string | null = null, slots: readonly string[] = []): Task => ({
+  const primary = (
+    checkpointFor: string | null = null,
+    slots: readonly string[] = [],
+  ): AssignedTask => ({
     kind: 'primary',
     slots: slots.map(slotName),
     checkpointFor,

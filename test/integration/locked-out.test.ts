@@ -9,10 +9,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { Client } from 'pg';
-import { majorVersion } from '../../src/adapters/postgres/new-data-directory';
+import { detectPostgresMajorVersion } from '../../src/adapters/postgres/new-data-directory';
 import { slotName } from '../../src/core/names';
-import { type Report, type Task, type Upstream } from '../../src/core/protocol';
-import { sessionOptions } from '../../src/core/postgres/session';
+import { type Report, type AssignedTask, type Upstream } from '../../src/core/protocol';
+import { buildSessionOptions } from '../../src/core/postgres/session';
 import { eventually } from '../support/eventually';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
@@ -119,7 +119,7 @@ describeInTurn(4, 'a cluster with restrictive settings', function () {
     return { server: other(name), host, port, slot: slotName(name), systemIdentifier };
   };
 
-  function assign(name: Name, task: Task): void {
+  function assign(name: Name, task: AssignedTask): void {
     leader.assign(name, task, { settings: settingsWith({ parameters }), generation });
   }
 
@@ -190,7 +190,11 @@ describeInTurn(4, 'a cluster with restrictive settings', function () {
       this.skip();
     }
     const settings = { default_transaction_read_only: 'off' };
-    letIn = sessionOptions('program', await majorVersion(binDirectory), settings);
+    letIn = buildSessionOptions(
+      'program',
+      await detectPostgresMajorVersion(binDirectory),
+      settings,
+    );
     root = mkdtempSync(join(tmpdir(), 'pgswarm-locked-out-'));
     chmodSync(root, 0o755);
     const key = randomBytes(32);

@@ -5,8 +5,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { passwordFile, subscriptionPasswordFile } from '../../src/core/names';
-import { type LogicalSettings, type Report } from '../../src/core/protocol';
+import { rolePasswordFileName, subscriptionPasswordFile } from '../../src/core/names';
+import { type LogicalReplicationSettings, type Report } from '../../src/core/protocol';
 import { type RoleSpec } from '../../src/core/spec/spec';
 import { eventually } from '../support/eventually';
 import { findBinDirectory, runAs } from './support/instance-process';
@@ -34,7 +34,7 @@ describe('logical replication between two clusters', function () {
   let subscriber: Pair;
 
   const begin = async (
-    more: { readonly roles?: readonly RoleSpec[]; readonly logical: LogicalSettings },
+    more: { readonly roles?: readonly RoleSpec[]; readonly logical: LogicalReplicationSettings },
     file: string,
   ): Promise<Pair> => {
     const pair = new Pair(findBinDirectory() ?? '', settingsWith({ parameters, ...more }));
@@ -74,7 +74,7 @@ describe('logical replication between two clusters', function () {
     };
     publisher = await begin(
       { roles: [COPY], logical: { publications: [publication], subscriptions: [] } },
-      passwordFile(COPY.name),
+      rolePasswordFileName(COPY.name),
     );
     const hosts = servers.map((name) => `127.0.0.1:${publisher.server(name).port}`);
     const from = { hosts, database: 'app', user: COPY.name, passwordSecret: SECRET };

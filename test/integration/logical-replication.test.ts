@@ -14,14 +14,14 @@ import { expect } from 'chai';
 import { parseLogLine } from '../../src/adapters/postgres/log-line';
 import {
   ensurePublications,
-  type PublicationsOutcome,
+  type EnsurePublicationsResult,
 } from '../../src/adapters/postgres/publications';
 import {
   ensureSubscriptions,
   writeSubscriptionPassfiles,
   subscriptionSlotName,
   type SubscriberContext,
-  type SubscriptionsOutcome,
+  type EnsureSubscriptionsResult,
 } from '../../src/adapters/postgres/subscriptions';
 import { LOG_LINE_PREFIX } from '../../src/core/postgres/settings';
 import { type PublicationSpec, type SubscriptionSpec } from '../../src/core/spec/spec';
@@ -75,8 +75,9 @@ describe('declared publications and subscriptions', function () {
     await server.start();
     return server;
   };
-  const publish = async (...wanted: readonly PublicationSpec[]): Promise<PublicationsOutcome> =>
-    await ensurePublications(publisher.address, wanted);
+  const publish = async (
+    ...wanted: readonly PublicationSpec[]
+  ): Promise<EnsurePublicationsResult> => await ensurePublications(publisher.address, wanted);
 
   /** Reads the error of a subscription's workers from the subscriber's log. */
   const wordsOf = (subscription: string): string | null => {
@@ -87,7 +88,9 @@ describe('declared publications and subscriptions', function () {
     }
     return words.of(subscription, 0);
   };
-  const subscribe = async (...subscriptions: SubscriptionSpec[]): Promise<SubscriptionsOutcome> => {
+  const subscribe = async (
+    ...subscriptions: SubscriptionSpec[]
+  ): Promise<EnsureSubscriptionsResult> => {
     const passwordOf = (secret: string): string | null => (secret === 'copy' ? PASSWORD : null);
     const wanted = { subscriptions, isSynchronous: false, passwordOf, wordsOf };
     // The test may run as root, but the password files must belong to PostgreSQL's user.

@@ -18,10 +18,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { type BackupInstruction } from '../../src/core/backup/backup';
-import { type InstanceSettings, type Report, type Task } from '../../src/core/protocol';
+import { type InstanceSettings, type Report, type AssignedTask } from '../../src/core/protocol';
 import { compareLsn } from '../../src/core/postgres/lsn';
 import { buildBootstrapRestore } from '../../src/core/restore/bootstrap';
-import { type TargetDocument } from '../../src/core/restore/target';
+import { type RecoveryTargetDocument } from '../../src/core/restore/target';
 import { eventually } from '../support/eventually';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
@@ -40,7 +40,7 @@ const settingsOf = (database: string): InstanceSettings => ({
   archive: { compression: 'gzip', timeoutMs: 300_000 },
   retention: { keep: null, maxAgeMs: null },
 });
-const PRIMARY: Task = {
+const PRIMARY: AssignedTask = {
   kind: 'primary',
   slots: [],
   checkpointFor: null,
@@ -98,16 +98,16 @@ describeInTurn(4, "a new cluster restored from another cluster's archive", funct
     own(directory);
     return directory;
   };
-  const restoring = (target: TargetDocument, backup?: string): Task => {
+  const restoring = (target: RecoveryTargetDocument, backup?: string): AssignedTask => {
     const named = backup === undefined ? {} : { backup };
     const source = { volume: VOLUME, target: target as object, ...named };
     return { kind: 'initialise', volumeId: 'v1', restore: buildBootstrapRestore(source) };
   };
-  const restored = async (server: string, target: TargetDocument): Promise<Report> => {
+  const restored = async (server: string, target: RecoveryTargetDocument): Promise<Report> => {
     copies.assign(server, restoring(target));
     return (await copies.until(server, isFilled, 60_000)).report;
   };
-  const refusal = async (server: string, task: Task): Promise<string> => {
+  const refusal = async (server: string, task: AssignedTask): Promise<string> => {
     copies.assign(server, { kind: 'wait', because: 'test' });
     await copies.until(server, ({ obeys, problem }) => obeys?.task === 'wait' && problem === null);
     copies.assign(server, task);
@@ -216,7 +216,7 @@ describeInTurn(4, "a new cluster restored from another cluster's archive", funct
 
   const points: readonly {
     readonly name: string;
-    readonly target: () => TargetDocument;
+    readonly target: () => RecoveryTargetDocument;
     readonly numbers: string;
   }[] = [
     {

@@ -7,8 +7,8 @@ import { expect } from 'chai';
 import { FileSystemStore } from '../../src/adapters/remote/file-system-store';
 import { type ObjectStore } from '../../src/adapters/remote/object-store';
 import { loadS3Client } from '../../src/adapters/remote/s3-loader';
-import { S3_TIMING, S3Store } from '../../src/adapters/remote/s3-store';
-import { PART_BYTES } from '../../src/core/remote/parts';
+import { DEFAULT_S3_TIMING_OPTIONS, S3Store } from '../../src/adapters/remote/s3-store';
+import { UPLOAD_PART_SIZE_BYTES } from '../../src/core/remote/parts';
 import { parseOffSiteSecret } from '../../src/core/remote/secret';
 import { type S3Location } from '../../src/core/remote/spec';
 import { BUCKET, BUCKET_KEYS, needsBucket, openBucket, type Bucket } from '../support/bucket';
@@ -24,7 +24,7 @@ function conforms(open: () => ObjectStore): void {
     expect(await store.list('a/', signal)).to.deep.equal([]);
     const objects = {
       'a/1/empty': Buffer.alloc(0),
-      'a/1/large': randomBytes(PART_BYTES + 44),
+      'a/1/large': randomBytes(UPLOAD_PART_SIZE_BYTES + 44),
       'a/x &+%ü': DATA,
       'a-2/b': DATA,
     };
@@ -103,7 +103,7 @@ for (const server of ['minio', 'seaweedfs'] as const) {
     });
 
     it('uploads to a bucket with Object Lock, where deletion keeps the version', async () => {
-      const client = loadS3Client().createClient(place, KEYS, S3_TIMING);
+      const client = loadS3Client().createS3Client(place, KEYS, DEFAULT_S3_TIMING_OPTIONS);
       await client.createBucket({ Bucket: 'locked', ObjectLockEnabledForBucket: true });
       await client.putObjectLockConfiguration({
         Bucket: 'locked',

@@ -8,8 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { type BackupInstruction } from '../../src/core/backup/backup';
-import { type InstanceSettings, type Report, type Task } from '../../src/core/protocol';
-import { type RemoteSpec } from '../../src/core/remote/spec';
+import { type InstanceSettings, type Report, type AssignedTask } from '../../src/core/protocol';
+import { type RemoteArchiveSpec } from '../../src/core/remote/spec';
 import { type RestorePoint } from '../../src/core/restore/target';
 import {
   DRILL_RECOVERY_TARGET,
@@ -22,7 +22,7 @@ import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isPrimary } from './support/reports';
 
-const PRIMARY: Task = {
+const PRIMARY: AssignedTask = {
   kind: 'primary',
   slots: [],
   checkpointFor: null,
@@ -53,13 +53,13 @@ describeInTurn(2, 'an off-site copy', function () {
   let source: InstanceProcess;
   let between = '';
 
-  const place = (changes: Partial<RemoteSpec['s3']> = {}): RemoteSpec => {
+  const place = (changes: Partial<RemoteArchiveSpec['s3']> = {}): RemoteArchiveSpec => {
     const endpoint = `http://127.0.0.1:${bucket.port}`;
     const s3 = { bucket: BUCKET, endpoint, region: 'us-east-1', prefix: 'swarm-1', ...changes };
     return { secret: 'orders-off-site', s3 };
   };
   const settingsOf = (
-    remote: RemoteSpec,
+    remote: RemoteArchiveSpec,
     keep: InstanceSettings['retention']['keep'] = null,
   ): InstanceSettings => ({
     parameters: { shared_buffers: '32MB' },
@@ -141,7 +141,7 @@ describeInTurn(2, 'an off-site copy', function () {
     rmSync(root, { recursive: true, force: true });
   });
 
-  const restoring = (point: RestorePoint): Task => {
+  const restoring = (point: RestorePoint): AssignedTask => {
     const target = { point, isExclusive: false, timeline: 'latest', action: 'promote' } as const;
     const restore = { volume: '', remoteOf: 'orders', backup: null, target };
     return { kind: 'initialise', volumeId: 'v1', restore };

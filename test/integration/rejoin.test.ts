@@ -23,7 +23,12 @@ import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { lagBytes } from '../../src/core/postgres/lsn';
 import { slotName } from '../../src/core/names';
-import { type Divergence, type Report, type Task, type Upstream } from '../../src/core/protocol';
+import {
+  type WalDivergence,
+  type Report,
+  type AssignedTask,
+  type Upstream,
+} from '../../src/core/protocol';
 import { FakeLeader, type TimedReport } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
 import { isPrimary, isStreaming } from './support/reports';
@@ -420,14 +425,14 @@ describe('a rejoining server', function () {
     await streams('pg3');
   }
 
-  function primaryTask(standbys: readonly Name[]): Task {
+  function primaryTask(standbys: readonly Name[]): AssignedTask {
     return {
       ...{ kind: 'primary', slots: standbys.map(slotName), checkpointFor: null, contract: null },
       ...{ sync: null, restartFor: null },
     };
   }
 
-  function standbyTask(name: Name): Extract<Task, { kind: 'standby' }> {
+  function standbyTask(name: Name): Extract<AssignedTask, { kind: 'standby' }> {
     const rest = { slots: [], sync: null, restartFor: null };
     return { kind: 'standby', upstream: upstream(name), ...rest };
   }
@@ -598,7 +603,7 @@ describe('a rejoining server', function () {
     expect(await servers[name].sql(digest)).to.equal(await servers[primary].sql(digest));
   }
 
-  function expectLoss(name: Name, divergence: Divergence | null, transactions: number): void {
+  function expectLoss(name: Name, divergence: WalDivergence | null, transactions: number): void {
     if (divergence === null) throw new Error(`${name} reports no divergence`);
     expect(divergence.transactions).to.equal(transactions);
     expect(divergence.bytes).to.equal(lagBytes(divergence.toLsn, divergence.fromLsn));
@@ -612,7 +617,7 @@ describe('a rejoining server', function () {
   }
 
   /** Counts the commits in the saved WAL with pg_waldump. */
-  async function commitsIn(name: Name, divergence: Divergence | null): Promise<number> {
+  async function commitsIn(name: Name, divergence: WalDivergence | null): Promise<number> {
     if (divergence === null) return 0;
     const folder = join(servers[name].volume, divergence.keptIn);
     const { fromLsn, timeline } = divergence;
@@ -639,7 +644,7 @@ describe('a rejoining server', function () {
       .map(({ report }) => report);
   }
 
-  function divergenceOf(name: Name): Divergence | null {
+  function divergenceOf(name: Name): WalDivergence | null {
     return reportsOf(name).at(-1)?.divergence ?? null;
   }
 

@@ -1,6 +1,6 @@
 /** The current instance manager opens volumes that 0.2.0 wrote before its primary was killed. */
 import { expect } from 'chai';
-import { type Task } from '../../src/core/protocol';
+import { type AssignedTask } from '../../src/core/protocol';
 import { type BootstrapRestore } from '../../src/core/restore/bootstrap';
 import { BACKUP_ID, PRIMARY, Site, type Server } from '../contract/stored/site';
 import { itInTurn } from '../support/turns';
@@ -14,7 +14,7 @@ const ROWS = [
   '4|open segment, second part',
 ];
 
-const restoreFrom = (source: Pick<BootstrapRestore, 'volume' | 'remoteOf'>): Task => ({
+const restoreFrom = (source: Pick<BootstrapRestore, 'volume' | 'remoteOf'>): AssignedTask => ({
   kind: 'initialise',
   volumeId: 'v2',
   restore: {
@@ -30,7 +30,10 @@ const restoreFrom = (source: Pick<BootstrapRestore, 'volume' | 'remoteOf'>): Tas
 });
 
 /** Fills the server's volume with the task, starts it as a primary and returns its rows. */
-async function rowsAfter({ leader, instance }: Server, task: Task): Promise<readonly string[]> {
+async function rowsAfter(
+  { leader, instance }: Server,
+  task: AssignedTask,
+): Promise<readonly string[]> {
   leader.assign('pg2', task);
   const { report } = await leader.until(
     'pg2',

@@ -19,9 +19,9 @@ import { findServerProcesses } from '../../src/adapters/postgres/processes';
 import { lagBytes } from '../../src/core/postgres/lsn';
 import { type RecoveryResult } from '../../src/core/restore/recovery';
 import {
-  parseTarget,
+  parseRecoveryTarget,
   type RestoreTarget,
-  type TargetDocument,
+  type RecoveryTargetDocument,
 } from '../../src/core/restore/target';
 import { failureOf } from '../support/failure';
 import { until } from './support/bare-server';
@@ -197,14 +197,14 @@ describe('recovery on a temporary server', () => {
   const dataDirectory = (): string => join(copy.scratch, 'copy', 'pgdata');
   const from = (archive: string): string => `cp ${archive}/%f %p`;
 
-  function targetOf(document: TargetDocument): RestoreTarget {
-    const parsed = parseTarget(document);
+  function targetOf(document: RecoveryTargetDocument): RestoreTarget {
+    const parsed = parseRecoveryTarget(document);
     if (parsed.kind === 'target') return parsed.target;
     throw new Error(JSON.stringify(parsed.findings));
   }
 
   async function recover(
-    document: TargetDocument,
+    document: RecoveryTargetDocument,
     changes: { readonly archive?: string; readonly walEndsAtLsn?: string } = {},
   ): Promise<RecoveryResult> {
     const { recovery } = await restorer.recover(copy, {
@@ -237,7 +237,7 @@ describe('recovery on a temporary server', () => {
 
     interface Row {
       readonly name: string;
-      readonly target: () => TargetDocument;
+      readonly target: () => RecoveryTargetDocument;
       readonly end: RecoveryResult['end'];
       readonly numbers: string;
     }
@@ -365,7 +365,7 @@ describe('recovery on a temporary server', () => {
 
     interface Row {
       readonly name: string;
-      readonly target: () => TargetDocument;
+      readonly target: () => RecoveryTargetDocument;
       readonly archive?: (path: string) => void;
       readonly end: RecoveryResult['end'];
       readonly reason: string;

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { compareLsn, lagBytes, type Lsn } from '../../src/core/postgres/lsn';
 import { slotName } from '../../src/core/names';
-import { type Assignment, type Report, type Task } from '../../src/core/protocol';
+import { type Assignment, type Report, type AssignedTask } from '../../src/core/protocol';
 import { eventually } from '../support/eventually';
 import { FakeLeader } from './support/fake-leader';
 import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
@@ -27,7 +27,7 @@ describe('a standby that answers a roll call', () => {
   let leader: FakeLeader;
   let pg1: InstanceProcess;
   let pg2: InstanceProcess;
-  let standby: Task;
+  let standby: AssignedTask;
 
   const answered =
     (rollCall: string) =>

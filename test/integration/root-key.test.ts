@@ -3,7 +3,11 @@
  */
 import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
-import { type Docker, openDocker, requireManager } from '../../src/adapters/swarm/docker';
+import {
+  type Docker,
+  createDockerClient,
+  requireSwarmManager,
+} from '../../src/adapters/swarm/docker';
 import { mountRootKey, findOwnServiceImage } from '../../src/adapters/swarm/root-key';
 import { ROOT_KEY_SECRET } from '../../src/core/names';
 import { eventually } from '../support/eventually';
@@ -24,8 +28,8 @@ describe('the root key in Swarm', () => {
       console.log('    skipped: DOCKER_HOST is not set to a Swarm manager');
       this.skip();
     }
-    docker = openDocker();
-    await requireManager(docker);
+    docker = createDockerClient();
+    await requireSwarmManager(docker);
     const images = (await docker.get('/images/json', {
       query: { filters: { reference: [IMAGE] } },
     })) as unknown[];

@@ -13,7 +13,7 @@ import {
   type ScratchRestoreInstruction,
   type ScratchRestoreProgress,
 } from '../../src/core/restore/scratch-restore';
-import { parseTarget, type TargetDocument } from '../../src/core/restore/target';
+import { parseRecoveryTarget, type RecoveryTargetDocument } from '../../src/core/restore/target';
 import { until } from './support/bare-server';
 import { FakeLeader } from './support/fake-leader';
 import { freePort } from '../support/free-port';
@@ -125,8 +125,8 @@ describeInTurn(2, 'a scratch restore', function () {
     };
   };
 
-  function preview(document: TargetDocument): ScratchRestoreInstruction {
-    const parsed = parseTarget({ ...document, action: 'promote' });
+  function preview(document: RecoveryTargetDocument): ScratchRestoreInstruction {
+    const parsed = parseRecoveryTarget({ ...document, action: 'promote' });
     if (parsed.kind === 'findings') throw new Error(JSON.stringify(parsed.findings));
     return order({ kind: 'preview', target: parsed.target });
   }

@@ -4,10 +4,10 @@ import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { majorVersion } from '../../src/adapters/postgres/new-data-directory';
+import { detectPostgresMajorVersion } from '../../src/adapters/postgres/new-data-directory';
 import { slotName } from '../../src/core/names';
 import { compareLsn } from '../../src/core/postgres/lsn';
-import { type Report, type Task } from '../../src/core/protocol';
+import { type Report, type AssignedTask } from '../../src/core/protocol';
 import { parameterRequiresRestart } from '../../src/core/spec/parameter-changes';
 import { eventually } from '../support/eventually';
 import { FakeLeader } from './support/fake-leader';
@@ -47,7 +47,7 @@ describe('changing the settings of running servers', () => {
       generation,
     });
     const from = { server: 'pg1', host: '127.0.0.1', port: pg1.port, slot: slotName('pg2') };
-    const standby: Task = {
+    const standby: AssignedTask = {
       kind: 'standby',
       upstream: { ...from, systemIdentifier },
       slots: [],
@@ -116,7 +116,7 @@ describe('changing the settings of running servers', () => {
     const known = await pg1.sql(
       "select string_agg(name, ' ' order by name) from pg_settings where context = 'postmaster'",
     );
-    const version = await majorVersion(binDirectory ?? '');
+    const version = await detectPostgresMajorVersion(binDirectory ?? '');
     const missing = known.split(' ').filter((name) => !parameterRequiresRestart(name, version));
     expect(missing).to.deep.equal([]);
     const others = await pg1.sql(

@@ -1,8 +1,8 @@
 /** Tests the store against the real Swarm manager that DOCKER_HOST points to. */
 import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
-import { createStore } from '../../src/adapters/swarm/store';
-import { openDocker, requireManager } from '../../src/adapters/swarm/docker';
+import { createSwarmStore } from '../../src/adapters/swarm/store';
+import { createDockerClient, requireSwarmManager } from '../../src/adapters/swarm/docker';
 import { CLUSTER_LABEL } from '../../src/core/names';
 import { type Store } from '../../src/core/ports';
 import { failureOf } from '../support/failure';
@@ -16,9 +16,9 @@ describe('the Swarm store', () => {
       console.log('    skipped: DOCKER_HOST is not set to a Swarm manager');
       this.skip();
     }
-    const docker = openDocker();
-    await requireManager(docker);
-    store = createStore(docker);
+    const docker = createDockerClient();
+    await requireSwarmManager(docker);
+    store = createSwarmStore(docker);
   });
 
   afterEach(async () => {

@@ -9,8 +9,8 @@ import { closeSync, openSync, readdirSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { computeRecordEndLsn } from '../../src/adapters/postgres/wal-record';
-import { segmentNameAtLsn, SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
-import { lsnBytes, type Lsn } from '../../src/core/postgres/lsn';
+import { segmentNameAtLsn, DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
+import { lsnToBytes, type Lsn } from '../../src/core/postgres/lsn';
 import { findBinDirectory, runAs } from './support/instance-process';
 import { isPrimary, isStreaming } from './support/reports';
 import { LocalCluster } from './support/local-cluster';
@@ -66,7 +66,7 @@ describeInTurn(3, 'a standby with WAL that its upstream never wrote', function (
       await servers.until('pg1', (each) => isPrimary(each) && each.bootId !== bootBefore);
       await servers.write(100);
       const { report } = await servers.until('pg2', (each) => each.strayLsn !== undefined);
-      expect(lsnBytes(report.strayLsn ?? '0/0') >= lsnBytes(strayLsn)).to.equal(true);
+      expect(lsnToBytes(report.strayLsn ?? '0/0') >= lsnToBytes(strayLsn)).to.equal(true);
       await servers.until('pg2', ({ busy }) => /^cloning from pg1.* never wrote/.test(busy ?? ''));
       await servers.until('pg2', (each) => isStreaming(each) && each.strayLsn === undefined);
       await servers.write(1);
@@ -83,10 +83,10 @@ describeInTurn(3, 'a standby with WAL that its upstream never wrote', function (
       .flatMap((name) => lastRecordIn(join(wal, name)) ?? [])
       .at(-1);
     if (last === undefined) throw new Error('the standby has no WAL');
-    const end = computeRecordEndLsn(last.start, last.length, SEGMENT_BYTES_DEFAULT);
-    const file = openSync(join(wal, segmentNameAtLsn(1, end, SEGMENT_BYTES_DEFAULT)), 'r+');
-    const offset = Number(lsnBytes(end) % BigInt(SEGMENT_BYTES_DEFAULT));
-    const record = forgedRecord(kind, lsnBytes(last.start));
+    const end = computeRecordEndLsn(last.start, last.length, DEFAULT_WAL_SEGMENT_BYTES);
+    const file = openSync(join(wal, segmentNameAtLsn(1, end, DEFAULT_WAL_SEGMENT_BYTES)), 'r+');
+    const offset = Number(lsnToBytes(end) % BigInt(DEFAULT_WAL_SEGMENT_BYTES));
+    const record = forgedRecord(kind, lsnToBytes(last.start));
     writeSync(file, record, 0, record.length, offset);
     closeSync(file);
     return end;

@@ -1,10 +1,14 @@
 /** Tests the Swarm adapter against the real manager that DOCKER_HOST points to. */
 import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
-import { deriveSecrets, fingerprints } from '../../src/adapters/keys';
-import { openDocker, requireManager, type Docker } from '../../src/adapters/swarm/docker';
-import { createSwarm } from '../../src/adapters/swarm/swarm';
-import { desiredObjects, type DesiredObjects } from '../../src/core/swarm/desired';
+import { deriveSecrets, computeSecretFingerprints } from '../../src/adapters/keys';
+import {
+  createDockerClient,
+  requireSwarmManager,
+  type Docker,
+} from '../../src/adapters/swarm/docker';
+import { createSwarmAdapter } from '../../src/adapters/swarm/swarm';
+import { buildDesiredSwarmObjects, type DesiredSwarmObjects } from '../../src/core/swarm/desired';
 import { diffServiceSpec } from '../../src/core/swarm/diff';
 import { CONTROL_NETWORK } from '../../src/core/names';
 import {
@@ -28,7 +32,7 @@ describe('Swarm', () => {
   });
   let docker: Docker;
   let swarm: Swarm;
-  let objects: DesiredObjects;
+  let objects: DesiredSwarmObjects;
   let service: DesiredService;
   let isControlNetworkOurs = false;
 
@@ -37,19 +41,19 @@ describe('Swarm', () => {
       console.log('    skipped: DOCKER_HOST is not set to a Swarm manager');
       this.skip();
     }
-    docker = openDocker();
-    await requireManager(docker);
+    docker = createDockerClient();
+    await requireSwarmManager(docker);
     const clock = { monotonicMs: () => performance.now(), now: () => new Date() };
-    swarm = createSwarm(docker, clock, ({ purpose }) =>
+    swarm = createSwarmAdapter(docker, clock, ({ purpose }) =>
       purpose === 'next' ? null : secrets[purpose],
     );
     const { nodes, networks } = await swarm.observe(cluster);
-    objects = desiredObjects(declared, {
+    objects = buildDesiredSwarmObjects(declared, {
       uid: 'uid',
       image: 'pgswarm:dev',
       nodeIds: { pg1: nodes[0]!.id },
       first: null,
-      fingerprints: fingerprints(secrets),
+      fingerprints: computeSecretFingerprints(secrets),
     });
     service = objects.services[0]!;
     if (networks.some(({ name }) => name === CONTROL_NETWORK)) return;

@@ -6,7 +6,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { type BackupInstruction } from '../../src/core/backup/backup';
-import { DATA_PATH } from '../../src/core/swarm/desired';
+import { DATA_MOUNT_PATH } from '../../src/core/swarm/desired';
 import { buildBootstrapRestore } from '../../src/core/restore/bootstrap';
 import {
   DRILL_RECOVERY_TARGET,
@@ -39,7 +39,7 @@ describeInTurn(4, 'restored tablespaces', function () {
       console.log('    skipped: needs PostgreSQL under /usr/lib/postgresql, and namespaces');
       this.skip();
     }
-    servers = await LocalCluster.create<Name>(binDirectory, ['pg1'], SETTINGS, DATA_PATH);
+    servers = await LocalCluster.create<Name>(binDirectory, ['pg1'], SETTINGS, DATA_MOUNT_PATH);
     end = async () => await servers.end();
     await createTablespace('old');
     await sql('create table numbers_old tablespace old as select generate_series(1, 5000) n');
@@ -52,7 +52,7 @@ describeInTurn(4, 'restored tablespaces', function () {
   const sql = async (text: string): Promise<string> => await servers.at('pg1').sql(text);
 
   async function createTablespace(name: string): Promise<void> {
-    const location = `${DATA_PATH}/tablespaces/${name}`;
+    const location = `${DATA_MOUNT_PATH}/tablespaces/${name}`;
     await sql(`copy (select) to program 'cat; mkdir -p ${location}'`);
     await sql(`create tablespace ${name} location '${location}'`);
   }
@@ -143,7 +143,7 @@ describeInTurn(4, 'restored tablespaces', function () {
     const places = `select string_agg(pg_tablespace_location(oid), ' ' order by spcname)
       from pg_tablespace where spcname in ('old', 'young')`;
     expect(await fresh.sql(places)).to.equal(
-      `${DATA_PATH}/tablespaces/old ${DATA_PATH}/tablespaces/young`,
+      `${DATA_MOUNT_PATH}/tablespaces/old ${DATA_MOUNT_PATH}/tablespaces/young`,
     );
   });
 });

@@ -7,7 +7,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { DATA_PATH } from '../../src/core/swarm/desired';
+import { DATA_MOUNT_PATH } from '../../src/core/swarm/desired';
 import { stripTablespaceLocations } from '../../src/adapters/postgres/tablespace-records';
 import { type BackupInstruction } from '../../src/core/backup/backup';
 import {
@@ -38,7 +38,7 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
       console.log('    skipped: needs PostgreSQL under /usr/lib/postgresql, and namespaces');
       this.skip();
     }
-    servers = await LocalCluster.create(binDirectory, ['pg1', 'pg2'], SETTINGS, DATA_PATH);
+    servers = await LocalCluster.create(binDirectory, ['pg1', 'pg2'], SETTINGS, DATA_MOUNT_PATH);
     end = async () => await servers.end();
   });
 
@@ -51,7 +51,7 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
 
   /** Creates a tablespace as described in the pgswarm manual. */
   async function createTablespace(name: string): Promise<void> {
-    const location = `${DATA_PATH}/tablespaces/${name}`;
+    const location = `${DATA_MOUNT_PATH}/tablespaces/${name}`;
     await primary(`copy (select) to program 'cat; mkdir -p ${location}'`);
     await primary(`create tablespace ${name} location '${location}'`);
   }
@@ -104,7 +104,7 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
   it('are copied by a reclone, which removes the old files', async () => {
     await cloneAgain();
     const link = "select pg_tablespace_location(oid) from pg_tablespace where spcname = 'fast'";
-    expect(await servers.at('pg2').sql(link)).to.equal(`${DATA_PATH}/tablespaces/fast`);
+    expect(await servers.at('pg2').sql(link)).to.equal(`${DATA_MOUNT_PATH}/tablespaces/fast`);
     const { volume } = servers.at('pg2');
     await eventually(() => !existsSync(join(volume, 'pgdata.old')));
     await write('price2', 'fast', 1000);
@@ -114,7 +114,7 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
 
   it('do not prevent a reclone if they are missing from the catalog', async () => {
     // Simulate a restore to just before CREATE TABLESPACE committed.
-    const half = `${DATA_PATH}/tablespaces/half`;
+    const half = `${DATA_MOUNT_PATH}/tablespaces/half`;
     const make = `mkdir -p ${half}/PG_17_0 && ln -s ${half} pg_tblspc/99999`;
     const onBoth = async (command: string): Promise<void> => {
       for (const name of ['pg1', 'pg2'] as const) {
@@ -241,7 +241,7 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
     const before = dump(join(folder, file));
     const { tablespaces } = stripTablespaceLocations(segment, null);
     expect(tablespaces.map(({ location }) => location)).to.include(
-      `${DATA_PATH}/tablespaces/fast4`,
+      `${DATA_MOUNT_PATH}/tablespaces/fast4`,
     );
     writeFileSync(join(folder, file), segment);
     const isCreate = (line: string): boolean =>
@@ -307,7 +307,7 @@ describeInTurn(3, 'tablespaces with PostgreSQL', function () {
     await expectSame(standby(), 'offer');
     const location =
       "select pg_tablespace_location(oid) from pg_tablespace where spcname = 'fast3'";
-    expect(await primary(location)).to.equal(`${DATA_PATH}/tablespaces/fast3`);
+    expect(await primary(location)).to.equal(`${DATA_MOUNT_PATH}/tablespaces/fast3`);
     const backup = await backUp({});
     const query = "select count(*) = 3000 and min(v) = 'wednesday' from price3";
     const { outcome } = await rehearse({ backup, query });

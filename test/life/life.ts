@@ -2,7 +2,7 @@
  * One lifecycle test run, called a life: a local cluster and the model of its expected contents.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Status } from '../../src/core/status';
+import { type ClusterStatus } from '../../src/core/status';
 import { BUCKET } from './place/bucket';
 import { EXTERNAL } from './place/network';
 import { offSiteSecret, PUBLISHER_SECRET } from './place/secrets';
@@ -62,14 +62,14 @@ export class Life {
   }
 
   /** `goal` completes "waiting for". */
-  async until(goal: string, isReached: (status: Status) => boolean): Promise<void> {
+  async until(goal: string, isReached: (status: ClusterStatus) => boolean): Promise<void> {
     if (await this.reaches(goal, isReached, TIMEOUT_MS)) return;
     throw new Difference(`timed out waiting for ${goal}:\n${await this.statusText()}`);
   }
 
   async reaches(
     goal: string,
-    isReached: (status: Status) => boolean,
+    isReached: (status: ClusterStatus) => boolean,
     withinMs: number,
   ): Promise<boolean> {
     this.say(`waiting for ${goal}`);

@@ -1,6 +1,6 @@
 /** Waits until the cluster reports that it is healthy, then compares its data with the model. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { isServing, type Status } from '../../src/core/status';
+import { isClusterServing, type ClusterStatus } from '../../src/core/status';
 import { errorMessage } from '../../src/core/errors';
 import { Difference, TIMEOUT_MS, type Life } from './life';
 import { differences, type Contents } from './model/contents';
@@ -51,8 +51,11 @@ async function untilWell(life: Life): Promise<void> {
 }
 
 /** A primary other than the declared one is normal after a failover, so it counts as healthy. */
-const isWell = (status: Status, servers: readonly string[]): boolean =>
-  isServing({ ...status, conditions: status.conditions.filter(({ reason }) => reason !== KEPT) }) &&
+const isWell = (status: ClusterStatus, servers: readonly string[]): boolean =>
+  isClusterServing({
+    ...status,
+    conditions: status.conditions.filter(({ reason }) => reason !== KEPT),
+  }) &&
   status.servers.length === servers.length &&
   status.servers.every(({ name, state }) =>
     name === status.primary ? state === 'running' : state === 'streaming',

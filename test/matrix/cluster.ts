@@ -1,5 +1,5 @@
 /** The cluster under test in the fault matrix. */
-import { type Status } from '../../src/core/status';
+import { type ClusterStatus } from '../../src/core/status';
 import { type Client } from 'pg';
 import { pause } from '../lab/shell';
 import { type Deployment } from '../e2e/deployment';
@@ -80,7 +80,7 @@ export class MatrixCluster {
   }
 
   /** Waits until there is a primary, every standby streams, and no change of role is under way. */
-  async settled(): Promise<Status> {
+  async settled(): Promise<ClusterStatus> {
     return this.#until('a settled cluster', isSettled);
   }
 
@@ -124,7 +124,10 @@ export class MatrixCluster {
   }
 
   /** Waits for a status, tolerating faults that make all managers unreachable. */
-  async #until(what: string, isReached: (status: Status) => boolean): Promise<Status> {
+  async #until(
+    what: string,
+    isReached: (status: ClusterStatus) => boolean,
+  ): Promise<ClusterStatus> {
     return await this.deployment.until(CLUSTER, what, isReached, settledMaxMs);
   }
 
@@ -167,7 +170,7 @@ async function incarnationOf(client: Client): Promise<string> {
 /**
  * Accepts the Degraded phase, because the primary differs from the declared one after a failover.
  */
-export const isSettled = ({ phase, primary, servers }: Status): boolean =>
+export const isSettled = ({ phase, primary, servers }: ClusterStatus): boolean =>
   ['Ready', 'Degraded'].includes(phase) &&
   servers.every(({ name, role, state }) =>
     name === primary ? role === 'primary' : state === 'streaming',

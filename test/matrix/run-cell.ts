@@ -5,7 +5,7 @@ import { type ClusterState } from '../../src/core/state';
 import { stateRecordName } from '../../src/core/names';
 import { productImage } from '../lab/images';
 import { pause } from '../lab/shell';
-import { WritingClient, type ClientOptions } from '../support/client';
+import { WritingClient, type ClientProgramOptions } from '../support/client';
 import { arrange } from './arrange';
 import { breakAndHeal, timesOf, recoveryPeriod } from './fault-run';
 import { type Cell } from './cells';
@@ -18,7 +18,7 @@ export interface Repetition {
   readonly number: number;
   /** The pause before the fault, which lets recently restarted servers stabilize. */
   readonly restMs: number;
-  readonly patience?: NonNullable<ClientOptions['patience']>;
+  readonly patience?: NonNullable<ClientProgramOptions['patience']>;
 }
 
 export interface Run {

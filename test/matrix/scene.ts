@@ -1,5 +1,5 @@
 /** Looks up containers, processes and leaders in advance, so that injecting a fault is fast. */
-import { type Status } from '../../src/core/status';
+import { type ClusterStatus } from '../../src/core/status';
 import { serviceName } from '../../src/core/names';
 import { type Lab } from '../lab/lab';
 import { waitFor } from '../lab/shell';
@@ -33,7 +33,7 @@ export interface Scene {
 }
 
 /** Captures the topology of a stable cluster. */
-export async function captureScene(cluster: MatrixCluster, status: Status): Promise<Scene> {
+export async function captureScene(cluster: MatrixCluster, status: ClusterStatus): Promise<Scene> {
   const { deployment } = cluster;
   const { lab } = deployment;
   const actors = await Promise.all(cluster.places.map((place) => actorAt(cluster, status, place)));
@@ -59,7 +59,11 @@ export async function swarmLeader(lab: Lab): Promise<string> {
   });
 }
 
-async function actorAt(cluster: MatrixCluster, status: Status, place: Place): Promise<Actor> {
+async function actorAt(
+  cluster: MatrixCluster,
+  status: ClusterStatus,
+  place: Place,
+): Promise<Actor> {
   const { lab } = cluster.deployment;
   const service = serviceName(CLUSTER, place.server);
   const script = `c=$(docker ps -q --filter label=com.docker.swarm.service.name=${service})

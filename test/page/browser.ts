@@ -6,7 +6,7 @@ import puppeteer, { type Browser } from 'puppeteer-core';
 import { createLogger } from 'winston';
 import { jsonResponse, errorResponse } from '../../src/adapters/control/json-http';
 import { type ApiRequest } from '../../src/adapters/control/routes';
-import { createPageServer } from '../../src/adapters/page/server';
+import { createWebPageServer } from '../../src/adapters/page/server';
 import { type Overview } from '../../src/core/overview';
 
 export const TOKEN = '5e0cfe0b5b1f4d6a9c3e7a8f00c0ffee';
@@ -29,7 +29,7 @@ export interface ServedPage {
   say: (cluster: string) => Overview | null;
 }
 
-export async function servePage(
+export async function serveWebPage(
   say: ServedPage['say'],
   {
     now = Date.now,
@@ -41,7 +41,7 @@ export async function servePage(
     const silence = errorResponse(503, 'NoLeader', 'No leading operator is available.');
     return Promise.resolve(overview === null ? silence : jsonResponse(overview));
   };
-  const server = createPageServer({
+  const server = createWebPageServer({
     token: TOKEN,
     ask,
     log: createLogger({ silent: true }),

@@ -7,13 +7,13 @@ import {
   type Overview,
 } from '../../src/core/overview';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
-import { errorAt, formatFindings } from '../../src/core/spec/findings';
+import { createFieldError, formatFindings } from '../../src/core/spec/findings';
 import { buildClusterStatus } from '../../src/core/status';
 import { empty, running, settle, withSpec } from '../support/world';
 import {
   findChromium,
   openBrowser,
-  servePage,
+  serveWebPage,
   stopServing,
   TOKEN,
   type ServedPage,
@@ -63,7 +63,7 @@ describe('the web page in a browser', function () {
   });
 
   beforeEach(async () => {
-    served = await servePage(steady);
+    served = await serveWebPage(steady);
     const context = await browser.createBrowserContext();
     page = await context.newPage();
     browserErrors = [];
@@ -205,8 +205,8 @@ describe('the web page in a browser', function () {
 
   it('shows each validation error on its own line', async () => {
     const errors = formatFindings([
-      errorAt('a', 'unknown field', 'remove it'),
-      errorAt('b', 'missing field', 'add it'),
+      createFieldError('a', 'unknown field', 'remove it'),
+      createFieldError('b', 'missing field', 'add it'),
     ]);
     const message = `orders.yaml: ${errors}`;
     served.say = () =>
@@ -420,7 +420,7 @@ describe('the web page in a browser', function () {
       /^Could not connect to the operator\. Last updated at \d\d:\d\d:\d\d\./,
     );
     expect(await text('#connection')).to.equal('disconnected');
-    served = await servePage(() => changed({ phase: 'Paused' }), { port: served.port });
+    served = await serveWebPage(() => changed({ phase: 'Paused' }), { port: served.port });
     await shows('Paused');
     await page.waitForSelector('#stale[hidden]');
   });

@@ -2,7 +2,7 @@
  * `npm run replay -- FILE` replays an operator's recorded decisions and prints those that this
  * version makes differently. FILE is a support report or its `recordings.jsonl`.
  */
-import { replay, type ReplayedDecision } from '../../src/core/memory/recording';
+import { replayDecisions, type ReplayedDecision } from '../../src/core/memory/recording';
 import { isEquivalent } from './compare';
 import { readRecordings } from './read';
 
@@ -16,7 +16,7 @@ function main([file]: readonly string[]): number {
   }
   let last = '';
   let [count, different] = [0, 0];
-  for (const each of readRecordings(file).flatMap(replay)) {
+  for (const each of readRecordings(file).flatMap(replayDecisions)) {
     count += 1;
     const text = described(each.noted);
     if (text !== last) console.log(`${each.noted.given.now}  ${text}`);

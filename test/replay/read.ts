@@ -2,17 +2,17 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
-import { type Recording } from '../../src/core/memory/recording';
+import { type DecisionRecording } from '../../src/core/memory/recording';
 
 const FILE = 'recordings.jsonl';
 /** Recordings exceed the default output buffer of a child process. */
 const BYTES_MAX = 1024 * 1024 * 1024;
 
-export function readRecordings(file: string): readonly Recording[] {
+export function readRecordings(file: string): readonly DecisionRecording[] {
   return textIn(file)
     .split('\n')
     .filter((line) => line !== '')
-    .map((line) => JSON.parse(line) as Recording);
+    .map((line) => JSON.parse(line) as DecisionRecording);
 }
 
 function textIn(file: string): string {

@@ -2,9 +2,9 @@
  * The faults that the simulation injects. Starting a fault returns a function that heals it. That
  * function does nothing if recovery is automatic, as when Swarm restarts a killed process.
  */
-import { TTL_MAX_MS, requiredTtlMs } from '../../src/core/failover/lease';
+import { MAX_LEASE_TTL_MS, requiredLeaseTtlMs } from '../../src/core/failover/lease';
 import { type ObservedTask } from '../../src/core/observation';
-import { type DelayedStandbySpec, type SynchronousSpec } from '../../src/core/spec/spec';
+import { type DelayedStandbySpec, type SyncReplicationSpec } from '../../src/core/spec/spec';
 import { beBusy } from './busy';
 import { type Channel } from './kernel/network';
 import { type Random } from './kernel/random';
@@ -265,17 +265,17 @@ export function setDelayedStandby(world: World, isLate: boolean): void {
 }
 
 /** The shortest valid lease. */
-const TTL_MIN_MS = requiredTtlMs(4_000);
+const TTL_MIN_MS = requiredLeaseTtlMs(4_000);
 
 /** Picks a valid lease duration, with a bias toward the default. */
 export function someTtlMs(random: Random): number {
   if (random.chance(0.5)) return 5_000;
-  const most = random.pick([10_000, 30_000, TTL_MAX_MS]);
+  const most = random.pick([10_000, 30_000, MAX_LEASE_TTL_MS]);
   return Math.round(random.between(TTL_MIN_MS, most));
 }
 
 /** The synchronous replication settings that a simulated spec can have. */
-export const SYNCHRONOUS: readonly (SynchronousSpec | null)[] = [
+export const SYNCHRONOUS: readonly (SyncReplicationSpec | null)[] = [
   null,
   { mode: 'any', number: 1, durability: 'preferred' },
   { mode: 'any', number: 1, durability: 'required' },

@@ -21,9 +21,9 @@ import {
   type Assignment,
   type LeaseContract,
   type StandbyReport,
-  type Task,
+  type AssignedTask,
 } from '../../src/core/protocol';
-import { type SynchronousSpec } from '../../src/core/spec/spec';
+import { type SyncReplicationSpec } from '../../src/core/spec/spec';
 import { type ServerView, type ClusterView } from '../../src/core/situation';
 import { LeaderElection } from '../../src/operator/leadership';
 import { LeaseKeeper } from '../../src/instance/lease/lease-keeper';
@@ -40,7 +40,7 @@ export interface Mutant {
   /** The faults that expose the defect. */
   readonly faults: readonly string[];
   readonly servers: 2 | 3 | null;
-  readonly synchronous?: SynchronousSpec | null;
+  readonly synchronous?: SyncReplicationSpec | null;
   readonly ttlMs?: number;
   readonly storage?: 'all';
   /** The maximum number of seeds to try. */
@@ -102,7 +102,7 @@ const believingSwarm = (): Undo =>
     heardAs((standby) => ({ ...standby, receiver: null })),
   );
 
-const ANY_1: SynchronousSpec = { mode: 'any', number: 1, durability: 'required' };
+const ANY_1: SyncReplicationSpec = { mode: 'any', number: 1, durability: 'required' };
 
 export const MUTANTS: readonly Mutant[] = [
   {
@@ -124,7 +124,7 @@ export const MUTANTS: readonly Mutant[] = [
     seedsMax: 10,
     install: () =>
       replaced(sharedStorageModule, {
-        idleTask: (): Task => ({ kind: 'idle', holder: 'pg1', isOutdated: true }),
+        buildIdleTask: (): AssignedTask => ({ kind: 'idle', holder: 'pg1', isOutdated: true }),
       }),
   },
   {
@@ -171,7 +171,7 @@ export const MUTANTS: readonly Mutant[] = [
     faults: ['server cut off from the operators'],
     servers: null,
     seedsMax: 60,
-    install: () => replaced(promiseModule, { promiseLeftMs: () => null }),
+    install: () => replaced(promiseModule, { remainingPromiseMs: () => null }),
   },
   {
     name: 'promises remain valid after a peer is added',
@@ -185,7 +185,7 @@ export const MUTANTS: readonly Mutant[] = [
     install: () =>
       together(
         replaced(promiseModule, { invalidatesPromises: () => false }),
-        replaced(protocolModule, { MIN_PROTOCOL_PEER_SKIPPING: Infinity }),
+        replaced(protocolModule, { MIN_PROTOCOL_FOR_PEER_SKIPPING: Infinity }),
       ),
   },
   {
@@ -293,7 +293,7 @@ export const MUTANTS: readonly Mutant[] = [
     caughtBy: 25,
     seedsMax: 100,
     install: () =>
-      replaced(syncModule, { failoverQuorum: () => ({ isEnough: true, missing: '' }) }),
+      replaced(syncModule, { checkFailoverQuorum: () => ({ isEnough: true, missing: '' }) }),
   },
   {
     name: 'a standby keeps streaming after it answers the roll call',
@@ -355,7 +355,7 @@ export const MUTANTS: readonly Mutant[] = [
     caughtBy: 25,
     seedsMax: 100,
     install: () =>
-      replaced(syncModule, { failoverQuorum: () => ({ isEnough: true, missing: '' }) }),
+      replaced(syncModule, { checkFailoverQuorum: () => ({ isEnough: true, missing: '' }) }),
   },
   {
     name: 'a promotion does not start a new timeline',

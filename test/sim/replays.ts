@@ -1,20 +1,20 @@
 /** Records entire leadership periods. The production recorder keeps only the most recent part. */
 import sinon from 'sinon';
-import { type Recording } from '../../src/core/memory/recording';
+import { type DecisionRecording } from '../../src/core/memory/recording';
 import { DecisionRecorder } from '../../src/operator/cluster/recorder';
 
 interface Reel {
-  readonly from: Recording['from'];
-  readonly entries: Recording['entries'][number][];
+  readonly from: DecisionRecording['from'];
+  readonly entries: DecisionRecording['entries'][number][];
 }
 
 /** Starts recording, and returns functions to read the recordings and to stop. */
 export function recordAll(): {
-  readonly recordings: () => readonly Recording[];
+  readonly recordings: () => readonly DecisionRecording[];
   readonly end: () => void;
 } {
   const reels = new Map<DecisionRecorder, Reel>();
-  const reelOf = (recorder: DecisionRecorder, from: Recording['from']): Reel => {
+  const reelOf = (recorder: DecisionRecorder, from: DecisionRecording['from']): Reel => {
     const reel = reels.get(recorder) ?? { from, entries: [] };
     reels.set(recorder, reel);
     return reel;
@@ -36,7 +36,7 @@ export function recordAll(): {
   return {
     recordings: () =>
       [...reels.values()].map(
-        (reel) => JSON.parse(JSON.stringify({ format: 1, ...reel })) as Recording,
+        (reel) => JSON.parse(JSON.stringify({ format: 1, ...reel })) as DecisionRecording,
       ),
     end: () => {
       noted.restore();

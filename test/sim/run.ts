@@ -2,7 +2,7 @@
  * Runs one seed: creates a cluster, injects faults, heals them and waits for the cluster to
  * converge.
  */
-import { type ServerSpec, type Spec, type SynchronousSpec } from '../../src/core/spec/spec';
+import { type ServerSpec, type Spec, type SyncReplicationSpec } from '../../src/core/spec/spec';
 import { Random } from './kernel/random';
 import { installVirtualTime } from './kernel/virtual-time';
 import { type Checker } from './checkers/checker';
@@ -36,7 +36,7 @@ export interface RunOptions {
   /** The faults to choose from. By default, all faults are used. */
   readonly faults?: readonly string[];
   /** Overrides the seed's replication mode; null means asynchronous. */
-  readonly synchronous?: SynchronousSpec | null;
+  readonly synchronous?: SyncReplicationSpec | null;
   /** Overrides the seed's lease duration. */
   readonly ttlMs?: number;
   /** Which seeds use shared storage. By default, none do. */

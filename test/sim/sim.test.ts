@@ -4,7 +4,7 @@
  * seed. `npm test` runs 100 seeds, which differ between runs.
  */
 import { expect } from 'chai';
-import { matchesRecordedDecision, replay } from '../../src/core/memory/recording';
+import { matchesRecordedDecision, replayDecisions } from '../../src/core/memory/recording';
 import { runSeedsInParallel } from './farm';
 import { recordAll } from './replays';
 import { runSeed } from './run';
@@ -36,7 +36,7 @@ describe('simulated clusters', () => {
     const recorder = recordAll();
     for (const seed of [3, 6]) await runSeed(seed, { servers: null, trace: null });
     recorder.end();
-    const decisions = recorder.recordings().flatMap(replay);
+    const decisions = recorder.recordings().flatMap(replayDecisions);
     expect(decisions.length).to.be.greaterThan(100);
     expect(decisions.filter((each) => !matchesRecordedDecision(each)).slice(0, 3)).to.deep.equal(
       [],

@@ -5,7 +5,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
 import { loadS3Client } from '../../src/adapters/remote/s3-loader';
-import { S3_TIMING, S3Store } from '../../src/adapters/remote/s3-store';
+import { DEFAULT_S3_TIMING_OPTIONS, S3Store } from '../../src/adapters/remote/s3-store';
 import { parseOffSiteSecret } from '../../src/core/remote/secret';
 import { eventually } from './eventually';
 import { freePort } from './free-port';
@@ -97,7 +97,7 @@ export async function openBucket({
   const endpoint = `http://127.0.0.1:${port}`;
   const place = { bucket: BUCKET, endpoint, region: 'us-east-1' };
   const keys = parseOffSiteSecret(`${BUCKET_KEYS}encryption-key = ${'0'.repeat(64)}\n`);
-  const client = loadS3Client().createClient(place, keys, S3_TIMING);
+  const client = loadS3Client().createS3Client(place, keys, DEFAULT_S3_TIMING_OPTIONS);
   await eventually(async () => await client.createBucket({ Bucket: BUCKET })).catch(
     async (error: unknown) => {
       await close();

@@ -9,7 +9,7 @@ import { PinnedClient, type PinnedClientOptions } from './stubborn-client';
 import { Writer, type WriterOptions } from './writer';
 import { countOf, gapsIn, type Attempt, type Gap } from './writes';
 
-export interface ClientOptions {
+export interface ClientProgramOptions {
   /** A URI that lists all servers and selects the writable server. */
   readonly uri: string;
   readonly table: string;
@@ -38,11 +38,11 @@ const judgeMaxMs = 60_000;
 const impatience = { intervalMs: 10, connectTimeoutMs: 300, answerTimeoutMs: 1000, retryMs: 25 };
 
 export class WritingClient {
-  readonly #options: ClientOptions;
+  readonly #options: ClientProgramOptions;
   readonly #writers: readonly Writer[];
   #stubborn: PinnedClient | null = null;
 
-  constructor(options: ClientOptions) {
+  constructor(options: ClientProgramOptions) {
     this.#options = options;
     const { uri, table, writers = writersDefault, patience } = options;
     this.#writers = Array.from(

@@ -10,7 +10,7 @@ export interface Host {
 }
 
 /** The valid values of `target_session_attrs`. */
-export const SESSION_ATTRIBUTES = [
+export const TARGET_SESSION_ATTRS_BY_MODE = [
   'any',
   'read-write',
   'read-only',
@@ -18,7 +18,7 @@ export const SESSION_ATTRIBUTES = [
   'standby',
   'prefer-standby',
 ] as const;
-export type SessionAttributes = (typeof SESSION_ATTRIBUTES)[number];
+export type SessionAttributes = (typeof TARGET_SESSION_ATTRS_BY_MODE)[number];
 
 export interface LibpqUri {
   readonly hosts: readonly Host[];
@@ -77,7 +77,7 @@ function parseParameters(query: string): Readonly<Record<string, string>> {
 }
 
 function parseAttributes(text: string): SessionAttributes {
-  const known = SESSION_ATTRIBUTES.find((each) => each === text);
+  const known = TARGET_SESSION_ATTRS_BY_MODE.find((each) => each === text);
   if (known === undefined) throw new Error(`invalid target_session_attrs value "${text}"`);
   return known;
 }

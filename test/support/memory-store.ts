@@ -1,12 +1,12 @@
 /** An in-memory store with Swarm's compare-and-set semantics and optional fault injection. */
-import { toStoredRecord, upgradeRecord } from '../../src/core/earlier-records';
+import { toStoredRecord, upgradeStoredRecord } from '../../src/core/earlier-records';
 import { OperatingError } from '../../src/core/errors';
 import { type Store, type StoredRecord } from '../../src/core/ports';
 
 /** Upgrades a record from any earlier format, as the real store does. */
 const asRead = (record: StoredRecord<unknown>): StoredRecord<unknown> => ({
   ...record,
-  value: upgradeRecord(record.name, record.value),
+  value: upgradeStoredRecord(record.name, record.value),
 });
 
 export class MemoryStore implements Store {

@@ -6,15 +6,15 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { createLogger } from 'winston';
-import { type ListedObject, type ObjectStore } from '../../src/adapters/remote/object-store';
+import { type ObjectListingEntry, type ObjectStore } from '../../src/adapters/remote/object-store';
 import { OffSiteRepository } from '../../src/adapters/remote/off-site-repository';
-import { formatSegmentName, parseWalFile } from '../../src/core/archive/wal-files';
+import { formatSegmentName, parseWalFileName } from '../../src/core/archive/wal-files';
 import { OperatingError } from '../../src/core/errors';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
 import { type OffSiteReport } from '../../src/core/protocol';
-import { type DrillDamagedParts, type TimedPosition } from '../../src/core/remote/report';
+import { type DrillDamageReport, type WalPositionAtTimestamp } from '../../src/core/remote/report';
 import {
-  historyFile,
+  timelineHistoryFileName,
   parseTimelineHistory,
   type TimelineHistories,
 } from '../../src/core/replication/timelines';
@@ -23,7 +23,7 @@ import {
   OffSiteUploader,
   type OffSiteUploaderOptions,
 } from '../../src/instance/remote/off-site-uploader';
-import { Supervisor } from '../../src/instance/workers/supervisor';
+import { WorkerSupervisor } from '../../src/instance/workers/supervisor';
 
 export const SEGMENT_BYTES = 1024 ** 2;
 export const BASE = 'orders/7';
@@ -70,7 +70,7 @@ export class MemoryObjects implements ObjectStore {
     return names;
   }
 
-  async *listPages(prefix: string): AsyncGenerator<readonly ListedObject[]> {
+  async *listPages(prefix: string): AsyncGenerator<readonly ObjectListingEntry[]> {
     yield (await this.list(prefix)).map((name) => ({
       name,
       bytes: this.objects.get(name)?.length,
@@ -113,12 +113,12 @@ export class Uploader {
   });
   readonly backups = new Map<string, { description: Buffer; data: Buffer; sha256: string }>();
   clusterUid = 'first';
-  drill: DrillDamagedParts | undefined;
+  drill: DrillDamageReport | undefined;
   repairedAtMs = 0;
   confirmEveryMs = Infinity;
   scrubEveryMs = Infinity;
   keep: number | null = null;
-  primary: TimedPosition = { timeline: 1, lsn: lsnAt(1), at: new Date(0).toISOString() };
+  primary: WalPositionAtTimestamp = { timeline: 1, lsn: lsnAt(1), at: new Date(0).toISOString() };
   #histories: TimelineHistories = {};
   #copies: OffSiteUploader | null = null;
   readonly #local = {
@@ -142,7 +142,7 @@ export class Uploader {
   start(store: ObjectStore, keys: readonly Buffer[], listEveryMs = 20): void {
     this.stop();
     const log = createLogger({ silent: true });
-    const supervisor = new Supervisor(log);
+    const supervisor = new WorkerSupervisor(log);
     this.#copies = new OffSiteUploader({
       cluster: 'orders',
       archive: this.#local,
@@ -211,7 +211,7 @@ export class Uploader {
   /** Switches from timeline 1 to timeline 2. */
   async promote(lsn: Lsn): Promise<void> {
     const text = `1\t${lsn}\tno recovery target specified\n`;
-    await this.#archiveFile(historyFile(2), Buffer.from(text));
+    await this.#archiveFile(timelineHistoryFileName(2), Buffer.from(text));
     this.#histories = { 2: parseTimelineHistory(text) };
     this.commit(lsn, 2);
   }
@@ -275,7 +275,7 @@ export class Uploader {
   async #archiveFile(name: string, content: Buffer): Promise<void> {
     const path = join(this.directory, 'incoming');
     writeFileSync(path, content);
-    await this.archive.put(parseWalFile(name)!, path);
+    await this.archive.put(parseWalFileName(name)!, path);
   }
 }
 

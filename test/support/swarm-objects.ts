@@ -1,5 +1,8 @@
 /** Builders for Swarm objects, so that each test specifies only the relevant fields. */
-import { desiredObjects, type DesiredObjectInputs } from '../../src/core/swarm/desired';
+import {
+  buildDesiredSwarmObjects,
+  type DesiredSwarmObjectInputs,
+} from '../../src/core/swarm/desired';
 import { type ObservedNode } from '../../src/core/observation';
 import { type Spec } from '../../src/core/spec/spec';
 import { type DesiredServiceSpec } from '../../src/core/steps';
@@ -33,7 +36,7 @@ export function spec(changes: Partial<Spec> = {}): Spec {
   };
 }
 
-export const surroundings: DesiredObjectInputs = {
+export const surroundings: DesiredSwarmObjectInputs = {
   uid: 'uid-1',
   image: 'pgswarm:dev',
   nodeIds: { pg1: 'node1', pg2: 'node2' },
@@ -42,7 +45,7 @@ export const surroundings: DesiredObjectInputs = {
 };
 
 export function serviceSpec(changes: Partial<Spec> = {}): DesiredServiceSpec {
-  return desiredObjects(spec(changes), surroundings).services[0]!.spec;
+  return buildDesiredSwarmObjects(spec(changes), surroundings).services[0]!.spec;
 }
 
 export function node(changes: Partial<ObservedNode> & { readonly id: string }): ObservedNode {

@@ -4,24 +4,24 @@
  * The primary can fail in any state, so every quorum that a failover would accept must always
  * include a standby that has the acknowledged commit.
  */
-import { type SyncSet } from '../../src/core/protocol';
-import { type SyncState } from '../../src/core/state';
+import { type SyncStandbySet } from '../../src/core/protocol';
+import { type SyncReplicationState } from '../../src/core/state';
 import {
-  failoverQuorum,
+  checkFailoverQuorum,
   isSameSyncSet,
   nextSyncStep,
-  renderSyncNames,
+  renderSynchronousStandbyNames,
   type SyncObservation,
 } from '../../src/core/replication/sync';
 
-export type Configuration = SyncSet | null;
+export type Configuration = SyncStandbySet | null;
 
 /** The protocol under test. Mutation tests replace one of the production functions. */
 export interface Protocol {
   readonly next: typeof nextSyncStep;
-  readonly quorum: typeof failoverQuorum;
+  readonly quorum: typeof checkFailoverQuorum;
   /** Returns the configuration that is assigned to the primary. */
-  readonly told: (sync: SyncState, target: Configuration) => Configuration;
+  readonly told: (sync: SyncReplicationState, target: Configuration) => Configuration;
   /** Builds the primary's report, given which processes have loaded the configuration file. */
   readonly report: (
     file: Configuration,
@@ -31,17 +31,17 @@ export interface Protocol {
 
 export const PROTOCOL: Protocol = {
   next: nextSyncStep,
-  quorum: failoverQuorum,
+  quorum: checkFailoverQuorum,
   told: ({ wanted }) => wanted,
   report: (file, { walsenders, checkpointer }) => ({
-    syncNames: walsenders ? renderSyncNames(file) : null,
+    syncNames: walsenders ? renderSynchronousStandbyNames(file) : null,
     isSyncInForce: checkpointer,
   }),
 };
 
 export interface Question {
   readonly standbys: readonly string[];
-  readonly from: SyncState;
+  readonly from: SyncReplicationState;
   /** Any of these configurations can become the target at any time. */
   readonly targets: readonly Configuration[];
   /** Lets the leading operator act on stale reports, which greatly enlarges the state space. */
@@ -52,7 +52,7 @@ export interface Question {
 export interface Exploration {
   readonly states: number;
   /** All reachable state records. */
-  readonly records: readonly SyncState[];
+  readonly records: readonly SyncReplicationState[];
   /** The distinct sets of standbys that had the commit when it was acknowledged. */
   readonly holders: readonly (readonly string[])[];
   /** An acknowledged commit that a failover would lose. */
@@ -60,7 +60,7 @@ export interface Exploration {
 }
 
 interface State {
-  readonly sync: SyncState;
+  readonly sync: SyncReplicationState;
   /** The configuration last sent. The next fields track it through the file and the processes. */
   readonly sent: Configuration;
   readonly file: Configuration;
@@ -96,7 +96,7 @@ export function explore(question: Question): Exploration {
   const first = areReportsLate ? { ...present, report: seenBy(present, world) } : present;
   const seen = new Set([keyOf(first)]);
   const open = [first];
-  const records = new Map<string, SyncState>();
+  const records = new Map<string, SyncReplicationState>();
   const holders = new Set<number>();
   for (let state = open.pop(); state !== undefined; state = open.pop()) {
     records.set(JSON.stringify(state.sync), state.sync);
@@ -206,7 +206,7 @@ function findLoss({ sync, holders }: State, { standbys, quorum }: World): string
     const answered = standbys.filter((_, index) => has(answering, index));
     if (!quorum(sync.guaranteed, answered).isEnough) continue;
     const having = standbys.filter((_, index) => has(holders, index)).join(', ');
-    return `acknowledged on [${having}], promoted among [${answered.join(', ')}], guaranteed was ${renderSyncNames(sync.guaranteed)}`;
+    return `acknowledged on [${having}], promoted among [${answered.join(', ')}], guaranteed was ${renderSynchronousStandbyNames(sync.guaranteed)}`;
   }
   return null;
 }
@@ -215,7 +215,7 @@ function findLoss({ sync, holders }: State, { standbys, quorum }: World): string
 function remembered(find: typeof findLoss): typeof findLoss {
   const harmless = new Set<string>();
   return (state, world) => {
-    const key = `${renderSyncNames(state.sync.guaranteed)} ${state.holders}`;
+    const key = `${renderSynchronousStandbyNames(state.sync.guaranteed)} ${state.holders}`;
     if (harmless.has(key)) return null;
     const loss = find(state, world);
     if (loss === null) harmless.add(key);
@@ -255,7 +255,7 @@ export function allSets(standbys: readonly string[]): readonly Configuration[] {
 }
 
 /** Returns the steady state for this configuration. */
-export const settledOn = (set: Configuration): SyncState => ({
+export const settledOn = (set: Configuration): SyncReplicationState => ({
   wanted: set,
   guaranteed: set,
   barrier: null,

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { OperatingError } from '../../src/core/errors';
 import { specRecordName, stateRecordName } from '../../src/core/names';
 import { type Spec, type SpecRecord } from '../../src/core/spec/spec';
-import { initialState } from '../../src/core/state';
+import { createInitialClusterState } from '../../src/core/state';
 import {
   acceptSpec,
   listExistingClusters,
@@ -75,7 +75,7 @@ describe('accepting a spec', () => {
   it('includes their PostgreSQL version once they are initialized', async () => {
     await acceptSpec(store, offer());
     expect((await listExistingClusters(store))[0]).not.to.have.property('dataVersion');
-    const state = { ...initialState('orders', 'u1', 1), systemIdentifier: '7' };
+    const state = { ...createInitialClusterState('orders', 'u1', 1), systemIdentifier: '7' };
     await store.create(stateRecordName('orders'), state);
     expect((await listExistingClusters(store))[0]).to.include({ dataVersion: 17 });
   });

@@ -3,7 +3,7 @@ import { createServer, type Server } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
-import { NO_CREDENTIALS } from '../../src/adapters/registry-credentials';
+import { ANONYMOUS_REGISTRY_AUTH } from '../../src/adapters/registry-credentials';
 import { applyStep } from '../../src/adapters/swarm/apply';
 import { Docker } from '../../src/adapters/swarm/docker';
 import { imageRegistry } from '../../src/core/swarm/image-name';
@@ -115,6 +115,6 @@ describe('creating and updating a service', () => {
     await update(serviceSpec({ image: 's.example.com/pg:2' }));
     expect(sent).to.equal(undefined);
     await update(serviceSpec({ image: 't.example.com/pg:1' }));
-    expect(sent).to.equal(NO_CREDENTIALS);
+    expect(sent).to.equal(ANONYMOUS_REGISTRY_AUTH);
   });
 });

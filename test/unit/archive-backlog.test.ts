@@ -5,17 +5,17 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { Archive } from '../../src/instance/archive/archive';
-import { Supervisor } from '../../src/instance/workers/supervisor';
+import { WorkerSupervisor } from '../../src/instance/workers/supervisor';
 import { eventually } from '../support/eventually';
 
 describe('the archiving backlog', () => {
   const log = createLogger({ silent: true });
   let root: string;
-  let supervisor: Supervisor;
+  let supervisor: WorkerSupervisor;
 
   beforeEach(() => {
     root = mkdtempSync(join(tmpdir(), 'pgswarm-backlog-'));
-    supervisor = new Supervisor(log);
+    supervisor = new WorkerSupervisor(log);
   });
 
   afterEach(() => {

@@ -1,14 +1,14 @@
 import { expect } from 'chai';
 import { chooseBackup, type RestorableArchive } from '../../src/core/archive/choose-backup';
-import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
-import { parseTarget, type TargetDocument } from '../../src/core/restore/target';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
+import { parseRecoveryTarget, type RecoveryTargetDocument } from '../../src/core/restore/target';
 import { archive, backup, HOUR_MS, timelineEnd, MORNING_MS, position } from './archive-world';
 
 const hour = (hours: number): string => new Date(MORNING_MS + hours * HOUR_MS).toISOString();
 
 /** An archive with backups at hours 1, 4 and 10. Each takes half an hour. */
 const WORLD: RestorableArchive = {
-  segmentBytes: SEGMENT_BYTES_DEFAULT,
+  segmentBytes: DEFAULT_WAL_SEGMENT_BYTES,
   inventory: archive([1, 0, 20]),
   backups: [backup('a', 1), backup('b', 4), backup('c', 10)],
   histories: {},
@@ -36,7 +36,7 @@ const RANGE =
 describe('choosing a backup for a restore', () => {
   const rows: readonly {
     readonly name: string;
-    readonly draft: TargetDocument & { readonly backup?: string };
+    readonly draft: RecoveryTargetDocument & { readonly backup?: string };
     readonly world?: RestorableArchive;
     readonly timeline?: number;
     /** The chosen backup, followed by the older fallback backups. */
@@ -254,7 +254,7 @@ describe('choosing a backup for a restore', () => {
   for (const { name, draft, world = WORLD, timeline = 1, caveat = null, ...expected } of rows) {
     it(name, () => {
       const { backup: id = null, ...document } = draft;
-      const parsed = parseTarget(document);
+      const parsed = parseRecoveryTarget(document);
       if (parsed.kind === 'findings') throw new Error(JSON.stringify(parsed.findings));
       const choice = chooseBackup({ target: parsed.target, backup: id }, world);
       if (choice.kind === 'refused') {

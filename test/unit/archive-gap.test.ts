@@ -1,12 +1,12 @@
 import { expect } from 'chai';
 import {
-  findGap,
-  isPersistentGap,
-  trackGap,
-  type GapCheckInput,
-  type TrackedGap,
+  findArchiveGap,
+  isPersistentArchiveGap,
+  trackArchiveGap,
+  type ArchiveGapCheckInput,
+  type TrackedArchiveGap,
 } from '../../src/core/archive/gap';
-import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
 import { archive, timelineEnd, position } from './archive-world';
 
 const BACKUP = {
@@ -19,14 +19,14 @@ const BACKUP = {
   stoppedAtMs: 0,
   hasOwnWal: true,
 };
-type Course = (step: number) => Partial<GapCheckInput>;
+type Course = (step: number) => Partial<ArchiveGapCheckInput>;
 
 /** The file that is reported after 90 seconds. */
 function reported(course: Course, isPaused = false): string | null {
-  let tracked: TrackedGap | null = null;
+  let tracked: TrackedArchiveGap | null = null;
   for (let step = 0; step <= 9; step += 1) {
-    const gap = findGap({
-      segmentBytes: SEGMENT_BYTES_DEFAULT,
+    const gap = findArchiveGap({
+      segmentBytes: DEFAULT_WAL_SEGMENT_BYTES,
       inventory: archive([1, 0, 64]),
       known: archive([1, 0, 64]),
       backups: [BACKUP],
@@ -34,9 +34,9 @@ function reported(course: Course, isPaused = false): string | null {
       hasHistory: () => false,
       ...course(step),
     });
-    tracked = trackGap(tracked, gap, { nowMs: step * 10_000, isPaused });
+    tracked = trackArchiveGap(tracked, gap, { nowMs: step * 10_000, isPaused });
   }
-  return isPersistentGap(tracked) ? tracked.file : null;
+  return isPersistentArchiveGap(tracked) ? tracked.file : null;
 }
 
 describe('a persistent gap in one archive', () => {

@@ -5,15 +5,15 @@ import {
   countSegments,
   describeSegmentRange,
   segmentsStartingAt,
-  intersectInventories,
-  buildInventory,
+  intersectSegmentInventories,
+  createSegmentInventory,
   findMissingSegments,
-  mergeInventories,
-  subtractInventory,
+  mergeSegmentInventories,
+  subtractSegmentInventory,
   type SegmentInventory,
   type SegmentRange,
 } from '../../src/core/archive/inventory';
-import { SEGMENT_BYTES_DEFAULT, type Segment } from '../../src/core/archive/wal-files';
+import { DEFAULT_WAL_SEGMENT_BYTES, type WalSegment } from '../../src/core/archive/wal-files';
 
 const range = (timeline: number, from: number, to: number): SegmentRange => ({
   timeline,
@@ -25,7 +25,7 @@ describe('an inventory', () => {
   it('groups unordered and duplicate segments into ranges', () => {
     const numbers = [7, 3, 2, 4, 7, 9, 3];
     const segments = numbers.map((number) => ({ timeline: 1, number }));
-    expect(buildInventory([{ timeline: 2, number: 5 }, ...segments])).to.deep.equal([
+    expect(createSegmentInventory([{ timeline: 2, number: 5 }, ...segments])).to.deep.equal([
       range(1, 2, 4),
       range(1, 7, 7),
       range(1, 9, 9),
@@ -34,7 +34,7 @@ describe('an inventory', () => {
   });
 
   it('keeps timelines apart', () => {
-    const inventory = buildInventory([
+    const inventory = createSegmentInventory([
       { timeline: 1, number: 4 },
       { timeline: 2, number: 5 },
     ]);
@@ -57,10 +57,10 @@ describe('an inventory', () => {
 
   it('describes ranges by segment name', () => {
     const [one, more] = [range(1, 10, 10), range(2, 255, 257)];
-    expect(describeSegmentRange(one, SEGMENT_BYTES_DEFAULT)).to.equal(
+    expect(describeSegmentRange(one, DEFAULT_WAL_SEGMENT_BYTES)).to.equal(
       'segment 00000001000000000000000A',
     );
-    expect(describeSegmentRange(more, SEGMENT_BYTES_DEFAULT)).to.equal(
+    expect(describeSegmentRange(more, DEFAULT_WAL_SEGMENT_BYTES)).to.equal(
       '3 segments from 0000000200000000000000FF to 000000020000000100000001',
     );
   });
@@ -71,13 +71,15 @@ describe('an inventory', () => {
       timeline: 1 + (at % 3),
       number: ((at * 7919) % 200_000) * 2,
     }));
-    const own = buildInventory(segments);
-    const peer = mergeInventories([
+    const own = createSegmentInventory(segments);
+    const peer = mergeSegmentInventories([
       range(1, 0, 399_999),
       range(2, 0, 399_999),
       range(3, 0, 399_999),
     ]);
-    expect(countSegments(subtractInventory(peer, own))).to.equal(1_200_000 - countSegments(own));
+    expect(countSegments(subtractSegmentInventory(peer, own))).to.equal(
+      1_200_000 - countSegments(own),
+    );
   });
 });
 
@@ -87,8 +89,8 @@ describe('inventory operations compared with set operations', () => {
     fc.record({ timeline: fc.integer({ min: 1, max: 3 }), number: fc.nat(12) }),
     { maxLength: 30 },
   );
-  const key = ({ timeline, number }: Segment): string => `${timeline}/${number}`;
-  const setOf = (list: readonly Segment[]): ReadonlySet<string> => new Set(list.map(key));
+  const key = ({ timeline, number }: WalSegment): string => `${timeline}/${number}`;
+  const setOf = (list: readonly WalSegment[]): ReadonlySet<string> => new Set(list.map(key));
   const everywhere = [1, 2, 3].flatMap((timeline) =>
     Array.from({ length: 14 }, (_, number) => ({ timeline, number })),
   );
@@ -98,9 +100,9 @@ describe('inventory operations compared with set operations', () => {
     readonly clever: (a: SegmentInventory, b: SegmentInventory) => SegmentInventory;
     readonly dumb: (inA: boolean, inB: boolean, number: number) => boolean;
   }[] = [
-    { name: 'merge', clever: mergeInventories, dumb: (inA, inB) => inA || inB },
-    { name: 'subtract', clever: subtractInventory, dumb: (inA, inB) => inA && !inB },
-    { name: 'intersect', clever: intersectInventories, dumb: (inA, inB) => inA && inB },
+    { name: 'merge', clever: mergeSegmentInventories, dumb: (inA, inB) => inA || inB },
+    { name: 'subtract', clever: subtractSegmentInventory, dumb: (inA, inB) => inA && !inB },
+    { name: 'intersect', clever: intersectSegmentInventories, dumb: (inA, inB) => inA && inB },
     {
       name: 'lacking',
       clever: (own, peer) => findMissingSegments(own, peer, 5),
@@ -118,13 +120,13 @@ describe('inventory operations compared with set operations', () => {
       fc.assert(
         fc.property(segments, segments, (a, b) => {
           const [inA, inB] = [setOf(a), setOf(b)];
-          const result = clever(buildInventory(a), buildInventory(b));
+          const result = clever(createSegmentInventory(a), createSegmentInventory(b));
           const wanted = everywhere.filter((each) =>
             dumb(inA.has(key(each)), inB.has(key(each)), each.number),
           );
           expect(everywhere.filter((each) => containsSegment(result, each))).to.deep.equal(wanted);
           expect(countSegments(result)).to.equal(wanted.length);
-          expect(result).to.deep.equal(buildInventory(wanted));
+          expect(result).to.deep.equal(createSegmentInventory(wanted));
         }),
       );
     });

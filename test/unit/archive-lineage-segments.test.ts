@@ -2,16 +2,19 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { type SegmentInventory } from '../../src/core/archive/inventory';
 import { isSegmentInLineage, segmentsInLineage } from '../../src/core/archive/lineage-segments';
-import { maxSegmentNumber, SEGMENT_BYTES_DEFAULT as SIZE } from '../../src/core/archive/wal-files';
 import {
-  findLineage,
-  newestLineage,
+  maxSegmentNumber,
+  DEFAULT_WAL_SEGMENT_BYTES as SIZE,
+} from '../../src/core/archive/wal-files';
+import {
+  findTimelineLineage,
+  newestTimelineLineage,
   parseTimelineHistory,
   timelineRanges,
   type TimelineHistories,
   type TimelineLineage,
 } from '../../src/core/replication/timelines';
-import { lsnBytes } from '../../src/core/postgres/lsn';
+import { lsnToBytes } from '../../src/core/postgres/lsn';
 import { timelineEnd, position } from './archive-world';
 
 const LAST = maxSegmentNumber(SIZE);
@@ -97,13 +100,15 @@ describe('the segments of a lineage', () => {
     fc.assert(
       fc.property(lineages, fc.nat(200), (lineage, sixteenth) => {
         const number = Math.floor(sixteenth / 16);
-        const at = lsnBytes(position(sixteenth / 16));
+        const at = lsnToBytes(position(sixteenth / 16));
         const timelines = Array.from({ length: lineage.timeline }, (_, index) => index + 1);
         const found = timelines.filter((timeline) =>
           isSegmentInLineage({ timeline, number }, lineage, SIZE),
         );
         expect(found).to.have.length(1);
-        const stretch = timelineRanges(lineage).findLast(({ fromLsn }) => lsnBytes(fromLsn) <= at);
+        const stretch = timelineRanges(lineage).findLast(
+          ({ fromLsn }) => lsnToBytes(fromLsn) <= at,
+        );
         expect(found[0]).to.be.at.least(stretch!.timeline);
       }),
     );
@@ -149,7 +154,7 @@ describe('timeline histories', () => {
 
   for (const { name, histories, timeline } of newest) {
     it(`the newest timeline is ${timeline}: ${name}`, () => {
-      expect(newestLineage(histories)).to.deep.equal({
+      expect(newestTimelineLineage(histories)).to.deep.equal({
         timeline,
         history: histories[timeline] ?? [],
       });
@@ -161,15 +166,20 @@ describe('timeline histories', () => {
       2: parseTimelineHistory('1\t0/7000000\tno recovery target specified\n'),
       3: parseTimelineHistory('1\t0/7000000\tx\n\n2\t0/5000000\tbefore LSN 0/5000000\n'),
     };
-    expect(newestLineage(histories).timeline).to.equal(3);
-    expect(newestLineage(histories), 'the result is cached').to.equal(newestLineage(histories));
+    expect(newestTimelineLineage(histories).timeline).to.equal(3);
+    expect(newestTimelineLineage(histories), 'the result is cached').to.equal(
+      newestTimelineLineage(histories),
+    );
   });
 
   it("derives a lineage from its own history or a descendant's", () => {
     const histories: TimelineHistories = { 4: [timelineEnd(1, 1), timelineEnd(2, 2)] };
-    expect(findLineage(1, {})).to.deep.equal({ timeline: 1, history: [] });
-    expect(findLineage(4, histories)?.history).to.deep.equal(histories[4]);
-    expect(findLineage(2, histories)).to.deep.equal({ timeline: 2, history: [timelineEnd(1, 1)] });
-    expect(findLineage(3, histories)).to.equal(null);
+    expect(findTimelineLineage(1, {})).to.deep.equal({ timeline: 1, history: [] });
+    expect(findTimelineLineage(4, histories)?.history).to.deep.equal(histories[4]);
+    expect(findTimelineLineage(2, histories)).to.deep.equal({
+      timeline: 2,
+      history: [timelineEnd(1, 1)],
+    });
+    expect(findTimelineLineage(3, histories)).to.equal(null);
   });
 });

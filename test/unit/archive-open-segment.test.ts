@@ -7,13 +7,13 @@ import { expect } from 'chai';
 import sinon from 'sinon';
 import {
   archiveLagMs,
-  updateUnarchivedSamples,
-  reportedWalEnd,
+  updateUnarchivedWalSamples,
+  getReportedWalEndPosition,
 } from '../../src/core/archive/archive-lag';
 import { chooseBackup } from '../../src/core/archive/choose-backup';
-import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
 import {
-  extendWindowToOpenSegment,
+  extendRecoveryWindowToOpenSegment,
   type RecoveryWindowReport,
 } from '../../src/core/archive/window-report';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
@@ -192,12 +192,12 @@ describe('the open segment', () => {
 describe('archive lag', () => {
   it('is the age of the oldest unarchived WAL', () => {
     const look = (
-      before: Parameters<typeof updateUnarchivedSamples>[0],
+      before: Parameters<typeof updateUnarchivedWalSamples>[0],
       lsn: Lsn,
       archivedLsn: Lsn | null,
       nowMs: number,
-    ): ReturnType<typeof updateUnarchivedSamples> =>
-      updateUnarchivedSamples(before, { end: { timeline: 1, lsn }, archivedLsn, nowMs });
+    ): ReturnType<typeof updateUnarchivedWalSamples> =>
+      updateUnarchivedWalSamples(before, { end: { timeline: 1, lsn }, archivedLsn, nowMs });
     const first = look([], '0/100', null, 1000);
     expect(archiveLagMs(first, 1500)).to.equal(500);
     const second = look(first, '0/200', '0/100', 2000);
@@ -208,10 +208,10 @@ describe('archive lag', () => {
   });
 
   it('is tracked in bounded memory while archiving is stalled', () => {
-    let left: ReturnType<typeof updateUnarchivedSamples> = [];
+    let left: ReturnType<typeof updateUnarchivedWalSamples> = [];
     for (let second = 1; second < 5000; second += 1) {
       const end = { timeline: 1, lsn: formatLsn(BigInt(second)) };
-      left = updateUnarchivedSamples(left, { end, archivedLsn: null, nowMs: second * 1000 });
+      left = updateUnarchivedWalSamples(left, { end, archivedLsn: null, nowMs: second * 1000 });
     }
     expect(left.length).to.be.below(100);
     expect(archiveLagMs(left, 5_000_000)).to.equal(4_999_000);
@@ -225,15 +225,15 @@ describe('archive lag', () => {
       replayedLsn: '0/10',
       receiver: { status: 'streaming', host: 'pg1' },
     };
-    expect(reportedWalEnd(standby)).to.deep.equal({ timeline: 3, lsn: '0/20' });
-    expect(reportedWalEnd({ ...standby, receiver: null })).to.equal(null);
-    expect(reportedWalEnd({ state: 'unknown' })).to.equal(null);
+    expect(getReportedWalEndPosition(standby)).to.deep.equal({ timeline: 3, lsn: '0/20' });
+    expect(getReportedWalEndPosition({ ...standby, receiver: null })).to.equal(null);
+    expect(getReportedWalEndPosition({ state: 'unknown' })).to.equal(null);
   });
 });
 
 describe('a restore from an archive with an open segment', () => {
   const world = {
-    ...{ segmentBytes: SEGMENT_BYTES_DEFAULT, histories: {}, milestones: [] },
+    ...{ segmentBytes: DEFAULT_WAL_SEGMENT_BYTES, histories: {}, milestones: [] },
     backups: [backup('a', 2)],
   };
   const latest = {
@@ -274,29 +274,32 @@ describe('a restore from an archive with an open segment', () => {
     const copied = { timeline: 1, lsn: '0/250', at };
     const holding = (
       ...names: readonly string[]
-    ): Parameters<typeof extendWindowToOpenSegment>[2] => ({
+    ): Parameters<typeof extendRecoveryWindowToOpenSegment>[2] => ({
       segmentBytes: 16 * 1024 ** 2,
       has: (file) => file.kind === 'segment' && names.includes(file.segment),
     });
     const [first, second] = ['000000010000000000000000', '000000010000000000000001'];
     const endWith = (...names: readonly string[]): string | undefined =>
-      extendWindowToOpenSegment(report, { ...copied, lsn: '0/2000250' }, holding(...names))?.points
-        ?.latest.lsn;
+      extendRecoveryWindowToOpenSegment(report, { ...copied, lsn: '0/2000250' }, holding(...names))
+        ?.points?.latest.lsn;
     expect([endWith(first), endWith(second), endWith(first, second)]).to.deep.equal([
       '0/200',
       '0/200',
       '0/2000250',
     ]);
-    expect(extendWindowToOpenSegment(report, copied, holding())?.points?.latest).to.deep.equal({
+    expect(
+      extendRecoveryWindowToOpenSegment(report, copied, holding())?.points?.latest,
+    ).to.deep.equal({
       lsn: '0/250',
       at,
     });
     expect(
-      extendWindowToOpenSegment({ ...report, isDisturbed: true }, copied, holding())?.points?.latest
-        .lsn,
+      extendRecoveryWindowToOpenSegment({ ...report, isDisturbed: true }, copied, holding())?.points
+        ?.latest.lsn,
     ).to.equal('0/200');
     expect(
-      extendWindowToOpenSegment(report, { ...copied, timeline: 2 }, holding())?.points?.latest.lsn,
+      extendRecoveryWindowToOpenSegment(report, { ...copied, timeline: 2 }, holding())?.points
+        ?.latest.lsn,
     ).to.equal('0/200');
   });
 });

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import {
   archivePauseRemainingMs,
-  ARCHIVE_PAUSE_MAX_MS,
-  type ArchivePauses,
+  MAX_ARCHIVE_PAUSE_MS,
+  type ArchivePausesByServer,
 } from '../../src/core/archive/pause';
 
-const pauses: ArchivePauses = {
+const pauses: ArchivePausesByServer = {
   pg1: { until: '2026-01-01T12:30:00.000Z', by: 'ada' },
   pg2: { until: '2026-03-01T00:00:00.000Z', by: 'ada' },
 };
@@ -17,7 +17,7 @@ describe('an archiving pause', () => {
     ['pg1', '2026-01-01T12:30:00.000Z', null],
     ['pg1', '2026-01-02T00:00:00.000Z', null],
     // The requester's clock was wrong.
-    ['pg2', '2026-01-01T12:00:00.000Z', ARCHIVE_PAUSE_MAX_MS],
+    ['pg2', '2026-01-01T12:00:00.000Z', MAX_ARCHIVE_PAUSE_MS],
     ['pg3', '2026-01-01T12:00:00.000Z', null],
   ] as const) {
     it(`of ${server} at ${now} has ${leftMs} ms left`, () => {

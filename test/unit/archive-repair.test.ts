@@ -12,7 +12,7 @@ import { truncateFileHash } from '../../src/core/archive/stored-files';
 import { formatSegmentName } from '../../src/core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../src/core/errors';
 import { Archive } from '../../src/instance/archive/archive';
-import { Supervisor } from '../../src/instance/workers/supervisor';
+import { WorkerSupervisor } from '../../src/instance/workers/supervisor';
 import { eventually } from '../support/eventually';
 import { archive as ranges } from './archive-world';
 
@@ -148,7 +148,7 @@ describe('archive repair', () => {
     const { path } = [...(await archive.stored())!.files()][5]!;
     const intact = readFileSync(path);
     truncateSync(path);
-    const supervisor = new Supervisor(createLogger({ silent: true }));
+    const supervisor = new WorkerSupervisor(createLogger({ silent: true }));
     archive.startWorkers(supervisor, () => null);
     await eventually(async () => expect(await isWhole()).to.equal(false)).finally(() =>
       supervisor.stop(),

@@ -5,15 +5,15 @@ import {
   type BackupReplayRange,
   type BaseBackup,
 } from '../../src/core/archive/backups';
-import { subtractInventory, type SegmentInventory } from '../../src/core/archive/inventory';
+import { subtractSegmentInventory, type SegmentInventory } from '../../src/core/archive/inventory';
 import {
   planRetention,
   type RetentionPlan,
   type RetentionRules,
 } from '../../src/core/retention/backups';
 import { type WalRetentionInput } from '../../src/core/retention/wal';
-import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
-import { findLineage, type TimelineHistories } from '../../src/core/replication/timelines';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
+import { findTimelineLineage, type TimelineHistories } from '../../src/core/replication/timelines';
 import { archive, backup, HOUR_MS, timelineEnd, MORNING_MS } from './archive-world';
 
 interface World {
@@ -30,7 +30,7 @@ interface World {
 function decide(world: World): RetentionPlan {
   const { inventory, backups, histories = {}, inUse = [], young = [], rules, hour = 24 } = world;
   return planRetention(
-    { segmentBytes: SEGMENT_BYTES_DEFAULT, inventory, backups, histories, inUse, young },
+    { segmentBytes: DEFAULT_WAL_SEGMENT_BYTES, inventory, backups, histories, inUse, young },
     { keep: null, maxAgeMs: null, walWithoutBackup: 'keep', ...rules },
     MORNING_MS + hour * HOUR_MS,
   );
@@ -299,7 +299,7 @@ describe('retention', () => {
     });
     fc.assert(
       fc.property(worlds, ({ missing, starts, keep, maxAge, hour, inUse }) => {
-        const inventory = subtractInventory(
+        const inventory = subtractSegmentInventory(
           archive([1, 0, 25], [2, 10, 25], [3, 5, 25], [4, 14, 25]),
           archive(...missing.map(({ timeline, at }) => [timeline, at, at] as const)),
         );
@@ -313,7 +313,7 @@ describe('retention', () => {
         const staying = backups.filter(({ id }) =>
           verdicts.some((each) => each.id === id && each.verdict === 'keep'),
         );
-        const rest = subtractInventory(
+        const rest = subtractSegmentInventory(
           inventory,
           archive(
             ...wal.flatMap(({ timeline: t, below: b }) => (b > 0 ? [[t, 0, b - 1] as const] : [])),
@@ -325,8 +325,8 @@ describe('retention', () => {
           b: readonly BaseBackup[],
         ): BackupReplayRange[] =>
           computeReplayRanges(
-            { segmentBytes: SEGMENT_BYTES_DEFAULT, inventory: i, backups: b },
-            findLineage(timeline, histories)!,
+            { segmentBytes: DEFAULT_WAL_SEGMENT_BYTES, inventory: i, backups: b },
+            findTimelineLineage(timeline, histories)!,
           ).filter(({ backup: { id } }) => staying.some((each) => each.id === id));
         let isAnyUsable = false;
         for (const timeline of [1, 2, 3, 4]) {
@@ -335,8 +335,8 @@ describe('retention', () => {
           if (timeline === 4) isAnyUsable = before.some(({ kind }) => kind === 'usable');
         }
         const wasAnyUsable = computeReplayRanges(
-          { segmentBytes: SEGMENT_BYTES_DEFAULT, inventory, backups },
-          findLineage(4, histories)!,
+          { segmentBytes: DEFAULT_WAL_SEGMENT_BYTES, inventory, backups },
+          findTimelineLineage(4, histories)!,
         ).some(({ kind }) => kind === 'usable');
         expect(isAnyUsable).to.equal(wasAnyUsable);
         for (const id of used) {

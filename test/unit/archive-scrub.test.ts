@@ -13,9 +13,13 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect } from 'chai';
 import { type Compression } from '../../src/core/archive/stored-files';
-import { formatSegmentName, parseWalFile, type WalFile } from '../../src/core/archive/wal-files';
+import {
+  formatSegmentName,
+  parseWalFileName,
+  type WalFile,
+} from '../../src/core/archive/wal-files';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
-import { availableCompressions } from '../../src/instance/archive/filters';
+import { listAvailableCompressionMethods } from '../../src/instance/archive/filters';
 import { ArchiveScrubber } from '../../src/instance/archive/scrub';
 import { failureOf } from '../support/failure';
 import { archive } from './archive-world';
@@ -23,7 +27,7 @@ import { archive } from './archive-world';
 const segmentBytes = 1024 ** 2;
 const CONTENT = randomBytes(segmentBytes);
 const segment = (number: number): WalFile =>
-  parseWalFile(formatSegmentName({ timeline: 1, number }, segmentBytes))!;
+  parseWalFileName(formatSegmentName({ timeline: 1, number }, segmentBytes))!;
 
 async function flip(path: string, at = 5000): Promise<void> {
   const bytes = await readFile(path);
@@ -79,7 +83,7 @@ describe('the archive scrub', () => {
     ['an overwritten file', 'none', flip],
   ] as const) {
     it(`quarantines ${name} and remembers it after a restart`, async function () {
-      if (!(await availableCompressions()).includes(compression)) this.skip();
+      if (!(await listAvailableCompressionMethods()).includes(compression)) this.skip();
       await damage(await prepare(compression));
       await runFor(30);
       expect([...store.files()].map(({ file }) => file)).to.deep.equal([segment(2)]);

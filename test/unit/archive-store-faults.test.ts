@@ -7,9 +7,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { createSandbox } from 'sinon';
-import { parseWalFile, type WalFile } from '../../src/core/archive/wal-files';
+import { parseWalFileName, type WalFile } from '../../src/core/archive/wal-files';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
-import { availableCompressions } from '../../src/instance/archive/filters';
+import { listAvailableCompressionMethods } from '../../src/instance/archive/filters';
 import { failureOf } from '../support/failure';
 import { unmount } from '../support/unmount';
 
@@ -57,7 +57,7 @@ describe('archive volume failures', () => {
     });
 
   const segments = Array.from({ length: 6 }, (_, n) =>
-    parseWalFile(`0000000100000000000000A${n}`)!,
+    parseWalFileName(`0000000100000000000000A${n}`)!,
   );
   async function handOver(): Promise<string> {
     const path = join(place, 'handed-over');
@@ -79,7 +79,7 @@ describe('archive volume failures', () => {
 
   for (const compression of ['none', 'zstd'] as const) {
     it(`reports a full volume and recovers (compression: ${compression})`, async function () {
-      if (!(await availableCompressions()).includes(compression)) this.skip();
+      if (!(await listAvailableCompressionMethods()).includes(compression)) this.skip();
       if (!mount('size=2500k')) this.skip();
       const store = newStore(compression);
       const path = await handOver();

@@ -8,10 +8,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createHash, randomBytes } from 'node:crypto';
 import { expect } from 'chai';
-import { renderStoredFile, type Compression } from '../../src/core/archive/stored-files';
-import { parseWalFile, renderWalFile, type WalFile } from '../../src/core/archive/wal-files';
+import { formatStoredWalFileName, type Compression } from '../../src/core/archive/stored-files';
+import {
+  parseWalFileName,
+  formatWalFileName,
+  type WalFile,
+} from '../../src/core/archive/wal-files';
 import { ArchiveStore } from '../../src/instance/archive/archive-store';
-import { availableCompressions } from '../../src/instance/archive/filters';
+import { listAvailableCompressionMethods } from '../../src/instance/archive/filters';
 import { failureOf } from '../support/failure';
 import { FileSteps } from '../support/file-steps';
 import { expectQuick, msOf } from '../support/quick';
@@ -21,7 +25,7 @@ const SEGMENT_BYTES = 64 * 1024;
 const SYSTEM = '7301234567890123456';
 const NAME = '000000010000000000000007';
 
-const file = (name: string): WalFile => parseWalFile(name)!;
+const file = (name: string): WalFile => parseWalFileName(name)!;
 const hashOf = (bytes: Buffer): string =>
   createHash('sha256').update(bytes).digest('hex').slice(0, 32);
 
@@ -42,7 +46,8 @@ describe('the archive store', () => {
     new ArchiveStore({
       ...{ volume, systemIdentifier: SYSTEM, segmentBytes: SEGMENT_BYTES, compression },
       mayDiffer: (file) => file.kind === 'partial',
-      onCorrupt: (stored, because) => corrupt.push(`${renderStoredFile(stored)}: ${because}`),
+      onCorrupt: (stored, because) =>
+        corrupt.push(`${formatStoredWalFileName(stored)}: ${because}`),
     });
 
   /** Creates a segment of which half compresses well, like real WAL. */
@@ -63,7 +68,7 @@ describe('the archive store', () => {
 
   for (const compression of ['none', 'gzip', 'lz4', 'zstd'] as const) {
     it(`returns a stored file unchanged (compression: ${compression})`, async function () {
-      if (!(await availableCompressions()).includes(compression)) this.skip();
+      if (!(await listAvailableCompressionMethods()).includes(compression)) this.skip();
       const bytes = segment();
       const store = newStore(compression);
       expect(await store.put(file(NAME), await handOver(NAME, bytes))).to.equal('stored');
@@ -96,7 +101,7 @@ describe('the archive store', () => {
       '00000002.history',
     ];
     const list = (some: ArchiveStore): string[] =>
-      [...some.files()].map((stored) => renderWalFile(stored.file));
+      [...some.files()].map((stored) => formatWalFileName(stored.file));
     expect(list(store)).to.have.members(expected);
     const later = newStore();
     await later.open();
@@ -198,7 +203,7 @@ describe('the archive store', () => {
     ] as const;
     for (const { name, compression, at } of rows) {
       it(`is quarantined and treated as missing: ${name}, ${compression}`, async function () {
-        if (!(await availableCompressions()).includes(compression)) this.skip();
+        if (!(await listAvailableCompressionMethods()).includes(compression)) this.skip();
         const path = await handOver(NAME, segment());
         const store = newStore(compression);
         await store.put(file(NAME), path);

@@ -2,11 +2,11 @@ import { expect } from 'chai';
 import {
   walSubdirectory,
   truncateFileHash,
-  parseStoredFile,
-  renderStoredFile,
+  parseStoredWalFileName,
+  formatStoredWalFileName,
   type Compression,
 } from '../../src/core/archive/stored-files';
-import { parseWalFile } from '../../src/core/archive/wal-files';
+import { parseWalFileName } from '../../src/core/archive/wal-files';
 
 const SEGMENT = '000000020000001A0000000B';
 const HASH = '0123456789abcdef0123456789abcdef';
@@ -42,9 +42,9 @@ const rows: readonly {
 describe('archive file names', () => {
   for (const { name, of, compression, folder } of rows) {
     it(`reads and writes ${name}`, () => {
-      const stored = { file: parseWalFile(of)!, hash: HASH, compression };
-      expect(parseStoredFile(name)).to.deep.equal(stored);
-      expect(renderStoredFile(stored)).to.equal(name);
+      const stored = { file: parseWalFileName(of)!, hash: HASH, compression };
+      expect(parseStoredWalFileName(name)).to.deep.equal(stored);
+      expect(formatStoredWalFileName(stored)).to.equal(name);
       expect(walSubdirectory(stored.file)).to.equal(folder);
     });
   }
@@ -60,7 +60,7 @@ describe('archive file names', () => {
     ['another directory', `../${SEGMENT}-${HASH}`],
     ['a second line', `${SEGMENT}-${HASH}\n`],
   ] as const) {
-    it(`rejects ${why}`, () => expect(parseStoredFile(name)).to.equal(null));
+    it(`rejects ${why}`, () => expect(parseStoredWalFileName(name)).to.equal(null));
   }
 
   it('contain a prefix of the SHA-256', () => {

@@ -1,18 +1,18 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {
-  isSegmentSize,
+  isValidWalSegmentSize,
   maxSegmentNumber,
   formatSegmentName,
   nextSegment,
-  parseSegment,
-  parseWalFile,
-  renderWalFile,
-  SEGMENT_BYTES_DEFAULT,
-  segmentNumberAt,
-  segmentNumberBefore,
-  segmentEnd,
-  segmentStart,
+  parseWalSegmentName,
+  parseWalFileName,
+  formatWalFileName,
+  DEFAULT_WAL_SEGMENT_BYTES,
+  segmentNumberAtLsn,
+  segmentNumberBeforeLsn,
+  segmentEndLsn,
+  segmentStartLsn,
   type WalFile,
 } from '../../src/core/archive/wal-files';
 import { compareLsn } from '../../src/core/postgres/lsn';
@@ -55,13 +55,13 @@ const strangers: readonly { readonly why: string; readonly name: string }[] = [
 describe('names of WAL files', () => {
   for (const { name, file } of files) {
     it(`reads and writes ${name}`, () => {
-      expect(parseWalFile(name)).to.deep.equal(file);
-      expect(renderWalFile(file)).to.equal(name);
+      expect(parseWalFileName(name)).to.deep.equal(file);
+      expect(formatWalFileName(file)).to.equal(name);
     });
   }
 
   for (const { why, name } of strangers) {
-    it(`rejects ${why}`, () => expect(parseWalFile(name)).to.equal(null));
+    it(`rejects ${why}`, () => expect(parseWalFileName(name)).to.equal(null));
   }
 
   it('rejects names with inserted characters', () => {
@@ -72,7 +72,7 @@ describe('names of WAL files', () => {
     );
     fc.assert(
       fc.property(added, ([name, at, text]) => {
-        expect(parseWalFile(name.slice(0, at) + text + name.slice(at))).to.equal(null);
+        expect(parseWalFileName(name.slice(0, at) + text + name.slice(at))).to.equal(null);
       }),
     );
   });
@@ -97,33 +97,33 @@ describe('segments', () => {
   for (const { name, mb, number } of rows) {
     it(`${name} with ${mb} MB is ${number === null ? 'none' : `number ${number}`}`, () => {
       const segment = number === null ? null : { timeline: 1, number };
-      expect(parseSegment(name, mb * MB)).to.deep.equal(segment);
+      expect(parseWalSegmentName(name, mb * MB)).to.deep.equal(segment);
       if (segment !== null) expect(formatSegmentName(segment, mb * MB)).to.equal(name);
     });
   }
 
   it('are neither partial segments nor labels', () => {
-    expect(parseSegment('00000001000000000000000A.partial', 16 * MB)).to.equal(null);
-    expect(parseSegment('00000001000000000000000A.00000028.backup', 16 * MB)).to.equal(null);
+    expect(parseWalSegmentName('00000001000000000000000A.partial', 16 * MB)).to.equal(null);
+    expect(parseWalSegmentName('00000001000000000000000A.00000028.backup', 16 * MB)).to.equal(null);
   });
 
   it('are numbered consecutively across a 4 GB boundary', () => {
     const next = nextSegment({ timeline: 3, number: 255 });
-    expect(formatSegmentName(next, SEGMENT_BYTES_DEFAULT)).to.equal('000000030000000100000000');
+    expect(formatSegmentName(next, DEFAULT_WAL_SEGMENT_BYTES)).to.equal('000000030000000100000000');
   });
 
   it('start where the previous segment ends', () => {
-    expect(segmentStart(256, 16 * MB)).to.equal('1/0');
-    expect(segmentEnd(255, 16 * MB)).to.equal('1/0');
-    expect(segmentNumberAt('1/0', 16 * MB)).to.equal(256);
-    expect(segmentNumberBefore('1/0', 16 * MB)).to.equal(255);
-    expect(segmentNumberBefore('1/1', 16 * MB)).to.equal(256);
-    expect(segmentNumberBefore('0/0', 16 * MB)).to.equal(0);
+    expect(segmentStartLsn(256, 16 * MB)).to.equal('1/0');
+    expect(segmentEndLsn(255, 16 * MB)).to.equal('1/0');
+    expect(segmentNumberAtLsn('1/0', 16 * MB)).to.equal(256);
+    expect(segmentNumberBeforeLsn('1/0', 16 * MB)).to.equal(255);
+    expect(segmentNumberBeforeLsn('1/1', 16 * MB)).to.equal(256);
+    expect(segmentNumberBeforeLsn('0/0', 16 * MB)).to.equal(0);
   });
 
   it('have a size that is a power of two from 1 MB to 1 GB', () => {
     const sizes = [0, MB / 2, MB, 3 * MB, 16 * MB, 1024 * MB, 2048 * MB, NaN];
-    expect(sizes.map(isSegmentSize)).to.deep.equal([
+    expect(sizes.map(isValidWalSegmentSize)).to.deep.equal([
       ...[false, false, true, false, true, true, false, false],
     ]);
   });
@@ -142,12 +142,14 @@ describe('segments', () => {
     fc.assert(
       fc.property(world, ({ bytes, segment }) => {
         const [start, end] = [
-          segmentStart(segment.number, bytes),
-          segmentEnd(segment.number, bytes),
+          segmentStartLsn(segment.number, bytes),
+          segmentEndLsn(segment.number, bytes),
         ];
-        expect(parseSegment(formatSegmentName(segment, bytes), bytes)).to.deep.equal(segment);
-        expect(segmentNumberAt(start, bytes)).to.equal(segment.number);
-        expect(segmentNumberBefore(end, bytes)).to.equal(segment.number);
+        expect(parseWalSegmentName(formatSegmentName(segment, bytes), bytes)).to.deep.equal(
+          segment,
+        );
+        expect(segmentNumberAtLsn(start, bytes)).to.equal(segment.number);
+        expect(segmentNumberBeforeLsn(end, bytes)).to.equal(segment.number);
         expect(compareLsn(start, end)).to.be.below(0);
       }),
     );

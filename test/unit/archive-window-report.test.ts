@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { type BaseBackup } from '../../src/core/archive/backups';
 import { type SegmentInventory } from '../../src/core/archive/inventory';
-import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
 import {
   selectBestRecoveryWindow,
   buildRecoveryWindowReport,
@@ -16,7 +16,7 @@ const report = (
   { histories = {}, timeline = 1 }: { histories?: TimelineHistories; timeline?: number } = {},
 ): RecoveryWindowReport =>
   buildRecoveryWindowReport(
-    { segmentBytes: SEGMENT_BYTES_DEFAULT, inventory, backups },
+    { segmentBytes: DEFAULT_WAL_SEGMENT_BYTES, inventory, backups },
     histories,
     timeline,
   );

@@ -2,9 +2,9 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { type BackupReplayRange, type BaseBackup } from '../../src/core/archive/backups';
 import { type SegmentInventory } from '../../src/core/archive/inventory';
-import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
 import { computeRecoveryWindow, type RecoveryWindow } from '../../src/core/archive/window';
-import { lsnBytes, type Lsn } from '../../src/core/postgres/lsn';
+import { lsnToBytes, type Lsn } from '../../src/core/postgres/lsn';
 import { type TimelineHistories } from '../../src/core/replication/timelines';
 import { archive, backup, timelineEnd, position } from './archive-world';
 
@@ -17,7 +17,7 @@ interface World {
 
 const look = ({ inventory, backups, histories = {}, timeline = 1 }: World): RecoveryWindow =>
   computeRecoveryWindow(
-    { segmentBytes: SEGMENT_BYTES_DEFAULT, inventory, backups },
+    { segmentBytes: DEFAULT_WAL_SEGMENT_BYTES, inventory, backups },
     histories,
     timeline,
   );
@@ -30,7 +30,7 @@ function tell(reach: BackupReplayRange): string {
   return `${of.id} to ${inSegments(untilLsn)}${missing}`;
 }
 
-const inSegments = (lsn: Lsn): number => Number(lsnBytes(lsn)) / SEGMENT_BYTES_DEFAULT;
+const inSegments = (lsn: Lsn): number => Number(lsnToBytes(lsn)) / DEFAULT_WAL_SEGMENT_BYTES;
 
 const FAILOVER: TimelineHistories = { 2: [timelineEnd(1, 10.5)] };
 

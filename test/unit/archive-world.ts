@@ -1,13 +1,13 @@
 /** Builds LSNs, timelines and archives for tests. Positions are measured in segments. */
 import { type BaseBackup } from '../../src/core/archive/backups';
-import { mergeInventories, type SegmentInventory } from '../../src/core/archive/inventory';
-import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
+import { mergeSegmentInventories, type SegmentInventory } from '../../src/core/archive/inventory';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
 import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
 import { type TimelineHistoryEntry } from '../../src/core/replication/timelines';
 
 /** `10.5` is the middle of segment 10. */
 export const position = (segments: number): Lsn =>
-  formatLsn(BigInt(Math.round(segments * SEGMENT_BYTES_DEFAULT)));
+  formatLsn(BigInt(Math.round(segments * DEFAULT_WAL_SEGMENT_BYTES)));
 
 export const timelineEnd = (timeline: number, segments: number): TimelineHistoryEntry => ({
   timeline,
@@ -18,7 +18,7 @@ export const timelineEnd = (timeline: number, segments: number): TimelineHistory
 export const archive = (
   ...ranges: readonly (readonly [timeline: number, from: number, to: number])[]
 ): SegmentInventory =>
-  mergeInventories(ranges.map(([timeline, from, to]) => ({ timeline, from, to })));
+  mergeSegmentInventories(ranges.map(([timeline, from, to]) => ({ timeline, from, to })));
 
 /** The reference time for test backups: 07:00 UTC on an arbitrary day. */
 export const MORNING_MS = Date.UTC(2026, 10, 21, 7);

@@ -4,14 +4,14 @@ import {
   type BackupInstruction,
   type CataloguedBackup,
 } from '../../src/core/backup/backup';
-import { parseBackup, parseVerification } from '../../src/core/backup/backup-json';
+import { parseBackupMetadata, parseBackupVerification } from '../../src/core/backup/backup-json';
 import {
-  baseBackupArguments,
+  buildPgBasebackupArguments,
   estimateBackupBytes,
   parseBaseBackupProgress,
 } from '../../src/core/backup/base-backup';
-import { dumpArguments, dumpCompression } from '../../src/core/backup/dump';
-import { parseManifest, parseManifestWalRanges } from '../../src/core/backup/manifest';
+import { buildPgDumpArguments, chooseDumpCompression } from '../../src/core/backup/dump';
+import { parseBackupManifest, parseManifestWalRanges } from '../../src/core/backup/manifest';
 import { isBackupId, isSafeRelativePath, nextBackupId } from '../../src/core/backup/names';
 import { validateBackupFileList } from '../../src/core/backup/file-list';
 import {
@@ -61,7 +61,7 @@ describe('pg_basebackup invocation', () => {
     changes: Partial<BackupInstruction>,
     parentManifest: string | null = null,
   ): readonly string[] =>
-    baseBackupArguments({
+    buildPgBasebackupArguments({
       order: { ...ORDER, ...changes },
       directory: '/in/data',
       connection: 'host=127.0.0.1',
@@ -123,7 +123,7 @@ describe('pg_dump invocation', () => {
   const plan = { directory: '/in/16384', database: "it's", jobs: 2 };
 
   it('uses the directory format and quotes the database name', () => {
-    const asked = dumpArguments({ ...plan, compression: 'zstd', majorVersion: 17 });
+    const asked = buildPgDumpArguments({ ...plan, compression: 'zstd', majorVersion: 17 });
     expect(asked.slice(0, -1)).to.deep.equal([
       '--format=directory',
       '--file=/in/16384',
@@ -136,11 +136,11 @@ describe('pg_dump invocation', () => {
 
   it('uses a compression method that this pg_dump version supports', () => {
     const old = { ...plan, majorVersion: 15 } as const;
-    expect(dumpArguments({ ...old, compression: 'gzip' })).to.include('--compress=1');
-    expect(dumpArguments({ ...old, compression: 'none' })).to.include('--compress=0');
-    expect(dumpCompression('zstd', 15)).to.equal('gzip');
-    expect(dumpCompression('none', 15)).to.equal('none');
-    expect(dumpCompression('zstd', 17)).to.equal('zstd');
+    expect(buildPgDumpArguments({ ...old, compression: 'gzip' })).to.include('--compress=1');
+    expect(buildPgDumpArguments({ ...old, compression: 'none' })).to.include('--compress=0');
+    expect(chooseDumpCompression('zstd', 15)).to.equal('gzip');
+    expect(chooseDumpCompression('none', 15)).to.equal('none');
+    expect(chooseDumpCompression('zstd', 17)).to.equal('zstd');
   });
 });
 
@@ -185,7 +185,7 @@ describe('backup metadata', () => {
       ],
       [range(1, '0/2000028', '0/2000100')],
     );
-    expect(parseManifest(text)).to.deep.equal({
+    expect(parseBackupManifest(text)).to.deep.equal({
       wal: { timeline: 1, startLsn: '0/2000028', stopLsn: '0/2000100' },
       files: [{ path: 'base/1/1', bytes: 3, sha256: SHA256 }],
     });
@@ -197,18 +197,18 @@ describe('backup metadata', () => {
       { timeline: 2, startLsn: '0/3000000', stopLsn: '0/3000100' },
       { timeline: 1, startLsn: '0/9000', stopLsn: '0/3000000' },
     ]);
-    expect(parseManifest(manifest([], ranges)).wal).to.deep.equal({
+    expect(parseBackupManifest(manifest([], ranges)).wal).to.deep.equal({
       timeline: 2,
       startLsn: '0/9000',
       stopLsn: '0/3000100',
     });
-    expect(() => parseManifest('{}')).to.throw('contains no WAL range');
+    expect(() => parseBackupManifest('{}')).to.throw('contains no WAL range');
   });
 
   it('is read from backup.json', () => {
-    expect(parseBackup(JSON.stringify(BACKUP))).to.deep.equal(BACKUP);
+    expect(parseBackupMetadata(JSON.stringify(BACKUP))).to.deep.equal(BACKUP);
     const without = { ...BACKUP, wal: null };
-    expect(parseBackup(JSON.stringify(without))).to.deep.equal(without);
+    expect(parseBackupMetadata(JSON.stringify(without))).to.deep.equal(without);
   });
 
   const useless: readonly (readonly [string, string, string])[] = [
@@ -222,14 +222,15 @@ describe('backup metadata', () => {
     ['negative', JSON.stringify({ ...BACKUP, bytes: -1 }), 'bytes'],
   ];
   for (const [name, text, words] of useless) {
-    it(`is rejected if invalid: ${name}`, () => expect(parseBackup(text)).to.contain(words));
+    it(`is rejected if invalid: ${name}`, () =>
+      expect(parseBackupMetadata(text)).to.contain(words));
   }
 
   it('includes the result from a valid verified.json', () => {
     const found = { at: '2026-11-21T18:00:00.000Z', problem: null };
-    expect(parseVerification(JSON.stringify(found))).to.deep.equal(found);
-    expect(parseVerification('{"at":"once"}')).to.equal(null);
-    expect(parseVerification('nonsense')).to.equal(null);
+    expect(parseBackupVerification(JSON.stringify(found))).to.deep.equal(found);
+    expect(parseBackupVerification('{"at":"once"}')).to.equal(null);
+    expect(parseBackupVerification('nonsense')).to.equal(null);
   });
 });
 

@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import { runProgram } from '../../src/adapters/postgres/programs';
 import { runCli } from '../../src/cli/main';
-import { psqlFileHint } from '../../src/cli/text/local-file-hints';
+import { buildPsqlLocalFileHint } from '../../src/cli/text/local-file-hints';
 import { type BackupSummary } from '../../src/core/backup/task';
 import { type OperatingError } from '../../src/core/errors';
 import { type ClusterSnapshot } from '../../src/core/situation';
@@ -99,8 +99,10 @@ describe('the hints of load and psql', () => {
       'cat schema.sql | pgswarm psql orders --superuser -- -d shop -1f -',
     );
     for (const args of [['-f', 'a b'], ['-fa b'], ['--file', 'a b'], ['--file=a b']]) {
-      expect(psqlFileHint('psql', args)).to.include("cat 'a b' | psql -- -f -");
+      expect(buildPsqlLocalFileHint('psql', args)).to.include("cat 'a b' | psql -- -f -");
     }
-    expect(psqlFileHint('psql', ['-dfoo', '--field-separator=,', '-f', '-'])).to.equal(null);
+    expect(buildPsqlLocalFileHint('psql', ['-dfoo', '--field-separator=,', '-f', '-'])).to.equal(
+      null,
+    );
   });
 });

@@ -3,9 +3,12 @@
  */
 import { expect } from 'chai';
 import { findMissingWalFiles } from '../../src/core/archive/missing-files';
-import { SEGMENT_BYTES_DEFAULT as segmentBytes } from '../../src/core/archive/wal-files';
+import { DEFAULT_WAL_SEGMENT_BYTES as segmentBytes } from '../../src/core/archive/wal-files';
 import { decideBackupRetention, computeWalCutoffs } from '../../src/core/retention/pruning';
-import { backupsToVerifyBeforeDeletion, withInheritedDamage } from '../../src/core/backup/damage';
+import {
+  backupsToVerifyBeforeDeletion,
+  markDependentBackupsCorrupt,
+} from '../../src/core/backup/damage';
 import { type BackupSummary } from '../../src/core/backup/task';
 import { type RetentionSpec } from '../../src/core/spec/spec';
 import { archive, HOUR_MS, MORNING_MS, position } from './archive-world';
@@ -41,7 +44,7 @@ describe('a chain of backups', () => {
   const increments = [base('c', 3, { parent: 'b' }), base('d', 4, { parent: 'c' })];
 
   it('inherits damage', () => {
-    const all = withInheritedDamage([base('b', 2, CORRUPT), ...increments, base('e', 5)]);
+    const all = markDependentBackupsCorrupt([base('b', 2, CORRUPT), ...increments, base('e', 5)]);
     const inherited = 'depends on the damaged backup b';
     expect(all.map(({ verification }) => verification?.problem)).to.deep.equal([
       'a byte is wrong',

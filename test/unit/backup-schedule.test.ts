@@ -3,10 +3,10 @@ import { expect } from 'chai';
 import { plainTextStyler } from '../../src/cli/text/output';
 import { formatClusterStatus } from '../../src/cli/text/status-text';
 import {
-  OCCURRENCES_MAX,
+  MAX_CRON_OCCURRENCES,
   countDueOccurrences,
   isTimeZone,
-  nextOccurrence,
+  nextCronOccurrence,
   validateCronExpression,
 } from '../../src/core/backup/schedule';
 import { decide } from '../../src/core/decide';
@@ -94,7 +94,7 @@ describe('a schedule', () => {
     it(`is due ${name}`, () => {
       let at = after;
       for (const minute of expected) {
-        at = nextOccurrence({ schedule, timeZone }, at) ?? 'never';
+        at = nextCronOccurrence({ schedule, timeZone }, at) ?? 'never';
         expect(at).to.equal(`${minute}:00.000Z`);
       }
     });
@@ -121,7 +121,7 @@ describe('a schedule', () => {
       first,
       '2036-11-21T02:00:00Z',
     );
-    expect(due?.count).to.equal(OCCURRENCES_MAX);
+    expect(due?.count).to.equal(MAX_CRON_OCCURRENCES);
   });
 
   const wrong: readonly (readonly [schedule: string, because: RegExp])[] = [

@@ -5,14 +5,14 @@ import { expect } from 'chai';
 import { selectBaseBackups } from '../../src/core/archive/backups';
 import { type BackupMethod, type BackupWalRange } from '../../src/core/backup/backup';
 import {
-  parseManifest,
-  renderManifest,
+  parseBackupManifest,
+  renderBackupManifest,
   renderManifestChecksum,
 } from '../../src/core/backup/manifest';
 import {
   isExcludedFromSnapshot,
   parseBackupLabel,
-  snapshotWalRanges,
+  computeSnapshotWalRanges,
 } from '../../src/core/backup/snapshot';
 import { type BackupRequest } from '../../src/core/backup/task';
 import { decide } from '../../src/core/decide';
@@ -21,7 +21,7 @@ import {
   reflinkFile,
   copyDataDirectory,
   type ReflinkFunction,
-  type CopyDataOptions,
+  type CopyDataDirectoryOptions,
 } from '../../src/instance/backup/copy-files';
 import { switchover, withState } from '../support/world';
 
@@ -124,18 +124,24 @@ describe('the WAL of a snapshot', () => {
 
   it('is a single range on a single timeline', () => {
     const lineage = { timeline: 1, history: [] };
-    expect(snapshotWalRanges(start(1, '0/20'), '0/90', lineage)).to.deep.equal([
+    expect(computeSnapshotWalRanges(start(1, '0/20'), '0/90', lineage)).to.deep.equal([
       range(1, '0/20', '0/90'),
     ]);
   });
 
   it('excludes timelines before the start', () => {
-    const found = snapshotWalRanges(start(3, '0/6000000'), '0/7000000', { timeline: 3, history });
+    const found = computeSnapshotWalRanges(start(3, '0/6000000'), '0/7000000', {
+      timeline: 3,
+      history,
+    });
     expect(found).to.deep.equal([range(3, '0/6000000', '0/7000000')]);
   });
 
   it('spans all timelines that a standby followed during the copy', () => {
-    const found = snapshotWalRanges(start(1, '0/2000000'), '0/7000000', { timeline: 3, history });
+    const found = computeSnapshotWalRanges(start(1, '0/2000000'), '0/7000000', {
+      timeline: 3,
+      history,
+    });
     expect(found).to.deep.equal([
       range(1, '0/2000000', '0/3000000'),
       range(2, '0/3000000', '0/5000000'),
@@ -144,7 +150,10 @@ describe('the WAL of a snapshot', () => {
   });
 
   it('ends at the stop LSN even if the server has since switched timelines', () => {
-    const found = snapshotWalRanges(start(1, '0/2000000'), '0/4000000', { timeline: 3, history });
+    const found = computeSnapshotWalRanges(start(1, '0/2000000'), '0/4000000', {
+      timeline: 3,
+      history,
+    });
     expect(found).to.deep.equal([
       range(1, '0/2000000', '0/3000000'),
       range(2, '0/3000000', '0/4000000'),
@@ -152,10 +161,12 @@ describe('the WAL of a snapshot', () => {
   });
 
   it('is unknown if the history lacks the start timeline', () => {
-    expect(snapshotWalRanges(start(4, '0/20'), '0/90', { timeline: 3, history })).to.equal(null);
-    expect(snapshotWalRanges(start(2, '0/20'), '0/90', { timeline: 3, history: [] })).to.equal(
+    expect(computeSnapshotWalRanges(start(4, '0/20'), '0/90', { timeline: 3, history })).to.equal(
       null,
     );
+    expect(
+      computeSnapshotWalRanges(start(2, '0/20'), '0/90', { timeline: 3, history: [] }),
+    ).to.equal(null);
   });
 });
 
@@ -170,7 +181,7 @@ describe('the manifest of a snapshot', () => {
 
   it('is written as PostgreSQL writes it', () => {
     expect(
-      renderManifest({ ...content, majorVersion: 17 }) + renderManifestChecksum(SHA256),
+      renderBackupManifest({ ...content, majorVersion: 17 }) + renderManifestChecksum(SHA256),
     ).to.equal(
       `{ "PostgreSQL-Backup-Manifest-Version": 2,
 "System-Identifier": 7575757575757575757,
@@ -186,9 +197,10 @@ describe('the manifest of a snapshot', () => {
   });
 
   it('omits the system identifier before version 17 and can be parsed', () => {
-    const text = renderManifest({ ...content, majorVersion: 15 }) + renderManifestChecksum(SHA256);
+    const text =
+      renderBackupManifest({ ...content, majorVersion: 15 }) + renderManifestChecksum(SHA256);
     expect(text).to.match(/^\{ "PostgreSQL-Backup-Manifest-Version": 1,\n"Files"/);
-    expect(parseManifest(text)).to.deep.equal({
+    expect(parseBackupManifest(text)).to.deep.equal({
       wal: content.wal[0],
       files: [{ path: 'base/1/1', bytes: 3, sha256: SHA256 }],
     });
@@ -215,7 +227,7 @@ describe('copying a data directory', () => {
 
   afterEach(async () => await rm(root, { recursive: true, force: true }));
 
-  const options = (changes: Partial<CopyDataOptions> = {}): CopyDataOptions => ({
+  const options = (changes: Partial<CopyDataDirectoryOptions> = {}): CopyDataDirectoryOptions => ({
     from,
     to,
     bytesPerSecondMax: null,

@@ -12,14 +12,14 @@ import sinon from 'sinon';
 import { createLogger } from 'winston';
 import { PeerClient } from '../../src/adapters/control/peer-client';
 import { createPeerServer } from '../../src/adapters/control/peer-server';
-import { buildInventory } from '../../src/core/archive/inventory';
+import { createSegmentInventory } from '../../src/core/archive/inventory';
 import { type Backup } from '../../src/core/backup/backup';
 import { BackupManager } from '../../src/instance/backup/backups';
 import { BackupCatalogue } from '../../src/instance/backup/catalogue';
 import { listFiles } from '../../src/instance/backup/list-files';
 import { parseFileList } from '../../src/instance/backup/parse-file-list';
 import { verifyBackup } from '../../src/instance/backup/verify';
-import { Supervisor } from '../../src/instance/workers/supervisor';
+import { WorkerSupervisor } from '../../src/instance/workers/supervisor';
 import { type Worker } from '../../src/instance/workers/worker';
 import { eventually } from '../support/eventually';
 
@@ -32,14 +32,14 @@ const until = (check: () => unknown): Promise<unknown> =>
 
 class TestServer {
   readonly volume = mkdtempSync(join(tmpdir(), 'pgswarm-backup-workers-'));
-  readonly supervisor = new Supervisor(log);
+  readonly supervisor = new WorkerSupervisor(log);
   readonly discard = sinon.stub().resolves(0);
   readonly backups: BackupManager;
   readonly #start = sinon.spy(this.supervisor, 'start');
 
   constructor(peers: PeerClient) {
     const { volume, supervisor, discard } = this;
-    const inventory = buildInventory([]);
+    const inventory = createSegmentInventory([]);
     const here = { systemIdentifier, segmentBytes: 2 ** 24, inventory, everywhere: inventory };
     const retained = () => Promise.resolve({ ...here, histories: {} });
     this.backups = new BackupManager({

@@ -7,14 +7,14 @@ import { listBuildContext } from '../../src/adapters/package/context';
 import { PACKAGE_DIRECTORY } from '../../src/adapters/version';
 import { baseImageSuffix, postgresVersionFromEnv } from '../../src/core/building/base';
 import { resolveDockerHost } from '../../src/core/building/hosts';
-import { layOutPackages, type Package } from '../../src/core/building/modules';
+import { planNodeModulesLayout, type NpmPackage } from '../../src/core/building/modules';
 import {
   formatTransferProgress,
   parseBuildStep,
   updateLayerProgress,
 } from '../../src/core/building/progress';
-import { buildArguments, type ImageRecipe } from '../../src/core/building/recipe';
-import { builtImageName } from '../../src/core/swarm/image-name';
+import { getDockerBuildArguments, type ImageRecipe } from '../../src/core/building/recipe';
+import { formatLocalImageName } from '../../src/core/swarm/image-name';
 
 describe('the name of a built image', () => {
   for (const [from, postgres, name] of [
@@ -25,13 +25,15 @@ describe('the name of a built image', () => {
     ['postgres:17@sha256:0123', 17, 'pgswarm:1.2.3-pg17-postgres'],
   ] as const) {
     it(`identifies the base image ${from}`, () => {
-      expect(builtImageName('1.2.3', postgres, baseImageSuffix(from, postgres))).to.equal(name);
+      expect(formatLocalImageName('1.2.3', postgres, baseImageSuffix(from, postgres))).to.equal(
+        name,
+      );
     });
   }
 
   it('includes the PostgreSQL version', () => {
-    expect(builtImageName('1.2.3')).to.equal('pgswarm:1.2.3-pg17');
-    expect(builtImageName('1.2.3', 16)).to.equal('pgswarm:1.2.3-pg16');
+    expect(formatLocalImageName('1.2.3')).to.equal('pgswarm:1.2.3-pg17');
+    expect(formatLocalImageName('1.2.3', 16)).to.equal('pgswarm:1.2.3-pg16');
   });
 });
 
@@ -92,7 +94,7 @@ describe('the Dockerfile', () => {
 
       it('receives all required build arguments', () => {
         const asked = [...text.matchAll(/^ARG (\w+)$/gm)].map((match) => match[1]!);
-        expect(Object.keys(buildArguments(recipe))).to.include.members(asked);
+        expect(Object.keys(getDockerBuildArguments(recipe))).to.include.members(asked);
       });
 
       it('runs as the volume owner with the locking entrypoint', () => {
@@ -114,18 +116,18 @@ describe('the Dockerfile', () => {
 describe('runtime dependencies', () => {
   /** `installed` maps each directory to its dependencies, which are resolved as in Node.js. */
   const placed = (installed: Readonly<Record<string, string>>): Record<string, string> => {
-    const packageIn = (folder: string): Package => ({
+    const packageIn = (folder: string): NpmPackage => ({
       folder,
       needs: installed[folder]!.split(' ').filter((name) => name !== ''),
     });
-    const find = (name: string, from: string): Package => {
+    const find = (name: string, from: string): NpmPackage => {
       for (let at = from; ; at = at.slice(0, at.lastIndexOf('/'))) {
         const folder = `${at}/node_modules/${name}`;
         if (folder in installed) return packageIn(folder);
         if (at === '') throw new Error(`${name} is not installed`);
       }
     };
-    const places = layOutPackages(packageIn('/lib/node_modules/pgswarm'), find);
+    const places = planNodeModulesLayout(packageIn('/lib/node_modules/pgswarm'), find);
     return Object.fromEntries(places.map(({ path, folder }) => [path, folder]));
   };
 

@@ -9,7 +9,7 @@ import {
   type UpstreamConnections,
 } from '../../src/core/memory/upstream-connections';
 import {
-  MIN_PROTOCOL_CASCADING,
+  MIN_PROTOCOL_FOR_CASCADING,
   type PostgresReport,
   type StandbyReport,
 } from '../../src/core/protocol';
@@ -143,7 +143,7 @@ describe('a standby with an upstream', () => {
     },
     {
       name: 'runs an earlier version',
-      situation: withReport(tree, 'pg2', { protocol: MIN_PROTOCOL_CASCADING - 1 }),
+      situation: withReport(tree, 'pg2', { protocol: MIN_PROTOCOL_FOR_CASCADING - 1 }),
       because: /earlier pgswarm version/,
     },
     {

@@ -2,11 +2,11 @@ import { expect } from 'chai';
 import { checkSpec } from '../../src/core/spec/checks';
 import { type ExistingCluster } from '../../src/core/spec/existing-clusters';
 import {
-  errorAt,
+  createFieldError,
   formatFindings,
   hasErrors,
   sortFindings,
-  warningAt,
+  createFieldWarning,
 } from '../../src/core/spec/findings';
 import { type PostgresCluster, type Server } from '../../src/core/spec/generated';
 import { MANAGED_PARAMETER_NAMES } from '../../src/core/postgres/settings';
@@ -892,8 +892,8 @@ const AVAILABILITY: readonly Row[] = [
 ];
 
 describe('findings', () => {
-  const [b2, b10] = [errorAt('b[2]', 'x', 'y'), errorAt('b[10]', 'x', 'y')];
-  const warned = warningAt('a', 'x', 'y');
+  const [b2, b10] = [createFieldError('b[2]', 'x', 'y'), createFieldError('b[10]', 'x', 'y')];
+  const warned = createFieldWarning('a', 'x', 'y');
 
   it('are deduplicated and sorted by severity and path', () =>
     expect(sortFindings([warned, b10, b2, { ...b10 }])).to.deep.equal([b2, b10, warned]));

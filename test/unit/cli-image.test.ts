@@ -82,7 +82,7 @@ describe('pgswarm image', () => {
 
     const build = async (options: Image.ImageOptions): Promise<string> => {
       const output = recordingOutput();
-      await Image.build(portsAt(output, await world(null)), undefined, options, () =>
+      await Image.runImageBuild(portsAt(output, await world(null)), undefined, options, () =>
         locateInstalledProgram(program),
       );
       return output.text();

@@ -8,7 +8,7 @@ import { InstallationClient } from '../../src/adapters/swarm/installation';
 import { runCli } from '../../src/cli/main';
 import { type SwarmAccess } from '../../src/cli/ports';
 import { version } from '../../src/adapters/version';
-import { builtImageName } from '../../src/core/swarm/image-name';
+import { formatLocalImageName } from '../../src/core/swarm/image-name';
 import { type ServiceSpec } from '../../src/core/installation/service-spec';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { DockerService } from '../support/docker-service';
@@ -26,7 +26,7 @@ describe('pgswarm install and upgrade', () => {
   beforeEach(async () => {
     process.env['DOCKER_CONFIG'] = '/nowhere';
     docker = new DockerService();
-    docker.images = { [builtImageName(version())]: 'running' };
+    docker.images = { [formatLocalImageName(version())]: 'running' };
     await docker.start();
   });
   afterEach(() => {
@@ -109,7 +109,7 @@ describe('pgswarm install and upgrade', () => {
   it('upgrades to the local image of the CLI version if it exists', async () => {
     await pgswarm('install --image pgswarm:0.0.1-pg16');
     expect(await pgswarm('upgrade')).to.match(/^1: .*pgswarm image build/);
-    docker.images = { [builtImageName(version(), 16)]: 'new' };
+    docker.images = { [formatLocalImageName(version(), 16)]: 'new' };
     expect(await pgswarm('upgrade')).to.match(/^0: /);
     expect(imageOf(docker.spec)).to.equal(`pgswarm:${version()}-pg16`);
   });

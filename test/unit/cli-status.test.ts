@@ -5,13 +5,13 @@ import { formatAge } from '../../src/cli/text/quantity-text';
 import { formatClusterList, formatClusterStatus } from '../../src/cli/text/status-text';
 import { type ArchiveStatus } from '../../src/core/archive/status';
 import { type RecoveryWindowReport } from '../../src/core/archive/window-report';
-import { type Divergence } from '../../src/core/protocol';
+import { type WalDivergence } from '../../src/core/protocol';
 import { type DataLoss } from '../../src/core/state';
 import {
-  isServing,
+  isClusterServing,
   type BackupStatus,
   type ServerStatus,
-  type Status,
+  type ClusterStatus,
 } from '../../src/core/status';
 
 const NOW = new Date('2026-01-01T12:00:00.000Z');
@@ -39,7 +39,7 @@ const server = (changes: Partial<ServerStatus>): ServerStatus => ({
 
 const PG2 = { name: 'pg2', node: 'n2', address: '192.0.2.2:5432', role: 'standby' } as const;
 
-const READY: Status = {
+const READY: ClusterStatus = {
   cluster: 'orders',
   generation: 4,
   source: { kind: 'apply', by: 'test', appliedAt: '2026-01-01T00:00:00.000Z' },
@@ -78,7 +78,7 @@ const READY: Status = {
   decision: { rule: 'steady', because: 'everything is as the spec wants it' },
 };
 
-const REFUSED: Status = {
+const REFUSED: ClusterStatus = {
   ...READY,
   phase: 'Degraded',
   declaredPrimary: 'pg2',
@@ -99,7 +99,7 @@ const REFUSED: Status = {
   lastChange: null,
 };
 
-const measured: Divergence = {
+const measured: WalDivergence = {
   term: 3,
   timeline: 3,
   fromLsn: '0/5A2C1B0',
@@ -120,7 +120,7 @@ const loss = (term: number, changes: Partial<DataLoss>): DataLoss => ({
   ...changes,
 });
 
-const AFTER_FAILOVER: Status = {
+const AFTER_FAILOVER: ClusterStatus = {
   ...READY,
   phase: 'Failover',
   synchronous: { wanted: 'pg2', guaranteed: '1 of pg2, pg3' },
@@ -410,14 +410,14 @@ describe('status text', () => {
   });
 
   it('treats a cluster as serving with a failed archive, but not with a failed standby', () => {
-    const without = (type: 'WalArchived' | 'ServersReady'): Status => ({
+    const without = (type: 'WalArchived' | 'ServersReady'): ClusterStatus => ({
       ...READY,
       phase: 'Degraded',
       conditions: [{ type, status: 'False', reason: 'Broken', message: 'it is broken' }],
     });
-    expect(isServing(without('WalArchived'))).to.equal(true);
-    expect(isServing(without('ServersReady'))).to.equal(false);
-    expect(isServing({ ...READY, phase: 'Switchover' })).to.equal(false);
+    expect(isClusterServing(without('WalArchived'))).to.equal(true);
+    expect(isClusterServing(without('ServersReady'))).to.equal(false);
+    expect(isClusterServing({ ...READY, phase: 'Switchover' })).to.equal(false);
   });
 
   for (const [since, expected] of [

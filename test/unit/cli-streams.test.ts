@@ -1,8 +1,8 @@
 import { createServer, type Server } from 'node:http';
 import { connect, type AddressInfo } from 'node:net';
 import { expect } from 'chai';
-import { readFrames } from '../../src/cli/operator/frames';
-import { formatLogLine, splitLines } from '../../src/cli/text/log-lines';
+import { createDockerStreamDemuxer } from '../../src/cli/operator/frames';
+import { formatLogLine, createLineSplitter } from '../../src/cli/text/log-lines';
 import { getJson } from '../../src/cli/operator/client';
 import { plainTextStyler } from '../../src/cli/text/output';
 import { failureOf } from '../support/failure';
@@ -20,7 +20,7 @@ describe('Docker stream frames', () => {
   for (let size = 1; size <= bytes.length; size += 1) {
     it(`are reassembled from chunks of ${size} bytes`, () => {
       const said = { stdout: '', stderr: '' };
-      const read = readFrames((stream, chunk) => (said[stream] += chunk.toString()));
+      const read = createDockerStreamDemuxer((stream, chunk) => (said[stream] += chunk.toString()));
       for (let at = 0; at < bytes.length; at += size) read(bytes.subarray(at, at + size));
       expect(said).to.deep.equal({ stdout: 'hello you', stderr: 'oh' });
     });
@@ -30,7 +30,7 @@ describe('Docker stream frames', () => {
 describe('log lines', () => {
   it('are split correctly even if a chunk ends inside a character', () => {
     const found: string[] = [];
-    const lines = splitLines((line) => found.push(line));
+    const lines = createLineSplitter((line) => found.push(line));
     for (const byte of Buffer.from('grün\nblau')) lines.push(Buffer.from([byte]));
     lines.flush();
     expect(found).to.deep.equal(['grün', 'blau']);

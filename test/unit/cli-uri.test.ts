@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { buildConnectionUri, type UriParts } from '../../src/cli/text/uri';
+import { buildConnectionUri, type ConnectionUriParts } from '../../src/cli/text/uri';
 
-const PAIR: UriParts = {
+const PAIR: ConnectionUriParts = {
   owner: 'app',
   password: null,
   database: 'app',
@@ -11,7 +11,7 @@ const PAIR: UriParts = {
 
 interface Row {
   readonly name: string;
-  readonly parts: Partial<UriParts>;
+  readonly parts: Partial<ConnectionUriParts>;
   readonly expected: string;
 }
 

@@ -2,19 +2,19 @@ import { expect } from 'chai';
 import { createActor, SimulatedClock, type Actor } from 'xstate';
 import { type ErrorKind } from '../../src/core/errors';
 import {
-  clusterMachine,
-  type ClusterLoop,
-  type LoopStepResult,
+  createClusterStateMachine,
+  type ClusterReconcileLoop,
+  type ReconcileStepResult,
 } from '../../src/operator/cluster/cluster-machine';
 
 /** A fake control loop that records its calls and fails on demand. */
-class Recorder implements ClusterLoop {
+class Recorder implements ClusterReconcileLoop {
   readonly calls: string[] = [];
   stepsLeft = 0;
   failure: ErrorKind | null = null;
   isConfused = false;
 
-  observe(): Promise<LoopStepResult> {
+  observe(): Promise<ReconcileStepResult> {
     this.calls.push('observe');
     return Promise.resolve('done');
   }
@@ -25,7 +25,7 @@ class Recorder implements ClusterLoop {
     return { hasSteps: this.stepsLeft > 0 };
   }
 
-  apply(): Promise<LoopStepResult> {
+  apply(): Promise<ReconcileStepResult> {
     this.calls.push('apply');
     if (this.failure !== null) return Promise.reject(new Error(this.failure));
     this.stepsLeft -= 1;
@@ -40,12 +40,12 @@ class Recorder implements ClusterLoop {
 describe('the cluster control loop', () => {
   let loop: Recorder;
   let clock: SimulatedClock;
-  let actor: Actor<ReturnType<typeof clusterMachine>>;
+  let actor: Actor<ReturnType<typeof createClusterStateMachine>>;
 
   beforeEach(() => {
     loop = new Recorder();
     clock = new SimulatedClock();
-    actor = createActor(clusterMachine(loop), { clock });
+    actor = createActor(createClusterStateMachine(loop), { clock });
   });
   afterEach(() => actor.stop());
 

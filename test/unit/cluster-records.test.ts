@@ -7,7 +7,7 @@ import { expect } from 'chai';
 import { OperatingError } from '../../src/core/errors';
 import { specRecordName, stateRecordName } from '../../src/core/names';
 import { type StoredRecord } from '../../src/core/ports';
-import { initialState, type ClusterState } from '../../src/core/state';
+import { createInitialClusterState, type ClusterState } from '../../src/core/state';
 import { ClusterRecords } from '../../src/operator/cluster/records';
 import { MemoryStore } from '../support/memory-store';
 import { empty } from '../support/world';
@@ -18,7 +18,7 @@ describe('the records of a cluster', () => {
   let store: MemoryStore;
   let records: ClusterRecords;
   let isLeading: boolean;
-  const before = initialState(CLUSTER, 'uid', 1);
+  const before = createInitialClusterState(CLUSTER, 'uid', 1);
   const after: ClusterState = { ...before, term: 7 };
 
   beforeEach(async () => {

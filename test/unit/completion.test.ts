@@ -5,14 +5,14 @@ import {
   completeCommandLine,
   formatCompletion,
   COMPLETION_SCRIPTS,
-  type NameLookup,
+  type CompletionNameProvider,
 } from '../../src/cli/completion';
 import { runCli } from '../../src/cli/main';
 import { buildProgram } from '../../src/cli/program';
 import { portsOf, recordingOutput, running, world } from '../support/cli-ports';
 import { spec } from '../support/world';
 
-const names: NameLookup = {
+const names: CompletionNameProvider = {
   clusters: () => Promise.resolve(['ledger', 'orders']),
   servers: (cluster) => Promise.resolve(cluster === 'orders' ? ['pg1', 'pg2'] : []),
   nodes: () => Promise.resolve(['n1', 'n2']),

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
-import { conditionHeadline } from '../../src/core/conditions/headlines';
+import { getConditionHeadline } from '../../src/core/conditions/headlines';
 
-const headline = (type: string, reason: string): string => conditionHeadline({ type, reason });
+const headline = (type: string, reason: string): string => getConditionHeadline({ type, reason });
 
-describe('conditionHeadline', () => {
+describe('getConditionHeadline', () => {
   it('depends on both the type and the reason', () => {
     expect(headline('DataVolume', 'FillingUp')).to.equal('data volume is filling up');
     expect(headline('DataVolume', 'RoomGone')).to.equal('data volume is full');

@@ -9,12 +9,17 @@ import {
 } from '../../src/core/conditions/tracking';
 import { evaluateConditions } from '../../src/core/conditions/verdicts';
 import { decide } from '../../src/core/decide';
-import { NO_REPORTS, withReport as remember } from '../../src/core/memory/reports';
+import { NO_REPORTS, recordServerReport as remember } from '../../src/core/memory/reports';
 import { collectClusterSamples } from '../../src/core/metrics/cluster';
 import { type Report } from '../../src/core/protocol';
 import { type ConditionType } from '../../src/core/rules/rule';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
-import { isServing, buildClusterStatus, type Condition, type Status } from '../../src/core/status';
+import {
+  isClusterServing,
+  buildClusterStatus,
+  type Condition,
+  type ClusterStatus,
+} from '../../src/core/status';
 import { type WorkerReport } from '../../src/core/workers';
 import { ARCHIVE, BACKUP, healthy, SPACE, withReports, WORKERS } from '../support/healthy';
 import {
@@ -33,15 +38,15 @@ import {
 const HEALTHY = healthy();
 const SILENT_STANDBY = withReport(HEALTHY, 'pg2', null);
 
-const status = (situation: ClusterSnapshot): Status =>
+const status = (situation: ClusterSnapshot): ClusterStatus =>
   buildClusterStatus(buildClusterView(situation, situation.state!), decide(situation));
-const find = ({ conditions }: Status, type: ConditionType): Condition =>
+const find = ({ conditions }: ClusterStatus, type: ConditionType): Condition =>
   conditions.find((each) => each.type === type)!;
-const summary = (of: Status, type: ConditionType): string =>
+const summary = (of: ClusterStatus, type: ConditionType): string =>
   `${find(of, type).status} ${find(of, type).reason}`;
 
 /** The status after the leader has seen each situation, at the given time in milliseconds. */
-function after(...history: readonly (readonly [number, ClusterSnapshot])[]): Status {
+function after(...history: readonly (readonly [number, ClusterSnapshot])[]): ClusterStatus {
   let tracked: readonly TrackedCondition[] = [];
   for (const [nowMs, situation] of history) {
     const verdicts = evaluateConditions(
@@ -223,7 +228,7 @@ describe('conditions', () => {
     it(`report ${type} as ${expected} without blocking apply --wait`, () => {
       const now = status(withReport(HEALTHY, 'pg2', report));
       expect(summary(now, type)).to.equal(expected);
-      expect(isServing(now)).to.equal(true);
+      expect(isClusterServing(now)).to.equal(true);
     });
   }
 
@@ -269,7 +274,7 @@ describe('conditions', () => {
       const { situation } = settle(start, (now) => {
         if (now.state !== null) expect(findPrimaryMismatch(status(now))).to.equal(null);
       });
-      expect(isServing(status(situation))).to.equal(true);
+      expect(isClusterServing(status(situation))).to.equal(true);
     }
   });
 });
@@ -303,7 +308,7 @@ describe('the grace period', () => {
     const untold = withReports(HEALTHY, {
       settings: { heldBack: [], refused: null, generation: 0 },
     });
-    expect(isServing(after([0, HEALTHY], [1000, untold]))).to.equal(false);
+    expect(isClusterServing(after([0, HEALTHY], [1000, untold]))).to.equal(false);
   });
 });
 

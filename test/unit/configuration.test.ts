@@ -10,8 +10,8 @@ import {
   simulateParameterChange,
   describeParameterEffect,
 } from '../../src/core/spec/parameter-changes';
-import { type LoadTask } from '../../src/core/backup/load';
-import { ROLLOUTS_MAX } from '../../src/core/rules/configuration';
+import { type DumpLoadTask } from '../../src/core/backup/load';
+import { MAX_ROLLING_RESTARTS } from '../../src/core/rules/configuration';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type Spec } from '../../src/core/spec/spec';
 import { type ClusterState } from '../../src/core/state';
@@ -48,7 +48,7 @@ const begun = (situation: ClusterSnapshot): ClusterState => {
   return step.next;
 };
 const REFUSED = { heldBack: [], refused: { reason: 'SettingsRolledBack', message: 'too much' } };
-const LOAD: LoadTask = {
+const LOAD: DumpLoadTask = {
   request: { backup: 'd1', database: 'app', replace: false, by: 'grace', at: pair.now },
   begun: { server: 'pg1', bootId: 'model' },
 };
@@ -148,7 +148,7 @@ const rows: readonly Row[] = [
       rollouts: {
         generation: waiting.record.generation,
         since: waiting.now,
-        count: ROLLOUTS_MAX,
+        count: MAX_ROLLING_RESTARTS,
       },
     }),
     rule: 'restart-pending',
@@ -160,7 +160,7 @@ const rows: readonly Row[] = [
       rollouts: {
         generation: waiting.record.generation,
         since: '2025-12-31T23:00:00.000Z',
-        count: ROLLOUTS_MAX + 1,
+        count: MAX_ROLLING_RESTARTS + 1,
       },
     }),
     rule: 'restart-pending',
@@ -172,7 +172,7 @@ const rows: readonly Row[] = [
       rollouts: {
         generation: waiting.record.generation,
         since: '2025-12-31T23:00:00.000Z',
-        count: ROLLOUTS_MAX,
+        count: MAX_ROLLING_RESTARTS,
       },
     }),
     rule: 'restart-begin',
@@ -180,7 +180,7 @@ const rows: readonly Row[] = [
   {
     name: 'the previous rollouts were for an earlier generation',
     situation: withState(waiting, {
-      rollouts: { generation: 1, since: waiting.now, count: ROLLOUTS_MAX },
+      rollouts: { generation: 1, since: waiting.now, count: MAX_ROLLING_RESTARTS },
     }),
     rule: 'restart-begin',
   },

@@ -6,9 +6,9 @@ import {
   type DatabaseContentsReport,
 } from '../../src/core/postgres/contents';
 import { decide } from '../../src/core/decide';
-import { forecast } from '../../src/core/forecast';
+import { forecastReconciliation } from '../../src/core/forecast';
 import { buildClusterView } from '../../src/core/situation';
-import { isServing, buildClusterStatus } from '../../src/core/status';
+import { isClusterServing, buildClusterStatus } from '../../src/core/status';
 import { running, withReport, withSpec } from '../support/world';
 
 const NOTHING = { count: 0, names: [] };
@@ -74,7 +74,7 @@ describe('a cluster whose database does not exist yet', () => {
       const seen = withReport(situation, 'pg1', { postgres: { ...postgres, isProvided } });
       const state = seen.state;
       if (state === null) throw new Error('there is no state');
-      return isServing(buildClusterStatus(buildClusterView(seen, state), decide(seen)));
+      return isClusterServing(buildClusterStatus(buildClusterView(seen, state), decide(seen)));
     };
     expect(readyWith(false)).to.equal(false);
     expect(readyWith(true)).to.equal(true);
@@ -116,7 +116,9 @@ describe('warnings about unreplicated objects', () => {
 
   it('appear only in plans that change the primary', () => {
     const situation = withReport(running(), 'pg1', { contents });
-    expect(forecast(withSpec(situation, { primary: 'pg2' })).leftBehind).to.have.length(1);
-    expect(forecast(situation).leftBehind).to.deep.equal([]);
+    expect(
+      forecastReconciliation(withSpec(situation, { primary: 'pg2' })).leftBehind,
+    ).to.have.length(1);
+    expect(forecastReconciliation(situation).leftBehind).to.deep.equal([]);
   });
 });

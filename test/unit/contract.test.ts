@@ -10,7 +10,7 @@ import { assignedLeaseContract, skippablePeerCount } from '../../src/core/failov
 import { simulateStep } from '../../src/core/model';
 import {
   PROTOCOL_VERSION,
-  MIN_PROTOCOL_PEER_SKIPPING,
+  MIN_PROTOCOL_FOR_PEER_SKIPPING,
   type LeaseContract,
 } from '../../src/core/protocol';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
@@ -67,7 +67,7 @@ describe('a lease contract', () => {
 
   it('does not allow skipping if the primary does not support it', () => {
     const trio = withServers(NAMES.slice(0, 3));
-    const earlier = withReport(trio, 'pg1', { protocol: MIN_PROTOCOL_PEER_SKIPPING - 1 });
+    const earlier = withReport(trio, 'pg1', { protocol: MIN_PROTOCOL_FOR_PEER_SKIPPING - 1 });
     const settled = written(heard(earlier));
     expect(settled.state!.contract).to.deep.equal({ ttlMs: 5000, peers: ['pg2', 'pg3'] });
     const renewed = withReport(settled, 'pg1', { protocol: PROTOCOL_VERSION });
@@ -97,7 +97,7 @@ describe('a lease contract', () => {
             withSpec(now, { servers: ['pg1', ...peers].map(serverOf) }),
         ),
       fc
-        .constantFrom(PROTOCOL_VERSION, MIN_PROTOCOL_PEER_SKIPPING - 1)
+        .constantFrom(PROTOCOL_VERSION, MIN_PROTOCOL_FOR_PEER_SKIPPING - 1)
         .map((protocol) => (now: ClusterSnapshot) => withReport(now, 'pg1', { protocol })),
     );
     fc.assert(

@@ -8,7 +8,11 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { type InstanceSettings } from '../../src/core/protocol';
 import { renderHba } from '../../src/core/postgres/hba-file';
-import { restoreHba, writeHba, writeSettings } from '../../src/instance/postgres/data-directory';
+import {
+  restorePreviousHbaFile,
+  writeHbaFile,
+  writePostgresSettings,
+} from '../../src/instance/postgres/data-directory';
 
 const settings = (line: string): InstanceSettings => ({
   parameters: {},
@@ -36,13 +40,13 @@ describe('configuration files in the data directory', () => {
     return text.trimEnd().split('\n').at(-1) ?? '';
   };
   const write = async (line: string, use: () => Promise<void>): Promise<void> =>
-    await writeHba(directory, renderHba(settings(line)), use).catch(() => undefined);
+    await writeHbaFile(directory, renderHba(settings(line)), use).catch(() => undefined);
 
   it('include no fallback copy once pg_hba.conf is validated', async () => {
     await write('first', works);
     await write('second', works);
     expect(await readdir(directory)).to.deep.equal(['pg_hba.conf']);
-    expect(await restoreHba(directory)).to.equal(false);
+    expect(await restorePreviousHbaFile(directory)).to.equal(false);
     expect(await hba()).to.equal('second');
   });
 
@@ -52,25 +56,25 @@ describe('configuration files in the data directory', () => {
     await write('wrong', breaks);
     await write('wrong too', breaks);
     expect(await hba()).to.equal('wrong too');
-    expect(await restoreHba(directory)).to.equal(true);
+    expect(await restorePreviousHbaFile(directory)).to.equal(true);
     expect(await hba()).to.equal('right');
-    expect(await restoreHba(directory)).to.equal(false);
+    expect(await restorePreviousHbaFile(directory)).to.equal(false);
   });
 
   it('drop the fallback copy after a valid update', async () => {
     await write('right', works);
     await write('wrong', breaks);
     await write('right again', works);
-    expect(await restoreHba(directory)).to.equal(false);
+    expect(await restorePreviousHbaFile(directory)).to.equal(false);
     expect(await hba()).to.equal('right again');
   });
 
   it('never contain rejected settings', async () => {
     const refuse = async (): Promise<void> => await Promise.reject(new Error('refused'));
-    await writeSettings(directory, "work_mem = '4MB'\n", works);
-    await writeSettings(directory, "work_mam = '4MB'\n", refuse).catch(() => undefined);
+    await writePostgresSettings(directory, "work_mem = '4MB'\n", works);
+    await writePostgresSettings(directory, "work_mam = '4MB'\n", refuse).catch(() => undefined);
     expect(await readFile(join(directory, 'pgswarm.conf'), 'utf8')).to.equal("work_mem = '4MB'\n");
     // Unchanged settings are not validated again.
-    await writeSettings(directory, "work_mem = '4MB'\n", refuse);
+    await writePostgresSettings(directory, "work_mem = '4MB'\n", refuse);
   });
 });

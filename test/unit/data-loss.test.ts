@@ -1,24 +1,27 @@
 /** A failover reports "no data lost" only with proof. */
 import { expect } from 'chai';
 import { formatDataLossHistory, summarizeDataLoss } from '../../src/cli/text/data-loss-text';
-import { upgradeRecord } from '../../src/core/earlier-records';
+import { upgradeStoredRecord } from '../../src/core/earlier-records';
 import { proveLosslessPromotion, type NoDataLossProof } from '../../src/core/failover/loss-proof';
-import { type Divergence, type Report } from '../../src/core/protocol';
+import { type WalDivergence, type Report } from '../../src/core/protocol';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type ClusterState } from '../../src/core/state';
-import { recordLossAssessment, recordMeasuredLoss } from '../../src/core/transitions/losses';
+import {
+  recordDataLossAssessment,
+  recordMeasuredDataLoss,
+} from '../../src/core/transitions/losses';
 import {
   beginFailover,
   finishRoleChange,
   recordNewPrimary,
 } from '../../src/core/transitions/roles';
-import { lossRules } from '../../src/core/rules/losses';
+import { dataLossRules } from '../../src/core/rules/losses';
 import { running, spec, stoppedReport, withReport, withSpec, withState } from '../support/world';
 
 const pair = running();
 const at = pair.now;
 const LSN = '0/3000000';
-const divergence: Divergence = {
+const divergence: WalDivergence = {
   term: 1,
   timeline: 1,
   fromLsn: LSN,
@@ -45,7 +48,7 @@ function promoting(
     sync: state.sync,
     override: null,
   });
-  return recordLossAssessment(named, { proof, at, subscriptions: [] });
+  return recordDataLossAssessment(named, { proof, at, subscriptions: [] });
 }
 
 const finished = (state: ClusterState): ClusterState =>
@@ -62,7 +65,7 @@ const obeys = pair.observation.reports['pg1']!.report.obeys!;
 /** The state after the rules have seen this report of pg1. */
 function rejoined(state: ClusterState, report: Partial<Report>, base = pair): ClusterState {
   const situation = withReport(base, 'pg1', { obeys: { ...obeys, term: state.term }, ...report });
-  const [step] = lossRules.flatMap(
+  const [step] = dataLossRules.flatMap(
     (rule) => rule.evaluate(buildClusterView(situation, state))?.steps ?? [],
   );
   return step?.kind === 'record' ? step.next : state;
@@ -104,7 +107,12 @@ describe('the data loss of a failover', () => {
   });
 
   it('takes the WAL of another standby as a lower bound, and counts it once', () => {
-    const state = recordMeasuredLoss(failedOver(null), 'pg3', { ...divergence, bytes: 100 }, at);
+    const state = recordMeasuredDataLoss(
+      failedOver(null),
+      'pg3',
+      { ...divergence, bytes: 100 },
+      at,
+    );
     expect(summary(state)).to.equal('data loss unknown (at least 100 B)');
     expect(summary(rejoined(state, { divergence }))).to.equal('224 B lost');
   });
@@ -140,7 +148,7 @@ describe('the data loss of a failover', () => {
       at,
     };
     const read = (losses: ClusterState['losses']): ClusterState =>
-      upgradeRecord('orders.state', { ...state, lastChange, losses }) as ClusterState;
+      upgradeStoredRecord('orders.state', { ...state, lastChange, losses }) as ClusterState;
     expect(summary(read([]))).to.equal('data loss unknown');
     expect(read([]).losses).to.deep.equal(state.losses);
     expect(summary(read([{ ...state.losses[0]!, measured: divergence }]))).to.equal('224 B lost');

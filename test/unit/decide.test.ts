@@ -9,7 +9,7 @@ import {
   type ScratchRestoreOutcome,
   type ScratchRestoreTask,
 } from '../../src/core/restore/scratch-restore';
-import { type LoadRequest, type LoadTask } from '../../src/core/backup/load';
+import { type DumpLoadRequest, type DumpLoadTask } from '../../src/core/backup/load';
 import {
   type BackupRequest,
   type BackupSummary,
@@ -18,7 +18,7 @@ import {
 import { type VolumeSpace } from '../../src/core/disk-space';
 import { type ObservedTask } from '../../src/core/observation';
 import {
-  MIN_PROTOCOL_HANDOVER,
+  MIN_PROTOCOL_FOR_HANDOVER,
   PROTOCOL_VERSION,
   type ArchiveReport,
   type PrimaryReport,
@@ -103,14 +103,14 @@ const deleted = (situation: ClusterSnapshot, removeVolumes = false): ClusterSnap
   ...situation,
   record: { ...situation.record, deletion: { removeVolumes } },
 });
-const LOAD: LoadRequest = {
+const LOAD: DumpLoadRequest = {
   backup: 'd1',
   database: 'app',
   replace: false,
   by: 'grace',
   at: '2026-01-01T00:09:00.000Z',
 };
-const LOADING: LoadTask = { request: LOAD, begun: { server: 'pg1', bootId: 'model' } };
+const LOADING: DumpLoadTask = { request: LOAD, begun: { server: 'pg1', bootId: 'model' } };
 const SCHEDULE: ScheduleSpec = {
   name: 'nightly',
   schedule: '0 2 * * *',
@@ -1143,12 +1143,12 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'the target has an active promise to the primary',
-    situation: promised(MIN_PROTOCOL_HANDOVER),
+    situation: promised(MIN_PROTOCOL_FOR_HANDOVER),
     rule: 'switchover-begin',
   },
   {
     name: "the target's version cannot release its promise early",
-    situation: promised(MIN_PROTOCOL_HANDOVER - 1),
+    situation: promised(MIN_PROTOCOL_FOR_HANDOVER - 1),
     rule: 'switchover-refused',
     because: /cannot be promoted for another 20.0 s/,
   },

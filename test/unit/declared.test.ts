@@ -1,11 +1,11 @@
 /** Tests the SQL that reconciles existing roles and databases with the spec. */
 import { expect } from 'chai';
 import {
-  databaseSettingStatements,
-  databaseStatements,
-  extensionStatements,
-  rolePrivilegeStatements,
-  roleStatements,
+  buildDatabaseSettingStatements,
+  buildDatabaseStatements,
+  buildExtensionStatements,
+  buildRolePrivilegeStatements,
+  buildRoleStatements,
   type ObservedRole,
 } from '../../src/core/postgres/declared';
 import { checkRolesAndDatabases } from '../../src/core/postgres/declared-checks';
@@ -98,29 +98,31 @@ describe('declared roles and databases', () => {
     it(`a role ${what}`, () => {
       const wanted = { ...ROLE, ...role };
       expect([
-        ...roleStatements(wanted, seen),
-        ...rolePrivilegeStatements(wanted, seen),
+        ...buildRoleStatements(wanted, seen),
+        ...buildRolePrivilegeStatements(wanted, seen),
       ]).to.deep.equal(statements);
     });
   }
 
   it('creates a database and corrects its owner and connection limit', () => {
     const database = { name: 'shop', owner: 'shop', connectionLimit: -1, extensions: ['citext'] };
-    expect(databaseStatements(database, undefined)).to.deep.equal([
+    expect(buildDatabaseStatements(database, undefined)).to.deep.equal([
       'create database "shop" owner "shop" connection limit -1',
     ]);
     const seen = { name: 'shop', owner: 'app', connectionLimit: 5, locale: 'C', settings: [] };
-    expect(databaseStatements(database, seen)).to.deep.equal([
+    expect(buildDatabaseStatements(database, seen)).to.deep.equal([
       'alter database "shop" owner to "shop"',
       'alter database "shop" connection limit -1',
     ]);
-    expect(databaseStatements(database, { ...database, locale: 'C', settings: [] })).to.deep.equal(
+    expect(
+      buildDatabaseStatements(database, { ...database, locale: 'C', settings: [] }),
+    ).to.deep.equal([]);
+    expect(buildExtensionStatements(database, [{ name: 'plpgsql', version: '1.0' }])).to.deep.equal(
+      ['create extension "citext" cascade'],
+    );
+    expect(buildExtensionStatements(database, [{ name: 'citext', version: '1.6' }])).to.deep.equal(
       [],
     );
-    expect(extensionStatements(database, [{ name: 'plpgsql', version: '1.0' }])).to.deep.equal([
-      'create extension "citext" cascade',
-    ]);
-    expect(extensionStatements(database, [{ name: 'citext', version: '1.6' }])).to.deep.equal([]);
   });
 
   it('applies database settings and resets only those that pgswarm set', () => {
@@ -128,15 +130,15 @@ describe('declared roles and databases', () => {
     const seen = { ...database, locale: 'C', settings: ['work_mem=64MB'] };
     const settings = { Synchronous_Commit: 'local' };
     const note = '{"memberOf":[],"settings":["synchronous_commit"]}';
-    expect(databaseSettingStatements(database, seen)).to.deep.equal([]);
-    expect(databaseSettingStatements({ ...database, settings }, seen)).to.deep.equal([
+    expect(buildDatabaseSettingStatements(database, seen)).to.deep.equal([]);
+    expect(buildDatabaseSettingStatements({ ...database, settings }, seen)).to.deep.equal([
       `alter database "logs" set "synchronous_commit" = 'local'`,
       `alter database "logs" set pgswarm.given = '${note}'`,
     ]);
     const given = ['work_mem=64MB', 'synchronous_commit=local', `pgswarm.given=${note}`];
     const after = { ...seen, settings: given };
-    expect(databaseSettingStatements({ ...database, settings }, after)).to.deep.equal([]);
-    expect(databaseSettingStatements(database, after)).to.deep.equal([
+    expect(buildDatabaseSettingStatements({ ...database, settings }, after)).to.deep.equal([]);
+    expect(buildDatabaseSettingStatements(database, after)).to.deep.equal([
       'alter database "logs" reset "synchronous_commit"',
       `alter database "logs" set pgswarm.given = '{"memberOf":[],"settings":[]}'`,
     ]);

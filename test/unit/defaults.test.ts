@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { formatParameterValue, withDefaults } from '../../src/core/spec/defaults';
+import { formatParameterValue, applySpecDefaults } from '../../src/core/spec/defaults';
 import { document, server, withPostgres } from '../support/documents';
 
 describe('defaults', () => {
   it('fill in all omitted fields', () => {
-    expect(withDefaults(document())).to.deep.equal({
+    expect(applySpecDefaults(document())).to.deep.equal({
       cluster: 'orders',
       image: null,
       postgres: {
@@ -38,7 +38,7 @@ describe('defaults', () => {
   });
 
   it('mark only archive-fed servers and those with an apply delay as delayed', () => {
-    const { servers } = withDefaults(
+    const { servers } = applySpecDefaults(
       document({
         servers: [
           { ...server('pg1', 'n1'), replication: 'streaming', hotStandby: true, applyDelay: '0s' },
@@ -55,7 +55,7 @@ describe('defaults', () => {
   });
 
   it('preserve explicit values in partially specified sections', () => {
-    const spec = withDefaults(
+    const spec = applySpecDefaults(
       document({
         image: 'mine:17',
         postgres: { version: 17, database: 'ledger', hba: [] },
@@ -80,7 +80,7 @@ describe('defaults', () => {
   });
 
   it('fill in omitted schedule fields', () => {
-    const { backup } = withDefaults(
+    const { backup } = applySpecDefaults(
       document({
         backup: {
           retention: { maxAge: '14d' },
@@ -106,7 +106,7 @@ describe('defaults', () => {
   });
 
   it('include only the declared container settings', () => {
-    const spec = withDefaults(
+    const spec = applySpecDefaults(
       document({
         resources: { limits: { memory: '1GB' } },
         ulimits: { nofile: 1024 },
@@ -122,13 +122,13 @@ describe('defaults', () => {
       driver: 'json-file',
       options: { 'max-size': '20m', 'max-file': '5' },
     });
-    const { logging } = withDefaults(document({ logging: { driver: 'local' } }));
+    const { logging } = applySpecDefaults(document({ logging: { driver: 'local' } }));
     expect(logging).to.deep.equal({ driver: 'local', options: {} });
   });
 
   it('sort the servers, whatever their order in the file', () => {
     const servers = [server('pg10', 'n3', 5440), server('pg2', 'n2'), server('pg1', 'n1')];
-    const spec = withDefaults(document({ servers }));
+    const spec = applySpecDefaults(document({ servers }));
     expect(spec.servers.map(({ name, port }) => [name, port])).to.deep.equal([
       ['pg1', 5432],
       ['pg10', 5440],
@@ -141,7 +141,7 @@ describe('defaults', () => {
       { name: 'pg1', node: { labels: { rack: 'b', disk: 'fast' } } },
       { name: 'pg2', node: { id: '24ifsmvkjbyhk0a7xjf2q3v5d' } },
     ];
-    const spec = withDefaults(document({ servers }));
+    const spec = applySpecDefaults(document({ servers }));
     expect(spec.servers.map(({ node }) => JSON.stringify(node))).to.deep.equal([
       '{"labels":{"disk":"fast","rack":"b"}}',
       '{"id":"24ifsmvkjbyhk0a7xjf2q3v5d"}',
@@ -160,7 +160,7 @@ describe('defaults', () => {
   }
 
   it('sort parameters by name', () => {
-    const spec = withDefaults(withPostgres({ parameters: { work_mem: '4MB', jit: false } }));
+    const spec = applySpecDefaults(withPostgres({ parameters: { work_mem: '4MB', jit: false } }));
     expect(Object.entries(spec.postgres.parameters)).to.deep.equal([
       ['jit', 'off'],
       ['work_mem', '4MB'],
@@ -170,7 +170,7 @@ describe('defaults', () => {
   it('do not change the document', () => {
     const given = document({ servers: [server('pg2', 'n2'), server('pg1', 'n1')] });
     const before = structuredClone(given);
-    withDefaults(given);
+    applySpecDefaults(given);
     expect(given).to.deep.equal(before);
   });
 });

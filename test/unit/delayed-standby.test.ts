@@ -4,11 +4,15 @@
  */
 import { expect } from 'chai';
 import { buildAssignment } from '../../src/core/assignment';
-import { evaluateCandidates } from '../../src/core/failover/candidates';
+import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
 import { initialLeaseContract, desiredLeaseContract } from '../../src/core/failover/contract';
 import { decide } from '../../src/core/decide';
-import { type StandbyReport, type StreamingStandby, type Task } from '../../src/core/protocol';
-import { switchoverObstacle } from '../../src/core/failover/switchover-obstacle';
+import {
+  type StandbyReport,
+  type StreamingStandby,
+  type AssignedTask,
+} from '../../src/core/protocol';
+import { findSwitchoverObstacle } from '../../src/core/failover/switchover-obstacle';
 import { syncStateForNewPrimary } from '../../src/core/replication/sync-candidates';
 import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
 import { type DelayedStandbySpec, type Spec } from '../../src/core/spec/spec';
@@ -38,14 +42,15 @@ const view = (situation: ClusterSnapshot): ClusterView =>
   buildClusterView(situation, situation.state!);
 const serverOf = (seen: ClusterView, name: string) =>
   seen.servers.find((each) => each.name === name)!;
-const taskOf = (situation: ClusterSnapshot, name: string): Task => {
+const taskOf = (situation: ClusterSnapshot, name: string): AssignedTask => {
   const seen = view(situation);
   return buildAssignment(seen, serverOf(seen, name)).task;
 };
 const isFit = (situation: ClusterSnapshot, name: string): boolean =>
-  evaluateCandidates(view(situation)).fit.some(({ server }) => server.name === name);
+  evaluateFailoverCandidates(view(situation)).fit.some(({ server }) => server.name === name);
 const becauseOf = (situation: ClusterSnapshot, name: string): string | undefined =>
-  evaluateCandidates(view(situation)).rejected.find(({ server }) => server === name)?.because;
+  evaluateFailoverCandidates(view(situation)).rejected.find(({ server }) => server === name)
+    ?.because;
 /** Returns the state that the status shows for pg3. */
 const stateOf = (situation: ClusterSnapshot): string =>
   buildClusterStatus(view(situation), decide(situation)).servers.find(({ name }) => name === 'pg3')!
@@ -99,7 +104,7 @@ describe('a delayed standby', () => {
 
       it('is rejected as a failover candidate because of its delay', () => {
         expect(isFit(lost, 'pg2')).to.equal(true);
-        const { rejected } = evaluateCandidates(view(lost));
+        const { rejected } = evaluateFailoverCandidates(view(lost));
         expect(rejected.map(({ server }) => server)).to.deep.equal(['pg3']);
         expect(rejected[0]?.because).to.match(/only from the archive|delayed by 1h/);
       });
@@ -125,7 +130,7 @@ describe('a delayed standby', () => {
 
       it('is rejected as a switchover target, with a hint', () => {
         const seen = view(cluster);
-        const obstacle = switchoverObstacle(seen, serverOf(seen, 'pg3'));
+        const obstacle = findSwitchoverObstacle(seen, serverOf(seen, 'pg3'));
         expect(obstacle?.reason).to.equal('TargetLate');
         expect(obstacle?.because).to.match(/remove .* from pg3 in spec.servers/);
       });

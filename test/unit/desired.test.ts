@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import { desiredObjects } from '../../src/core/swarm/desired';
+import { buildDesiredSwarmObjects } from '../../src/core/swarm/desired';
 import { serviceSpec, spec, surroundings } from '../support/swarm-objects';
 
 describe('desired objects', () => {
   it('has one network, three secrets, and a service for each server', () => {
-    const objects = desiredObjects(spec(), surroundings);
+    const objects = buildDesiredSwarmObjects(spec(), surroundings);
     expect(objects.network).to.deep.equal({
       name: 'pgswarm-orders',
       cluster: 'orders',
@@ -23,20 +23,25 @@ describe('desired objects', () => {
 
   it('sets only the network options in the spec', () => {
     const network = { subnet: '10.0.200.0/24', mtu: 1420, encrypted: true } as const;
-    expect(desiredObjects(spec({ network }), surroundings).network.options).to.deep.equal({
-      'com.docker.network.driver.mtu': '1420',
-      encrypted: '',
-    });
+    expect(buildDesiredSwarmObjects(spec({ network }), surroundings).network.options).to.deep.equal(
+      {
+        'com.docker.network.driver.mtu': '1420',
+        encrypted: '',
+      },
+    );
   });
 
   it('omits a server whose node is unresolved', () => {
-    const { services } = desiredObjects(spec(), { ...surroundings, nodeIds: { pg2: 'node2' } });
+    const { services } = buildDesiredSwarmObjects(spec(), {
+      ...surroundings,
+      nodeIds: { pg2: 'node2' },
+    });
     expect(services.map(({ server }) => server)).to.deep.equal(['pg2']);
   });
 
   it('does not depend on the primary, so a role change replaces no container', () => {
-    const before = desiredObjects(spec({ primary: 'pg1' }), surroundings);
-    const after = desiredObjects(spec({ primary: 'pg2' }), surroundings);
+    const before = buildDesiredSwarmObjects(spec({ primary: 'pg1' }), surroundings);
+    const after = buildDesiredSwarmObjects(spec({ primary: 'pg2' }), surroundings);
     expect(after).to.deep.equal(before);
   });
 

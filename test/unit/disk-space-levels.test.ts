@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import {
-  describeSpace,
+  describeVolumeSpace,
   freeSpaceThresholds,
   classifyVolumeSpace,
   type DiskSpaceLevel,
@@ -67,8 +67,8 @@ describe('disk space classification', () => {
 
   it('formats the free space and the forecast', () => {
     const room = { sizeBytes: 20 * GB, freeBytes: 1.25 * GB, stage: 'tight' as const };
-    expect(describeSpace({ ...room, fullInMs: null })).to.equal('1280MB of 20GB free');
-    expect(describeSpace({ ...room, fullInMs: 2_430_000 })).to.equal(
+    expect(describeVolumeSpace({ ...room, fullInMs: null })).to.equal('1280MB of 20GB free');
+    expect(describeVolumeSpace({ ...room, fullInMs: 2_430_000 })).to.equal(
       '1280MB of 20GB free, full in about 41m at the current rate',
     );
   });

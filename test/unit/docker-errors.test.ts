@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { dockerError } from '../../src/adapters/swarm/errors';
+import { classifyDockerError } from '../../src/adapters/swarm/errors';
 import { type ErrorKind } from '../../src/core/errors';
 
 interface Row {
@@ -113,7 +113,7 @@ describe('Docker error handling', () => {
   for (const { thrown, kind, code, says } of rows) {
     const message = (thrown as Error).message.slice(0, 70);
     it(`classifies "${message}" as ${kind} ${code}`, () => {
-      const error = dockerError(thrown, 'Could not list configs', 'unix:///x.sock');
+      const error = classifyDockerError(thrown, 'Could not list configs', 'unix:///x.sock');
       expect({ kind: error.kind, code: error.code }).to.deep.equal({ kind, code });
       expect(error.message).to.match(/^Could not list configs at unix:\/\/\/x\.sock: /);
       expect(error.message).to.match(says ?? /./);

@@ -7,7 +7,7 @@ import { delimiter, join } from 'node:path';
 import { expect } from 'chai';
 import { DockerExec } from '../../src/cli/operator/docker-exec';
 import { Docker } from '../../src/adapters/swarm/docker';
-import { sshArguments } from '../../src/adapters/swarm/ssh';
+import { buildSshArguments } from '../../src/adapters/swarm/ssh';
 import { failureOf } from '../support/failure';
 
 describe('Docker over SSH', () => {
@@ -129,10 +129,12 @@ describe('Docker over SSH', () => {
 
   it('parses addresses like the docker CLI', () => {
     const [plain, other] = ['ssh://manager', 'ssh://[fd00::1]/run/it’s/docker.sock'].map((each) =>
-      sshArguments(each).slice(3),
+      buildSshArguments(each).slice(3),
     );
     expect(plain).to.deep.equal(['--', 'manager', 'docker', 'system', 'dial-stdio']);
     expect(other?.slice(0, 4)).to.deep.equal(['--', 'fd00::1', 'docker', '--host']);
-    expect(() => sshArguments('ssh://ada:secret@manager')).to.throw(/cannot contain a password/);
+    expect(() => buildSshArguments('ssh://ada:secret@manager')).to.throw(
+      /cannot contain a password/,
+    );
   });
 });

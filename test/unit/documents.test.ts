@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { parseDocument, readDocument, validateDocument } from '../../src/adapters/files/documents';
-import { hasErrors, type Finding } from '../../src/core/spec/findings';
+import { hasErrors, type ValidationFinding } from '../../src/core/spec/findings';
 import { findClosestMatch } from '../../src/core/spec/suggestions';
 import { expectQuick, msOf } from '../support/quick';
 
@@ -17,12 +17,12 @@ const SPEC = `spec:
 `;
 
 /** Parses the text and, if that succeeds, validates the document, as the CLI does. */
-function findingsOf(text: string): readonly Finding[] {
+function findingsOf(text: string): readonly ValidationFinding[] {
   const parsed = parseDocument(text, 'orders.yaml');
   return parsed.findings.length > 0 ? parsed.findings : validateDocument(parsed.document).findings;
 }
 
-const short = (findings: readonly Finding[]): string[] =>
+const short = (findings: readonly ValidationFinding[]): string[] =>
   findings.map(({ path, message, hint }) => `${path}: ${message} → ${hint}`);
 
 const TEXTS = [

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { EndpointCoordinator } from '../../src/instance/endpoint-coordinator';
-import { type RouteReport } from '../../src/core/endpoint/route';
+import { type ServerRoutingReport } from '../../src/core/endpoint/route';
 import { failureOf } from '../support/failure';
 
-const REPORT: RouteReport = {
+const REPORT: ServerRoutingReport = {
   server: 'pg1',
   term: 1,
   serves: 'writes',
@@ -19,7 +19,7 @@ const REPORT: RouteReport = {
 describe('the endpoint coordinator', () => {
   const { signal } = new AbortController();
   let desk: EndpointCoordinator;
-  let report: RouteReport | null;
+  let report: ServerRoutingReport | null;
 
   beforeEach(() => {
     report = REPORT;
@@ -32,7 +32,7 @@ describe('the endpoint coordinator', () => {
   async function follow(
     endpoint: string,
     isHeld = false,
-  ): Promise<{ readonly next: Promise<RouteReport>; readonly isAnswered: () => boolean }> {
+  ): Promise<{ readonly next: Promise<ServerRoutingReport>; readonly isAnswered: () => boolean }> {
     const { digest } = await desk.answer({ endpoint, known: null, isHeld }, signal);
     let isAnswered = false;
     const next = desk.answer({ endpoint, known: digest, isHeld }, signal).then((answer) => {

@@ -1,7 +1,7 @@
 import { BlockList } from 'node:net';
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { translateHba } from '../../src/core/endpoint/hba';
+import { translateHbaForPgBouncer } from '../../src/core/endpoint/hba';
 import { normalizeAddressRange } from '../../src/core/endpoint/hba-address';
 
 describe('hba lines translated for PgBouncer', () => {
@@ -16,7 +16,7 @@ describe('hba lines translated for PgBouncer', () => {
     ['2001:db8::7 ffff::', '2001:0:0:0:0:0:0:0 ffff:0:0:0:0:0:0:0'],
   ] as const) {
     it(`write ${range} as ${expected}`, () => {
-      expect(translateHba(`host all all ${range} reject`)).to.deep.equal({
+      expect(translateHbaForPgBouncer(`host all all ${range} reject`)).to.deep.equal({
         rules: [`host all all ${expected} reject`],
         unsupported: null,
       });
@@ -36,7 +36,7 @@ describe('hba lines translated for PgBouncer', () => {
 
   it('omit connection types that an endpoint never sees', () => {
     for (const line of ['local all all peer', 'hostgssenc all all all gss']) {
-      expect(translateHba(line)).to.deep.equal({ rules: [], unsupported: null });
+      expect(translateHbaForPgBouncer(line)).to.deep.equal({ rules: [], unsupported: null });
     }
   });
 
@@ -59,7 +59,7 @@ describe('hba lines translated for PgBouncer', () => {
     ],
   ] as const) {
     it(`report and fail closed on: ${line}`, () => {
-      expect(translateHba(line)).to.deep.equal({ rules, unsupported });
+      expect(translateHbaForPgBouncer(line)).to.deep.equal({ rules, unsupported });
     });
   }
 });

@@ -1,7 +1,10 @@
 import { expect } from 'chai';
-import { chooseRoute, type RouteReport } from '../../src/core/endpoint/route';
+import { chooseRoute, type ServerRoutingReport } from '../../src/core/endpoint/route';
 
-const report = (server: string, changes: Partial<RouteReport> = {}): RouteReport => ({
+const report = (
+  server: string,
+  changes: Partial<ServerRoutingReport> = {},
+): ServerRoutingReport => ({
   server,
   term: 1,
   serves: 'reads',
@@ -13,11 +16,11 @@ const report = (server: string, changes: Partial<RouteReport> = {}): RouteReport
   settings: { pooling: 'session', clientsMax: 1000, connectionsMax: 28 },
   ...changes,
 });
-const primary = (server: string, changes: Partial<RouteReport> = {}): RouteReport =>
+const primary = (server: string, changes: Partial<ServerRoutingReport> = {}): ServerRoutingReport =>
   report(server, { serves: 'writes', ...changes });
 
 /** Returns the names of the destination servers, or the reason why clients are paused. */
-const said = (kind: 'rw' | 'ro', ...reports: readonly RouteReport[]): string => {
+const said = (kind: 'rw' | 'ro', ...reports: readonly ServerRoutingReport[]): string => {
   const route = chooseRoute(kind, reports);
   return route.kind === 'open' ? route.to.map(({ server }) => server).join(' ') : route.because;
 };

@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { renderPgBouncerConfig, parsePgBouncerVersion } from '../../src/core/endpoint/pgbouncer';
-import { type RouteReport } from '../../src/core/endpoint/route';
-import { endpointSettings } from '../../src/core/endpoint/settings';
+import { type ServerRoutingReport } from '../../src/core/endpoint/route';
+import { buildEndpointSettings } from '../../src/core/endpoint/settings';
 import { renderHba } from '../../src/core/postgres/hba-file';
-import { withDefaults } from '../../src/core/spec/defaults';
+import { applySpecDefaults } from '../../src/core/spec/defaults';
 import { type PostgresCluster } from '../../src/core/spec/generated';
 import { checkSpec } from '../../src/core/spec/checks';
 import { type Spec } from '../../src/core/spec/spec';
@@ -27,25 +27,27 @@ const documentWith = (
     ...spec,
   },
 });
-const settingsOf = (spec: Spec): ReturnType<typeof endpointSettings> =>
-  endpointSettings(spec, spec.endpoint!);
+const settingsOf = (spec: Spec): ReturnType<typeof buildEndpointSettings> =>
+  buildEndpointSettings(spec, spec.endpoint!);
 
 describe('endpoint settings', () => {
   it('divide max_connections among endpoints and keep a reserve', () => {
-    const { connectionsMax } = settingsOf(withDefaults(documentWith({})));
+    const { connectionsMax } = settingsOf(applySpecDefaults(documentWith({})));
     expect(connectionsMax).to.equal(42);
     const parameters = { max_connections: 500 };
-    expect(settingsOf(withDefaults(documentWith({}, { parameters }))).connectionsMax).to.equal(242);
+    expect(settingsOf(applySpecDefaults(documentWith({}, { parameters }))).connectionsMax).to.equal(
+      242,
+    );
   });
 
   it('include the HBA rules unless all clients are allowed', () => {
-    expect(settingsOf(withDefaults(documentWith({})))).not.to.have.property('hba');
+    expect(settingsOf(applySpecDefaults(documentWith({})))).not.to.have.property('hba');
     const hba = [
       'local all all scram-sha-256',
       'host app app 10.1.0.0/16   scram-sha-256 # the office',
       'host all all all reject',
     ];
-    expect(settingsOf(withDefaults(documentWith({}, { hba }))).hba).to.deep.equal([
+    expect(settingsOf(applySpecDefaults(documentWith({}, { hba }))).hba).to.deep.equal([
       'host "app" "app" 10.1.0.0/16 scram-sha-256',
       'host all all 0.0.0.0/0 reject',
       'host all all ::/0 reject',
@@ -68,7 +70,7 @@ describe('endpoint settings', () => {
 
 describe('endpoint ports', () => {
   it('are rejected if another cluster uses them', () => {
-    const other = withDefaults(documentWith({ endpoint: { readOnlyPort: 6433 } }));
+    const other = applySpecDefaults(documentWith({ endpoint: { readOnlyPort: 6433 } }));
     const others = [{ ...other, cluster: 'invoices', subnet: '10.0.201.0/24' }];
     const mine = documentWith({
       servers: [{ name: 'pg1', node: { hostname: 'n2' }, port: 6433 }],
@@ -109,7 +111,7 @@ describe('pg_hba.conf with endpoints', () => {
 });
 
 describe('the configuration of PgBouncer', () => {
-  const to = (address: string): RouteReport => ({
+  const to = (address: string): ServerRoutingReport => ({
     server: 'pg1',
     term: 1,
     serves: 'writes',
@@ -143,7 +145,7 @@ describe('the configuration of PgBouncer', () => {
       'tcp_keepintvl = 2',
       'tcp_keepcnt = 3',
     ]);
-    const { endpoint } = withDefaults(documentWith({}));
+    const { endpoint } = applySpecDefaults(documentWith({}));
     const { services } = running({ endpoint: endpoint! }).observation.swarm!;
     expect(services.find(({ name }) => name.endsWith('_rw'))).to.have.deep.nested.property(
       'spec.TaskTemplate.ContainerSpec.Sysctls',

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { computeClusterEstimates, type Fault } from '../../src/core/spec/expectations';
+import { computeClusterEstimates, type FailureScenario } from '../../src/core/spec/expectations';
 import { type ServerSpec, type Spec } from '../../src/core/spec/spec';
 import { spec } from '../support/world';
 import { estimateLeaderLossDowntime } from '../../src/core/what-if/leader-loss';
@@ -18,7 +18,7 @@ function withParameters(parameters: Readonly<Record<string, string>>): Spec {
   return { ...base, postgres: { ...base.postgres, parameters } };
 }
 
-const outage = (of: Spec, fault: Fault): readonly number[] => {
+const outage = (of: Spec, fault: FailureScenario): readonly number[] => {
   const found = computeClusterEstimates(of).outages.find((each) => each.fault === fault);
   return found === undefined ? [] : [found.bestMs, found.typicalMs, found.worstMs];
 };
@@ -71,7 +71,7 @@ describe('estimates compared with measurements', () => {
     .split('\n')
     .map((line) => line.split('|').map((cell) => cell.trim()))
     .filter((cells) => cells.length === 13);
-  const faults: readonly (readonly [start: string, fault: Fault])[] = [
+  const faults: readonly (readonly [start: string, fault: FailureScenario])[] = [
     ['container SIGKILL', 'container'],
     ['node killed, both', 'node'],
     ['node frozen', 'node'],

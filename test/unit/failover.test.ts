@@ -6,13 +6,13 @@
 import { expect } from 'chai';
 import { buildAssignment } from '../../src/core/assignment';
 import { type VolumeSpace } from '../../src/core/disk-space';
-import { evaluateCandidates } from '../../src/core/failover/candidates';
+import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
 import { desiredLeaseContract } from '../../src/core/failover/contract';
 import { decide, RULES } from '../../src/core/decide';
 import { type LeaseGrant, type ObservedTask } from '../../src/core/observation';
 import {
   type LeaseContract,
-  type Interruption,
+  type PostgresInterruption,
   type Problem,
   type Report,
 } from '../../src/core/protocol';
@@ -162,7 +162,7 @@ interface Case {
   readonly because?: RegExp;
 }
 
-const CRASH: Interruption = {
+const CRASH: PostgresInterruption = {
   ...{ id: 'boot.1', reason: 'Crashed', message: 'exited unexpectedly: signal SIGKILL' },
 };
 
@@ -840,7 +840,7 @@ describe('failover', () => {
       const alone = withReport(withReport(failedOver(['pg3'], false), 'pg1', null), 'pg3', null);
       const fitWhen = (primaryIsDead: boolean): readonly string[] => {
         const asked = withState(alone, { request: request({ acceptsLoss: true, primaryIsDead }) });
-        return evaluateCandidates(buildClusterView(asked, asked.state!)).fit.map(
+        return evaluateFailoverCandidates(buildClusterView(asked, asked.state!)).fit.map(
           ({ server }) => server.name,
         );
       };
@@ -939,7 +939,9 @@ describe('failover', () => {
 
   it('explains why each server is ineligible', () => {
     const situation = withReport(withState(trio, { fenced: ['pg3'] }), 'pg2', { isLeaving: true });
-    const { fit, rejected } = evaluateCandidates(buildClusterView(situation, situation.state!));
+    const { fit, rejected } = evaluateFailoverCandidates(
+      buildClusterView(situation, situation.state!),
+    );
     expect(fit).to.deep.equal([]);
     expect(rejected.map(({ server, because }) => `${server}: ${because}`)).to.deep.equal([
       "pg2: the server's container is shutting down",
@@ -949,7 +951,9 @@ describe('failover', () => {
 
   it('never promotes a standby with stray WAL, regardless of its LSN', () => {
     const furthest = withReport(answering(answered, 'pg2', far), 'pg2', { strayLsn: '0/3000060' });
-    const { fit, rejected } = evaluateCandidates(buildClusterView(furthest, furthest.state!));
+    const { fit, rejected } = evaluateFailoverCandidates(
+      buildClusterView(furthest, furthest.state!),
+    );
     expect(fit.map(({ server }) => server.name)).to.deep.equal(['pg3']);
     expect(rejected[0]?.because).to.equal(
       'the standby replayed WAL that its primary never wrote, starting at 0/3000060',

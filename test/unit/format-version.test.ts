@@ -7,7 +7,7 @@ import {
   stripFormatVersion,
   withFormatVersion,
 } from '../../src/core/format-version';
-import { parseBackup } from '../../src/core/backup/backup-json';
+import { parseBackupMetadata } from '../../src/core/backup/backup-json';
 import { validateBackupFileList } from '../../src/core/backup/file-list';
 
 const LATER = { formatVersion: FORMAT_VERSION + 1 };
@@ -32,7 +32,7 @@ describe('the stored format version', () => {
 
   it('distinguishes a newer backup format from corruption', () => {
     const because = unsupportedFormatReason(LATER);
-    expect(parseBackup(JSON.stringify(LATER))).to.equal(because);
+    expect(parseBackupMetadata(JSON.stringify(LATER))).to.equal(because);
     expect(validateBackupFileList(LATER)).to.equal(because);
   });
 });

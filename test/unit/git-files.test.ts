@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { GitFileCache } from '../../src/adapters/git/files';
-import { type GitRepository, type TreeEntry } from '../../src/adapters/git/repository';
+import { type GitRepository, type GitTreeEntry } from '../../src/adapters/git/repository';
 
 const MARK = '# pgswarm.dev/\n';
-const entryOf = (path: string): TreeEntry => ({ path, blob: path, mode: '100644' });
+const entryOf = (path: string): GitTreeEntry => ({ path, blob: path, mode: '100644' });
 
 /** Creates a fake repository with these files, using each path as the blob ID. */
 const repositoryOf = (contents: ReadonlyMap<string, string>): GitRepository =>

@@ -3,7 +3,7 @@ import { createLogger } from 'winston';
 import { type Report } from '../../src/core/protocol';
 import { type ClusterSnapshot } from '../../src/core/situation';
 import { assignmentDigest, HeartbeatHandler } from '../../src/operator/cluster/heartbeat-handler';
-import { ClusterMemory } from '../../src/operator/cluster/memory';
+import { ClusterObservationTracker } from '../../src/operator/cluster/memory';
 import { DecisionRecorder } from '../../src/operator/cluster/recorder';
 import { afterRecord, running, spec, withReport, withSpec } from '../support/world';
 
@@ -14,7 +14,7 @@ const pair = running({ failover: { ...spec().failover, mode: 'automatic', ttlMs:
 function leaderOf(situation: ClusterSnapshot, isCertain = true) {
   let nowMs = 0;
   const clock = { monotonicMs: () => (nowMs += 1), now: () => new Date(0) };
-  const memory = new ClusterMemory({
+  const memory = new ClusterObservationTracker({
     ...{ clock, newUid: () => 'uid', image: 'pgswarm:test', fingerprints: () => null },
     ...{ leaderEpoch: 1, onLeasesOver: () => undefined, recorder: new DecisionRecorder() },
   });

@@ -30,7 +30,7 @@ import {
 } from '../../src/core/history';
 import { buildClusterView } from '../../src/core/situation';
 import { ClusterHistory } from '../../src/operator/cluster/history';
-import { FileJournal } from '../../src/operator/journal';
+import { FileEventJournal } from '../../src/operator/journal';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { failureOf } from '../support/failure';
 import { NOW_MS, running, switchover, withReport } from '../support/world';
@@ -63,7 +63,7 @@ describe("the operator's event journal", () => {
     hanging = [];
   };
   const read = (since = ''): Promise<readonly HistoryEntry[]> =>
-    new FileJournal(folder, log).read('orders', since);
+    new FileEventJournal(folder, log).read('orders', since);
 
   it('does not repeat a spec generation that an earlier release worded differently', async () => {
     const old = {
@@ -73,25 +73,25 @@ describe("the operator's event journal", () => {
     };
     writeFileSync(join(folder, 'orders.jsonl'), `${JSON.stringify(old)}\n`);
     const next = { ...old, generation: 2, message: 'spec generation 2 was applied by test' };
-    const journal = new FileJournal(folder, log);
+    const journal = new FileEventJournal(folder, log);
     journal.add('orders', [{ ...old, message: 'spec generation 1 was applied by test' }, next]);
     expect(await journal.read('orders', '')).to.deep.equal([old, next]);
   });
 
   it('retains events dropped from the state record, without duplicates', async () => {
-    const first = new FileJournal(folder, log);
+    const first = new FileEventJournal(folder, log);
     first.add('orders', [entry(1), entry(2)]);
     first.add('orders', [entry(2), entry(3)]);
     await first.read('orders', '');
     // A later leading operator on this node adds the events that are still in the state record.
-    const second = new FileJournal(folder, log);
+    const second = new FileEventJournal(folder, log);
     second.add('orders', [entry(3), entry(4)]);
     expect(await second.read('orders', '')).to.deep.equal([1, 2, 3, 4].map((each) => entry(each)));
     expect(await second.read('orders', entry(3).at)).to.deep.equal([entry(3), entry(4)]);
   });
 
   it('uses a separate, private file for each cluster', async () => {
-    const journal = new FileJournal(folder, log);
+    const journal = new FileEventJournal(folder, log);
     journal.add('orders', [entry(1)]);
     journal.add('ledger', [entry(2)]);
     expect(await journal.read('ledger', '')).to.deep.equal([entry(2)]);
@@ -105,7 +105,7 @@ describe("the operator's event journal", () => {
       `${JSON.stringify(entry(1, message))}\n${' '.repeat(5 * 1024 * 1024)}\n`;
     writeFileSync(`${file}.1`, large('first'));
     writeFileSync(file, large('second'));
-    const journal = new FileJournal(folder, log);
+    const journal = new FileEventJournal(folder, log);
     journal.add('orders', [entry(2, 'third')]);
     const messages = (await journal.read('orders', '')).map(({ message }) => message);
     expect(messages).to.deep.equal(['second', 'third']);
@@ -114,12 +114,12 @@ describe("the operator's event journal", () => {
   });
 
   it('skips a line truncated by a crash', async () => {
-    const journal = new FileJournal(folder, log);
+    const journal = new FileEventJournal(folder, log);
     journal.add('orders', [entry(1)]);
     await journal.read('orders', '');
     appendFileSync(join(folder, 'orders.jsonl'), '{"at":"2026');
     expect(await read()).to.deep.equal([entry(1)]);
-    const next = new FileJournal(folder, log);
+    const next = new FileEventJournal(folder, log);
     next.add('orders', [entry(2)]);
     next.add('orders', [entry(3)]);
     expect(await next.read('orders', '')).to.deep.equal([entry(1), entry(2), entry(3)]);
@@ -128,7 +128,7 @@ describe("the operator's event journal", () => {
   it('does not throw on a write failure', async () => {
     const file = join(folder, 'file');
     writeFileSync(file, '');
-    const journal = new FileJournal(join(file, 'below'), log);
+    const journal = new FileEventJournal(join(file, 'below'), log);
     journal.add('orders', [entry(1)]);
     expect(await failureOf(journal.read('orders', ''))).to.have.property(
       'code',
@@ -138,7 +138,7 @@ describe("the operator's event journal", () => {
 
   // Each blocked file operation occupies one of the four threads shared by file and DNS requests.
   it('times out on a disk that hangs, without blocking other file reads', async () => {
-    const journal = new FileJournal(folder, log);
+    const journal = new FileEventJournal(folder, log);
     const clusters = ['a', 'b', 'c', 'd'];
     hanging = clusters.map((each) => join(folder, `${each}.jsonl`));
     for (const file of hanging) execFileSync('mkfifo', [file]);
@@ -154,7 +154,7 @@ describe("the operator's event journal", () => {
   });
 
   it('removes the history of clusters that were deleted long ago', async () => {
-    const journal = new FileJournal(folder, log);
+    const journal = new FileEventJournal(folder, log);
     const quiet = ['quiet.jsonl', 'gone.jsonl', 'gone.jsonl.1', 'notes.txt'];
     for (const name of [...quiet, 'late.jsonl']) writeFileSync(join(folder, name), '');
     const longAgo = Date.now() / 1000 - 31 * 86_400;

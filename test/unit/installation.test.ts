@@ -8,7 +8,7 @@ import {
 } from '../../src/core/installation/options';
 import {
   controlNetworkSpec,
-  initialOperatorService,
+  buildInitialOperatorService,
 } from '../../src/core/installation/initial-service';
 import { withRootKey, type ServiceSpec } from '../../src/core/installation/service-spec';
 import { stackOf } from '../support/stack-service';
@@ -42,7 +42,7 @@ function chosen(
 }
 
 function refused(choices: InstallationOptions, secrets: object = SECRETS): string {
-  const wanted = applyInstallationOptions(initialOperatorService('pgswarm:dev'), choices, {
+  const wanted = applyInstallationOptions(buildInitialOperatorService('pgswarm:dev'), choices, {
     ...secrets,
   });
   return wanted.kind === 'problem' ? wanted.message : '';
@@ -61,7 +61,7 @@ describe('a first installation', () => {
   ] as const) {
     it(`matches docker stack deploy with ${files.join(' + ')}`, () => {
       const { service } = stackOf(files.map(manifest), options);
-      expect(chosen(initialOperatorService('pgswarm:dev'), choices)).to.deep.equal(service);
+      expect(chosen(buildInitialOperatorService('pgswarm:dev'), choices)).to.deep.equal(service);
     });
   }
 
@@ -73,7 +73,7 @@ describe('a first installation', () => {
     };
     const { service } = stackOf([manifest('pgswarm')], { ...options, variables });
     const choices = { logLevel: 'debug', metricsPort: 'off' };
-    const spec = chosen(initialOperatorService('registry.example.com/pgswarm:1'), choices);
+    const spec = chosen(buildInitialOperatorService('registry.example.com/pgswarm:1'), choices);
     expect(spec).to.deep.equal(service);
   });
 
@@ -91,7 +91,7 @@ describe('a first installation', () => {
 describe('updating an installation', () => {
   /** A service that a user has customized with a stack file and `docker service update`. */
   const own = chosen(
-    withRootKey(initialOperatorService('registry.example.com/pgswarm:1.0.0@sha256:1'), 'k1'),
+    withRootKey(buildInitialOperatorService('registry.example.com/pgswarm:1.0.0@sha256:1'), 'k1'),
     { page: true, watch: '/srv/clusters' },
   );
   const before: ServiceSpec = {

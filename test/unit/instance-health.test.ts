@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { type PostgresReport, type Task } from '../../src/core/protocol';
+import { type PostgresReport, type AssignedTask } from '../../src/core/protocol';
 import {
   checkInstanceHealth,
   checkPrimaryHealth,
@@ -28,7 +28,7 @@ const standby = (status: string | null, upstreamLsn: string | null = '0/B0'): Po
   upstreamLsn,
   receiver: status === null ? null : { status, host: 'pg1' },
 });
-const asPrimary: Task = {
+const asPrimary: AssignedTask = {
   kind: 'primary',
   slots: [],
   checkpointFor: null,
@@ -36,11 +36,11 @@ const asPrimary: Task = {
   sync: null,
   restartFor: null,
 };
-const wait: Task = { kind: 'wait', because: 'test' };
+const wait: AssignedTask = { kind: 'wait', because: 'test' };
 
 const health = (
   postgres: PostgresReport,
-  task: Task | null,
+  task: AssignedTask | null,
   changes: Partial<InstanceHealth> = {},
 ): InstanceHealth => ({
   report: {

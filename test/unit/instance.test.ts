@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { type ControlResponse } from '../../src/adapters/control/client';
-import { type Assignment, type PostgresReport, type Task } from '../../src/core/protocol';
+import { type Assignment, type PostgresReport, type AssignedTask } from '../../src/core/protocol';
 import { Instance } from '../../src/instance/instance';
 import { type PostgresPort } from '../../src/instance/ports';
 import { settingsWith } from '../integration/support/assignments';
@@ -12,7 +12,7 @@ const UPSTREAM = {
   ...{ server: 'pg1', host: 'pg1', port: 5432 },
   ...{ slot: 'pgswarm_pg2', systemIdentifier: SYSTEM },
 };
-const STANDBY: Task = {
+const STANDBY: AssignedTask = {
   ...{ kind: 'standby', upstream: UPSTREAM },
   ...{ slots: [], sync: null, restartFor: null },
 };

@@ -1,17 +1,25 @@
 import { expect } from 'chai';
-import { newInterruptions, INTERRUPTIONS_MAX } from '../../src/core/interruptions';
-import { type Interruption } from '../../src/core/protocol';
-import { EVENTS_MAX, initialState, type ClusterState } from '../../src/core/state';
+import { findNewInterruptions, MAX_RETAINED_INTERRUPTIONS } from '../../src/core/interruptions';
+import { type PostgresInterruption } from '../../src/core/protocol';
+import {
+  MAX_STORED_EVENTS,
+  createInitialClusterState,
+  type ClusterState,
+} from '../../src/core/state';
 import { recordInterruptions } from '../../src/core/transitions/interruptions';
 
-const stop = (id: string, message = 'was stopped'): Interruption => ({
+const stop = (id: string, message = 'was stopped'): PostgresInterruption => ({
   ...{ id, message, reason: 'LeaseEnded' },
 });
 const base = (at: string) => ({ at, rule: 'note-interruption' });
-const begun = initialState('orders', 'u', 1);
+const begun = createInitialClusterState('orders', 'u', 1);
 
-function noted(state: ClusterState, at: string, ...found: readonly Interruption[]): ClusterState {
-  return recordInterruptions(state, 'pg1', newInterruptions(state, 'pg1', found), base(at));
+function noted(
+  state: ClusterState,
+  at: string,
+  ...found: readonly PostgresInterruption[]
+): ClusterState {
+  return recordInterruptions(state, 'pg1', findNewInterruptions(state, 'pg1', found), base(at));
 }
 
 const messagesOf = ({ events }: ClusterState): readonly string[] =>
@@ -29,8 +37,8 @@ describe('unexpected PostgreSQL interruptions', () => {
 
   it('are all new if the report omits the last recorded one', () => {
     const state = noted(begun, '2026-12-19T10:00:00.000Z', stop('a.1'));
-    expect(newInterruptions(state, 'pg1', [stop('b.1'), stop('b.2')])).to.have.length(2);
-    expect(newInterruptions(state, 'pg2', [stop('a.1')])).to.have.length(1);
+    expect(findNewInterruptions(state, 'pg1', [stop('b.1'), stop('b.2')])).to.have.length(2);
+    expect(findNewInterruptions(state, 'pg2', [stop('a.1')])).to.have.length(1);
   });
 
   it('are merged into one event with a count when they repeat', () => {
@@ -47,12 +55,14 @@ describe('unexpected PostgreSQL interruptions', () => {
   });
 
   it('do not exceed the event limit', () => {
-    const found = Array.from({ length: INTERRUPTIONS_MAX }, (_, n) => stop(`a.${n}`, `${n}`));
+    const found = Array.from({ length: MAX_RETAINED_INTERRUPTIONS }, (_, n) =>
+      stop(`a.${n}`, `${n}`),
+    );
     let state = begun;
-    for (let boot = 0; boot < EVENTS_MAX; boot += 1) {
+    for (let boot = 0; boot < MAX_STORED_EVENTS; boot += 1) {
       const ofBoot = found.map((each) => ({ ...each, id: `${boot}.${each.id}` }));
       state = noted(state, '2026-12-19T10:00:00.000Z', ...ofBoot);
     }
-    expect(state.events).to.have.length(EVENTS_MAX);
+    expect(state.events).to.have.length(MAX_STORED_EVENTS);
   });
 });

@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
-import { type Fingerprints } from '../../src/core/names';
+import { type KeyFingerprints } from '../../src/core/names';
 import { type LoginRotation } from '../../src/core/postgres/logins';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { type RoleSpec } from '../../src/core/spec/spec';
@@ -20,7 +20,7 @@ const pair = running({
 const OLD = { control: 'c1', replication: 'r1', owner: 'o1', endpoint: 'e1' };
 const NEW = { control: 'c2', replication: 'r2', owner: 'o2', endpoint: 'e2' };
 
-const withKeys = (situation: ClusterSnapshot, fingerprints: Fingerprints): ClusterSnapshot => ({
+const withKeys = (situation: ClusterSnapshot, fingerprints: KeyFingerprints): ClusterSnapshot => ({
   ...situation,
   fingerprints,
 });

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { controlKey, deriveSecrets } from '../../src/adapters/keys';
+import { decodeControlKey, deriveSecrets } from '../../src/adapters/keys';
 import { Keyring } from '../../src/operator/keyring';
 import { type Store } from '../../src/core/ports';
 
@@ -32,7 +32,7 @@ describe('the keyring', () => {
     keyring = new Keyring({ store, clock }, { present: file, next: join(folder, 'next') });
   });
 
-  const ordersKey = controlKey(deriveSecrets(Buffer.alloc(32, 1), 'orders', 'u'));
+  const ordersKey = decodeControlKey(deriveSecrets(Buffer.alloc(32, 1), 'orders', 'u'));
 
   it("finds a cluster's key and caches its uid briefly", async () => {
     expect(await keyring.controlKeys('orders', null)).to.deep.equal([ordersKey]);

@@ -3,11 +3,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
-  controlKey,
+  decodeControlKey,
   deriveOperatorKey,
   deriveSecrets,
   fingerprint,
-  fingerprints,
+  computeSecretFingerprints,
   readRootKey,
 } from '../../src/adapters/keys';
 
@@ -39,14 +39,14 @@ describe('derived keys', () => {
 
   it('are long enough', () => {
     const secrets = deriveSecrets(root, 'orders', 'uid-1');
-    expect(controlKey(secrets)).to.have.length(32);
+    expect(decodeControlKey(secrets)).to.have.length(32);
     expect(secrets.owner).to.match(/^[0-9a-f]{32}$/);
     expect(deriveOperatorKey(root)).to.have.length(32);
   });
 
   it('have fingerprints that differ with the value and do not contain it', () => {
     const secrets = deriveSecrets(root, 'orders', 'uid-1');
-    const { control } = fingerprints(secrets);
+    const { control } = computeSecretFingerprints(secrets);
     expect(control)
       .to.equal(fingerprint(secrets.control))
       .and.to.match(/^[0-9a-f]{8}$/);

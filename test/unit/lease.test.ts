@@ -1,20 +1,20 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import {
-  RESPONSE_ALLOWANCE_MS,
-  checkLease,
+  HEARTBEAT_LATENCY_ALLOWANCE_MS,
+  checkLeaseTtl,
   clockDriftAllowanceMs,
-  HEARTBEATS_MISSED_MAX,
-  leaseTimes,
-  STOP_BUDGET_MS,
-  TTL_MAX_MS,
-  requiredTtlMs,
+  MAX_MISSED_HEARTBEATS,
+  computeLeaseTimes,
+  FENCING_SHUTDOWN_BUDGET_MS,
+  MAX_LEASE_TTL_MS,
+  requiredLeaseTtlMs,
 } from '../../src/core/failover/lease';
-import { HEARTBEAT_MS } from '../../src/core/protocol';
+import { HEARTBEAT_INTERVAL_MS } from '../../src/core/protocol';
 
 describe('lease', () => {
   it('lists the required margins if it is too short', () => {
-    expect(checkLease('spec.failover.ttl', 1000)).to.deep.equal([
+    expect(checkLeaseTtl('spec.failover.ttl', 1000)).to.deep.equal([
       {
         path: 'spec.failover.ttl',
         severity: 'error',
@@ -30,15 +30,15 @@ describe('lease', () => {
     { name: 'just below the minimum', ttlMs: 3599, findings: 1 },
     { name: 'the minimum', ttlMs: 3600, findings: 0 },
     { name: 'the default', ttlMs: 5000, findings: 0 },
-    { name: 'the maximum', ttlMs: TTL_MAX_MS, findings: 0 },
-    { name: 'just above the maximum', ttlMs: TTL_MAX_MS + 1, findings: 1 },
+    { name: 'the maximum', ttlMs: MAX_LEASE_TTL_MS, findings: 0 },
+    { name: 'just above the maximum', ttlMs: MAX_LEASE_TTL_MS + 1, findings: 1 },
   ]) {
     it(`${name}: ${findings === 0 ? 'valid' : 'invalid'}`, () =>
-      expect(checkLease('ttl', ttlMs)).to.have.length(findings));
+      expect(checkLeaseTtl('ttl', ttlMs)).to.have.length(findings));
   }
 
   it('starts the shutdown after 4 s by default', () => {
-    expect(leaseTimes(5000)).to.deep.equal({
+    expect(computeLeaseTimes(5000)).to.deep.equal({
       stopAtMs: 4000,
       quitAtMs: 4400,
       killAtMs: 4650,
@@ -51,11 +51,11 @@ describe('lease', () => {
     // Assume that the instance's clock is slow and the operator's clock is exact.
     const slow = 1 - 0.001;
     fc.assert(
-      fc.property(fc.integer({ min: 1, max: TTL_MAX_MS }), (ttlMs) => {
-        fc.pre(checkLease('ttl', ttlMs).length === 0);
-        const times = leaseTimes(ttlMs);
-        expect(times.stopAtMs).to.be.at.least(HEARTBEATS_MISSED_MAX * HEARTBEAT_MS);
-        expect(times.quitAtMs - times.stopAtMs).to.equal(STOP_BUDGET_MS);
+      fc.property(fc.integer({ min: 1, max: MAX_LEASE_TTL_MS }), (ttlMs) => {
+        fc.pre(checkLeaseTtl('ttl', ttlMs).length === 0);
+        const times = computeLeaseTimes(ttlMs);
+        expect(times.stopAtMs).to.be.at.least(MAX_MISSED_HEARTBEATS * HEARTBEAT_INTERVAL_MS);
+        expect(times.quitAtMs - times.stopAtMs).to.equal(FENCING_SHUTDOWN_BUDGET_MS);
         expect(times.quitAtMs).to.be.below(times.killAtMs);
         expect(times.killAtMs).to.be.below(times.goneAtMs);
         expect(times.goneAtMs / slow).to.be.below(times.endMs);
@@ -65,17 +65,18 @@ describe('lease', () => {
 
   it('accepts exactly the durations that cover all margins', () => {
     fc.assert(
-      fc.property(fc.integer({ min: 1, max: TTL_MAX_MS }), (ttlMs) => {
-        const needed = HEARTBEATS_MISSED_MAX * HEARTBEAT_MS + RESPONSE_ALLOWANCE_MS;
-        const holds = leaseTimes(ttlMs).stopAtMs >= needed;
-        expect(checkLease('ttl', ttlMs).length === 0).to.equal(holds);
-        expect(ttlMs >= requiredTtlMs(ttlMs)).to.equal(holds);
+      fc.property(fc.integer({ min: 1, max: MAX_LEASE_TTL_MS }), (ttlMs) => {
+        const needed =
+          MAX_MISSED_HEARTBEATS * HEARTBEAT_INTERVAL_MS + HEARTBEAT_LATENCY_ALLOWANCE_MS;
+        const holds = computeLeaseTimes(ttlMs).stopAtMs >= needed;
+        expect(checkLeaseTtl('ttl', ttlMs).length === 0).to.equal(holds);
+        expect(ttlMs >= requiredLeaseTtlMs(ttlMs)).to.equal(holds);
       }),
     );
   });
 
   it('allows more drift for a longer lease', () => {
     expect(clockDriftAllowanceMs(5000)).to.equal(100);
-    expect(clockDriftAllowanceMs(TTL_MAX_MS)).to.equal(600);
+    expect(clockDriftAllowanceMs(MAX_LEASE_TTL_MS)).to.equal(600);
   });
 });

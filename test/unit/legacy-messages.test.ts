@@ -1,6 +1,6 @@
 /** The first release stored some facts as message text that are now stored as codes. */
 import { expect } from 'chai';
-import { upgradeRecord } from '../../src/core/earlier-records';
+import { upgradeStoredRecord } from '../../src/core/earlier-records';
 import { type ClusterState, type RoleChange } from '../../src/core/state';
 import { running } from '../support/world';
 
@@ -11,7 +11,7 @@ const change: RoleChange = {
 };
 const causeOf = (changes: Partial<RoleChange>): RoleChange['cause'] =>
   (
-    upgradeRecord('pgswarm.orders.state', {
+    upgradeStoredRecord('pgswarm.orders.state', {
       ...state,
       change: { ...change, ...changes },
     }) as ClusterState
@@ -19,7 +19,7 @@ const causeOf = (changes: Partial<RoleChange>): RoleChange['cause'] =>
 const backup = { id: 'b1', server: 'pg2', at: '2026-01-01T00:00:00.000Z' };
 const isCalledOff = (problem: string | null): boolean | undefined =>
   (
-    upgradeRecord('pgswarm.orders.state', {
+    upgradeStoredRecord('pgswarm.orders.state', {
       ...state,
       lastBackup: { ...backup, problem },
     }) as ClusterState
@@ -42,6 +42,6 @@ describe('upgrading a record with legacy messages', () => {
 
   it('leaves a record without role changes or backups unchanged', () => {
     const plain: ClusterState = { ...state, change: null, lastBackup: null };
-    expect(upgradeRecord('pgswarm.orders.state', plain)).to.deep.equal(plain);
+    expect(upgradeStoredRecord('pgswarm.orders.state', plain)).to.deep.equal(plain);
   });
 });

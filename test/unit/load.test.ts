@@ -1,13 +1,13 @@
 /** A dump load must start at most once, even after a restart or a change of primary. */
 import { expect } from 'chai';
 import { findAssignment } from '../../src/core/assignment';
-import { replacedDatabaseName, type LoadRequest } from '../../src/core/backup/load';
+import { replacedDatabaseName, type DumpLoadRequest } from '../../src/core/backup/load';
 import { decide } from '../../src/core/decide';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
-import { recordLoadRequest } from '../../src/core/transitions/backups';
+import { recordDumpLoadRequest } from '../../src/core/transitions/backups';
 import { afterRecord, running, switchover, withReport, withState } from '../support/world';
 
-const REQUEST: LoadRequest = {
+const REQUEST: DumpLoadRequest = {
   backup: '20261121T050000Z',
   database: 'app',
   replace: true,
@@ -17,7 +17,7 @@ const REQUEST: LoadRequest = {
 const ORDER = { id: REQUEST.at, backup: REQUEST.backup, database: 'app', replace: true };
 
 const wanted = (situation: ClusterSnapshot): ClusterSnapshot =>
-  withState(situation, { load: recordLoadRequest(situation.state!, REQUEST).load });
+  withState(situation, { load: recordDumpLoadRequest(situation.state!, REQUEST).load });
 const begun = (): ClusterSnapshot => afterRecord(wanted(running()));
 const told = (situation: ClusterSnapshot, server: string): unknown =>
   findAssignment(buildClusterView(situation, situation.state!), server)?.load;

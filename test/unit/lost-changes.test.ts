@@ -4,7 +4,7 @@
  */
 import { expect } from 'chai';
 import { decide } from '../../src/core/decide';
-import { type Divergence, type Report } from '../../src/core/protocol';
+import { type WalDivergence, type Report } from '../../src/core/protocol';
 import { findSubscriptionsAtRisk } from '../../src/core/replication/lost-changes';
 import { type ClusterState, type DataLoss } from '../../src/core/state';
 import { buildClusterView } from '../../src/core/situation';
@@ -24,7 +24,7 @@ const logical: Report['logical'] = {
     },
   ],
 };
-const divergence: Divergence = {
+const divergence: WalDivergence = {
   ...{ term: 1, timeline: 1, fromLsn: '0/5000000', toLsn: '0/5001060', bytes: 4192 },
   ...{ transactions: 3, firstCommitAt: AT, lastCommitAt: AT, keptIn: 'diverged/1' },
 };
@@ -33,7 +33,7 @@ const estimated: DataLoss = {
   subscriptions: [OID],
 };
 /** pg2 has rejoined and measured its divergence, and pg1 subscribes to an external publisher. */
-const back = (found: Divergence): typeof pair =>
+const back = (found: WalDivergence): typeof pair =>
   withReport(withReport(pair, 'pg1', { logical }), 'pg2', { divergence: found });
 const entered = (situation: typeof pair): DataLoss | undefined =>
   afterRecord(situation).state?.losses.at(-1);

@@ -1,5 +1,8 @@
 import { expect } from 'chai';
-import { updateReplayGoals, NO_REPLAY_GOALS } from '../../src/core/memory/archive-goals';
+import {
+  updateArchiveReplayTargets,
+  NO_ARCHIVE_REPLAY_TARGETS,
+} from '../../src/core/memory/archive-goals';
 import { type Report } from '../../src/core/protocol';
 import { running, withReport } from '../support/world';
 
@@ -19,8 +22,8 @@ const standby = (replayedLsn: string): Report => {
 /** Applies the reports and returns when each standby's goal was set. */
 function since(...heard: readonly (readonly [Report, number])[]): Record<string, number> {
   const { goals } = heard.reduce(
-    (before, [report, nowMs]) => updateReplayGoals(before, report, nowMs),
-    NO_REPLAY_GOALS,
+    (before, [report, nowMs]) => updateArchiveReplayTargets(before, report, nowMs),
+    NO_ARCHIVE_REPLAY_TARGETS,
   );
   return Object.fromEntries(Object.entries(goals).map(([name, { sinceMs }]) => [name, sinceMs]));
 }

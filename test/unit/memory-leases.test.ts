@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import { recordLeaseGrant, assumeUnknownLease } from '../../src/core/memory/leases';
+import { recordLeaseGrant, assumeOutstandingLease } from '../../src/core/memory/leases';
 
 /** After an operator takeover, an unknown container may hold a lease for 5 s. */
-const taken = assumeUnknownLease(5000, 1000);
+const taken = assumeOutstandingLease(5000, 1000);
 
 describe('lease tracking', () => {
   it('assumes an unknown lease after an operator takeover', () => {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { NO_REPORTS, withReport, type Reports } from '../../src/core/memory/reports';
+import { NO_REPORTS, recordServerReport, type TrackedReports } from '../../src/core/memory/reports';
 import { type Report } from '../../src/core/protocol';
 import { running } from '../support/world';
 
@@ -10,29 +10,29 @@ const report = (bootId: string, sequence: number, more: Partial<Report> = {}): R
   sequence,
   ...more,
 });
-const after = (...reports: readonly Report[]): Reports =>
-  reports.reduce((all, each, index) => withReport(all, each, 10 * (index + 1)), NO_REPORTS);
+const after = (...reports: readonly Report[]): TrackedReports =>
+  reports.reduce((all, each, index) => recordServerReport(all, each, 10 * (index + 1)), NO_REPORTS);
 
 describe('report tracking', () => {
   it('keeps the latest report and counts only significant changes', () => {
     const first = after(report('a', 1));
     const moved = { ...base.postgres, lsn: '0/9999999' } as Report['postgres'];
-    const second = withReport(first, report('a', 2, { postgres: moved }), 20);
+    const second = recordServerReport(first, report('a', 2, { postgres: moved }), 20);
     expect(second.news).to.equal(first.news);
-    const third = withReport(second, report('a', 3, { busy: 'cloning' }), 30);
+    const third = recordServerReport(second, report('a', 3, { busy: 'cloning' }), 30);
     expect(third.news).to.equal(first.news + 1);
     expect(third.newest['pg1']).to.deep.include({ seenAtMs: 30 });
   });
 
   it('ignores duplicate and out-of-order reports', () => {
     const before = after(report('a', 2));
-    expect(withReport(before, report('a', 2), 20)).to.equal(before);
-    expect(withReport(before, report('a', 1), 30)).to.equal(before);
+    expect(recordServerReport(before, report('a', 2), 20)).to.equal(before);
+    expect(recordServerReport(before, report('a', 1), 30)).to.equal(before);
   });
 
   it('ignores a replayed report from a previous boot', () => {
     const before = after(report('a', 7), report('b', 1));
-    expect(withReport(before, report('a', 7), 30)).to.equal(before);
+    expect(recordServerReport(before, report('a', 7), 30)).to.equal(before);
     expect(before.newest['pg1']!.report.bootId).to.equal('b');
   });
 

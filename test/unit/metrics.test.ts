@@ -5,8 +5,8 @@ import { register } from 'prom-client';
 import { createLogger } from 'winston';
 import { MetricsRegistry } from '../../src/adapters/metrics/exposition';
 import { serveMetrics } from '../../src/adapters/metrics/metrics-server';
-import { type ControlResponse, type ControlPort } from '../../src/adapters/control/client';
-import { parseWalFile } from '../../src/core/archive/wal-files';
+import { type ControlResponse, type ControlClientPort } from '../../src/adapters/control/client';
+import { parseWalFileName } from '../../src/core/archive/wal-files';
 import { decide } from '../../src/core/decide';
 import { OperatingError } from '../../src/core/errors';
 import { clusterMetricFamilies, collectClusterSamples } from '../../src/core/metrics/cluster';
@@ -18,7 +18,7 @@ import { type Report } from '../../src/core/protocol';
 import { type DataLoss } from '../../src/core/state';
 import { Archiver } from '../../src/instance/archive/archiver';
 import { InstanceMetrics } from '../../src/instance/instance-metrics';
-import { instrumentLoop, instrumentStore } from '../../src/operator/instrumentation';
+import { instrumentReconcileLoop, instrumentStore } from '../../src/operator/instrumentation';
 import { parseMetricsPort } from '../../src/operator/metrics-port';
 import { failureOf } from '../support/failure';
 import { MemoryStore } from '../support/memory-store';
@@ -468,7 +468,7 @@ describe('operator instrumentation', () => {
     const rounds: unknown[] = [];
     let nowMs = 0;
     let hasSteps = true;
-    const loop = instrumentLoop(
+    const loop = instrumentReconcileLoop(
       {
         observe: () => {
           nowMs += 10;
@@ -514,7 +514,7 @@ describe('operator instrumentation', () => {
 });
 
 describe('instance manager instrumentation', () => {
-  const control = (beat: ControlPort['beat']): ControlPort => ({
+  const control = (beat: ControlClientPort['beat']): ControlClientPort => ({
     beat,
     watch: () => Promise.resolve(null),
     close: () => undefined,
@@ -553,7 +553,7 @@ describe('instance manager instrumentation', () => {
   });
 
   it('counts archived WAL and failed attempts', async () => {
-    const file = parseWalFile('000000010000000000000003')!;
+    const file = parseWalFileName('000000010000000000000003')!;
     let isFull = true;
     const archiver = new Archiver({
       store: { put: () => (isFull ? Promise.reject(new Error('full')) : Promise.resolve()) },

@@ -1,11 +1,11 @@
 import { type PhysicalSlotInfo } from '../../src/adapters/postgres/observe';
 import { type LogicalSlotReport } from '../../src/core/postgres/logical-slots';
 import { expect } from 'chai';
-import { type PostgresReport, type Task, type Upstream } from '../../src/core/protocol';
+import { type PostgresReport, type AssignedTask, type Upstream } from '../../src/core/protocol';
 import { type InPlaceRestoreRequest } from '../../src/core/restore/task';
 import { isActionSuperseded, type InstanceAction } from '../../src/instance/next-action/action';
-import { type LocalFacts } from '../../src/instance/next-action/facts';
-import { nextAction } from '../../src/instance/next-action/next-action';
+import { type LocalServerFacts } from '../../src/instance/next-action/facts';
+import { chooseNextAction } from '../../src/instance/next-action/next-action';
 import { type UpstreamComparison } from '../../src/instance/rejoin/rejoin-method';
 import { EMPTY_VOLUME_MARKERS } from '../../src/instance/volume/volume';
 
@@ -63,20 +63,22 @@ const standing = (seen: UpstreamComparison | null) => ({
   failed: {},
 });
 
-const wait: Task = { kind: 'wait', because: 'test' };
-const stop: Task = { kind: 'stop', because: 'test' };
+const wait: AssignedTask = { kind: 'wait', because: 'test' };
+const stop: AssignedTask = { kind: 'stop', because: 'test' };
 const standby = {
   kind: 'standby',
   upstream: UPSTREAM,
   slots: [],
   sync: null,
   restartFor: null,
-} satisfies Task;
+} satisfies AssignedTask;
 const at = (address: string): Upstream => ({ ...UPSTREAM, address });
-const standbyAt = (address: string): Task => ({ ...standby, upstream: at(address) });
-const initialise: Task = { kind: 'initialise', volumeId: 'v1' };
-const clone: Task = { kind: 'clone', volumeId: 'v1', from: UPSTREAM };
-const primary = (changes: Partial<Extract<Task, { kind: 'primary' }>> = {}): Task => ({
+const standbyAt = (address: string): AssignedTask => ({ ...standby, upstream: at(address) });
+const initialise: AssignedTask = { kind: 'initialise', volumeId: 'v1' };
+const clone: AssignedTask = { kind: 'clone', volumeId: 'v1', from: UPSTREAM };
+const primary = (
+  changes: Partial<Extract<AssignedTask, { kind: 'primary' }>> = {},
+): AssignedTask => ({
   kind: 'primary',
   slots: [],
   checkpointFor: null,
@@ -89,7 +91,7 @@ const primary = (changes: Partial<Extract<Task, { kind: 'primary' }>> = {}): Tas
 const SILENCE = { reason: 'NotAnswering', message: 'role "postgres" is not permitted to log in' };
 
 /** The facts of a healthy, fully configured server. */
-const facts = (changes: Partial<LocalFacts>): LocalFacts => ({
+const facts = (changes: Partial<LocalServerFacts>): LocalServerFacts => ({
   task: null,
   term: 4,
   marks: { ...EMPTY_VOLUME_MARKERS, primaryTerm: 4 },
@@ -128,7 +130,7 @@ const foreign = { volume: { kind: 'foreign', detail: 'not ours' }, postgres: not
 
 interface Row {
   readonly name: string;
-  readonly facts: Partial<LocalFacts>;
+  readonly facts: Partial<LocalServerFacts>;
   readonly heldBack?: readonly InstanceAction['kind'][];
   readonly action?: InstanceAction;
   readonly problem?: string;
@@ -141,7 +143,7 @@ const order: InPlaceRestoreRequest = {
   by: 'ann',
   at: '2026-01-01T00:00:00Z',
 };
-const restored: Task = { kind: 'restored', order };
+const restored: AssignedTask = { kind: 'restored', order };
 const withCopy = { ...EMPTY_VOLUME_MARKERS, primaryTerm: 4, restored: 'r1' };
 
 /** The failover slot of a logical subscriber that must wait for standby pg2. */
@@ -910,7 +912,7 @@ const rows: readonly Row[] = [
 describe('the next action', () => {
   for (const { name, facts: changes, heldBack = [], action = null, problem = null } of rows) {
     it(name, () => {
-      const decision = nextAction(facts(changes), heldBack);
+      const decision = chooseNextAction(facts(changes), heldBack);
       expect(decision.action).to.deep.equal(action);
       expect(decision.problem?.reason ?? null).to.equal(problem);
     });
@@ -921,7 +923,7 @@ describe('an action in progress', () => {
   const cases: readonly {
     readonly name: string;
     readonly action: InstanceAction;
-    readonly task: Task;
+    readonly task: AssignedTask;
     readonly superseded: boolean;
   }[] = [
     {

@@ -2,12 +2,15 @@
 import { expect } from 'chai';
 import { formatLsn } from '../../src/core/postgres/lsn';
 import { type Report } from '../../src/core/protocol';
-import { chooseOffSiteUploader, uploadContext } from '../../src/core/remote/uploader';
-import { newestRecoverablePosition, addPositionSample } from '../../src/core/remote/positions';
-import { type StoreReport, type TimedPosition } from '../../src/core/remote/report';
-import { offSiteStatus, findOffSiteProblem } from '../../src/core/remote/status';
-import { offSiteSummary } from '../../src/core/remote/summary';
-import { ZERO_DURATIONS, type ScratchRestoreResult } from '../../src/core/restore/scratch-restore';
+import { chooseOffSiteUploader, buildUploadContext } from '../../src/core/remote/uploader';
+import { newestRecoverablePosition, addWalPositionSample } from '../../src/core/remote/positions';
+import { type OffSiteStoreReport, type WalPositionAtTimestamp } from '../../src/core/remote/report';
+import { buildOffSiteStatus, findOffSiteProblem } from '../../src/core/remote/status';
+import { formatOffSiteSummary } from '../../src/core/remote/summary';
+import {
+  ZERO_RESTORE_DURATIONS,
+  type ScratchRestoreResult,
+} from '../../src/core/restore/scratch-restore';
 import { buildClusterView, type ClusterView } from '../../src/core/situation';
 import { recordScratchRestoreResult } from '../../src/core/transitions/backups';
 import { running, withReport, withSpec } from '../support/world';
@@ -22,7 +25,7 @@ describe('the off-site status', () => {
   const COUNTS = { waiting: 0, behindMs: null, backups: 1, problem: null };
   const viewWith = (report: Partial<Report> | null, situation = cluster): ClusterView =>
     buildClusterView(withReport(situation, 'pg2', report), cluster.state!);
-  const listed = (changes: Partial<StoreReport>): Partial<Report> => ({
+  const listed = (changes: Partial<OffSiteStoreReport>): Partial<Report> => ({
     workers: [],
     remote: {
       ...COUNTS,
@@ -41,7 +44,7 @@ describe('the off-site status', () => {
   it('shows the recovery point of a current copy', () => {
     const view = viewWith(listed({ oldKeyItems: 0 }));
     expect(findOffSiteProblem(view)).to.equal(null);
-    expect(offSiteSummary(offSiteStatus(view).offSite!)).to.equal(
+    expect(formatOffSiteSummary(buildOffSiteStatus(view).offSite!)).to.equal(
       'restorable up to 2026-11-21T11:59:52Z (1 backup, uploader pg2); the old encryption key is no longer needed',
     );
   });
@@ -53,7 +56,7 @@ describe('the off-site status', () => {
       at: cluster.now,
       backup: null,
       restoredTo: null,
-      durations: ZERO_DURATIONS,
+      durations: ZERO_RESTORE_DURATIONS,
       problem: null,
     };
     const passed = { ...local, isRemote: true } as const;
@@ -95,14 +98,14 @@ describe('the off-site status', () => {
       it(`reports ${reason ?? 'no problem'} given ${title}`, () => {
         const view = viewAfter(results, checked);
         expect(findOffSiteProblem(view)?.reason).to.equal(reason);
-        expect(offSiteStatus(view).offSite?.restorableUntil === null).to.equal(
+        expect(buildOffSiteStatus(view).offSite?.restorableUntil === null).to.equal(
           reason !== undefined,
         );
       });
     }
 
     it('sends the damaged parts to the uploader', () => {
-      expect(uploadContext(viewAfter([damaged], 'd0')).drill).to.deep.equal({
+      expect(buildUploadContext(viewAfter([damaged], 'd0')).drill).to.deep.equal({
         id: 'd1',
         parts: ['a/0'],
       });
@@ -132,7 +135,7 @@ describe('the off-site status', () => {
     it(`reports no recovery point with reason ${reason}`, () => {
       const view = viewWith(report);
       expect(findOffSiteProblem(view)?.reason).to.equal(reason);
-      expect(offSiteStatus(view).offSite).to.include({
+      expect(buildOffSiteStatus(view).offSite).to.include({
         restorableUntil: null,
         oldKeysNeeded: null,
       });
@@ -150,23 +153,23 @@ describe('the off-site status', () => {
       listed({ oldKeyItems: 0 }),
       withSpec(cluster, { archive: { ...archive, remote } }),
     );
-    expect(offSiteStatus(view).offSite?.oldKeysNeeded).to.equal(true);
+    expect(buildOffSiteStatus(view).offSite?.oldKeysNeeded).to.equal(true);
   });
 
   it("dates the primary's position by its report, and omits a stale one", () => {
-    const after = (ms: number): TimedPosition | null => {
+    const after = (ms: number): WalPositionAtTimestamp | null => {
       const situation = { ...withReport(cluster, 'pg1', {}), nowMs: cluster.nowMs + ms };
-      return uploadContext(buildClusterView(situation, cluster.state!)).primary;
+      return buildUploadContext(buildClusterView(situation, cluster.state!)).primary;
     };
     expect([after(2000)?.at, after(4000)]).to.deep.equal(['2026-11-21T11:59:53.000Z', null]);
   });
 
   it('keeps the recovery point during a long outage, in bounded memory', () => {
     const reach = { lineage: { timeline: 1, history: [] }, lsn: '0/7' };
-    let samples: readonly TimedPosition[] = [];
+    let samples: readonly WalPositionAtTimestamp[] = [];
     for (let second = 0; second < 1000; second += 1) {
       const sample = { timeline: 1, lsn: formatLsn(BigInt(second)), at: String(second) };
-      samples = addPositionSample(samples, sample, newestRecoverablePosition(samples, reach));
+      samples = addWalPositionSample(samples, sample, newestRecoverablePosition(samples, reach));
     }
     expect(newestRecoverablePosition(samples, reach)?.at).to.equal('7');
     expect(samples.length).to.be.at.most(256);

@@ -6,11 +6,11 @@ import { expect } from 'chai';
 import { OffSiteRepository } from '../../src/adapters/remote/off-site-repository';
 import { encryptPart, decryptPart } from '../../src/adapters/remote/encryption';
 import { errorMessage } from '../../src/core/errors';
-import { damageReport } from '../../src/core/remote/damage';
-import { parsePartName, PART_BYTES } from '../../src/core/remote/parts';
-import { CONCURRENT_PARTS } from '../../src/instance/remote/item-writer';
+import { buildDamageReport } from '../../src/core/remote/damage';
+import { parsePartName, UPLOAD_PART_SIZE_BYTES } from '../../src/core/remote/parts';
+import { MAX_CONCURRENT_PART_UPLOADS } from '../../src/instance/remote/item-writer';
 import { LongRunningTransfer } from '../../src/instance/remote/pacing';
-import { listItemParts, StoreReader } from '../../src/instance/restore/store-reader';
+import { listUploadParts, OffSiteStoreReader } from '../../src/instance/restore/store-reader';
 import { BASE, lsnAt, MemoryObjects, Uploader } from '../support/off-site-uploader';
 
 const KEY = randomBytes(32);
@@ -30,7 +30,7 @@ describe('off-site uploads', () => {
     const found: Record<string, string> = {};
     for (const [item, seen] of await remote.items(BASE, signal)) {
       if (seen.whole === null || item.startsWith('owner/')) continue;
-      const parts = listItemParts(item, seen.whole).map(
+      const parts = listUploadParts(item, seen.whole).map(
         async (part) => await remote.getPart(BASE, part, signal),
       );
       found[item] = Buffer.concat(await Promise.all(parts)).toString('latin1');
@@ -105,7 +105,7 @@ describe('off-site uploads', () => {
     const reportByDrill = (name: string): void => {
       server.drill = {
         id: 'd1',
-        parts: damageReport(new Map([[name, parsePartName(name)!]])).parts,
+        parts: buildDamageReport(new Map([[name, parsePartName(name)!]])).parts,
       };
     };
     const changes = {
@@ -131,7 +131,7 @@ describe('off-site uploads', () => {
           await server.untilCurrent();
           const remote = new OffSiteRepository(store, [KEY]);
           const reader = (
-            await StoreReader.openAll({
+            await OffSiteStoreReader.openAll({
               remote,
               cluster: 'orders',
               directory: other.directory,
@@ -203,7 +203,7 @@ describe('off-site uploads', () => {
     });
 
     it('finds and repairs damage inside a dump without reading physical backups', async () => {
-      const data = randomBytes(PART_BYTES);
+      const data = randomBytes(UPLOAD_PART_SIZE_BYTES);
       const id = server.backUp(2, data, 'dump');
       await server.until(({ backups }) => backups === 2);
       const name = damage(new RegExp(`backups/${id}`), changes.overwritten);
@@ -414,17 +414,20 @@ describe('off-site uploads', () => {
 
     it('limits the parts in flight, and uploads WAL while they hang', async () => {
       store.intercept = (_, name) => name.includes('/backups/') && new Promise(() => undefined);
-      const id = server.backUp(2, Buffer.alloc((CONCURRENT_PARTS + 2) * PART_BYTES));
+      const id = server.backUp(
+        2,
+        Buffer.alloc((MAX_CONCURRENT_PART_UPLOADS + 2) * UPLOAD_PART_SIZE_BYTES),
+      );
       const puts = (): number => store.count('put', new RegExp(`backups/${id}`));
-      await server.until(() => puts() >= CONCURRENT_PARTS);
+      await server.until(() => puts() >= MAX_CONCURRENT_PART_UPLOADS);
       await server.completeSegment(2);
       await server.untilCurrent();
-      expect(puts()).to.equal(CONCURRENT_PARTS);
+      expect(puts()).to.equal(MAX_CONCURRENT_PART_UPLOADS);
     });
 
     it('resumes an interrupted upload after a restart', async () => {
       store.refuse('put', /backups.*end$/);
-      const data = randomBytes(PART_BYTES);
+      const data = randomBytes(UPLOAD_PART_SIZE_BYTES);
       const id = server.backUp(2, data);
       await server.until(({ problem }) => problem !== null);
       server.start(store, [KEY]);
@@ -435,7 +438,7 @@ describe('off-site uploads', () => {
     });
 
     it('does not complete an upload that started from a damaged copy', async () => {
-      const data = randomBytes(1.5 * PART_BYTES);
+      const data = randomBytes(1.5 * UPLOAD_PART_SIZE_BYTES);
       const id = server.backUp(2, data);
       data[0]! ^= 1;
       await server.until(({ problem }) => problem?.reason === 'BackupDamaged');

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
 import { OperatingError } from '../../src/core/errors';
-import { LEADER_RECORD } from '../../src/core/names';
+import { LEADER_RECORD_NAME } from '../../src/core/names';
 import { type Store } from '../../src/core/ports';
 import { type LeaderRecord } from '../../src/core/failover/leadership';
 import { LeaderElection } from '../../src/operator/leadership';
@@ -59,7 +59,7 @@ describe('operator leadership', () => {
   }
 
   const record = async (): Promise<LeaderRecord> =>
-    (await store.read<LeaderRecord>(LEADER_RECORD))!.value;
+    (await store.read<LeaderRecord>(LEADER_RECORD_NAME))!.value;
 
   it('is acquired and kept by one of two operators that start together', async () => {
     const [a, b] = [start('a'), start('b')];
@@ -105,7 +105,7 @@ describe('operator leadership', () => {
     const a = start('a');
     await time.tickAsync(3_000);
     expect(a.told).to.deep.equal(['leads 42']);
-    const removed = await store.read(LEADER_RECORD);
+    const removed = await store.read(LEADER_RECORD_NAME);
     await store.remove(removed!);
     await time.tickAsync(10_000);
     expect(a.told.slice(1)).to.deep.equal(['loses', 'leads 43']);

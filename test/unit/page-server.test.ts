@@ -2,10 +2,10 @@ import { expect } from 'chai';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { createLogger } from 'winston';
-import { derivePageToken } from '../../src/adapters/keys';
-import { PageSessions } from '../../src/adapters/page/session';
-import { servePage as servePageOn } from '../../src/operator/page';
-import { servePage, stopServing, TOKEN, type ServedPage } from '../page/browser';
+import { deriveWebPageToken } from '../../src/adapters/keys';
+import { WebSessionManager } from '../../src/adapters/page/session';
+import { serveWebPage as servePageOn } from '../../src/operator/page';
+import { serveWebPage, stopServing, TOKEN, type ServedPage } from '../page/browser';
 import { detail, overviewOf } from '../page/sample';
 
 const NOW = Date.parse('2026-01-01T12:00:00.000Z');
@@ -17,7 +17,7 @@ describe('the web page server', () => {
 
   beforeEach(async () => {
     nowMs = NOW;
-    page = await servePage(() => overviewOf(detail(NOW), NOW), { now: () => nowMs });
+    page = await serveWebPage(() => overviewOf(detail(NOW), NOW), { now: () => nowMs });
   });
 
   afterEach(() => stopServing(page));
@@ -76,7 +76,7 @@ describe('the web page server', () => {
       `${name}=${later}.${signature}`,
       `${name}=${ends}.${'0'.repeat(64)}`,
       `${name}=`,
-      new PageSessions('another token').begin(NOW, false).split(';')[0] ?? '',
+      new WebSessionManager('another token').begin(NOW, false).split(';')[0] ?? '',
     ]) {
       expect((await get('/', forged)).status, forged).to.equal(401);
     }
@@ -157,7 +157,7 @@ describe('the web page server', () => {
 
   it('uses a different token for each root key and salt', () => {
     const keys = [Buffer.alloc(32, 1), Buffer.alloc(32, 2)];
-    const tokens = keys.flatMap((key) => ['', 'a'].map((salt) => derivePageToken(key, salt)));
+    const tokens = keys.flatMap((key) => ['', 'a'].map((salt) => deriveWebPageToken(key, salt)));
     expect(new Set(tokens).size).to.equal(4);
     expect(tokens[0]).to.match(/^[0-9a-f]{32}$/);
   });

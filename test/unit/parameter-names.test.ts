@@ -1,7 +1,7 @@
 /** PostgreSQL parameter names are case-insensitive. */
 import { expect } from 'chai';
-import { checkSchedules } from '../../src/core/backup/check-schedules';
-import { endpointSettings } from '../../src/core/endpoint/settings';
+import { checkBackupSchedules } from '../../src/core/backup/check-schedules';
+import { buildEndpointSettings } from '../../src/core/endpoint/settings';
 import { checkResources } from '../../src/core/spec/resource-checks';
 import { validateDocument } from '../../src/adapters/files/documents';
 
@@ -14,9 +14,9 @@ describe('parameter names in mixed case', () => {
       { name: 'weekly', schedule: '0 1 * * 0' },
       { name: 'daily', schedule: '0 2 * * *', incremental: true },
     ];
-    expect(JSON.stringify(checkSchedules({ postgres, backup: { schedules } }))).not.to.include(
-      'summarize_wal',
-    );
+    expect(
+      JSON.stringify(checkBackupSchedules({ postgres, backup: { schedules } })),
+    ).not.to.include('summarize_wal');
   });
 
   it('are checked against the memory limit', () => {
@@ -43,6 +43,6 @@ describe('parameter names in mixed case', () => {
       [],
     );
     expect(spec, JSON.stringify(findings)).not.to.equal(null);
-    expect(endpointSettings(spec!, spec!.endpoint!).connectionsMax).to.equal(25);
+    expect(buildEndpointSettings(spec!, spec!.endpoint!).connectionsMax).to.equal(25);
   });
 });

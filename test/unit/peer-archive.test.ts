@@ -9,14 +9,14 @@ import { createLogger } from 'winston';
 import { PeerClient } from '../../src/adapters/control/peer-client';
 import {
   createPeerServer,
-  type ArchivePort,
-  type BackupsPort,
+  type ArchiveReaderPort,
+  type BackupReaderPort,
 } from '../../src/adapters/control/peer-server';
 import { type ArchivedWalInventory } from '../../src/core/protocol';
 import { errorMessage } from '../../src/core/errors';
 
 const key = Buffer.alloc(32, 1);
-const NO_BACKUPS: BackupsPort = {
+const NO_BACKUPS: BackupReaderPort = {
   ids: () => [],
   files: () => Promise.reject(new Error('none')),
   openFile: () => Promise.resolve(null),
@@ -26,7 +26,7 @@ const bytes = Buffer.alloc(1024 * 1024, 'wal');
 const wanted = { file: '000000010000000000000003', systemIdentifier: '7' };
 const holdings: ArchivedWalInventory = { systemIdentifier: '7', ranges: [], histories: {} };
 
-const whole: ArchivePort = {
+const whole: ArchiveReaderPort = {
   holdings: () => holdings,
   open: (file, systemIdentifier) => {
     const isThere = file === wanted.file && systemIdentifier === wanted.systemIdentifier;
@@ -34,7 +34,7 @@ const whole: ArchivePort = {
     return Promise.resolve(isThere ? found : null);
   },
 };
-const breaking: ArchivePort = {
+const breaking: ArchiveReaderPort = {
   ...whole,
   open: () => {
     const stream = Readable.from(
@@ -52,7 +52,7 @@ describe('the peer archive client', () => {
   let client: PeerClient;
   let address = '127.0.0.1';
 
-  async function peer(archive: ArchivePort, own = key): Promise<void> {
+  async function peer(archive: ArchiveReaderPort, own = key): Promise<void> {
     server = createPeerServer({
       cluster: 'orders',
       server: 'pg2',

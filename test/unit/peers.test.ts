@@ -11,9 +11,9 @@ import {
 } from '../../src/adapters/control/peer-client';
 import {
   createPeerServer,
-  PROMISE_PATH,
-  type ArchivePort,
-  type BackupsPort,
+  LEASE_PROMISE_API_PATH,
+  type ArchiveReaderPort,
+  type BackupReaderPort,
 } from '../../src/adapters/control/peer-server';
 import { SignedHttpClient } from '../../src/adapters/control/signed-client';
 import { type PromiseResponse, type PromiseRequest } from '../../src/core/protocol';
@@ -28,12 +28,12 @@ const question = { cluster: 'orders', from: 'pg1', term: 4, forMs: 5000 };
 const promised: PromiseResponse = { promised: true };
 const refused: PromiseResponse = { promised: false, because: 'pg3 answers a roll call' };
 const all: PromiseRoundResult = { isPromised: true, refusals: [] };
-const NO_BACKUPS: BackupsPort = {
+const NO_BACKUPS: BackupReaderPort = {
   ids: () => [],
   files: () => Promise.reject(new Error('none')),
   openFile: () => Promise.resolve(null),
 };
-const NO_ARCHIVE: ArchivePort = { holdings: () => null, open: () => Promise.resolve(null) };
+const NO_ARCHIVE: ArchiveReaderPort = { holdings: () => null, open: () => Promise.resolve(null) };
 const never = new Promise<never>(() => undefined);
 
 describe('requesting promises from peers', () => {
@@ -345,7 +345,7 @@ describe('requesting promises from peers', () => {
       it(`returns ${each.status} for ${each.name} without calling the handler`, async () => {
         await peer('pg2', '127.0.0.2');
         open();
-        const path = 'path' in each ? each.path : PROMISE_PATH;
+        const path = 'path' in each ? each.path : LEASE_PROMISE_API_PATH;
         const answer = await askByHand('orders', key, { path, body: each.body });
         expect(answer.status).to.equal(each.status);
         expect(JSON.parse(answer.body)).to.have.property('code', each.code);
@@ -357,7 +357,7 @@ describe('requesting promises from peers', () => {
       await peer('pg2', '127.0.0.2');
       open();
       const body = { ...question, to: 'pg2' };
-      const answer = askByHand('invoices', key, { path: PROMISE_PATH, body });
+      const answer = askByHand('invoices', key, { path: LEASE_PROMISE_API_PATH, body });
       expect(await answer.catch(String)).to.include('returned HTTP 401 without a valid signature');
     });
 

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { TTL_MAX_MS } from '../../src/core/failover/lease';
+import { MAX_LEASE_TTL_MS } from '../../src/core/failover/lease';
 import {
   answerPromiseRequest,
   extendPromiseDeadline,
-  promiseLeftMs,
+  remainingPromiseMs,
   type PromiseResponderState,
 } from '../../src/core/failover/promise';
 import { type PromiseRequest } from '../../src/core/protocol';
@@ -34,7 +34,7 @@ describe('a promise', () => {
     { name: 'a waiting server', self: { task: 'wait' } },
     { name: 'a standby that is still in an earlier term', self: { term: 3 } },
     { name: 'the primary of an earlier term', self: { term: 3, task: 'primary' } },
-    { name: 'a standby for the maximum lease duration', asked: { forMs: TTL_MAX_MS } },
+    { name: 'a standby for the maximum lease duration', asked: { forMs: MAX_LEASE_TTL_MS } },
   ];
   for (const { name, self, asked } of given) {
     it(`is given by ${name}`, () => {
@@ -74,7 +74,7 @@ describe('a promise', () => {
       because: 'pg2 cannot extend the lease because a failover has started',
       self: { rollCall: 'failover-1' },
     },
-    ...[0, -1, TTL_MAX_MS + 1, Infinity, NaN].map((forMs) => ({
+    ...[0, -1, MAX_LEASE_TTL_MS + 1, Infinity, NaN].map((forMs) => ({
       because: `invalid lease extension of ${forMs} ms: must be greater than 0 and at most 300000 ms`,
       asked: { forMs },
     })),
@@ -88,17 +88,17 @@ describe('a promise', () => {
 
   it('prevents promotion exactly until it expires', () => {
     const untilMs = extendPromiseDeadline(null, 10_000, 5000);
-    const leftAt = (nowMs: number) => promiseLeftMs(untilMs, 0, 5000, nowMs);
+    const leftAt = (nowMs: number) => remainingPromiseMs(untilMs, 0, 5000, nowMs);
     expect([10_000, 14_999.5, 15_000].map(leftAt)).to.deep.equal([5000, 1, null]);
   });
 
   it('is assumed for one lease duration after startup', () => {
-    const leftAt = (nowMs: number) => promiseLeftMs(null, 1000, 5000, nowMs);
+    const leftAt = (nowMs: number) => remainingPromiseMs(null, 1000, 5000, nowMs);
     expect([1000, 5999, 6000].map(leftAt)).to.deep.equal([5000, 1, null]);
   });
 
   it('is never shortened by a later promise, a start or a query', () => {
-    const durationMs = fc.integer({ min: 1, max: TTL_MAX_MS });
+    const durationMs = fc.integer({ min: 1, max: MAX_LEASE_TTL_MS });
     const questions = fc.array(fc.record({ afterMs: fc.nat(20_000), forMs: durationMs }));
     const run = fc.property(questions, durationMs, fc.nat(400_000), (asked, ttlMs, waitedMs) => {
       let nowMs = 0;
@@ -108,12 +108,12 @@ describe('a promise', () => {
         nowMs += afterMs;
         untilMs = extendPromiseDeadline(untilMs, nowMs, forMs);
         ends.push(nowMs + forMs);
-        const leftMs = promiseLeftMs(untilMs, 0, ttlMs, nowMs) ?? 0;
+        const leftMs = remainingPromiseMs(untilMs, 0, ttlMs, nowMs) ?? 0;
         expect(nowMs + leftMs).to.equal(Math.max(...ends));
       }
       nowMs += waitedMs;
       const isBound = ends.some((end) => end > nowMs);
-      expect(promiseLeftMs(untilMs, 0, ttlMs, nowMs) !== null).to.equal(isBound);
+      expect(remainingPromiseMs(untilMs, 0, ttlMs, nowMs) !== null).to.equal(isBound);
     });
     fc.assert(run);
   });

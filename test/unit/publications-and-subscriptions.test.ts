@@ -9,7 +9,7 @@ import {
   type ObservedPublication,
 } from '../../src/core/postgres/publications';
 import {
-  dropStatements,
+  buildDropSubscriptionStatements,
   describeUnmanagedSubscription,
   renderPublisherConninfo,
   detectSubscriptionStall,
@@ -314,8 +314,10 @@ describe('logical replication', () => {
   }
 
   it('a subscription is dropped whether or not its slot exists', () => {
-    expect(dropStatements(SEEN, { slot: SLOT })).to.deep.equal(['drop subscription "sales"']);
-    expect(dropStatements(SEEN, { slot: null })).to.deep.equal([
+    expect(buildDropSubscriptionStatements(SEEN, { slot: SLOT })).to.deep.equal([
+      'drop subscription "sales"',
+    ]);
+    expect(buildDropSubscriptionStatements(SEEN, { slot: null })).to.deep.equal([
       'alter subscription "sales" disable',
       'alter subscription "sales" set (slot_name = none)',
       'drop subscription "sales"',

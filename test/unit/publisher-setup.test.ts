@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { decide } from '../../src/core/decide';
-import { rolePrivilegeStatements } from '../../src/core/postgres/declared';
+import { buildRolePrivilegeStatements } from '../../src/core/postgres/declared';
 import { type RoleSpec } from '../../src/core/spec/spec';
 import { running, withReport } from '../support/world';
 
@@ -13,7 +13,7 @@ describe('a publisher', () => {
     password: 'none',
   };
   const changes = (wanted: RoleSpec, given: object, canBypassRls: boolean): string =>
-    rolePrivilegeStatements(wanted, {
+    buildRolePrivilegeStatements(wanted, {
       name: 'copy',
       canLogin: true,
       connectionLimit: -1,

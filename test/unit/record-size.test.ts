@@ -1,14 +1,18 @@
 /** The state record must stay within its size limit regardless of its content. */
 import { expect } from 'chai';
 import { type Docker } from '../../src/adapters/swarm/docker';
-import { createStore } from '../../src/adapters/swarm/store';
+import { createSwarmStore } from '../../src/adapters/swarm/store';
 import { stateRecordName } from '../../src/core/names';
-import { initialState, type ClusterEvent, type ClusterState } from '../../src/core/state';
-import { withEvent } from '../../src/core/transitions/roles';
-import { MESSAGE_MAX_LENGTH, truncate } from '../../src/core/truncate';
+import {
+  createInitialClusterState,
+  type ClusterEvent,
+  type ClusterState,
+} from '../../src/core/state';
+import { appendClusterEvent } from '../../src/core/transitions/roles';
+import { MAX_MESSAGE_LENGTH, truncate } from '../../src/core/truncate';
 
 const at = '2026-01-01T00:00:00.000Z';
-const state = { ...initialState('orders', 'uid', 3), primary: 'pg1', term: 7 };
+const state = { ...createInitialClusterState('orders', 'uid', 3), primary: 'pg1', term: 7 };
 const LONG = `out of shared memory ${'t, '.repeat(300_000)} HINT: raise it`;
 const eventsOf = (length: number, message: string): ClusterEvent[] =>
   Array.from({ length }, (_, term) => ({ at, term, rule: 'backup-end', message }));
@@ -23,7 +27,7 @@ async function stored<State extends ClusterState>(value: State): Promise<State> 
     },
     get: () => Promise.resolve({ ID: 'c1', Version: { Index: 1 }, Spec: written }),
   } as unknown as Docker;
-  return (await createStore(docker).create(stateRecordName('orders'), value)).value;
+  return (await createSwarmStore(docker).create(stateRecordName('orders'), value)).value;
 }
 
 describe('the size of the state record', () => {
@@ -33,8 +37,8 @@ describe('the size of the state record', () => {
   });
 
   it('truncates a new event and keeps its cause and hint', () => {
-    const [event] = withEvent(state, { at, rule: 'backup-end', message: LONG }).events;
-    expect(event?.message).to.have.length.at.most(MESSAGE_MAX_LENGTH);
+    const [event] = appendClusterEvent(state, { at, rule: 'backup-end', message: LONG }).events;
+    expect(event?.message).to.have.length.at.most(MAX_MESSAGE_LENGTH);
     expect(event?.message).to.match(/^out of shared memory .* HINT: raise it$/);
   });
 

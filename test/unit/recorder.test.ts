@@ -2,12 +2,16 @@ import { gunzipSync } from 'node:zlib';
 import { expect } from 'chai';
 import { decide } from '../../src/core/decide';
 import {
-  emptyMemory,
+  createEmptyClusterMemory,
   buildObservation,
   applyMemoryEvent,
   type ClusterMemoryState,
 } from '../../src/core/memory/memory';
-import { matchesRecordedDecision, replay, type Recording } from '../../src/core/memory/recording';
+import {
+  matchesRecordedDecision,
+  replayDecisions,
+  type DecisionRecording,
+} from '../../src/core/memory/recording';
 import { DecisionRecorder } from '../../src/operator/cluster/recorder';
 import { running, withSpec } from '../support/world';
 
@@ -16,7 +20,7 @@ const pair = running();
 /** A leading operator that receives both servers' reports and decides once per second. */
 class Leader {
   readonly recorder = new DecisionRecorder();
-  memory: ClusterMemoryState = emptyMemory(0);
+  memory: ClusterMemoryState = createEmptyClusterMemory(0);
   #nowMs = 0;
 
   pass(seconds: number, record = pair.record): void {
@@ -39,9 +43,9 @@ class Leader {
     this.memory = applyMemoryEvent(this.memory, event, this.#nowMs);
   }
 
-  async recordings(): Promise<readonly Recording[]> {
+  async recordings(): Promise<readonly DecisionRecording[]> {
     const packed = await this.recorder.recordings();
-    return packed.map((each) => JSON.parse(gunzipSync(each).toString()) as Recording);
+    return packed.map((each) => JSON.parse(gunzipSync(each).toString()) as DecisionRecording);
   }
 }
 
@@ -53,7 +57,7 @@ describe('the decision recorder', () => {
     expect(before.flatMap(({ entries }) => entries).length).to.be.below(20);
     leader.pass(3, withSpec(pair, { primary: 'pg2' }).record);
     leader.pass(600);
-    const decisions = (await leader.recordings()).flatMap(replay);
+    const decisions = (await leader.recordings()).flatMap(replayDecisions);
     expect(decisions.map(({ rule }) => rule)).to.include('switchover-begin');
     expect(decisions.filter((each) => !matchesRecordedDecision(each))).to.deep.equal([]);
     expect(decisions.length).to.be.below(30);

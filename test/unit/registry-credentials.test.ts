@@ -2,7 +2,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { registryAuth } from '../../src/adapters/registry-credentials';
+import { resolveRegistryAuth } from '../../src/adapters/registry-credentials';
 import { imageForVersion, imageRegistry } from '../../src/core/swarm/image-name';
 import { failureOf } from '../support/failure';
 
@@ -17,7 +17,7 @@ describe('registry credentials', () => {
   const found = async (image: string, config: object): Promise<unknown> => {
     writeFileSync(join(folder, 'config.json'), JSON.stringify(config));
     const PATH = `${folder}:${process.env['PATH'] ?? ''}`;
-    const header = await registryAuth(image, { DOCKER_CONFIG: folder, PATH });
+    const header = await resolveRegistryAuth(image, { DOCKER_CONFIG: folder, PATH });
     return header === null ? null : JSON.parse(Buffer.from(header, 'base64url').toString());
   };
 
@@ -49,7 +49,9 @@ describe('registry credentials', () => {
 
   it('are absent without a login or a configuration file', async () => {
     expect(await found('r.example.com/x', { auths: { 'r.example.com': {} } })).to.equal(null);
-    expect(await registryAuth('r.example.com/x', { DOCKER_CONFIG: '/nowhere' })).to.equal(null);
+    expect(await resolveRegistryAuth('r.example.com/x', { DOCKER_CONFIG: '/nowhere' })).to.equal(
+      null,
+    );
   });
 
   it("come from the registry's helper in preference to the default helper", async () => {

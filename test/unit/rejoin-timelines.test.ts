@@ -5,9 +5,9 @@ import {
 } from '../../src/adapters/postgres/diverged-wal';
 import { parseRewindProgress } from '../../src/adapters/postgres/rewind';
 import {
-  rangesAfterFork,
+  timelineRangesAfterFork,
   findForkPoint,
-  historyFile,
+  timelineHistoryFileName,
   parseTimelineHistory,
   type ForkPoint,
   type TimelineLineage,
@@ -51,7 +51,7 @@ describe('a timeline history file', () => {
   });
 
   it('is named after its timeline', () => {
-    expect(historyFile(26)).to.equal('0000001A.history');
+    expect(timelineHistoryFileName(26)).to.equal('0000001A.history');
   });
 });
 
@@ -123,7 +123,8 @@ describe('the point at which two servers diverged', () => {
   for (const { name, own, upstream, fork, beyond } of rows) {
     it(name, () => {
       expect(findForkPoint(own, upstream)).to.deep.equal(fork);
-      if (typeof fork === 'object') expect(rangesAfterFork(own, fork)).to.deep.equal(beyond);
+      if (typeof fork === 'object')
+        expect(timelineRangesAfterFork(own, fork)).to.deep.equal(beyond);
     });
   }
 });

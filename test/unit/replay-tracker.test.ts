@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { parseWalFile } from '../../src/core/archive/wal-files';
+import { parseWalFileName } from '../../src/core/archive/wal-files';
 import { ArchiveReplayTracker } from '../../src/instance/archive/replay-tracker';
 
 const BYTES = 16 * 1024 ** 2;
@@ -7,7 +7,7 @@ const BYTES = 16 * 1024 ** 2;
 /** Returns the inferred replay position after PostgreSQL has requested these files. */
 function lsnAfter(...names: readonly string[]): string | null {
   const shipped = new ArchiveReplayTracker();
-  for (const name of names) shipped.recordRequest(parseWalFile(name)!);
+  for (const name of names) shipped.recordRequest(parseWalFileName(name)!);
   return shipped.lsn(BYTES);
 }
 

@@ -5,7 +5,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { replay } from '../../src/core/memory/recording';
+import { replayDecisions } from '../../src/core/memory/recording';
 import { isEquivalent } from '../replay/compare';
 import { readRecordings } from '../replay/read';
 
@@ -14,7 +14,7 @@ const FOLDER = join(__dirname, '../replay/recordings');
 describe('operator recordings', () => {
   for (const file of readdirSync(FOLDER)) {
     it(`lead to the same decisions: ${file}`, () => {
-      const decisions = readRecordings(join(FOLDER, file)).flatMap(replay);
+      const decisions = readRecordings(join(FOLDER, file)).flatMap(replayDecisions);
       expect(decisions).to.not.be.empty;
       expect(decisions.filter((each) => !isEquivalent(each)).slice(0, 3)).to.deep.equal([]);
     });

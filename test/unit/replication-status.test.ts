@@ -7,7 +7,7 @@ import { collectServerSamples } from '../../src/core/metrics/server';
 import { type StandbyReport, type StreamingStandby } from '../../src/core/protocol';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { decide } from '../../src/core/decide';
-import { buildClusterStatus, type Status } from '../../src/core/status';
+import { buildClusterStatus, type ClusterStatus } from '../../src/core/status';
 import { validateClusterFile } from '../../src/cli/documents';
 import { running } from '../support/cli-ports';
 
@@ -16,7 +16,10 @@ const HELD = 'replay is paused; run pg_wal_replay_resume()';
 /**
  * Builds a status in which pg1 streams to pg2. `seen` is the primary's view, `own` the standby's.
  */
-function statusWith(seen: Partial<StreamingStandby>, own: Partial<StandbyReport> = {}): Status {
+function statusWith(
+  seen: Partial<StreamingStandby>,
+  own: Partial<StandbyReport> = {},
+): ClusterStatus {
   const { spec } = validateClusterFile('examples/pair.yaml', []);
   const situation = running(spec!);
   const { pg1, pg2 } = situation.observation.reports;

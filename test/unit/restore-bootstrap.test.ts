@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { validateDocument } from '../../src/adapters/files/documents';
 import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
-import { desiredObjects } from '../../src/core/swarm/desired';
+import { buildDesiredSwarmObjects } from '../../src/core/swarm/desired';
 import { type BootstrapRestore } from '../../src/core/restore/bootstrap';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { isActionSuperseded } from '../../src/instance/next-action/action';
@@ -133,7 +133,7 @@ describe('spec.bootstrap.restore', () => {
 
 describe('a cluster with spec.bootstrap.restore', () => {
   it('mounts the source archive read-only on its first server', () => {
-    const { services } = desiredObjects(plainSpec({ bootstrap }), {
+    const { services } = buildDesiredSwarmObjects(plainSpec({ bootstrap }), {
       ...surroundings,
       first: 'pg1',
     });

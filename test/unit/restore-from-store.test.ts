@@ -11,14 +11,14 @@ import { createLogger } from 'winston';
 import { FileSystemStore } from '../../src/adapters/remote/file-system-store';
 import { OffSiteRepository } from '../../src/adapters/remote/off-site-repository';
 import { runCli } from '../../src/cli/main';
-import { formatSegmentName, SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
+import { formatSegmentName, DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
 import { OperatingError } from '../../src/core/errors';
 import { type StoreListing } from '../../src/core/remote/listing';
 import { type UploadPart } from '../../src/core/remote/parts';
-import { historyFile } from '../../src/core/replication/timelines';
+import { timelineHistoryFileName } from '../../src/core/replication/timelines';
 import { buildBootstrapRestore } from '../../src/core/restore/bootstrap';
-import { findDrillShortfall } from '../../src/core/restore/drill-position';
-import { fetchArchive } from '../../src/instance/remote/fetch-archive';
+import { checkDrillReachedPrimaryLsn } from '../../src/core/restore/drill-position';
+import { downloadOffSiteArchive } from '../../src/instance/remote/fetch-archive';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { failureOf } from '../support/failure';
 import { HOUR_MS, timelineEnd, MORNING_MS, position } from './archive-world';
@@ -28,7 +28,7 @@ const { signal } = new AbortController();
 const DATA = randomBytes(20_000);
 const hash = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 32);
 const nameOf = (timeline: number, number: number): string =>
-  formatSegmentName({ timeline, number }, SEGMENT_BYTES_DEFAULT);
+  formatSegmentName({ timeline, number }, DEFAULT_WAL_SEGMENT_BYTES);
 
 interface Upload {
   readonly key?: Buffer;
@@ -73,7 +73,11 @@ describe('reading an off-site store', () => {
     put(`open/${nameOf(timeline, number)}`, Buffer.alloc(0x300), upload);
   const history = async (timeline: number, forks: readonly number[], upload?: Upload) => {
     const text = forks.map((at, index) => `${index + 1}\t${position(at)}\treason\n`).join('');
-    await put(`wal/histories/${historyFile(timeline)}-${hash(text)}`, Buffer.from(text), upload);
+    await put(
+      `wal/histories/${timelineHistoryFileName(timeline)}-${hash(text)}`,
+      Buffer.from(text),
+      upload,
+    );
   };
   /** Uploads backup `b<number>`, whose WAL lies within segment `number`. */
   const backup = async (
@@ -114,7 +118,7 @@ describe('reading an off-site store', () => {
     });
     const directory = join(root, 'fetched');
     const quiet = { onProgress: () => undefined, log: createLogger({ silent: true }) };
-    const { systemIdentifier, end } = await fetchArchive(order, {
+    const { systemIdentifier, end } = await downloadOffSiteArchive(order, {
       remote,
       directory,
       signal,
@@ -247,7 +251,7 @@ describe('reading an off-site store', () => {
 
   it('reports damage to the last segment of a backup, which does not stop the download', async () => {
     const name = await truncate(nameOf(1, 2));
-    const { damaged } = await fetchArchive(
+    const { damaged } = await downloadOffSiteArchive(
       buildBootstrapRestore({ remote: true, from: 'a', target: { latest: true } }),
       {
         remote: new OffSiteRepository(store, [KEY]),
@@ -394,7 +398,9 @@ describe('the end of a drill', () => {
     ['fails on a timeline that forked earlier', at(2, 9), at(1, 6), false],
   ] as const) {
     it(title, () => {
-      expect(findDrillShortfall(reached, primary, histories) === null).to.equal(isComplete);
+      expect(checkDrillReachedPrimaryLsn(reached, primary, histories) === null).to.equal(
+        isComplete,
+      );
     });
   }
 });

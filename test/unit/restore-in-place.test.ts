@@ -23,7 +23,7 @@ import {
   restoreInPlace,
   listUnarchivedWal,
 } from '../../src/instance/restore/in-place';
-import { openVolume } from '../../src/instance/volume/volume';
+import { openDataVolume } from '../../src/instance/volume/volume';
 import { failureOf } from '../support/failure';
 import { addTablespace, tablespaceOf } from '../support/fake-tablespace';
 
@@ -88,7 +88,7 @@ describe('an in-place restore', () => {
 
   /** Opens the volume and summarizes its contents in one line. */
   async function opened(): Promise<string> {
-    expect((await openVolume(volume, OWNER)).kind).to.equal('tagged');
+    expect((await openDataVolume(volume, OWNER)).kind).to.equal('tagged');
     const phase = (await readRestoreState(volume))?.phase ?? 'none';
     const names = (await readdir(volume)).filter((name) => /^pgdata\./.test(name));
     const others = await Promise.all(
@@ -180,7 +180,7 @@ describe('an in-place restore', () => {
           await begin();
           await before();
           isOver = await crashesAfter(first, act);
-          await crashesAfter(second, async () => await openVolume(volume, OWNER));
+          await crashesAfter(second, async () => await openDataVolume(volume, OWNER));
           const state = await opened();
           expect([from, to], `${first}, ${second}`).to.include(state);
           if (isOver) expect(state).to.equal(to);
@@ -242,7 +242,7 @@ describe('an in-place restore', () => {
   it('detects a data directory that was removed externally', async () => {
     await restore('first');
     await rm(join(volume, 'pgdata'), { recursive: true });
-    expect((await openVolume(volume, OWNER)).kind).to.equal('foreign');
+    expect((await openDataVolume(volume, OWNER)).kind).to.equal('foreign');
     expect(await copyIn('pgdata.before-restore')).to.equal('present');
   });
 

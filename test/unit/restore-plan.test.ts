@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { type CataloguedBackup } from '../../src/core/backup/backup';
-import { parseTarget, type TargetDocument } from '../../src/core/restore/target';
-import { SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
+import { parseRecoveryTarget, type RecoveryTargetDocument } from '../../src/core/restore/target';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
 import { type AvailableWal } from '../../src/instance/archive/archive';
 import { planRestore } from '../../src/instance/restore/plan';
 import { failureOf } from '../support/failure';
@@ -37,7 +37,7 @@ const stored = (
 });
 
 const WORLD: AvailableWal = {
-  segmentBytes: SEGMENT_BYTES_DEFAULT,
+  segmentBytes: DEFAULT_WAL_SEGMENT_BYTES,
   inventory: archive([1, 0, 20]),
   histories: {},
   milestones: [],
@@ -51,7 +51,7 @@ const BRANCHED = {
 
 describe('restore planning', () => {
   it('names damaged segments in a refusal, unless they precede all backups', async () => {
-    const parsed = parseTarget({ latest: true });
+    const parsed = parseRecoveryTarget({ latest: true });
     if (parsed.kind === 'findings') throw new Error('invalid target');
     const sources = {
       archive: {
@@ -68,7 +68,7 @@ describe('restore planning', () => {
 
   const rows: readonly {
     readonly name: string;
-    readonly target: TargetDocument;
+    readonly target: RecoveryTargetDocument;
     readonly backup?: string;
     readonly contents?: AvailableWal;
     readonly backups?: readonly CataloguedBackup[];
@@ -159,7 +159,7 @@ describe('restore planning', () => {
   ];
   for (const { name, target: document, backup = null, plan: expected, ...world } of rows) {
     it(name, async () => {
-      const parsed = parseTarget(document);
+      const parsed = parseRecoveryTarget(document);
       if (parsed.kind === 'findings') throw new Error(JSON.stringify(parsed.findings));
       const { target } = parsed;
       const { contents = WORLD, backups = BACKUPS } = world;

@@ -1,8 +1,8 @@
 /** Tests the WAL search that locates the recovery target before a restore changes anything. */
 import { expect } from 'chai';
-import { segmentNumberAt, SEGMENT_BYTES_DEFAULT } from '../../src/core/archive/wal-files';
+import { segmentNumberAtLsn, DEFAULT_WAL_SEGMENT_BYTES } from '../../src/core/archive/wal-files';
 import { compareLsn } from '../../src/core/postgres/lsn';
-import { parseTarget, type TargetDocument } from '../../src/core/restore/target';
+import { parseRecoveryTarget, type RecoveryTargetDocument } from '../../src/core/restore/target';
 import { type WalEvent } from '../../src/core/restore/wal-events';
 import { planRestore, type RestorePlan } from '../../src/instance/restore/plan';
 import { type WalReader } from '../../src/instance/restore/wal-records';
@@ -35,7 +35,7 @@ const MARKS: readonly WalEvent[] = [
 const reader: WalReader = {
   marks: async (_, { from, to }) => {
     const isIn = ({ lsn }: WalEvent): boolean => {
-      const number = segmentNumberAt(lsn, SEGMENT_BYTES_DEFAULT);
+      const number = segmentNumberAtLsn(lsn, DEFAULT_WAL_SEGMENT_BYTES);
       return from <= number && number <= to;
     };
     return await Promise.resolve(MARKS.filter(isIn));
@@ -50,11 +50,14 @@ const stored = (id: string, at: number): object => ({
   ...{ startedAt: hour(at), stoppedAt: hour(at + 0.5) },
 });
 
-const plan = async (document: TargetDocument, nowMs: number | null): Promise<RestorePlan> => {
-  const parsed = parseTarget(document);
+const plan = async (
+  document: RecoveryTargetDocument,
+  nowMs: number | null,
+): Promise<RestorePlan> => {
+  const parsed = parseRecoveryTarget(document);
   if (parsed.kind === 'findings') throw new Error(JSON.stringify(parsed.findings));
   const contents = {
-    ...{ segmentBytes: SEGMENT_BYTES_DEFAULT, histories: {}, milestones: [] },
+    ...{ segmentBytes: DEFAULT_WAL_SEGMENT_BYTES, histories: {}, milestones: [] },
     inventory: archive([1, 0, 19]),
   };
   const backups = [stored('a', 1), stored('b', 12.07)] as never;
@@ -73,7 +76,7 @@ describe('the recovery target search', () => {
   const NOW_MS = MORNING_MS + 30 * HOUR_MS;
   const rows: readonly {
     readonly name: string;
-    readonly target: TargetDocument;
+    readonly target: RecoveryTargetDocument;
     readonly nowMs?: null;
     readonly plan: Partial<RestorePlan> | RegExp;
   }[] = [

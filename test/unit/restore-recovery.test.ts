@@ -6,11 +6,11 @@ import {
 } from '../../src/core/restore/recovery';
 import {
   EMPTY_RECOVERY_LOG,
-  readRecoveryLog,
+  applyRecoveryLogEntry,
   type RecoveryLog,
   type RecoveryLogEntry,
 } from '../../src/core/restore/recovery-log';
-import { parseTarget, type TargetDocument } from '../../src/core/restore/target';
+import { parseRecoveryTarget, type RecoveryTargetDocument } from '../../src/core/restore/target';
 import { archive, timelineEnd } from './archive-world';
 
 const SEGMENT_BYTES = 16 * 1024 ** 2;
@@ -37,11 +37,11 @@ function entryOf(line: string): RecoveryLogEntry {
 }
 
 const logOf = (lines: readonly string[]): RecoveryLog =>
-  lines.map(entryOf).reduce(readRecoveryLog, EMPTY_RECOVERY_LOG);
+  lines.map(entryOf).reduce(applyRecoveryLogEntry, EMPTY_RECOVERY_LOG);
 
 interface Row {
   readonly name: string;
-  readonly target: TargetDocument;
+  readonly target: RecoveryTargetDocument;
   readonly end?: 'paused' | 'promoted' | 'exited';
   readonly log: readonly string[];
   readonly replayedLsn?: string;
@@ -52,7 +52,7 @@ interface Row {
 }
 
 function conclude({ target, end = 'exited', log, replayedLsn, walEndsAtLsn }: Row): RecoveryResult {
-  const parsed = parseTarget(target);
+  const parsed = parseRecoveryTarget(target);
   if (parsed.kind === 'findings') throw new Error(JSON.stringify(parsed.findings));
   return evaluateRecovery({
     end,
@@ -341,7 +341,7 @@ describe('a finished recovery', () => {
     { name: 'that is not a time', target: { immediate: true }, label: 'UTC', isRefused: false },
   ]) {
     it(`${isRefused ? 'rejects' : 'accepts'} a target ${name}, based on backup_label`, () => {
-      const parsed = parseTarget(target);
+      const parsed = parseRecoveryTarget(target);
       if (parsed.kind === 'findings') throw new Error('not a target');
       const text = `LABEL: b\nSTART TIME: 2026-11-21 17:00:01 ${label}\n`;
       const refused = rejectTargetBeforeBackup(parsed.target, text);
@@ -367,7 +367,7 @@ describe('recovery that ends before a timeline switch', () => {
     ['WalDamaged', archive([3, 5, 5]), '000000030000000000000005 is damaged'],
   ] as const) {
     it(`names the file of the next timeline for ${reason}`, () => {
-      const parsed = parseTarget({ latest: true, timeline: 5 });
+      const parsed = parseRecoveryTarget({ latest: true, timeline: 5 });
       if (parsed.kind === 'findings') throw new Error('invalid target');
       const { problem } = evaluateRecovery({
         end: 'promoted',

@@ -2,9 +2,9 @@
 import { expect } from 'chai';
 import { formatDataLossHistory } from '../../src/cli/text/data-loss-text';
 import { lastKnownPrimaryLsn } from '../../src/core/failover/candidates';
-import { findDisprovenLoss } from '../../src/core/failover/loss-proof';
+import { findRuledOutDataLoss } from '../../src/core/failover/loss-proof';
 import { decide } from '../../src/core/decide';
-import { type Divergence } from '../../src/core/protocol';
+import { type WalDivergence } from '../../src/core/protocol';
 import { type RestoreTask, type InPlaceRestoreRequest } from '../../src/core/restore/task';
 import { buildClusterView } from '../../src/core/situation';
 import { buildClusterStatus } from '../../src/core/status';
@@ -16,7 +16,7 @@ import {
   recordRestoreRequest,
 } from '../../src/core/transitions/restore';
 import { afterRecord, stoppedReport, switchover, withReport, withState } from '../support/world';
-import { recordMeasuredLoss } from '../../src/core/transitions/losses';
+import { recordMeasuredDataLoss } from '../../src/core/transitions/losses';
 
 const { pair } = switchover();
 const state = pair.state!;
@@ -32,7 +32,7 @@ const failover = {
   ...{ generation: 1, at: wish.at, reason: 'its lease is over', harmless: null, knownLsn: null },
 };
 
-const DIVERGENCE: Divergence = {
+const DIVERGENCE: WalDivergence = {
   ...{ term: 1, timeline: 1, fromLsn: '0/5000000', toLsn: '0/5001060', bytes: 4192 },
   ...{ transactions: 3, firstCommitAt: wish.at, lastCommitAt: wish.at, keptIn: 'diverged/1' },
 };
@@ -88,7 +88,7 @@ describe('an in-place restore', () => {
     expect(formatDataLossHistory(status, new Date(wish.at)).join()).to.match(
       /^data discarded by a restore .*\(amount unknown\)$/,
     );
-    expect(findDisprovenLoss(view)).to.equal(null);
+    expect(findRuledOutDataLoss(view)).to.equal(null);
     // The data loss alert is derived from these two fields.
     expect(status.losses).to.deep.equal([]);
     expect(status.lastChange).to.include({ loss: 'unknown', lostBytes: 0 });
@@ -97,13 +97,13 @@ describe('an in-place restore', () => {
   it('reports discarded WAL separately from failover losses', () => {
     const next = { contract: null, sync: state.sync };
     const accepted = promoteRestoredServer({ ...state, restore: task }, next, wish.at);
-    const counted = recordMeasuredLoss(
+    const counted = recordMeasuredDataLoss(
       accepted,
       'pg2',
       { ...DIVERGENCE, term: state.term },
       wish.at,
     );
-    const lost = recordMeasuredLoss(
+    const lost = recordMeasuredDataLoss(
       counted,
       'pg2',
       { ...DIVERGENCE, term: accepted.term },

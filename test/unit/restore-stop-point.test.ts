@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { parseWalEvent, type WalEvent } from '../../src/core/restore/wal-events';
 import {
   countCommitsBetween,
-  checkStopPoint,
+  checkRecoveryStopPoint,
   type RecoveryStopPoint,
 } from '../../src/core/restore/stop-point';
 
@@ -43,7 +43,7 @@ describe('a recovery stop point', () => {
       { name: 'after its commit', stop: behind('0/20001F8'), verdict: { kind: 'whole' } },
     ]) {
       it(`is checked against a DROP DATABASE on PostgreSQL ${version}: ${name}`, () => {
-        expect(checkStopPoint(marksOf(text), stop)).to.deep.equal(verdict);
+        expect(checkRecoveryStopPoint(marksOf(text), stop)).to.deep.equal(verdict);
       });
     }
   }
@@ -52,7 +52,7 @@ describe('a recovery stop point', () => {
     const start =
       'rmgr: XLOG        len (rec/tot):    114/   114, tx:          0, lsn: 0/02000300, prev 0/02000158, desc: CHECKPOINT_SHUTDOWN redo 0/2000300; tli 1; shutdown';
     const cut = DROP.split('\n').slice(0, 7).join('\n');
-    expect(checkStopPoint(marksOf(`${cut}\n${start}`), behind('0/2000300'))).to.deep.equal({
+    expect(checkRecoveryStopPoint(marksOf(`${cut}\n${start}`), behind('0/2000300'))).to.deep.equal({
       kind: 'whole',
     });
   });
@@ -63,9 +63,9 @@ describe('a recovery stop point', () => {
       { kind: 'end', lsn: '0/2000100', xid: '701', at: '2026-12-18T17:00:00Z', isCommit: true },
     ];
     const stop = before('0/2000200');
-    expect(checkStopPoint(marks, stop)).to.deep.equal({ kind: 'unknown' });
+    expect(checkRecoveryStopPoint(marks, stop)).to.deep.equal({ kind: 'unknown' });
     const earlier: WalEvent = { kind: 'running', lsn: '0/1000000', xids: ['699'] };
-    expect(checkStopPoint([earlier, ...marks], stop)).to.deep.equal({ kind: 'whole' });
+    expect(checkRecoveryStopPoint([earlier, ...marks], stop)).to.deep.equal({ kind: 'whole' });
   });
 
   it('excludes commits made during the DROP DATABASE', () => {

@@ -1,34 +1,34 @@
 import { expect } from 'chai';
 import {
-  describeTarget,
-  parseTarget,
-  targetParameters,
+  describeRecoveryTarget,
+  parseRecoveryTarget,
+  buildRecoveryTargetParameters,
   type RestoreTarget,
-  type TargetDocument,
+  type RecoveryTargetDocument,
 } from '../../src/core/restore/target';
 import { renderParameterLines } from '../../src/core/postgres/settings';
 
-function targetOf(document: TargetDocument): RestoreTarget {
-  const parsed = parseTarget(document);
+function targetOf(document: RecoveryTargetDocument): RestoreTarget {
+  const parsed = parseRecoveryTarget(document);
   if (parsed.kind === 'target') return parsed.target;
   throw new Error(JSON.stringify(parsed.findings));
 }
 
-function messagesOf(document: TargetDocument): readonly string[] {
-  const parsed = parseTarget(document);
+function messagesOf(document: RecoveryTargetDocument): readonly string[] {
+  const parsed = parseRecoveryTarget(document);
   if (parsed.kind === 'target') return [];
   return parsed.findings.map(({ path, message }) => `${path}: ${message}`);
 }
 
-const hintsOf = (document: TargetDocument): string => {
-  const parsed = parseTarget(document);
+const hintsOf = (document: RecoveryTargetDocument): string => {
+  const parsed = parseRecoveryTarget(document);
   return parsed.kind === 'target' ? '' : parsed.findings.map(({ hint }) => hint).join('\n');
 };
 
 describe('restore target', () => {
   interface Row {
     readonly name: string;
-    readonly document: TargetDocument;
+    readonly document: RecoveryTargetDocument;
     readonly parameters: Readonly<Record<string, string>>;
     readonly description: string;
   }
@@ -129,13 +129,15 @@ describe('restore target', () => {
   for (const { name, document, parameters, description } of rows) {
     it(name, () => {
       const target = targetOf(document);
-      expect(targetParameters(target)).to.deep.equal(parameters);
-      expect(describeTarget(target)).to.equal(description);
+      expect(buildRecoveryTargetParameters(target)).to.deep.equal(parameters);
+      expect(describeRecoveryTarget(target)).to.equal(description);
     });
   }
 
   it('is escaped for a configuration file', () => {
-    expect(renderParameterLines(targetParameters(targetOf({ name: "a\\b'c\nd" })))).to.deep.equal([
+    expect(
+      renderParameterLines(buildRecoveryTargetParameters(targetOf({ name: "a\\b'c\nd" }))),
+    ).to.deep.equal([
       "recovery_target_action = 'pause'",
       "recovery_target_name = 'a\\\\b''c\\nd'",
       "recovery_target_timeline = 'latest'",
@@ -149,7 +151,7 @@ describe('restore target', () => {
 
   interface Refused {
     readonly name: string;
-    readonly document: TargetDocument;
+    readonly document: RecoveryTargetDocument;
     readonly messages: readonly string[];
   }
   const refused: readonly Refused[] = [
@@ -270,7 +272,7 @@ describe('restore target', () => {
   });
 
   it('reports errors at the given path', () => {
-    const parsed = parseTarget({}, '--to');
+    const parsed = parseRecoveryTarget({}, '--to');
     expect(parsed.kind === 'findings' && parsed.findings[0]?.path).to.equal('--to');
   });
 });

@@ -8,19 +8,19 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
-import { containsSegment, buildInventory } from '../../src/core/archive/inventory';
+import { containsSegment, createSegmentInventory } from '../../src/core/archive/inventory';
 import {
   formatSegmentName,
-  parseSegment,
-  parseWalFile,
-  renderWalFile,
+  parseWalSegmentName,
+  parseWalFileName,
+  formatWalFileName,
 } from '../../src/core/archive/wal-files';
 import { type WalRetentionDecision } from '../../src/core/retention/wal';
 import { type Backup } from '../../src/core/backup/backup';
 import { type TimelineHistories } from '../../src/core/replication/timelines';
 import { BackupManager } from '../../src/instance/backup/backups';
 import { type PeerBackupClient } from '../../src/instance/backup/peer-backups';
-import { Supervisor } from '../../src/instance/workers/supervisor';
+import { WorkerSupervisor } from '../../src/instance/workers/supervisor';
 import { BackupCatalogue } from '../../src/instance/backup/catalogue';
 import { listFiles } from '../../src/instance/backup/list-files';
 import { RetentionEnforcer, type WalRetentionPort } from '../../src/instance/retention/retention';
@@ -38,7 +38,7 @@ const RULES = { keep: 1, maxAgeMs: null };
 class Volume implements WalRetentionPort {
   readonly path = mkdtempSync(join(tmpdir(), 'pgswarm-retention-'));
   readonly closed = new AbortController();
-  readonly supervisor = new Supervisor(log);
+  readonly supervisor = new WorkerSupervisor(log);
   catalogue!: BackupCatalogue;
   store!: ArchiveStore;
   retention!: RetentionEnforcer;
@@ -94,7 +94,7 @@ class Volume implements WalRetentionPort {
     const path = join(this.path, 'source');
     for (const name of names) {
       writeFileSync(path, name);
-      const file = parseWalFile(name);
+      const file = parseWalFileName(name);
       if (file === null) throw new Error(`invalid WAL file name: ${name}`);
       await this.store.put(file, path);
     }
@@ -102,9 +102,9 @@ class Volume implements WalRetentionPort {
   }
 
   retained(): ReturnType<WalRetentionPort['retained']> {
-    const inventory = buildInventory(
+    const inventory = createSegmentInventory(
       [...this.store.files()].flatMap(
-        ({ file }) => parseSegment(renderWalFile(file), segmentBytes) ?? [],
+        ({ file }) => parseWalSegmentName(formatWalFileName(file), segmentBytes) ?? [],
       ),
     );
     const { histories } = this;
@@ -170,7 +170,7 @@ describe('retention on an archive volume', () => {
 
   const LEFT = [...range(5, 12), '00000002.history'];
   const names = ({ store }: Volume): readonly string[] =>
-    [...store.files()].map(({ file }) => renderWalFile(file));
+    [...store.files()].map(({ file }) => formatWalFileName(file));
 
   it('deletes expired incremental backups, their parents and their WAL', async () => {
     const made = await four();

@@ -7,7 +7,7 @@ import {
   mountRootKey,
   finishRootKeyRotation,
 } from '../../src/adapters/swarm/root-key';
-import { initialOperatorService } from '../../src/core/installation/initial-service';
+import { buildInitialOperatorService } from '../../src/core/installation/initial-service';
 import {
   findNextRootKeySecret,
   findRootKeySecret,
@@ -26,7 +26,10 @@ describe('the root key in Docker', () => {
     service = new DockerService();
     await service.start();
     docker = new Docker({ address: service.address, certificates: null });
-    service.spec = withRootKey(initialOperatorService('pgswarm:dev'), await ensureRootKey(docker));
+    service.spec = withRootKey(
+      buildInitialOperatorService('pgswarm:dev'),
+      await ensureRootKey(docker),
+    );
   });
   afterEach(() => service.stop());
 
@@ -82,7 +85,7 @@ describe('the root key in Docker', () => {
 
   it('is remounted with the next key after a stack deployment removes both', async () => {
     await ensureNextRootKey(docker);
-    service.spec = initialOperatorService('pgswarm:dev');
+    service.spec = buildInitialOperatorService('pgswarm:dev');
     await mountRootKey(docker, 'self');
     expect(findRootKeySecret(service.spec)?.SecretName).to.equal(ROOT_KEY_SECRET);
     expect(findNextRootKeySecret(service.spec)?.SecretName).to.equal(NEXT_ROOT_KEY_SECRET);
@@ -92,7 +95,7 @@ describe('the root key in Docker', () => {
     const next = await replace();
     const { [ROOT_KEY_SECRET]: _, ...left } = service.secrets;
     service.secrets = left;
-    service.spec = initialOperatorService('pgswarm:dev');
+    service.spec = buildInitialOperatorService('pgswarm:dev');
     await mountRootKey(docker, 'self');
     expect(keyInFile()).to.deep.equal(next);
   });

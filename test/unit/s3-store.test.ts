@@ -9,10 +9,14 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect } from 'chai';
-import { S3_TIMING, S3Store, type S3Timing } from '../../src/adapters/remote/s3-store';
+import {
+  DEFAULT_S3_TIMING_OPTIONS,
+  S3Store,
+  type S3TimingOptions,
+} from '../../src/adapters/remote/s3-store';
 import { writeCertificate } from '../../src/adapters/tls/certificates';
 import { errorMessage } from '../../src/core/errors';
-import { REMOTE_SECRET_FILE } from '../../src/core/names';
+import { OFF_SITE_CREDENTIALS_FILE } from '../../src/core/names';
 import { parseOffSiteSecret } from '../../src/core/remote/secret';
 import { type S3Location } from '../../src/core/remote/spec';
 import { failureOf } from '../support/failure';
@@ -71,12 +75,12 @@ describe('S3Store', () => {
   const open = (
     place: Partial<S3Location> = {},
     secret = '',
-    timing: Partial<S3Timing> = {},
+    timing: Partial<S3TimingOptions> = {},
   ): S3Store =>
     new S3Store(
       { endpoint, bucket: 'backups', region: 'us-east-1', prefix: 'x', ...place },
       parseOffSiteSecret(SECRET + secret),
-      { ...S3_TIMING, backoffMs: 1, ...timing },
+      { ...DEFAULT_S3_TIMING_OPTIONS, backoffMs: 1, ...timing },
     );
 
   before(() => (directory = mkdtempSync(join(tmpdir(), 'pgswarm-s3-'))));
@@ -364,7 +368,7 @@ describe('S3Store', () => {
   it('preloads the SDK only if the secret has S3 credentials', () => {
     const folders = [null, 'invalid', ENCRYPTION, SECRET].map((secret) => {
       const folder = mkdtempSync(join(directory, 'secrets-'));
-      if (secret !== null) writeFileSync(join(folder, REMOTE_SECRET_FILE), secret);
+      if (secret !== null) writeFileSync(join(folder, OFF_SITE_CREDENTIALS_FILE), secret);
       return folder;
     });
     const script = `(async () => {

@@ -17,9 +17,9 @@ import { createWebhookServer } from '../../src/adapters/git/webhook';
 import { type Log } from '../../src/adapters/log';
 import { MetricsRegistry } from '../../src/adapters/metrics/exposition';
 import { serveMetrics } from '../../src/adapters/metrics/metrics-server';
-import { createPageServer } from '../../src/adapters/page/server';
+import { createWebPageServer } from '../../src/adapters/page/server';
 import { gauge } from '../../src/core/metrics/family';
-import { serveHealth } from '../../src/instance/health-server';
+import { startHealthServer } from '../../src/instance/health-server';
 
 const broken = (): never => {
   throw new TypeError('a mistake of ours');
@@ -41,7 +41,7 @@ interface Row {
 const ROWS: readonly Row[] = [
   {
     name: 'health',
-    open: (log) => serveHealth(0, broken, EXPOSITION, log),
+    open: (log) => startHealthServer(0, broken, EXPOSITION, log),
     ...{ method: 'GET', path: '/healthz', status: 500 },
   },
   {
@@ -51,7 +51,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name: 'page',
-    open: (log) => createPageServer({ token: 't', ask: broken, now: broken, log }),
+    open: (log) => createWebPageServer({ token: 't', ask: broken, now: broken, log }),
     ...{ method: 'GET', path: '/', status: 500 },
   },
   {

@@ -2,7 +2,11 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { validateDocument } from '../../src/adapters/files/documents';
-import { desiredObjects, secretMount, type DesiredObjects } from '../../src/core/swarm/desired';
+import {
+  buildDesiredSwarmObjects,
+  buildSecretMount,
+  type DesiredSwarmObjects,
+} from '../../src/core/swarm/desired';
 import { diffServiceSpec } from '../../src/core/swarm/diff';
 import { mergeUserSettings, withLogRotation } from '../../src/core/swarm/user-settings';
 import { type Spec } from '../../src/core/spec/spec';
@@ -13,7 +17,7 @@ interface Released {
   readonly document: unknown;
   /** The spec as that release stored it. */
   readonly spec: Spec;
-  readonly objects: DesiredObjects;
+  readonly objects: DesiredSwarmObjects;
 }
 
 /** The specs and objects that version 0.1.0 generated from its examples. */
@@ -30,7 +34,7 @@ describe('a cluster created by an earlier version', () => {
     };
 
     it(`keeps running without a restart: ${file}`, () => {
-      expect(desiredObjects(stored, around)).to.deep.equal(objects);
+      expect(buildDesiredSwarmObjects(stored, around)).to.deep.equal(objects);
       for (const { spec } of objects.services) {
         expect(diffServiceSpec(spec, spec)).to.deep.equal([]);
       }
@@ -163,7 +167,7 @@ describe('container logs', () => {
 describe('secrets that the spec no longer uses', () => {
   const withSecrets = (...files: string[]): DesiredServiceSpec => {
     const { spec } = Object.values(RELEASED)[0]!.objects.services[0]!;
-    const Secrets = ['control', ...files].map((file) => secretMount(file, file));
+    const Secrets = ['control', ...files].map((file) => buildSecretMount(file, file));
     return {
       ...spec,
       TaskTemplate: {

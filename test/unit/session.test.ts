@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { sessionOptions } from '../../src/core/postgres/session';
+import { buildSessionOptions } from '../../src/core/postgres/session';
 
 /** Parses options as the server does (postinit.c, `pg_split_opts`). */
 const read = (options: string): Readonly<Record<string, string>> =>
@@ -12,7 +12,7 @@ const read = (options: string): Readonly<Record<string, string>> =>
 
 describe("the options of pgswarm's sessions", () => {
   it('are escaped correctly', () => {
-    expect(read(sessionOptions('superuser', 17))).to.deep.include({
+    expect(read(buildSessionOptions('superuser', 17))).to.deep.include({
       default_transaction_isolation: 'read committed',
       session_preload_libraries: '',
       event_triggers: 'off',
@@ -21,14 +21,14 @@ describe("the options of pgswarm's sessions", () => {
   });
 
   it('omit settings that the version does not support', () => {
-    expect(read(sessionOptions('superuser', 16))).not.to.have.any.keys(
+    expect(read(buildSessionOptions('superuser', 16))).not.to.have.any.keys(
       'event_triggers',
       'transaction_timeout',
     );
   });
 
   it('omit superuser-only settings for other roles', () => {
-    expect(read(sessionOptions('replication', 17))).not.to.have.any.keys(
+    expect(read(buildSessionOptions('replication', 17))).not.to.have.any.keys(
       'event_triggers',
       'session_preload_libraries',
       'log_statement',
@@ -36,7 +36,7 @@ describe("the options of pgswarm's sessions", () => {
   });
 
   it('leave output formats to client programs and allow overrides', () => {
-    const options = read(sessionOptions('program', 17, { statement_timeout: '600000' }));
+    const options = read(buildSessionOptions('program', 17, { statement_timeout: '600000' }));
     expect(options).to.include({ statement_timeout: '600000', role: 'none' });
     expect(options).not.to.have.any.keys('search_path', 'DateStyle', 'TimeZone');
   });

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { type InstanceSettings, type Upstream } from '../../src/core/protocol';
 import { renderHba } from '../../src/core/postgres/hba-file';
 import {
-  parseUpstream,
+  parseUpstreamConfig,
   renderMainConfig,
   renderRecoveryConfig,
   renderSettings,
@@ -150,13 +150,13 @@ primary_slot_name = 'pgswarm_pg1'
     const systemIdentifier = '7';
     const before = { ...upstream, server: 'pg2', systemIdentifier };
     for (const each of [before, { ...before, address: '10.0.200.3' }]) {
-      expect(parseUpstream(renderUpstreamConfig(each, machine()), systemIdentifier)).to.deep.equal(
-        each,
-      );
+      expect(
+        parseUpstreamConfig(renderUpstreamConfig(each, machine()), systemIdentifier),
+      ).to.deep.equal(each);
     }
     const shipped = renderUpstreamConfig({ ...upstream, slot: null }, machine());
-    expect(parseUpstream(shipped, systemIdentifier)).to.equal(null);
-    expect(parseUpstream('', systemIdentifier)).to.equal(null);
+    expect(parseUpstreamConfig(shipped, systemIdentifier)).to.equal(null);
+    expect(parseUpstreamConfig('', systemIdentifier)).to.equal(null);
   });
 
   it('disables WAL recycling until promotion, regardless of user settings', () => {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { SharedStorageMonitor } from '../../src/instance/shared-storage/shared-storage-monitor';
-import { Supervisor } from '../../src/instance/workers/supervisor';
+import { WorkerSupervisor } from '../../src/instance/workers/supervisor';
 
 describe('the shared storage monitor', () => {
   let folder: string;
@@ -17,7 +17,7 @@ describe('the shared storage monitor', () => {
     mkdirSync(join(folder, 'pg2/spool'), { recursive: true });
     writeFileSync(join(folder, 'pg2/spool/00000002.history.repair'), 'from a peer');
     const task = { kind: 'idle', holder: 'pg1' };
-    const supervisor = new Supervisor(createLogger({ silent: true }));
+    const supervisor = new WorkerSupervisor(createLogger({ silent: true }));
     await new Promise<void>((resolve) => {
       const options = { sharedFolder: folder, dataVolume: join(folder, 'pg2'), onChange: resolve };
       const data = new SharedStorageMonitor({ ...options, supervisor });

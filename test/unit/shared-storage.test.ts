@@ -12,14 +12,14 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
-import { evaluateCandidates } from '../../src/core/failover/candidates';
-import { type Task } from '../../src/core/protocol';
+import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
+import { type AssignedTask } from '../../src/core/protocol';
 import { volumeIdForTerm } from '../../src/core/shared-storage/shared-storage';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { checkSpec } from '../../src/core/spec/checks';
-import { desiredObjects } from '../../src/core/swarm/desired';
+import { buildDesiredSwarmObjects } from '../../src/core/swarm/desired';
 import { copyIdleDataDirectory } from '../../src/instance/shared-storage/copy-idle-directory';
-import { discardData, readVolume } from '../../src/instance/volume/volume';
+import { discardDataDirectory, readVolumeStatus } from '../../src/instance/volume/volume';
 import { document } from '../support/documents';
 import { running, switchover, withReport, withSpec, withState } from '../support/world';
 
@@ -28,7 +28,7 @@ const volumes = { pg1: { volumeId: '01234567-pg1-0' } };
 const seen = { volumeId: '01234567-pg1-0', canClone: true, bytes: 0 };
 const onStorage = (situation: ClusterSnapshot): ClusterSnapshot =>
   withState(withSpec(situation, STORAGE), { volumes });
-const taskOf = (situation: ClusterSnapshot, server: string): Task | undefined =>
+const taskOf = (situation: ClusterSnapshot, server: string): AssignedTask | undefined =>
   findAssignment(buildClusterView(situation, situation.state!), server)?.task;
 const { promoting } = switchover();
 
@@ -72,7 +72,9 @@ describe('shared storage', () => {
         ...report,
         ...(shared === undefined ? {} : { shared }),
       });
-      const { fit, rejected } = evaluateCandidates(buildClusterView(situation, situation.state!));
+      const { fit, rejected } = evaluateFailoverCandidates(
+        buildClusterView(situation, situation.state!),
+      );
       return [...fit.map(({ server }) => server.name), ...rejected.map(({ because }) => because)];
     };
     expect(judged(seen)).to.deep.equal(['pg2']);
@@ -87,7 +89,9 @@ describe('shared storage', () => {
       ...{ uid: 'u', image: 'i', nodeIds: { pg1: 'a', pg2: 'b' }, first: null },
       fingerprints: { control: 'c', replication: 'r', owner: 'o', endpoint: 'e' },
     };
-    const text = JSON.stringify(desiredObjects(spec, around).services.map((each) => each.spec));
+    const text = JSON.stringify(
+      buildDesiredSwarmObjects(spec, around).services.map((each) => each.spec),
+    );
     expect(text).to.include('{"Type":"bind","Source":"/mnt","Target":"/var/lib/pgswarm/shared"}');
     expect(text).to.include(`PGSWARM_DATA_DIR=/var/lib/pgswarm/shared/${spec.cluster}/pg2`);
     expect(text).to.not.include(`pgswarm.${spec.cluster}.pg2.data`);
@@ -173,9 +177,9 @@ describe('discarding outdated data', () => {
     const tag = { ...owner, systemIdentifier: '7', volumeId: 'v1' };
     writeFileSync(join(volume, 'pgswarm.json'), JSON.stringify(tag));
     writeFileSync(join(volume, 'primary-term'), '1');
-    expect((await readVolume(volume, owner)).kind).to.equal('tagged');
-    await discardData(volume);
-    expect(await readVolume(volume, owner)).to.deep.equal({ kind: 'empty' });
+    expect((await readVolumeStatus(volume, owner)).kind).to.equal('tagged');
+    await discardDataDirectory(volume);
+    expect(await readVolumeStatus(volume, owner)).to.deep.equal({ kind: 'empty' });
     rmSync(volume, { recursive: true });
   });
 });

@@ -7,7 +7,7 @@ import { validateClusterFile } from '../../src/cli/documents';
 import { runCli } from '../../src/cli/main';
 import { listSpecChanges, type SpecChange } from '../../src/cli/text/spec-changes';
 import { specRecordName } from '../../src/core/names';
-import { specDifferences } from '../../src/core/spec/compare';
+import { listSpecDifferences } from '../../src/core/spec/compare';
 import { listChangeConsequences } from '../../src/core/spec/consequences';
 import { type SpecRecord } from '../../src/core/spec/spec';
 import { recorded, recordFolder } from '../contract/recorded';
@@ -107,14 +107,14 @@ describe('spec comparison', () => {
 
   it('ignores the order of keys', () => {
     const reordered = { ...spec, ulimits: { nofile: 65536, memlock: -1 } };
-    expect(specDifferences(spec, reordered)).to.deep.equal([]);
+    expect(listSpecDifferences(spec, reordered)).to.deep.equal([]);
   });
 
   for (const { version } of RELEASES) {
     it(`finds no change in a file that was applied by ${version}`, () => {
       const current = specsRead(version);
       for (const [file, stored] of Object.entries(recorded(version, 'spec-read'))) {
-        expect(specDifferences(stored, current[file]!), file).to.deep.equal([]);
+        expect(listSpecDifferences(stored, current[file]!), file).to.deep.equal([]);
       }
     });
   }

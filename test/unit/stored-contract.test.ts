@@ -3,7 +3,7 @@
  * requires two.
  */
 import { expect } from 'chai';
-import { toStoredRecord, upgradeRecord } from '../../src/core/earlier-records';
+import { toStoredRecord, upgradeStoredRecord } from '../../src/core/earlier-records';
 import { type LeaseContract } from '../../src/core/protocol';
 import { type ClusterState } from '../../src/core/state';
 import { running } from '../support/world';
@@ -18,7 +18,8 @@ const withContract = (contract: LeaseContract | null): ClusterState => ({
 /** Serializes the state as the store would. */
 const stored = (state: ClusterState): ClusterState =>
   JSON.parse(JSON.stringify(toStoredRecord(NAME, state))) as ClusterState;
-const read = (record: ClusterState): ClusterState => upgradeRecord(NAME, record) as ClusterState;
+const read = (record: ClusterState): ClusterState =>
+  upgradeStoredRecord(NAME, record) as ClusterState;
 
 describe('a contract under which the primary may skip a peer', () => {
   it('appears as no contract to an earlier version', () => {

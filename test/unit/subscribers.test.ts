@@ -5,14 +5,14 @@
 import { expect } from 'chai';
 import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
-import { evaluateCandidates } from '../../src/core/failover/candidates';
-import { forecast } from '../../src/core/forecast';
+import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
+import { forecastReconciliation } from '../../src/core/forecast';
 import { isSlotSyncEnabled, type LogicalSlotReport } from '../../src/core/postgres/logical-slots';
-import { type PrimaryReport, type Task } from '../../src/core/protocol';
+import { type PrimaryReport, type AssignedTask } from '../../src/core/protocol';
 import {
-  describeSwitchoverLosses,
+  describeObjectsLostInSwitchover,
   SLOT_SYNC_TIMEOUT_MS,
-  findUnsafeSlots,
+  findUnsynchronizedSlots,
 } from '../../src/core/replication/subscribers';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { round, running, withReport, withSpec, withState } from '../support/world';
@@ -55,8 +55,11 @@ const viewIn = (situation: ClusterSnapshot) => buildClusterView(situation, situa
 function taskIn(
   situation: ClusterSnapshot,
   server: string,
-): Partial<Extract<Task, { kind: 'standby' }>> {
-  return findAssignment(viewIn(situation), server)!.task as Extract<Task, { kind: 'standby' }>;
+): Partial<Extract<AssignedTask, { kind: 'standby' }>> {
+  return findAssignment(viewIn(situation), server)!.task as Extract<
+    AssignedTask,
+    { kind: 'standby' }
+  >;
 }
 
 const awaitedIn = (
@@ -73,9 +76,9 @@ function streaming(situation: ClusterSnapshot, names: readonly string[]): Cluste
 
 describe('logical subscribers', () => {
   it('have an unsafe slot until every standby has a usable copy', () => {
-    expect(findUnsafeSlots(viewIn(subscribed))).to.deep.equal({});
+    expect(findUnsynchronizedSlots(viewIn(subscribed))).to.deep.equal({});
     const pending = withReport(subscribed, 'pg3', { logicalSlots: [{ ...COPY, usable: false }] });
-    expect(findUnsafeSlots(viewIn(pending)).unsafeSlots).to.deep.equal([
+    expect(findUnsynchronizedSlots(viewIn(pending)).unsafeSlots).to.deep.equal([
       { name: 'feed', missingOn: ['pg3'] },
     ]);
   });
@@ -121,7 +124,7 @@ describe('logical subscribers', () => {
   it('prevent failover to a standby that they had stopped waiting for', () => {
     const lost = (awaited?: readonly string[]): readonly string[] => {
       const said = awaited === undefined ? {} : { subscribersAwait: awaited };
-      return evaluateCandidates(viewIn(withReport(subscribed, 'pg1', said))).fit.map(
+      return evaluateFailoverCandidates(viewIn(withReport(subscribed, 'pg1', said))).fit.map(
         ({ server }) => server.name,
       );
     };
@@ -131,17 +134,16 @@ describe('logical subscribers', () => {
     const accepted = withState(withReport(subscribed, 'pg1', { subscribersAwait: [] }), {
       request: { to: 'pg2', at: '', by: '', acceptsLoss: true, primaryIsDead: false },
     });
-    expect(evaluateCandidates(viewIn(accepted)).fit.map(({ server }) => server.name)).to.deep.equal(
-      ['pg2'],
-    );
+    expect(
+      evaluateFailoverCandidates(viewIn(accepted)).fit.map(({ server }) => server.name),
+    ).to.deep.equal(['pg2']);
   });
 
   it('break a tie between standbys with the same LSN', () => {
     const without = withReport(subscribed, 'pg2', { logicalSlots: [] });
-    expect(evaluateCandidates(viewIn(without)).fit.map(({ server }) => server.name)).to.deep.equal([
-      'pg3',
-      'pg2',
-    ]);
+    expect(
+      evaluateFailoverCandidates(viewIn(without)).fit.map(({ server }) => server.name),
+    ).to.deep.equal(['pg3', 'pg2']);
   });
 });
 
@@ -198,7 +200,7 @@ describe('a switchover with logical subscribers', () => {
 
   it('names the slots that the target will not have, and why', () => {
     const said = (situation: ClusterSnapshot): string =>
-      describeSwitchoverLosses(viewIn(situation), 'pg2').join();
+      describeObjectsLostInSwitchover(viewIn(situation), 'pg2').join();
     expect(said(subscribed)).to.equal('');
     expect(said(incomplete)).to.match(
       /slots \(feed\)\. The slots have not been synchronized to pg2 yet\./,
@@ -213,11 +215,13 @@ describe('a switchover with logical subscribers', () => {
     expect(said(copied(before, []))).to.match(
       /slots \(feed, old\)\. PostgreSQL 16 cannot synchronize slots/,
     );
-    expect(forecast(withSpec(plain, { primary: 'pg2' })).leftBehind.join()).to.include('(old)');
+    expect(
+      forecastReconciliation(withSpec(plain, { primary: 'pg2' })).leftBehind.join(),
+    ).to.include('(old)');
   });
 
   it('completes in a plan, which models slot synchronization', () => {
-    const { lines } = forecast(withSpec(copied(subscribed, []), { primary: 'pg2' }));
+    const { lines } = forecastReconciliation(withSpec(copied(subscribed, []), { primary: 'pg2' }));
     expect(lines.map(({ rule }) => rule)).to.include('switchover-promote');
   });
 });

@@ -6,8 +6,8 @@ import {
   findSwarmLeaderOnPrimaryNode,
   SWARM_LEADER_LABEL,
   planSwarmLeaderMove,
-  formatMoveFinishedLabel,
-  formatMoveStartedLabel,
+  formatLeaderMoveFinishedLabel,
+  formatLeaderMoveStartedLabel,
 } from '../../src/core/failover/swarm-lead';
 import { type Log } from '../../src/adapters/log';
 import { type ObservedNode } from '../../src/core/observation';
@@ -58,17 +58,17 @@ describe('Swarm leader placement', () => {
     expect(kindOf(THREE, true)).to.equal('begin');
     expect(kindOf(THREE, false)).to.equal(null);
     expect(
-      kindOf([node(1), node(2, labelled(formatMoveFinishedLabel(EARLIER))), node(3)], true),
+      kindOf([node(1), node(2, labelled(formatLeaderMoveFinishedLabel(EARLIER))), node(3)], true),
     ).to.equal(null);
     expect(
-      kindOf([node(1), node(2, labelled(formatMoveFinishedLabel(LONG_AGO))), node(3)], true),
+      kindOf([node(1), node(2, labelled(formatLeaderMoveFinishedLabel(LONG_AGO))), node(3)], true),
     ).to.equal('begin');
   });
 
   it('promotes a worker only if an interrupted move demoted it', () => {
-    const left = { isManager: false, ...labelled(formatMoveStartedLabel(LONG_AGO)) };
+    const left = { isManager: false, ...labelled(formatLeaderMoveStartedLabel(LONG_AGO)) };
     expect(kindOf([node(1), node(2, left), node(3)], false)).to.equal('finish');
-    const demoted = { isManager: false, ...labelled(formatMoveFinishedLabel(LONG_AGO)) };
+    const demoted = { isManager: false, ...labelled(formatLeaderMoveFinishedLabel(LONG_AGO)) };
     expect(kindOf([node(1), node(2, demoted), node(3)], true)).to.equal(null);
   });
 
@@ -92,7 +92,7 @@ describe('Swarm leader placement', () => {
     expect(calls).to.deep.equal(['move id1']);
     fail(new Error('the connection broke'));
     await first;
-    const left = node(1, { isManager: false, ...labelled(formatMoveStartedLabel(NOW)) });
+    const left = node(1, { isManager: false, ...labelled(formatLeaderMoveStartedLabel(NOW)) });
     await lead.consider([left, node(2), node(3)], on(1), false);
     expect(calls.slice(1)).to.deep.equal(['Could not transfer Swarm leadership', 'finish id1']);
   });

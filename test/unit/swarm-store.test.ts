@@ -3,15 +3,15 @@ import { createServer, type Server } from 'node:http';
 import { type AddressInfo } from 'node:net';
 import { expect } from 'chai';
 import { Docker } from '../../src/adapters/swarm/docker';
-import { createStore } from '../../src/adapters/swarm/store';
-import { PAYLOAD_LABEL } from '../../src/core/names';
+import { createSwarmStore } from '../../src/adapters/swarm/store';
+import { RECORD_PAYLOAD_LABEL } from '../../src/core/names';
 import { failureOf } from '../support/failure';
 
 const LEADERLESS = 'The swarm does not have a leader.';
 const CONFIG = {
   ID: 'c1',
   Version: { Index: 7 },
-  Spec: { Name: 'pgswarm.spec.orders', Labels: { [PAYLOAD_LABEL]: '{"generation":3}' } },
+  Spec: { Name: 'pgswarm.spec.orders', Labels: { [RECORD_PAYLOAD_LABEL]: '{"generation":3}' } },
 };
 
 describe('a record that Docker reports as not found', () => {
@@ -33,7 +33,7 @@ describe('a record that Docker reports as not found', () => {
   const read = async (): Promise<unknown> => {
     const { port } = server.address() as AddressInfo;
     const docker = new Docker({ address: `tcp://127.0.0.1:${port}`, certificates: null });
-    return await createStore(docker).read('pgswarm.spec.orders');
+    return await createSwarmStore(docker).read('pgswarm.spec.orders');
   };
 
   it('is absent if the listing does not contain it either', async () => {
@@ -54,9 +54,12 @@ describe('a record that Docker reports as not found', () => {
 
 describe('unreadable records', () => {
   const configs = [
-    { ...CONFIG, Spec: { Name: 'a', Labels: { [PAYLOAD_LABEL]: '{"formatVersion":2}' } } },
-    { ...CONFIG, Spec: { Name: 'b', Labels: { [PAYLOAD_LABEL]: 'broken' } } },
-    { ...CONFIG, Spec: { Name: 'c', Labels: { [PAYLOAD_LABEL]: '{"formatVersion":1,"a":1}' } } },
+    { ...CONFIG, Spec: { Name: 'a', Labels: { [RECORD_PAYLOAD_LABEL]: '{"formatVersion":2}' } } },
+    { ...CONFIG, Spec: { Name: 'b', Labels: { [RECORD_PAYLOAD_LABEL]: 'broken' } } },
+    {
+      ...CONFIG,
+      Spec: { Name: 'c', Labels: { [RECORD_PAYLOAD_LABEL]: '{"formatVersion":1,"a":1}' } },
+    },
   ];
   const docker = {
     get: (path: string) =>
@@ -66,7 +69,7 @@ describe('unreadable records', () => {
   } as unknown as Docker;
 
   it('are still listed', async () => {
-    const records = await createStore(docker).list();
+    const records = await createSwarmStore(docker).list();
     expect(records.map(({ name, value }) => [name, value])).to.deep.equal([
       ['a', null],
       ['b', null],
@@ -75,7 +78,7 @@ describe('unreadable records', () => {
   });
 
   it('cause a specific error when read individually', async () => {
-    const store = createStore(docker);
+    const store = createSwarmStore(docker);
     expect(await failureOf(store.read('a'))).to.include({ code: 'FormatTooNew' });
     expect(await failureOf(store.read('b'))).to.include({ code: 'RecordBroken' });
   });

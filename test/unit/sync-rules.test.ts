@@ -4,17 +4,17 @@
  * decide. sync.test.ts covers the safety of the transitions.
  */
 import { expect } from 'chai';
-import { type PrimaryReport, type SyncSet } from '../../src/core/protocol';
-import { synchronousRules } from '../../src/core/rules/synchronous';
+import { type PrimaryReport, type SyncStandbySet } from '../../src/core/protocol';
+import { synchronousReplicationRules } from '../../src/core/rules/synchronous';
 import {
-  JOIN_LAG_BYTES_MAX,
+  SYNC_CANDIDATE_MAX_LAG_BYTES,
   RECONNECT_GRACE_MS,
   syncStateForNewPrimary,
 } from '../../src/core/replication/sync-candidates';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
-import { type SynchronousSpec } from '../../src/core/spec/spec';
-import { type ClusterState, type SyncState } from '../../src/core/state';
-import { renderSyncNames } from '../../src/core/replication/sync';
+import { type SyncReplicationSpec } from '../../src/core/spec/spec';
+import { type ClusterState, type SyncReplicationState } from '../../src/core/state';
+import { renderSynchronousStandbyNames } from '../../src/core/replication/sync';
 import { running, settle, spec, withReport, withSpec, withState } from '../support/world';
 
 const LSN = '0/3000000';
@@ -23,10 +23,10 @@ const SERVERS = ['pg1', 'pg2', 'pg3'].map((name, index) => ({
   node: { hostname: `n${index + 1}` },
   port: 5432,
 }));
-const ANY: SynchronousSpec = { mode: 'any', number: 1, durability: 'preferred' };
-const REQUIRED: SynchronousSpec = { ...ANY, durability: 'required' };
-const BOTH: SyncSet = { number: 1, names: ['pg2', 'pg3'] };
-const ONE: SyncSet = { number: 1, names: ['pg2'] };
+const ANY: SyncReplicationSpec = { mode: 'any', number: 1, durability: 'preferred' };
+const REQUIRED: SyncReplicationSpec = { ...ANY, durability: 'required' };
+const BOTH: SyncStandbySet = { number: 1, names: ['pg2', 'pg3'] };
+const ONE: SyncStandbySet = { number: 1, names: ['pg2'] };
 
 const asynchronous = laterBy(60_000, running({ servers: SERVERS }));
 const asked = withSynchronous(asynchronous, ANY);
@@ -34,7 +34,7 @@ const on = inForce(asked, { wanted: BOTH, guaranteed: BOTH, barrier: null });
 
 function withSynchronous(
   situation: ClusterSnapshot,
-  synchronous: SynchronousSpec | null,
+  synchronous: SyncReplicationSpec | null,
 ): ClusterSnapshot {
   return withSpec(situation, { replication: { synchronous } });
 }
@@ -54,12 +54,14 @@ function withPrimary(situation: ClusterSnapshot, changes: Partial<PrimaryReport>
 }
 
 /** Applies the synchronous state to both the state record and PostgreSQL. */
-function inForce(situation: ClusterSnapshot, sync: SyncState): ClusterSnapshot {
-  return withPrimary(withState(situation, { sync }), { syncNames: renderSyncNames(sync.wanted) });
+function inForce(situation: ClusterSnapshot, sync: SyncReplicationState): ClusterSnapshot {
+  return withPrimary(withState(situation, { sync }), {
+    syncNames: renderSynchronousStandbyNames(sync.wanted),
+  });
 }
 
 /** Returns a two-server cluster with synchronous replication. */
-function pairOn(synchronous: SynchronousSpec): ClusterSnapshot {
+function pairOn(synchronous: SyncReplicationSpec): ClusterSnapshot {
   const pair = withSpec(withSynchronous(asynchronous, synchronous), {
     servers: SERVERS.slice(0, 2),
   });
@@ -92,7 +94,7 @@ function decided(situation: ClusterSnapshot): Found {
   const view = buildClusterView(situation, stateOf(situation));
   const waiting: { rule: string; because: string }[] = [];
   const reasons: string[] = [];
-  for (const { id, evaluate } of synchronousRules) {
+  for (const { id, evaluate } of synchronousReplicationRules) {
     const outcome = evaluate(view);
     if (outcome === null) continue;
     const [step] = outcome.steps;
@@ -109,12 +111,12 @@ interface Case {
   readonly situation: ClusterSnapshot;
   readonly rule: string | null;
   readonly because?: RegExp;
-  readonly sync?: SyncState;
+  readonly sync?: SyncReplicationState;
   readonly reasons?: readonly string[];
 }
 
-const begun: SyncState = { wanted: BOTH, guaranteed: null, barrier: null };
-const leaving: SyncState = { wanted: ONE, guaranteed: BOTH, barrier: null };
+const begun: SyncReplicationState = { wanted: BOTH, guaranteed: null, barrier: null };
+const leaving: SyncReplicationState = { wanted: ONE, guaranteed: BOTH, barrier: null };
 
 const CASES: readonly Case[] = [
   { name: 'asynchronous, as declared', situation: asynchronous, rule: null, reasons: [] },
@@ -193,7 +195,7 @@ const CASES: readonly Case[] = [
   {
     name: 'a lagging standby does not join',
     situation: streaming(
-      withPrimary(asked, { lsn: `0/${(0x3000000 + JOIN_LAG_BYTES_MAX).toString(16)}` }),
+      withPrimary(asked, { lsn: `0/${(0x3000000 + SYNC_CANDIDATE_MAX_LAG_BYTES).toString(16)}` }),
       { pg2: '0/3000001', pg3: LSN },
     ),
     rule: 'sync-change',
@@ -299,7 +301,7 @@ const CASES: readonly Case[] = [
   {
     name: 'the last change has not reached PostgreSQL',
     situation: withPrimary(withReport(streaming(on, {}), 'pg3', null), {
-      syncNames: renderSyncNames(ONE),
+      syncNames: renderSynchronousStandbyNames(ONE),
     }),
     rule: 'sync-standby-missing',
   },
@@ -355,12 +357,12 @@ describe('the rules of synchronous replication', () => {
   it('never produce an empty set if durability is required', () => {
     const stray = withReport(pairOn(REQUIRED), 'pg2', { strayLsn: '0/2000000' });
     const { wanted } = syncStateForNewPrimary(buildClusterView(stray, stateOf(stray)), 'pg1');
-    expect(renderSyncNames(wanted)).to.equal('ANY 1 ("pg2")');
+    expect(renderSynchronousStandbyNames(wanted)).to.equal('ANY 1 ("pg2")');
   });
 
   it('are all covered', () => {
     const reached = new Set(CASES.map(({ rule }) => rule));
-    for (const { id } of synchronousRules) expect(reached, id).to.include(id);
+    for (const { id } of synchronousReplicationRules) expect(reached, id).to.include(id);
   });
 
   it('record events for changes and guarantees, but not for barriers', () => {
@@ -408,7 +410,7 @@ describe('after a change of primary', () => {
 });
 
 describe('the initial synchronous set of a new primary', () => {
-  const change = (kind: 'switchover' | 'failover', situation = on): SyncState => {
+  const change = (kind: 'switchover' | 'failover', situation = on): SyncReplicationState => {
     const stopped = withReport(situation, 'pg1', {
       postgres: { state: 'stopped', control: null, standbySignal: false },
     });
@@ -429,7 +431,7 @@ describe('the initial synchronous set of a new primary', () => {
     });
     return syncStateForNewPrimary(buildClusterView(under, stateOf(under)), 'pg2');
   };
-  const begins = (...names: string[]): SyncState => ({
+  const begins = (...names: string[]): SyncReplicationState => ({
     wanted: { number: 1, names },
     guaranteed: null,
     barrier: null,

@@ -4,18 +4,18 @@
  * two to five servers. Mutants verify that the exploration detects protocol errors.
  */
 import { expect } from 'chai';
-import { type SyncSet } from '../../src/core/protocol';
-import { type SynchronousSpec } from '../../src/core/spec/spec';
-import { initialState } from '../../src/core/state';
+import { type SyncStandbySet } from '../../src/core/protocol';
+import { type SyncReplicationSpec } from '../../src/core/spec/spec';
+import { createInitialClusterState } from '../../src/core/state';
 import {
-  ASYNCHRONOUS_STATE,
+  ASYNC_REPLICATION_STATE,
   describeSyncSet,
-  failoverQuorum,
+  checkFailoverQuorum,
   initialSyncSet,
   isInSyncSet,
   isSameSyncSet,
   nextSyncStep,
-  renderSyncNames,
+  renderSynchronousStandbyNames,
   initialSyncState,
   targetSyncSet,
   type SyncCandidate,
@@ -31,15 +31,15 @@ import {
 } from '../support/sync-model-checker';
 
 /** Parses a set such as `1 of pg2 pg3`. */
-function set(text: string): SyncSet {
+function set(text: string): SyncStandbySet {
   const [number, names] = text.split(' of ') as [string, string];
   return { number: Number(number), names: names.split(' ') };
 }
 
 describe('synchronous_standby_names', () => {
   it('is empty for an asynchronous cluster, and quotes every name', () => {
-    expect(renderSyncNames(null)).to.equal('');
-    expect(renderSyncNames(set('1 of any pg-2'))).to.equal('ANY 1 ("any", "pg-2")');
+    expect(renderSynchronousStandbyNames(null)).to.equal('');
+    expect(renderSynchronousStandbyNames(set('1 of any pg-2'))).to.equal('ANY 1 ("any", "pg-2")');
   });
 
   it('has a readable description', () => {
@@ -51,8 +51,8 @@ describe('synchronous_standby_names', () => {
 });
 
 describe('a server that is removed', () => {
-  const state = (wanted: SyncSet | null, guaranteed: SyncSet | null) => ({
-    ...initialState('orders', 'uid', 1),
+  const state = (wanted: SyncStandbySet | null, guaranteed: SyncStandbySet | null) => ({
+    ...createInitialClusterState('orders', 'uid', 1),
     sync: { wanted, guaranteed, barrier: null },
   });
 
@@ -65,7 +65,7 @@ describe('a server that is removed', () => {
 });
 
 describe('the quorum of a failover', () => {
-  const CASES: { guaranteed: SyncSet | null; answered: string[]; missing: string }[] = [
+  const CASES: { guaranteed: SyncStandbySet | null; answered: string[]; missing: string }[] = [
     { guaranteed: set('1 of pg2'), answered: ['pg2'], missing: '' },
     { guaranteed: set('1 of pg2 pg3'), answered: ['pg2', 'pg3', 'pg4'], missing: '' },
     { guaranteed: set('2 of pg2 pg3'), answered: ['pg3'], missing: '' },
@@ -103,7 +103,7 @@ describe('the quorum of a failover', () => {
   for (const { guaranteed, answered, missing } of CASES) {
     const name = `${describeSyncSet(guaranteed)}, with responses from ${answered.join(', ') || 'no standby'}`;
     it(`${name}: ${missing || 'enough'}`, () => {
-      expect(failoverQuorum(guaranteed, answered)).to.deep.equal({
+      expect(checkFailoverQuorum(guaranteed, answered)).to.deep.equal({
         isEnough: missing === '',
         missing,
       });
@@ -111,7 +111,7 @@ describe('the quorum of a failover', () => {
   }
 
   it('requires at least one response, even for an unsatisfiable set', () => {
-    expect(failoverQuorum(set('3 of pg2'), []).isEnough).to.equal(false);
+    expect(checkFailoverQuorum(set('3 of pg2'), []).isEnough).to.equal(false);
   });
 });
 
@@ -134,20 +134,20 @@ function candidates(text: string): SyncCandidate[] {
 }
 
 describe('the target synchronous set', () => {
-  const any = (number: number): SynchronousSpec => ({
+  const any = (number: number): SyncReplicationSpec => ({
     mode: 'any',
     number,
     durability: 'preferred',
   });
-  const first = (number: number): SynchronousSpec => ({ ...any(number), mode: 'first' });
-  const required = (spec: SynchronousSpec): SynchronousSpec => ({
+  const first = (number: number): SyncReplicationSpec => ({ ...any(number), mode: 'first' });
+  const required = (spec: SyncReplicationSpec): SyncReplicationSpec => ({
     ...spec,
     durability: 'required',
   });
 
   interface Case {
     readonly name: string;
-    readonly spec: SynchronousSpec | null;
+    readonly spec: SyncReplicationSpec | null;
     readonly standbys: string;
     readonly now?: string;
     readonly wants: string | null;
@@ -349,10 +349,10 @@ describe('changing the synchronous set', () => {
   const A = set('1 of pg2');
   const B = set('1 of pg3 pg4');
   const seen = (
-    inForce: SyncSet | null,
+    inForce: SyncStandbySet | null,
     flushed: Record<string, string> = {},
   ): SyncObservation => ({
-    syncNames: renderSyncNames(inForce),
+    syncNames: renderSynchronousStandbyNames(inForce),
     isSyncInForce: true,
     lsn: '0/50',
     standbys: Object.entries(flushed).map(([server, lsn]) => ({
@@ -392,14 +392,14 @@ describe('changing the synchronous set', () => {
   it('drops the guarantee immediately when switching to asynchronous replication', () => {
     expect(nextSyncStep(on, null, seen(A))).to.deep.equal({
       kind: 'change',
-      next: ASYNCHRONOUS_STATE,
+      next: ASYNC_REPLICATION_STATE,
     });
   });
 
   it('starts without a guarantee when enabled or in a new term', () => {
     const begun = initialSyncState(B);
     expect(begun).to.deep.equal({ wanted: B, guaranteed: null, barrier: null });
-    expect(nextSyncStep(ASYNCHRONOUS_STATE, B, seen(null))).to.deep.equal({
+    expect(nextSyncStep(ASYNC_REPLICATION_STATE, B, seen(null))).to.deep.equal({
       kind: 'change',
       next: begun,
     });
@@ -463,7 +463,12 @@ describe('the transition protocol', () => {
   it('loses no commit when the target changes arbitrarily and reports are delayed', () => {
     const standbys = ['pg2', 'pg3'];
     const targets = allSets(standbys);
-    const found = explore({ standbys, from: ASYNCHRONOUS_STATE, targets, areReportsLate: true });
+    const found = explore({
+      standbys,
+      from: ASYNC_REPLICATION_STATE,
+      targets,
+      areReportsLate: true,
+    });
     expect(found.loss).to.equal(null);
     for (const each of targets) {
       expect(found.records, describeSyncSet(each)).to.deep.include(settledOn(each));
@@ -488,10 +493,11 @@ describe('the transition protocol', () => {
       told: (_, target) => target,
       next: (sync, target, seen) => {
         const isBehind = !isSameSyncSet(target, sync.wanted);
-        if (isBehind && seen.syncNames !== renderSyncNames(target)) return { kind: 'await-reload' };
+        if (isBehind && seen.syncNames !== renderSynchronousStandbyNames(target))
+          return { kind: 'await-reload' };
         return nextSyncStep(sync, target, {
           ...seen,
-          syncNames: isBehind ? renderSyncNames(sync.wanted) : seen.syncNames,
+          syncNames: isBehind ? renderSynchronousStandbyNames(sync.wanted) : seen.syncNames,
         });
       },
     },
@@ -534,7 +540,7 @@ describe('the transition protocol', () => {
     },
     'the walsenders are not waited for': {
       report: (file, { checkpointer }) => ({
-        syncNames: renderSyncNames(file),
+        syncNames: renderSynchronousStandbyNames(file),
         isSyncInForce: checkpointer,
       }),
     },
@@ -543,7 +549,10 @@ describe('the transition protocol', () => {
     },
     'the failover quorum is one server too small': {
       quorum: (guaranteed, answered) =>
-        failoverQuorum(guaranteed && { ...guaranteed, number: guaranteed.number + 1 }, answered),
+        checkFailoverQuorum(
+          guaranteed && { ...guaranteed, number: guaranteed.number + 1 },
+          answered,
+        ),
     },
   };
 
@@ -558,7 +567,10 @@ describe('the transition protocol', () => {
       next: (sync, target, seen) =>
         isSameSyncSet(sync.wanted, target)
           ? nextSyncStep(sync, target, seen)
-          : nextSyncStep(sync, target, { ...seen, syncNames: renderSyncNames(sync.wanted) }),
+          : nextSyncStep(sync, target, {
+              ...seen,
+              syncNames: renderSynchronousStandbyNames(sync.wanted),
+            }),
     };
     expect(lossWith(hasty), 'a single change does not expose the defect').to.equal(null);
     const [from, other] = [set('1 of pg2'), set('1 of pg3')];
@@ -574,7 +586,7 @@ describe('the transition protocol', () => {
 });
 
 /** Whether every commit that satisfies `a` also satisfies `b`. */
-const implies = (a: SyncSet, b: SyncSet): boolean =>
+const implies = (a: SyncStandbySet, b: SyncStandbySet): boolean =>
   a.number - a.names.filter((name) => !b.names.includes(name)).length >= b.number;
 
 const allSubsets = (names: readonly string[]): readonly (readonly string[])[] =>

@@ -16,7 +16,7 @@ import { expect } from 'chai';
 import { createSandbox } from 'sinon';
 import {
   moveTablespacesIntoDataDirectory,
-  linkedTablespaces,
+  listLinkedTablespaces,
   TABLESPACE_LOCATIONS_FILE,
   moveTablespacesToLocations,
   createTablespaceDirectories,
@@ -139,7 +139,9 @@ describe('moving tablespaces', () => {
     await gather();
     await rm(join(data, 'pg_tblspc', '16400'), { recursive: true });
     await place();
-    expect(await linkedTablespaces(data)).to.deep.equal([{ oid: '16401', location: at('16401') }]);
+    expect(await listLinkedTablespaces(data)).to.deep.equal([
+      { oid: '16401', location: at('16401') },
+    ]);
   });
 
   it('creates missing directories only inside the data volume', async () => {

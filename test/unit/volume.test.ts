@@ -16,11 +16,11 @@ import {
   writeRewindMarker,
   EMPTY_VOLUME_MARKERS,
   recordPrimaryTerm,
-  openVolume,
+  openDataVolume,
   readVolumeMarkers,
-  readVolume,
+  readVolumeStatus,
   removeOldDataDirectory,
-  markTermLossless,
+  recordNoDataLossForTerm,
 } from '../../src/instance/volume/volume';
 import { addTablespace, tablespaceOf } from '../support/fake-tablespace';
 
@@ -197,7 +197,7 @@ describe('a data volume', () => {
     it(`with ${name} is ${kind}`, async () => {
       for (const directory of directories) await mkdir(join(volume, directory));
       for (const [file, text] of Object.entries(files)) await writeFile(join(volume, file), text);
-      const report = await openVolume(volume, OWNER);
+      const report = await openDataVolume(volume, OWNER);
       expect(report.kind).to.equal(kind);
       if ('detail' in report) expect(report.detail).to.include(detail);
       expect((await readdir(volume)).toSorted()).to.deep.equal(left);
@@ -207,7 +207,7 @@ describe('a data volume', () => {
   it('is tagged once it has been populated', async () => {
     await writeFile(join(await createStagingDirectory(volume), 'PG_VERSION'), '17\n');
     await commitStagingDirectory(volume, TAG);
-    expect(await openVolume(volume, OWNER)).to.deep.equal({ kind: 'tagged', tag: TAG });
+    expect(await openDataVolume(volume, OWNER)).to.deep.equal({ kind: 'tagged', tag: TAG });
     expect(await readdir(join(volume, 'pgdata'))).to.deep.equal(['PG_VERSION']);
   });
 
@@ -255,9 +255,9 @@ describe('a data volume', () => {
           await writeRewindMarker(volume, 'to pg2');
 
           isOver = await crashesAfter(first, async () => await commitReclone(volume, madeFor));
-          isOpened = await crashesAfter(second, async () => await openVolume(volume, OWNER));
-          expect((await readVolume(volume, OWNER)).kind).to.equal('tagged');
-          expect((await openVolume(volume, OWNER)).kind).to.equal('tagged');
+          isOpened = await crashesAfter(second, async () => await openDataVolume(volume, OWNER));
+          expect((await readVolumeStatus(volume, OWNER)).kind).to.equal('tagged');
+          expect((await openDataVolume(volume, OWNER)).kind).to.equal('tagged');
 
           // The first operation records the request, and the second commits the reclone.
           const isCommitted = first > 1;
@@ -328,7 +328,7 @@ describe('a data volume', () => {
   it('remembers a lossless term until the server is primary again', async () => {
     await recordPrimaryTerm(volume, 12);
     const names = await readdir(volume);
-    await markTermLossless(volume);
+    await recordNoDataLossForTerm(volume);
     expect(await readdir(volume), 'version 0.1.0 refuses unknown files').to.deep.equal(names);
     expect(await readVolumeMarkers(volume)).to.deep.equal({
       ...EMPTY_VOLUME_MARKERS,
@@ -350,11 +350,11 @@ describe('a data volume', () => {
 
   it('is read without being changed', async () => {
     await mkdir(join(volume, 'pgdata.new'));
-    expect(await readVolume(volume, OWNER)).to.deep.equal({ kind: 'empty' });
+    expect(await readVolumeStatus(volume, OWNER)).to.deep.equal({ kind: 'empty' });
     expect(await readdir(volume)).to.deep.equal(['pgdata.new']);
   });
 
   it('that cannot be read is unusable', async () => {
-    expect((await openVolume(join(volume, 'absent'), OWNER)).kind).to.equal('unusable');
+    expect((await openDataVolume(join(volume, 'absent'), OWNER)).kind).to.equal('unusable');
   });
 });

@@ -9,9 +9,13 @@ import { join, resolve } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect } from 'chai';
 import { createSandbox } from 'sinon';
-import { parseWalFile, renderWalFile, type WalFile } from '../../src/core/archive/wal-files';
+import {
+  parseWalFileName,
+  formatWalFileName,
+  type WalFile,
+} from '../../src/core/archive/wal-files';
 import { OperatingError } from '../../src/core/errors';
-import { ARCHIVE_PAUSE_MAX_MS } from '../../src/core/archive/pause';
+import { MAX_ARCHIVE_PAUSE_MS } from '../../src/core/archive/pause';
 import { Archiver } from '../../src/instance/archive/archiver';
 import { WalRestorer, type PeerFetchResult } from '../../src/instance/archive/restorer';
 import {
@@ -28,7 +32,7 @@ import { expectQuick, msOf } from '../support/quick';
 
 const MEMORY = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
 const SEGMENT_BYTES = 16 * 1024 * 1024;
-const file = (name: string): WalFile => parseWalFile(name)!;
+const file = (name: string): WalFile => parseWalFileName(name)!;
 const segmentName = (number: number): string => `00000001000000000000000${number}`;
 const HISTORY = '00000002.history';
 
@@ -75,8 +79,8 @@ describe('archive_command and restore_command', () => {
         store: {
           put: async (wanted) => {
             const put = new Deferred<'stored'>();
-            puts.set(renderWalFile(wanted), put);
-            begun.push(renderWalFile(wanted));
+            puts.set(formatWalFileName(wanted), put);
+            begun.push(formatWalFileName(wanted));
             return await put.promise;
           },
         },
@@ -211,7 +215,7 @@ describe('archive_command and restore_command', () => {
 
     it('limits the duration of a pause', async () => {
       const clock = sandbox.useFakeTimers({ toFake: ['performance', 'Date'] });
-      expect(archiver.pause(10 * ARCHIVE_PAUSE_MAX_MS)).to.equal(ARCHIVE_PAUSE_MAX_MS);
+      expect(archiver.pause(10 * MAX_ARCHIVE_PAUSE_MS)).to.equal(MAX_ARCHIVE_PAUSE_MS);
       archiver.pause(90_000);
       clock.tick(30_500);
       expect(archiver.state.pausedForMs).to.equal(59_500);
@@ -316,10 +320,10 @@ describe('archive_command and restore_command', () => {
       isPeerWorth = true;
       restorer = new WalRestorer({
         store: {
-          has: (wanted) => own.has(renderWalFile(wanted)),
+          has: (wanted) => own.has(formatWalFileName(wanted)),
           get: async (wanted, destination) => {
             if (storeFails) throw new OperatingError('transient', 'ArchiveVolumeGone', 'gone!');
-            const bytes = own.get(renderWalFile(wanted));
+            const bytes = own.get(formatWalFileName(wanted));
             if (bytes !== undefined) await writeFile(destination, bytes);
             return bytes !== undefined;
           },
@@ -329,7 +333,7 @@ describe('archive_command and restore_command', () => {
         belongs: (wanted) => wanted.timeline === 1 || wanted.kind === 'history',
         mayAskPeers: () => isPeerWorth,
         fetchFromPeer: async (wanted, destination) => {
-          const name = renderWalFile(wanted);
+          const name = formatWalFileName(wanted);
           asked.push(name);
           if (peerAnswer !== null) return await peerAnswer(name);
           const bytes = peers.get(name);

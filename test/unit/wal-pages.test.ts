@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import {
-  zeroRestOfPage,
+  zeroRestOfWalPage,
   clearStaleWalPages,
   readLastWalPage,
 } from '../../src/adapters/postgres/wal-pages';
@@ -94,7 +94,7 @@ describe('WAL page handling', () => {
 
   it('zeroes from an offset to the end of the page', async () => {
     segment(2, 4, many(2, 2));
-    await zeroRestOfPage(wal(), { timeline: 2, number: 4 }, 100);
+    await zeroRestOfWalPage(wal(), { timeline: 2, number: 4 }, 100);
     const bytes = readFileSync(fileOf(2, 4));
     expect([bytes[99], bytes[100], bytes[PAGE_BYTES - 1], bytes[PAGE_BYTES]]).to.deep.equal([
       2, 0, 0, 2,

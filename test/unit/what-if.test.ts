@@ -1,7 +1,7 @@
 /** Checks that failure predictions match the operator's rules. Each row simulates one failure. */
 import { expect } from 'chai';
 import { type ObservedNode } from '../../src/core/observation';
-import { type SynchronousSpec } from '../../src/core/spec/spec';
+import { type SyncReplicationSpec } from '../../src/core/spec/spec';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { resolveFailureTargets, type FailureTargets } from '../../src/core/what-if/failure-targets';
 import {
@@ -20,7 +20,7 @@ const failover = { ...spec().failover, mode: 'automatic' } as const;
 const trio = running({ failover, servers });
 const pair = running({ failover, servers: servers.slice(0, 2) });
 const byHand = running({ servers });
-const synchronous = (durability: SynchronousSpec['durability'], number = 1): ClusterSnapshot =>
+const synchronous = (durability: SyncReplicationSpec['durability'], number = 1): ClusterSnapshot =>
   running({
     failover,
     servers,

@@ -2,20 +2,20 @@ import { expect } from 'chai';
 import sinon from 'sinon';
 import { createLogger } from 'winston';
 import { OperatingError } from '../../src/core/errors';
-import { Supervisor, type SupervisedWorker } from '../../src/instance/workers/supervisor';
-import { type Worker, type WorkerRun } from '../../src/instance/workers/worker';
+import { WorkerSupervisor, type SupervisedWorker } from '../../src/instance/workers/supervisor';
+import { type Worker, type WorkerRunContext } from '../../src/instance/workers/worker';
 
 describe('the supervisor of background workers', () => {
   let clock: sinon.SinonFakeTimers;
-  let supervisor: Supervisor;
+  let supervisor: WorkerSupervisor;
   let logged: sinon.SinonSpy;
-  let runs: (WorkerRun & { readonly atMs: number })[];
+  let runs: (WorkerRunContext & { readonly atMs: number })[];
 
   beforeEach(() => {
     clock = sinon.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
     const log = createLogger({ silent: true });
     logged = sinon.spy(log, 'log');
-    supervisor = new Supervisor(log);
+    supervisor = new WorkerSupervisor(log);
     runs = [];
   });
 

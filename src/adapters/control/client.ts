@@ -9,7 +9,7 @@ import { OperatingError, errorMessage } from '../../core/errors';
 import {
   HEARTBEAT_RESPONSE_MAX_AGE_MS,
   HEARTBEAT_TIMEOUT_MS,
-  WATCH_TIMEOUT_MS,
+  ASSIGNMENT_POLL_TIMEOUT_MS,
   type HeartbeatResponse,
   type NotLeaderResponse,
   type Report,
@@ -37,7 +37,7 @@ export interface AssignmentWatchRequest {
 }
 
 /** The interface used by the heartbeat loop. Tests implement it with a fake leader. */
-export interface ControlPort {
+export interface ControlClientPort {
   /** Sends a heartbeat. Rejects if no leading operator responds. */
   beat(report: Report): Promise<ControlResponse>;
   /**
@@ -50,7 +50,7 @@ export interface ControlPort {
 }
 
 /** Controls how long the client waits for the leading operator to respond. */
-export interface LeaderTimeouts {
+export interface LeaderRequestTimeouts {
   /** Delay before the request is also sent to the other operators. */
   readonly othersMs: number;
   readonly allMs: number;
@@ -62,25 +62,25 @@ export interface ControlClientOptions {
   /** A host name that resolves to all operators, or a list of `host:port` pairs. */
   readonly operators: string;
   readonly operatorPort: number;
-  readonly patience?: LeaderTimeouts;
+  readonly patience?: LeaderRequestTimeouts;
 }
 
 const HEARTBEAT_PATH = '/v1/heartbeat';
 const WATCH_PATH = '/v1/watch';
-const DEFAULT_TIMEOUTS: LeaderTimeouts = {
+const DEFAULT_TIMEOUTS: LeaderRequestTimeouts = {
   othersMs: HEARTBEAT_TIMEOUT_MS,
   allMs: HEARTBEAT_RESPONSE_MAX_AGE_MS,
 };
 const OK = 200;
 const NOT_LEADER = 421;
-/** Extra time for the response to arrive after the leader ends a watch at WATCH_TIMEOUT_MS. */
+/** Extra time for the response to arrive after the leader ends a watch at ASSIGNMENT_POLL_TIMEOUT_MS. */
 const WATCH_MARGIN_MS = 3000;
 
-export class ControlClient implements ControlPort {
+export class ControlClient implements ControlClientPort {
   readonly #exchange: SignedHttpClient;
   readonly #directory: OperatorDirectory;
   readonly #options: ControlClientOptions;
-  readonly #timeouts: LeaderTimeouts;
+  readonly #timeouts: LeaderRequestTimeouts;
   #leader: HostPort | null = null;
 
   constructor(options: ControlClientOptions) {
@@ -114,7 +114,7 @@ export class ControlClient implements ControlPort {
     const answer = await this.#exchange.ask(leader, {
       path: WATCH_PATH,
       body: JSON.stringify(request),
-      timeoutMs: WATCH_TIMEOUT_MS + WATCH_MARGIN_MS,
+      timeoutMs: ASSIGNMENT_POLL_TIMEOUT_MS + WATCH_MARGIN_MS,
       signal,
     });
     if (answer.status === OK) {

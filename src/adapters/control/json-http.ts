@@ -98,7 +98,7 @@ export function parseRequestUrl({ url = '/' }: IncomingMessage): URL {
   throw new OperatingError('refused', 'PathUnreadable', text);
 }
 
-export async function readBody(
+export async function readRequestBody(
   request: IncomingMessage,
   bytesMax = BODY_BYTES_MAX,
 ): Promise<string> {

@@ -15,7 +15,7 @@ import {
   errorToResponse,
   logRequestFailure,
   parseJsonBody,
-  readBody,
+  readRequestBody,
   errorResponse,
   sendJson,
   type JsonResponse,
@@ -47,7 +47,10 @@ export function openLocalServer(
   const server = createServer(
     withErrorHandling(ports.log, async (request, response) => {
       const { method = '', url: path = '' } = request;
-      sendJson(response, await ask({ method, path, body: parseJsonBody(await readBody(request)) }));
+      sendJson(
+        response,
+        await ask({ method, path, body: parseJsonBody(await readRequestBody(request)) }),
+      );
     }),
   );
   mkdirSync(dirname(socket), { recursive: true });

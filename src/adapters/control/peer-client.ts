@@ -16,13 +16,13 @@ import {
 import { awaitWithTimeout } from '../timeout';
 import { queryDns, type HostResolver } from './dns';
 import {
-  ARCHIVE_PATH,
-  ARCHIVED_FILE_PATH,
-  BACKUP_FILE_PATH,
-  BACKUP_FILES_PATH,
-  BACKUPS_PATH,
+  ARCHIVE_LIST_API_PATH,
+  ARCHIVED_FILE_API_PATH,
+  BACKUP_FILE_API_PATH,
+  BACKUP_FILE_LIST_API_PATH,
+  BACKUP_LIST_API_PATH,
   HTTP_MISDIRECTED_REQUEST,
-  PROMISE_PATH,
+  LEASE_PROMISE_API_PATH,
 } from './peer-server';
 import { SignedHttpClient, type SignedResponse } from './signed-client';
 import { type SigningKeys } from './signing';
@@ -31,7 +31,7 @@ import { type SigningKeys } from './signing';
  * Describes why a peer did not promise to defer its promotion: either the peer refused or the
  * request failed.
  */
-export interface PeerRefusal {
+export interface PeerPromiseRefusal {
   readonly peer: string;
   readonly because: string;
 }
@@ -40,7 +40,7 @@ export interface PromiseRoundResult {
   /** Whether enough peers promised not to be promoted. */
   readonly isPromised: boolean;
   /** The refusals that had been received when the outcome was determined. */
-  readonly refusals: readonly PeerRefusal[];
+  readonly refusals: readonly PeerPromiseRefusal[];
 }
 
 export interface PeerClientOptions {
@@ -110,7 +110,7 @@ export class PeerClient {
     peers: readonly string[],
     maySkip = 0,
   ): Promise<PromiseRoundResult> {
-    const refusals: PeerRefusal[] = [];
+    const refusals: PeerPromiseRefusal[] = [];
     const needed = peers.length - maySkip;
     if (needed <= 0) return { isPromised: peers.length === 0, refusals };
     return await new Promise((resolve) => {
@@ -152,7 +152,7 @@ export class PeerClient {
    */
   async listArchive(peer: string): Promise<ArchivedWalInventory | null> {
     const body = JSON.stringify({ to: peer });
-    const query = { path: ARCHIVE_PATH, body, timeoutMs: PEER_TIMEOUT_MS };
+    const query = { path: ARCHIVE_LIST_API_PATH, body, timeoutMs: PEER_TIMEOUT_MS };
     const causes: string[] = [];
     for (const host of await this.#resolveAddresses(peer)) {
       try {
@@ -177,7 +177,7 @@ export class PeerClient {
     signal: AbortSignal,
   ): Promise<ArchivedFile | 'absent' | 'unreachable'> {
     const body = JSON.stringify({ ...wanted, to: peer });
-    const query = { path: ARCHIVED_FILE_PATH, body, timeoutMs: FILE_TIMEOUT_MS, signal };
+    const query = { path: ARCHIVED_FILE_API_PATH, body, timeoutMs: FILE_TIMEOUT_MS, signal };
     // Errors are discarded because the caller only needs to know that it must try another source.
     // `listArchive` reports why a peer is unreachable.
     for (const host of await this.#resolveAddresses(peer).catch(() => [])) {
@@ -200,7 +200,7 @@ export class PeerClient {
     systemIdentifier: string,
     signal?: AbortSignal,
   ): Promise<readonly string[]> {
-    const answer = await this.#askOne(peer, BACKUPS_PATH, { systemIdentifier }, signal);
+    const answer = await this.#askOne(peer, BACKUP_LIST_API_PATH, { systemIdentifier }, signal);
     if (answer.status === OK) return JSON.parse(answer.body) as readonly string[];
     throw new OperatingError(
       'transient',
@@ -214,7 +214,12 @@ export class PeerClient {
    * the backup. The caller must validate the result.
    */
   async listBackupFiles(peer: string, id: string, signal: AbortSignal): Promise<unknown> {
-    const answer = await this.#askOne(peer, BACKUP_FILES_PATH, { id, scope: 'metadata' }, signal);
+    const answer = await this.#askOne(
+      peer,
+      BACKUP_FILE_LIST_API_PATH,
+      { id, scope: 'metadata' },
+      signal,
+    );
     if (answer.status === OK) return JSON.parse(answer.body);
     throw new OperatingError(
       'transient',
@@ -230,7 +235,7 @@ export class PeerClient {
     signal: AbortSignal,
   ): Promise<Readable> {
     const body = JSON.stringify({ to: peer, id, path });
-    const query = { path: BACKUP_FILE_PATH, body, timeoutMs: BACKUP_FILE_TIMEOUT_MS, signal };
+    const query = { path: BACKUP_FILE_API_PATH, body, timeoutMs: BACKUP_FILE_TIMEOUT_MS, signal };
     const [host] = await this.#resolveAddresses(peer);
     if (host === undefined) throw unknownPeerError(peer);
     const answer = await this.#exchange.askForFile({ host, port: this.#port }, query);
@@ -310,7 +315,7 @@ export class PeerClient {
 
   async #askAt(address: string, body: string, signal: AbortSignal): Promise<PeerResponse> {
     const endpoint = { host: address, port: this.#port };
-    const query = { path: PROMISE_PATH, body, timeoutMs: PEER_TIMEOUT_MS, signal };
+    const query = { path: LEASE_PROMISE_API_PATH, body, timeoutMs: PEER_TIMEOUT_MS, signal };
     const exchanged = this.#exchange.ask(endpoint, query).catch((error: unknown) => {
       if (signal.aborted) throw error;
       // A keep-alive connection may have gone stale. Retry once on a new connection.

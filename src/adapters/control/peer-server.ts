@@ -12,7 +12,7 @@
 import { type Server } from 'node:http';
 import { type Readable } from 'node:stream';
 import { type FileListScope, type BackupFileList } from '../../core/backup/file-list';
-import { type RouteReport } from '../../core/endpoint/route';
+import { type ServerRoutingReport } from '../../core/endpoint/route';
 import { OperatingError } from '../../core/errors';
 import {
   type ArchivedWalInventory,
@@ -30,19 +30,19 @@ import {
 import { type SigningKeys } from './signing';
 import { createSignedServer, type AuthenticatedRequest } from './signed-server';
 
-export const PROMISE_PATH = '/v1/promise';
-export const ARCHIVE_PATH = '/v1/archive';
-export const ARCHIVED_FILE_PATH = '/v1/archive/file';
-export const BACKUPS_PATH = '/v1/backups';
-export const BACKUP_FILES_PATH = '/v1/backups/files';
-export const BACKUP_FILE_PATH = '/v1/backups/file';
-export const SUPERUSER_PATH = '/v1/superuser';
+export const LEASE_PROMISE_API_PATH = '/v1/promise';
+export const ARCHIVE_LIST_API_PATH = '/v1/archive';
+export const ARCHIVED_FILE_API_PATH = '/v1/archive/file';
+export const BACKUP_LIST_API_PATH = '/v1/backups';
+export const BACKUP_FILE_LIST_API_PATH = '/v1/backups/files';
+export const BACKUP_FILE_API_PATH = '/v1/backups/file';
+export const SUPERUSER_API_PATH = '/v1/superuser';
 /**
  * The HTTP status returned when a request reaches the wrong server. This can happen after an IP
  * address is reassigned.
  */
 export const HTTP_MISDIRECTED_REQUEST = 421;
-export const ROUTE_PATH = '/v1/route';
+export const ENDPOINT_ROUTE_API_PATH = '/v1/route';
 
 export interface PeerServerPorts {
   readonly cluster: string;
@@ -54,20 +54,20 @@ export interface PeerServerPorts {
    * the server cannot be promoted between the two steps.
    */
   readonly onPromise: (request: PromiseRequest) => PromiseResponse;
-  readonly archive: ArchivePort;
-  readonly backups: BackupsPort;
+  readonly archive: ArchiveReaderPort;
+  readonly backups: BackupReaderPort;
   /**
    * Grants a user a temporary superuser login. If this handler is omitted, such requests are
    * rejected.
    */
   readonly onSuperuser?: (wanted: { readonly id: string; readonly by: string }) => Promise<void>;
   /** Handles routing requests from endpoints. If omitted, those requests are rejected. */
-  readonly endpoints?: EndpointsPort;
+  readonly endpoints?: EndpointRoutingPort;
   readonly log: Log;
 }
 
 /** Endpoints use a separate key that only gives access to routing information. */
-export interface EndpointsPort {
+export interface EndpointRoutingPort {
   readonly key: SigningKeys;
   answer(payload: EndpointRouteRequest, signal: AbortSignal): Promise<EndpointRouteResponse>;
 }
@@ -86,14 +86,14 @@ export interface EndpointRouteRequest {
 
 export interface EndpointRouteResponse {
   readonly digest: string;
-  readonly report: RouteReport;
+  readonly report: ServerRoutingReport;
 }
 
 /** The identity under which an endpoint signs its requests. */
 export const endpointIdentity = (cluster: string): string => `${cluster}/endpoint`;
 
 /** Gives peers read access to local backups. Accessing an unknown backup throws an error. */
-export interface BackupsPort {
+export interface BackupReaderPort {
   /** Backup ids, oldest first. Empty if the backups have a different system identifier. */
   ids(systemIdentifier: string): readonly string[];
   files(id: string, scope: FileListScope): Promise<BackupFileList>;
@@ -104,7 +104,7 @@ export interface BackupsPort {
 }
 
 /** Serves the local archive to peers for archive repair and restores. */
-export interface ArchivePort {
+export interface ArchiveReaderPort {
   /**
    * Lists the archived WAL. Returns null if there is no archive, because the data directory does
    * not exist yet or the volume is unusable.
@@ -159,8 +159,12 @@ async function handleEndpointRequest(
       `The request was received by ${server} but is intended for a different server.`,
     );
   }
-  if (path !== ROUTE_PATH) {
-    return errorResponse(404, 'UnknownQuestion', `Endpoints can only access ${ROUTE_PATH}.`);
+  if (path !== ENDPOINT_ROUTE_API_PATH) {
+    return errorResponse(
+      404,
+      'UnknownQuestion',
+      `Endpoints can only access ${ENDPOINT_ROUTE_API_PATH}.`,
+    );
   }
   const endpoint = requireStringField(payload, 'endpoint');
   const routeRequest = { endpoint, known: isString(known) ? known : null, isHeld: isHeld === true };
@@ -184,25 +188,25 @@ async function handlePeerRequest(
     );
   }
   switch (path) {
-    case PROMISE_PATH:
+    case LEASE_PROMISE_API_PATH:
       return jsonResponse(onPromise(parsePromiseRequest(payload)));
-    case ARCHIVE_PATH:
+    case ARCHIVE_LIST_API_PATH:
       return jsonResponse(archive.holdings());
-    case ARCHIVED_FILE_PATH:
+    case ARCHIVED_FILE_API_PATH:
       return await serveArchivedFile(archive, payload);
-    case BACKUPS_PATH:
+    case BACKUP_LIST_API_PATH:
       return jsonResponse(backups.ids(requireStringField(payload, 'systemIdentifier')));
-    case BACKUP_FILES_PATH:
+    case BACKUP_FILE_LIST_API_PATH:
       return jsonResponse(
         await backups.files(requireStringField(payload, 'id'), parseScope(payload)),
       );
-    case BACKUP_FILE_PATH:
+    case BACKUP_FILE_API_PATH:
       return await serveBackupFile(
         backups,
         requireStringField(payload, 'id'),
         requireStringField(payload, 'path'),
       );
-    case SUPERUSER_PATH:
+    case SUPERUSER_API_PATH:
       await onSuperuser?.({
         id: requireStringField(payload, 'id'),
         by: requireStringField(payload, 'by'),
@@ -218,7 +222,7 @@ async function handlePeerRequest(
 }
 
 async function serveArchivedFile(
-  archive: ArchivePort,
+  archive: ArchiveReaderPort,
   payload: Readonly<Record<string, unknown>>,
 ): Promise<JsonResponse | FileResponse> {
   const file = requireStringField(payload, 'file');
@@ -231,7 +235,7 @@ async function serveArchivedFile(
 }
 
 async function serveBackupFile(
-  backups: BackupsPort,
+  backups: BackupReaderPort,
   id: string,
   path: string,
 ): Promise<JsonResponse | FileResponse> {

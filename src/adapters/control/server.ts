@@ -6,7 +6,7 @@
 import { type Server } from 'node:http';
 import { OperatingError } from '../../core/errors';
 import {
-  WATCH_TIMEOUT_MS,
+  ASSIGNMENT_POLL_TIMEOUT_MS,
   type HeartbeatResponse,
   type NotLeaderResponse,
   type Report,
@@ -31,8 +31,8 @@ export const OPERATOR_IDENTITY = '*';
 /** Path prefix of forwarded requests. */
 export const FORWARDED_PATH_PREFIX = '/v1/cli';
 
-export const HEARTBEAT_PATH = '/v1/heartbeat';
-export const WATCH_PATH = '/v1/watch';
+export const HEARTBEAT_API_PATH = '/v1/heartbeat';
+export const ASSIGNMENT_WATCH_API_PATH = '/v1/watch';
 
 const NOT_LEADER = 421;
 
@@ -81,8 +81,8 @@ async function handleSignedRequest(
   request: AuthenticatedRequest,
 ): Promise<JsonResponse> {
   if (request.cluster === OPERATOR_IDENTITY) return await handleForwardedRequest(ports, request);
-  if (request.path === HEARTBEAT_PATH) return handleReport(ports, request);
-  if (request.path === WATCH_PATH) return await handleWatch(ports, request);
+  if (request.path === HEARTBEAT_API_PATH) return handleReport(ports, request);
+  if (request.path === ASSIGNMENT_WATCH_API_PATH) return await handleWatch(ports, request);
   return errorResponse(
     404,
     'UnknownQuestion',
@@ -109,7 +109,7 @@ async function handleWatch(
   const redirect = ports.notLeader();
   if (redirect !== null) return jsonResponse(redirect, NOT_LEADER);
   const { server, digest, bootId } = payload;
-  const ended = createTimeoutSignal(WATCH_TIMEOUT_MS, signal);
+  const ended = createTimeoutSignal(ASSIGNMENT_POLL_TIMEOUT_MS, signal);
   const answer = await ports.waitForChange(
     cluster,
     { server, digest, ...(bootId === undefined ? {} : { bootId }) },

@@ -11,7 +11,7 @@ import {
   withErrorHandling,
   errorToResponse,
   logRequestFailure,
-  readBody,
+  readRequestBody,
   errorResponse,
   sendJson,
   type JsonResponse,
@@ -94,7 +94,7 @@ async function serve(
     sendJson(response, UNAUTHORIZED_RESPONSE, { connection: 'close' });
     return;
   }
-  const body = await readBody(request);
+  const body = await readRequestBody(request);
   const key = keys.find((each) =>
     signatureMatches(signRequest(each, { method, path, nonce, body }), signature),
   );

@@ -7,18 +7,18 @@ import { Ajv, type ErrorObject, type ValidateFunction } from 'ajv';
 import { checkSpec } from '../../core/spec/checks';
 import { type ExistingCluster } from '../../core/spec/existing-clusters';
 import { type Draft } from '../../core/spec/draft';
-import { withDefaults } from '../../core/spec/defaults';
+import { applySpecDefaults } from '../../core/spec/defaults';
 import {
   EMPTY_VALIDATION_CONTEXT,
   chooseClusterSubnet,
   type ValidationContext,
 } from '../../core/spec/free-subnet';
 import {
-  errorAt,
+  createFieldError,
   hasErrors,
   quoteForMessage,
   sortFindings,
-  type Finding,
+  type ValidationFinding,
 } from '../../core/spec/findings';
 import { errorMessage } from '../../core/errors';
 import { type PostgresCluster } from '../../core/spec/generated';
@@ -27,7 +27,7 @@ import { checkParameterValues } from '../../core/spec/parameter-definitions';
 import { type Spec } from '../../core/spec/spec';
 import { clusterSchema, loadParameterDefinitions } from './definitions';
 import { schemaErrorsToFindings, type SchemaFinding } from './schema-errors';
-import { FILE_BYTES_MAX, parseYaml, fileTooLargeResult, type YamlParseResult } from './yaml';
+import { MAX_YAML_FILE_BYTES, parseYaml, fileTooLargeResult, type YamlParseResult } from './yaml';
 
 const KIND = 'PostgresCluster';
 /** Maps unsupported values of `kind` that users are likely to try to a suggested alternative. */
@@ -46,7 +46,7 @@ export interface ValidationResult {
   /** The spec, or null if validation failed. */
   readonly spec: Spec | null;
   readonly document: unknown;
-  readonly findings: readonly Finding[];
+  readonly findings: readonly ValidationFinding[];
 }
 
 /** Reads and parses one document without validating it. */
@@ -55,7 +55,7 @@ export function readDocument(path: string): YamlParseResult {
   try {
     const file = openSync(path, 'r');
     try {
-      bytes = readStart(file, FILE_BYTES_MAX + 1);
+      bytes = readStart(file, MAX_YAML_FILE_BYTES + 1);
     } finally {
       closeSync(file);
     }
@@ -67,7 +67,7 @@ export function readDocument(path: string): YamlParseResult {
 
 /** Like `readDocument`, but reads standard input. */
 export const readStandardInput = (): YamlParseResult =>
-  decodeDocument(readStart(0, FILE_BYTES_MAX + 1), 'stdin');
+  decodeDocument(readStart(0, MAX_YAML_FILE_BYTES + 1), 'stdin');
 
 export interface DecodedDocument extends YamlParseResult {
   /** The source text, or null if the file is too large or is not UTF-8. */
@@ -76,7 +76,7 @@ export interface DecodedDocument extends YamlParseResult {
 
 /** Decodes and parses a file's content. `bytes` is null if the file was too large to read. */
 export function decodeDocument(bytes: Buffer | null, path: string): DecodedDocument {
-  if (bytes === null || bytes.length > FILE_BYTES_MAX) {
+  if (bytes === null || bytes.length > MAX_YAML_FILE_BYTES) {
     return { ...fileTooLargeResult(path), text: null };
   }
   const encoding = detectEncoding(bytes);
@@ -85,7 +85,7 @@ export function decodeDocument(bytes: Buffer | null, path: string): DecodedDocum
     return { ...parseDocument(text, path), text: encoding === 'utf-8' ? text : null };
   }
   const hint = 'check that this is the right file, and save it as UTF-8';
-  const finding = errorAt(path, 'the file is not valid UTF-8 text', hint);
+  const finding = createFieldError(path, 'the file is not valid UTF-8 text', hint);
   return { document: undefined, findings: [finding], text };
 }
 
@@ -130,14 +130,14 @@ const READ_ERRORS: Readonly<Record<string, readonly [message: string, hint: stri
   EACCES: ['could not read the file: permission denied', 'check the file permissions'],
 };
 
-function readErrorFinding(path: string, error: unknown): Finding {
+function readErrorFinding(path: string, error: unknown): ValidationFinding {
   const code = (error as NodeJS.ErrnoException).code ?? '';
   const known = Object.hasOwn(READ_ERRORS, code) ? READ_ERRORS[code] : undefined;
   const [message, hint] = known ?? [
     `could not read the file: ${errorMessage(error)}`,
     'check the path',
   ];
-  return errorAt(path, message, hint);
+  return createFieldError(path, message, hint);
 }
 
 /** Validates a document and returns all findings. `others` lists the existing clusters. */
@@ -166,8 +166,8 @@ export function validateDocument(
  */
 function checkWithPostgres(
   { spec }: Draft<PostgresCluster>,
-  known: readonly Finding[],
-): readonly Finding[] {
+  known: readonly ValidationFinding[],
+): readonly ValidationFinding[] {
   const { version, parameters = {} } = spec?.postgres ?? {};
   const definedParameters = Object.entries(parameters).flatMap(([name, value]) =>
     value === undefined ? [] : [[name, value] as const],
@@ -184,13 +184,14 @@ const buildSpec = (
   document: PostgresCluster,
   others: readonly ExistingCluster[],
   context: ValidationContext,
-): Spec => withDefaults(document, chooseClusterSubnet(document.metadata.name, others, context));
+): Spec =>
+  applySpecDefaults(document, chooseClusterSubnet(document.metadata.name, others, context));
 
 /** Reports only the first ERRORS_MAX errors, to limit processing time and output. */
 function tooManyErrorsResult(document: unknown, errors: readonly ErrorObject[]): ValidationResult {
   const faults = schemaErrorsToFindings(errors.slice(0, ERRORS_MAX)).map(({ finding }) => finding);
   const message = `the file has more than ${ERRORS_MAX} errors`;
-  const more = errorAt(
+  const more = createFieldError(
     'document',
     message,
     'check that this is the right file, fix the errors above, and try again',
@@ -212,10 +213,10 @@ function schemaValidator(): ValidateFunction {
  * Checks `kind` before anything else, because field errors are meaningless if the document is not a
  * PostgresCluster.
  */
-function checkKind(document: unknown): Finding | null {
+function checkKind(document: unknown): ValidationFinding | null {
   if (typeof document !== 'object' || document === null || Array.isArray(document)) {
     const hint = `start the file with \`apiVersion: pgswarm.dev/v1\` and \`kind: ${KIND}\``;
-    return errorAt('document', 'the document must be a YAML mapping', hint);
+    return createFieldError('document', 'the document must be a YAML mapping', hint);
   }
   const { kind } = document as { readonly kind?: unknown };
   if (typeof kind !== 'string' || kind === KIND || findClosestMatch(kind, [KIND]) !== null) {
@@ -225,9 +226,13 @@ function checkKind(document: unknown): Finding | null {
     ? UNSUPPORTED_KIND_HINTS[kind]
     : undefined;
   if (instead !== undefined) {
-    return errorAt('kind', `the kind ${kind} is not supported by this version of pgswarm`, instead);
+    return createFieldError(
+      'kind',
+      `the kind ${kind} is not supported by this version of pgswarm`,
+      instead,
+    );
   }
-  return errorAt('kind', `unknown kind ${quoteForMessage(kind)}`, `use \`kind: ${KIND}\``);
+  return createFieldError('kind', `unknown kind ${quoteForMessage(kind)}`, `use \`kind: ${KIND}\``);
 }
 
 /**

@@ -4,7 +4,7 @@
  * PostgreSQL would interpret `0100` as octal.
  */
 import { FAILSAFE_SCHEMA, loadAll, mergeTag, Schema, type LoadOptions } from 'js-yaml';
-import { isNumberParameter, isTextParameter } from '../../core/spec/parameter-definitions';
+import { isNumericParameter, isTextParameter } from '../../core/spec/parameter-definitions';
 import { clusterSchema, loadParameterDefinitions, type FieldSchema } from './definitions';
 
 type Container = Record<string, unknown>;
@@ -71,7 +71,7 @@ function shouldBeString(key: string, value: unknown, { type = [] }: FieldSchema)
   return (
     typeof value === 'number' &&
     type.includes('string') &&
-    !isNumberParameter(key, loadParameterDefinitions())
+    !isNumericParameter(key, loadParameterDefinitions())
   );
 }
 

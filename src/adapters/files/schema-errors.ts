@@ -3,7 +3,12 @@
  * invalid field.
  */
 import { type ErrorObject } from 'ajv';
-import { errorAt, fieldPath, quoteForMessage, type Finding } from '../../core/spec/findings';
+import {
+  createFieldError,
+  fieldPath,
+  quoteForMessage,
+  type ValidationFinding,
+} from '../../core/spec/findings';
 import { findClosestMatch } from '../../core/spec/suggestions';
 import { parseDuration, parseSize, type ParsedQuantity } from '../../core/spec/quantities';
 
@@ -18,7 +23,7 @@ interface Schema {
 
 /** A finding, together with the key path of the invalid value. */
 export interface SchemaFinding {
-  readonly finding: Finding;
+  readonly finding: ValidationFinding;
   readonly place: readonly string[];
 }
 
@@ -105,7 +110,7 @@ function toFinding(error: ErrorObject): SchemaFinding {
   if (error.keyword === 'propertyNames') return badKey(place, String(params['propertyName']));
   const path = formatPath(place);
   const { message, hint } = wrongValue(error, schema);
-  return { place, finding: errorAt(path, message, hint) };
+  return { place, finding: createFieldError(path, message, hint) };
 }
 
 /** Formats a key path. For example, `['spec', 'servers', '0']` becomes `spec.servers[0]`. */
@@ -123,7 +128,7 @@ function missingField(place: readonly string[], schema: Schema, name: string): S
   // Point at the missing field rather than its parent, so that its siblings are still checked.
   return {
     place: [...place, name],
-    finding: errorAt(fieldPath(formatPath(place), name), 'this field is required', hint),
+    finding: createFieldError(fieldPath(formatPath(place), name), 'this field is required', hint),
   };
 }
 
@@ -136,14 +141,14 @@ function unknownField(place: readonly string[], schema: Schema, name: string): S
   const suggestion = findClosestMatch(name, known);
   const finding =
     unsupportedHint === undefined
-      ? errorAt(
+      ? createFieldError(
           path,
           `unknown field ${quoteForMessage(name)}`,
           suggestion === null
             ? `valid fields are: ${known.join(', ')}`
             : `did you mean \`${suggestion}\`?`,
         )
-      : errorAt(
+      : createFieldError(
           path,
           `the field ${quoteForMessage(name)} is not supported by this version of pgswarm`,
           `remove the field and ${unsupportedHint} instead`,
@@ -153,7 +158,7 @@ function unknownField(place: readonly string[], schema: Schema, name: string): S
 
 const badKey = (place: readonly string[], name: string): SchemaFinding => ({
   place: [...place, name],
-  finding: errorAt(
+  finding: createFieldError(
     fieldPath(formatPath(place), name),
     `${quoteForMessage(name)} is not a valid label name`,
     'use a name without `=` or spaces, for example `rack: b`',

@@ -11,7 +11,7 @@ export interface TarEntry {
   readonly modifiedAt: Date;
 }
 
-export function tarStream(entries: Iterable<TarEntry> | AsyncIterable<TarEntry>): Readable {
+export function createTarStream(entries: Iterable<TarEntry> | AsyncIterable<TarEntry>): Readable {
   const tar = pack();
   fill(tar, entries).then(
     () => tar.finalize(),

@@ -1,11 +1,15 @@
 /** Parses YAML with limits on file size, nesting depth and alias expansion. */
 import { CORE_SCHEMA, loadAll, mergeTag, Schema, YAMLException } from 'js-yaml';
-import { errorAt, quoteForMessage, type Finding } from '../../core/spec/findings';
+import {
+  createFieldError,
+  quoteForMessage,
+  type ValidationFinding,
+} from '../../core/spec/findings';
 import { preserveStringScalars } from './preserve-strings';
 import { diagnoseYamlError } from './yaml-errors';
 
 /** The maximum size of a cluster file. Larger files would not fit in the Swarm store. */
-export const FILE_BYTES_MAX = 1024 * 1024;
+export const MAX_YAML_FILE_BYTES = 1024 * 1024;
 const DEPTH_MAX = 50;
 /** Aliases are limited because each can add up to DEPTH_MAX further levels of nesting. */
 const ALIASES_MAX = 100;
@@ -22,12 +26,12 @@ const SCHEMA = new Schema([...CORE_SCHEMA.tags, mergeTag]);
 export interface YamlParseResult {
   /** The parsed document, or undefined if reading or parsing failed. */
   readonly document: unknown;
-  readonly findings: readonly Finding[];
+  readonly findings: readonly ValidationFinding[];
 }
 
 const problem = (path: string, message: string, hint: string): YamlParseResult => ({
   document: undefined,
-  findings: [errorAt(path, message, hint)],
+  findings: [createFieldError(path, message, hint)],
 });
 
 export const fileTooLargeResult = (sourceName: string): YamlParseResult =>
@@ -39,7 +43,7 @@ export const fileTooLargeResult = (sourceName: string): YamlParseResult =>
 
 /** Parses exactly one document. `sourceName`, a file name or `stdin`, appears in findings. */
 export function parseYaml(text: string, sourceName: string): YamlParseResult {
-  if (text.length > FILE_BYTES_MAX) return fileTooLargeResult(sourceName);
+  if (text.length > MAX_YAML_FILE_BYTES) return fileTooLargeResult(sourceName);
   let documents: unknown[];
   try {
     documents = loadAll(text, { ...BOUNDS, schema: SCHEMA });

@@ -10,7 +10,7 @@ interface Blob {
   readonly parts: Buffer[] | null;
 }
 
-export class BlobReader {
+export class GitBlobReader {
   readonly #bytesMax: number;
   readonly #visit: (blob: string, content: Buffer | null) => void;
   #header = '';

@@ -1,7 +1,7 @@
 /** Posts the result of applying a commit to an external service as JSON. */
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type Commit } from '../../core/git/source';
-import { readSecret } from './repository';
+import { readGitSecretFile } from './repository';
 
 export interface CommitStatus {
   readonly repository: string;
@@ -32,7 +32,7 @@ export async function postCommitStatus(
     headers: {
       'content-type': 'application/json',
       'user-agent': 'pgswarm',
-      ...(headerFile === null ? {} : parseHeader(await readSecret(headerFile), headerFile)),
+      ...(headerFile === null ? {} : parseHeader(await readGitSecretFile(headerFile), headerFile)),
     },
     body: JSON.stringify({ context: 'pgswarm', ...commitStatus }),
     // Following a redirect could leak the token to a different server.

@@ -2,9 +2,9 @@
 import { setImmediate as others } from 'node:timers/promises';
 import { OperatingError } from '../../core/errors';
 import { type GitFile } from '../../core/git/follow';
-import { type Finding } from '../../core/spec/findings';
+import { type ValidationFinding } from '../../core/spec/findings';
 import { decodeDocument } from '../files/documents';
-import { type GitRepository, type TreeEntry } from './repository';
+import { type GitRepository, type GitTreeEntry } from './repository';
 
 /** A parsed pgswarm file. */
 export interface ParsedGitFile extends GitFile {
@@ -13,7 +13,7 @@ export interface ParsedGitFile extends GitFile {
   readonly text: string | null;
   /** The parsed document, or undefined if the file could not be parsed. */
   readonly document: unknown;
-  readonly findings: readonly Finding[];
+  readonly findings: readonly ValidationFinding[];
 }
 
 type Content = Pick<ParsedGitFile, 'cluster' | 'text' | 'document' | 'findings'>;
@@ -57,7 +57,7 @@ export class GitFileCache {
   }
 
   async #read(
-    entries: readonly TreeEntry[],
+    entries: readonly GitTreeEntry[],
     ours: ReadonlySet<string>,
     signal: AbortSignal,
   ): Promise<void> {
@@ -104,7 +104,7 @@ function sizeLimitError(): OperatingError {
  * The cache key includes the path because it appears in validation messages. The key also records
  * whether the path is in `ours`, because those files are parsed even without a marker string.
  */
-const cacheKey = ({ path, blob }: TreeEntry, ours: ReadonlySet<string>): string =>
+const cacheKey = ({ path, blob }: GitTreeEntry, ours: ReadonlySet<string>): string =>
   `${blob} ${ours.has(path) ? 'ours' : ''} ${path}`;
 
 function parseContent(path: string, content: Buffer | null): Content | null {

@@ -4,15 +4,15 @@
  */
 import { chmod, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { COMMIT_FORMAT, parseCommit, type Commit } from '../../core/git/source';
+import { GIT_LOG_FORMAT_OPTION, parseCommit, type Commit } from '../../core/git/source';
 import { isSshRepository, type GitSettings } from '../../core/git/settings';
 import { OperatingError, errorMessage } from '../../core/errors';
-import { FILE_BYTES_MAX } from '../files/yaml';
-import { BlobReader } from './blob-reader';
+import { MAX_YAML_FILE_BYTES } from '../files/yaml';
+import { GitBlobReader } from './blob-reader';
 import { suggestsCorruptClone } from './failures';
 import { runGitPredicate, runGit, type GitOptions } from './git';
 
-export interface TreeEntry {
+export interface GitTreeEntry {
   readonly path: string;
   readonly blob: string;
   /** The Git file mode, such as `100644` or `100755`. */
@@ -21,7 +21,7 @@ export interface TreeEntry {
 
 export interface FileReplacement {
   readonly head: string;
-  readonly entry: TreeEntry;
+  readonly entry: GitTreeEntry;
   readonly text: string;
   readonly message: string;
 }
@@ -58,7 +58,7 @@ export class GitRepository {
   }
 
   /** Returns a sorted list of the YAML files under the configured path. */
-  async files(head: string, signal: AbortSignal): Promise<readonly TreeEntry[]> {
+  async files(head: string, signal: AbortSignal): Promise<readonly GitTreeEntry[]> {
     const { path } = this.#settings;
     const below = path === '' ? [] : ['--', path];
     const listed = await this.#git(['ls-tree', '-r', '-z', '--full-tree', head, ...below], signal);
@@ -83,7 +83,7 @@ export class GitRepository {
     signal: AbortSignal,
   ): Promise<void> {
     if (blobs.length === 0) return;
-    const reader = new BlobReader(FILE_BYTES_MAX, visit);
+    const reader = new GitBlobReader(MAX_YAML_FILE_BYTES, visit);
     const onOutput = (part: Buffer): void => reader.push(part);
     await this.#git(['cat-file', '--batch'], signal, { input: `${blobs.join('\n')}\n`, onOutput });
   }
@@ -140,7 +140,7 @@ export class GitRepository {
   }
 
   async #commit(what: readonly string[], signal: AbortSignal): Promise<Commit> {
-    const args = ['log', '-1', '--no-show-signature', COMMIT_FORMAT, ...what];
+    const args = ['log', '-1', '--no-show-signature', GIT_LOG_FORMAT_OPTION, ...what];
     return parseCommit(await this.#git(args, signal));
   }
 
@@ -148,7 +148,7 @@ export class GitRepository {
     const { branch } = this.#settings;
     const isFirst = !this.#isCloned;
     const depth = isFirst
-      ? [`--depth=${FIRST_DEPTH}`, `--filter=blob:limit=${FILE_BYTES_MAX}`]
+      ? [`--depth=${FIRST_DEPTH}`, `--filter=blob:limit=${MAX_YAML_FILE_BYTES}`]
       : [];
     const refs = `+refs/heads/${branch}:refs/remotes/origin/${branch}`;
     const args = ['fetch', '--quiet', '--no-tags', '--no-write-fetch-head', ...depth, ...more];
@@ -245,7 +245,7 @@ export class GitRepository {
     if (tokenFile === null) return {};
     const { origin, username } = new URL(repository);
     const user = username === '' ? 'x-access-token' : decodeURIComponent(username);
-    const token = (await readSecret(tokenFile)).trim();
+    const token = (await readGitSecretFile(tokenFile)).trim();
     const basic = Buffer.from(`${user}:${token}`).toString('base64');
     return { [`http.${origin}/.extraHeader`]: `Authorization: Basic ${basic}` };
   }
@@ -260,7 +260,7 @@ export class GitRepository {
       return 'false';
     }
     const key = join(this.#directories.run, 'ssh-key');
-    await writeFile(key, `${(await readSecret(sshKeyFile)).trimEnd()}\n`, { mode: 0o600 });
+    await writeFile(key, `${(await readGitSecretFile(sshKeyFile)).trimEnd()}\n`, { mode: 0o600 });
     await chmod(key, 0o600);
     const options = [
       `UserKnownHostsFile=${knownHostsFile}`,
@@ -291,7 +291,7 @@ const configToEnvironment = (
 };
 
 /** Reads a mounted Docker secret. */
-export async function readSecret(path: string): Promise<string> {
+export async function readGitSecretFile(path: string): Promise<string> {
   try {
     return await readFile(path, 'utf8');
   } catch (error) {

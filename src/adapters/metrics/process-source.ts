@@ -1,7 +1,7 @@
 /** Process metrics from the kernel and the Node runtime. */
 import { readdirSync } from 'node:fs';
 import { processMetricFamilies } from '../../core/metrics/process';
-import { buildSamples } from '../../core/metrics/family';
+import { buildMetricSamples } from '../../core/metrics/family';
 import { type MetricSource } from './exposition';
 
 const MICROSECONDS = 1_000_000;
@@ -11,7 +11,7 @@ export const processMetricSource: MetricSource = {
   read: () => {
     const { user, system } = process.cpuUsage();
     const { rss, heapUsed } = process.memoryUsage();
-    return buildSamples(
+    return buildMetricSamples(
       {},
       {
         process_cpu_seconds_total: (user + system) / MICROSECONDS,

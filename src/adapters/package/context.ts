@@ -4,13 +4,13 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { type Readable } from 'node:stream';
 import { type PackagePlacement } from '../../core/building/modules';
-import { dockerfileParts, type ImageRecipe } from '../../core/building/recipe';
+import { listDockerfileFragments, type ImageRecipe } from '../../core/building/recipe';
 import { OperatingError } from '../../core/errors';
-import { tarStream, type TarEntry } from '../files/tar';
+import { createTarStream, type TarEntry } from '../files/tar';
 import { PACKAGE_DIRECTORY } from '../version';
-import { installedPackages } from './modules';
+import { listInstalledPackages } from './modules';
 
-export interface ProgramLayout {
+export interface InstalledProgramLayout {
   /** Root directory of the package. */
   readonly folder: string;
   /** The directory that contains the compiled code. */
@@ -22,13 +22,13 @@ export interface ProgramLayout {
  * Locates the compiled code and installed dependencies of the package in `folder`, which defaults
  * to the running package.
  */
-export function locateInstalledProgram(folder = PACKAGE_DIRECTORY): ProgramLayout {
+export function locateInstalledProgram(folder = PACKAGE_DIRECTORY): InstalledProgramLayout {
   const compiled = join(folder, 'dist');
   if (!existsSync(join(compiled, 'main.js'))) {
     const text = `Could not find the compiled program in ${compiled}. To build it, run: npm run build`;
     throw new OperatingError('refused', 'NotCompiled', text);
   }
-  return { folder, compiled, packages: installedPackages(folder) };
+  return { folder, compiled, packages: listInstalledPackages(folder) };
 }
 
 /** `source` is a file, or a directory that is included recursively. */
@@ -40,11 +40,11 @@ const SCRIPTS = ['entrypoint.sh', 'wal-command.sh'];
 const FROM_PACKAGE = ['package.json', 'crds', 'src/page', 'docs/runbooks'];
 
 export function listBuildContext(
-  { folder, compiled, packages }: ProgramLayout,
+  { folder, compiled, packages }: InstalledProgramLayout,
   recipe: Pick<ImageRecipe, 'kind'>,
 ): readonly BuildContextEntry[] {
   const imageFilePath = (name: string): string => join(folder, 'manifests/image', name);
-  const dockerfile = dockerfileParts(recipe).map((name) =>
+  const dockerfile = listDockerfileFragments(recipe).map((name) =>
     readFileSync(imageFilePath(name), 'utf8'),
   );
   return [
@@ -58,7 +58,7 @@ export function listBuildContext(
 
 /** Streams the context as a tar archive, reading files on demand. */
 export const packBuildContext = (parts: readonly BuildContextEntry[]): Readable =>
-  tarStream(generateTarEntries(parts));
+  createTarStream(generateTarEntries(parts));
 
 async function* generateTarEntries(parts: readonly BuildContextEntry[]): AsyncGenerator<TarEntry> {
   const directories = new Set<string>();

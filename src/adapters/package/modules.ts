@@ -2,16 +2,20 @@
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { OperatingError } from '../../core/errors';
-import { layOutPackages, type Package, type PackagePlacement } from '../../core/building/modules';
+import {
+  planNodeModulesLayout,
+  type NpmPackage,
+  type PackagePlacement,
+} from '../../core/building/modules';
 
-export const installedPackages = (program: string): readonly PackagePlacement[] =>
-  layOutPackages(readPackage(realpathSync(program)), findPackage);
+export const listInstalledPackages = (program: string): readonly PackagePlacement[] =>
+  planNodeModulesLayout(readPackage(realpathSync(program)), findPackage);
 
 /**
  * Reads a package's dependencies. Optional dependencies are omitted, because they are built for
  * this machine's platform and the package works without them.
  */
-function readPackage(folder: string): Package {
+function readPackage(folder: string): NpmPackage {
   const text = readFileSync(join(folder, 'package.json'), 'utf8');
   const { dependencies = {}, optionalDependencies = {} } = JSON.parse(text) as PackageFile;
   const needs = Object.keys(dependencies).filter((name) => !(name in optionalDependencies));
@@ -24,7 +28,7 @@ interface PackageFile {
 }
 
 /** Resolves a package as described in "Loading from node_modules folders" in the Node.js manual. */
-function findPackage(name: string, from: string): Package {
+function findPackage(name: string, from: string): NpmPackage {
   for (let folder = from; ; folder = dirname(folder)) {
     const place = join(folder, 'node_modules', name);
     if (existsSync(join(place, 'package.json'))) return readPackage(realpathSync(place));

@@ -7,7 +7,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { extname, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 
-export interface Asset {
+export interface StaticAsset {
   readonly type: string;
   readonly bytes: Buffer;
   readonly gzipped: Buffer;
@@ -31,7 +31,7 @@ const TYPES: Readonly<Record<string, string>> = {
 const CHART_FILES = ['uPlot.iife.min.js', 'uPlot.min.css'];
 
 /** Returns the assets keyed by URL path, such as `/page.css`. */
-export function readAssets(): ReadonlyMap<string, Asset> {
+export function readStaticAssets(): ReadonlyMap<string, StaticAsset> {
   const own = readdirSync(PAGE_DIRECTORY)
     .filter((name) => TYPES[extname(name)] !== undefined)
     .map((name) => [name, join(PAGE_DIRECTORY, name)] as const);
@@ -44,7 +44,7 @@ export function readAssets(): ReadonlyMap<string, Asset> {
   );
 }
 
-function loadAsset(file: string): Asset {
+function loadAsset(file: string): StaticAsset {
   const bytes = readFileSync(file);
   const digest = createHash('sha256').update(bytes).digest('base64url').slice(0, 16);
   return {

@@ -1,14 +1,14 @@
 /** Serves the read-only web page: static files, token login and the event stream. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { limitConnections } from '../control/connection-limits';
-import { withErrorHandling, readBody, parseRequestUrl } from '../control/json-http';
+import { withErrorHandling, readRequestBody, parseRequestUrl } from '../control/json-http';
 import { type Log } from '../log';
-import { readAssets, type Asset } from './assets';
-import { PageSessions } from './session';
+import { readStaticAssets, type StaticAsset } from './assets';
+import { WebSessionManager } from './session';
 import { coalesceRequests, type ApiRequestHandler } from './request-coalescing';
 import { streamOverview } from './stream';
 
-export interface PageServerPorts {
+export interface WebPageServerPorts {
   readonly token: string;
   /**
    * Sends a request to the leading operator, or handles it locally if this operator is the leader.
@@ -38,7 +38,7 @@ const HEADERS: Readonly<Record<string, string>> = {
 };
 
 /** Creates the server. The caller must call `listen`. */
-export function createPageServer(ports: PageServerPorts): Server {
+export function createWebPageServer(ports: WebPageServerPorts): Server {
   const handler = new PageHandler(ports);
   const server = createServer(
     withErrorHandling(ports.log, (request, response) => handler.serve(request, response)),
@@ -47,15 +47,15 @@ export function createPageServer(ports: PageServerPorts): Server {
 }
 
 class PageHandler {
-  readonly #ports: PageServerPorts;
-  readonly #assets = readAssets();
-  readonly #sessions: PageSessions;
+  readonly #ports: WebPageServerPorts;
+  readonly #assets = readStaticAssets();
+  readonly #sessions: WebSessionManager;
   readonly #ask: ApiRequestHandler;
   #streams = 0;
 
-  constructor(ports: PageServerPorts) {
+  constructor(ports: WebPageServerPorts) {
     this.#ports = ports;
-    this.#sessions = new PageSessions(ports.token);
+    this.#sessions = new WebSessionManager(ports.token);
     this.#ask = coalesceRequests(ports.ask);
   }
 
@@ -86,7 +86,7 @@ class PageHandler {
 
   async #logIn(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const submittedToken =
-      new URLSearchParams(await readBody(request, LOGIN_BYTES_MAX)).get('token') ?? '';
+      new URLSearchParams(await readRequestBody(request, LOGIN_BYTES_MAX)).get('token') ?? '';
     if (!this.#sessions.isToken(submittedToken.trim())) {
       this.#ports.log.info('Rejected a web page login with an invalid token', {
         address: request.socket.remoteAddress,
@@ -153,7 +153,7 @@ const UNCACHED = { 'cache-control': 'no-store' };
  */
 const ACCEPTS_GZIP = /(^|,)\s*gzip\s*(,|$)/;
 
-const assetHeaders = ({ type, bytes, etag }: Asset): Record<string, string | number> => ({
+const assetHeaders = ({ type, bytes, etag }: StaticAsset): Record<string, string | number> => ({
   'content-type': type,
   'content-length': bytes.length,
   vary: 'accept-encoding',

@@ -7,7 +7,7 @@ import { createHmac, timingSafeEqual } from 'node:crypto';
 const SESSION_SECONDS = 7 * 24 * 3600;
 const COOKIE = 'pgswarm-page';
 
-export class PageSessions {
+export class WebSessionManager {
   readonly #token: string;
 
   constructor(token: string) {

@@ -6,9 +6,9 @@ import { type ServerResponse } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
 import { diffOverview, type Overview } from '../../core/overview';
 import { type ApiRequestHandler } from './request-coalescing';
-import { ignoreAbort } from '../abort';
+import { ignoreAbortError } from '../abort';
 
-export interface StreamOptions {
+export interface OverviewStreamOptions {
   readonly ask: ApiRequestHandler;
   /**
    * The name of the cluster to show. If the name is empty and only one cluster exists, that cluster
@@ -24,7 +24,7 @@ const POLL_INTERVAL_MS = 400;
 /** Streams overview updates to the browser until `signal` is aborted. */
 export async function streamOverview(
   response: ServerResponse,
-  { ask, cluster, signal, everyMs = POLL_INTERVAL_MS }: StreamOptions,
+  { ask, cluster, signal, everyMs = POLL_INTERVAL_MS }: OverviewStreamOptions,
 ): Promise<void> {
   const path = `/v1/overview/${encodeURIComponent(cluster)}`;
   let sent: Overview | null = null;
@@ -41,6 +41,6 @@ export async function streamOverview(
       );
       sent = overview;
     }
-    await pause(everyMs, undefined, { signal }).catch(ignoreAbort);
+    await pause(everyMs, undefined, { signal }).catch(ignoreAbortError);
   }
 }

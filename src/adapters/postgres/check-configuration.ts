@@ -6,7 +6,7 @@ import { copyFile, mkdir, rm } from 'node:fs/promises';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { writeDurably } from './durable-files';
+import { writeFileDurably } from './durable-files';
 import { type LocalConnection } from './local-connection';
 import { parseLogLine } from './log-line';
 import { runProgram } from './programs';
@@ -43,8 +43,8 @@ export async function checkSettings(
   await rm(scratch, { recursive: true, force: true });
   await mkdir(join(scratch, 'global'), { recursive: true, mode: 0o700 });
   for (const file of STARTUP_FILES) await copyFile(join(directory, file), join(scratch, file));
-  await writeDurably(join(scratch, 'postgresql.auto.conf'), '');
-  await writeDurably(candidate, text);
+  await writeFileDurably(join(scratch, 'postgresql.auto.conf'), '');
+  await writeFileDurably(candidate, text);
   const messages: string[] = [];
   const onLine = (line: string): void => {
     const parsed = parseLogLine(line);

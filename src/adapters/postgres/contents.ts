@@ -1,12 +1,12 @@
 /** Inspects every database. This runs infrequently because it needs one connection per database. */
 import {
-  LISTED_NAMES_MAX,
+  MAX_LISTED_NAMES,
   type CollationMismatch,
   type DatabaseContentsReport,
   type LogicalSlot,
   type TruncatedNameList,
 } from '../../core/postgres/contents';
-import { LocalConnection, type LocalAddress } from './local-connection';
+import { LocalConnection, type LocalPostgresAddress } from './local-connection';
 
 const TIMEOUT_MS = 30_000;
 const UNKNOWN_DATABASE = '3D000';
@@ -72,13 +72,13 @@ interface Row {
 }
 
 export async function inspectDatabases(
-  address: LocalAddress,
+  address: LocalPostgresAddress,
   onDatabase?: () => void,
 ): Promise<DatabaseContentsReport> {
   const rows: { readonly database: string; readonly row: Row }[] = [];
   for (const database of await query<{ name: string }>(address, OPEN_DATABASES, [])) {
     const [row] = await query<Row>({ ...address, database: database.name }, DATABASE_CONTENTS, [
-      LISTED_NAMES_MAX,
+      MAX_LISTED_NAMES,
     ]).catch((error: unknown) => {
       // Skip a database that was dropped concurrently.
       if ((error as { code?: string }).code !== UNKNOWN_DATABASE) throw error;
@@ -111,11 +111,11 @@ function collectUnloggedTables(
     row.table_names.map((name) => `${database}: ${name}`),
   );
   const count = rows.reduce((sum, { row }) => sum + row.table_count, 0);
-  return { count, names: names.slice(0, LISTED_NAMES_MAX) };
+  return { count, names: names.slice(0, MAX_LISTED_NAMES) };
 }
 
 async function query<T extends object>(
-  address: LocalAddress,
+  address: LocalPostgresAddress,
   text: string,
   values: readonly unknown[],
 ): Promise<readonly T[]> {

@@ -23,12 +23,12 @@ const LABELS = {
   max_worker_processes: 'max_worker_processes setting',
 } as const;
 
-export type ControlFields = Readonly<Record<keyof typeof LABELS, string>>;
+export type ControlDataFields = Readonly<Record<keyof typeof LABELS, string>>;
 
 /**
  * Extracts the fields that pgswarm needs from pg_controldata's output, which must be in English.
  */
-export function parseControlData(text: string): ControlFields {
+export function parseControlData(text: string): ControlDataFields {
   const values = new Map(
     text.split('\n').map((line) => {
       const at = line.indexOf(':');
@@ -46,7 +46,7 @@ export function parseControlData(text: string): ControlFields {
     }
     return [field, value];
   });
-  return Object.fromEntries(fields) as ControlFields;
+  return Object.fromEntries(fields) as ControlDataFields;
 }
 
 /**
@@ -81,7 +81,7 @@ export async function readControlData(
 export async function readControlFields(
   dataDirectory: string,
   binDirectory: string,
-): Promise<ControlFields> {
+): Promise<ControlDataFields> {
   const text = await runProgram('pg_controldata', ['-D', dataDirectory], { binDirectory });
   return parseControlData(text);
 }
@@ -103,7 +103,7 @@ export async function isControlFileValid(
  * Returns the primary's values for settings such as `max_connections`, as recorded in the WAL that
  * this server has replayed so far.
  */
-export async function readPrimaryLimits(
+export async function readPrimaryLimitSettings(
   dataDirectory: string,
   binDirectory: string,
 ): Promise<HotStandbyLimits> {

@@ -3,11 +3,11 @@ import { createHash } from 'node:crypto';
 import { setImmediate } from 'node:timers/promises';
 import {
   describeLocaleMismatch,
-  databaseSettingStatements,
-  databaseStatements,
-  extensionStatements,
-  rolePrivilegeStatements,
-  roleStatements,
+  buildDatabaseSettingStatements,
+  buildDatabaseStatements,
+  buildExtensionStatements,
+  buildRolePrivilegeStatements,
+  buildRoleStatements,
   type ObservedDatabase,
   type InstalledExtension,
   type ObservedRole,
@@ -16,18 +16,18 @@ import { errorMessage } from '../../core/errors';
 import { LOGIN_DISABLED_MARKER } from '../../core/postgres/logins';
 import { type DatabaseSpec, type RoleSpec } from '../../core/spec/spec';
 import { queryRows, StatementRunner } from './statement-runner';
-import { LocalConnection, type LocalAddress } from './local-connection';
-import { verifierMatchesPassword, scramVerifier } from './scram';
-import { LIST_DATABASES_SQL, LIST_EXTENSIONS_SQL, quoteName, LIST_ROLES_SQL } from './sql';
+import { LocalConnection, type LocalPostgresAddress } from './local-connection';
+import { verifierMatchesPassword, buildScramVerifier } from './scram';
+import { LIST_DATABASES_SQL, LIST_EXTENSIONS_SQL, quotePgIdentifier, LIST_ROLES_SQL } from './sql';
 
-export interface DeclaredObjects {
+export interface DeclaredDatabaseObjects {
   readonly roles: readonly RoleSpec[];
   readonly databases: readonly DatabaseSpec[];
   /** Returns the password that pgswarm assigns to a role. */
   readonly passwordOf: (role: string) => string;
 }
 
-export interface DeclaredObjectsResult {
+export interface ObjectReconciliationResult {
   /**
    * A description of the first failure, including PostgreSQL's error message, or null if everything
    * matches the spec.
@@ -48,22 +48,22 @@ interface RoleRow extends ObservedRole {
 }
 
 export async function reconcileDeclaredObjects(
-  address: LocalAddress,
-  { roles, databases, passwordOf }: DeclaredObjects,
-): Promise<DeclaredObjectsResult> {
+  address: LocalPostgresAddress,
+  { roles, databases, passwordOf }: DeclaredDatabaseObjects,
+): Promise<ObjectReconciliationResult> {
   const connection = new LocalConnection(address);
   const changes = new StatementRunner(connection);
   const passwordsChanged: string[] = [];
   try {
     const before = await queryRows<RoleRow>(connection, LIST_ROLES_SQL);
-    for (const role of roles) await changes.runEach(roleStatements(role, found(before, role)));
+    for (const role of roles) await changes.runEach(buildRoleStatements(role, found(before, role)));
     const observedRoles = await queryRows<RoleRow>(connection, LIST_ROLES_SQL);
     for (const role of roles) {
       const observed = found(observedRoles, role);
       if (observed === undefined) continue;
       // Yield to the event loop so that heartbeats are not delayed.
       await setImmediate();
-      await changes.runInTransaction(rolePrivilegeStatements(role, observed));
+      await changes.runInTransaction(buildRolePrivilegeStatements(role, observed));
       const isSetByUser = await ensurePassword(changes, observed, {
         kind: role.password,
         password: passwordOf(role.name),
@@ -73,8 +73,8 @@ export async function reconcileDeclaredObjects(
     const observedDatabases = await queryRows<ObservedDatabase>(connection, LIST_DATABASES_SQL);
     for (const database of databases) {
       const observed = found(observedDatabases, database);
-      await changes.runEach(databaseStatements(database, observed));
-      await changes.runInTransaction(databaseSettingStatements(database, observed));
+      await changes.runEach(buildDatabaseStatements(database, observed));
+      await changes.runInTransaction(buildDatabaseSettingStatements(database, observed));
       changes.problems.push(
         ...[describeLocaleMismatch(database, observed)].filter((each) => each !== null),
       );
@@ -93,7 +93,7 @@ const found = <Seen extends { readonly name: string }>(
 ): Seen | undefined => all.find((each) => each.name === name);
 
 async function ensureExtensions(
-  address: LocalAddress,
+  address: LocalPostgresAddress,
   database: DatabaseSpec,
   changes: StatementRunner,
 ): Promise<void> {
@@ -104,7 +104,7 @@ async function ensureExtensions(
     // Extensions that specify no schema should go into `public`. pgswarm's sessions normally search
     // only `pg_catalog`.
     await queryRows(connection, 'set search_path = public');
-    await changes.on(connection).runEach(extensionStatements(database, present));
+    await changes.on(connection).runEach(buildExtensionStatements(database, present));
   } catch (error) {
     changes.problems.push(`could not connect to database ${database.name}: ${errorMessage(error)}`);
   } finally {
@@ -143,8 +143,8 @@ async function ensurePassword(
     recordedDigest !== LOGIN_DISABLED_MARKER &&
     (present === null ? recordedDigest !== undefined : digest(present) !== recordedDigest);
   if (isSetByUser) return true;
-  const verifier = scramVerifier(password);
-  const role = quoteName(name);
+  const verifier = buildScramVerifier(password);
+  const role = quotePgIdentifier(name);
   await changes.runInTransaction(
     [
       `alter role ${role} password '${verifier}'`,

@@ -6,10 +6,10 @@ import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   formatSegmentName,
-  parseSegment,
-  segmentNumberAt,
-  segmentNumberBefore,
-  segmentStart,
+  parseWalSegmentName,
+  segmentNumberAtLsn,
+  segmentNumberBeforeLsn,
+  segmentStartLsn,
 } from '../../core/archive/wal-files';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
 import { type TimelineRange } from '../../core/replication/timelines';
@@ -86,8 +86,8 @@ export async function summarizeDivergedWal(
     const last = numbers.at(-1);
     if (fromLsn === null || last === undefined) continue;
     const end =
-      range.endLsn === null ? last : segmentNumberBefore(range.endLsn, source.segmentBytes);
-    if (end - segmentNumberAt(fromLsn, source.segmentBytes) >= numbers.length) {
+      range.endLsn === null ? last : segmentNumberBeforeLsn(range.endLsn, source.segmentBytes);
+    if (end - segmentNumberAtLsn(fromLsn, source.segmentBytes) >= numbers.length) {
       summary = { ...summary, isWhole: false };
     }
     const readable = { ...range, fromLsn };
@@ -131,11 +131,11 @@ async function writtenSegments(
   { timeline, fromLsn, endLsn }: TimelineRange,
   { walDirectory, segmentBytes }: WalSource,
 ): Promise<readonly number[]> {
-  const first = segmentNumberAt(fromLsn, segmentBytes);
-  const last = endLsn === null ? Infinity : segmentNumberBefore(endLsn, segmentBytes);
+  const first = segmentNumberAtLsn(fromLsn, segmentBytes);
+  const last = endLsn === null ? Infinity : segmentNumberBeforeLsn(endLsn, segmentBytes);
   const numbers: number[] = [];
   for (const name of (await readdir(walDirectory)).toSorted()) {
-    const segment = parseSegment(name, segmentBytes);
+    const segment = parseWalSegmentName(name, segmentBytes);
     if (segment?.timeline !== timeline || segment.number < first || segment.number > last) continue;
     const address = await firstPageAddress(join(walDirectory, name));
     if (address === BigInt(segment.number) * BigInt(segmentBytes)) numbers.push(segment.number);
@@ -160,11 +160,11 @@ function firstReadable(
   [first]: readonly number[],
   segmentBytes: number,
 ): Lsn | null {
-  const wanted = segmentNumberAt(fromLsn, segmentBytes);
+  const wanted = segmentNumberAtLsn(fromLsn, segmentBytes);
   if (first === wanted) return fromLsn;
-  if (first !== undefined) return segmentStart(first, segmentBytes);
+  if (first !== undefined) return segmentStartLsn(first, segmentBytes);
   // If `fromLsn` is at a segment boundary, a missing segment just means that no record follows.
-  return segmentStart(wanted, segmentBytes) === fromLsn ? fromLsn : null;
+  return segmentStartLsn(wanted, segmentBytes) === fromLsn ? fromLsn : null;
 }
 
 /**
@@ -177,13 +177,16 @@ function waldumpArguments(
   last: number,
   { walDirectory, segmentBytes, recordsMax }: WalSource,
 ): readonly string[] {
-  const endsInLast = endLsn !== null && segmentNumberBefore(endLsn, segmentBytes) === last;
+  const endsInLast = endLsn !== null && segmentNumberBeforeLsn(endLsn, segmentBytes) === last;
   return [
     `--path=${walDirectory}`,
     `--start=${fromLsn}`,
     ...(endsInLast ? [`--end=${endLsn}`] : []),
     ...(recordsMax === undefined ? [] : [`--limit=${recordsMax}`]),
-    formatSegmentName({ timeline, number: segmentNumberAt(fromLsn, segmentBytes) }, segmentBytes),
+    formatSegmentName(
+      { timeline, number: segmentNumberAtLsn(fromLsn, segmentBytes) },
+      segmentBytes,
+    ),
     formatSegmentName({ timeline, number: last }, segmentBytes),
   ];
 }

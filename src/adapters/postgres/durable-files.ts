@@ -6,8 +6,8 @@ import { dirname } from 'node:path';
  * Writes and syncs a temporary file, renames it atomically (rename(2)), and syncs the directory to
  * make the rename durable. Returns false without writing if the file already has this content.
  */
-export async function writeDurably(path: string, text: string, mode = 0o600): Promise<boolean> {
-  if ((await readText(path)) === text) return false;
+export async function writeFileDurably(path: string, text: string, mode = 0o600): Promise<boolean> {
+  if ((await readTextFileIfExists(path)) === text) return false;
   const temporary = `${path}.new`;
   const file = await open(temporary, 'w', mode);
   try {
@@ -32,7 +32,7 @@ export async function syncDirectory(path: string): Promise<void> {
 }
 
 /** Returns the file's content, or null if it does not exist. */
-export async function readText(path: string): Promise<string | null> {
+export async function readTextFileIfExists(path: string): Promise<string | null> {
   try {
     return await readFile(path, 'utf8');
   } catch (error) {

@@ -7,7 +7,7 @@
  */
 import { Client, type Connection } from 'pg';
 import { COLUMN_TYPE_PARSERS } from './column-types';
-import { type LocalAddress } from './local-connection';
+import { type LocalPostgresAddress } from './local-connection';
 
 const TIMEOUT_MS = 5000;
 const REPLY_TIME_AT = 1;
@@ -27,7 +27,7 @@ function buildEmptyFeedback(nowMs: number): Buffer {
  * acquires each slot.
  */
 export async function clearSlotXmins(
-  address: LocalAddress,
+  address: LocalPostgresAddress,
   slots: readonly string[],
 ): Promise<void> {
   const client = new Client({

@@ -5,7 +5,7 @@ import { awaitWithTimeout } from '../timeout';
 import { COLUMN_TYPE_PARSERS } from './column-types';
 import { connectWithFallback, connectToDatabase, type SessionTarget } from './session';
 
-export interface LocalAddress {
+export interface LocalPostgresAddress {
   readonly socketDirectory: string;
   readonly port: number;
   /** Defaults to `postgres`, or to a different database if `postgres` is unavailable. */
@@ -26,11 +26,11 @@ interface Session {
 
 /** Connects on first use and reconnects after a failure. Statements are serialized. */
 export class LocalConnection {
-  readonly #address: LocalAddress;
+  readonly #address: LocalPostgresAddress;
   #session: Session | null = null;
   #opening: Promise<Session> | null = null;
 
-  constructor(address: LocalAddress) {
+  constructor(address: LocalPostgresAddress) {
     this.#address = address;
   }
 

@@ -1,9 +1,9 @@
 /** Parses PostgreSQL log lines formatted by `LOG_LINE_PREFIX` (core/postgres/settings.ts). */
 
-export type Severity = 'debug' | 'info' | 'warn' | 'error';
+export type PostgresLogSeverity = 'debug' | 'info' | 'warn' | 'error';
 
 export interface LogEntry {
-  readonly severity: Severity;
+  readonly severity: PostgresLogSeverity;
   /** PostgreSQL's severity level: `LOG`, `ERROR`, `FATAL`, … */
   readonly level: string;
   readonly message: string;
@@ -37,7 +37,7 @@ const MESSAGE = /^([A-Z]+[1-5]?): {1,2}(.*)$/s;
  * Maps PostgreSQL severity levels to pgswarm log levels. ERROR and FATAL are logged as warnings
  * because they usually affect only one client session.
  */
-const SEVERITIES: Readonly<Record<string, Severity>> = {
+const SEVERITIES: Readonly<Record<string, PostgresLogSeverity>> = {
   LOG: 'info',
   INFO: 'info',
   NOTICE: 'info',

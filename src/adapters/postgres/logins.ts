@@ -2,11 +2,11 @@
 import { planLoginChange, loginName, type LoginRotations } from '../../core/postgres/logins';
 import { type ObservedRole } from '../../core/postgres/declared';
 import { errorMessage } from '../../core/errors';
-import { LocalConnection, type LocalAddress } from './local-connection';
-import { verifierMatchesPassword, scramVerifier } from './scram';
+import { LocalConnection, type LocalPostgresAddress } from './local-connection';
+import { verifierMatchesPassword, buildScramVerifier } from './scram';
 import { LIST_ROLES_SQL } from './sql';
 
-export interface LoginsOutcome {
+export interface EnsureLoginRolesResult {
   readonly problem: string | null;
   /** Roles whose login password differs from the one pgswarm set. */
   readonly passwordsChanged: readonly string[];
@@ -18,11 +18,11 @@ interface RoleRow extends ObservedRole {
   readonly verifier: string | null;
 }
 
-export async function ensureLogins(
-  address: LocalAddress,
+export async function ensureLoginRoles(
+  address: LocalPostgresAddress,
   logins: LoginRotations,
   passwordOf: (role: string, number: number) => string,
-): Promise<LoginsOutcome> {
+): Promise<EnsureLoginRolesResult> {
   const connection = new LocalConnection(address);
   const ask = async <Row extends object>(text: string): Promise<readonly Row[]> =>
     await connection.query<Row>(text, { timeoutMs: TIMEOUT_MS });
@@ -34,7 +34,7 @@ export async function ensureLogins(
       const password = passwordOf(role, login.number);
       const change = planLoginChange(role, login, {
         seen,
-        verifier: () => scramVerifier(password),
+        verifier: () => buildScramVerifier(password),
       });
       problem ??= change.problem;
       if (change.statements.length > 0) {

@@ -7,7 +7,7 @@ import { parseBackupProgress } from './backup-progress';
 import { runProgram } from './programs';
 import { explainFailure } from './failures';
 import { CLONE_APPLICATION_NAME } from './sql';
-import { isInVolume, mapTablespaces } from './tablespaces';
+import { isPathInVolume, buildTablespaceMappings } from './tablespaces';
 
 /**
  * The first PostgreSQL version with the builtin locale provider, which is preferred because its
@@ -24,7 +24,7 @@ export interface NewDataDirectoryOptions {
 }
 
 /** Runs initdb, which syncs the new data directory to disk. */
-export async function initialiseDirectory(options: NewDataDirectoryOptions): Promise<void> {
+export async function initDataDirectory(options: NewDataDirectoryOptions): Promise<void> {
   const { directory, machine, binDirectory, signal } = options;
   options.onProgress('initialising a new database cluster');
   const locale =
@@ -48,7 +48,7 @@ export async function initialiseDirectory(options: NewDataDirectoryOptions): Pro
  * upstream's tablespace locations. Tablespaces located on the data volume are copied into the new
  * directory.
  */
-export async function cloneDirectory(
+export async function cloneDataDirectory(
   from: Upstream,
   tablespaces: readonly string[],
   options: NewDataDirectoryOptions,
@@ -60,9 +60,9 @@ export async function cloneDirectory(
   onProgress(`cloning from ${from.server}`);
   const slot = from.slot === null ? [] : [`--slot=${from.slot}`];
   const volume = dirname(directory);
-  const mapping = mapTablespaces(
+  const mapping = buildTablespaceMappings(
     directory,
-    tablespaces.filter((location) => isInVolume(volume, location)),
+    tablespaces.filter((location) => isPathInVolume(volume, location)),
   );
   const copying = ['--checkpoint=fast', '--wal-method=stream', ...slot, '--progress'];
   try {
@@ -88,7 +88,7 @@ export async function cloneDirectory(
 }
 
 /** Returns the major version of the PostgreSQL binaries. Throws if they are missing. */
-export async function majorVersion(binDirectory: string): Promise<number> {
+export async function detectPostgresMajorVersion(binDirectory: string): Promise<number> {
   try {
     const output = await runProgram('postgres', ['--version'], { binDirectory });
     const major = /\(PostgreSQL\) (\d+)/.exec(output)?.[1];

@@ -1,7 +1,7 @@
 /** Queries the state of the running server. */
 import { statfs } from 'node:fs/promises';
 import {
-  type Connections,
+  type ClientConnectionCounts,
   type PrimaryReport,
   type StandbyReport,
   type StreamingStandby,
@@ -22,7 +22,7 @@ export interface ServerDetails {
   readonly pendingRestart: readonly string[];
   /** Free space on the file system that holds the data directory. */
   readonly freeBytes?: number;
-  readonly connections?: Connections;
+  readonly connections?: ClientConnectionCounts;
   /** Physical slots with the `pgswarm_` prefix. */
   readonly slots: readonly PhysicalSlotInfo[];
   readonly logicalSlots: readonly LogicalSlotReport[];
@@ -140,7 +140,7 @@ export async function observeServerDetails(
     slot_copier: number | null;
     lacks_slot_copier: boolean;
     is_provided: boolean;
-    connections: Connections;
+    connections: ClientConnectionCounts;
   }>(SERVER_DETAILS_SQL, {
     name: 'observe_rarely',
     values: [provision?.database ?? '', provision?.owner ?? ''],

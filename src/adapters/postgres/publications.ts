@@ -11,7 +11,7 @@ import {
 } from '../../core/postgres/publications';
 import { type PublicationSpec } from '../../core/spec/spec';
 import { queryRows, StatementRunner } from './statement-runner';
-import { LocalConnection, type LocalAddress } from './local-connection';
+import { LocalConnection, type LocalPostgresAddress } from './local-connection';
 
 /** Lists the publications that pgswarm created in each database. */
 const MANAGED_PUBLICATIONS_SQL = `
@@ -55,7 +55,7 @@ select format('%I.%I.%I', current_database(), nspname, relname) as name
         and (relreplident = 'd' and indisprimary or relreplident = 'i' and indisreplident))
  order by 1`;
 
-export interface PublicationsOutcome {
+export interface EnsurePublicationsResult {
   /** Published tables that need a replica identity and have none. */
   readonly withoutIdentity: readonly string[];
   readonly problems: readonly string[];
@@ -64,9 +64,9 @@ export interface PublicationsOutcome {
 }
 
 export async function ensurePublications(
-  address: LocalAddress,
+  address: LocalPostgresAddress,
   wanted: readonly PublicationSpec[],
-): Promise<PublicationsOutcome> {
+): Promise<EnsurePublicationsResult> {
   const connection = new LocalConnection(address);
   const changes = new StatementRunner(connection);
   const withoutIdentity: string[] = [];
@@ -93,7 +93,7 @@ export async function ensurePublications(
 
 /** Returns the published tables that lack a replica identity. */
 async function reconcileDatabase(
-  address: LocalAddress & { readonly database: string },
+  address: LocalPostgresAddress & { readonly database: string },
   all: StatementRunner,
   {
     wanted,

@@ -74,7 +74,7 @@ export async function recoverInSingleUserMode(
  * Runs pg_rewind, which syncs the result to disk. There is no abort signal because an interrupted
  * rewind leaves the directory unusable (manual: "pg_rewind").
  */
-export async function rewindDirectory(to: Upstream, options: RewindOptions): Promise<void> {
+export async function rewindDataDirectory(to: Upstream, options: RewindOptions): Promise<void> {
   const { directory, database, machine, binDirectory, onProgress } = options;
   const applicationName = UPSTREAM_APPLICATION_NAME;
   const connection = renderClientToolConninfo(to, machine, { applicationName, database });

@@ -8,14 +8,14 @@ import { ENDPOINT_ROLE, REPLICATION_ROLE } from '../../core/names';
 import { LOGIN_DISABLED_MARKER } from '../../core/postgres/logins';
 import { type EndpointLogin } from '../keys';
 import { type LocalConnection } from './local-connection';
-import { verifierMatchesPassword, scramVerifier } from './scram';
+import { verifierMatchesPassword, buildScramVerifier } from './scram';
 import {
   DATABASE_OWNER_SQL,
   HAS_SETTING_SQL,
   MISSING_ENDPOINT_GRANTS_SQL,
   MISSING_REPLICATION_GRANTS_SQL,
   OBSOLETE_ENDPOINT_LOGINS_SQL,
-  quoteName,
+  quotePgIdentifier,
   FIND_ROLE_SQL,
 } from './sql';
 
@@ -135,11 +135,11 @@ async function ensureOwner(
     given !== LOGIN_DISABLED_MARKER &&
     (present === null || digest(present) !== given);
   if (role !== undefined && isSetByUser) return null;
-  const verifier = scramVerifier(password);
+  const verifier = buildScramVerifier(password);
   const verb = role === undefined ? 'create' : 'alter';
   // Grant LOGIN only during initial setup, to avoid overriding a user who revokes it later.
   const login = given === null || role === undefined ? ' login' : '';
-  await run(connection, `${verb} role ${quoteName(owner)}${login} password '${verifier}'`);
+  await run(connection, `${verb} role ${quotePgIdentifier(owner)}${login} password '${verifier}'`);
   return verifier;
 }
 
@@ -156,8 +156,11 @@ async function ensureReplicationRole(
   if (!hasRequiredAttributes || newPassword !== null) {
     const verb = role === undefined ? 'create' : 'alter';
     const options = "login replication connection limit -1 valid until 'infinity'";
-    const password = newPassword === null ? '' : ` password '${scramVerifier(newPassword)}'`;
-    await run(connection, `${verb} role ${quoteName(REPLICATION_ROLE)} ${options}${password}`);
+    const password = newPassword === null ? '' : ` password '${buildScramVerifier(newPassword)}'`;
+    await run(
+      connection,
+      `${verb} role ${quotePgIdentifier(REPLICATION_ROLE)} ${options}${password}`,
+    );
   }
   const missing = await connection.query<{ statement: string }>(MISSING_REPLICATION_GRANTS_SQL, {
     timeoutMs: TIMEOUT_MS,
@@ -176,7 +179,10 @@ async function ensureSettings(
     const isKnown =
       name === OWNER_VERIFIER_SETTING || (await has(connection, HAS_SETTING_SQL, name));
     if (!isKnown) continue;
-    await run(connection, `alter role ${quoteName(REPLICATION_ROLE)} set ${name} = '${value}'`);
+    await run(
+      connection,
+      `alter role ${quotePgIdentifier(REPLICATION_ROLE)} set ${name} = '${value}'`,
+    );
   }
 }
 
@@ -187,7 +193,10 @@ async function ensureDatabase(
   owner: string,
 ): Promise<void> {
   if (await has(connection, DATABASE_OWNER_SQL, database)) return;
-  await run(connection, `create database ${quoteName(database)} owner ${quoteName(owner)}`);
+  await run(
+    connection,
+    `create database ${quotePgIdentifier(database)} owner ${quotePgIdentifier(owner)}`,
+  );
 }
 
 /**
@@ -212,7 +221,7 @@ async function ensureEndpointRoles(
     values: [logins.map(({ role }) => role)],
     timeoutMs: TIMEOUT_MS,
   });
-  for (const { name } of others) await run(connection, `drop role ${quoteName(name)}`);
+  for (const { name } of others) await run(connection, `drop role ${quotePgIdentifier(name)}`);
 }
 
 async function ensureEndpointLogin(
@@ -222,7 +231,7 @@ async function ensureEndpointLogin(
   const role = await find(connection, name);
   const hasRequiredAttributes = role?.rolcanlogin === true && role.is_unlimited;
   if (hasRequiredAttributes && verifierMatchesPassword(role.rolpassword, password)) return;
-  const options = `login connection limit -1 valid until 'infinity' password '${scramVerifier(password)}'`;
+  const options = `login connection limit -1 valid until 'infinity' password '${buildScramVerifier(password)}'`;
   const statement =
     role === undefined
       ? `create role ${name} ${options} in role ${ENDPOINT_ROLE}`

@@ -15,7 +15,7 @@ const KEY_BYTES = 32;
 
 const FORM = /^SCRAM-SHA-256\$(\d+):([A-Za-z0-9+/=]+)\$([A-Za-z0-9+/=]+):([A-Za-z0-9+/=]+)$/;
 
-export function scramVerifier(
+export function buildScramVerifier(
   password: string,
   salt: Buffer = randomBytes(SALT_BYTES),
   iterations: number = ITERATIONS,
@@ -38,7 +38,7 @@ export function verifierMatchesPassword(stored: string | null, password: string)
   const match = FORM.exec(stored ?? '');
   if (stored === null || match === null || Number(match[1]) > ITERATIONS_MAX) return false;
   const [, iterations = '', salt = ''] = match;
-  const expected = scramVerifier(password, Buffer.from(salt, 'base64'), Number(iterations));
+  const expected = buildScramVerifier(password, Buffer.from(salt, 'base64'), Number(iterations));
   return (
     expected.length === stored.length && timingSafeEqual(Buffer.from(expected), Buffer.from(stored))
   );

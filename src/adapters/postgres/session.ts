@@ -3,7 +3,7 @@
  * or renamed `postgres`, or disallowed connections to it.
  */
 import { type Client } from 'pg';
-import { sessionOptions, type SessionKind } from '../../core/postgres/session';
+import { buildSessionOptions, type SessionKind } from '../../core/postgres/session';
 import { FALLBACK_DATABASE_SQL } from './sql';
 
 export interface SessionTarget {
@@ -74,11 +74,11 @@ export async function connectToDatabase<Session>(
 
 async function negotiate<T>(kind: SessionKind, open: (options: string) => Promise<T>): Promise<T> {
   try {
-    return await open(sessionOptions(kind, version));
+    return await open(buildSessionOptions(kind, version));
   } catch (error) {
     const isOlder = error instanceof Error && UNKNOWN_PARAMETER.test(error.message);
     if (version === VERSION_BEFORE || !isOlder) throw error;
     version = VERSION_BEFORE;
-    return await open(sessionOptions(kind, version));
+    return await open(buildSessionOptions(kind, version));
   }
 }

@@ -147,7 +147,7 @@ export const CHECKPOINT_SQL = 'checkpoint';
  * logical slots exist, because subscribers would receive the messages. Throttled to about 40 MB/s
  * so that commits and synchronous replication are not stalled.
  */
-export const FILL_SEGMENT_SQL = `
+export const FILL_WAL_SEGMENT_SQL = `
 select count(pg_logical_emit_message(false, 'pgswarm', repeat(' ', 262144))), count(pg_sleep(0.006))
   from generate_series(1, (
     select (bytes - pg_wal_lsn_diff(pg_current_wal_insert_lsn(), '0/0') % bytes - 2097152)::int / 262144
@@ -329,7 +329,7 @@ select oid::text as folder, datname as name,
   case when datconnlimit = -2 then 'left invalid by an interrupted DROP DATABASE'
        when not datallowconn then 'does not allow connections' end as lacking
   from pg_database where datname <> 'template0' order by oid`;
-export const IS_TEMPLATE_SQL = `
+export const IS_TEMPLATE_DATABASE_SQL = `
 select from pg_database where datname = $1 and datistemplate`;
 export const CONNECTION_LIMIT_SQL = `
 select datconnlimit as "limit" from pg_database where datname = current_database()`;
@@ -342,7 +342,7 @@ select distinct rolname as owner
  * Lists the table-of-contents entries for the data in superuser-owned tables and sequences, in the
  * format used by `pg_restore --list`.
  */
-export const SUPERUSER_DATA_ENTRIES_SQL = `
+export const SUPERUSER_OWNED_TOC_ENTRIES_SQL = `
 select translate(
          concat_ws(' ', case relkind when 'S' then 'SEQUENCE SET' else 'TABLE DATA' end, nspname, relname, rolname),
          e'\\r\\n', '  ') as entry
@@ -375,7 +375,7 @@ export const TOTAL_DATABASE_SIZE_SQL = `
 select coalesce(sum(pg_database_size(oid)), 0)::text as bytes from pg_database`;
 
 /** Quotes an arbitrary identifier (manual: "Identifiers and Key Words"). */
-export const quoteName = (name: string): string => `"${name.replaceAll('"', '""')}"`;
+export const quotePgIdentifier = (name: string): string => `"${name.replaceAll('"', '""')}"`;
 
 /** Creates a temporary slot that retains WAL until the session ends. */
 export const CREATE_BACKUP_SLOT_SQL = `

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { errorMessage } from '../../core/errors';
 import {
-  dropStatements,
+  buildDropSubscriptionStatements,
   describeUnmanagedSubscription,
   renderPublisherConninfo,
   detectSubscriptionStall,
@@ -13,12 +13,12 @@ import {
   type ObservedSubscription,
   type DesiredSubscription,
   type SubscriberTableState,
-  describeDropFailure,
+  describeSubscriptionDropFailure,
 } from '../../core/postgres/subscriptions';
 import { type SubscriptionSpec } from '../../core/spec/spec';
 import { queryRows } from './statement-runner';
-import { writeDurably } from './durable-files';
-import { LocalConnection, type LocalAddress } from './local-connection';
+import { writeFileDurably } from './durable-files';
+import { LocalConnection, type LocalPostgresAddress } from './local-connection';
 import { queryPublisher } from './publisher';
 
 const SUBSCRIPTIONS = `
@@ -69,7 +69,7 @@ select
 const STATEMENT_TIMEOUT = "set statement_timeout = '50s'";
 
 export interface SubscriberContext {
-  readonly address: LocalAddress;
+  readonly address: LocalPostgresAddress;
   readonly binDirectory: string;
   readonly majorVersion: number;
   /** Path prefix of the password files, one per subscription. */
@@ -92,7 +92,7 @@ export interface SubscriptionCheckResult extends SubscriptionReport {
   readonly mayPass: boolean;
 }
 
-export interface SubscriptionsOutcome {
+export interface EnsureSubscriptionsResult {
   readonly subscriptions: readonly SubscriptionCheckResult[];
   /** Error messages for subscriptions that were removed from the spec but could not be dropped. */
   readonly problems: readonly string[];
@@ -102,7 +102,7 @@ export interface SubscriptionsOutcome {
 export async function ensureSubscriptions(
   context: SubscriberContext,
   wanted: DesiredSubscriptions,
-): Promise<SubscriptionsOutcome> {
+): Promise<EnsureSubscriptionsResult> {
   const connection = new LocalConnection(context.address);
   const done: string[] = [];
   try {
@@ -164,7 +164,7 @@ export async function writeSubscriptionPassfiles(
   for (const spec of subscriptions) {
     const password = passwordOf(spec.from.passwordSecret);
     if (password === null) continue;
-    await writeDurably(
+    await writeFileDurably(
       passfilePath(context, subscriptionSlotName(context, spec)),
       passwordLine(password),
     );
@@ -311,11 +311,11 @@ async function drop(
       { connection: conninfo, publications, slot },
       context.binDirectory,
     );
-    await runStatements(connection, dropStatements(seen, publisher), done);
+    await runStatements(connection, buildDropSubscriptionStatements(seen, publisher), done);
     await rm(passfilePath(context, slot), { force: true });
     return null;
   } catch (error) {
-    return describeDropFailure({ name, database, slot }, errorMessage(error));
+    return describeSubscriptionDropFailure({ name, database, slot }, errorMessage(error));
   } finally {
     connection.close();
   }

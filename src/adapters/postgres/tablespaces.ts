@@ -10,8 +10,8 @@
  */
 import { lstat, mkdir, readdir, readlink, rename, rm, rmdir, symlink } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
-import { fallbackIfMissing } from '../files/missing';
-import { readText, syncDirectory, writeDurably } from './durable-files';
+import { fallbackIfFileMissing } from '../files/missing';
+import { readTextFileIfExists, syncDirectory, writeFileDurably } from './durable-files';
 import { errorMessage, OperatingError } from '../../core/errors';
 
 const LINKS = 'pg_tblspc';
@@ -37,9 +37,9 @@ export interface Tablespace {
 export const isTablespaceVersionDirectory = (name: string): boolean => FILES.test(name);
 
 /** Lists the tablespaces stored outside the data directory. */
-export async function linkedTablespaces(dataDirectory: string): Promise<readonly Tablespace[]> {
+export async function listLinkedTablespaces(dataDirectory: string): Promise<readonly Tablespace[]> {
   const folder = join(dataDirectory, LINKS);
-  const entries = await readdir(folder, { withFileTypes: true }).catch(fallbackIfMissing([]));
+  const entries = await readdir(folder, { withFileTypes: true }).catch(fallbackIfFileMissing([]));
   const links = entries.filter((entry) => entry.isSymbolicLink() && /^\d+$/.test(entry.name));
   return await Promise.all(
     links.map(async ({ name }) => ({ oid: name, location: await readlink(join(folder, name)) })),
@@ -47,14 +47,14 @@ export async function linkedTablespaces(dataDirectory: string): Promise<readonly
 }
 
 /** Whether a location is in the data volume and can therefore be moved with the data directory. */
-export const isInVolume = (volume: string, location: string): boolean =>
+export const isPathInVolume = (volume: string, location: string): boolean =>
   location.startsWith(volume + sep);
 
 /** Moves the tablespaces into the data directory. Call this before renaming `pgdata`. */
 export async function moveTablespacesIntoDataDirectory(dataDirectory: string): Promise<void> {
   const volume = dirname(dataDirectory);
-  const linked = (await linkedTablespaces(dataDirectory)).filter(({ location }) =>
-    isInVolume(volume, location),
+  const linked = (await listLinkedTablespaces(dataDirectory)).filter(({ location }) =>
+    isPathInVolume(volume, location),
   );
   const known = await readTablespaceLocations(dataDirectory);
   const places = [
@@ -75,7 +75,7 @@ export async function moveTablespacesToLocations(dataDirectory: string): Promise
   if (places.length === 0) return;
   const volume = dirname(dataDirectory);
   for (const place of places) {
-    if (isInVolume(volume, place.location)) await moveOut(dataDirectory, place);
+    if (isPathInVolume(volume, place.location)) await moveOut(dataDirectory, place);
   }
   await syncDirectory(join(dataDirectory, LINKS));
   await rm(join(dataDirectory, TABLESPACE_LOCATIONS_FILE));
@@ -87,7 +87,7 @@ export async function moveTablespacesToLocations(dataDirectory: string): Promise
  * copy cannot collide with the existing tablespace. Call `settle` afterward to move the copies into
  * `pg_tblspc`.
  */
-export function mapTablespaces(
+export function buildTablespaceMappings(
   dataDirectory: string,
   locations: readonly string[],
 ): { readonly options: readonly string[]; readonly settle: () => Promise<void> } {
@@ -101,10 +101,12 @@ export function mapTablespaces(
       ([to, location]) => `--tablespace-mapping=${escaped(location)}=${escaped(to)}`,
     ),
     settle: async () => {
-      const places = (await linkedTablespaces(dataDirectory)).flatMap(({ oid, location: from }) => {
-        const location = originals.get(from);
-        return location === undefined ? [] : [{ oid, from, location }];
-      });
+      const places = (await listLinkedTablespaces(dataDirectory)).flatMap(
+        ({ oid, location: from }) => {
+          const location = originals.get(from);
+          return location === undefined ? [] : [{ oid, from, location }];
+        },
+      );
       if (places.length === 0) return;
       await writeTablespaceLocations(
         dataDirectory,
@@ -132,7 +134,7 @@ export async function createTablespaceDirectories(
   const volume = dirname(dataDirectory);
   const missing: string[] = [];
   for (const location of locations) {
-    if (isInVolume(volume, location)) await mkdir(location, { recursive: true, mode: 0o700 });
+    if (isPathInVolume(volume, location)) await mkdir(location, { recursive: true, mode: 0o700 });
     else if ((await entryKind(location)) === null) missing.push(location);
   }
   return missing;
@@ -143,7 +145,7 @@ export async function writeTablespaceLocations(
   dataDirectory: string,
   places: readonly Tablespace[],
 ): Promise<void> {
-  await writeDurably(
+  await writeFileDurably(
     join(dataDirectory, TABLESPACE_LOCATIONS_FILE),
     `${JSON.stringify(places, null, 2)}\n`,
   );
@@ -155,7 +157,7 @@ export async function writeTablespaceLocations(
  */
 export async function convertTablespaceMap(dataDirectory: string): Promise<void> {
   const path = join(dataDirectory, TABLESPACE_MAP_FILE);
-  const text = await readText(path);
+  const text = await readTextFileIfExists(path);
   if (text === null) return;
   await importTablespaceMap(dataDirectory, text);
   await rm(path);
@@ -185,7 +187,7 @@ export async function addTablespaceLocations(
 }
 
 async function readTablespaceLocations(dataDirectory: string): Promise<readonly Tablespace[]> {
-  const text = await readText(join(dataDirectory, TABLESPACE_LOCATIONS_FILE));
+  const text = await readTextFileIfExists(join(dataDirectory, TABLESPACE_LOCATIONS_FILE));
   return text === null ? [] : (JSON.parse(text) as readonly Tablespace[]);
 }
 
@@ -239,7 +241,7 @@ async function moveOut(dataDirectory: string, { oid, location }: Tablespace): Pr
  * rather than deleted as a precaution.
  */
 async function moveFiles(from: string, to: string): Promise<void> {
-  const names = (await readdir(from).catch(fallbackIfMissing([]))).filter(
+  const names = (await readdir(from).catch(fallbackIfFileMissing([]))).filter(
     isTablespaceVersionDirectory,
   );
   for (const name of names) {
@@ -259,7 +261,7 @@ async function moveFiles(from: string, to: string): Promise<void> {
 }
 
 async function entryKind(path: string): Promise<'link' | 'directory' | null> {
-  const found = await lstat(path).catch(fallbackIfMissing(null));
+  const found = await lstat(path).catch(fallbackIfFileMissing(null));
   if (found === null) return null;
   return found.isSymbolicLink() ? 'link' : 'directory';
 }
@@ -273,8 +275,8 @@ export async function rejectExternalTablespaces(
   attempted: string,
 ): Promise<void> {
   const volume = dirname(dataDirectory);
-  const foreign = (await linkedTablespaces(dataDirectory)).filter(
-    ({ location }) => !isInVolume(volume, location),
+  const foreign = (await listLinkedTablespaces(dataDirectory)).filter(
+    ({ location }) => !isPathInVolume(volume, location),
   );
   if (foreign.length === 0) return;
   const places = foreign.map(({ location }) => location).join(', ');

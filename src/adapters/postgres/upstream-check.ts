@@ -8,14 +8,14 @@ import { type Upstream } from '../../core/protocol';
 import { COLUMN_TYPE_PARSERS } from './column-types';
 import { CLONE_APPLICATION_NAME, SWITCH_WAL_SQL, type WalSwitchRow } from './sql';
 import {
-  historyFile,
+  timelineHistoryFileName,
   parseTimelineHistory,
   type TimelineLineage,
 } from '../../core/replication/timelines';
 import { connectWithFallback, type SessionTarget } from './session';
 import {
   CHECKPOINT_TIMELINE_SQL,
-  HAS_SEGMENT_SQL,
+  HAS_WAL_SEGMENT_SQL,
   READ_WAL_SQL,
   TABLESPACE_LOCATIONS_SQL,
   UPSTREAM_APPLICATION_NAME,
@@ -47,7 +47,7 @@ export interface UpstreamTimelineInfo extends TimelineLineage {
   readonly lsn: Lsn;
 }
 
-export interface UpstreamSize {
+export interface UpstreamDiskUsage {
   readonly dataBytes: number;
   readonly walBytes: number;
 }
@@ -116,7 +116,7 @@ export async function fetchUpstreamHistoryFile(
     const { timeline } = await identify(client, upstream);
     if (timeline === 1) return null;
     const { rows } = await client.query<{ content: string }>(`TIMELINE_HISTORY ${timeline}`);
-    return { file: historyFile(timeline), text: rows[0]?.content ?? '' };
+    return { file: timelineHistoryFileName(timeline), text: rows[0]?.content ?? '' };
   });
 }
 
@@ -134,7 +134,7 @@ export async function findConnectableDatabase(
 export async function queryUpstreamSize(
   upstream: Upstream,
   password: string,
-): Promise<UpstreamSize> {
+): Promise<UpstreamDiskUsage> {
   return await withConnection(databaseConfig(upstream, password), async (client) => {
     const { rows } = await client.query<{ data_bytes: string; wal_bytes: string }>(
       UPSTREAM_SIZE_SQL,
@@ -161,13 +161,13 @@ export async function upstreamHasSegment(
   segment: string,
 ): Promise<boolean> {
   return await withConnection(databaseConfig(upstream, password), async (client) => {
-    const { rows } = await client.query<{ found: boolean }>(HAS_SEGMENT_SQL, [segment]);
+    const { rows } = await client.query<{ found: boolean }>(HAS_WAL_SEGMENT_SQL, [segment]);
     return rows[0]?.found === true;
   });
 }
 
 /** Part of a WAL segment read from the upstream. */
-export interface UpstreamWal {
+export interface UpstreamWalChunk {
   /**
    * The name of the segment that was read. If the upstream has the same segment on a later
    * timeline, that version is read instead of the requested version.
@@ -188,7 +188,7 @@ export async function readUpstreamWal(
   upstream: Upstream,
   password: string,
   { segment, offset, length }: Record<'offset' | 'length', number> & { readonly segment: string },
-): Promise<UpstreamWal | null> {
+): Promise<UpstreamWalChunk | null> {
   const config = { ...databaseConfig(upstream, password), query_timeout: TIMEOUT_MS };
   return await withConnection(config, async (client) => {
     const { rows } = await client.query<{
@@ -218,7 +218,10 @@ export async function switchUpstreamWal(
  * several minutes, because PostgreSQL performs a spread checkpoint after a promotion (see
  * `checkpoint_completion_target`).
  */
-export async function awaitCheckpoint(upstream: Upstream, password: string): Promise<void> {
+export async function waitForUpstreamCheckpoint(
+  upstream: Upstream,
+  password: string,
+): Promise<void> {
   const { timeline } = await inspectUpstream(upstream, password);
   await withConnection(databaseConfig(upstream, password), async (client) => {
     const deadlineMs = performance.now() + CHECKPOINT_MAX_MS;

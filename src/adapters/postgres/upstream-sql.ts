@@ -25,7 +25,7 @@ select
  * can substitute the segment from a later timeline, but never from an earlier one (walsender.c,
  * `WalSndSegmentOpen`).
  */
-export const HAS_SEGMENT_SQL = `
+export const HAS_WAL_SEGMENT_SQL = `
 select exists (select from pg_ls_dir('pg_wal', true, false) name
                 where length(name) = 24 and right(name, 16) = right($1, 16)
                   and name collate "C" >= $1) as found`;

@@ -6,7 +6,7 @@
  */
 import { open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { lsnBytes, type Lsn } from '../../core/postgres/lsn';
+import { lsnToBytes, type Lsn } from '../../core/postgres/lsn';
 
 const SEGMENT_NAME = /^([0-9A-F]{8})([0-9A-F]{8})([0-9A-F]{8})$/;
 const PAGE_BYTES = 8192n;
@@ -29,7 +29,7 @@ interface Segments {
 export async function measureWalAfterLsn(walDirectory: string, start: Lsn): Promise<number | null> {
   const segments = await listSegments(walDirectory);
   if (segments === null) return null;
-  const startBytes = lsnBytes(start);
+  const startBytes = lsnToBytes(start);
   const firstPage = startBytes / PAGE_BYTES;
   if (!(await isWritten(segments, firstPage))) return null;
   let [written, absent] = [firstPage, firstMissingPage(segments, startBytes)];

@@ -1,16 +1,20 @@
 /** Reads WAL pages in a data directory and clears stale pages left by earlier timelines. */
 import { open, readdir, rm, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
-import { formatSegmentName, parseSegment, type Segment } from '../../core/archive/wal-files';
-import { lsnBytes, type Lsn } from '../../core/postgres/lsn';
-import { historyFile, parseTimelineHistory } from '../../core/replication/timelines';
+import {
+  formatSegmentName,
+  parseWalSegmentName,
+  type WalSegment,
+} from '../../core/archive/wal-files';
+import { lsnToBytes, type Lsn } from '../../core/postgres/lsn';
+import { timelineHistoryFileName, parseTimelineHistory } from '../../core/replication/timelines';
 import {
   classifyWalPage,
-  PAGE_BYTES,
-  type PageHeader,
-  type PageOrigin,
+  WAL_PAGE_BYTES,
+  type WalPageHeader,
+  type WalPageOrigin,
 } from '../../core/postgres/wal-page';
-import { readText, syncDirectory } from './durable-files';
+import { readTextFileIfExists, syncDirectory } from './durable-files';
 
 const TIMELINE_OFFSET = 4;
 const ADDRESS_OFFSET = 8;
@@ -23,7 +27,7 @@ export interface WalDirectory {
 
 /** A range of bytes within a WAL segment. */
 export interface WalSegmentSlice {
-  readonly segment: Segment;
+  readonly segment: WalSegment;
   readonly offset: number;
   readonly bytes: Buffer;
 }
@@ -57,7 +61,7 @@ export async function readLastWalPage(
   timeline: number,
   beforeLsn: Lsn | null,
 ): Promise<WalSegmentSlice | null> {
-  const end = beforeLsn === null ? null : lsnBytes(beforeLsn);
+  const end = beforeLsn === null ? null : lsnToBytes(beforeLsn);
   const sinceLsn = (await readTimelineStart(wal, timeline)) ?? '0/0';
   const candidates = (await listSegments(wal)).filter(
     (segment) =>
@@ -72,9 +76,9 @@ export async function readLastWalPage(
           ? pages
           : pagesBefore(end - segmentStartBytes(segment, wal.segmentBytes), pages);
       if (wanted === 0) return null;
-      const offset = (wanted - 1) * PAGE_BYTES;
-      const bytes = Buffer.alloc(PAGE_BYTES);
-      await file.read(bytes, 0, PAGE_BYTES, offset);
+      const offset = (wanted - 1) * WAL_PAGE_BYTES;
+      const bytes = Buffer.alloc(WAL_PAGE_BYTES);
+      await file.read(bytes, 0, WAL_PAGE_BYTES, offset);
       return { segment, offset, bytes };
     });
     if (part !== null) return part;
@@ -86,43 +90,49 @@ export async function readLastWalPage(
  * Overwrites the rest of the page with zeros, starting at `offset`, and syncs the file. Later pages
  * need no clearing because they do not belong to the timeline.
  */
-export async function zeroRestOfPage(
+export async function zeroRestOfWalPage(
   wal: WalDirectory,
-  segment: Segment,
+  segment: WalSegment,
   offset: number,
 ): Promise<void> {
   await withSegment(wal, segment, 'r+', async (file) => {
-    const pageEnd = (Math.floor(offset / PAGE_BYTES) + 1) * PAGE_BYTES;
+    const pageEnd = (Math.floor(offset / WAL_PAGE_BYTES) + 1) * WAL_PAGE_BYTES;
     await file.write(Buffer.alloc(pageEnd - offset), 0, pageEnd - offset, offset);
     await file.sync();
   });
 }
 
 /** Returns the WAL position of the segment's first byte. */
-const segmentStartBytes = ({ number }: Segment, segmentBytes: number): bigint =>
+const segmentStartBytes = ({ number }: WalSegment, segmentBytes: number): bigint =>
   BigInt(number) * BigInt(segmentBytes);
 
 /** Returns the number of pages that start before the offset `bytes`, capped at `pages`. */
 const pagesBefore = (bytes: bigint, pages: number): number =>
-  Math.min(pages, Number((bytes + BigInt(PAGE_BYTES) - 1n) / BigInt(PAGE_BYTES)));
+  Math.min(pages, Number((bytes + BigInt(WAL_PAGE_BYTES) - 1n) / BigInt(WAL_PAGE_BYTES)));
 
 /** Lists the segments, sorted by timeline and then by position. */
-async function listSegments({ path, segmentBytes }: WalDirectory): Promise<readonly Segment[]> {
-  return (await readdir(path)).toSorted().flatMap((name) => parseSegment(name, segmentBytes) ?? []);
+async function listSegments({ path, segmentBytes }: WalDirectory): Promise<readonly WalSegment[]> {
+  return (await readdir(path))
+    .toSorted()
+    .flatMap((name) => parseWalSegmentName(name, segmentBytes) ?? []);
 }
 
 /** Returns a timeline's start LSN, or null for timeline 1 or if its history file is missing. */
 async function readTimelineStart({ path }: WalDirectory, timeline: number): Promise<Lsn | null> {
-  const text = await readText(join(path, historyFile(timeline)));
+  const text = await readTextFileIfExists(join(path, timelineHistoryFileName(timeline)));
   return text === null ? null : (parseTimelineHistory(text).at(-1)?.endLsn ?? null);
 }
 
-async function clearSegment(wal: WalDirectory, segment: Segment, sinceLsn: Lsn): Promise<boolean> {
+async function clearSegment(
+  wal: WalDirectory,
+  segment: WalSegment,
+  sinceLsn: Lsn,
+): Promise<boolean> {
   const place = { ...wal, sinceLsn };
   const name = formatSegmentName(segment, wal.segmentBytes);
   const isWhollyLeftOver = await withSegment(wal, segment, 'r+', async (file) => {
     const own = await countOwnPages(file, segment, place);
-    const next = own * PAGE_BYTES;
+    const next = own * WAL_PAGE_BYTES;
     if (next === wal.segmentBytes) return null;
     if ((await classifyPage(file, segment, { ...place, offset: next })) !== 'left over') {
       return null;
@@ -147,17 +157,17 @@ interface TimelineDirectory extends WalDirectory {
  */
 async function countOwnPages(
   file: FileHandle,
-  segment: Segment,
+  segment: WalSegment,
   place: TimelineDirectory,
 ): Promise<number> {
-  const all = place.segmentBytes / PAGE_BYTES;
-  const last = { ...place, offset: place.segmentBytes - PAGE_BYTES };
+  const all = place.segmentBytes / WAL_PAGE_BYTES;
+  const last = { ...place, offset: place.segmentBytes - WAL_PAGE_BYTES };
   // Check the last page first, because most segments are full.
   if ((await classifyPage(file, segment, last)) === 'own') return all;
   let [own, foreign] = [0, all];
   while (foreign - own > 1) {
     const middle = Math.floor((own + foreign) / 2);
-    const offset = (middle - 1) * PAGE_BYTES;
+    const offset = (middle - 1) * WAL_PAGE_BYTES;
     if ((await classifyPage(file, segment, { ...place, offset })) === 'own') own = middle;
     else foreign = middle;
   }
@@ -166,9 +176,9 @@ async function countOwnPages(
 
 async function classifyPage(
   file: FileHandle,
-  segment: Segment,
+  segment: WalSegment,
   { offset, sinceLsn, segmentBytes }: TimelineDirectory & { readonly offset: number },
-): Promise<PageOrigin> {
+): Promise<WalPageOrigin> {
   const header = await readHeader(file, offset);
   const address = segmentStartBytes(segment, segmentBytes) + BigInt(offset);
   return header === null
@@ -176,7 +186,7 @@ async function classifyPage(
     : classifyWalPage(header, address, { timeline: segment.timeline, sinceLsn });
 }
 
-async function readHeader(file: FileHandle, offset: number): Promise<PageHeader | null> {
+async function readHeader(file: FileHandle, offset: number): Promise<WalPageHeader | null> {
   const { bytesRead, buffer } = await file.read(
     Buffer.alloc(HEADER_BYTES),
     0,
@@ -192,7 +202,7 @@ async function readHeader(file: FileHandle, offset: number): Promise<PageHeader 
 
 async function withSegment<T>(
   { path, segmentBytes }: WalDirectory,
-  segment: Segment,
+  segment: WalSegment,
   flags: 'r' | 'r+',
   work: (file: FileHandle) => Promise<T>,
 ): Promise<T> {

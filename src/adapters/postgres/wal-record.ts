@@ -7,7 +7,7 @@
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { segmentNameAtLsn } from '../../core/archive/wal-files';
-import { formatLsn, lsnBytes, type Lsn } from '../../core/postgres/lsn';
+import { formatLsn, lsnToBytes, type Lsn } from '../../core/postgres/lsn';
 
 const PAGE_BYTES = 8192n;
 const PAGE_HEADER_BYTES = 24n;
@@ -30,7 +30,7 @@ export async function readRecordEndLsn(
   start: Lsn,
 ): Promise<Lsn | null> {
   const segment = join(walDirectory, segmentNameAtLsn(place.timeline, start, place.segmentBytes));
-  const offset = Number(lsnBytes(start) % BigInt(place.segmentBytes));
+  const offset = Number(lsnToBytes(start) % BigInt(place.segmentBytes));
   const file = await open(segment, 'r').catch(() => null);
   if (file === null) return null;
   try {
@@ -49,7 +49,7 @@ export async function readRecordEndLsn(
 
 /** Returns the end LSN of a record that starts at `start` and is `length` bytes long. */
 export function computeRecordEndLsn(start: Lsn, length: number, segmentBytes: number): Lsn {
-  let position = lsnBytes(start);
+  let position = lsnToBytes(start);
   let left = BigInt(length);
   for (;;) {
     const pageBytesLeft = PAGE_BYTES - (position % PAGE_BYTES);

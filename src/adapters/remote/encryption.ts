@@ -18,7 +18,7 @@ const keyIdBytes = (key: Buffer): Buffer =>
   createHash('sha256').update('pgswarm remote key').update(key).digest().subarray(0, KEY_ID_BYTES);
 
 /** The key's public identifier in hexadecimal. */
-export const keyId = (key: Buffer): string => keyIdBytes(key).toString('hex');
+export const computeEncryptionKeyId = (key: Buffer): string => keyIdBytes(key).toString('hex');
 
 export const readEncryptionKeyId = (bytes: Buffer): string =>
   bytes.toString('hex', MAGIC.length, MAGIC.length + KEY_ID_BYTES);

@@ -13,9 +13,9 @@ import {
 } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { fallbackIfMissing } from '../files/missing';
+import { fallbackIfFileMissing } from '../files/missing';
 import { syncDirectory } from '../postgres/durable-files';
-import { collectPages, type ListedObject, type ObjectStore } from './object-store';
+import { collectListingPages, type ObjectListingEntry, type ObjectStore } from './object-store';
 
 const TEMPORARY = /\.new-[0-9a-f-]+$/;
 /** A temporary file older than this is assumed to have been left behind by a crash. */
@@ -41,10 +41,13 @@ export class FileSystemStore implements ObjectStore {
   }
 
   async list(prefix: string, signal?: AbortSignal): Promise<readonly string[]> {
-    return await collectPages(this.listPages(prefix, signal));
+    return await collectListingPages(this.listPages(prefix, signal));
   }
 
-  async *listPages(prefix: string, signal?: AbortSignal): AsyncGenerator<readonly ListedObject[]> {
+  async *listPages(
+    prefix: string,
+    signal?: AbortSignal,
+  ): AsyncGenerator<readonly ObjectListingEntry[]> {
     const pending = [prefix.slice(0, Math.max(0, prefix.lastIndexOf('/')))];
     while (pending.length > 0) {
       yield await this.#run(`list "${prefix}"`, signal, async () => {
@@ -57,7 +60,7 @@ export class FileSystemStore implements ObjectStore {
 
   async get(name: string, signal?: AbortSignal): Promise<Buffer> {
     const content = await this.#run(`read "${name}"`, signal, async () => {
-      const bytes = await readFile(this.#path(name)).catch(fallbackIfMissing(null));
+      const bytes = await readFile(this.#path(name)).catch(fallbackIfFileMissing(null));
       if (bytes === null) await this.#requireRoot();
       return bytes;
     });
@@ -98,14 +101,14 @@ export class FileSystemStore implements ObjectStore {
    * Returns the next page of a listing. `pending` is the stack of paths still to be visited, and is
    * updated in place.
    */
-  async #nextPage(pending: string[], prefix: string): Promise<ListedObject[]> {
-    const page: ListedObject[] = [];
+  async #nextPage(pending: string[], prefix: string): Promise<ObjectListingEntry[]> {
+    const page: ObjectListingEntry[] = [];
     const visit = async (name: string): Promise<void> => {
       const children = await listDirectory(this.#path(name));
       if (children === null) {
         if (TEMPORARY.test(name)) this.#temporaryFiles.add(name);
         else if (name.startsWith(prefix)) {
-          const file = await stat(this.#path(name)).catch(fallbackIfMissing(null));
+          const file = await stat(this.#path(name)).catch(fallbackIfFileMissing(null));
           if (file !== null) page.push({ name, bytes: file.size });
         }
         return;
@@ -127,13 +130,13 @@ export class FileSystemStore implements ObjectStore {
    * listings.
    */
   async #delete(name: string): Promise<void> {
-    await unlink(this.#path(name)).catch(fallbackIfMissing(undefined));
+    await unlink(this.#path(name)).catch(fallbackIfFileMissing(undefined));
     // Make each deletion durable before returning, because callers rely on the order of deletions
     // even after a crash.
-    await syncDirectory(dirname(this.#path(name))).catch(fallbackIfMissing(undefined));
+    await syncDirectory(dirname(this.#path(name))).catch(fallbackIfFileMissing(undefined));
     for (const parent of parentDirectories(name)) {
       try {
-        await rmdir(this.#path(parent)).catch(fallbackIfMissing(undefined));
+        await rmdir(this.#path(parent)).catch(fallbackIfFileMissing(undefined));
       } catch (error) {
         if (NOT_PRUNABLE.includes(errorCode(error))) return;
         throw error;
@@ -144,7 +147,7 @@ export class FileSystemStore implements ObjectStore {
   async #deleteAbandonedFiles(): Promise<void> {
     for (const name of this.#temporaryFiles) {
       this.#temporaryFiles.delete(name);
-      const file = await stat(this.#path(name)).catch(fallbackIfMissing(null));
+      const file = await stat(this.#path(name)).catch(fallbackIfFileMissing(null));
       if (file !== null && Date.now() - file.mtimeMs > ABANDONED_AFTER_MS) await this.#delete(name);
     }
   }
@@ -207,7 +210,7 @@ function parentDirectories(name: string): readonly string[] {
  */
 async function listDirectory(path: string): Promise<readonly string[] | null> {
   try {
-    return await readdir(path).catch(fallbackIfMissing([]));
+    return await readdir(path).catch(fallbackIfFileMissing([]));
   } catch (error) {
     if (errorCode(error) === 'ENOTDIR') return null;
     throw error;
@@ -245,6 +248,7 @@ async function publish(temporary: string, path: string): Promise<void> {
   } catch (error) {
     if (errorCode(error) === 'EEXIST') return;
     if (!['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'].includes(errorCode(error))) throw error;
-    if ((await stat(path).catch(fallbackIfMissing(null))) === null) await rename(temporary, path);
+    if ((await stat(path).catch(fallbackIfFileMissing(null))) === null)
+      await rename(temporary, path);
   }
 }

@@ -1,4 +1,4 @@
-export interface ListedObject {
+export interface ObjectListingEntry {
   readonly name: string;
   /** The object's size, or undefined if the store does not report it. */
   readonly bytes: number | undefined;
@@ -15,7 +15,7 @@ export interface ObjectStore {
    * Like `list`, but yields the results one page at a time. A page may be empty even if more pages
    * follow.
    */
-  listPages(prefix: string, signal: AbortSignal): AsyncIterable<readonly ListedObject[]>;
+  listPages(prefix: string, signal: AbortSignal): AsyncIterable<readonly ObjectListingEntry[]>;
   /**
    * Downloads an object. Throws `RemoteGone` only if the store is reachable and the object does not
    * exist.
@@ -32,8 +32,8 @@ export interface ObjectStore {
   remove(name: string, signal: AbortSignal): Promise<void>;
 }
 
-export async function collectPages(
-  pages: AsyncIterable<readonly ListedObject[]>,
+export async function collectListingPages(
+  pages: AsyncIterable<readonly ObjectListingEntry[]>,
 ): Promise<string[]> {
   const all: (readonly string[])[] = [];
   for await (const page of pages) all.push(page.map(({ name }) => name));

@@ -5,24 +5,24 @@ import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { REMOTE_SECRET_FILE } from '../../core/names';
-import { isMarker } from '../../core/remote/items';
+import { OFF_SITE_CREDENTIALS_FILE } from '../../core/names';
+import { isMarkerObject } from '../../core/remote/items';
 import {
   groupObjectsByItem,
   parsePartName,
   formatPartName,
   type StoredItems,
-  type ListedPart,
+  type ListedUploadPart,
   type UploadPart,
 } from '../../core/remote/parts';
 import { parseOffSiteSecret } from '../../core/remote/secret';
-import { type RemoteSpec } from '../../core/remote/spec';
-import { type KeyState } from '../../core/remote/store-index';
+import { type RemoteArchiveSpec } from '../../core/remote/spec';
+import { type EncryptionKeyState } from '../../core/remote/store-index';
 import { FileSystemStore } from './file-system-store';
 import { type ObjectStore } from './object-store';
 import { S3Store } from './s3-store';
 import {
-  keyId,
+  computeEncryptionKeyId,
   readEncryptionKeyId,
   encryptPart,
   ENCRYPTION_OVERHEAD_BYTES,
@@ -30,7 +30,7 @@ import {
 } from './encryption';
 
 export interface OffSiteRepositoryOptions {
-  readonly spec: RemoteSpec;
+  readonly spec: RemoteArchiveSpec;
   readonly secretsDirectory: string;
   /** Where `spec.volume` is mounted. */
   readonly volume: string;
@@ -50,7 +50,7 @@ export class OffSiteRepository {
   constructor(store: ObjectStore, keys: readonly Buffer[]) {
     this.#store = store;
     this.#keys = keys;
-    this.#keyTags = keys.map((key) => keyId(key).slice(0, KEY_TAG_DIGITS));
+    this.#keyTags = keys.map((key) => computeEncryptionKeyId(key).slice(0, KEY_TAG_DIGITS));
   }
 
   get hasOldKeys(): boolean {
@@ -65,7 +65,7 @@ export class OffSiteRepository {
    * Identifies the encryption key from an upload's run ID. Returns null if no key in the secret
    * matches, either because the key was removed or because the data was uploaded by version 0.2.0.
    */
-  keyOfRun(run: string): KeyState | null {
+  keyOfRun(run: string): EncryptionKeyState | null {
     const position = this.#keyTags.indexOf(run.slice(0, KEY_TAG_DIGITS));
     if (position < 0) return null;
     return position === 0 ? 'current' : 'old';
@@ -74,7 +74,11 @@ export class OffSiteRepository {
   /**
    * Downloads a part to determine which key encrypted it. Throws if the part cannot be decrypted.
    */
-  async keyOfPart(base: string, part: UploadPart, signal: AbortSignal): Promise<KeyState> {
+  async keyOfPart(
+    base: string,
+    part: UploadPart,
+    signal: AbortSignal,
+  ): Promise<EncryptionKeyState> {
     const name = `${base}/${formatPartName(part)}`;
     const sealed = await this.#store.get(name, signal);
     decryptPart(this.#keys, name, sealed);
@@ -89,7 +93,7 @@ export class OffSiteRepository {
     base: string,
     prefix: string,
     signal: AbortSignal,
-  ): AsyncGenerator<readonly ListedPart[]> {
+  ): AsyncGenerator<readonly ListedUploadPart[]> {
     for await (const objects of this.#store.listPages(`${base}/${prefix}`, signal)) {
       yield objects.flatMap(({ name, bytes }) => {
         const part = parsePartName(name.slice(base.length + 1));
@@ -132,7 +136,7 @@ export class OffSiteRepository {
   async getPart(base: string, part: UploadPart, signal: AbortSignal): Promise<Buffer> {
     const name = `${base}/${formatPartName(part)}`;
     const content = decryptPart(this.#keys, name, await this.#store.get(name, signal));
-    if (content.length > 0 || isMarker(part.item)) return content;
+    if (content.length > 0 || isMarkerObject(part.item)) return content;
     const message = `could not use off-site object ${name}: the object is empty`;
     throw new OperatingError('refused', 'RemoteDamaged', message);
   }
@@ -144,7 +148,7 @@ export async function openOffSiteRepository({
   secretsDirectory,
   volume,
 }: OffSiteRepositoryOptions): Promise<OffSiteRepository> {
-  const file = join(secretsDirectory, REMOTE_SECRET_FILE);
+  const file = join(secretsDirectory, OFF_SITE_CREDENTIALS_FILE);
   const text = await readFile(file, 'utf8').catch((error: unknown) => {
     const secret = `the Docker secret ${spec.secret} for \`archive.remote\``;
     const message =

@@ -14,7 +14,7 @@ import { runWithTimeout } from '../timeout';
  */
 const POOL = { keepAlive: true, timeout: 15_000 };
 
-export function createAgents(
+export function createS3HttpAgents(
   { caCertificates, proxy }: OffSiteCredentials,
   connectMs: number,
 ): { readonly httpAgent: HttpAgent; readonly httpsAgent: HttpAgent } {

@@ -3,14 +3,18 @@ import { S3, S3ServiceException } from '@aws-sdk/client-s3';
 import { errorMessage } from '../../core/errors';
 import { type OffSiteCredentials } from '../../core/remote/secret';
 import { s3Endpoint, type S3Location } from '../../core/remote/spec';
-import { InvalidResponseError, StatusError } from './s3-errors';
-import { S3Transport, type Timeouts } from './s3-transport';
+import { InvalidResponseError, HttpStatusError } from './s3-errors';
+import { S3Transport, type S3Timeouts } from './s3-transport';
 
 // The SDK is pinned to a version that supports Node 20. Suppress its warning that future versions
 // will not, which would appear as plain text in the JSON log.
 process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
 
-export function createClient(place: S3Location, keys: OffSiteCredentials, timeouts: Timeouts): S3 {
+export function createS3Client(
+  place: S3Location,
+  keys: OffSiteCredentials,
+  timeouts: S3Timeouts,
+): S3 {
   const client = new S3({
     // Explicit values keep the SDK from using the environment, ~/.aws or instance metadata.
     credentials: {
@@ -59,7 +63,7 @@ function translateError(error: unknown): never {
     throw new InvalidResponseError('the response is malformed', { cause: error });
   }
   const { location, 'x-amz-bucket-region': region } = response.headers;
-  throw new StatusError(response.statusCode, code, [
+  throw new HttpStatusError(response.statusCode, code, [
     error instanceof S3ServiceException && code !== '' ? errorMessage(error) : '',
     region === undefined ? '' : `the bucket is in region ${region}`,
     location === undefined ? '' : `redirected to ${location.replace(/\?.*/, '')}`,

@@ -2,7 +2,7 @@
 import { errorMessage, OperatingError, type ErrorKind } from '../../core/errors';
 
 /** The store returned a status other than 2xx. */
-export class StatusError extends Error {
+export class HttpStatusError extends Error {
   readonly status: number;
   /** The S3 error code; empty if the response was not an S3 error document. */
   readonly code: string;
@@ -19,7 +19,7 @@ export class StatusError extends Error {
 export class InvalidResponseError extends Error {}
 
 /** No data was transferred for the duration of the idle timeout. */
-export class StalledError extends Error {}
+export class TransferStalledError extends Error {}
 
 type Diagnosis = readonly [kind: ErrorKind, reason: string, hint: string];
 
@@ -115,7 +115,7 @@ const BY_STATUS: Readonly<Record<number, Diagnosis>> = {
 
 function diagnose(error: unknown): Diagnosis {
   if (error instanceof InvalidResponseError) return INVALID;
-  if (error instanceof StatusError) {
+  if (error instanceof HttpStatusError) {
     const fallback = error.status >= 500 ? BUSY : error.status < 400 ? REGION : DENIED;
     return BY_CODE[error.code] ?? BY_STATUS[error.status] ?? fallback;
   }
@@ -123,7 +123,7 @@ function diagnose(error: unknown): Diagnosis {
   return /CERT|UNABLE_TO_VERIFY/.test(code) ? UNTRUSTED : UNREACHABLE;
 }
 
-export const isRetryable = (error: unknown): boolean =>
+export const isRetryableS3Error = (error: unknown): boolean =>
   [BUSY, INVALID, UNREACHABLE].includes(diagnose(error));
 
 export function toS3RequestError(action: string, error: unknown): OperatingError {

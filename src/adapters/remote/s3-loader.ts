@@ -1,10 +1,10 @@
 /** Loads the AWS SDK only in processes that use S3. */
 import { join } from 'node:path';
 import { errorMessage } from '../../core/errors';
-import { REMOTE_SECRET_FILE } from '../../core/names';
+import { OFF_SITE_CREDENTIALS_FILE } from '../../core/names';
 import { parseOffSiteSecret } from '../../core/remote/secret';
 import { type Log } from '../log';
-import { readText } from '../postgres/durable-files';
+import { readTextFileIfExists } from '../postgres/durable-files';
 import type * as Client from './s3-client';
 
 // eslint-disable-next-line @typescript-eslint/no-require-imports
@@ -21,7 +21,7 @@ export async function preloadS3Client(
   log: Pick<Log, 'warn'>,
 ): Promise<void> {
   try {
-    const secret = await readText(join(secretsDirectory, REMOTE_SECRET_FILE));
+    const secret = await readTextFileIfExists(join(secretsDirectory, OFF_SITE_CREDENTIALS_FILE));
     if (secret !== null && parseOffSiteSecret(secret).accessKeyId !== null) loadS3Client();
   } catch (error) {
     // This failure must not prevent PostgreSQL from starting. The off-site workers will report the

@@ -5,23 +5,23 @@ import type { ListObjectsV2Output, S3 } from '@aws-sdk/client-s3';
 import { OperatingError } from '../../core/errors';
 import { type OffSiteCredentials } from '../../core/remote/secret';
 import { s3Endpoint, type S3Location } from '../../core/remote/spec';
-import { collectPages, type ListedObject, type ObjectStore } from './object-store';
+import { collectListingPages, type ObjectListingEntry, type ObjectStore } from './object-store';
 import {
   InvalidResponseError,
-  isRetryable,
+  isRetryableS3Error,
   toS3RequestError,
-  StalledError,
-  StatusError,
+  TransferStalledError,
+  HttpStatusError,
 } from './s3-errors';
 import { loadS3Client } from './s3-loader';
-import type { Timeouts } from './s3-transport';
+import type { S3Timeouts } from './s3-transport';
 
-export interface S3Timing extends Timeouts {
+export interface S3TimingOptions extends S3Timeouts {
   /** The maximum delay before the first retry. It doubles with each subsequent retry. */
   readonly backoffMs: number;
 }
 
-export const S3_TIMING: S3Timing = {
+export const DEFAULT_S3_TIMING_OPTIONS: S3TimingOptions = {
   connectMs: 10_000,
   idleMs: 30_000,
   listIdleMs: 150_000,
@@ -41,7 +41,7 @@ interface Cursor {
 }
 
 interface Page {
-  readonly objects: readonly ListedObject[];
+  readonly objects: readonly ObjectListingEntry[];
   readonly next: Cursor | null;
 }
 
@@ -52,7 +52,7 @@ export class S3Store implements ObjectStore {
   readonly #backoffMs: number;
   #supportsConditionalWrites = true;
 
-  constructor(location: S3Location, keys: OffSiteCredentials, timing = S3_TIMING) {
+  constructor(location: S3Location, keys: OffSiteCredentials, timing = DEFAULT_S3_TIMING_OPTIONS) {
     if (keys.accessKeyId === null || keys.secretAccessKey === null) {
       const message =
         'could not open the S3 store: the secret is missing `access-key-id` or `secret-access-key`. Create a new secret that contains both values and update `archive.remote.secret`';
@@ -62,14 +62,17 @@ export class S3Store implements ObjectStore {
     this.#prefix = prefix === '' ? '' : `${prefix}/`;
     this.#location = location;
     this.#backoffMs = timing.backoffMs;
-    this.#client = loadS3Client().createClient(location, keys, timing);
+    this.#client = loadS3Client().createS3Client(location, keys, timing);
   }
 
   async list(prefix: string, signal: AbortSignal): Promise<readonly string[]> {
-    return await collectPages(this.listPages(prefix, signal));
+    return await collectListingPages(this.listPages(prefix, signal));
   }
 
-  async *listPages(prefix: string, signal: AbortSignal): AsyncGenerator<readonly ListedObject[]> {
+  async *listPages(
+    prefix: string,
+    signal: AbortSignal,
+  ): AsyncGenerator<readonly ObjectListingEntry[]> {
     const query = {
       Bucket: this.#location.bucket,
       Prefix: this.#prefix + prefix,
@@ -142,7 +145,7 @@ export class S3Store implements ObjectStore {
       try {
         await this.#client.deleteObject(this.#object(name), { abortSignal: signal });
       } catch (error) {
-        if (!(error instanceof StatusError && error.code === 'NoSuchKey')) throw error;
+        if (!(error instanceof HttpStatusError && error.code === 'NoSuchKey')) throw error;
       }
     });
   }
@@ -158,8 +161,8 @@ export class S3Store implements ObjectStore {
         return await send();
       } catch (error) {
         signal.throwIfAborted();
-        if (error instanceof StalledError) stalls += 1;
-        if (!isRetryable(error) || attempt === MAX_ATTEMPTS || stalls === MAX_STALLS) {
+        if (error instanceof TransferStalledError) stalls += 1;
+        if (!isRetryableS3Error(error) || attempt === MAX_ATTEMPTS || stalls === MAX_STALLS) {
           const bucket = `bucket ${this.#location.bucket} at ${s3Endpoint(this.#location)}`;
           throw toS3RequestError(`${action} (${bucket})`, error);
         }
@@ -171,7 +174,7 @@ export class S3Store implements ObjectStore {
 }
 
 const hasStatus = (error: unknown, status: number): boolean =>
-  error instanceof StatusError && error.status === status;
+  error instanceof HttpStatusError && error.status === status;
 
 /** Copies a substring, which would otherwise keep the whole XML page in memory. */
 const detach = (text: string): string => Buffer.from(text).toString();

@@ -5,10 +5,10 @@ import { Readable } from 'node:stream';
 import { NodeHttpHandler } from '@smithy/node-http-handler';
 import { type OffSiteCredentials } from '../../core/remote/secret';
 import { runAfterPendingIo } from '../timeout';
-import { createAgents } from './s3-agents';
-import { InvalidResponseError, StalledError } from './s3-errors';
+import { createS3HttpAgents } from './s3-agents';
+import { InvalidResponseError, TransferStalledError } from './s3-errors';
 
-export interface Timeouts {
+export interface S3Timeouts {
   readonly connectMs: number;
   /** The request times out if no data is sent or received for this long. */
   readonly idleMs: number;
@@ -28,11 +28,15 @@ const CHUNK_BYTES = 64 * 1024;
 const RESPONSE_MAX_BYTES = 32 * 1024 * 1024;
 
 export class S3Transport extends NodeHttpHandler {
-  readonly #timeouts: Timeouts;
+  readonly #timeouts: S3Timeouts;
 
-  constructor(keys: OffSiteCredentials, timeouts: Timeouts) {
+  constructor(keys: OffSiteCredentials, timeouts: S3Timeouts) {
     const { connectMs } = timeouts;
-    super({ ...createAgents(keys, connectMs), connectionTimeout: connectMs, socketTimeout: 0 });
+    super({
+      ...createS3HttpAgents(keys, connectMs),
+      connectionTimeout: connectMs,
+      socketTimeout: 0,
+    });
     this.#timeouts = timeouts;
   }
 
@@ -80,7 +84,9 @@ function watchProgress(
     isIdle = true;
     runAfterPendingIo(() => {
       if (isIdle) {
-        controller.abort(new StalledError(`timed out after ${idleMs / 1000} s of inactivity`));
+        controller.abort(
+          new TransferStalledError(`timed out after ${idleMs / 1000} s of inactivity`),
+        );
       }
     });
   }, idleMs);

@@ -1,5 +1,5 @@
 /** Splits data into parts for off-site upload. */
-import { PART_BYTES } from '../../core/remote/parts';
+import { UPLOAD_PART_SIZE_BYTES } from '../../core/remote/parts';
 
 /**
  * Yields parts of `partBytes` bytes. The last part is flagged and may be shorter. Empty input
@@ -7,7 +7,7 @@ import { PART_BYTES } from '../../core/remote/parts';
  */
 export async function* splitIntoParts(
   chunks: AsyncIterable<Buffer>,
-  partBytes = PART_BYTES,
+  partBytes = UPLOAD_PART_SIZE_BYTES,
 ): AsyncGenerator<{ readonly bytes: Buffer; readonly isLast: boolean }> {
   let waiting: Buffer[] = [];
   let length = 0;

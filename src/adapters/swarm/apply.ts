@@ -20,8 +20,8 @@ import {
   type SwarmStep,
 } from '../../core/steps';
 import { secretFingerprint } from '../keys';
-import { NO_CREDENTIALS } from '../registry-credentials';
-import { type RegistryAuth } from '../registry-secrets';
+import { ANONYMOUS_REGISTRY_AUTH } from '../registry-credentials';
+import { type RegistryAuthLookup } from '../registry-secrets';
 import { type Docker } from './docker';
 import { hasErrorCode } from './errors';
 import { removeVolumes } from './volumes';
@@ -36,7 +36,7 @@ export async function applyStep(
   docker: Docker,
   step: SwarmStep,
   valueOf: SecretValueProvider,
-  authFor: RegistryAuth,
+  authFor: RegistryAuthLookup,
 ): Promise<void> {
   switch (step.kind) {
     case 'create-network':
@@ -95,7 +95,7 @@ const imageOf = ({ TaskTemplate: template }: DesiredServiceSpec): string =>
 async function createService(
   docker: Docker,
   spec: DesiredServiceSpec,
-  authFor: RegistryAuth,
+  authFor: RegistryAuthLookup,
 ): Promise<void> {
   const body = await withRotation(docker, await withIds(docker, spec));
   const registryAuth = authFor(imageOf(spec));
@@ -105,7 +105,7 @@ async function createService(
 async function updateService(
   docker: Docker,
   { id, version, service: { spec } }: Extract<SwarmStep, { kind: 'update-service' }>,
-  authFor: RegistryAuth,
+  authFor: RegistryAuthLookup,
 ): Promise<void> {
   const path = `/services/${id}`;
   const { Spec: current } = (await docker.get(path)) as { readonly Spec: DesiredServiceSpec };
@@ -125,7 +125,7 @@ async function updateService(
  * Otherwise the credentials are cleared. Changing credentials does not replace running containers.
  */
 const fallbackAuth = (before: string, after: string): string | null =>
-  imageRegistry(before) === imageRegistry(after) ? null : NO_CREDENTIALS;
+  imageRegistry(before) === imageRegistry(after) ? null : ANONYMOUS_REGISTRY_AUTH;
 
 /**
  * Whether a difference in the service spec requires a new container. Changes to service labels do

@@ -9,8 +9,8 @@ import { runWithTimeout } from '../timeout';
 import { ApiVersionNegotiator } from './api-version';
 import { DockerClient } from './dockerode';
 import { findDockerEndpoint, type DockerEndpoint } from './endpoint';
-import { dockerError } from './errors';
-import { SshAgent } from './ssh';
+import { classifyDockerError } from './errors';
+import { SshHttpAgent } from './ssh';
 
 /** A healthy manager responds in milliseconds, but requests hang while there is no Raft leader. */
 const CALL_TIMEOUT_MS = 5_000;
@@ -119,7 +119,7 @@ export class Docker {
           if (error === null) resolve(answer);
           else {
             reject(
-              dockerError(
+              classifyDockerError(
                 error,
                 `Could not complete Docker request ${method} ${path}`,
                 this.address,
@@ -135,12 +135,12 @@ export class Docker {
 const SUCCESS = { 200: true, 201: true, 202: true, 204: true };
 
 /** Creates a client for the Docker daemon selected by the environment. Does not connect yet. */
-export function openDocker(): Docker {
+export function createDockerClient(): Docker {
   return new Docker(findDockerEndpoint());
 }
 
 /** Throws an error with a hint unless the daemon is a Swarm manager. */
-export async function requireManager(docker: Docker): Promise<void> {
+export async function requireSwarmManager(docker: Docker): Promise<void> {
   const info = (await docker.get('/info')) as {
     Swarm?: { LocalNodeState?: string; ControlAvailable?: boolean };
   };
@@ -174,7 +174,7 @@ export function dockerConnectionOptions({ address, certificates }: DockerEndpoin
         protocol: 'http',
         host: 'docker',
         port: 80,
-        agent: new SshAgent(address),
+        agent: new SshHttpAgent(address),
       };
     case 'tcp:':
     case 'http:':

@@ -95,7 +95,11 @@ const UNKNOWN: ErrorRule = { code: 'DockerError', kind: 'transient', remedy: '' 
  * Converts a docker-modem error to an OperatingError. `attempt` describes the failed operation, and
  * `address` is the Docker daemon's address.
  */
-export function dockerError(error: unknown, attempt: string, address: string): OperatingError {
+export function classifyDockerError(
+  error: unknown,
+  attempt: string,
+  address: string,
+): OperatingError {
   if (error instanceof OperatingError) return error;
   const facts = extractErrorDetails(error);
   const rule = RULES.find((each) => applies(each, facts)) ?? UNKNOWN;

@@ -6,7 +6,7 @@
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Docker } from './docker';
-import { ignoreAbort } from '../abort';
+import { ignoreAbortError } from '../abort';
 
 export interface SwarmChangeEvent {
   /**
@@ -22,7 +22,10 @@ const RECONNECT_AFTER_MS = 1_000;
 const FILTERS = { scope: ['swarm'], type: ['service', 'node', 'network', 'secret', 'config'] };
 
 /** Calls `changed` for each event. Returns a function that stops watching. */
-export function watchEvents(docker: Docker, changed: (what: SwarmChangeEvent) => void): () => void {
+export function watchSwarmEvents(
+  docker: Docker,
+  changed: (what: SwarmChangeEvent) => void,
+): () => void {
   const stop = new AbortController();
   void follow(docker, changed, stop.signal);
   return () => stop.abort();
@@ -44,7 +47,7 @@ async function follow(
     } catch {
       // Docker is restarting or Swarm has no leader. Other API calls will report the error.
     }
-    await pause(RECONNECT_AFTER_MS, undefined, { signal }).catch(ignoreAbort);
+    await pause(RECONNECT_AFTER_MS, undefined, { signal }).catch(ignoreAbortError);
   }
 }
 

@@ -1,9 +1,9 @@
 /** Builds, pulls and pushes images, and copies them between Docker daemons. */
 import { Readable } from 'node:stream';
 import { type DockerMessage } from '../../core/building/progress';
-import { NO_CREDENTIALS } from '../registry-credentials';
+import { ANONYMOUS_REGISTRY_AUTH } from '../registry-credentials';
 import { type Docker } from './docker';
-import { dockerError, hasErrorCode } from './errors';
+import { classifyDockerError, hasErrorCode } from './errors';
 
 export interface ImageInfo {
   /**
@@ -71,7 +71,7 @@ export class ImageClient {
     const tag = /:([^:/]+)$/.exec(name)?.[1] ?? 'latest';
     const path = `/images/${name.replace(/:[^:/]+$/, '')}/push`;
     // Docker requires the header even for an anonymous push.
-    const auth = registryAuth ?? NO_CREDENTIALS;
+    const auth = registryAuth ?? ANONYMOUS_REGISTRY_AUTH;
     yield* this.#postWithProgress(path, { query: { tag }, registryAuth: auth });
   }
 
@@ -111,7 +111,11 @@ export class ImageClient {
     try {
       yield* parseMessages(answer);
     } catch (error) {
-      throw dockerError(error, `Could not complete Docker request POST ${path}`, this.address);
+      throw classifyDockerError(
+        error,
+        `Could not complete Docker request POST ${path}`,
+        this.address,
+      );
     } finally {
       answer.destroy();
     }

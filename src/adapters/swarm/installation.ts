@@ -1,10 +1,10 @@
 /** Inspects, creates and updates the operator's service, network and root key. */
 import { OperatingError } from '../../core/errors';
-import { isLocalImage, withDefaultTag } from '../../core/swarm/image-name';
+import { isLocalImage, withDefaultImageTag } from '../../core/swarm/image-name';
 import { type ResolvedImage } from '../../core/installation/options';
 import {
   controlNetworkSpec,
-  MTU_OPTION,
+  NETWORK_MTU_OPTION,
   STACK_LABELS,
 } from '../../core/installation/initial-service';
 import { type SecretIdsByName } from '../../core/installation/git';
@@ -18,7 +18,7 @@ import {
   ROOT_KEY_SECRET,
 } from '../../core/names';
 import { type RegistrySecret } from '../registry-secrets';
-import { requireManager, type Docker } from './docker';
+import { requireSwarmManager, type Docker } from './docker';
 import { hasErrorCode } from './errors';
 import { ensureRootKey } from './root-key';
 
@@ -45,7 +45,7 @@ export class InstallationClient {
    * manager.
    */
   async service(): Promise<OperatorServiceState | null> {
-    await requireManager(this.#docker);
+    await requireSwarmManager(this.#docker);
     try {
       return parseService(
         (await this.#docker.get(`/services/${OPERATOR_SERVICE}`)) as ServiceResponse,
@@ -111,7 +111,7 @@ export class InstallationClient {
     // Docker's name filter also matches substrings.
     const network = found.find(({ Name: name }) => name === CONTROL_NETWORK);
     if (network !== undefined) {
-      requireSameMtu(mtu, network.Options?.[MTU_OPTION] ?? '1500');
+      requireSameMtu(mtu, network.Options?.[NETWORK_MTU_OPTION] ?? '1500');
       return;
     }
     try {
@@ -158,7 +158,7 @@ export class InstallationClient {
    */
   async resolve(name: string, registryAuth: string | null): Promise<ResolvedImage> {
     if (isLocalImage(name) || name.includes('@')) return { name, pinned: null };
-    const image = withDefaultTag(name);
+    const image = withDefaultImageTag(name);
     const options = { registryAuth, timeoutMs: REGISTRY_TIMEOUT_MS };
     const found = await this.#docker.get(`/distribution/${image}/json`, options);
     const { Descriptor: descriptor, Platforms: platforms } = found as DistributionResponse;

@@ -3,8 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { OperatingError } from '../../core/errors';
 import {
   SWARM_LEADER_LABEL,
-  formatMoveFinishedLabel,
-  formatMoveStartedLabel,
+  formatLeaderMoveFinishedLabel,
+  formatLeaderMoveStartedLabel,
 } from '../../core/failover/swarm-lead';
 import { type Docker } from './docker';
 
@@ -38,7 +38,7 @@ export async function transferSwarmLeadership(docker: Docker, id: string): Promi
       'could not transfer Swarm leadership: the Swarm leader has changed or a manager is unreachable';
     throw new OperatingError('stale', 'ManagersChanged', message);
   }
-  await setNodeRole(docker, lead, 'worker', formatMoveStartedLabel(new Date().toISOString()));
+  await setNodeRole(docker, lead, 'worker', formatLeaderMoveStartedLabel(new Date().toISOString()));
   await finishLeadershipTransfer(docker, id);
 }
 
@@ -49,7 +49,12 @@ export async function finishLeadershipTransfer(docker: Docker, id: string): Prom
     try {
       const node = (await docker.get(`/nodes/${id}`)) as NodeResponse;
       if (node.Spec.Role === 'manager') return;
-      await setNodeRole(docker, node, 'manager', formatMoveFinishedLabel(new Date().toISOString()));
+      await setNodeRole(
+        docker,
+        node,
+        'manager',
+        formatLeaderMoveFinishedLabel(new Date().toISOString()),
+      );
       return;
     } catch (error) {
       if (performance.now() > deadlineMs) throw error;

@@ -9,14 +9,14 @@ import { Duplex, type Readable, type Writable } from 'node:stream';
 import { OperatingError, type ErrorKind } from '../../core/errors';
 
 /** Starts a new `ssh` process for each request. */
-export class SshAgent extends Agent {
+export class SshHttpAgent extends Agent {
   readonly #address: string;
   readonly #options: readonly string[];
 
   constructor(address: string) {
     super({ keepAlive: false });
     this.#address = address;
-    this.#options = sshArguments(address);
+    this.#options = buildSshArguments(address);
   }
 
   override createConnection(): Duplex {
@@ -27,7 +27,7 @@ export class SshAgent extends Agent {
 /**
  * Builds the `ssh` arguments. Throws if the URL has no host, or has a password, query or fragment.
  */
-export function sshArguments(address: string): readonly string[] {
+export function buildSshArguments(address: string): readonly string[] {
   const { hostname, port, username, password, pathname, search, hash } = new URL(address);
   const host = hostname.replace(/^\[(.*)\]$/, '$1');
   if (host === '' || password !== '' || search !== '' || hash !== '') {

@@ -4,10 +4,10 @@
  * The version parameter makes an update a compare-and-set, which fails with "update out of
  * sequence" after a concurrent write.
  */
-import { toStoredRecord, upgradeRecord } from '../../core/earlier-records';
+import { toStoredRecord, upgradeStoredRecord } from '../../core/earlier-records';
 import { OperatingError } from '../../core/errors';
 import { stripFormatVersion, withFormatVersion } from '../../core/format-version';
-import { PAYLOAD_LABEL } from '../../core/names';
+import { RECORD_PAYLOAD_LABEL } from '../../core/names';
 import { type Store, type StoredRecord } from '../../core/ports';
 import { type Docker } from './docker';
 import { hasErrorCode } from './errors';
@@ -21,9 +21,9 @@ const PAYLOAD_BYTES_MAX = 800_000;
  * Docker does not allow empty configs, so the data is a short note for anyone who inspects the
  * config.
  */
-const DATA = Buffer.from(`This pgswarm record is stored in the label ${PAYLOAD_LABEL}.\n`).toString(
-  'base64',
-);
+const DATA = Buffer.from(
+  `This pgswarm record is stored in the label ${RECORD_PAYLOAD_LABEL}.\n`,
+).toString('base64');
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -42,9 +42,9 @@ interface ConfigResponse {
   readonly Spec: { readonly Name: string; readonly Labels?: Labels };
 }
 
-export function createStore(docker: Docker): Store {
+export function createSwarmStore(docker: Docker): Store {
   async function list(): Promise<readonly StoredRecord<unknown>[]> {
-    const filters = { label: [PAYLOAD_LABEL] };
+    const filters = { label: [RECORD_PAYLOAD_LABEL] };
     const configs = (await docker.get('/configs', { query: { filters } })) as ConfigResponse[];
     return configs
       .map((config) => parseRecordOrPlaceholder(config))
@@ -98,7 +98,7 @@ export function createStore(docker: Docker): Store {
    */
   async function readBack<T>(id: string, written: Labels): Promise<StoredRecord<T>> {
     const config = (await docker.get(`/configs/${id}`)) as ConfigResponse;
-    if (config.Spec.Labels?.[PAYLOAD_LABEL] === written[PAYLOAD_LABEL]) {
+    if (config.Spec.Labels?.[RECORD_PAYLOAD_LABEL] === written[RECORD_PAYLOAD_LABEL]) {
       return parseRecord<T>(config);
     }
     const text = `The record ${config.Spec.Name} was modified concurrently by another process.`;
@@ -115,7 +115,7 @@ export function createStore(docker: Docker): Store {
 function encodePayload(name: string, value: unknown): Labels {
   const json = JSON.stringify(withFormatVersion(toStoredRecord(name, value) as object));
   const bytes = Buffer.byteLength(json);
-  if (bytes <= PAYLOAD_BYTES_MAX) return { [PAYLOAD_LABEL]: json };
+  if (bytes <= PAYLOAD_BYTES_MAX) return { [RECORD_PAYLOAD_LABEL]: json };
   const text = `The record ${name} is too large to store in Swarm (${bytes} bytes; the limit is ${PAYLOAD_BYTES_MAX} bytes). Reduce the size of the spec.`;
   throw new OperatingError('refused', 'RecordTooLarge', text);
 }
@@ -140,7 +140,7 @@ function parseRecord<T>(config: ConfigResponse): LabelledRecord<T> {
     name,
     id: config.ID,
     version: config.Version.Index,
-    value: parsePayload(name, labels[PAYLOAD_LABEL]) as T,
+    value: parsePayload(name, labels[RECORD_PAYLOAD_LABEL]) as T,
     labels,
   };
 }
@@ -151,14 +151,14 @@ function parseRecord<T>(config: ConfigResponse): LabelledRecord<T> {
  */
 function parsePayload(name: string, json: string | undefined): unknown {
   const record = stripFormatVersion(parseJson(name, json), `Could not read the record ${name}`);
-  return upgradeRecord(name, record);
+  return upgradeStoredRecord(name, record);
 }
 
 function parseJson(name: string, json: string | undefined): unknown {
   try {
     return JSON.parse(json ?? '');
   } catch (error) {
-    const text = `Could not read the record ${name}: the label ${PAYLOAD_LABEL} does not contain valid JSON, probably because it was edited manually. Restore the label, or remove the record with \`docker config rm ${name}\`.`;
+    const text = `Could not read the record ${name}: the label ${RECORD_PAYLOAD_LABEL} does not contain valid JSON, probably because it was edited manually. Restore the label, or remove the record with \`docker config rm ${name}\`.`;
     throw new OperatingError('refused', 'RecordBroken', text, error);
   }
 }

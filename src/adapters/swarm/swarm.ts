@@ -1,17 +1,17 @@
 /** Assembles the operator's `Swarm` port from the Docker adapters. */
 import { type Clock, type Swarm } from '../../core/ports';
-import { type RegistryAuth } from '../registry-secrets';
+import { type RegistryAuthLookup } from '../registry-secrets';
 import { applyStep, type SecretValueProvider } from './apply';
 import { type Docker } from './docker';
-import { watchEvents } from './events';
+import { watchSwarmEvents } from './events';
 import { hasTaskExited, observeAllClusters, observeSwarm } from './observe';
 import { BatchedSwarmObserver } from './batched-observer';
 
-export function createSwarm(
+export function createSwarmAdapter(
   docker: Docker,
   clock: Clock,
   valueOf: SecretValueProvider,
-  authFor: RegistryAuth = () => null,
+  authFor: RegistryAuthLookup = () => null,
 ): Swarm {
   const nowMs = (): number => clock.monotonicMs();
   const observer = new BatchedSwarmObserver({
@@ -23,6 +23,6 @@ export function createSwarm(
     observe: (cluster, sinceMs) => observer.observe(cluster, sinceMs),
     hasEnded: (taskId) => hasTaskExited(docker, taskId),
     apply: (step) => applyStep(docker, step, valueOf, authFor),
-    watch: (changed) => watchEvents(docker, changed),
+    watch: (changed) => watchSwarmEvents(docker, changed),
   };
 }

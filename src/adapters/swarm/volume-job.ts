@@ -5,7 +5,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { errorMessage } from '../../core/errors';
-import { openDocker, type Docker } from './docker';
+import { createDockerClient, type Docker } from './docker';
 import { hasErrorCode } from './errors';
 
 const ATTEMPTS_MAX = 30;
@@ -25,7 +25,7 @@ async function removeVolume(docker: Docker, name: string): Promise<void> {
 }
 
 async function main(names: readonly string[]): Promise<void> {
-  const docker = openDocker();
+  const docker = createDockerClient();
   for (const name of names) await removeVolume(docker, name);
 }
 

@@ -36,7 +36,7 @@ const CURVE = 'prime256v1';
 const AUTHORITY_DAYS = 7300;
 export const CERTIFICATE_VALIDITY_DAYS = 365;
 
-export const tlsFiles = (directory: string): TlsFiles => ({
+export const tlsFilePaths = (directory: string): TlsFiles => ({
   certificate: join(directory, 'server.crt'),
   key: join(directory, 'server.key'),
   authority: join(directory, 'ca.crt'),
@@ -45,7 +45,7 @@ export const tlsFiles = (directory: string): TlsFiles => ({
 /** Generates a new key and certificate. Each file is replaced atomically. */
 export async function writeCertificate(options: CertificateOptions): Promise<TlsFiles> {
   const { directory, names } = options;
-  const files = tlsFiles(directory);
+  const files = tlsFilePaths(directory);
   const part = (name: string): string => join(directory, `${name}.new`);
   await writeAuthority(options);
   const [settings, request] = [part('settings'), part('request')];
@@ -73,7 +73,7 @@ export async function generateCaCertificate(
   options: Omit<CertificateOptions, 'names'>,
 ): Promise<string> {
   await writeAuthority(options);
-  const text = await readFile(tlsFiles(options.directory).authority, 'utf8');
+  const text = await readFile(tlsFilePaths(options.directory).authority, 'utf8');
   await rm(options.directory, { recursive: true });
   return text;
 }
@@ -91,7 +91,7 @@ async function writeAuthority({
   const [key, settings] = [join(directory, 'ca.key.new'), join(directory, 'ca.settings.new')];
   await writeSecret(key, authorityKey(secret));
   await writeFile(settings, opensslSettings(`pgswarm ${cluster}`, []));
-  const { authority } = tlsFiles(directory);
+  const { authority } = tlsFilePaths(directory);
   await openssl(
     ...['req', '-x509', '-new', '-config', settings, '-extensions', 'authority', '-sha256'],
     ...['-key', key, '-days', String(AUTHORITY_DAYS), '-out', `${authority}.new`],

@@ -2,7 +2,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { tlsFiles, type TlsFiles } from './certificates';
+import { tlsFilePaths, type TlsFiles } from './certificates';
 
 const BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----[^-]+-----END \1-----/g;
 
@@ -22,7 +22,7 @@ export async function loadCustomCertificate(
   });
   if (text === null) return null;
   const { chain, key } = parsePemBundle(text);
-  const files = tlsFiles(directory);
+  const files = tlsFilePaths(directory);
   await mkdir(directory, { recursive: true, mode: 0o700 });
   for (const [path, content] of [
     [files.key, key],

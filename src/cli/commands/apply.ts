@@ -1,22 +1,26 @@
 /** `pgswarm apply`: writes specs to the store and optionally waits until they take effect. */
-import { readFileStamp } from '../../adapters/files/stamp';
+import { readFileChangeToken } from '../../adapters/files/stamp';
 import { OperatingError } from '../../core/errors';
-import { acceptSpec, requireGeneration, type AcceptSpecResult } from '../../operator/accept-spec';
+import {
+  acceptSpec,
+  assertExpectedGeneration,
+  type AcceptSpecResult,
+} from '../../operator/accept-spec';
 import { computeClusterEstimates } from '../../core/spec/expectations';
 import { hasErrors } from '../../core/spec/findings';
 import { validateClusterFile, printFindings } from '../documents';
-import { EXIT_SUCCESS, EXIT_FAILURE, commandError, type ExitCode } from '../exit';
-import { formatExpectations } from '../text/expectations-text';
+import { EXIT_SUCCESS, EXIT_FAILURE, createCommandError, type ExitCode } from '../exit';
+import { formatClusterEstimates } from '../text/expectations-text';
 import { type CliPorts } from '../ports';
 import { assertImagePostgresVersion } from '../image-version';
 import {
   formatSpecChanges,
-  formatConsequences,
+  formatSpecChangeConsequences,
   buildSpecProposal,
   type SpecProposal,
 } from '../proposal';
 import { waitUntilReady } from '../wait';
-import { acceptNewCluster } from '../subnet-claim';
+import { storeNewClusterSpec } from '../subnet-claim';
 
 export interface ApplyOptions {
   readonly file: readonly string[];
@@ -47,13 +51,13 @@ export async function run(ports: CliPorts, options: ApplyOptions): Promise<ExitC
   const { file: files } = options;
   if (options.watch === true) {
     if (files.includes('-')) {
-      throw commandError('NotAFile', 'Cannot watch standard input. Specify a file with -f.');
+      throw createCommandError('NotAFile', 'Cannot watch standard input. Specify a file with -f.');
     }
     await Promise.all(files.map((file) => watch(ports, options, file)));
     return EXIT_SUCCESS;
   }
   if (files.length > 1 && options.ifGeneration !== undefined) {
-    throw commandError(
+    throw createCommandError(
       'OneFileOnly',
       '--if-generation can only be used with a single cluster file.',
     );
@@ -93,7 +97,7 @@ async function watch(ports: CliPorts, options: ApplyOptions, file: string): Prom
   let before: string | null = null;
   let applied: string | null = null;
   do {
-    const stamp = await readFileStamp(file);
+    const stamp = await readFileChangeToken(file);
     // The file may be missing or partly written while an editor saves it, so wait until it is
     // unchanged between two polls.
     const isUnchanged = stamp !== null && stamp === before;
@@ -122,7 +126,7 @@ async function apply(
   if (proposal === null) return null;
   const { ifGeneration } = options;
   const expected = ifGeneration === undefined ? {} : { replaces: ifGeneration };
-  requireGeneration({ spec: proposal.record.spec, ...expected }, proposal.before ?? 0);
+  assertExpectedGeneration({ spec: proposal.record.spec, ...expected }, proposal.before ?? 0);
   if (options.dryRun === true) {
     printResult(ports, proposal, {
       outcome: proposal.outcome,
@@ -139,7 +143,7 @@ async function apply(
   const offer = { spec, document, source, digest: null, now: appliedAt, ...expected };
   const acceptance =
     outcome === 'created'
-      ? await acceptNewCluster(ports, offer)
+      ? await storeNewClusterSpec(ports, offer)
       : await acceptSpec(ports.connect().store, offer);
   printResult(ports, proposal, acceptance);
   const hasNewSettings = proposal.changes.some(({ path }) =>
@@ -160,7 +164,7 @@ async function waitIfRequested(
   }
   if ((await ports.connect().operatorImage()) === null) {
     const sentence = `The spec for ${applied.cluster} was saved, but the cluster cannot be created because pgswarm is not installed in this Swarm. Run: pgswarm install`;
-    throw commandError('NotInstalled', sentence);
+    throw createCommandError('NotInstalled', sentence);
   }
   return waitUntilReady(ports, { ...applied, seconds: wait === true ? WAIT_SECONDS : wait });
 }
@@ -173,11 +177,12 @@ function printResult(
   const { cluster } = proposal.record.spec;
   output.print(`${output.paint('strong', cluster)} ${outcome} (generation ${generation})`);
   for (const line of formatSpecChanges(proposal.changes, output.paint)) output.print(line);
-  for (const line of formatConsequences(proposal.consequences, output.paint)) output.print(line);
+  for (const line of formatSpecChangeConsequences(proposal.consequences, output.paint))
+    output.print(line);
   // Print the estimates only when a cluster is created. For an existing cluster, the user can see
   // them with `pgswarm plan`.
   if (outcome !== 'created') return;
   output.print(
-    `\n${formatExpectations(computeClusterEstimates(proposal.record.spec), output.paint)}`,
+    `\n${formatClusterEstimates(computeClusterEstimates(proposal.record.spec), output.paint)}`,
   );
 }

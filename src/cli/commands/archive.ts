@@ -1,32 +1,32 @@
 /**
- * `pgswarm archive pause` and `resume`. A pause has a maximum duration, because WAL accumulates on
+ * `pgswarm archive pause` and `runArchiveResume`. A pause has a maximum duration, because WAL accumulates on
  * the data volumes while archiving is paused.
  */
-import { ARCHIVE_PAUSE_MAX_MS } from '../../core/archive/pause';
+import { MAX_ARCHIVE_PAUSE_MS } from '../../core/archive/pause';
 import { formatDuration } from '../../core/spec/quantities';
 import { setArchivePause, clearArchivePause } from '../../core/transitions/maintenance';
 import { readSpec } from '../cluster';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { requireServer } from '../servers';
 
-export interface ArchiveOptions {
+export interface ArchiveCommandOptions {
   readonly server?: string;
   /** Duration of the pause, in milliseconds. */
   readonly for: number;
 }
 
-export async function pause(
+export async function runArchivePause(
   ports: CliPorts,
   cluster: string,
-  { server, for: forMs }: ArchiveOptions,
+  { server, for: forMs }: ArchiveCommandOptions,
 ): Promise<ExitCode> {
   const servers = await selectServers(ports, cluster, server);
   const length = formatDuration(forMs);
-  if (forMs === 0 || forMs > ARCHIVE_PAUSE_MAX_MS) {
-    const maxDuration = formatDuration(ARCHIVE_PAUSE_MAX_MS);
-    throw commandError(
+  if (forMs === 0 || forMs > MAX_ARCHIVE_PAUSE_MS) {
+    const maxDuration = formatDuration(MAX_ARCHIVE_PAUSE_MS);
+    throw createCommandError(
       'PauseLength',
       `The pause duration must be greater than 0s and at most ${maxDuration}.`,
     );
@@ -46,10 +46,10 @@ export async function pause(
   return EXIT_SUCCESS;
 }
 
-export async function resume(
+export async function runArchiveResume(
   ports: CliPorts,
   cluster: string,
-  { server }: Pick<ArchiveOptions, 'server'>,
+  { server }: Pick<ArchiveCommandOptions, 'server'>,
 ): Promise<ExitCode> {
   await selectServers(ports, cluster, server);
   const { before, after } = await submitRequest(ports, cluster, {
@@ -76,3 +76,5 @@ async function selectServers(
     ? spec.servers.map(({ name }) => name)
     : [requireServer(spec, server).name];
 }
+
+export const ARCHIVE_SUBCOMMANDS = { pause: runArchivePause, resume: runArchiveResume };

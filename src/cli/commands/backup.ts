@@ -4,11 +4,11 @@ import { describeScheduleFailure } from '../../core/backup/health';
 import { parseBackupRemarks } from '../../core/backup/remarks';
 import { buildBackupStatuses } from '../../core/backup/status';
 import { type BackupRequest, type BackupResult } from '../../core/backup/task';
-import { type BackupStatus, type ScheduleStatus, type Status } from '../../core/status';
+import { type BackupStatus, type ScheduleStatus, type ClusterStatus } from '../../core/status';
 import { type ClusterState } from '../../core/state';
 import { recordBackupResult, recordBackupRequest } from '../../core/transitions/backups';
 import { loadCluster, readSpec } from '../cluster';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { wrapText, serializeOutput, formatTable, type OutputFormat } from '../text/output';
 import { type CliPorts } from '../ports';
 import { formatAge, formatByteCount } from '../text/quantity-text';
@@ -46,7 +46,7 @@ export async function runBackup(
     at: ports.now().toISOString(),
   };
   if (request.incremental && request.method !== 'base') {
-    throw commandError('MethodUnsuitable', 'Only base backups can be incremental.');
+    throw createCommandError('MethodUnsuitable', 'Only base backups can be incremental.');
   }
   await submitRequest(ports, cluster, {
     verb: 'backup',
@@ -58,7 +58,7 @@ export async function runBackup(
   });
   const result = await waitForBackup(ports, cluster, request, options.wait);
   if (result.problem !== null) {
-    throw commandError('BackupFailed', `Backup ${result.id} failed: ${result.problem}`);
+    throw createCommandError('BackupFailed', `Backup ${result.id} failed: ${result.problem}`);
   }
   ports.output.print(`Backup ${result.id} completed on ${result.server} and passed verification.`);
   for (const remark of result.remarks) ports.output.note(remark);
@@ -89,9 +89,9 @@ async function cancel(ports: CliPorts, cluster: string): Promise<ExitCode> {
 }
 
 function assertCanBackUp({ cluster, primary, paused, backup: before }: ClusterState): void {
-  if (primary === null) throw commandError('NoPrimary', `${cluster} has no primary yet.`);
+  if (primary === null) throw createCommandError('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {
-    throw commandError(
+    throw createCommandError(
       'Paused',
       `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
     );
@@ -99,7 +99,7 @@ function assertCanBackUp({ cluster, primary, paused, backup: before }: ClusterSt
   if (before !== null) {
     const since = `requested by ${before.request.by} at ${before.request.at}`;
     const end = `Cancel it with: pgswarm backup ${cluster} --cancel`;
-    throw commandError(
+    throw createCommandError(
       'BackupUnderWay',
       `A backup of ${cluster} is already in progress (${since}). ${end}`,
     );
@@ -125,20 +125,23 @@ async function waitForBackup(
       const taken = buildBackupStatuses(view).filter(({ id }) => id === lastBackup.id);
       return { ...lastBackup, remarks: taken.flatMap(backupRemarks) };
     }
-    throw commandError('BackupUnknown', 'Could not find the backup result in the cluster state.');
+    throw createCommandError(
+      'BackupUnknown',
+      'Could not find the backup result in the cluster state.',
+    );
   } catch (error) {
     throw addStillRunningHint(error, cluster);
   }
 }
 
-export interface BackupsOptions {
+export interface ListBackupsOptions {
   readonly output?: OutputFormat;
 }
 
 export async function runBackups(
   ports: CliPorts,
   cluster: string,
-  { output: format }: BackupsOptions,
+  { output: format }: ListBackupsOptions,
 ): Promise<ExitCode> {
   const { status } = await loadCluster(ports, cluster);
   const { output } = ports;
@@ -147,7 +150,7 @@ export async function runBackups(
   return EXIT_SUCCESS;
 }
 
-export function formatBackups(status: Status, now: Date): string {
+export function formatBackups(status: ClusterStatus, now: Date): string {
   const { cluster, backups: known, backupUnderWay, schedules } = status;
   const below = [
     ...(schedules.length === 0 ? [] : ['', formatSchedules(schedules)]),

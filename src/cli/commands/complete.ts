@@ -6,7 +6,7 @@ import { type Command } from 'commander';
 import { specRecordName } from '../../core/names';
 import { type SpecRecord } from '../../core/spec/spec';
 import { listClusterNames } from '../cluster';
-import { completeCommandLine, formatCompletion, type NameLookup } from '../completion';
+import { completeCommandLine, formatCompletion, type CompletionNameProvider } from '../completion';
 import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 
@@ -23,7 +23,7 @@ export async function run(
   return EXIT_SUCCESS;
 }
 
-function createNameLookup({ connect }: CliPorts): NameLookup {
+function createNameLookup({ connect }: CliPorts): CompletionNameProvider {
   const withTimeout = async (
     lookup: () => Promise<readonly string[]>,
   ): Promise<readonly string[]> => {

@@ -1,19 +1,19 @@
 /** `pgswarm connect`: prints connection settings that let clients find the primary. */
 import { applicationNetworkName, endpointAlias, POSTGRES_PORT } from '../../core/names';
 import { loginName } from '../../core/postgres/logins';
-import { isDelayed } from '../../core/replication/delayed';
+import { hasDelayedReplay } from '../../core/replication/delayed';
 import { endpointNodes, type ClusterView } from '../../core/situation';
 import { type Spec } from '../../core/spec/spec';
-import { type ServerStatus, type Status } from '../../core/status';
+import { type ServerStatus, type ClusterStatus } from '../../core/status';
 import { loadCluster } from '../cluster';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts, type Credentials } from '../ports';
 import { CONNECTION_FORMATS, type ConnectionFormat } from '../text/connection-formats';
-import { buildBaseUri, type SessionRole } from '../text/uri';
+import { buildBaseUri, type SessionAccessMode } from '../text/uri';
 
 export interface ConnectOptions {
-  readonly role: SessionRole;
+  readonly role: SessionAccessMode;
   readonly withPassword?: boolean;
   /**
    * The database role to log in as, which must be declared in the spec. Defaults to the database
@@ -54,11 +54,11 @@ export async function run(
   }
   const endpoints =
     options.direct === true ? [] : listEndpointAddresses(view, status, options.role);
-  const late = view.spec.servers.filter(isDelayed).map(({ name }) => name);
+  const late = view.spec.servers.filter(hasDelayedReplay).map(({ name }) => name);
   const hosts = listServerAddresses(status, { role: options.role, late });
   if (hosts.length === 0) {
     const sentence = `Could not determine an address for ${cluster}: none of its nodes was found in the Swarm. See: pgswarm why ${cluster}`;
-    throw commandError('NoAddress', sentence);
+    throw createCommandError('NoAddress', sentence);
   }
   const password =
     options.withPassword === true ? await fetchPassword(ports, cluster, options.as) : null;
@@ -78,7 +78,7 @@ export async function run(
 
 interface UriSecretOptions extends Pick<Credentials, 'owner' | 'database'> {
   readonly name: string;
-  readonly role: SessionRole;
+  readonly role: SessionAccessMode;
   readonly as: string | undefined;
 }
 
@@ -95,7 +95,7 @@ async function storeUriInSecret(
   if (port == null) {
     const field = role === 'rw' ? 'endpoint' : 'endpoint.readOnlyPort';
     const sentence = `Could not create the secret: ${cluster} has no endpoint port for this connection type, and Swarm services must connect through an endpoint. Add \`spec.${field}\` to the cluster file.`;
-    throw commandError('NoEndpoint', sentence);
+    throw createCommandError('NoEndpoint', sentence);
   }
   const password = await fetchPassword(ports, cluster, as);
   const hosts = [`${endpointAlias(cluster, role)}:${POSTGRES_PORT}`];
@@ -122,8 +122,8 @@ async function storeUriInSecret(
  */
 function listEndpointAddresses(
   { spec: { endpoint, servers }, swarm }: ClusterView,
-  status: Status,
-  role: SessionRole,
+  status: ClusterStatus,
+  role: SessionAccessMode,
 ): readonly string[] {
   const port = role === 'rw' ? endpoint?.port : endpoint?.readOnlyPort;
   if (port == null) return [];
@@ -162,7 +162,7 @@ async function fetchPassword(
   );
   if (isChanged !== true) return password;
   const sentence = `pgswarm does not know the password for ${owner} because it was set with ALTER ROLE or comes from a Docker secret. Omit --with-password to print the URI without a password.`;
-  throw commandError('PasswordChanged', sentence);
+  throw createCommandError('PasswordChanged', sentence);
 }
 
 /**
@@ -171,8 +171,8 @@ async function fetchPassword(
  * delayed standbys.
  */
 function listServerAddresses(
-  { servers, primary }: Status,
-  { role, late }: { readonly role: SessionRole; readonly late: readonly string[] },
+  { servers, primary }: ClusterStatus,
+  { role, late }: { readonly role: SessionAccessMode; readonly late: readonly string[] },
 ): readonly string[] {
   const rank = ({ name }: ServerStatus): number => Number((name === primary) !== (role === 'rw'));
   return servers

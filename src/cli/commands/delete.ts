@@ -8,8 +8,8 @@ import { serverDataLocation, serverVolumeNames as namesOfVolumes } from '../../c
 import { type Store, type StoredRecord } from '../../core/ports';
 import { listClusterNames, loadCluster, readSpec, type LoadedCluster } from '../cluster';
 import { type ServerView } from '../../core/situation';
-import { confirm } from '../confirm';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { requireConfirmation } from '../confirm';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts } from '../ports';
 import { createProgressPrinter } from '../text/progress';
@@ -34,7 +34,7 @@ export async function run(
   const { store } = ports.connect();
   const loaded = await loadCluster(ports, cluster);
   if (loaded.view.state.paused !== null) {
-    throw commandError(
+    throw createCommandError(
       'Paused',
       `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
     );
@@ -47,7 +47,7 @@ export async function run(
     const users = (await access.attachedTo(network)) ?? [];
     const usageWarning =
       users.length === 0 ? '' : ` The following services use the cluster: ${users.join(', ')}.`;
-    await confirm(ports, {
+    await requireConfirmation(ports, {
       warning: deletionWarning(loaded, removeVolumes) + usageWarning,
       word: cluster,
     });
@@ -82,7 +82,7 @@ async function assertArchivesNotMounted(
     if (name === spec.cluster || volume === undefined || !archives.includes(volume)) continue;
     const advice = `Remove \`bootstrap\` from the cluster file for ${name} and reapply the file, or delete ${spec.cluster} without --volumes`;
     const text = `Cannot remove volume ${volume}: cluster ${name} was restored from it and still mounts it. ${advice}.`;
-    throw commandError('VolumeInUse', text);
+    throw createCommandError('VolumeInUse', text);
   }
 }
 
@@ -108,7 +108,7 @@ async function markForDeletion(
     await ports.connect().store.update(record, { ...record.value, deletion: { removeVolumes } });
   } catch (error) {
     if (!(error instanceof OperatingError) || error.kind !== 'stale') throw error;
-    throw commandError(
+    throw createCommandError(
       'Stale',
       'Could not delete the cluster: its spec was changed concurrently. Review the change and retry.',
     );
@@ -129,16 +129,16 @@ async function waitForDeletion(ports: CliPorts, cluster: string): Promise<void> 
     const { deletion, source } = record.value;
     if (deletion === null) {
       const text = `Cluster ${cluster} was deleted but then recreated by ${describeSpecSource(source)}. Remove the cluster file from that source, then delete the cluster again.`;
-      throw commandError('MadeAgain', text);
+      throw createCommandError('MadeAgain', text);
     }
     const sentence = await nextStep(ports, cluster);
     if (sentence !== null) show(sentence);
     if (ports.clock.monotonicMs() - startedMs > WAIT_SECONDS * 1000) {
       const text = `Timed out after ${WAIT_SECONDS} s waiting for ${cluster} to be deleted: ${sentence ?? ''}. Deletion continues in the background.`;
-      throw commandError('NotGoneInTime', text);
+      throw createCommandError('NotGoneInTime', text);
     }
     if (!(await ports.clock.pause(POLL_INTERVAL_MS))) {
-      throw commandError('Interrupted', 'Interrupted. Deletion continues in the background.');
+      throw createCommandError('Interrupted', 'Interrupted. Deletion continues in the background.');
     }
   }
 }

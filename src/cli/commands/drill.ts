@@ -8,7 +8,7 @@ import {
 import { type ClusterState } from '../../core/state';
 import { clearScratchRestore, recordScratchRestoreRequest } from '../../core/transitions/backups';
 import { readSpec } from '../cluster';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { requireServer } from '../servers';
@@ -34,7 +34,7 @@ export async function run(
   const isRemote = remote ?? spec.backup.drill?.remote ?? false;
   if (isRemote && spec.archive.remote === undefined) {
     const message = `Cannot run an off-site restore drill: spec.archive.remote is not set for ${cluster}.`;
-    throw commandError('RemoteMissing', message);
+    throw createCommandError('RemoteMissing', message);
   }
   const request: ScratchRestoreRequest = {
     kind: 'drill',
@@ -60,7 +60,7 @@ export async function run(
 function printResult(ports: CliPorts, result: ScratchRestoreResult, isRemote: boolean): ExitCode {
   const { problem, server: on } = result;
   if (problem !== null) {
-    throw commandError(problem.reason, `Restore drill failed on ${on}: ${problem.message}`);
+    throw createCommandError(problem.reason, `Restore drill failed on ${on}: ${problem.message}`);
   }
   ports.output.print(
     `${isRemote ? 'Off-site restore' : 'Restore'} drill passed: restored on ${on} ${formatRestoreOutcome(result)}.`,
@@ -79,9 +79,9 @@ export function assertCanStartScratchRestore({
   paused,
   rehearsal,
 }: ClusterState): void {
-  if (primary === null) throw commandError('NoPrimary', `${cluster} has no primary yet.`);
+  if (primary === null) throw createCommandError('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {
-    throw commandError(
+    throw createCommandError(
       'Paused',
       `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
     );
@@ -94,7 +94,7 @@ export function assertCanStartScratchRestore({
       : `pgswarm restore ${cluster} --end-preview`;
   const what = kind === 'drill' ? 'A restore drill' : 'A preview';
   const sentence = `${what} is already running for ${cluster} (requested by ${by} at ${at}). Stop it with: ${end}`;
-  throw commandError('RehearsalUnderWay', sentence);
+  throw createCommandError('RehearsalUnderWay', sentence);
 }
 
 async function cancelDrill(ports: CliPorts, cluster: string): Promise<ExitCode> {
@@ -128,7 +128,7 @@ async function waitForDrill(
     });
     const { lastDrill } = view.state;
     if (lastDrill !== null && lastDrill.id !== before?.id) return lastDrill;
-    throw commandError('DrillCalledOff', 'The restore drill was cancelled.');
+    throw createCommandError('DrillCalledOff', 'The restore drill was cancelled.');
   } catch (error) {
     throw addStillRunningHint(error, cluster);
   }

@@ -8,11 +8,11 @@ import { wrapText, serializeOutput, type OutputFormat, type TextStyler } from '.
 import { type CliPorts } from '../ports';
 
 /** A relative or absolute start time. */
-export type StartTime = { readonly agoMs: number } | { readonly at: string };
+export type EventsStartTime = { readonly agoMs: number } | { readonly at: string };
 
 export interface EventsOptions {
   readonly number?: number;
-  readonly since?: StartTime;
+  readonly since?: EventsStartTime;
   readonly watch?: boolean;
   readonly long?: boolean;
   readonly output?: OutputFormat;
@@ -48,7 +48,7 @@ export async function run(
 const noEventsMessage = (cluster: string, isBounded: boolean): string =>
   `No events for ${cluster} ${isBounded ? 'in this period' : 'yet'}.`;
 
-function resolveStartTime(since: StartTime | undefined, now: Date): string | null {
+function resolveStartTime(since: EventsStartTime | undefined, now: Date): string | null {
   if (since === undefined) return null;
   return 'at' in since ? since.at : new Date(now.getTime() - since.agoMs).toISOString();
 }

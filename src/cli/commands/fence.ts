@@ -6,8 +6,8 @@ import { type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { markServerFenced, markServerUnfenced } from '../../core/transitions/maintenance';
 import { readSpec, readState } from '../cluster';
-import { confirm } from '../confirm';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { requireConfirmation } from '../confirm';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { requireServer, explainBlockedCommits } from '../servers';
@@ -27,7 +27,8 @@ export async function runFence(
   requireServer(spec, server);
   const state = (await readState(store, cluster))?.value ?? null;
   const warning = state === null ? null : fencingWarning(state, spec, server);
-  if (warning !== null && options.yes !== true) await confirm(ports, { warning, word: server });
+  if (warning !== null && options.yes !== true)
+    await requireConfirmation(ports, { warning, word: server });
   const { before, after } = await submitRequest(ports, cluster, {
     verb: 'fence',
     message: `${ports.user} fenced ${server}`,
@@ -86,5 +87,5 @@ function assertNotChangingRole({ change }: ClusterState, server: string): void {
   if (change === null || change.phase === 'electing') return;
   if (change.from !== server && change.to !== server) return;
   const sentence = `Cannot fence ${server}: a ${change.kind} from ${change.from} to ${change.to ?? 'another server'} is in progress. Retry when it has finished.`;
-  throw commandError('ChangeUnderWay', sentence);
+  throw createCommandError('ChangeUnderWay', sentence);
 }

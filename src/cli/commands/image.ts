@@ -4,20 +4,24 @@ import {
   packBuildContext,
   locateInstalledProgram,
 } from '../../adapters/package/context';
-import { registryAuth } from '../../adapters/registry-credentials';
+import { resolveRegistryAuth } from '../../adapters/registry-credentials';
 import { type ImageClient, type ImageInfo } from '../../adapters/swarm/images';
 import { version } from '../../adapters/version';
 import { baseImageSuffix, postgresVersionFromEnv } from '../../core/building/base';
 import { resolveDockerHost } from '../../core/building/hosts';
-import { buildArguments, POSTGRES_VERSIONS, type ImageRecipe } from '../../core/building/recipe';
+import {
+  getDockerBuildArguments,
+  POSTGRES_VERSIONS,
+  type ImageRecipe,
+} from '../../core/building/recipe';
 import { errorMessage, OperatingError } from '../../core/errors';
 import {
-  builtImageName,
+  formatLocalImageName,
   isLocalImage,
   DEFAULT_POSTGRES_VERSION,
 } from '../../core/swarm/image-name';
 import { showDockerProgress } from '../operator/docker-progress';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { createProgressPrinter } from '../text/progress';
 
@@ -31,14 +35,17 @@ export interface ImageOptions {
 
 // ── build ────────────────────────────────────────────────────────────────────────────────────────
 
-export async function build(
+export async function runImageBuild(
   ports: CliPorts,
   name: string | undefined,
   options: ImageOptions,
   installed = locateInstalledProgram,
 ): Promise<ExitCode> {
   if (name !== undefined) {
-    throw commandError('NameMisplaced', `To set the name of the new image, use --tag ${name}`);
+    throw createCommandError(
+      'NameMisplaced',
+      `To set the name of the new image, use --tag ${name}`,
+    );
   }
   const { output, connect, signal } = ports;
   const images = connect().images(signal);
@@ -49,7 +56,7 @@ export async function build(
   const messages = images.build({
     name: tag,
     context: packBuildContext(listBuildContext(program, recipe)),
-    values: { ...buildArguments(recipe), ...proxies(options.network) },
+    values: { ...getDockerBuildArguments(recipe), ...proxies(options.network) },
     ...(options.network === undefined ? {} : { network: options.network }),
   });
   await showDockerProgress(ports, messages, `build ${tag}`);
@@ -62,7 +69,7 @@ export async function build(
 
 const defaultTag = (recipe: ImageRecipe): string => {
   const more = recipe.kind === 'image' ? baseImageSuffix(recipe.from, recipe.postgres) : '';
-  return builtImageName(version(), recipe.postgres, more);
+  return formatLocalImageName(version(), recipe.postgres, more);
 };
 
 async function recipeFor(
@@ -75,13 +82,13 @@ async function recipeFor(
   const { environment } = (await images.find(from)) ?? (await pullImage(ports, images, from));
   const found = postgresVersionFromEnv(environment) ?? postgres;
   if (found === undefined) {
-    throw commandError(
+    throw createCommandError(
       'VersionUnknown',
       `Could not detect the PostgreSQL version in image ${from}. Specify the version explicitly, for example with --postgres 17.`,
     );
   }
   if (postgres !== undefined && postgres !== found) {
-    throw commandError(
+    throw createCommandError(
       'VersionDiffers',
       `Image ${from} contains PostgreSQL ${found}, not ${postgres}.`,
     );
@@ -92,15 +99,19 @@ async function recipeFor(
 function requireSupportedVersion(postgres: number): number {
   if (POSTGRES_VERSIONS.some((each) => each === postgres)) return postgres;
   const text = `PostgreSQL ${postgres} is not supported. Supported versions: ${POSTGRES_VERSIONS.join(', ')}.`;
-  throw commandError('VersionUnsupported', text);
+  throw createCommandError('VersionUnsupported', text);
 }
 
 async function pullImage(ports: CliPorts, images: ImageClient, name: string): Promise<ImageInfo> {
   ports.output.note(`Pulling ${name}.`);
-  await showDockerProgress(ports, images.pull(name, await registryAuth(name)), `pull ${name}`);
+  await showDockerProgress(
+    ports,
+    images.pull(name, await resolveRegistryAuth(name)),
+    `pull ${name}`,
+  );
   const image = await images.find(name);
   if (image === null) {
-    throw commandError('ImageMissing', `Could not find image ${name} after pulling it.`);
+    throw createCommandError('ImageMissing', `Could not find image ${name} after pulling it.`);
   }
   return image;
 }
@@ -120,31 +131,35 @@ const proxies = (network: string | undefined): Readonly<Record<string, string>> 
 
 // ── push ─────────────────────────────────────────────────────────────────────────────────────────
 
-export async function push(ports: CliPorts, name = defaultImageName()): Promise<ExitCode> {
+export async function runImagePush(ports: CliPorts, name = defaultImageName()): Promise<ExitCode> {
   if (isLocalImage(name)) {
     const text = `Cannot push ${name}: the image name does not include a registry. Tag the image first: docker tag ${name} registry.example.com/${name}`;
-    throw commandError('NoRegistry', text);
+    throw createCommandError('NoRegistry', text);
   }
   const images = ports.connect().images(ports.signal);
   await found(images, name);
-  await showDockerProgress(ports, images.push(name, await registryAuth(name)), `push ${name}`);
+  await showDockerProgress(
+    ports,
+    images.push(name, await resolveRegistryAuth(name)),
+    `push ${name}`,
+  );
   ports.output.print(`Pushed ${name}.`);
   return EXIT_SUCCESS;
 }
 
-const defaultImageName = (): string => builtImageName(version());
+const defaultImageName = (): string => formatLocalImageName(version());
 
 async function found(images: ImageClient, name: string): Promise<ImageInfo> {
   const image = await images.find(name);
   if (image !== null) return image;
   const tag = name === defaultImageName() ? '' : ` --tag ${name}`;
   const text = `Image ${name} was not found on the Docker daemon at ${images.address}. Build it with: pgswarm image build${tag}`;
-  throw commandError('ImageMissing', text);
+  throw createCommandError('ImageMissing', text);
 }
 
 // ── load ─────────────────────────────────────────────────────────────────────────────────────────
 
-export async function load(
+export async function runImageLoad(
   ports: CliPorts,
   name: string | undefined,
   { to }: ImageOptions,
@@ -169,7 +184,7 @@ export async function load(
   const [first] = failed;
   if (first === undefined) return EXIT_SUCCESS;
   const text = `Could not load ${image} on ${failed.join(', ')}. Specify an SSH destination for each node (for example, --to ada@${first}), or copy the image manually: docker save ${image} | ssh ${first} docker load`;
-  throw commandError('NotEverywhere', text);
+  throw createCommandError('NotEverywhere', text);
 }
 
 async function otherNodes(images: ImageClient): Promise<readonly string[]> {
@@ -198,3 +213,5 @@ async function copyImageToNode(ports: CliPorts, transfer: ImageTransfer): Promis
   await showDockerProgress(ports, messages, `load ${image} on ${host}`);
   return true;
 }
+
+export const IMAGE_SUBCOMMANDS = { build: runImageBuild, push: runImagePush, load: runImageLoad };

@@ -1,13 +1,13 @@
 /** `pgswarm install` and `pgswarm upgrade`: create or update the operator service. */
 import { isDeepStrictEqual } from 'node:util';
-import { NO_CREDENTIALS } from '../../adapters/registry-credentials';
+import { ANONYMOUS_REGISTRY_AUTH } from '../../adapters/registry-credentials';
 import { errorMessage, OperatingError } from '../../core/errors';
 import {
-  builtImageName,
+  formatLocalImageName,
   imageForVersion,
   isLocalImage,
   imageRegistry,
-  withoutDigest,
+  stripImageDigest,
 } from '../../core/swarm/image-name';
 import {
   summarizeInstallationOptions,
@@ -15,7 +15,7 @@ import {
   type InstallationOptions,
   type ResolvedImage,
 } from '../../core/installation/options';
-import { initialOperatorService } from '../../core/installation/initial-service';
+import { buildInitialOperatorService } from '../../core/installation/initial-service';
 import { type SecretIdsByName } from '../../core/installation/git';
 import { type OperatorServiceState } from '../../core/installation/progress';
 import {
@@ -24,7 +24,7 @@ import {
   type ServiceSpec,
 } from '../../core/installation/service-spec';
 import { ROOT_KEY_SECRET } from '../../core/names';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { waitForOperators } from '../operator/wait';
 import { type CliPorts } from '../ports';
 import { findRegistryLogins } from '../operator/registry-logins';
@@ -68,7 +68,7 @@ export async function runUpgrade(
 ): Promise<ExitCode> {
   const present = await ports.connect().installation().service();
   if (present === null) {
-    throw commandError(
+    throw createCommandError(
       'NotInstalled',
       'pgswarm is not installed in this Swarm. Run: pgswarm install',
     );
@@ -158,14 +158,14 @@ async function createOperatorService(
   request: DeploymentRequest,
 ): Promise<DeploymentResult> {
   const installation = ports.connect().installation();
-  const name = request.name ?? builtImageName(version());
+  const name = request.name ?? formatLocalImageName(version());
   if (request.name === null) await requireBuilt(ports, name);
   const logins = await findRegistryLogins(ports, name);
   const auth = logins.authFor(name);
   const image = await resolveImageDigest(ports, name, auth);
   const secrets = await installation.secrets();
   const desired = requireValidService(
-    initialOperatorService(name),
+    buildInitialOperatorService(name),
     { ...request.choices, image },
     secrets,
   );
@@ -204,7 +204,7 @@ async function updateOperatorService(
   await installation.update(
     currentService,
     complete,
-    auth ?? (hasRegistryChanged ? NO_CREDENTIALS : null),
+    auth ?? (hasRegistryChanged ? ANONYMOUS_REGISTRY_AUTH : null),
   );
   return { before, after, known };
 }
@@ -215,7 +215,7 @@ function requireValidService(
   secrets: SecretIdsByName,
 ): ServiceSpec {
   const desired = applyInstallationOptions(before, choices, secrets);
-  if (desired.kind === 'problem') throw commandError('ChoiceRefused', desired.message);
+  if (desired.kind === 'problem') throw createCommandError('ChoiceRefused', desired.message);
   return desired.spec;
 }
 
@@ -224,7 +224,7 @@ const isSame = (before: ServiceSpec | null, after: ServiceSpec): boolean =>
 
 /** Returns the image name without its digest. */
 const serviceImage = (spec: ServiceSpec): string =>
-  withoutDigest(spec.TaskTemplate.ContainerSpec.Image);
+  stripImageDigest(spec.TaskTemplate.ContainerSpec.Image);
 
 function describeRollout(before: ServiceSpec | null, after: ServiceSpec): string {
   const to = serviceImage(after);
@@ -249,7 +249,7 @@ async function isOutdated(ports: CliPorts, spec: ServiceSpec): Promise<boolean> 
 async function requireBuilt({ connect, signal }: CliPorts, image: string): Promise<void> {
   if (!isLocalImage(image) || (await connect().images(signal).find(image)) !== null) return;
   const text = `Image ${image} was not found on this manager. Build it (pgswarm image build) and copy it to the other nodes (pgswarm image load), or specify a different image with --image.`;
-  throw commandError('ImageMissing', text);
+  throw createCommandError('ImageMissing', text);
 }
 
 /**

@@ -2,24 +2,24 @@
 import {
   describeDumpLoad,
   describeReplicationConflict,
-  describeUnloggedLoss,
-  type LoadRequest,
-  type LoadResult,
+  describeUnloggedDataLoss,
+  type DumpLoadRequest,
+  type DumpLoadResult,
 } from '../../core/backup/load';
 import { isBackupId } from '../../core/backup/names';
 import { type Spec } from '../../core/spec/spec';
-import { type BackupStatus, type Status } from '../../core/status';
+import { type BackupStatus, type ClusterStatus } from '../../core/status';
 import { type ClusterState } from '../../core/state';
-import { recordLoadRequest } from '../../core/transitions/backups';
+import { recordDumpLoadRequest } from '../../core/transitions/backups';
 import { loadCluster, readSpec } from '../cluster';
-import { confirm } from '../confirm';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { requireConfirmation } from '../confirm';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
-import { loadFileHint } from '../text/local-file-hints';
+import { buildLocalDumpFileHint } from '../text/local-file-hints';
 import { addStillRunningHint, waitForCluster } from '../wait';
 
-export interface LoadOptions {
+export interface LoadDumpOptions {
   readonly database?: string;
   readonly replace?: boolean;
   readonly yes?: boolean;
@@ -30,7 +30,7 @@ export async function run(
   ports: CliPorts,
   cluster: string,
   backup: string,
-  options: LoadOptions,
+  options: LoadDumpOptions,
 ): Promise<ExitCode> {
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
   const database = options.database ?? spec.postgres.database;
@@ -38,46 +38,46 @@ export async function run(
   const dump = requireDump(status, backup, database);
   assertNoSubscriptions(spec, database);
   const replace = options.replace ?? false;
-  const unloggedLoss = describeUnloggedLoss(dump, { database, replace });
+  const unloggedLoss = describeUnloggedDataLoss(dump, { database, replace });
   if (unloggedLoss !== null) ports.output.note(`Warning: ${unloggedLoss}`);
   if (options.yes !== true) {
     const loss = replace
       ? ' The existing database will be replaced, its sessions will be terminated, and all changes made since the dump will be lost.'
       : '';
     const warning = `This will load ${describeDumpLoad({ database, backup })} into the primary (${status.primary ?? ''}) of cluster ${cluster}.${loss}`;
-    await confirm(ports, { warning, word: database });
+    await requireConfirmation(ports, { warning, word: database });
   }
   const at = ports.now().toISOString();
-  const request: LoadRequest = { backup, database, replace, by: ports.user, at };
+  const request: DumpLoadRequest = { backup, database, replace, by: ports.user, at };
   await submitRequest(ports, cluster, {
     verb: 'load',
     message: `${ports.user} requested that ${describeDumpLoad(request)} be loaded`,
     grant: (state) => {
       assertCanLoad(state);
-      return recordLoadRequest(state, request);
+      return recordDumpLoadRequest(state, request);
     },
   });
   const { problem, server } = await waitForLoad(ports, cluster, request, options.wait);
-  if (problem !== null) throw commandError('LoadFailed', problem);
+  if (problem !== null) throw createCommandError('LoadFailed', problem);
   ports.output.print(`Loaded ${describeDumpLoad(request)} on ${server}.`);
   return EXIT_SUCCESS;
 }
 
 function requireDump(
-  { cluster, backups, primary }: Status,
+  { cluster, backups, primary }: ClusterStatus,
   id: string,
   database: string,
 ): BackupStatus {
   const see = isBackupId(id)
     ? `See: pgswarm backups ${cluster}`
-    : loadFileHint(cluster, id, database);
+    : buildLocalDumpFileHint(cluster, id, database);
   const found = backups.find((each) => each.id === id);
   if (found === undefined) {
-    throw commandError('BackupUnknown', `Backup ${id} does not exist. ${see}`);
+    throw createCommandError('BackupUnknown', `Backup ${id} does not exist. ${see}`);
   }
   if (found.method !== 'dump') {
     const sentence = `Cannot load ${id}: it is a ${found.method} backup of the whole server, not a dump. Use pgswarm restore, or take a dump with: pgswarm backup ${cluster} --method dump`;
-    throw commandError('MethodUnsuitable', sentence);
+    throw createCommandError('MethodUnsuitable', sentence);
   }
   if (primary === null || found.on.includes(primary)) return found;
   const hint =
@@ -85,7 +85,7 @@ function requireDump(
       ? `Verified dumps are copied to the primary automatically. Try again later, or check for copy failures with: pgswarm status ${cluster}`
       : `The dump will not be copied to the primary because it ${found.problem === null ? 'has not been verified' : `failed verification ${found.problem}`}. Take a new dump with: pgswarm backup ${cluster} --method dump. To load the existing dump anyway, first promote a server that has a copy.`;
   const location = `${id} is stored on ${found.on.join(', ')} but not on the primary ${primary}`;
-  throw commandError('BackupElsewhere', `Could not load the dump: ${location}. ${hint}`);
+  throw createCommandError('BackupElsewhere', `Could not load the dump: ${location}. ${hint}`);
 }
 
 /**
@@ -95,13 +95,13 @@ function requireDump(
 function assertNoSubscriptions({ subscriptions = [] }: Spec, database: string): void {
   const names = subscriptions.filter((each) => each.database === database).map(({ name }) => name);
   const obstacle = describeReplicationConflict(database, names, []);
-  if (obstacle !== null) throw commandError('DatabaseReplicated', obstacle);
+  if (obstacle !== null) throw createCommandError('DatabaseReplicated', obstacle);
 }
 
 function assertCanLoad({ cluster, primary, paused, load }: ClusterState): void {
-  if (primary === null) throw commandError('NoPrimary', `${cluster} has no primary yet.`);
+  if (primary === null) throw createCommandError('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {
-    throw commandError(
+    throw createCommandError(
       'Paused',
       `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
     );
@@ -109,15 +109,15 @@ function assertCanLoad({ cluster, primary, paused, load }: ClusterState): void {
   if (load === null) return;
   const { by, at } = load.request;
   const sentence = `pgswarm is already loading ${describeDumpLoad(load.request)} (requested by ${by} at ${at}).`;
-  throw commandError('LoadUnderWay', sentence);
+  throw createCommandError('LoadUnderWay', sentence);
 }
 
 async function waitForLoad(
   ports: CliPorts,
   cluster: string,
-  { at }: LoadRequest,
+  { at }: DumpLoadRequest,
   seconds: number,
-): Promise<LoadResult> {
+): Promise<DumpLoadResult> {
   try {
     const { view } = await waitForCluster(ports, {
       cluster,
@@ -128,7 +128,7 @@ async function waitForLoad(
     });
     const { lastLoad } = view.state;
     if (lastLoad?.id === at) return lastLoad;
-    throw commandError(
+    throw createCommandError(
       'LoadUnknown',
       'Could not determine whether the dump was loaded: no result is recorded in the cluster state.',
     );

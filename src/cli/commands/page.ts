@@ -1,5 +1,5 @@
 /** `pgswarm page`: prints a link to the web page, including the access token. */
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts } from '../ports';
 
@@ -11,7 +11,7 @@ export async function run(ports: CliPorts): Promise<ExitCode> {
   const { nodes } = await access.observe('');
   const [manager] = nodes.filter(({ isManager, state }) => isManager && state === 'ready');
   if (manager === undefined) {
-    throw commandError('NoManager', 'No Swarm manager is ready. See: docker node ls');
+    throw createCommandError('NoManager', 'No Swarm manager is ready. See: docker node ls');
   }
   // Browsers do not send the URL fragment, which keeps the token out of server and proxy logs.
   output.print(`http://${manager.address}:${port}/#token=${token}`);

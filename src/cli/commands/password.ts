@@ -3,10 +3,10 @@
  * until the user has updated all clients and runs `--finish`.
  */
 import { type LoginRotation } from '../../core/postgres/logins';
-import { MIN_PROTOCOL_HANDOVER } from '../../core/protocol';
+import { MIN_PROTOCOL_FOR_HANDOVER } from '../../core/protocol';
 import { type ClusterState } from '../../core/state';
 import { loadCluster, type LoadedCluster } from '../cluster';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { recordPasswordRotation, revokePreviousPassword } from '../../core/transitions/credentials';
@@ -64,7 +64,7 @@ interface RotationTarget {
 function startRotation(state: ClusterState, { cluster, role }: RotationTarget): ClusterState {
   if (state.logins?.[role]?.isOverlapping === true) {
     const sentence = `A password rotation is already in progress for role ${role}. Finish it first: pgswarm password ${cluster} ${role} --finish`;
-    throw commandError('PasswordsOverlap', sentence);
+    throw createCommandError('PasswordsOverlap', sentence);
   }
   return recordPasswordRotation(state, role);
 }
@@ -73,7 +73,7 @@ function finishRotation(state: ClusterState, { cluster, role }: RotationTarget):
   const login = state.logins?.[role];
   if (login === undefined) {
     const sentence = `No password rotation is in progress for role ${role}. Start a rotation with: pgswarm password ${cluster} ${role} --rotate`;
-    throw commandError('NothingToFinish', sentence);
+    throw createCommandError('NothingToFinish', sentence);
   }
   return revokePreviousPassword(state, role);
 }
@@ -82,18 +82,18 @@ function requireRole({ view: { spec } }: LoadedCluster, role: string): void {
   const secret = spec.roles?.find(({ name }) => name === role)?.passwordSecret;
   if (secret !== undefined) {
     const sentence = `The password for role ${role} comes from the Docker secret ${secret}. To change the password, create a new secret and update passwordSecret in the cluster file.`;
-    throw commandError('PasswordInSecret', sentence);
+    throw createCommandError('PasswordInSecret', sentence);
   }
   const names = [spec.postgres.owner, ...(spec.roles ?? []).map(({ name }) => name)];
   if (names.includes(role)) return;
   const sentence = `pgswarm manages passwords only for the roles in the cluster file (${names.join(', ')}). Use ALTER ROLE to change the password for ${role}.`;
-  throw commandError('UnknownRole', sentence);
+  throw createCommandError('UnknownRole', sentence);
 }
 
 function requireVersion({ view: { primary, spec } }: LoadedCluster): void {
-  if ((primary?.report?.protocol ?? 1) >= MIN_PROTOCOL_HANDOVER) return;
+  if ((primary?.report?.protocol ?? 1) >= MIN_PROTOCOL_FOR_HANDOVER) return;
   const sentence = `Cannot change the password: the primary is not responding or is running an older version of pgswarm. To upgrade, run: pgswarm upgrade ${spec.cluster}`;
-  throw commandError('ServersTooOld', sentence);
+  throw createCommandError('ServersTooOld', sentence);
 }
 
 async function waitForPasswordChange(ports: CliPorts, cluster: string): Promise<void> {
@@ -103,14 +103,17 @@ async function waitForPasswordChange(ports: CliPorts, cluster: string): Promise<
     const declared = view.primary?.report?.declared;
     if (declared?.loginsDone === JSON.stringify(view.state.logins)) {
       if (declared.problem === null) return;
-      throw commandError('StatementRefused', `Could not change the password: ${declared.problem}`);
+      throw createCommandError(
+        'StatementRefused',
+        `Could not change the password: ${declared.problem}`,
+      );
     }
     if (ports.clock.monotonicMs() - sinceMs > WAIT_SECONDS * 1000) {
       const sentence = `Timed out after ${WAIT_SECONDS} s waiting for the primary to apply the password change. The change remains pending. See: pgswarm status ${cluster}`;
-      throw commandError('NotDoneInTime', sentence);
+      throw createCommandError('NotDoneInTime', sentence);
     }
     if (!(await ports.clock.pause(POLL_INTERVAL_MS))) {
-      throw commandError(
+      throw createCommandError(
         'Interrupted',
         'Interrupted. The password change continues in the background.',
       );

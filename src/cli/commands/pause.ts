@@ -2,7 +2,7 @@
 import { type ClusterState } from '../../core/state';
 import { setClusterPause } from '../../core/transitions/maintenance';
 import { readSpec } from '../cluster';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { formatAge } from '../text/quantity-text';
 import { submitRequest } from '../submit-request';
@@ -55,5 +55,5 @@ export async function runResume(ports: CliPorts, cluster: string): Promise<ExitC
 function assertNoPrimaryChange({ change, cluster }: ClusterState): void {
   if (change === null || change.phase === 'electing') return;
   const sentence = `Cannot pause ${cluster}: a ${change.kind} from ${change.from} to ${change.to ?? 'another server'} is in progress. Retry when it has finished.`;
-  throw commandError('ChangeUnderWay', sentence);
+  throw createCommandError('ChangeUnderWay', sentence);
 }

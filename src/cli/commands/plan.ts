@@ -2,18 +2,22 @@
  * `pgswarm plan`: lists the steps that the operator would take if the file were applied. Makes no
  * changes.
  */
-import { forecast, type Forecast, type ForecastLine } from '../../core/forecast';
+import {
+  forecastReconciliation,
+  type ReconciliationForecast,
+  type ForecastLine,
+} from '../../core/forecast';
 import { computeClusterEstimates, type ClusterEstimates } from '../../core/spec/expectations';
 import { simulateParameterChange } from '../../core/spec/parameter-changes';
 import { loadClusterWithSpec, type LoadedCluster } from '../cluster';
-import { EXIT_SUCCESS, EXIT_FAILURE, commandError, type ExitCode } from '../exit';
-import { formatExpectations, smallestDataVolumeBytes } from '../text/expectations-text';
+import { EXIT_SUCCESS, EXIT_FAILURE, createCommandError, type ExitCode } from '../exit';
+import { formatClusterEstimates, smallestDataVolumeBytes } from '../text/expectations-text';
 import { wrapText, serializeOutput, type OutputFormat, type CliOutput } from '../text/output';
 import { type CliPorts } from '../ports';
 import { formatRuleSuffix } from '../verbose';
 import {
   formatSpecChanges,
-  formatConsequences,
+  formatSpecChangeConsequences,
   buildSpecProposal,
   type SpecProposal,
 } from '../proposal';
@@ -26,7 +30,7 @@ export interface PlanOptions {
 interface FilePlan {
   readonly proposal: SpecProposal;
   readonly known: LoadedCluster;
-  readonly plan: Forecast;
+  readonly plan: ReconciliationForecast;
   readonly expected: ClusterEstimates;
 }
 
@@ -45,7 +49,7 @@ export async function run(ports: CliPorts, options: PlanOptions): Promise<ExitCo
       continue;
     }
     printPlan(ports, planned.proposal, planned.plan);
-    output.print(`\n${formatExpectations(planned.expected, output.paint)}`);
+    output.print(`\n${formatClusterEstimates(planned.expected, output.paint)}`);
   }
   for (const { known } of plans) {
     if (known.silence !== null) {
@@ -66,7 +70,7 @@ async function planFile(ports: CliPorts, file: string): Promise<FilePlan | null>
   }
   const known = await loadClusterWithSpec(ports, proposal.record);
   const before = (proposal.present ?? proposal.record.spec).postgres.parameters;
-  const plan = forecast(simulateParameterChange(known.situation, before));
+  const plan = forecastReconciliation(simulateParameterChange(known.situation, before));
   const expected = computeClusterEstimates(
     proposal.record.spec,
     smallestDataVolumeBytes(known.view),
@@ -75,7 +79,7 @@ async function planFile(ports: CliPorts, file: string): Promise<FilePlan | null>
 }
 
 const deletionInProgressError = (cluster: string): Error =>
-  commandError(
+  createCommandError(
     'BeingDeleted',
     `Cluster ${cluster} is being deleted. Apply the file again after the deletion has finished.`,
   );
@@ -107,11 +111,12 @@ function asJson({ proposal, known, plan, expected: expectations }: FilePlan) {
   };
 }
 
-function printPlan(ports: CliPorts, proposal: SpecProposal, plan: Forecast): void {
+function printPlan(ports: CliPorts, proposal: SpecProposal, plan: ReconciliationForecast): void {
   const { output } = ports;
   output.print(headline(output, proposal));
   for (const line of formatSpecChanges(proposal.changes, output.paint)) output.print(line);
-  for (const line of formatConsequences(proposal.consequences, output.paint)) output.print(line);
+  for (const line of formatSpecChangeConsequences(proposal.consequences, output.paint))
+    output.print(line);
   output.print('');
   for (const line of stepLines(ports, plan.lines)) output.print(line);
   if (plan.lines.length === 0 && isSteady(plan)) {
@@ -130,7 +135,7 @@ function printPlan(ports: CliPorts, proposal: SpecProposal, plan: Forecast): voi
  * Prints every problem that would remain after the planned steps, because each of them prevents the
  * cluster from converging.
  */
-function showWaiting(ports: CliPorts, { lines, end }: Forecast): void {
+function showWaiting(ports: CliPorts, { lines, end }: ReconciliationForecast): void {
   const { print } = ports.output;
   print(
     lines.length === 0
@@ -142,7 +147,7 @@ function showWaiting(ports: CliPorts, { lines, end }: Forecast): void {
   }
 }
 
-const isSteady = ({ end }: Forecast): boolean =>
+const isSteady = ({ end }: ReconciliationForecast): boolean =>
   end.findings.length === 0 || end.rule === 'delete-records';
 
 function headline({ paint }: CliOutput, { outcome, before, record }: SpecProposal): string {

@@ -12,27 +12,27 @@ import { formatDuration } from '../../core/spec/quantities';
 import { type ClusterView } from '../../core/situation';
 import { clearScratchRestore, recordScratchRestoreRequest } from '../../core/transitions/backups';
 import { readSpec } from '../cluster';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
-import { parseTargetOptions, type RecoveryTargetOptions } from '../restore-target';
+import { parseRecoveryTargetOptions, type RecoveryTargetOptions } from '../restore-target';
 import { requireServer } from '../servers';
 import { addStillRunningHint, waitForCluster } from '../wait';
 import { assertCanStartScratchRestore } from './drill';
 
-export interface PreviewOptions extends RecoveryTargetOptions {
+export interface RestorePreviewCommandOptions extends RecoveryTargetOptions {
   readonly server?: string;
   readonly wait: number;
 }
 
-export async function startPreview(
+export async function startRestorePreview(
   ports: CliPorts,
   cluster: string,
-  options: PreviewOptions,
+  options: RestorePreviewCommandOptions,
 ): Promise<ExitCode> {
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
   const { server = null, backup = null, wait } = options;
-  const target = parseTargetOptions(options);
+  const target = parseRecoveryTargetOptions(options);
   if (server !== null) requireServer(spec, server);
   const at = ports.now().toISOString();
   const by = ports.user;
@@ -56,7 +56,7 @@ export async function startPreview(
   return EXIT_SUCCESS;
 }
 
-export async function endPreview(ports: CliPorts, cluster: string): Promise<ExitCode> {
+export async function endRestorePreview(ports: CliPorts, cluster: string): Promise<ExitCode> {
   const { before, after } = await submitRequest(ports, cluster, {
     verb: 'restore',
     message: `${ports.user} ended the preview`,
@@ -91,12 +91,12 @@ async function waitForPreview(
     if (ready !== null) return ready;
     const problem = lastPreview?.problem ?? null;
     if (problem !== null) {
-      throw commandError(
+      throw createCommandError(
         problem.reason,
         `Could not create a preview of ${cluster}: ${problem.message}`,
       );
     }
-    throw commandError('PreviewEnded', `The preview of ${cluster} was cancelled.`);
+    throw createCommandError('PreviewEnded', `The preview of ${cluster} was cancelled.`);
   } catch (error) {
     throw addStillRunningHint(error, cluster);
   }

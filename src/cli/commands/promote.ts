@@ -6,16 +6,16 @@
  */
 import { OperatingError } from '../../core/errors';
 import { formatDuration } from '../../core/spec/quantities';
-import { describeSwitchoverLosses } from '../../core/replication/subscribers';
-import { switchoverObstacle } from '../../core/failover/switchover-obstacle';
+import { describeObjectsLostInSwitchover } from '../../core/replication/subscribers';
+import { findSwitchoverObstacle } from '../../core/failover/switchover-obstacle';
 import { usesSharedStorage } from '../../core/shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../../core/situation';
 import { type PromotionRequest } from '../../core/state';
 import { setPromotionRequest } from '../../core/transitions/maintenance';
 import { type LoadedCluster } from '../cluster';
-import { confirm } from '../confirm';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
-import { describeExpectedLoss } from '../text/expected-loss';
+import { requireConfirmation } from '../confirm';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { describeExpectedDataLoss } from '../text/expected-loss';
 import { loadClusterWithReports } from '../operator/leader';
 import { wrapText } from '../text/output';
 import { type CliPorts } from '../ports';
@@ -49,9 +49,10 @@ export async function run(
   assertCanPromote(loaded.view, server);
   if (loaded.view.state.primary === server) return withdrawPendingRequest(ports, loaded, server);
   const warning = promotionWarning(loaded.view, server, options);
-  if (warning !== null && options.yes !== true) await confirm(ports, { warning, word: server });
+  if (warning !== null && options.yes !== true)
+    await requireConfirmation(ports, { warning, word: server });
   else if (warning !== null) ports.output.note(warning);
-  for (const sentence of describeSwitchoverLosses(loaded.view, server)) {
+  for (const sentence of describeObjectsLostInSwitchover(loaded.view, server)) {
     ports.output.note(wrapText(sentence, 0));
   }
   const request: PromotionRequest = {
@@ -87,25 +88,25 @@ function assertCanPromote(
   server: string,
 ): void {
   const { cluster, primary, paused, change, fenced, volumes } = state;
-  if (primary === null) throw commandError('NoPrimary', `${cluster} has no primary yet.`);
+  if (primary === null) throw createCommandError('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {
-    throw commandError(
+    throw createCommandError(
       'Paused',
       `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
     );
   }
   if (change !== null && change.phase !== 'electing') {
     const sentence = `Cluster ${cluster} already has a ${change.kind} in progress from ${change.from} to ${change.to ?? 'another server'}. Retry when it has finished.`;
-    throw commandError('ChangeUnderWay', sentence);
+    throw createCommandError('ChangeUnderWay', sentence);
   }
   if (fenced.includes(server)) {
     const sentence = `${server} is fenced. Unfence it first: pgswarm unfence ${cluster} ${server}`;
-    throw commandError('Fenced', sentence);
+    throw createCommandError('Fenced', sentence);
   }
   // With shared storage, the server needs no data of its own because it takes over the primary's
   // data directory.
   if (volumes[server] === undefined && !usesSharedStorage({ spec })) {
-    throw commandError(
+    throw createCommandError(
       'NoData',
       `Cannot promote ${server}: it has no data yet. See: pgswarm status ${cluster}`,
     );
@@ -134,18 +135,18 @@ function promotionWarning(
 }
 
 function lossWarning(view: ClusterView, target: ServerView): readonly string[] {
-  if (switchoverObstacle(view, target) === null) {
+  if (findSwitchoverObstacle(view, target) === null) {
     const sentence = `A switchover without data loss is possible: ${view.state.primary ?? ''} is accepting writes and ${target.name} is caught up. Omit --accept-data-loss.`;
-    throw commandError('NothingToLose', sentence);
+    throw createCommandError('NothingToLose', sentence);
   }
-  return describeExpectedLoss(view, target);
+  return describeExpectedDataLoss(view, target);
 }
 
 function splitBrainWarning({ primary, state, spec }: ClusterView): readonly string[] {
   const name = state.primary ?? 'the primary';
   if (primary?.asPrimary != null) {
     const sentence = `Cannot use --primary-is-dead: ${name} reports that it is accepting writes. See: pgswarm status ${spec.cluster}`;
-    throw commandError('PrimaryLives', sentence);
+    throw createCommandError('PrimaryLives', sentence);
   }
   return [
     `You are confirming that PostgreSQL on ${name} is down and will not restart. The operator will not verify this or wait for the lease to expire.`,
@@ -264,7 +265,7 @@ async function withdrawRequest(
 
 function withSentence(error: unknown, sentence: string): unknown {
   return error instanceof OperatingError
-    ? commandError(error.code, `${error.message.replace(/\.$/, '')}. ${sentence}.`)
+    ? createCommandError(error.code, `${error.message.replace(/\.$/, '')}. ${sentence}.`)
     : error;
 }
 
@@ -283,7 +284,7 @@ async function withdrawPendingRequest(
     ports.output.print(sentence);
     return EXIT_SUCCESS;
   }
-  throw commandError('IsPrimary', `${server} is already the primary of ${cluster}.`);
+  throw createCommandError('IsPrimary', `${server} is already the primary of ${cluster}.`);
 }
 
 function printResult({ output }: CliPorts, { view }: LoadedCluster, server: string): void {

@@ -9,15 +9,15 @@ import { type ScratchRestoreTask } from '../../core/restore/scratch-restore';
 import { type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { readSpec, readState } from '../cluster';
-import { EXIT_FAILURE, commandError, type ExitCode } from '../exit';
+import { EXIT_FAILURE, createCommandError, type ExitCode } from '../exit';
 import { type ExecutionStreams } from '../operator/docker-exec';
 import { queryLeaderWithRetry } from '../operator/leader';
 import { type CliPorts, type Credentials } from '../ports';
-import { psqlFileHint } from '../text/local-file-hints';
-import { SESSION_ATTRIBUTES, type SessionRole } from '../text/uri';
+import { buildPsqlLocalFileHint } from '../text/local-file-hints';
+import { TARGET_SESSION_ATTRS_BY_MODE, type SessionAccessMode } from '../text/uri';
 
 export interface PsqlOptions {
-  readonly role: SessionRole;
+  readonly role: SessionAccessMode;
   /** Connect to the copy created by `pgswarm restore --preview`. */
   readonly preview?: boolean;
   /** Connect with a temporary superuser login created for this session. */
@@ -31,9 +31,9 @@ const WRITE_PASSWORD_SCRIPT =
  * psql runs as nobody:nogroup so that its shell commands cannot access the Docker socket or the
  * root key. Any other user might belong to the socket's group, whose ID depends on the host.
  */
-const USER = '65534:65534';
+const PSQL_UID_GID = '65534:65534';
 /** A nonexistent path, used as the password file when the password is unknown. */
-const NO_PASSWORD = '/dev/shm/pgpass.none';
+const NONEXISTENT_PASSWORD_FILE = '/dev/shm/pgpass.none';
 /** Runs psql and removes the password file regardless of how psql exits. */
 const RUN_PSQL = 'trap \'rm -f "$PGPASSFILE"\' EXIT; trap : INT; psql "$@"';
 
@@ -50,8 +50,8 @@ export async function run(
   const state = await readState(store, cluster);
   const server =
     preview === true
-      ? previewEnvironment(spec, state?.value.rehearsal ?? null)
-      : libpqEnvironment(spec, state?.value ?? null, role);
+      ? buildPreviewLibpqEnvironment(spec, state?.value.rehearsal ?? null)
+      : buildLibpqEnvironment(spec, state?.value ?? null, role);
   const credentials = await queryLeaderWithRetry(ports, () =>
     superuser === true
       ? access.operator.superuser(cluster, ports.user)
@@ -59,7 +59,9 @@ export async function run(
   );
   // If pgswarm does not know the password, psql prompts for it.
   const isKnown = credentials.isChanged !== true;
-  const passFile = isKnown ? await writePasswordFile(ports, credentials) : NO_PASSWORD;
+  const passFile = isKnown
+    ? await writePasswordFile(ports, credentials)
+    : NONEXISTENT_PASSWORD_FILE;
   const environment = [
     ...server,
     `PGUSER=${credentials.owner}`,
@@ -74,7 +76,7 @@ export async function run(
   const command = ['sh', '-c', RUN_PSQL, 'psql', ...args];
   // The command exits with psql's exit code.
   const streams = processStreams();
-  const code = await access.execute({ command, environment, streams, user: USER });
+  const code = await access.execute({ command, environment, streams, user: PSQL_UID_GID });
   if (code === EXIT_FAILURE) noteLocalFiles(ports, cluster, args, options);
   return code as ExitCode;
 }
@@ -91,7 +93,7 @@ function noteLocalFiles(
     ...(preview === true ? ['--preview'] : []),
     ...(superuser === true ? ['--superuser'] : []),
   ];
-  const hint = psqlFileHint(command.join(' '), args);
+  const hint = buildPsqlLocalFileHint(command.join(' '), args);
   if (hint !== null) output.note(hint);
 }
 
@@ -99,10 +101,10 @@ function noteLocalFiles(
  * Returns the connection settings as libpq environment variables, so that the user has full control
  * of psql's arguments.
  */
-export function libpqEnvironment(
+export function buildLibpqEnvironment(
   { cluster, servers, postgres }: Spec,
   state: Pick<ClusterState, 'primary' | 'restore'> | null,
-  role: SessionRole,
+  role: SessionAccessMode,
 ): readonly string[] {
   const { primary = null, restore = null } = state ?? {};
   const isRestorePending = restore?.current != null;
@@ -115,20 +117,20 @@ export function libpqEnvironment(
     `PGHOST=${ordered.map((name) => serviceName(cluster, name)).join(',')}`,
     `PGPORT=${POSTGRES_PORT}`,
     `PGDATABASE=${postgres.database}`,
-    `PGTARGETSESSIONATTRS=${isRestorePending ? 'any' : SESSION_ATTRIBUTES[role]}`,
+    `PGTARGETSESSIONATTRS=${isRestorePending ? 'any' : TARGET_SESSION_ATTRS_BY_MODE[role]}`,
     'PGCONNECT_TIMEOUT=2',
     'PGAPPNAME=pgswarm psql',
   ];
 }
 
 /** Returns the libpq variables for the server that hosts the preview. */
-export function previewEnvironment(
+export function buildPreviewLibpqEnvironment(
   { cluster, postgres }: Spec,
   rehearsal: ScratchRestoreTask | null,
 ): readonly string[] {
   if (rehearsal?.begun == null || rehearsal.request.kind !== 'preview') {
     const sentence = `There is no preview of ${cluster}. Create one with: pgswarm restore ${cluster} --preview --time TIME`;
-    throw commandError('NoPreview', sentence);
+    throw createCommandError('NoPreview', sentence);
   }
   return [
     `PGHOST=${serviceName(cluster, rehearsal.begun.server)}`,
@@ -158,11 +160,11 @@ async function writePasswordFile(
     command: ['sh', '-c', WRITE_PASSWORD_SCRIPT],
     environment: [],
     streams,
-    user: USER,
+    user: PSQL_UID_GID,
   });
   if (code === 0) return capturedStdout.text();
   const sentence = `Could not write the password file in the operator's container: ${capturedStderr.text()}`;
-  throw commandError('PasswordFile', sentence);
+  throw createCommandError('PasswordFile', sentence);
 }
 
 /** Escapes a field as described in the PostgreSQL manual, "The Password File". */

@@ -6,8 +6,8 @@ import { type ClusterState } from '../../core/state';
 import { clearRecloneRequest, recordRecloneRequest } from '../../core/transitions/maintenance';
 import { unregisterVolume } from '../../core/transitions/roles';
 import { loadCluster, readSpec, readState, type LoadedCluster } from '../cluster';
-import { confirm } from '../confirm';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { requireConfirmation } from '../confirm';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest, type UserRequest } from '../submit-request';
 import { requireServer, explainBlockedCommits } from '../servers';
@@ -30,7 +30,7 @@ export async function run(
   requireServer(spec, server);
   if (spec.sharedStorage !== undefined) {
     const text = `Cannot reclone ${server}: all servers in ${cluster} use the same data directory on shared storage.`;
-    throw commandError('SharedStorage', text);
+    throw createCommandError('SharedStorage', text);
   }
   if (options.cancel === true) return await cancel(ports, cluster, server);
   const state = (await readState(store, cluster))?.value ?? null;
@@ -41,7 +41,7 @@ export async function run(
   const warning = isReplacing
     ? `PostgreSQL on ${server} will be stopped and its data replaced with a fresh copy from the primary. Any data that exists only on ${server} will be lost.${blockedCommitsWarning(state, spec, server)}`
     : `${server} will be recloned from the primary. Any data that exists only on its old volume will be lost.`;
-  if (options.yes !== true) await confirm(ports, { warning, word: server });
+  if (options.yes !== true) await requireConfirmation(ports, { warning, word: server });
   await submitRequest(
     ports,
     cluster,
@@ -105,16 +105,16 @@ function blockedCommitsWarning(state: ClusterState | null, spec: Spec, server: s
 function assertRecloneSupported({ view }: LoadedCluster, name: string): void {
   const server = view.servers.find((each) => each.name === name);
   const because = server === undefined ? null : recloneUnsupportedReason(server, view);
-  if (because !== null) throw commandError('VersionTooOld', `${because}.`);
+  if (because !== null) throw createCommandError('VersionTooOld', `${because}.`);
 }
 
 function assertCanReclone(state: ClusterState | null, server: string): void {
   if (state?.primary === server) {
     const sentence = `Cannot reclone ${server} because it is the primary. Switch over to another server first.`;
-    throw commandError('IsPrimary', sentence);
+    throw createCommandError('IsPrimary', sentence);
   }
   if (state?.change?.to === server) {
-    throw commandError(
+    throw createCommandError(
       'SwitchoverUnderWay',
       `Cannot reclone ${server} because it is being promoted.`,
     );
@@ -127,7 +127,7 @@ function assertCanReclone(state: ClusterState | null, server: string): void {
  */
 function assertVolumeRecorded(state: ClusterState | null, server: string): void {
   if (state?.volumes[server] === undefined) {
-    throw commandError(
+    throw createCommandError(
       'NothingKnown',
       `${server} does not need a reclone. It has no registered data volume yet and will be cloned automatically.`,
     );

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import { errorMessage } from '../../core/errors';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { formatByteCount } from '../text/quantity-text';
 import { collectSupportBundle } from '../report/bundle';
@@ -19,7 +19,7 @@ export async function run(
 ): Promise<ExitCode> {
   const { output, now } = ports;
   const { files, missing } = await collectSupportBundle(ports, cluster);
-  const name = `pgswarm-report-${cluster}-${stamp(now())}`;
+  const name = `pgswarm-report-${cluster}-${formatFileTimestamp(now())}`;
   const file = options.output ?? `${name}.tar.gz`;
   const archiveEntries = files.map(({ path, text }) => ({ path: `${name}/${path}`, text }));
   const packed = gzipSync(await createTarArchive(archiveEntries, now()));
@@ -31,7 +31,7 @@ export async function run(
 }
 
 /** Formats a time as `20260101T001200Z`. */
-const stamp = (at: Date): string => at.toISOString().replaceAll(/[-:]|\.\d+/g, '');
+const formatFileTimestamp = (at: Date): string => at.toISOString().replaceAll(/[-:]|\.\d+/g, '');
 
 /** Creates a file that only its owner can read. Never overwrites an existing file. */
 function write(file: string, packed: Buffer): void {
@@ -39,6 +39,6 @@ function write(file: string, packed: Buffer): void {
     writeFileSync(file, packed, { mode: 0o600, flag: 'wx' });
   } catch (error) {
     const sentence = `Could not write the support bundle to ${file}: ${errorMessage(error)}. Specify a different file with -o FILE.`;
-    throw commandError('ReportNotWritten', sentence);
+    throw createCommandError('ReportNotWritten', sentence);
   }
 }

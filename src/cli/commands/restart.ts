@@ -5,7 +5,7 @@ import { type Spec } from '../../core/spec/spec';
 import { type ClusterState, type RollingRestart } from '../../core/state';
 import { recordRestartRequest } from '../../core/transitions/maintenance';
 import { readSpec, type LoadedCluster } from '../cluster';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { requireServer } from '../servers';
@@ -37,7 +37,7 @@ export async function run(
       assertCanRestart(state, server);
       const servers = restartOrder(spec, state, server);
       if (servers.length === 0) {
-        throw commandError('Fenced', 'Cannot restart PostgreSQL: all servers are fenced.');
+        throw createCommandError('Fenced', 'Cannot restart PostgreSQL: all servers are fenced.');
       }
       return recordRestartRequest(state, { id, servers });
     },
@@ -63,20 +63,20 @@ function restartOrder(spec: Spec, { primary, fenced }: ClusterState, server?: st
 
 function assertCanRestart(state: ClusterState, server: string | undefined): void {
   const { cluster, change, paused, primary, fenced } = state;
-  if (primary === null) throw commandError('NoPrimary', `${cluster} has no primary yet.`);
+  if (primary === null) throw createCommandError('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {
-    throw commandError(
+    throw createCommandError(
       'Paused',
       `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
     );
   }
   if (change !== null) {
     const sentence = `Cannot restart ${cluster}: a ${change.kind} from ${change.from} is in progress. Retry when it has finished.`;
-    throw commandError('ChangeUnderWay', sentence);
+    throw createCommandError('ChangeUnderWay', sentence);
   }
   if (server !== undefined && fenced.includes(server)) {
     const sentence = `${server} is fenced. Unfence it first: pgswarm unfence ${cluster} ${server}`;
-    throw commandError('Fenced', sentence);
+    throw createCommandError('Fenced', sentence);
   }
 }
 

@@ -1,18 +1,22 @@
 /** `pgswarm restore`: in-place point-in-time recovery, which can be undone until accepted. */
-import { describeTarget, type RestoreTarget } from '../../core/restore/target';
+import { describeRecoveryTarget, type RestoreTarget } from '../../core/restore/target';
 import { type RestoreProgress, type RestoreTask } from '../../core/restore/task';
 import { type ClusterState } from '../../core/state';
 import { recordRestoreDecision, recordRestoreRequest } from '../../core/transitions/restore';
 import { loadCluster, readSpec, type LoadedCluster } from '../cluster';
-import { confirm } from '../confirm';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { requireConfirmation } from '../confirm';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
-import { parseTargetOptions } from '../restore-target';
+import { parseRecoveryTargetOptions } from '../restore-target';
 import { addStillRunningHint, waitForCluster, type BlockingProblem } from '../wait';
-import { endPreview, startPreview, type PreviewOptions } from './preview';
+import {
+  endRestorePreview,
+  startRestorePreview,
+  type RestorePreviewCommandOptions,
+} from './preview';
 
-export interface RestoreOptions extends PreviewOptions {
+export interface RestoreOptions extends RestorePreviewCommandOptions {
   readonly accept?: boolean;
   readonly undo?: boolean;
   readonly yes?: boolean;
@@ -27,10 +31,10 @@ export async function restore(
 ): Promise<ExitCode> {
   await readSpec(ports.connect().store, cluster);
   if (options.accept === true && options.undo === true) {
-    throw commandError('TargetInvalid', '--accept and --undo cannot be used together.');
+    throw createCommandError('TargetInvalid', '--accept and --undo cannot be used together.');
   }
-  if (options.endPreview === true) return await endPreview(ports, cluster);
-  if (options.preview === true) return await startPreview(ports, cluster, options);
+  if (options.endPreview === true) return await endRestorePreview(ports, cluster);
+  if (options.preview === true) return await startRestorePreview(ports, cluster, options);
   if (options.accept === true) return await accept(ports, cluster, options);
   if (options.undo === true) return await undo(ports, cluster, options);
   return await startRestore(ports, cluster, options);
@@ -43,20 +47,20 @@ async function startRestore(
 ): Promise<ExitCode> {
   const { output } = ports;
   const { backup, yes, wait } = options;
-  const target = parseTargetOptions(options);
+  const target = parseRecoveryTargetOptions(options);
   const { spec } = (await readSpec(ports.connect().store, cluster)).value;
   if (spec.sharedStorage !== undefined) {
     const text = `Cannot restore ${cluster} in place: on shared storage, a failover could expose the restored data before you accept it. Create a new cluster from the backup instead (spec.bootstrap.restore).`;
-    throw commandError('SharedStorage', text);
+    throw createCommandError('SharedStorage', text);
   }
   if (yes !== true) {
     const warning = `PostgreSQL will be stopped on all servers in ${cluster}. Applications will be unable to write until you accept or undo the restore. The current data will be kept in the meantime.`;
-    await confirm(ports, { warning, word: cluster });
+    await requireConfirmation(ports, { warning, word: cluster });
   }
   const by = ports.user;
   const { after } = await submitRequest(ports, cluster, {
     verb: 'restore',
-    message: `${by} requested a restore to ${describeTarget(target)}`,
+    message: `${by} requested a restore to ${describeRecoveryTarget(target)}`,
     grant: (state) => {
       assertCanRestore(state);
       return recordRestoreRequest(state, {
@@ -86,7 +90,7 @@ async function startRestore(
     },
   });
   output.print(
-    `Restored ${cluster} to ${describeTarget(target)}. Applications cannot connect until you accept or undo the restore.`,
+    `Restored ${cluster} to ${describeRecoveryTarget(target)}. Applications cannot connect until you accept or undo the restore.`,
   );
   const { view } = await loadCluster(ports, cluster);
   const restored = view.servers.flatMap(({ report }) => report?.restored ?? []);
@@ -99,7 +103,7 @@ async function startRestore(
 
 const describeMissedTarget = ({ remark, lsn }: RestoreProgress, target: RestoreTarget): string =>
   remark ??
-  `recovery reached the end of the WAL at ${lsn ?? '?'} without finding the recovery target (${describeTarget(target)})`;
+  `recovery reached the end of the WAL at ${lsn ?? '?'} without finding the recovery target (${describeRecoveryTarget(target)})`;
 
 async function accept(
   ports: CliPorts,
@@ -108,7 +112,7 @@ async function accept(
 ): Promise<ExitCode> {
   if (yes !== true) {
     const warning = `The data that ${cluster} contained before the restore will be deleted from all servers. Archived WAL and backups will be kept.`;
-    await confirm(ports, { warning, word: cluster });
+    await requireConfirmation(ports, { warning, word: cluster });
   }
   const { view } = await loadCluster(ports, cluster);
   const server = view.servers.find(({ name }) => name === view.state.restore?.server);
@@ -120,7 +124,7 @@ async function accept(
       assertRestored(state);
       if (progress?.state !== 'reached' || progress.id !== state.restore?.current?.id) {
         const sentence = `Cannot accept the restore: the recovery target has not been reached. See: pgswarm why ${cluster}`;
-        throw commandError('NotRestored', sentence);
+        throw createCommandError('NotRestored', sentence);
       }
       return recordRestoreDecision(state, 'accept');
     },
@@ -138,7 +142,7 @@ async function undo(ports: CliPorts, cluster: string, { wait }: RestoreOptions):
     message: `${ports.user} undid the restore`,
     grant: (state) => {
       if (state.restore?.decision === 'accepted') {
-        throw commandError(
+        throw createCommandError(
           'RestoreAccepted',
           'Cannot undo the restore: it has already been accepted.',
         );
@@ -195,15 +199,15 @@ function assertCanRestore({
   restore,
   request,
 }: ClusterState): void {
-  if (primary === null) throw commandError('NoPrimary', `${cluster} has no primary yet.`);
+  if (primary === null) throw createCommandError('NoPrimary', `${cluster} has no primary yet.`);
   if (paused !== null) {
-    throw commandError(
+    throw createCommandError(
       'Paused',
       `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
     );
   }
   if (change !== null || request !== null) {
-    throw commandError(
+    throw createCommandError(
       'ChangeUnderWay',
       `Cannot restore ${cluster}: a switchover or failover is in progress. Retry when it has finished.`,
     );
@@ -215,7 +219,7 @@ function assertCanRestore({
 
 function assertRestored({ cluster, restore }: ClusterState): void {
   if (restore?.current == null) {
-    throw commandError('NotRestoring', `Cluster ${cluster} has no restore to accept.`);
+    throw createCommandError('NotRestoring', `Cluster ${cluster} has no restore to accept.`);
   }
   if (restore.wanted !== null || restore.decision === 'undo') {
     throw restoreInProgressError(cluster, restore);
@@ -228,5 +232,5 @@ function restoreInProgressError(cluster: string, { wanted, decision }: RestoreTa
       ? `it is being ${decision === 'undo' ? 'undone' : 'accepted'}`
       : `requested by ${wanted.by}`;
   const sentence = `A restore of ${cluster} is already in progress (${what}). See: pgswarm why ${cluster}`;
-  return commandError('RestoreUnderWay', sentence);
+  return createCommandError('RestoreUnderWay', sentence);
 }

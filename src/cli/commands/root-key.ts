@@ -13,9 +13,9 @@ import {
   type ServiceSpec,
 } from '../../core/installation/service-spec';
 import { revokeAllPreviousPasswords } from '../../core/transitions/credentials';
-import { keyRotationObstacle } from '../../core/servers/key-rotation';
+import { findKeyRotationBlocker } from '../../core/servers/key-rotation';
 import { listClusterNames, loadCluster } from '../cluster';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { waitForOperators } from '../operator/wait';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
@@ -75,12 +75,12 @@ async function finishRotation(ports: CliPorts, seconds: number): Promise<void> {
   if (next === undefined) {
     const sentence =
       'No root key rotation is in progress. Start one with: pgswarm root-key --rotate';
-    throw commandError('NothingToFinish', sentence);
+    throw createCommandError('NothingToFinish', sentence);
   }
   const [pending] = await listPendingClusters(ports);
   if (pending !== undefined) {
     const sentence = `Cannot finish the rotation until all clusters use the new root key. ${formatPendingCluster(pending)}`;
-    throw commandError('KeyNotUsed', sentence);
+    throw createCommandError('KeyNotUsed', sentence);
   }
   for (const cluster of await listClusterNames(ports.connect().store)) {
     await revokeOldLogins(ports, cluster);
@@ -96,7 +96,7 @@ async function finishRotation(ports: CliPorts, seconds: number): Promise<void> {
 async function requireOperatorService(ports: CliPorts): Promise<{ readonly spec: ServiceSpec }> {
   const service = await ports.connect().installation().service();
   if (service !== null) return service;
-  throw commandError(
+  throw createCommandError(
     'NotInstalled',
     'pgswarm is not installed in this Swarm. Run: pgswarm install',
   );
@@ -115,7 +115,7 @@ async function changeOperators(
   for (let attempt = 1; image === ''; attempt += 1) {
     const service = await installation.service();
     if (service === null) {
-      throw commandError('NotInstalled', 'The operator service no longer exists.');
+      throw createCommandError('NotInstalled', 'The operator service no longer exists.');
     }
     try {
       await installation.update(service, change(service.spec), null);
@@ -154,7 +154,7 @@ async function pendingReason(ports: CliPorts, cluster: string): Promise<string |
     return 'the leading operator has not loaded the new root key yet';
   }
   if (view.state.key === fingerprints.next) return null;
-  return keyRotationObstacle(view) ?? 'switching to the new root key';
+  return findKeyRotationBlocker(view) ?? 'switching to the new root key';
 }
 
 async function waitForKeyRollout(ports: CliPorts, seconds: number): Promise<void> {
@@ -169,10 +169,10 @@ async function waitForKeyRollout(ports: CliPorts, seconds: number): Promise<void
     show(formatPendingCluster(first));
     if (ports.clock.monotonicMs() - sinceMs > seconds * 1000) {
       const sentence = `Timed out after ${seconds} s waiting for all clusters to use the new root key. ${formatPendingCluster(first)}. The rotation continues in the background. See: pgswarm root-key`;
-      throw commandError('NotReachedInTime', sentence);
+      throw createCommandError('NotReachedInTime', sentence);
     }
     if (!(await ports.clock.pause(POLL_INTERVAL_MS))) {
-      throw commandError(
+      throw createCommandError(
         'Interrupted',
         'Interrupted. The rotation continues in the background. See: pgswarm root-key',
       );

@@ -1,6 +1,6 @@
 /** `pgswarm simulate`: predicts the effect of losing nodes or servers. Changes nothing. */
 import { type LeaderRecord } from '../../core/failover/leadership';
-import { LEADER_RECORD, specRecordName, stateRecordName } from '../../core/names';
+import { LEADER_RECORD_NAME, specRecordName, stateRecordName } from '../../core/names';
 import { resolveNode } from '../../core/swarm/nodes';
 import { type ObservedNode } from '../../core/observation';
 import { type Store } from '../../core/ports';
@@ -9,7 +9,7 @@ import { type ClusterState } from '../../core/state';
 import { resolveFailureTargets, type FailureTargets } from '../../core/what-if/failure-targets';
 import { predictFailureImpact } from '../../core/what-if/what-if';
 import { listClusterNames, type LoadedCluster } from '../cluster';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { loadClusterWithReports } from '../operator/leader';
 import { serializeOutput, type OutputFormat } from '../text/output';
 import { type CliPorts } from '../ports';
@@ -29,9 +29,9 @@ export async function run(
   const { situation, view } = known;
   if (situation.state === null || known.silence !== null) throw unknownStateError(known, cluster);
   const found = resolveFailureTargets(view, lose);
-  if (found.kind === 'problem') throw commandError('UnknownNode', found.message);
+  if (found.kind === 'problem') throw createCommandError('UnknownNode', found.message);
   const { store } = ports.connect();
-  const leadingNode = await nodeOfLeader(store);
+  const leadingNode = await findLeadingOperatorNode(store);
   const outcome = predictFailureImpact(situation, situation.state, found.lost, { leadingNode });
   const nodes = view.swarm?.nodes ?? [];
   const neighbours = await findColocatedServers(store, cluster, found.lost, nodes);
@@ -46,15 +46,15 @@ export async function run(
 function unknownStateError({ silence }: LoadedCluster, cluster: string): Error {
   const reason = silence ?? `the operator has not processed ${cluster} yet`;
   const sentence = `Cannot run the simulation because the state of the servers is unknown: ${reason}`;
-  return commandError('StateUnknown', sentence);
+  return createCommandError('StateUnknown', sentence);
 }
 
 /**
  * Returns the node on which the leading operator runs. The `holder` field has the form
  * `<node>-<36-character ID>`.
  */
-async function nodeOfLeader(store: Store): Promise<string | null> {
-  const record = await store.read<LeaderRecord>(LEADER_RECORD);
+async function findLeadingOperatorNode(store: Store): Promise<string | null> {
+  const record = await store.read<LeaderRecord>(LEADER_RECORD_NAME);
   return record === null || record.value.released ? null : record.value.holder.slice(0, -37);
 }
 

@@ -13,7 +13,7 @@ export interface StatusOptions {
 }
 
 /** Polling interval for `--watch`. */
-const WATCH_EVERY_MS = 2_000;
+const WATCH_INTERVAL_MS = 2_000;
 
 export async function run(
   ports: CliPorts,
@@ -27,7 +27,8 @@ export async function run(
     else if (ports.output.isTerminal) ports.output.redraw(text);
     else if (text !== shown) ports.output.print(text);
     shown = text;
-    if (options.watch !== true || !(await ports.clock.pause(WATCH_EVERY_MS))) return EXIT_SUCCESS;
+    if (options.watch !== true || !(await ports.clock.pause(WATCH_INTERVAL_MS)))
+      return EXIT_SUCCESS;
   }
 }
 

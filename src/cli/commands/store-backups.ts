@@ -13,9 +13,9 @@ import { type DatabaseListing, type StoreListing } from '../../core/remote/listi
 import { parseOffSiteSecret } from '../../core/remote/secret';
 import { type S3Location } from '../../core/remote/spec';
 import { downloadDump } from '../../instance/restore/download-dump';
-import { listStore } from '../../instance/restore/list-store';
+import { listOffSiteStoreContents } from '../../instance/restore/list-store';
 import { validateClusterFile, printFindings } from '../documents';
-import { EXIT_SUCCESS, EXIT_FAILURE, commandError, EXIT_USAGE, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, EXIT_FAILURE, createCommandError, EXIT_USAGE, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import {
   wrapText,
@@ -26,7 +26,7 @@ import {
 } from '../text/output';
 import { formatByteCount } from '../text/quantity-text';
 
-export interface StoreBackupsOptions {
+export interface ListOffSiteBackupsOptions {
   readonly output?: OutputFormat;
   readonly keyFile?: string;
   readonly file?: string;
@@ -36,12 +36,12 @@ export interface StoreBackupsOptions {
   readonly to?: string;
 }
 
-const UNREADABLE_SHOWN = 10;
+const MAX_UNREADABLE_ITEMS_SHOWN = 10;
 
 export async function run(
   { output, signal }: CliPorts,
   cluster: string,
-  options: StoreBackupsOptions,
+  options: ListOffSiteBackupsOptions,
 ): Promise<ExitCode> {
   const { keyFile, file, download, to } = options;
   if (keyFile === undefined || (file === undefined) === (options.directory === undefined)) {
@@ -55,7 +55,10 @@ export async function run(
     return EXIT_USAGE;
   }
   const secret = await readFile(keyFile, 'utf8').catch((error: unknown) => {
-    throw commandError('KeyFileUnreadable', `Could not read the key file: ${errorMessage(error)}`);
+    throw createCommandError(
+      'KeyFileUnreadable',
+      `Could not read the key file: ${errorMessage(error)}`,
+    );
   });
   const keys = parseOffSiteSecret(secret);
   const store =
@@ -68,7 +71,7 @@ export async function run(
     const location = { remote, cluster, directory, signal };
     if (download === undefined || to === undefined) {
       return printListing(
-        await listStore(location, options.verify === true),
+        await listOffSiteStoreContents(location, options.verify === true),
         output,
         options.output,
       );
@@ -95,14 +98,14 @@ function readBucketSettings(file: string, output: CliOutput): S3Location {
   const checked = validateClusterFile(file, []);
   if (checked.spec === null) {
     printFindings(output, checked);
-    throw commandError(
+    throw createCommandError(
       'SpecInvalid',
       `Could not list the off-site backups: ${file} is not a valid cluster file.`,
     );
   }
   const bucket = checked.spec.archive.remote?.s3;
   if (bucket !== undefined) return bucket;
-  throw commandError(
+  throw createCommandError(
     'RemoteMissing',
     `Could not list the off-site backups: ${file} does not set archive.remote.s3. If the backups are on a volume, mount it and use --directory instead of --file.`,
   );
@@ -129,7 +132,7 @@ function formatDatabaseListing(database: DatabaseListing, overallProblem: string
     String(wal?.timeline ?? '-'),
     state,
   ]);
-  const hidden = unreadable.length - UNREADABLE_SHOWN;
+  const hidden = unreadable.length - MAX_UNREADABLE_ITEMS_SHOWN;
   const notes = [
     reaches === null
       ? 'None of the backups can be used to recover to the latest timeline.'
@@ -140,7 +143,7 @@ function formatDatabaseListing(database: DatabaseListing, overallProblem: string
     ...backups.flatMap(({ id, remarks }) =>
       remarks === undefined ? [] : `${id}: ${remarks.join('; ')}`,
     ),
-    ...unreadable.slice(0, UNREADABLE_SHOWN).map((each) => `Unreadable: ${each.problem}`),
+    ...unreadable.slice(0, MAX_UNREADABLE_ITEMS_SHOWN).map((each) => `Unreadable: ${each.problem}`),
     ...(hidden > 0 ? [`${hidden} more items are unreadable. Use -o json to list them all.`] : []),
   ];
   return [

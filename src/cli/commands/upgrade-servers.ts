@@ -1,10 +1,10 @@
 /** `pgswarm upgrade CLUSTER`: performs a rolling upgrade of the servers to a new image. */
-import { isSameImage, recordedImage } from '../../core/swarm/image';
-import { findPrimaryDrift, hasServiceDrifted } from '../../core/swarm/drift';
+import { isSameImage, getRecordedImage } from '../../core/swarm/image';
+import { findPrimaryServiceDrift, hasServiceDrifted } from '../../core/swarm/drift';
 import { type ClusterView } from '../../core/situation';
-import { isServing } from '../../core/status';
+import { isClusterServing } from '../../core/status';
 import { loadCluster, type LoadedCluster } from '../cluster';
-import { EXIT_SUCCESS, commandError, type ExitCode } from '../exit';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { assertImagePostgresVersion } from '../image-version';
 import { submitRequest } from '../submit-request';
@@ -14,7 +14,7 @@ import {
   findBlockingCondition,
   waitForCluster,
 } from '../wait';
-import { withImage } from '../../core/transitions/maintenance';
+import { setClusterImage } from '../../core/transitions/maintenance';
 
 export interface UpgradeServersOptions {
   /** The image to upgrade to. Defaults to the operator's image. */
@@ -31,12 +31,12 @@ export async function run(
   const { view } = await loadCluster(ports, cluster);
   if (view.spec.image !== null) {
     const sentence = `The cluster file for ${cluster} pins the server image to ${view.spec.image}. To upgrade, change spec.image and apply the file.`;
-    throw commandError('ImageDeclared', sentence);
+    throw createCommandError('ImageDeclared', sentence);
   }
   const operatorImage = await ports.connect().operatorImage();
   const image = options.image ?? operatorImage;
   if (image === null) {
-    throw commandError(
+    throw createCommandError(
       'NoOperator',
       'Could not determine the image: the operator is not installed. Specify an image with --image.',
     );
@@ -56,12 +56,12 @@ export async function run(
     message: `${ports.user} requested a server upgrade from ${before ?? 'an unknown image'} to ${image}`,
     grant: (state) => {
       if (state.paused !== null) {
-        throw commandError(
+        throw createCommandError(
           'Paused',
           `Cluster ${cluster} is paused. Resume it first: pgswarm resume ${cluster}`,
         );
       }
-      return state.image === image ? state : withImage(state, image);
+      return state.image === image ? state : setClusterImage(state, image);
     },
   });
   output.note(`Upgrading the servers to ${image}, one at a time, with the primary last.`);
@@ -76,7 +76,7 @@ export async function run(
 }
 
 const currentServerImage = ({ state, swarm }: ClusterView): string | null => {
-  const image = recordedImage(state, swarm?.services ?? [], '');
+  const image = getRecordedImage(state, swarm?.services ?? [], '');
   return image === '' ? null : image;
 };
 
@@ -111,8 +111,8 @@ function isDone({ view, status }: LoadedCluster, image: string): boolean {
     return false;
   }
   if (needsManualRestart(view)) return true;
-  return !view.servers.some((each) => hasServiceDrifted(each, view)) && isServing(status);
+  return !view.servers.some((each) => hasServiceDrifted(each, view)) && isClusterServing(status);
 }
 
 const needsManualRestart = (view: ClusterView): boolean =>
-  view.spec.update.primary === 'supervised' && findPrimaryDrift(view) !== null;
+  view.spec.update.primary === 'supervised' && findPrimaryServiceDrift(view) !== null;

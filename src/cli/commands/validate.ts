@@ -3,7 +3,7 @@ import { computeClusterEstimates } from '../../core/spec/expectations';
 import { hasErrors } from '../../core/spec/findings';
 import { type ExistingCluster } from '../../core/spec/existing-clusters';
 import { EMPTY_VALIDATION_CONTEXT, type ValidationContext } from '../../core/spec/free-subnet';
-import { NO_CLUSTER } from '../../core/names';
+import { NO_CLUSTER_LABEL_VALUE } from '../../core/names';
 import { listExistingClusters } from '../../operator/accept-spec';
 import { validateClusterFile, printFindings, type FileValidationResult } from '../documents';
 import { EXIT_SUCCESS, EXIT_FAILURE, type ExitCode } from '../exit';
@@ -37,7 +37,10 @@ interface ValidationInputs {
 async function loadValidationContext(ports: CliPorts): Promise<ValidationInputs> {
   try {
     const access = ports.connect();
-    const queries = [listExistingClusters(access.store), access.observe(NO_CLUSTER)] as const;
+    const queries = [
+      listExistingClusters(access.store),
+      access.observe(NO_CLUSTER_LABEL_VALUE),
+    ] as const;
     const [others, around] = await Promise.all(queries);
     return { others, around };
   } catch (error) {

@@ -2,7 +2,7 @@
  * `pgswarm why`: explains whether each server can be promoted, and what the operator is currently
  * doing.
  */
-import { evaluateCandidates } from '../../core/failover/candidates';
+import { evaluateFailoverCandidates } from '../../core/failover/candidates';
 import { decide } from '../../core/decide';
 import { formatDuration } from '../../core/spec/quantities';
 import { describeStep } from '../../core/steps';
@@ -12,14 +12,14 @@ import { formatFailedCondition } from '../text/condition-text';
 import { wrapText, serializeOutput, type OutputFormat, type CliOutput } from '../text/output';
 import { type CliPorts } from '../ports';
 
-export interface WhyOptions {
+export interface WhyCommandOptions {
   readonly output?: OutputFormat;
 }
 
 export async function run(
   ports: CliPorts,
   cluster: string,
-  { output: format }: WhyOptions = {},
+  { output: format }: WhyCommandOptions = {},
 ): Promise<ExitCode> {
   const loaded = await loadCluster(ports, cluster);
   const { output } = ports;
@@ -37,7 +37,7 @@ export async function run(
 }
 
 function buildExplanation({ situation, view, status, silence }: LoadedCluster) {
-  const { fit, rejected } = evaluateCandidates(view);
+  const { fit, rejected } = evaluateFailoverCandidates(view);
   const { rule, because, steps, findings } = decide(situation);
   return {
     cluster: status.cluster,
@@ -75,7 +75,7 @@ function failoverLines(loaded: LoadedCluster, { paint }: CliOutput): readonly st
   const { view } = loaded;
   const { state } = view;
   if (state.primary === null || view.servers.length < 2) return [];
-  const { fit, rejected } = evaluateCandidates(view);
+  const { fit, rejected } = evaluateFailoverCandidates(view);
   const row = (name: string, answer: string, because: string): string =>
     `  ${name}  ${answer}  ${wrapText(because, name.length + 9).trimStart()}`;
   return [
@@ -136,7 +136,8 @@ function decisionLines(
     steps.length > 0 ? 'Current action' : findings.length > 0 ? 'Waiting' : 'Nothing to do';
   const isSteady = rule === 'steady';
   const failures = status.conditions.filter(
-    (each) => FAILURES.includes(each.reason) || (isSteady && each.status === 'False'),
+    (each) =>
+      OPERATOR_FAILURE_REASONS.includes(each.reason) || (isSteady && each.status === 'False'),
   );
   return [
     `${paint('strong', title)} ${paint('dim', `(${rule})`)}:`,
@@ -158,4 +159,4 @@ function decisionLines(
 }
 
 /** Condition reasons that come from the leading operator and cannot be computed locally. */
-const FAILURES: readonly string[] = ['SpecRefused', 'StepFailed'];
+const OPERATOR_FAILURE_REASONS: readonly string[] = ['SpecRefused', 'StepFailed'];

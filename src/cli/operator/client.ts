@@ -11,10 +11,10 @@ import { gunzipSync } from 'node:zlib';
 import { createTimeoutSignal } from '../../adapters/timeout';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type HistoryEntry } from '../../core/history';
-import { type Recording } from '../../core/memory/recording';
+import { type DecisionRecording } from '../../core/memory/recording';
 import { OPERATOR_SOCKET } from '../../core/names';
 import { type ClusterStatusResponse } from '../../operator/operator';
-import { type PageAccess } from '../../operator/page';
+import { type WebPageAccess } from '../../operator/page';
 import { type Credentials, type OperatorClient } from '../ports';
 
 /**
@@ -61,12 +61,12 @@ export function createOperatorClient(tunnel: Tunnel): OperatorClient {
     },
     nextRootKey: async () => ((await get('/v1/next-root-key')) as { readonly id: string }).id,
     version: () => fetchVersion(get),
-    page: async () => (await get('/v1/page')) as PageAccess,
+    page: async () => (await get('/v1/page')) as WebPageAccess,
   };
 }
 
-const decodeRecording = (packed: string): Recording =>
-  JSON.parse(gunzipSync(Buffer.from(packed, 'base64')).toString()) as Recording;
+const decodeRecording = (packed: string): DecisionRecording =>
+  JSON.parse(gunzipSync(Buffer.from(packed, 'base64')).toString()) as DecisionRecording;
 
 async function fetchVersion(get: (path: string) => Promise<unknown>): Promise<string | null> {
   try {

@@ -7,8 +7,8 @@ import { ApiVersionNegotiator } from '../../adapters/swarm/api-version';
 import { DockerClient } from '../../adapters/swarm/dockerode';
 import { dockerConnectionOptions } from '../../adapters/swarm/docker';
 import { type DockerEndpoint } from '../../adapters/swarm/endpoint';
-import { dockerError } from '../../adapters/swarm/errors';
-import { readFrames } from './frames';
+import { classifyDockerError } from '../../adapters/swarm/errors';
+import { createDockerStreamDemuxer } from './frames';
 
 /** A program to run, and the local streams to attach to it. */
 export interface ExecRequest {
@@ -76,7 +76,9 @@ export class DockerExec {
     const stopResizing = terminal?.resized(resize);
     terminal?.begin();
     if (Tty) resize();
-    const frames = readFrames((name, bytes) => (name === 'stdout' ? stdout : stderr).write(bytes));
+    const frames = createDockerStreamDemuxer((name, bytes) =>
+      (name === 'stdout' ? stdout : stderr).write(bytes),
+    );
     stream.on('data', Tty ? (bytes: Buffer) => stdout.write(bytes) : frames);
     stdin.pipe(stream);
     try {
@@ -106,7 +108,7 @@ export class DockerExec {
       return { exec, stream: await exec.start({ ...hijacked, Tty }) };
     } catch (error) {
       abortController.abort();
-      throw dockerError(
+      throw classifyDockerError(
         error,
         'Could not run `docker exec` in the operator container',
         this.#address,
@@ -121,7 +123,7 @@ export class DockerExec {
       await this.#version.negotiate();
       found = await this.#engine.listContainers({ filters });
     } catch (error) {
-      throw dockerError(error, 'Could not find the operator container', this.#address);
+      throw classifyDockerError(error, 'Could not find the operator container', this.#address);
     }
     const [container] = found;
     if (container !== undefined) return this.#engine.getContainer(container.Id);
@@ -151,7 +153,7 @@ function createTunnelStream(stream: Duplex): Duplex {
       done(error);
     },
   });
-  const frames = readFrames((name, bytes) => {
+  const frames = createDockerStreamDemuxer((name, bytes) => {
     if (name === 'stderr') stderrText += bytes.toString();
     else if (!tunnel.push(bytes)) stream.pause();
   });

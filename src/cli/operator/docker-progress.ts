@@ -6,12 +6,12 @@ import {
   updateLayerProgress,
   type LayerProgress,
 } from '../../core/building/progress';
-import { commandError } from '../exit';
+import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { createProgressPrinter } from '../text/progress';
 
 /** Number of trailing output lines to show for a failed step. */
-const LINES_KEPT = 15;
+const MAX_OUTPUT_LINES = 15;
 const NO_LAYERS: LayerProgress = new Map();
 
 /**
@@ -44,7 +44,7 @@ export async function showDockerProgress(
 
 function withLines(outputLines: readonly string[], text = ''): readonly string[] {
   const lines = text.split('\n').filter((line) => line.trim() !== '' && !line.startsWith(' --->'));
-  return [...outputLines, ...lines].slice(-LINES_KEPT);
+  return [...outputLines, ...lines].slice(-MAX_OUTPUT_LINES);
 }
 
 interface Failure {
@@ -61,7 +61,10 @@ function reportFailure({ output }: CliPorts, attempt: string, failure: Failure):
   const why = code === undefined ? error : `${step ?? 'a step'} failed with exit code ${code}`;
   const all = [...outputLines, error].join('\n');
   const hint = HINTS.find(([pattern]) => pattern.test(all))?.[1] ?? '';
-  return commandError('DockerFailed', `Could not ${attempt}: ${why.replace(/\.?$/, '.')}${hint}`);
+  return createCommandError(
+    'DockerFailed',
+    `Could not ${attempt}: ${why.replace(/\.?$/, '.')}${hint}`,
+  );
 }
 
 /** Hints for common Docker errors. */

@@ -4,7 +4,7 @@
  * length (Docker API v1.41, `ContainerAttach`).
  */
 
-export type FrameStream = 'stdout' | 'stderr';
+export type DockerStreamType = 'stdout' | 'stderr';
 
 const HEADER_BYTES = 8;
 const STDERR = 2;
@@ -13,12 +13,12 @@ const STDERR = 2;
  * Returns a chunk handler that passes each frame's payload to the callback. A payload that spans
  * several chunks is delivered in several calls.
  */
-export function readFrames(
-  onPayload: (stream: FrameStream, bytes: Buffer) => void,
+export function createDockerStreamDemuxer(
+  onPayload: (stream: DockerStreamType, bytes: Buffer) => void,
 ): (chunk: Buffer) => void {
   let header = Buffer.alloc(0);
   let remainingBytes = 0;
-  let stream: FrameStream = 'stdout';
+  let stream: DockerStreamType = 'stdout';
   return (chunk) => {
     let rest = chunk;
     while (rest.length > 0) {

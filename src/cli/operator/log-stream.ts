@@ -1,7 +1,7 @@
 /** Reads a service's log from all nodes through the Swarm manager. */
 import { finished } from 'node:stream/promises';
-import { readFrames } from './frames';
-import { splitLines } from '../text/log-lines';
+import { createDockerStreamDemuxer } from './frames';
+import { createLineSplitter } from '../text/log-lines';
 import { type CliPorts, type LogOptions } from '../ports';
 
 /**
@@ -15,7 +15,7 @@ const INCOMPLETE_LOG_WARNING = 'The log may be incomplete because a node did not
  * Invokes the callback for each line until the log ends or the user presses Ctrl-C. Unless
  * `isFollowed` is set, also stops with a warning if no data arrives for `silentMs`.
  */
-export async function followLog(
+export async function followServiceLog(
   { connect, signal, output }: CliPorts,
   service: string,
   {
@@ -24,7 +24,7 @@ export async function followLog(
   }: Omit<LogOptions, 'signal'> & { readonly silentMs?: number },
   onLine: (line: string) => void,
 ): Promise<void> {
-  const lines = splitLines(onLine);
+  const lines = createLineSplitter(onLine);
   const idleAbort = new AbortController();
   const ended = AbortSignal.any([signal, idleAbort.signal]);
   const timer = options.isFollowed
@@ -34,7 +34,7 @@ export async function followLog(
       }, silentMs);
   try {
     const stream = await connect().serviceLog(service, { ...options, signal: ended });
-    const read = readFrames((_, bytes) => lines.push(bytes));
+    const read = createDockerStreamDemuxer((_, bytes) => lines.push(bytes));
     stream.on('data', (bytes: Buffer) => {
       timer?.refresh();
       read(bytes);
@@ -50,8 +50,17 @@ export async function followLog(
 }
 
 /** Returns the last `tail` lines of the log, unformatted. */
-export async function readLog(ports: CliPorts, service: string, tail: number): Promise<string> {
+export async function readServiceLog(
+  ports: CliPorts,
+  service: string,
+  tail: number,
+): Promise<string> {
   const lines: string[] = [];
-  await followLog(ports, service, { isFollowed: false, tail }, (line) => void lines.push(line));
+  await followServiceLog(
+    ports,
+    service,
+    { isFollowed: false, tail },
+    (line) => void lines.push(line),
+  );
   return lines.join('\n');
 }

@@ -13,7 +13,7 @@ import { collectSwarmDiagnostics } from '../../adapters/swarm/diagnostics';
 import { ImageClient } from '../../adapters/swarm/images';
 import { InstallationClient } from '../../adapters/swarm/installation';
 import { observeSwarm } from '../../adapters/swarm/observe';
-import { createStore } from '../../adapters/swarm/store';
+import { createSwarmStore } from '../../adapters/swarm/store';
 import { DockerExec } from './docker-exec';
 import { createOperatorClient } from './client';
 import { type SupportBundleQuery, type LogOptions, type SwarmAccess } from '../ports';
@@ -22,7 +22,7 @@ export function openSwarm(endpoint = findDockerEndpoint()): SwarmAccess {
   const docker = new Docker(endpoint);
   const exec = new DockerExec(endpoint);
   return {
-    store: createStore(docker),
+    store: createSwarmStore(docker),
     operator: createOperatorClient((command) => exec.tunnel(command)),
     installation: () => new InstallationClient(docker, isSecureDockerEndpoint(endpoint)),
     images: (signal, address) =>

@@ -7,7 +7,7 @@ import {
   findTaskError,
   type RolloutProgress,
 } from '../../core/installation/progress';
-import { commandError } from '../exit';
+import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
 import { createProgressPrinter } from '../text/progress';
 import { createGracePeriodFilter } from '../wait';
@@ -52,10 +52,10 @@ export async function waitForOperators(ports: CliPorts, wait: RolloutWaitOptions
     if (problem !== null) throw rolloutStuckError(problem.message, wait);
     if (nowMs - startedMs >= wait.seconds * 1000) {
       const text = `Timed out after ${wait.seconds} s waiting for the operators to start: ${progress.sentence}. ${ROLLOUT_CONTINUES_HINT}`;
-      throw commandError('NotReachedInTime', text);
+      throw createCommandError('NotReachedInTime', text);
     }
     if (!(await clock.pause(POLL_INTERVAL_MS))) {
-      throw commandError('Interrupted', `Interrupted. ${ROLLOUT_CONTINUES_HINT}`);
+      throw createCommandError('Interrupted', `Interrupted. ${ROLLOUT_CONTINUES_HINT}`);
     }
   }
 }
@@ -74,7 +74,7 @@ async function pollRollout(
   try {
     const service = await installation.service();
     if (service === null) {
-      throw commandError('NotInstalled', 'The operator service no longer exists.');
+      throw createCommandError('NotInstalled', 'The operator service no longer exists.');
     }
     const tasks = await installation.tasks();
     const progress = getRolloutProgress(service, tasks);
@@ -104,13 +104,13 @@ function rolloutStoppedError(
     outcome === 'rolled back'
       ? `Could not start the new operators (${why}). Swarm rolled back the update.`
       : `Could not start the new operators (${why}). Swarm paused the update. ${ROLLBACK_HINT}.`;
-  return commandError('OperatorsFail', `${text} ${remedyFor(why, wait)}`);
+  return createCommandError('OperatorsFail', `${text} ${remedyFor(why, wait)}`);
 }
 
 function rolloutStuckError(taskError: string, wait: RolloutWaitOptions): OperatingError {
   const rollbackHint = wait.isFirst ? '' : ` ${ROLLBACK_HINT}.`;
   const text = `Could not start an operator (${taskError}). Swarm will keep retrying.${rollbackHint}`;
-  return commandError('OperatorsFail', `${text} ${remedyFor(taskError, wait)}`);
+  return createCommandError('OperatorsFail', `${text} ${remedyFor(taskError, wait)}`);
 }
 
 function remedyFor(taskError: string, { image }: RolloutWaitOptions): string {

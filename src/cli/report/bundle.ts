@@ -8,7 +8,7 @@ import { type SpecRecord } from '../../core/spec/spec';
 import { readSpec, readState, loadCluster } from '../cluster';
 import { run as why } from '../commands/why';
 import { loadEventHistory } from '../history';
-import { readLog } from '../operator/log-stream';
+import { readServiceLog } from '../operator/log-stream';
 import { formatJson, plainTextStyler, serializeOutput, type CliOutput } from '../text/output';
 import { type CliPorts } from '../ports';
 import { formatClusterStatus } from '../text/status-text';
@@ -90,7 +90,7 @@ async function listBundleEntries(
   const record = await unlessTransient(async () => (await readSpec(access.store, cluster)).value);
   const state = once(async () => (await readState(access.store, cluster))?.value ?? null);
   const known = once(() => loadCluster(ports, cluster));
-  const log = (service: string) => (): Promise<string> => readLog(ports, service, LOG_LINES);
+  const log = (service: string) => (): Promise<string> => readServiceLog(ports, service, LOG_LINES);
   const facts = await access.facts(cluster);
   return [
     bundleEntry('status.txt', async () =>

@@ -1,6 +1,6 @@
 /** Builds an in-memory tar archive from small text files. */
 import { buffer } from 'node:stream/consumers';
-import { tarStream } from '../../adapters/files/tar';
+import { createTarStream } from '../../adapters/files/tar';
 
 export interface TarFile {
   /** Path within the archive, using forward slashes as separators. */
@@ -13,7 +13,7 @@ export const createTarArchive = async (
   modifiedAt: Date,
 ): Promise<Buffer> =>
   await buffer(
-    tarStream(
+    createTarStream(
       files.map(({ path, text }) => ({
         path,
         content: Buffer.from(text),

@@ -2,21 +2,21 @@
  * Formats the part of `pgswarm status` that lists failed conditions, conditions that could not be
  * checked, and warnings.
  */
-import { conditionHeadline } from '../../core/conditions/headlines';
-import { AWAITING_EVIDENCE } from '../../core/conditions/tracking';
-import { SERVER_UNAVAILABLE } from '../../core/conditions/verdict';
-import { type Condition, type Status } from '../../core/status';
+import { getConditionHeadline } from '../../core/conditions/headlines';
+import { AWAITING_EVIDENCE_REASON } from '../../core/conditions/tracking';
+import { SERVER_UNAVAILABLE_REASON } from '../../core/conditions/verdict';
+import { type Condition, type ClusterStatus } from '../../core/status';
 import { wrapText, type TextStyler } from './output';
 import { formatAge } from './quantity-text';
 
 export function formatConditions(
-  { conditions, warnings = [] }: Status,
+  { conditions, warnings = [] }: ClusterStatus,
   now: Date,
   paint: TextStyler,
 ): readonly string[] {
   // An unavailable server affects many conditions, so group them by their shared cause.
   const unknown = conditions.filter(({ reason }) =>
-    [SERVER_UNAVAILABLE, AWAITING_EVIDENCE].includes(reason),
+    [SERVER_UNAVAILABLE_REASON, AWAITING_EVIDENCE_REASON].includes(reason),
   );
   const failed = conditions.filter((each) => each.status === 'False' && !unknown.includes(each));
   const labelled = (label: string, text: string): string =>
@@ -40,7 +40,7 @@ export function formatFailedCondition(
   const age = since === undefined ? '' : ` (for ${formatAge(since, now)})`;
   return [
     wrapText(
-      `${paint('warn', 'Warning')}: ${conditionHeadline({ type, reason })}${age}`,
+      `${paint('warn', 'Warning')}: ${getConditionHeadline({ type, reason })}${age}`,
       2,
     ).trimStart(),
     wrapText(message, 2),

@@ -1,11 +1,16 @@
 /** Formats connection settings for different client libraries. */
-import { buildConnectionUri, buildBaseUri, SESSION_ATTRIBUTES, type UriParts } from './uri';
+import {
+  buildConnectionUri,
+  buildBaseUri,
+  TARGET_SESSION_ATTRS_BY_MODE,
+  type ConnectionUriParts,
+} from './uri';
 
 /**
  * `isOneAddress` is true when connecting through an endpoint, which routes the client to the right
  * server.
  */
-export type ConnectionParameters = UriParts & { readonly isOneAddress: boolean };
+export type ConnectionParameters = ConnectionUriParts & { readonly isOneAddress: boolean };
 
 export const CONNECTION_FORMATS = {
   uri: (parts: ConnectionParameters): string =>
@@ -29,7 +34,7 @@ function env(parts: ConnectionParameters): string {
     ...(password === null ? [] : [`PGPASSWORD=${password}`]),
     ...(isOneAddress
       ? []
-      : [`PGTARGETSESSIONATTRS=${SESSION_ATTRIBUTES[role]}`, 'PGCONNECT_TIMEOUT=2']),
+      : [`PGTARGETSESSIONATTRS=${TARGET_SESSION_ATTRS_BY_MODE[role]}`, 'PGCONNECT_TIMEOUT=2']),
   ].join('\n');
 }
 
@@ -67,7 +72,7 @@ function npgsql({
 function django(parts: ConnectionParameters): string {
   const { owner, password, database, role, isOneAddress } = parts;
   const { hosts, ports } = splitHostsAndPorts(parts);
-  const options = `{'target_session_attrs': '${SESSION_ATTRIBUTES[role]}', 'connect_timeout': 2}`;
+  const options = `{'target_session_attrs': '${TARGET_SESSION_ATTRS_BY_MODE[role]}', 'connect_timeout': 2}`;
   return [
     'DATABASES = {',
     "    'default': {",

@@ -1,28 +1,28 @@
 /** Formats the history of data lost in failovers or discarded by restores. */
-import { type Divergence } from '../../core/protocol';
-import { type DataLoss, type LastChange } from '../../core/state';
-import { type Status } from '../../core/status';
+import { type WalDivergence } from '../../core/protocol';
+import { type DataLoss, type LastRoleChange } from '../../core/state';
+import { type ClusterStatus } from '../../core/status';
 import { formatAge, formatByteCount } from './quantity-text';
-import { lossVerdict } from '../../core/failover/data-loss';
+import { getDataLossVerdict } from '../../core/failover/data-loss';
 
 /** Number of entries to show. Older entries are available with `-o json`. */
-const LINES_MAX = 3;
+const MAX_ENTRIES_SHOWN = 3;
 
 /**
  * Formats the most recent data loss events, oldest first. Adds a link to the runbook if any of them
  * needs review.
  */
 export function formatDataLossHistory(
-  { cluster, losses, givenUp }: Pick<Status, 'cluster' | 'losses' | 'givenUp'>,
+  { cluster, losses, givenUp }: Pick<ClusterStatus, 'cluster' | 'losses' | 'givenUp'>,
   now: Date,
 ): readonly string[] {
   const all = [...losses, ...givenUp].toSorted(
     (a, b) => Date.parse(a.at) - Date.parse(b.at) || a.term - b.term,
   );
-  const earlier = all.length - LINES_MAX;
+  const earlier = all.length - MAX_ENTRIES_SHOWN;
   const before =
     earlier > 0 ? [`${earlier} more not shown; see pgswarm status ${cluster} -o json`] : [];
-  const recent = all.slice(-LINES_MAX);
+  const recent = all.slice(-MAX_ENTRIES_SHOWN);
   const needsReview = recent.some(
     (loss) => loss.isGivenUp !== true && loss.isUnacknowledged !== true,
   );
@@ -48,9 +48,9 @@ function lossHeading({ measured, isGivenUp, isUnacknowledged }: DataLoss): strin
 }
 
 /** Summarizes the data lost in a switchover or failover. */
-export function summarizeDataLoss(change: LastChange): string {
+export function summarizeDataLoss(change: LastRoleChange): string {
   const size = formatByteCount(change.lostBytes);
-  switch (lossVerdict(change)) {
+  switch (getDataLossVerdict(change)) {
     case 'none':
       return 'no data lost';
     case 'measured':
@@ -60,7 +60,7 @@ export function summarizeDataLoss(change: LastChange): string {
   }
 }
 
-function formatMeasuredLoss(server: string, loss: Divergence): string {
+function formatMeasuredLoss(server: string, loss: WalDivergence): string {
   const { transactions, bytes, fromLsn, toLsn, keptIn } = loss;
   const count =
     transactions === 0

@@ -1,9 +1,9 @@
 /** Formats a cluster's estimated write downtime, data loss and disk usage. */
-import { type ClusterEstimates, type Fault } from '../../core/spec/expectations';
+import { type ClusterEstimates, type FailureScenario } from '../../core/spec/expectations';
 import { type ClusterView } from '../../core/situation';
 import { wrapText, formatTable, type TextStyler } from './output';
 
-const FAULTS: Readonly<Record<Fault, string>> = {
+const FAULTS: Readonly<Record<FailureScenario, string>> = {
   container: 'primary container',
   node: 'primary node',
   operatorLeader: 'primary node and leading operator',
@@ -11,7 +11,7 @@ const FAULTS: Readonly<Record<Fault, string>> = {
 };
 
 /** Formats a cluster's estimates. See docs/reference/expectations.md for what they mean. */
-export function formatExpectations(expected: ClusterEstimates, paint: TextStyler): string {
+export function formatClusterEstimates(expected: ClusterEstimates, paint: TextStyler): string {
   const { outages, caveat, loss, wal, archive } = expected;
   const rows = outages.map(({ fault, bestMs, typicalMs, worstMs }) => [
     FAULTS[fault],

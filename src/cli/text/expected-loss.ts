@@ -4,19 +4,19 @@
 import { lastKnownPrimaryLsn, highestReceivedLsn } from '../../core/failover/candidates';
 import { lagBytes, type Lsn } from '../../core/postgres/lsn';
 import { type ServerView, type ClusterView } from '../../core/situation';
-import { commandError } from '../exit';
+import { createCommandError } from '../exit';
 import { formatAge, formatByteCount } from './quantity-text';
 
 /**
  * Returns the data loss warning as a list of sentences. Throws if the last LSN received by the
  * target is unknown.
  */
-export function describeExpectedLoss(view: ClusterView, target: ServerView): readonly string[] {
+export function describeExpectedDataLoss(view: ClusterView, target: ServerView): readonly string[] {
   const received = highestReceivedLsn(target);
   const primary = view.state.primary ?? 'the primary';
   if (received === null) {
     const sentence = `Could not estimate the data loss: ${target.name} is not responding as a standby, so its LSN is unknown. See: pgswarm why ${view.spec.cluster}`;
-    throw commandError('PositionUnknown', sentence);
+    throw createCommandError('PositionUnknown', sentence);
   }
   const known = lastKnownPrimaryLsn(view);
   return [

@@ -13,7 +13,7 @@ const FILE_OPTION = /^(?:(-[01aAbeEHnqsStwWxXz]*f)|--file(?:=|$))(.*)$/s;
 const shellQuote = (word: string): string =>
   /^[\w./:=@,+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 
-export function loadFileHint(cluster: string, file: string, database: string): string {
+export function buildLocalDumpFileHint(cluster: string, file: string, database: string): string {
   const psql = `pgswarm psql ${cluster} -- -d ${shellQuote(database)} -v ON_ERROR_STOP=1`;
   const command = (): string => {
     if (file.endsWith('.sql')) return `${psql} < ${shellQuote(file)}`;
@@ -27,7 +27,7 @@ export function loadFileHint(cluster: string, file: string, database: string): s
  * Returns a hint that shows how to pass the files to psql on standard input, or null if the
  * arguments do not name a file.
  */
-export function psqlFileHint(command: string, args: readonly string[]): string | null {
+export function buildPsqlLocalFileHint(command: string, args: readonly string[]): string | null {
   const files: string[] = [];
   const rewritten: string[] = [];
   const remaining = [...args];

@@ -7,7 +7,7 @@ const TONES: Readonly<Record<string, TextStyle>> = { error: 'bad', warn: 'warn',
 const OMITTED_FIELDS: readonly string[] = ['cluster', 'server', 'component', 'node'];
 
 /** Splits a stream of chunks into lines. `flush` emits a final unterminated line. */
-export function splitLines(onLine: (line: string) => void): {
+export function createLineSplitter(onLine: (line: string) => void): {
   readonly push: (chunk: Buffer) => void;
   readonly flush: () => void;
 } {

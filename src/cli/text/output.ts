@@ -3,7 +3,7 @@ import { createInterface } from 'node:readline/promises';
 import { styleText } from 'node:util';
 import Table from 'cli-table3';
 import { dump } from 'js-yaml';
-import { ignoreAbort } from '../../adapters/abort';
+import { ignoreAbortError } from '../../adapters/abort';
 
 export type TextStyle = 'good' | 'warn' | 'bad' | 'dim' | 'strong';
 
@@ -79,7 +79,7 @@ async function askTerminal(question: string): Promise<string> {
   try {
     return await prompt.question(question, { signal: abortController.signal });
   } catch (error) {
-    ignoreAbort(error);
+    ignoreAbortError(error);
     return '';
   } finally {
     prompt.close();
@@ -87,7 +87,7 @@ async function askTerminal(question: string): Promise<string> {
 }
 
 /** Text wraps at this width, or at the terminal width if that is smaller. */
-const WIDTH_MAX = 80;
+const MAX_LINE_WIDTH = 80;
 const WIDTH_MIN = 20;
 const GAP = 2;
 
@@ -96,7 +96,7 @@ const GAP = 2;
  * process has at most one terminal.
  */
 let terminalColumns = Infinity;
-const wrapWidth = (): number => Math.min(WIDTH_MAX, terminalColumns);
+const wrapWidth = (): number => Math.min(MAX_LINE_WIDTH, terminalColumns);
 
 /** Sets the terminal width for subsequent output. Pass Infinity if the output is not a terminal. */
 export function setTerminalWidth(columns: number): void {

@@ -2,7 +2,7 @@
 import { type CliPorts } from '../ports';
 
 /** Minimum interval between messages that differ only in their numbers. */
-const REPEAT_MS = 10_000;
+const MIN_REPEAT_INTERVAL_MS = 10_000;
 
 /** Returns a function that prints each new message with the elapsed time. */
 export function createProgressPrinter({ output, clock }: CliPorts): (sentence: string) => void {
@@ -12,7 +12,7 @@ export function createProgressPrinter({ output, clock }: CliPorts): (sentence: s
   return (sentence) => {
     const nowMs = clock.monotonicMs();
     const isNewMessage = maskNumbers(sentence) !== maskNumbers(shown);
-    const isRefreshDue = sentence !== shown && nowMs - shownAtMs >= REPEAT_MS;
+    const isRefreshDue = sentence !== shown && nowMs - shownAtMs >= MIN_REPEAT_INTERVAL_MS;
     if (!isNewMessage && !isRefreshDue) return;
     const prefix = `${formatElapsed(nowMs - startedMs)}  `;
     output.note(prefix + sentence.trimEnd().replaceAll('\n', `\n${' '.repeat(prefix.length)}`));

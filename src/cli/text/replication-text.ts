@@ -1,11 +1,14 @@
 /** Formats each standby's LSNs and replication lag, as reported by PostgreSQL. */
-import { POSITION_NAMES, type ReplicationStatus } from '../../core/replication/replication-status';
-import { type ServerStatus, type Status } from '../../core/status';
+import {
+  REPLICATION_STAGES,
+  type ReplicationStatus,
+} from '../../core/replication/replication-status';
+import { type ServerStatus, type ClusterStatus } from '../../core/status';
 import { wrapText, formatTable, type TextStyler } from './output';
 import { formatByteCount } from './quantity-text';
 
 export function formatReplicationStatus(
-  { cluster, servers, primary }: Status,
+  { cluster, servers, primary }: ClusterStatus,
   paint: TextStyler,
 ): string {
   const first = servers.find(({ name }) => name === primary);
@@ -48,7 +51,7 @@ const STATE_COLUMN = 2;
 function standbyRows(name: string, replication: ReplicationStatus): readonly (readonly string[])[] {
   const { from, state, synchronous, positions } = replication;
   const about = [name, from, state, synchronous ?? '-'];
-  const rows = POSITION_NAMES.flatMap((position) => {
+  const rows = REPLICATION_STAGES.flatMap((position) => {
     const { lsn, behindBytes, delayMs } = positions[position] ?? {};
     if (lsn === undefined || behindBytes === undefined) return [];
     return [[position, lsn, formatByteCount(behindBytes), delayText(delayMs ?? null)]];

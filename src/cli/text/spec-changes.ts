@@ -1,5 +1,5 @@
 /** Lists the differences between two specs, using the field names of the cluster file. */
-import { specDifferences, type SpecDifference } from '../../core/spec/compare';
+import { listSpecDifferences, type SpecDifference } from '../../core/spec/compare';
 import { describeParameterEffect } from '../../core/spec/parameter-changes';
 import { formatDuration, formatSize } from '../../core/spec/quantities';
 import { describeBootstrapRestore } from '../../core/restore/bootstrap';
@@ -26,7 +26,7 @@ export function listSpecChanges(before: Spec, after: Spec): readonly SpecChange[
   // List every changed section of the spec, even if its old and new values look identical after
   // formatting.
   const shown = new Set(formatted.map(sectionOf));
-  const others = specDifferences(before, after).filter((each) => !shown.has(sectionOf(each)));
+  const others = listSpecDifferences(before, after).filter((each) => !shown.has(sectionOf(each)));
   return [...formatted, ...others];
 }
 

@@ -7,18 +7,18 @@ import {
   type RecoveryWindowPoint,
 } from '../../core/archive/window-report';
 import { describeCommit } from '../../core/git/source';
-import { offSiteSummary } from '../../core/remote/summary';
+import { formatOffSiteSummary } from '../../core/remote/summary';
 import {
   formatRestoreOutcome,
   type ScratchRestoreResult,
 } from '../../core/restore/scratch-restore';
 import { formatDuration } from '../../core/spec/quantities';
-import { type LastChange, type PromotionRequest } from '../../core/state';
+import { type LastRoleChange, type PromotionRequest } from '../../core/state';
 import {
-  type Phase,
+  type ClusterPhase,
   type ServerStatus,
-  type Status,
-  type SynchronousStatus,
+  type ClusterStatus,
+  type SyncReplicationStatus,
 } from '../../core/status';
 import { formatConditions } from './condition-text';
 import { formatDataLossHistory, summarizeDataLoss } from './data-loss-text';
@@ -26,7 +26,7 @@ import { wrapText, formatTable, type TextStyler, type TextStyle } from './output
 import { formatAge, formatByteCount } from './quantity-text';
 
 export interface StatusView {
-  readonly status: Status;
+  readonly status: ClusterStatus;
   /** The error that prevented fetching the server reports from the operator, or null on success. */
   readonly silence: string | null;
 }
@@ -57,7 +57,7 @@ const paragraph = (lines: readonly string[]): readonly string[] =>
   lines.length === 0 ? [] : ['', ...lines.map((line) => wrapText(line, 2).trimStart())];
 
 /** Returns notes on user actions, replication, the recovery window and similar details. */
-function remarks(status: Status, now: Date): readonly string[] {
+function remarks(status: ClusterStatus, now: Date): readonly string[] {
   const { cluster, pause, request, synchronous, rehearsalUnderWay, lastDrill } = status;
   return [
     ...endpointText(status),
@@ -88,18 +88,18 @@ function remarks(status: Status, now: Date): readonly string[] {
   ];
 }
 
-const endpointText = ({ endpoints = [] }: Status): readonly string[] =>
+const endpointText = ({ endpoints = [] }: ClusterStatus): readonly string[] =>
   endpoints.length === 0 ? [] : [`endpoint: ${endpoints.join(', ')}`];
 
 /** Shows the current upstream of each cascading standby. */
-const upstreamText = ({ servers }: Status): readonly string[] =>
+const upstreamText = ({ servers }: ClusterStatus): readonly string[] =>
   servers.flatMap(({ name, follows }) => {
     if (follows === undefined) return [];
     const why = follows.because === undefined ? '' : ` temporarily: ${follows.because}`;
     return [`${name} replicates from ${follows.server}${why}`];
   });
 
-const blockedReplayText = ({ servers }: Status): readonly string[] =>
+const blockedReplayText = ({ servers }: ClusterStatus): readonly string[] =>
   servers.flatMap(({ name, replayHeldBy }) =>
     replayHeldBy === undefined ? [] : [`WAL replay on ${name} is blocked: ${replayHeldBy}`],
   );
@@ -107,7 +107,7 @@ const blockedReplayText = ({ servers }: Status): readonly string[] =>
 /** Connection usage is shown once it reaches this fraction of a server's limit. */
 const CONNECTION_USAGE_THRESHOLD = 0.9;
 
-const connectionsText = ({ cluster, servers }: Status): readonly string[] =>
+const connectionsText = ({ cluster, servers }: ClusterStatus): readonly string[] =>
   servers.flatMap(({ name, connections }) => {
     const { used = 0, allowed = Infinity } = connections ?? {};
     if (used < CONNECTION_USAGE_THRESHOLD * allowed) return [];
@@ -120,7 +120,7 @@ const connectionsText = ({ cluster, servers }: Status): readonly string[] =>
  * Shows the Git commit that the current spec came from, or the user who overrode the Git version
  * with `pgswarm apply`.
  */
-function sourceText({ source, followed }: Status, now: Date): readonly string[] {
+function sourceText({ source, followed }: ClusterStatus, now: Date): readonly string[] {
   if (source.kind === 'git') {
     const { path, commit } = source;
     return [`from Git: ${describeCommit(commit)}, ${formatAge(commit.at, now)} ago, ${path}`];
@@ -132,7 +132,7 @@ function sourceText({ source, followed }: Status, now: Date): readonly string[] 
   ];
 }
 
-const upgradeText = ({ cluster, image, upgrade }: Status): readonly string[] =>
+const upgradeText = ({ cluster, image, upgrade }: ClusterStatus): readonly string[] =>
   upgrade === undefined
     ? []
     : [
@@ -146,7 +146,7 @@ function drillText(drill: ScratchRestoreResult, now: Date): string {
   return `last${from} restore drill: ${formatAge(drill.at, now)} ago on ${drill.server}, ${verdict}`;
 }
 
-const swarmLeadText = ({ swarmLead: node }: Status): readonly string[] =>
+const swarmLeadText = ({ swarmLead: node }: ClusterStatus): readonly string[] =>
   node === undefined
     ? []
     : [
@@ -154,7 +154,7 @@ const swarmLeadText = ({ swarmLead: node }: Status): readonly string[] =>
       ];
 
 /** Shows the best recovery window among the servers' archives. */
-function recoveryText({ cluster, servers }: Status, now: Date): readonly string[] {
+function recoveryText({ cluster, servers }: ClusterStatus, now: Date): readonly string[] {
   const best = selectBestRecoveryWindow(
     servers.flatMap(({ archive }) => archive?.recoveryWindow ?? []),
   );
@@ -177,7 +177,7 @@ function recoveryText({ cluster, servers }: Status, now: Date): readonly string[
  */
 const ARCHIVE_LAG_THRESHOLD_MS = 5000;
 
-function archivesText({ servers }: Status): readonly string[] {
+function archivesText({ servers }: ClusterStatus): readonly string[] {
   const known = servers.flatMap(({ name, archive }) =>
     archive?.behindMs == null ? [] : [{ name, behindMs: archive.behindMs }],
   );
@@ -198,15 +198,15 @@ function archivesText({ servers }: Status): readonly string[] {
   return [`archives: ${phrases.join(', ')}`];
 }
 
-function offSiteText({ offSite }: Status): readonly string[] {
-  return offSite === undefined ? [] : [`off-site: ${offSiteSummary(offSite)}`];
+function offSiteText({ offSite }: ClusterStatus): readonly string[] {
+  return offSite === undefined ? [] : [`off-site: ${formatOffSiteSummary(offSite)}`];
 }
 
 /**
  * Summarizes each subscription. The cause of a stall is omitted here, because it is already printed
  * with the cluster's conditions.
  */
-const subscriptionsText = ({ subscriptions = [] }: Status): readonly string[] =>
+const subscriptionsText = ({ subscriptions = [] }: ClusterStatus): readonly string[] =>
   subscriptions.map(({ name, tables, copied, copiedBytes, lagBytes, ...each }) => {
     const { errors, problem, lacksSince } = each;
     const failed = errors === 0 ? '' : `, ${errors} ${errors === 1 ? 'error' : 'errors'} so far`;
@@ -226,7 +226,7 @@ function requestText({ to, by, at, acceptsLoss }: PromotionRequest, now: Date): 
   return `pending promotion: ${to}${terms}, requested by ${by} ${formatAge(at, now)} ago`;
 }
 
-function synchronousText({ wanted, guaranteed }: SynchronousStatus): string {
+function synchronousText({ wanted, guaranteed }: SyncReplicationStatus): string {
   const fact =
     guaranteed === null
       ? 'commits are not currently guaranteed to be replicated to a standby'
@@ -236,7 +236,7 @@ function synchronousText({ wanted, guaranteed }: SynchronousStatus): string {
 }
 
 /** Formats a table with one row per cluster. */
-export function formatClusterList(statuses: readonly Status[], paint: TextStyler): string {
+export function formatClusterList(statuses: readonly ClusterStatus[], paint: TextStyler): string {
   const head = ['CLUSTER', 'PHASE', 'PRIMARY', 'SERVERS', 'TERM', 'GENERATION'];
   const rows = statuses.map((status) => [
     status.cluster,
@@ -249,7 +249,7 @@ export function formatClusterList(statuses: readonly Status[], paint: TextStyler
   return formatTable(head, rows);
 }
 
-const PHASE_TONES: Readonly<Record<Phase, TextStyle>> = {
+const PHASE_TONES: Readonly<Record<ClusterPhase, TextStyle>> = {
   Creating: 'warn',
   Switchover: 'warn',
   Failover: 'bad',
@@ -260,7 +260,7 @@ const PHASE_TONES: Readonly<Record<Phase, TextStyle>> = {
   Deleting: 'warn',
 };
 
-function header(status: Status, paint: TextStyler): string {
+function header(status: ClusterStatus, paint: TextStyler): string {
   const { cluster, phase, term, timeline, generation } = status;
   const facts = [
     `primary ${primaryText(status)}`,
@@ -274,7 +274,7 @@ function header(status: Status, paint: TextStyler): string {
   return wrapText(line, 2).trimStart().replaceAll('\u00a0', ' ');
 }
 
-const primaryText = ({ primary, declaredPrimary }: Status): string =>
+const primaryText = ({ primary, declaredPrimary }: ClusterStatus): string =>
   primary === declaredPrimary ? primary : `${primary ?? 'none'} (declared ${declaredPrimary})`;
 
 const isUp = ({ state }: ServerStatus): boolean =>
@@ -282,7 +282,7 @@ const isUp = ({ state }: ServerStatus): boolean =>
 
 const STATE_COLUMN = 3;
 
-function serverTable({ servers }: Status, paint: TextStyler): string {
+function serverTable({ servers }: ClusterStatus, paint: TextStyler): string {
   const head = ['SERVER', 'ROLE', 'NODE', 'STATE', 'TL', 'LAG', 'ADDRESS'];
   const rows = servers.map((server) => [
     server.name,
@@ -301,13 +301,13 @@ function stateTone(server: ServerStatus): TextStyle {
   return server.state === 'unknown' ? 'bad' : 'warn';
 }
 
-function changeText(change: LastChange, now: Date): string {
+function changeText(change: LastRoleChange, now: Date): string {
   const [what = '', ...facts] = describePrimaryChange(change);
   return `last change: ${[what, `${formatAge(change.at, now)} ago`, ...facts].join(', ')}`;
 }
 
 /** Returns phrases that describe a change of primary, its write downtime and its data loss. */
-export function describePrimaryChange(change: LastChange): readonly string[] {
+export function describePrimaryChange(change: LastRoleChange): readonly string[] {
   const { kind, from, to, writeGapMs, areCommitsWaiting } = change;
   const moved = from === null ? to : `${from} → ${to}`;
   const waitingNote =

@@ -1,8 +1,8 @@
 /** libpq connection URIs (PostgreSQL manual, 34.1.1.2 "Connection URIs"). */
 
-export type SessionRole = 'rw' | 'ro';
+export type SessionAccessMode = 'rw' | 'ro';
 
-export interface UriParts {
+export interface ConnectionUriParts {
   readonly owner: string;
   /**
    * The password to include in the URI. If null, the client prompts for it or reads it from the
@@ -12,7 +12,7 @@ export interface UriParts {
   readonly database: string;
   /** Hosts in `address:port` form, in the order in which the client should try them. */
   readonly hosts: readonly string[];
-  readonly role: SessionRole;
+  readonly role: SessionAccessMode;
 }
 
 /**
@@ -22,18 +22,23 @@ export interface UriParts {
 const CONNECT_TIMEOUT_S = 2;
 
 /** The value of `target_session_attrs` for each kind of session. */
-export const SESSION_ATTRIBUTES: Readonly<Record<SessionRole, string>> = {
+export const TARGET_SESSION_ATTRS_BY_MODE: Readonly<Record<SessionAccessMode, string>> = {
   rw: 'read-write',
   ro: 'prefer-standby',
 };
 
-export function buildConnectionUri({ role, ...parts }: UriParts): string {
-  const query = `target_session_attrs=${SESSION_ATTRIBUTES[role]}&connect_timeout=${CONNECT_TIMEOUT_S}`;
+export function buildConnectionUri({ role, ...parts }: ConnectionUriParts): string {
+  const query = `target_session_attrs=${TARGET_SESSION_ATTRS_BY_MODE[role]}&connect_timeout=${CONNECT_TIMEOUT_S}`;
   return `${buildBaseUri(parts)}?${query}`;
 }
 
 /** Returns a URI without query parameters, for clients that do not support them. */
-export function buildBaseUri({ owner, password, database, hosts }: Omit<UriParts, 'role'>): string {
+export function buildBaseUri({
+  owner,
+  password,
+  database,
+  hosts,
+}: Omit<ConnectionUriParts, 'role'>): string {
   const secret = password === null ? '' : `:${encode(password)}`;
   const places = hosts.map(bracketIpv6).join(',');
   return `postgresql://${encode(owner)}${secret}@${places}/${encode(database)}`;

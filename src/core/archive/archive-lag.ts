@@ -4,7 +4,7 @@ import { type PostgresReport } from '../protocol';
 import { type WalFile } from './wal-files';
 
 /** The position at which the WAL on disk ends. */
-export interface WalEnd {
+export interface WalEndPosition {
   readonly timeline: number;
   readonly lsn: Lsn;
 }
@@ -16,13 +16,13 @@ export interface WalPositionSample {
 }
 
 /** Maximum number of samples. When the limit is exceeded, every other sample is dropped. */
-const SAMPLES_MAX = 64;
+const MAX_SAMPLES = 64;
 
 /**
  * Returns the end of a server's WAL according to its report. Returns null if the position is
  * unknown or the server is neither a primary nor a streaming standby.
  */
-export function reportedWalEnd(report: PostgresReport): WalEnd | null {
+export function getReportedWalEndPosition(report: PostgresReport): WalEndPosition | null {
   if (report.state === 'primary') return { timeline: report.timeline, lsn: report.lsn };
   if (report.state !== 'standby' || report.receiver?.status !== 'streaming') return null;
   const { timeline, receivedLsn: lsn } = report;
@@ -33,9 +33,13 @@ export function reportedWalEnd(report: PostgresReport): WalEnd | null {
  * Appends a sample if the server's WAL has advanced, and drops the samples whose LSN has been
  * archived. The result is ordered oldest first.
  */
-export function updateUnarchivedSamples(
+export function updateUnarchivedWalSamples(
   before: readonly WalPositionSample[],
-  { end, archivedLsn, nowMs }: { end: WalEnd | null; archivedLsn: Lsn | null; nowMs: number },
+  {
+    end,
+    archivedLsn,
+    nowMs,
+  }: { end: WalEndPosition | null; archivedLsn: Lsn | null; nowMs: number },
 ): readonly WalPositionSample[] {
   const last = before.at(-1);
   const isNew = end !== null && (last === undefined || compareLsn(end.lsn, last.lsn) > 0);
@@ -43,7 +47,7 @@ export function updateUnarchivedSamples(
   const unarchived = all.filter(
     ({ lsn }) => archivedLsn === null || compareLsn(lsn, archivedLsn) > 0,
   );
-  return unarchived.length > SAMPLES_MAX
+  return unarchived.length > MAX_SAMPLES
     ? unarchived.filter((_, index) => index % 2 === 0)
     : unarchived;
 }

@@ -7,13 +7,18 @@ import {
   containsSegment,
   describeSegmentRange,
   segmentsStartingAt,
-  intersectInventories,
-  subtractInventory,
+  intersectSegmentInventories,
+  subtractSegmentInventory,
   type SegmentInventory,
   type SegmentRange,
 } from './inventory';
-import { segmentNumberAt, segmentNumberBefore, segmentEnd, segmentStart } from './wal-files';
-import { type WalEnd } from './archive-lag';
+import {
+  segmentNumberAtLsn,
+  segmentNumberBeforeLsn,
+  segmentEndLsn,
+  segmentStartLsn,
+} from './wal-files';
+import { type WalEndPosition } from './archive-lag';
 import { segmentsInLineage } from './lineage-segments';
 
 /** The catalogue entry of a base backup. */
@@ -56,20 +61,20 @@ export interface ArchiveContents {
    * The position at which WAL ends in each partially archived segment. Absent if all segments are
    * complete.
    */
-  readonly begun?: readonly WalEnd[];
+  readonly begun?: readonly WalEndPosition[];
 }
 
 /**
  * Returns the LSN at which a range of archived segments ends. The last segment may be only
  * partially filled.
  */
-export function rangeEndLsn(
+export function segmentRangeEndLsn(
   { timeline, to }: Pick<SegmentRange, 'timeline' | 'to'>,
   { begun = [], segmentBytes }: ArchiveContents,
 ): Lsn {
-  const isLast = (end: WalEnd): boolean =>
-    end.timeline === timeline && segmentNumberBefore(end.lsn, segmentBytes) === to;
-  return begun.find(isLast)?.lsn ?? segmentEnd(to, segmentBytes);
+  const isLast = (end: WalEndPosition): boolean =>
+    end.timeline === timeline && segmentNumberBeforeLsn(end.lsn, segmentBytes) === to;
+  return begun.find(isLast)?.lsn ?? segmentEndLsn(to, segmentBytes);
 }
 
 /** How far WAL can be replayed from a backup when recovering to a target timeline. */
@@ -103,7 +108,7 @@ export function computeReplayRanges(
   const lineageSegments = segmentsInLineage(lineage, contents.segmentBytes);
   return sortByStopLsn(contents.backups).map((backup): BackupReplayRange => {
     const because =
-      brokenChainReason(backup, contents.backups) ?? lineageMismatchReason(backup, lineage);
+      brokenChainReason(backup, contents.backups) ?? describeTimelineMismatch(backup, lineage);
     if (because !== null) return { kind: 'unusable', backup, because };
     return computeWalRange(backup, lineageSegments, contents);
   });
@@ -150,7 +155,7 @@ function brokenChainReason(backup: BaseBackup, backups: readonly BaseBackup[]): 
  * PostgreSQL rejects such a backup with "requested timeline … is not a child of this server's
  * history" or "does not contain minimum recovery point" (xlogrecovery.c, `InitWalRecovery`).
  */
-export function lineageMismatchReason(
+export function describeTimelineMismatch(
   { id, timeline, stopLsn }: BaseBackup,
   lineage: TimelineLineage,
 ): string | null {
@@ -171,15 +176,15 @@ function computeWalRange(
   contents: ArchiveContents,
 ): BackupReplayRange {
   const { segmentBytes, inventory } = contents;
-  const stop = segmentNumberBefore(backup.stopLsn, segmentBytes);
-  const first = backup.hasOwnWal ? stop : segmentNumberAt(backup.startLsn, segmentBytes);
+  const stop = segmentNumberBeforeLsn(backup.stopLsn, segmentBytes);
+  const first = backup.hasOwnWal ? stop : segmentNumberAtLsn(backup.startLsn, segmentBytes);
   const needed = segmentsStartingAt(lineageSegments, first);
   // Timeline IDs and segment numbers both increase along a timeline history, so the last range
   // contains the newest WAL.
-  const furthest = intersectInventories(needed, inventory).at(-1);
+  const furthest = intersectSegmentInventories(needed, inventory).at(-1);
   const highest = furthest?.to;
   const last = Math.max(stop, highest ?? stop);
-  const [hole = null] = subtractInventory(segmentsUpTo(needed, last), inventory);
+  const [hole = null] = subtractSegmentInventory(segmentsUpTo(needed, last), inventory);
   const truncated = findTruncatedRange(
     backup,
     segmentsUpTo(needed, (hole ?? { from: last }).from - 1),
@@ -195,7 +200,7 @@ function computeWalRange(
     const because = `backup ${backup.id} requires WAL that is missing from the archive: ${own}`;
     return { kind: 'unusable', backup, because };
   }
-  return usableBackup(backup, segmentStart(hole.from, segmentBytes), hole);
+  return usableBackup(backup, segmentStartLsn(hole.from, segmentBytes), hole);
 }
 
 /**
@@ -208,8 +213,8 @@ function findTruncatedRange(
   { begun = [], segmentBytes }: ArchiveContents,
 ): BackupReplayRange | null {
   for (const { timeline, lsn } of begun.toSorted((a, b) => compareLsn(a.lsn, b.lsn))) {
-    const number = segmentNumberBefore(lsn, segmentBytes);
-    const isFull = segmentNumberAt(lsn, segmentBytes) > number;
+    const number = segmentNumberBeforeLsn(lsn, segmentBytes);
+    const isFull = segmentNumberAtLsn(lsn, segmentBytes) > number;
     if (isFull || !containsSegment(segments, { timeline, number })) continue;
     const untilLsn = maxLsn([lsn, backup.stopLsn]) ?? lsn;
     return usableBackup(backup, untilLsn, { timeline, from: number, to: number });
@@ -227,9 +232,9 @@ function replayEndLsn(
   contents: ArchiveContents,
 ): Lsn {
   const { segmentBytes } = contents;
-  const stop = segmentNumberBefore(stopLsn, segmentBytes);
-  if (furthest === undefined || furthest.to < stop) return segmentEnd(stop, segmentBytes);
-  return maxLsn([rangeEndLsn(furthest, contents), stopLsn]) ?? stopLsn;
+  const stop = segmentNumberBeforeLsn(stopLsn, segmentBytes);
+  if (furthest === undefined || furthest.to < stop) return segmentEndLsn(stop, segmentBytes);
+  return maxLsn([segmentRangeEndLsn(furthest, contents), stopLsn]) ?? stopLsn;
 }
 
 const usableBackup = (

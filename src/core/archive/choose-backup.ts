@@ -5,22 +5,26 @@
  */
 import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
 import {
-  newestLineage,
-  findLineage,
-  isInLineage,
+  newestTimelineLineage,
+  findTimelineLineage,
+  isInTimelineLineage,
   type TimelineHistories,
 } from '../replication/timelines';
-import { describeTarget, type RestoreTarget } from '../restore/target';
+import { describeRecoveryTarget, type RestoreTarget } from '../restore/target';
 import {
-  rangeEndLsn,
+  segmentRangeEndLsn,
   sortByStopLsn,
   isUsableBackup,
   type ArchiveContents,
   type BaseBackup,
   type UsableBackup,
 } from './backups';
-import { describeSegmentRange, intersectInventories, type SegmentInventory } from './inventory';
-import { segmentEnd, segmentStart } from './wal-files';
+import {
+  describeSegmentRange,
+  intersectSegmentInventories,
+  type SegmentInventory,
+} from './inventory';
+import { segmentEndLsn, segmentStartLsn } from './wal-files';
 import { segmentsInLineage } from './lineage-segments';
 import { computeRecoveryWindow, type RecoveryWindow } from './window';
 
@@ -36,11 +40,11 @@ export interface RestorableArchive extends ArchiveContents {
    * Timestamped WAL positions. Together with the backups' stop positions, they are used to estimate
    * whether a target time is reachable.
    */
-  readonly milestones: readonly WalMilestone[];
+  readonly milestones: readonly TimestampedWalPosition[];
 }
 
 /** Records that a timeline's WAL had reached at least `lsn` by `atMs`. */
-export interface WalMilestone {
+export interface TimestampedWalPosition {
   readonly timeline: number;
   readonly lsn: Lsn;
   readonly atMs: number;
@@ -52,7 +56,7 @@ export type BackupChoice =
       readonly backup: BaseBackup;
       /**
        * The target timeline. It is always passed to PostgreSQL as a number rather than as `latest`;
-       * see `newestLineage`.
+       * see `newestTimelineLineage`.
        */
       readonly timeline: number;
       /** The archived segments in the target timeline's history. There may be gaps. */
@@ -114,9 +118,9 @@ function walEndLowerBound(
   const last = segments.at(-1);
   if (last === undefined) return untilLsn;
   const { segmentBytes } = archive;
-  const endLsn = segmentEnd(last.to, segmentBytes);
-  if (rangeEndLsn(last, archive) === endLsn) return maxLsn([endLsn, untilLsn]);
-  return maxLsn([segmentStart(last.to, segmentBytes), backup.stopLsn]);
+  const endLsn = segmentEndLsn(last.to, segmentBytes);
+  if (segmentRangeEndLsn(last, archive) === endLsn) return maxLsn([endLsn, untilLsn]);
+  return maxLsn([segmentStartLsn(last.to, segmentBytes), backup.stopLsn]);
 }
 
 /**
@@ -145,7 +149,7 @@ export function resolveTargetTimeline(
   archive: RestorableArchive,
 ): number {
   if (typeof target.timeline === 'number') return target.timeline;
-  const newest = newestLineage(archive.histories).timeline;
+  const newest = newestTimelineLineage(archive.histories).timeline;
   if (target.timeline === 'latest') return newest;
   const named = archive.backups.find((backup) => backup.id === id);
   return (named ?? sortByStopLsn(archive.backups).at(-1))?.timeline ?? newest;
@@ -153,10 +157,10 @@ export function resolveTargetTimeline(
 
 function segmentsTo(to: number, archive: RestorableArchive): SegmentInventory {
   const { histories, inventory, segmentBytes } = archive;
-  const lineage = findLineage(to, histories);
+  const lineage = findTimelineLineage(to, histories);
   return lineage === null
     ? []
-    : intersectInventories(segmentsInLineage(lineage, segmentBytes), inventory);
+    : intersectSegmentInventories(segmentsInLineage(lineage, segmentBytes), inventory);
 }
 
 /**
@@ -179,10 +183,10 @@ function noBackupReason({ target, backup: id }: RestoreRequest, window: Recovery
   if (id !== null && named === undefined) return `backup ${id} does not exist in the archive`;
   if (named?.kind === 'unusable') return `could not use backup ${id ?? ''}: ${named.because}`;
   if (named !== undefined) {
-    return `backup ${named.backup.id} ends after the recovery target (${describeTarget(target)})`;
+    return `backup ${named.backup.id} ends after the recovery target (${describeRecoveryTarget(target)})`;
   }
   if (window.earliest !== null) {
-    return `the recovery target (${describeTarget(target)}) is before the end of the oldest usable backup`;
+    return `the recovery target (${describeRecoveryTarget(target)}) is before the end of the oldest usable backup`;
   }
   const because = newest.kind === 'unusable' ? newest.because : '';
   return `no backup can be used to recover to timeline ${window.timeline}. The newest backup is unusable because ${because}`;
@@ -207,7 +211,7 @@ function checkReachability(
 ): Verdict {
   const { untilLsn, hole } = reach;
   const { point } = target;
-  const targetText = describeTarget(target);
+  const targetText = describeRecoveryTarget(target);
   const end = describeEnd(reach, context.archive);
   const unreachable = {
     kind: 'unreachable',
@@ -251,15 +255,15 @@ const hadNotPassedLsn = (atMs: number, lsn: Lsn, context: ArchiveContext): boole
  * Collects the timestamped WAL positions in the target timeline's history, including the backups'
  * stop positions.
  */
-function collectMilestones({ archive, window }: ArchiveContext): readonly WalMilestone[] {
-  const lineage = findLineage(window.timeline, archive.histories);
+function collectMilestones({ archive, window }: ArchiveContext): readonly TimestampedWalPosition[] {
+  const lineage = findTimelineLineage(window.timeline, archive.histories);
   const ends = window.backups.map(({ backup: { timeline, stopLsn: lsn, stoppedAtMs: atMs } }) => ({
     timeline,
     lsn,
     atMs,
   }));
   return [...archive.milestones, ...ends].filter(
-    (each) => lineage !== null && isInLineage(each, lineage),
+    (each) => lineage !== null && isInTimelineLineage(each, lineage),
   );
 }
 

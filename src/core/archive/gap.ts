@@ -2,19 +2,23 @@
  * Detects persistent gaps in a server's archive, as opposed to gaps that archive repair is still
  * filling.
  */
-import { historyFile, newestLineage, type TimelineHistories } from '../replication/timelines';
-import { sortByStopLsn, lineageMismatchReason, type ArchiveContents } from './backups';
+import {
+  timelineHistoryFileName,
+  newestTimelineLineage,
+  type TimelineHistories,
+} from '../replication/timelines';
+import { sortByStopLsn, describeTimelineMismatch, type ArchiveContents } from './backups';
 import {
   countSegments,
   segmentsStartingAt,
-  intersectInventories,
-  subtractInventory,
+  intersectSegmentInventories,
+  subtractSegmentInventory,
   type SegmentInventory,
 } from './inventory';
-import { formatSegmentName, segmentNumberBefore } from './wal-files';
+import { formatSegmentName, segmentNumberBeforeLsn } from './wal-files';
 import { segmentsInLineage } from './lineage-segments';
 
-export interface GapCheckInput extends ArchiveContents {
+export interface ArchiveGapCheckInput extends ArchiveContents {
   /**
    * All segments known to have been archived on any server, including segments that have since been
    * lost.
@@ -34,7 +38,7 @@ export interface ArchiveGap {
   readonly segmentsBefore: number;
 }
 
-export interface TrackedGap extends ArchiveGap {
+export interface TrackedArchiveGap extends ArchiveGap {
   readonly stalledMs: number;
   readonly seenAtMs: number;
 }
@@ -46,22 +50,23 @@ export interface TrackedGap extends ArchiveGap {
 const PERSISTENT_AFTER_MS = 90_000;
 
 /** Finds the first missing file that is needed to replay WAL from the archive's oldest backup. */
-export function findGap(archive: GapCheckInput): ArchiveGap | null {
+export function findArchiveGap(archive: ArchiveGapCheckInput): ArchiveGap | null {
   const { segmentBytes, inventory, histories } = archive;
-  const lineage = newestLineage(histories);
+  const lineage = newestTimelineLineage(histories);
   const oldest = sortByStopLsn(archive.backups).find(
-    (each) => lineageMismatchReason(each, lineage) === null,
+    (each) => describeTimelineMismatch(each, lineage) === null,
   );
   if (oldest === undefined) return null;
   const history = [...lineage.history, lineage].find(
     ({ timeline }) =>
       timeline > oldest.timeline && timeline in histories && !archive.hasHistory(timeline),
   );
-  if (history !== undefined) return { file: historyFile(history.timeline), segmentsBefore: 0 };
-  const first = segmentNumberBefore(oldest.stopLsn, segmentBytes);
+  if (history !== undefined)
+    return { file: timelineHistoryFileName(history.timeline), segmentsBefore: 0 };
+  const first = segmentNumberBeforeLsn(oldest.stopLsn, segmentBytes);
   const needed = segmentsStartingAt(segmentsInLineage(lineage, segmentBytes), first);
-  const last = intersectInventories(needed, archive.known).at(-1);
-  const [hole] = subtractInventory(needed, inventory);
+  const last = intersectSegmentInventories(needed, archive.known).at(-1);
+  const [hole] = subtractSegmentInventory(needed, inventory);
   if (hole === undefined || last === undefined || hole.from > last.to) return null;
   return {
     file: formatSegmentName({ timeline: hole.timeline, number: hole.from }, segmentBytes),
@@ -74,11 +79,11 @@ export function findGap(archive: GapCheckInput): ArchiveGap | null {
  * Tracks how long the repair of a gap has been stalled, excluding any time during which archiving
  * is paused.
  */
-export function trackGap(
-  before: TrackedGap | null,
+export function trackArchiveGap(
+  before: TrackedArchiveGap | null,
   gap: ArchiveGap | null,
   { nowMs, isPaused }: { readonly nowMs: number; readonly isPaused: boolean },
-): TrackedGap | null {
+): TrackedArchiveGap | null {
   if (gap === null) return null;
   if (before?.file !== gap.file || gap.segmentsBefore > before.segmentsBefore) {
     return { ...gap, stalledMs: 0, seenAtMs: nowMs };
@@ -87,5 +92,5 @@ export function trackGap(
   return { ...gap, stalledMs, seenAtMs: nowMs };
 }
 
-export const isPersistentGap = (gap: TrackedGap | null): gap is TrackedGap =>
+export const isPersistentArchiveGap = (gap: TrackedArchiveGap | null): gap is TrackedArchiveGap =>
   gap !== null && gap.stalledMs >= PERSISTENT_AFTER_MS;

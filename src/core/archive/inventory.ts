@@ -3,7 +3,7 @@
  * can be serialized in reports. Segment numbers are comparable across a cluster, since all servers
  * use the segment size chosen by initdb.
  */
-import { formatSegmentName, type Segment } from './wal-files';
+import { formatSegmentName, type WalSegment } from './wal-files';
 
 /** An inclusive range of segment numbers on one timeline. */
 export interface SegmentRange {
@@ -19,7 +19,7 @@ export interface SegmentRange {
 export type SegmentInventory = readonly SegmentRange[];
 
 /** Builds an inventory. The segments may be unordered and contain duplicates. */
-export function buildInventory(segments: Iterable<Segment>): SegmentInventory {
+export function createSegmentInventory(segments: Iterable<WalSegment>): SegmentInventory {
   const numbers = new Map<number, number[]>();
   for (const { timeline, number } of segments) {
     const known = numbers.get(timeline);
@@ -32,7 +32,7 @@ export function buildInventory(segments: Iterable<Segment>): SegmentInventory {
 }
 
 /** Set union. The input ranges may be unordered and may overlap. */
-export function mergeInventories(
+export function mergeSegmentInventories(
   ...inventories: readonly (readonly SegmentRange[])[]
 ): SegmentInventory {
   const merged: SegmentRange[] = [];
@@ -46,7 +46,7 @@ export function mergeInventories(
 }
 
 /** Returns the segments that are in the first inventory but not in the second. */
-export function subtractInventory(
+export function subtractSegmentInventory(
   from: SegmentInventory,
   taken: SegmentInventory,
 ): SegmentInventory {
@@ -62,7 +62,7 @@ export function subtractInventory(
   return left;
 }
 
-export function intersectInventories(
+export function intersectSegmentInventories(
   one: SegmentInventory,
   other: SegmentInventory,
 ): SegmentInventory {
@@ -85,11 +85,11 @@ export const findMissingSegments = (
   own: SegmentInventory,
   peer: SegmentInventory,
   lowest: number,
-): SegmentInventory => subtractInventory(segmentsStartingAt(peer, lowest), own);
+): SegmentInventory => subtractSegmentInventory(segmentsStartingAt(peer, lowest), own);
 
 export function containsSegment(
   inventory: SegmentInventory,
-  { timeline, number }: Segment,
+  { timeline, number }: WalSegment,
 ): boolean {
   let [low, high] = [0, inventory.length - 1];
   while (low <= high) {

@@ -5,8 +5,8 @@
  * belongs to the new timeline, and the old timeline's file with that number is excluded.
  */
 import { timelineRanges, type TimelineLineage } from '../replication/timelines';
-import { containsSegment, mergeInventories, type SegmentInventory } from './inventory';
-import { maxSegmentNumber, segmentNumberAt, type Segment } from './wal-files';
+import { containsSegment, mergeSegmentInventories, type SegmentInventory } from './inventory';
+import { maxSegmentNumber, segmentNumberAtLsn, type WalSegment } from './wal-files';
 
 /**
  * Returns all WAL segments along a timeline history. Each segment number belongs to exactly one
@@ -18,12 +18,14 @@ export function segmentsInLineage(
 ): SegmentInventory {
   const ranges = timelineRanges(lineage).map(({ timeline, fromLsn, endLsn }) => ({
     timeline,
-    from: segmentNumberAt(fromLsn, segmentBytes),
+    from: segmentNumberAtLsn(fromLsn, segmentBytes),
     to:
-      endLsn === null ? maxSegmentNumber(segmentBytes) : segmentNumberAt(endLsn, segmentBytes) - 1,
+      endLsn === null
+        ? maxSegmentNumber(segmentBytes)
+        : segmentNumberAtLsn(endLsn, segmentBytes) - 1,
   }));
   // A timeline that starts and ends within one segment has no segment of its own.
-  return mergeInventories(ranges.filter(({ from, to }) => from <= to));
+  return mergeSegmentInventories(ranges.filter(({ from, to }) => from <= to));
 }
 
 /**
@@ -37,7 +39,7 @@ export function segmentsInLineage(
  * continue past the switch point into diverged WAL.
  */
 export const isSegmentInLineage = (
-  segment: Segment,
+  segment: WalSegment,
   lineage: TimelineLineage,
   segmentBytes: number,
 ): boolean => containsSegment(segmentsInLineage(lineage, segmentBytes), segment);

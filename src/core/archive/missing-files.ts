@@ -3,19 +3,19 @@
  * fetched from a peer.
  */
 import { type ArchivedWalInventory } from '../protocol';
-import { newestLineage, type TimelineHistories } from '../replication/timelines';
+import { newestTimelineLineage, type TimelineHistories } from '../replication/timelines';
 import {
-  intersectInventories,
+  intersectSegmentInventories,
   findMissingSegments,
-  mergeInventories,
-  subtractInventory,
+  mergeSegmentInventories,
+  subtractSegmentInventory,
   type SegmentInventory,
 } from './inventory';
 import { formatSegmentName, type WalFile } from './wal-files';
 import { type WalRetentionDecision } from '../retention/wal';
 import { segmentsInLineage } from './lineage-segments';
 
-export interface IncompleteArchive {
+export interface MissingWalCheckInput {
   readonly segmentBytes: number;
   readonly own: SegmentInventory;
   /** All known timeline histories, including those reported by peers. */
@@ -36,25 +36,25 @@ export interface IncompleteArchive {
  * different contents on each server, so fetching a peer's copy would prevent this server from
  * archiving its own copy.
  */
-export function findMissingWalFiles(archive: IncompleteArchive): readonly WalFile[] {
+export function findMissingWalFiles(archive: MissingWalCheckInput): readonly WalFile[] {
   const { segmentBytes, own, peers } = archive;
-  const lineageSegments = segmentsInLineage(newestLineage(archive.histories), segmentBytes);
+  const lineageSegments = segmentsInLineage(newestTimelineLineage(archive.histories), segmentBytes);
   const histories = peers.flatMap((peer) =>
     Object.keys(peer.histories).map((timeline): WalFile => ({
       kind: 'history',
       timeline: Number(timeline),
     })),
   );
-  const unwanted = mergeInventories(
+  const unwanted = mergeSegmentInventories(
     archive.floors.flatMap(({ timeline, below }) =>
       below > 0 ? [{ timeline, from: 0, to: below - 1 }] : [],
     ),
   );
-  // Merge the peers' inventories so that the oldest segments are fetched first. `trackGap` relies
+  // Merge the peers' inventories so that the oldest segments are fetched first. `trackArchiveGap` relies
   // on this order to detect progress.
-  const ranges = mergeInventories(...peers.map((each) => each.ranges));
-  const segments = subtractInventory(
-    intersectInventories(findMissingSegments(own, ranges, 0), lineageSegments),
+  const ranges = mergeSegmentInventories(...peers.map((each) => each.ranges));
+  const segments = subtractSegmentInventory(
+    intersectSegmentInventories(findMissingSegments(own, ranges, 0), lineageSegments),
     unwanted,
   ).flatMap(({ timeline, from, to }) =>
     Array.from({ length: to - from + 1 }, (_, index): WalFile => {

@@ -11,22 +11,22 @@ export interface ArchivePause {
   readonly by: string;
 }
 
-export type ArchivePauses = Readonly<Record<string, ArchivePause>>;
+export type ArchivePausesByServer = Readonly<Record<string, ArchivePause>>;
 
 /**
  * Maximum duration of a pause. PostgreSQL retains all unarchived WAL, so a forgotten pause would
  * otherwise fill the data volume.
  */
-export const ARCHIVE_PAUSE_MAX_MS = 24 * 60 * 60_000;
+export const MAX_ARCHIVE_PAUSE_MS = 24 * 60 * 60_000;
 
 /** The time remaining at `now` (ISO 8601), or null if there is no pause or it has expired. */
 export function archivePauseRemainingMs(
-  pauses: ArchivePauses,
+  pauses: ArchivePausesByServer,
   server: string,
   now: string,
 ): number | null {
   const pause = pauses[server];
   if (pause === undefined) return null;
   const leftMs = Date.parse(pause.until) - Date.parse(now);
-  return leftMs > 0 ? Math.min(leftMs, ARCHIVE_PAUSE_MAX_MS) : null;
+  return leftMs > 0 ? Math.min(leftMs, MAX_ARCHIVE_PAUSE_MS) : null;
 }

@@ -25,7 +25,10 @@ export interface ArchiveStatus {
  * Builds the archive status from a server's report, or returns null if there is no report. `now` is
  * an ISO 8601 timestamp.
  */
-export function archiveStatus(report: ArchiveReport | null, now: string): ArchiveStatus | null {
+export function buildArchiveStatus(
+  report: ArchiveReport | null,
+  now: string,
+): ArchiveStatus | null {
   if (report === null) return null;
   const { last, failure, waiting, behindMs = null, pausedLeftMs, room, window } = report;
   const ago = (ms: number): string => new Date(Date.parse(now) - ms).toISOString();

@@ -4,11 +4,11 @@
  * identical content has the same name on every server.
  */
 import { type Compression } from '../spec/spec';
-import { parseWalFile, renderWalFile, type WalFile } from './wal-files';
+import { parseWalFileName, formatWalFileName, type WalFile } from './wal-files';
 
 export type { Compression };
 
-export interface StoredFile {
+export interface StoredWalFile {
   readonly file: WalFile;
   /** The first 32 digits of the SHA-256, in lower case. */
   readonly hash: string;
@@ -31,17 +31,17 @@ export const truncateFileHash = (sha256: string): string =>
   sha256.slice(0, HASH_DIGITS).toLowerCase();
 
 /** Returns null if `name` is not a valid archive file name. */
-export function parseStoredFile(name: string): StoredFile | null {
+export function parseStoredWalFileName(name: string): StoredWalFile | null {
   const [, fileName = '', hash, ending] = FORM.exec(name) ?? [];
   const compression = COMPRESSIONS.find((each) => EXTENSIONS[each] === ending);
-  const file = parseWalFile(fileName);
+  const file = parseWalFileName(fileName);
   if (file === null || hash === undefined || compression === undefined) return null;
   return { file, hash, compression };
 }
 
-/** The inverse of `parseStoredFile`. */
-export const renderStoredFile = ({ file, hash, compression }: StoredFile): string =>
-  `${renderWalFile(file)}-${hash}${EXTENSIONS[compression]}`;
+/** The inverse of `parseStoredWalFileName`. */
+export const formatStoredWalFileName = ({ file, hash, compression }: StoredWalFile): string =>
+  `${formatWalFileName(file)}-${hash}${EXTENSIONS[compression]}`;
 
 /**
  * Returns the subdirectory of `wal/` in which a file is stored. Segments are grouped by the first

@@ -4,7 +4,7 @@
  * segment number is `high × (4 GB / segment size) + low`. It depends on the segment size chosen by
  * initdb, but the syntax of the name does not.
  */
-import { formatLsn, lagBytes, lsnBytes, type Lsn } from '../postgres/lsn';
+import { formatLsn, lagBytes, lsnToBytes, type Lsn } from '../postgres/lsn';
 
 /** A file that PostgreSQL archives or restores. */
 export type WalFile =
@@ -29,7 +29,7 @@ export type WalFile =
  * Identifies a WAL segment by timeline and segment number. Segment numbers depend on the configured
  * segment size.
  */
-export interface Segment {
+export interface WalSegment {
   readonly timeline: number;
   readonly number: number;
 }
@@ -37,7 +37,7 @@ export interface Segment {
 /**
  * The default value for initdb's `--wal-segsize`, which accepts powers of two from 1 MB to 1 GB.
  */
-export const SEGMENT_BYTES_DEFAULT = 16 * 1024 ** 2;
+export const DEFAULT_WAL_SEGMENT_BYTES = 16 * 1024 ** 2;
 
 const FORM = /^([0-9A-F]{8})(?:([0-9A-F]{16})(\.partial|\.([0-9A-F]{8})\.backup)?|\.history)$/;
 /** The number of bytes addressed by the low half of an LSN. */
@@ -47,7 +47,7 @@ const HIGH_BYTES = 2 ** 32;
  * Parses a WAL file name, or returns null if it is invalid. The name must match PostgreSQL's format
  * exactly, so untrusted input cannot cause path traversal.
  */
-export function parseWalFile(name: string): WalFile | null {
+export function parseWalFileName(name: string): WalFile | null {
   const [, head, tail, ending = '', offset] = FORM.exec(name) ?? [];
   if (head === undefined) return null;
   const timeline = parseInt(head, 16);
@@ -61,8 +61,8 @@ export function parseWalFile(name: string): WalFile | null {
   return { kind: ending === '.partial' ? 'partial' : 'segment', timeline, segment };
 }
 
-/** The inverse of `parseWalFile`. */
-export function renderWalFile(file: WalFile): string {
+/** The inverse of `parseWalFileName`. */
+export function formatWalFileName(file: WalFile): string {
   switch (file.kind) {
     case 'segment':
       return file.segment;
@@ -76,8 +76,8 @@ export function renderWalFile(file: WalFile): string {
 }
 
 /** Returns null if `name` is not a valid segment name for this segment size. */
-export function parseSegment(name: string, segmentBytes: number): Segment | null {
-  const file = parseWalFile(name);
+export function parseWalSegmentName(name: string, segmentBytes: number): WalSegment | null {
+  const file = parseWalFileName(name);
   if (file?.kind !== 'segment') return null;
   const low = parseInt(name.slice(16), 16);
   const perHigh = HIGH_BYTES / segmentBytes;
@@ -85,40 +85,40 @@ export function parseSegment(name: string, segmentBytes: number): Segment | null
   return { timeline: file.timeline, number: parseInt(name.slice(8, 16), 16) * perHigh + low };
 }
 
-/** The inverse of `parseSegment`. */
-export function formatSegmentName({ timeline, number }: Segment, segmentBytes: number): string {
+/** The inverse of `parseWalSegmentName`. */
+export function formatSegmentName({ timeline, number }: WalSegment, segmentBytes: number): string {
   const perHigh = HIGH_BYTES / segmentBytes;
   return [timeline, Math.floor(number / perHigh), number % perHigh].map(digits).join('');
 }
 
 /** The name of the segment that contains the byte at `lsn`. */
 export const segmentNameAtLsn = (timeline: number, lsn: Lsn, segmentBytes: number): string =>
-  formatSegmentName({ timeline, number: segmentNumberAt(lsn, segmentBytes) }, segmentBytes);
+  formatSegmentName({ timeline, number: segmentNumberAtLsn(lsn, segmentBytes) }, segmentBytes);
 
-export const nextSegment = ({ timeline, number }: Segment): Segment => ({
+export const nextSegment = ({ timeline, number }: WalSegment): WalSegment => ({
   timeline,
   number: number + 1,
 });
 
 /** The number of the segment that contains the byte at `lsn`. */
-export const segmentNumberAt = (lsn: Lsn, segmentBytes: number): number =>
-  Number(lsnBytes(lsn) / BigInt(segmentBytes));
+export const segmentNumberAtLsn = (lsn: Lsn, segmentBytes: number): number =>
+  Number(lsnToBytes(lsn) / BigInt(segmentBytes));
 
 /** The number of the segment that contains the last byte before `lsn`. */
-export function segmentNumberBefore(lsn: Lsn, segmentBytes: number): number {
-  const bytes = lsnBytes(lsn);
+export function segmentNumberBeforeLsn(lsn: Lsn, segmentBytes: number): number {
+  const bytes = lsnToBytes(lsn);
   return bytes === 0n ? 0 : Number((bytes - 1n) / BigInt(segmentBytes));
 }
 
 /** The LSN of the segment's first byte. */
-export const segmentStart = (number: number, segmentBytes: number): Lsn =>
+export const segmentStartLsn = (number: number, segmentBytes: number): Lsn =>
   formatLsn(BigInt(number) * BigInt(segmentBytes));
 
 /** The LSN just past the segment's last byte. */
-export const segmentEnd = (number: number, segmentBytes: number): Lsn =>
-  segmentStart(number + 1, segmentBytes);
+export const segmentEndLsn = (number: number, segmentBytes: number): Lsn =>
+  segmentStartLsn(number + 1, segmentBytes);
 
-export interface SegmentPart {
+export interface SegmentFileUsage {
   readonly name: string;
   /** The number of bytes that contain WAL, counted from the start of the file. */
   readonly usedBytes: number;
@@ -128,12 +128,12 @@ export interface SegmentPart {
 export function listSegmentFiles(
   range: { readonly timeline: number; readonly fromLsn: Lsn; readonly endLsn: Lsn },
   segmentBytes: number,
-): readonly SegmentPart[] {
+): readonly SegmentFileUsage[] {
   const { timeline, fromLsn, endLsn } = range;
-  const last = segmentNumberBefore(endLsn, segmentBytes);
-  const lastBytes = lagBytes(endLsn, segmentStart(last, segmentBytes));
-  const parts: SegmentPart[] = [];
-  for (let number = segmentNumberAt(fromLsn, segmentBytes); number <= last; number += 1) {
+  const last = segmentNumberBeforeLsn(endLsn, segmentBytes);
+  const lastBytes = lagBytes(endLsn, segmentStartLsn(last, segmentBytes));
+  const parts: SegmentFileUsage[] = [];
+  for (let number = segmentNumberAtLsn(fromLsn, segmentBytes); number <= last; number += 1) {
     const name = formatSegmentName({ timeline, number }, segmentBytes);
     parts.push({ name, usedBytes: number === last ? lastBytes : segmentBytes });
   }
@@ -142,15 +142,15 @@ export function listSegmentFiles(
 
 /** The LSN just past the named segment, or null if `name` does not denote a complete segment. */
 export function segmentFileEndLsn(name: string, segmentBytes: number): Lsn | null {
-  const segment = parseSegment(name, segmentBytes);
-  return segment === null ? null : segmentEnd(segment.number, segmentBytes);
+  const segment = parseWalSegmentName(name, segmentBytes);
+  return segment === null ? null : segmentEndLsn(segment.number, segmentBytes);
 }
 
 /** The highest segment number that a 64-bit LSN allows. */
 export const maxSegmentNumber = (segmentBytes: number): number => 2 ** 64 / segmentBytes - 1;
 
 /** Whether PostgreSQL supports this segment size. */
-export const isSegmentSize = (bytes: number): boolean =>
+export const isValidWalSegmentSize = (bytes: number): boolean =>
   bytes >= 1024 ** 2 && bytes <= 1024 ** 3 && Number.isInteger(Math.log2(bytes));
 
 const digits = (value: number): string => value.toString(16).toUpperCase().padStart(8, '0');

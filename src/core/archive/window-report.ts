@@ -2,9 +2,14 @@
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { type TimelineHistories } from '../replication/timelines';
 import { type ArchiveContents } from './backups';
-import { type WalEnd } from './archive-lag';
+import { type WalEndPosition } from './archive-lag';
 import { describeSegmentRange, type SegmentRange } from './inventory';
-import { formatSegmentName, segmentNumberAt, segmentNumberBefore, type WalFile } from './wal-files';
+import {
+  formatSegmentName,
+  segmentNumberAtLsn,
+  segmentNumberBeforeLsn,
+  type WalFile,
+} from './wal-files';
 import { computeRecoveryWindow, type RecoveryWindow, type RecoveryWindowGap } from './window';
 
 export interface RecoveryWindowReport {
@@ -33,7 +38,7 @@ export interface RecoveryWindowPoint {
 }
 
 /** Maximum number of gaps to describe individually. Any further gaps are only counted. */
-const GAPS_DESCRIBED_MAX = 3;
+const MAX_GAPS_DESCRIBED = 3;
 
 /** Summarizes the recovery window for a target timeline. */
 export function buildRecoveryWindowReport(
@@ -67,7 +72,7 @@ export function buildRecoveryWindowReport(
   };
 }
 
-export interface StoredSegments {
+export interface ArchivedSegmentLookup {
   readonly segmentBytes: number;
   readonly has: (file: WalFile) => boolean;
 }
@@ -77,17 +82,17 @@ export interface StoredSegments {
  * predate that segment, so the window is extended only if all intervening segments are in the
  * archive.
  */
-export function extendWindowToOpenSegment(
+export function extendRecoveryWindowToOpenSegment(
   report: RecoveryWindowReport | null,
-  copied: (WalEnd & { readonly at: string }) | null,
-  { segmentBytes, has }: StoredSegments,
+  copied: (WalEndPosition & { readonly at: string }) | null,
+  { segmentBytes, has }: ArchivedSegmentLookup,
 ): RecoveryWindowReport | null {
   if (report?.points == null || copied === null || report.isDisturbed) return report;
   const { timeline, lsn, at } = copied;
   const isFurther = compareLsn(lsn, report.points.latest.lsn) > 0;
   if (timeline !== report.timeline || !isFurther) return report;
-  const current = segmentNumberBefore(lsn, segmentBytes);
-  const first = segmentNumberAt(report.points.latest.lsn, segmentBytes);
+  const current = segmentNumberBeforeLsn(lsn, segmentBytes);
+  const first = segmentNumberAtLsn(report.points.latest.lsn, segmentBytes);
   for (let number = first; number < current; number += 1) {
     const segment = formatSegmentName({ timeline, number }, segmentBytes);
     if (!has({ kind: 'segment', timeline, segment })) return report;
@@ -102,7 +107,7 @@ export function extendWindowToOpenSegment(
 const isOpenSegmentGap = (
   { isAtEnd, hole, toLsn }: RecoveryWindowGap,
   segmentBytes: number,
-): boolean => isAtEnd && hole.from === segmentNumberBefore(toLsn, segmentBytes);
+): boolean => isAtEnd && hole.from === segmentNumberBeforeLsn(toLsn, segmentBytes);
 
 const timeText = (ms: number): string => new Date(ms).toISOString();
 
@@ -116,8 +121,8 @@ function describeGaps({ gaps, hole }: RecoveryWindow, segmentBytes: number): str
   if (hole !== null)
     descriptions.push(`cannot recover beyond a gap in the archived WAL (${missing(hole)})`);
   if (descriptions.length === 0) return null;
-  const recent = descriptions.slice(-GAPS_DESCRIBED_MAX).join('; ');
-  return descriptions.length > GAPS_DESCRIBED_MAX
+  const recent = descriptions.slice(-MAX_GAPS_DESCRIBED).join('; ');
+  return descriptions.length > MAX_GAPS_DESCRIBED
     ? `the archived WAL has ${descriptions.length} gaps. Most recent gaps: ${recent}`
     : recent;
 }

@@ -5,8 +5,8 @@
  */
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import {
-  historyFile,
-  findLineage,
+  timelineHistoryFileName,
+  findTimelineLineage,
   type TimelineHistories,
   type TimelineLineage,
 } from '../replication/timelines';
@@ -18,7 +18,7 @@ import {
   type UsableBackup,
 } from './backups';
 import { segmentsStartingAt, type SegmentInventory, type SegmentRange } from './inventory';
-import { segmentNumberAt, segmentNumberBefore } from './wal-files';
+import { segmentNumberAtLsn, segmentNumberBeforeLsn } from './wal-files';
 import { segmentsInLineage } from './lineage-segments';
 
 export interface RecoveryWindow {
@@ -55,7 +55,7 @@ export function computeRecoveryWindow(
   histories: TimelineHistories,
   timeline: number,
 ): RecoveryWindow {
-  const lineage = findLineage(timeline, histories);
+  const lineage = findTimelineLineage(timeline, histories);
   const backups = replayRangesForTimeline(contents, lineage, timeline);
   const usable = backups.filter(isUsableBackup);
   const last = findFurthestBackup(usable);
@@ -80,7 +80,7 @@ function replayRangesForTimeline(
   timeline: number,
 ): readonly BackupReplayRange[] {
   if (lineage !== null) return computeReplayRanges(contents, lineage);
-  const because = `the history of timeline ${timeline} is unknown: ${historyFile(timeline)} is missing from the archive`;
+  const because = `the history of timeline ${timeline} is unknown: ${timelineHistoryFileName(timeline)} is missing from the archive`;
   return contents.backups.map((backup) => ({ kind: 'unusable', backup, because }));
 }
 
@@ -100,8 +100,8 @@ function findGaps(
       if (before === null || compareLsn(before.untilLsn, toLsn) >= 0) return [];
       const { untilLsn: fromLsn } = before;
       const between = {
-        from: segmentNumberAt(fromLsn, segmentBytes),
-        to: segmentNumberBefore(toLsn, segmentBytes),
+        from: segmentNumberAtLsn(fromLsn, segmentBytes),
+        to: segmentNumberBeforeLsn(toLsn, segmentBytes),
       };
       const hole = before.hole ?? firstTimelineRange(lineageSegments, between);
       return hole === null ? [] : [{ fromLsn, toLsn, toMs, hole, isAtEnd: before.hole === null }];

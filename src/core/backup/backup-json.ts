@@ -2,12 +2,12 @@
  * Parses and validates `backup.json` and `verified.json`, which may have been corrupted or edited.
  */
 import { unsupportedFormatReason, stripFormatVersion } from '../format-version';
-import { lsnBytes } from '../postgres/lsn';
+import { lsnToBytes } from '../postgres/lsn';
 import {
   type Backup,
   type BackupWalRange,
   type BackupVerification,
-  type OmittedRelations,
+  type OmittedUnloggedRelations,
 } from './backup';
 
 type Check = (value: unknown) => boolean;
@@ -43,7 +43,7 @@ const CHECKS: Readonly<Record<keyof Backup, Check>> = {
 };
 
 /** Parses `backup.json`. Returns the backup metadata, or an error message if it is invalid. */
-export function parseBackup(text: string): Backup | string {
+export function parseBackupMetadata(text: string): Backup | string {
   const value = parseObject<Backup>(text);
   if (value === null) return 'invalid JSON';
   const because = unsupportedFormatReason(value);
@@ -59,7 +59,7 @@ export function parseBackup(text: string): Backup | string {
  * Parses `verified.json`. Returns null if it is invalid, so that the backup is treated as
  * unverified.
  */
-export function parseVerification(text: string): BackupVerification | null {
+export function parseBackupVerification(text: string): BackupVerification | null {
   const value = parseObject<BackupVerification>(text);
   if (value === null || unsupportedFormatReason(value) !== null) return null;
   if (!isTimestamp(value.at) || !isTextOrNull(value.problem)) return null;
@@ -72,13 +72,13 @@ function isWal(value: unknown): boolean {
 }
 
 function isOmission(value: unknown): boolean {
-  const { database, count, names } = (value ?? {}) as Raw<OmittedRelations>;
+  const { database, count, names } = (value ?? {}) as Raw<OmittedUnloggedRelations>;
   return isText(database) && isCount(count) && Array.isArray(names) && names.every(isText);
 }
 
 function isLsn(value: unknown): boolean {
   try {
-    return typeof value === 'string' && lsnBytes(value) >= 0n;
+    return typeof value === 'string' && lsnToBytes(value) >= 0n;
   } catch {
     return false;
   }

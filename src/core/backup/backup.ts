@@ -66,14 +66,14 @@ export interface Backup {
    * The unlogged relations whose data is missing from a dump. Absent for physical backups and for
    * dumps taken before version 0.3.0.
    */
-  readonly omittedUnlogged?: readonly OmittedRelations[];
+  readonly omittedUnlogged?: readonly OmittedUnloggedRelations[];
 }
 
 /**
  * The unlogged tables and sequences in one database that were omitted from a dump because a standby
  * cannot read them.
  */
-export interface OmittedRelations extends TruncatedNameList {
+export interface OmittedUnloggedRelations extends TruncatedNameList {
   readonly database: string;
 }
 

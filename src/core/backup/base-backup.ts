@@ -19,8 +19,8 @@ export interface BackupProgress {
 const KILOBYTE = 1024;
 const MEGABYTE = 1024 ** 2;
 /** The range that `--max-rate` accepts, in kB/s. */
-const RATE_MIN = 32;
-const RATE_MAX = 1024 * 1024;
+const MIN_RATE_KB_PER_SECOND = 32;
+const MAX_RATE_KB_PER_SECOND = 1024 * 1024;
 
 /**
  * Server-side compression options. For zstd, worker threads compress while the server reads, which
@@ -37,7 +37,7 @@ const SERVER_COMPRESSION = {
  * Builds the pg_basebackup arguments. The backup includes the WAL needed for consistency, so that
  * it can be restored without an archive.
  */
-export function baseBackupArguments(plan: BaseBackupPlan): readonly string[] {
+export function buildPgBasebackupArguments(plan: BaseBackupPlan): readonly string[] {
   const { order, directory, connection, parentManifest } = plan;
   const { bytesPerSecondMax: rate, format } = order;
   return [
@@ -68,7 +68,7 @@ export function parseBaseBackupProgress(line: string): BackupProgress | null {
 /** Allowance for the WAL segments streamed during the backup. */
 const WAL_MARGIN_BYTES = 64 * MEGABYTE;
 /** Allowance for database growth since the last comparable backup. */
-const GROWTH = 1.2;
+const GROWTH_FACTOR = 1.2;
 /**
  * The assumed ratios of backup size to database size when there is no comparable backup. The values
  * are deliberately high.
@@ -85,7 +85,7 @@ export function estimateBackupBytes(
   databaseBytes: number,
   backups: readonly Backup[],
 ): number {
-  const compression = storedCompression(order);
+  const compression = getEffectiveBackupCompression(order);
   const last = backups
     .filter(
       (each) =>
@@ -98,11 +98,11 @@ export function estimateBackupBytes(
     .at(-1);
   const packed = databaseBytes * (compression === 'none' ? 1 : COMPRESSED_SHARE);
   const guess = packed * (order.parent === null ? 1 : INCREMENT_SHARE);
-  return Math.ceil((last === undefined ? guess : last.bytes * GROWTH) + WAL_MARGIN_BYTES);
+  return Math.ceil((last === undefined ? guess : last.bytes * GROWTH_FACTOR) + WAL_MARGIN_BYTES);
 }
 
 /** A physical backup in plain format is never compressed, even if compression was requested. */
-export const storedCompression = ({
+export const getEffectiveBackupCompression = ({
   method,
   format,
   compression,
@@ -113,4 +113,4 @@ export const storedCompression = ({
   isPhysicalBackup(method) && format === 'plain' ? 'none' : compression;
 
 const kilobytes = (bytes: number): number =>
-  Math.min(Math.max(Math.floor(bytes / KILOBYTE), RATE_MIN), RATE_MAX);
+  Math.min(Math.max(Math.floor(bytes / KILOBYTE), MIN_RATE_KB_PER_SECOND), MAX_RATE_KB_PER_SECOND);

@@ -1,10 +1,15 @@
 /** Semantic validation of the schedules for backups, restore drills and updates. */
 import { userParameters } from '../postgres/settings';
 import { type ScheduleDraft, type SpecDraft } from '../spec/draft';
-import { errorAt, quoteForMessage, warningAt, type Finding } from '../spec/findings';
+import {
+  createFieldError,
+  quoteForMessage,
+  createFieldWarning,
+  type ValidationFinding,
+} from '../spec/findings';
 import { isTimeZone, validateCronExpression } from './schedule';
 
-export function checkSchedules(spec: SpecDraft): Finding[] {
+export function checkBackupSchedules(spec: SpecDraft): ValidationFinding[] {
   const { backup, servers, postgres, update, archive } = spec;
   const names = new Set((servers ?? []).map((server) => server?.name));
   const parameters = userParameters({ parameters: postgres?.parameters ?? {} });
@@ -19,7 +24,13 @@ export function checkSchedules(spec: SpecDraft): Finding[] {
     ...checkTime(at, drill),
     ...checkServer(at, drill, names),
     ...(drill.remote === true && (archive === undefined || !('remote' in archive))
-      ? [errorAt(`${at}.remote`, NO_COPIES, 'configure `archive.remote`, or set `remote: false`')]
+      ? [
+          createFieldError(
+            `${at}.remote`,
+            NO_COPIES,
+            'configure `archive.remote`, or set `remote: false`',
+          ),
+        ]
       : []),
   ];
   const ofSchedules = (backup?.schedules ?? []).flatMap((schedule, index) => {
@@ -37,7 +48,11 @@ export function checkSchedules(spec: SpecDraft): Finding[] {
 
 const NO_COPIES = 'an off-site restore drill requires an off-site destination';
 
-function checkName(at: string, { name }: ScheduleDraft, first: Map<string, string>): Finding[] {
+function checkName(
+  at: string,
+  { name }: ScheduleDraft,
+  first: Map<string, string>,
+): ValidationFinding[] {
   if (name === undefined) return [];
   const duplicatePath = first.get(name);
   if (duplicatePath === undefined) {
@@ -45,20 +60,20 @@ function checkName(at: string, { name }: ScheduleDraft, first: Map<string, strin
     return [];
   }
   const message = `schedule ${name} is already declared at ${duplicatePath}`;
-  return [errorAt(`${at}.name`, message, 'give each schedule a unique name')];
+  return [createFieldError(`${at}.name`, message, 'give each schedule a unique name')];
 }
 
 function checkTime(
   at: string,
   { schedule, timeZone }: Pick<ScheduleDraft, 'schedule' | 'timeZone'>,
-): Finding[] {
+): ValidationFinding[] {
   const because = schedule === undefined ? null : validateCronExpression(schedule);
   const isKnown = timeZone === undefined || isTimeZone(timeZone);
   return [
     ...(because === null
       ? []
       : [
-          errorAt(
+          createFieldError(
             `${at}.schedule`,
             `invalid schedule ${quoteForMessage(schedule ?? '')}: ${because}`,
             'use a cron expression, such as "0 2 * * *" for daily at 02:00',
@@ -67,7 +82,7 @@ function checkTime(
     ...(isKnown
       ? []
       : [
-          errorAt(
+          createFieldError(
             `${at}.timeZone`,
             `unknown time zone ${quoteForMessage(timeZone)}`,
             'use an IANA name, such as Europe/Berlin or UTC',
@@ -80,28 +95,28 @@ function checkServer(
   at: string,
   { server }: Pick<ScheduleDraft, 'server'>,
   names: ReadonlySet<string | undefined>,
-): Finding[] {
+): ValidationFinding[] {
   // Skip the check if any server has an invalid name, because the schedule might refer to that
   // server.
   if (server === undefined || names.size === 0 || names.has(undefined)) return [];
   if (names.has(server)) return [];
   const known = [...names].sort().join(', ');
   const hint = `specify a declared server (${known}), or remove this field`;
-  return [errorAt(`${at}.server`, `unknown server ${quoteForMessage(server)}`, hint)];
+  return [createFieldError(`${at}.server`, `unknown server ${quoteForMessage(server)}`, hint)];
 }
 
 function checkMethod(
   at: string,
   { method, incremental }: ScheduleDraft,
   isSummarized: boolean,
-): Finding[] {
+): ValidationFinding[] {
   if (incremental !== true) return [];
   if (method === 'dump' || method === 'snapshot') {
     const hint = 'remove this field, or set `method: base`';
-    return [errorAt(`${at}.incremental`, `a ${method} cannot be incremental`, hint)];
+    return [createFieldError(`${at}.incremental`, `a ${method} cannot be incremental`, hint)];
   }
   if (isSummarized) return [];
   const message = 'WAL summarization is disabled, so this schedule will take full backups';
   const hint = 'set `summarize_wal: on` under spec.postgres.parameters';
-  return [warningAt(`${at}.incremental`, message, hint)];
+  return [createFieldWarning(`${at}.incremental`, message, hint)];
 }

@@ -2,23 +2,26 @@
 import { isPhysicalBackup, type CataloguedBackup } from './backup';
 import { type BackupSummary } from './task';
 
-export const isCorrupt = ({ verification }: Pick<CataloguedBackup, 'verification'>): boolean =>
-  verification?.isCorrupt === true;
+export const isBackupCorrupt = ({
+  verification,
+}: Pick<CataloguedBackup, 'verification'>): boolean => verification?.isCorrupt === true;
 
 /** Returns the backup list as it would be after all corrupt copies have been repaired. */
 export const assumeBackupsRepaired = (
   backups: readonly BackupSummary[],
 ): readonly BackupSummary[] =>
-  backups.map((backup) => (isCorrupt(backup) ? { ...backup, verification: null } : backup));
+  backups.map((backup) => (isBackupCorrupt(backup) ? { ...backup, verification: null } : backup));
 
 /**
  * Marks incremental backups as damaged if they depend on a corrupt copy. `backups` must be sorted
  * oldest first.
  */
-export function withInheritedDamage(backups: readonly BackupSummary[]): readonly BackupSummary[] {
+export function markDependentBackupsCorrupt(
+  backups: readonly BackupSummary[],
+): readonly BackupSummary[] {
   const causes = new Map<string | null, BackupSummary>();
   return backups.map((backup) => {
-    const cause = isCorrupt(backup) ? backup : causes.get(backup.parent);
+    const cause = isBackupCorrupt(backup) ? backup : causes.get(backup.parent);
     if (cause?.verification == null) return backup;
     causes.set(backup.id, cause);
     if (cause === backup) return backup;
@@ -28,8 +31,8 @@ export function withInheritedDamage(backups: readonly BackupSummary[]): readonly
 }
 
 /** Describes the newest corrupt copy, or returns null if there is none. */
-export function describeDamage(backups: readonly CataloguedBackup[]): string | null {
-  const newest = backups.findLast(isCorrupt);
+export function describeCorruptBackup(backups: readonly CataloguedBackup[]): string | null {
+  const newest = backups.findLast(isBackupCorrupt);
   if (newest === undefined) return null;
   return `this server's copy of backup ${newest.id} is ${newest.verification?.problem ?? ''}`;
 }
@@ -43,7 +46,7 @@ export function backupsToVerifyBeforeDeletion(
   expired: BackupSummary,
   remaining: readonly BackupSummary[],
 ): readonly string[] {
-  const usable = withInheritedDamage(remaining).filter(
+  const usable = markDependentBackupsCorrupt(remaining).filter(
     ({ method, verification, isUnverified }) =>
       isPhysicalBackup(method) === isPhysicalBackup(expired.method) &&
       verification?.problem == null &&

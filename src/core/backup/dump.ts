@@ -11,7 +11,7 @@ export interface DumpPlan {
 }
 
 /** Before version 16, pg_dump supports only gzip. */
-const METHODS_SINCE = 16;
+const MIN_VERSION_WITH_COMPRESSION_METHODS = 16;
 const METHODS: Readonly<Record<Compression, string>> = {
   zstd: 'zstd:1',
   lz4: 'lz4',
@@ -35,8 +35,8 @@ const connectionArgument = (database: string): string =>
   `--dbname=dbname=${quote(database)} options=${quote(SESSION.map((each) => `-c ${each}`).join(' '))}`;
 
 /** The effective compression method, given what this version of pg_dump supports. */
-export const dumpCompression = (wanted: Compression, majorVersion: number): Compression =>
-  majorVersion >= METHODS_SINCE || wanted === 'none' ? wanted : 'gzip';
+export const chooseDumpCompression = (wanted: Compression, majorVersion: number): Compression =>
+  majorVersion >= MIN_VERSION_WITH_COMPRESSION_METHODS || wanted === 'none' ? wanted : 'gzip';
 
 /**
  * How long pg_dump may wait for a lock. While waiting, it holds the locks it has already acquired
@@ -44,7 +44,7 @@ export const dumpCompression = (wanted: Compression, majorVersion: number): Comp
  */
 const LOCK_WAIT_TIMEOUT_MS = 5 * 60_000;
 
-export const dumpArguments = (plan: DumpPlan): readonly string[] => [
+export const buildPgDumpArguments = (plan: DumpPlan): readonly string[] => [
   '--format=directory',
   `--file=${plan.directory}`,
   `--jobs=${plan.jobs}`,
@@ -57,10 +57,10 @@ export const dumpArguments = (plan: DumpPlan): readonly string[] => [
  * The sections of a dump in restore order: object definitions, table data, and finally indexes,
  * constraints and triggers (manual: pg_restore, `--section`).
  */
-export type RestoreSection = 'pre-data' | 'data' | 'post-data';
+export type PgRestoreSection = 'pre-data' | 'data' | 'post-data';
 
 export interface PgRestoreOptions {
-  readonly section: RestoreSection;
+  readonly section: PgRestoreSection;
   /**
    * If true, pg_restore creates the database, which must not already exist. `database` is then used
    * only for the initial connection.
@@ -72,9 +72,9 @@ export interface PgRestoreOptions {
 }
 
 /** The number of parallel jobs, kept low to leave capacity for other work. */
-export const PARALLEL_JOBS = 2;
+export const DUMP_PARALLEL_JOBS = 2;
 
-export const restoreArguments = (
+export const buildPgRestoreArguments = (
   directory: string,
   { section, create, database, list }: PgRestoreOptions,
 ): readonly string[] => [
@@ -83,7 +83,7 @@ export const restoreArguments = (
   ...(create ? ['--create'] : []),
   ...(list === undefined ? [] : [`--use-list=${list}`]),
   '--exit-on-error',
-  `--jobs=${PARALLEL_JOBS}`,
+  `--jobs=${DUMP_PARALLEL_JOBS}`,
   directory,
 ];
 
@@ -98,7 +98,7 @@ export const parseTocEntry = (line: string): string | undefined => ENTRY.exec(li
  * others. A superuser is required for large objects and for the tables and sequences listed in
  * `superusers`.
  */
-export function splitSuperuserEntries(
+export function partitionSuperuserTocEntries(
   list: string,
   superusers: readonly string[],
 ): { readonly superusers: readonly string[]; readonly others: readonly string[] } {
@@ -151,7 +151,7 @@ export const renderDumpVerificationSettings = (
   }).join('\n')}\n`;
 
 function compressionOf({ compression, majorVersion }: DumpPlan): string {
-  if (majorVersion >= METHODS_SINCE) return METHODS[compression];
+  if (majorVersion >= MIN_VERSION_WITH_COMPRESSION_METHODS) return METHODS[compression];
   return compression === 'none' ? '0' : '1';
 }
 

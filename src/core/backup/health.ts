@@ -8,7 +8,7 @@ export interface BackupProblem {
 }
 
 /** A scheduled backup is overdue if it has not been assigned to a server within this time. */
-export const OVERDUE_AFTER_MS = 60 * 60_000;
+export const SCHEDULE_OVERDUE_THRESHOLD_MS = 60 * 60_000;
 
 /**
  * Reports a failed or overdue backup, or returns null if there is neither. `dueAt` lists the
@@ -24,7 +24,8 @@ export function findBackupProblem(
     return { reason: 'BackupFailed', message };
   }
   const [first] = dueAt.toSorted();
-  if (first === undefined || Date.parse(now) - Date.parse(first) < OVERDUE_AFTER_MS) return null;
+  if (first === undefined || Date.parse(now) - Date.parse(first) < SCHEDULE_OVERDUE_THRESHOLD_MS)
+    return null;
   return { reason: 'BackupOverdue', message: `the backup scheduled for ${first} is overdue` };
 }
 

@@ -7,7 +7,7 @@ import { formatNameList } from '../postgres/contents';
 import { quoteSqlIdentifier } from '../postgres/declared';
 import { type BackupSummary, type BackupTaskProgress } from './task';
 
-export interface LoadRequest {
+export interface DumpLoadRequest {
   /** The ID of the dump. */
   readonly backup: string;
   readonly database: string;
@@ -22,8 +22,8 @@ export interface LoadRequest {
 }
 
 /** A pending or running load, as stored in the state record. */
-export interface LoadTask {
-  readonly request: LoadRequest;
+export interface DumpLoadTask {
+  readonly request: DumpLoadRequest;
   /**
    * The primary that is loading the dump, and the boot ID of its instance manager. Null until
    * loading starts.
@@ -32,7 +32,7 @@ export interface LoadTask {
 }
 
 /** Instructs the primary to load a dump. */
-export type DumpLoadInstruction = Pick<LoadRequest, 'backup' | 'database' | 'replace'> & {
+export type DumpLoadInstruction = Pick<DumpLoadRequest, 'backup' | 'database' | 'replace'> & {
   readonly id: string;
 };
 
@@ -40,7 +40,7 @@ export type DumpLoadInstruction = Pick<LoadRequest, 'backup' | 'database' | 'rep
 export type DumpLoadProgress = BackupTaskProgress;
 
 /** The outcome of the last attempt to load a dump. */
-export interface LoadResult {
+export interface DumpLoadResult {
   /** The request's timestamp, which serves as its ID. */
   readonly id: string;
   readonly server: string;
@@ -48,12 +48,12 @@ export interface LoadResult {
   readonly problem: string | null;
 }
 
-export const buildLoadInstruction = ({
+export const buildDumpLoadInstruction = ({
   at,
   backup,
   database,
   replace,
-}: LoadRequest): DumpLoadInstruction => ({
+}: DumpLoadRequest): DumpLoadInstruction => ({
   id: at,
   backup,
   database,
@@ -64,16 +64,16 @@ export const buildLoadInstruction = ({
 export const describeDumpLoad = ({
   database,
   backup,
-}: Pick<LoadRequest, 'database' | 'backup'>): string =>
+}: Pick<DumpLoadRequest, 'database' | 'backup'>): string =>
   `database ${database} from backup ${backup}`;
 
 /**
  * Returns a warning that unlogged table data may be missing from the dump, or null if the dump is
  * known to be complete.
  */
-export function describeUnloggedLoss(
+export function describeUnloggedDataLoss(
   { id, omittedUnlogged }: Pick<BackupSummary, 'id' | 'omittedUnlogged'>,
-  { database, replace }: Pick<LoadRequest, 'database' | 'replace'>,
+  { database, replace }: Pick<DumpLoadRequest, 'database' | 'replace'>,
 ): string | null {
   const effect = replace ? 'their current contents will be lost' : 'they will be empty';
   if (omittedUnlogged === undefined) {

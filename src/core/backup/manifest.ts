@@ -6,14 +6,14 @@ import { compareLsn, type Lsn } from '../postgres/lsn';
 import { type BackupWalRange } from './backup';
 import { type BackupFileEntry } from './file-list';
 
-export interface Manifest {
+export interface BackupManifest {
   readonly wal: BackupWalRange;
   /** Paths are relative to the data directory. WAL files and the manifest itself are not listed. */
   readonly files: readonly BackupFileEntry[];
 }
 
 /** The data needed to write a manifest for a backup that pgswarm creates itself. */
-export interface ManifestContent {
+export interface BackupManifestContent {
   readonly majorVersion: number;
   readonly systemIdentifier: string;
   /** Paths are relative to the data directory. */
@@ -22,7 +22,7 @@ export interface ManifestContent {
 }
 
 /** The first major version whose manifests contain the system identifier. */
-const IDENTIFIED_SINCE = 17;
+const MIN_VERSION_WITH_SYSTEM_IDENTIFIER = 17;
 
 interface RawManifest {
   readonly Files?: readonly {
@@ -40,7 +40,7 @@ interface RawManifest {
 }
 
 /** Parses a backup manifest. Throws if it is invalid. */
-export function parseManifest(text: string): Manifest {
+export function parseBackupManifest(text: string): BackupManifest {
   const { Files: files = [], 'WAL-Ranges': ranges = [] } = JSON.parse(text) as RawManifest;
   const [first, ...others] = ranges;
   if (first === undefined) throw new Error('the backup manifest contains no WAL range');
@@ -68,10 +68,10 @@ export function parseManifestWalRanges(text: string): readonly BackupWalRange[] 
  * Renders everything except the final checksum line, which `renderManifestChecksum` produces (manual: "Backup
  * Manifest Format").
  */
-export function renderManifest(content: ManifestContent): string {
+export function renderBackupManifest(content: BackupManifestContent): string {
   const { majorVersion, systemIdentifier, files, wal } = content;
   const head =
-    majorVersion < IDENTIFIED_SINCE
+    majorVersion < MIN_VERSION_WITH_SYSTEM_IDENTIFIER
       ? '"PostgreSQL-Backup-Manifest-Version": 1'
       : // JSON.stringify cannot write a 64-bit integer exactly.
         `"PostgreSQL-Backup-Manifest-Version": 2,\n"System-Identifier": ${systemIdentifier}`;

@@ -8,7 +8,7 @@ import { type ScheduleSpec } from '../spec/spec';
 
 export type CronSchedule = Pick<ScheduleSpec, 'schedule' | 'timeZone'>;
 
-export interface DueOccurrences {
+export interface DueCronOccurrences {
   /** The most recent time at which the schedule was due, in ISO 8601. */
   readonly at: string;
   /** The number of scheduled runs that have become due. */
@@ -19,10 +19,10 @@ export interface DueOccurrences {
  * The fixed date from which validation searches for a schedule's first occurrence. A schedule for
  * February 29 may not match for up to eight years.
  */
-const FROM = '2000-01-01T00:00:00.000Z';
+const VALIDATION_START_DATE = '2000-01-01T00:00:00.000Z';
 const FIELDS = 5;
 /** The maximum number of occurrences that `countDueOccurrences` counts. */
-export const OCCURRENCES_MAX = 1000;
+export const MAX_CRON_OCCURRENCES = 1000;
 
 /** Returns why an expression is invalid, or null if it is valid. */
 export function validateCronExpression(schedule: string): string | null {
@@ -31,7 +31,7 @@ export function validateCronExpression(schedule: string): string | null {
     return `expected ${FIELDS} fields (minute, hour, day of month, month, day of week), but found ${fields}`;
   }
   try {
-    return nextOccurrence({ schedule, timeZone: 'UTC' }, FROM) === null
+    return nextCronOccurrence({ schedule, timeZone: 'UTC' }, VALIDATION_START_DATE) === null
       ? 'the cron expression does not match any date'
       : null;
   } catch (error) {
@@ -48,7 +48,7 @@ export function isTimeZone(name: string): boolean {
 }
 
 /** Returns the first scheduled time later than `after`, or null if there is none. */
-export const nextOccurrence = (time: CronSchedule, after: string): string | null =>
+export const nextCronOccurrence = (time: CronSchedule, after: string): string | null =>
   parseCron(time).nextRun(new Date(after))?.toISOString() ?? null;
 
 /** Counts the occurrences from `first` to `now`. Returns null if `first` is in the future. */
@@ -56,17 +56,17 @@ export function countDueOccurrences(
   time: CronSchedule,
   first: string,
   now: string,
-): DueOccurrences | null {
+): DueCronOccurrences | null {
   if (Date.parse(first) > Date.parse(now)) return null;
   const cron = parseCron(time);
   const until = new Date(now);
   let at = new Date(first);
-  for (let count = 1; count < OCCURRENCES_MAX; count += 1) {
+  for (let count = 1; count < MAX_CRON_OCCURRENCES; count += 1) {
     const next = cron.nextRun(at);
     if (next === null || next > until) return { at: at.toISOString(), count };
     at = next;
   }
-  return { at: at.toISOString(), count: OCCURRENCES_MAX };
+  return { at: at.toISOString(), count: MAX_CRON_OCCURRENCES };
 }
 
 const parseCron = ({ schedule, timeZone }: CronSchedule): Cron =>

@@ -62,7 +62,7 @@ export function parseBackupLabel(text: string): BackupStartPosition | null {
  * The WAL needed for consistency, as one range per timeline, oldest first. A standby can switch
  * timelines during the copy. Returns null if the lineage does not contain the start timeline.
  */
-export function snapshotWalRanges(
+export function computeSnapshotWalRanges(
   { timeline, startLsn }: BackupStartPosition,
   stopLsn: Lsn,
   lineage: TimelineLineage,

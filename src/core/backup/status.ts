@@ -1,5 +1,5 @@
 /** Backups and their schedules as they appear in the cluster status. */
-import { backupListStaleness } from '../conditions/evidence';
+import { checkBackupListStaleness } from '../conditions/evidence';
 import { type ClusterView } from '../situation';
 import { type BackupSummary, type ScheduleFailure } from './task';
 
@@ -68,7 +68,7 @@ export function buildBackupStatuses({ servers }: ClusterView): readonly BackupSt
     const failedCopy = backupCopies.find(({ backup }) => backup.verification?.problem != null);
     const partly = backupCopies.find(({ backup }) => backup.verification?.partly !== undefined);
     const unconfirmed = backupCopies.filter(
-      ({ report }) => report === null || backupListStaleness(report) !== null,
+      ({ report }) => report === null || checkBackupListStaleness(report) !== null,
     );
     return {
       ...summary,

@@ -1,5 +1,5 @@
 /** Inspects the base image that provides PostgreSQL for `pgswarm image build --from`. */
-import { withoutDigest } from '../swarm/image-name';
+import { stripImageDigest } from '../swarm/image-name';
 
 /**
  * Detects an image's PostgreSQL major version from its environment. Uses `PG_MAJOR`, set by the
@@ -18,7 +18,7 @@ export function postgresVersionFromEnv(environment: readonly string[]): number |
  * image name.
  */
 export function baseImageSuffix(image: string, postgres: number): string {
-  const [name = '', tag = ''] = (withoutDigest(image).split('/').at(-1) ?? '').split(':');
+  const [name = '', tag = ''] = (stripImageDigest(image).split('/').at(-1) ?? '').split(':');
   const known = ['', 'latest', String(postgres), `pg${postgres}`];
   return [name, ...tag.split('-').filter((part) => !known.includes(part))].join('-');
 }

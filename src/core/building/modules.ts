@@ -4,7 +4,7 @@
  * does locally.
  */
 
-export interface Package {
+export interface NpmPackage {
   readonly folder: string;
   /** The names of the required dependencies. */
   readonly needs: readonly string[];
@@ -20,9 +20,9 @@ export interface PackagePlacement {
  * Computes the path of each dependency in the image. The `find` callback must resolve a package
  * name from a given directory in the same way as Node.
  */
-export function layOutPackages(
-  program: Package,
-  find: (name: string, from: string) => Package,
+export function planNodeModulesLayout(
+  program: NpmPackage,
+  find: (name: string, from: string) => NpmPackage,
 ): readonly PackagePlacement[] {
   const places = new Map<string, string>();
   const users = [{ at: '', user: program }];

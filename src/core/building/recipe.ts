@@ -14,13 +14,13 @@ export type ImageRecipe =
  * Lists the Dockerfile fragments to use from manifests/image. The first provides PostgreSQL and the
  * second adds pgswarm.
  */
-export const dockerfileParts = ({ kind }: Pick<ImageRecipe, 'kind'>): readonly string[] => [
+export const listDockerfileFragments = ({ kind }: Pick<ImageRecipe, 'kind'>): readonly string[] => [
   `${kind}.Dockerfile`,
   'program.Dockerfile',
 ];
 
 /** Values for the `ARG`s of the Dockerfile. */
-export const buildArguments = (recipe: ImageRecipe): Readonly<Record<string, string>> => ({
+export const getDockerBuildArguments = (recipe: ImageRecipe): Readonly<Record<string, string>> => ({
   PG_MAJOR: String(recipe.postgres),
   ...(recipe.kind === 'image' ? { BASE: recipe.from } : {}),
 });

@@ -2,25 +2,25 @@
 import { describeSyncSet } from '../replication/sync';
 import { isReplicatingAsDeclared } from '../servers/following';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
-import { unlistedPrimary, type ServerView } from '../situation';
-import { WORKER_STALLED } from '../workers';
-import { DATA_SPACE_MEASUREMENT, NO_PRIMARY_VERDICT } from './evidence';
+import { findPrimaryMissingFromSpec, type ServerView } from '../situation';
+import { WORKER_STALLED_CODE } from '../workers';
+import { DATA_VOLUME_SPACE_MEASUREMENT, NO_PRIMARY_VERDICT } from './evidence';
 import {
   failedVerdict,
   passedVerdict,
   notConfiguredVerdict,
   unknownVerdict,
   type ConditionCheck,
-  type CheckContext,
+  type ConditionCheckContext,
   type Verdict,
 } from './verdict';
 
-export const checkReady: ConditionCheck = (view, context) => {
+export const checkClusterReady: ConditionCheck = (view, context) => {
   const { change } = view.state;
   if (change?.phase === 'electing') {
     return failedVerdict('Electing', `a failover from ${change.from} is in progress`);
   }
-  const primary = view.primary ?? unlistedPrimary(view);
+  const primary = view.primary ?? findPrimaryMissingFromSpec(view);
   if (primary?.asPrimary == null) {
     return failedVerdict('PrimaryUnknown', NO_PRIMARY_VERDICT.message);
   }
@@ -28,7 +28,10 @@ export const checkReady: ConditionCheck = (view, context) => {
 };
 
 /** Explains why a running primary cannot commit, or returns null if it can. */
-function writeObstacle({ name, report }: ServerView, { objection }: CheckContext): Verdict | null {
+function writeObstacle(
+  { name, report }: ServerView,
+  { objection }: ConditionCheckContext,
+): Verdict | null {
   if (objection('Synchronous')?.reason === 'SyncStandbyMissing') {
     return failedVerdict(
       'WritesBlocked',
@@ -38,8 +41,10 @@ function writeObstacle({ name, report }: ServerView, { objection }: CheckContext
   if (report?.dataVolume?.stage === 'full') {
     return failedVerdict('WritesBlocked', `${name} is read-only because its data volume is full`);
   }
-  const worker = report?.workers?.find((each) => each.name === DATA_SPACE_MEASUREMENT.worker);
-  return worker?.failure?.reason === WORKER_STALLED
+  const worker = report?.workers?.find(
+    (each) => each.name === DATA_VOLUME_SPACE_MEASUREMENT.worker,
+  );
+  return worker?.failure?.reason === WORKER_STALLED_CODE
     ? failedVerdict('WritesBlocked', `the data volume on ${name} is not responding`)
     : null;
 }
@@ -61,7 +66,7 @@ export const checkServersReady: ConditionCheck = (view) => {
   );
 };
 
-export const checkSynchronous: ConditionCheck = ({ spec, state, primary }) => {
+export const checkSynchronousReplication: ConditionCheck = ({ spec, state, primary }) => {
   if (spec.replication.synchronous === null) {
     return notConfiguredVerdict('replication is asynchronous');
   }
@@ -78,7 +83,7 @@ export const checkSynchronous: ConditionCheck = ({ spec, state, primary }) => {
     : passedVerdict(`every acknowledged commit is replicated to ${describeSyncSet(guaranteed)}`);
 };
 
-export const checkPrimaryAsDeclared: ConditionCheck = ({ spec, state }, { objection }) => {
+export const checkPrimaryMatchesSpec: ConditionCheck = ({ spec, state }, { objection }) => {
   const found = objection('PrimaryAsDeclared');
   // Report the switchover first: CLI commands stop waiting when they see `PrimaryDiverged`, which
   // this switchover may be about to resolve.

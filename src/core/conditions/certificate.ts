@@ -9,7 +9,7 @@ import { failedVerdict, passedVerdict, notConfiguredVerdict, type ConditionCheck
  * How long before expiry to warn. ACME clients usually renew 30 days before expiry, so a
  * certificate that is renewed on time never triggers the warning.
  */
-const WARNING_MS = 14 * 86_400_000;
+const EXPIRY_WARNING_MS = 14 * 86_400_000;
 
 export const checkCertificateValid: ConditionCheck = (view) => {
   if (view.spec.tls?.secret === undefined) {
@@ -21,7 +21,7 @@ export const checkCertificateValid: ConditionCheck = (view) => {
   const leftMs =
     first === undefined ? Infinity : Date.parse(first) - Date.parse(view.situation.now);
   const expiry = `the certificate ${leftMs <= 0 ? 'expired' : 'expires'} at ${first ?? ''}`;
-  if (leftMs < WARNING_MS) {
+  if (leftMs < EXPIRY_WARNING_MS) {
     return failedVerdict(
       leftMs <= 0 ? 'CertificateExpired' : 'CertificateExpiring',
       `${expiry}; store its replacement in a new secret and update tls.secret`,

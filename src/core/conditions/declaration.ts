@@ -5,8 +5,8 @@ import { findServiceDrifts } from '../swarm/drift';
 import {
   checkRunningServers,
   NO_PRIMARY_VERDICT,
-  SWARM_UNKNOWN_VERDICT,
-  workerFailure,
+  SWARM_STATE_UNKNOWN_VERDICT,
+  checkWorkerFailure,
 } from './evidence';
 import {
   failedVerdict,
@@ -26,8 +26,8 @@ const findMissingNames = (wanted: NamedObjects, existing: NamedObjects): readonl
 const failIfMissing = (reason: string, names: readonly string[]): Verdict | null =>
   names.length === 0 ? null : failedVerdict(reason, `missing Swarm objects: ${names.join(', ')}`);
 
-export const checkObjectsReady: ConditionCheck = ({ swarm, desired, spec }) => {
-  if (swarm === null || desired === null) return SWARM_UNKNOWN_VERDICT;
+export const checkSwarmObjectsReady: ConditionCheck = ({ swarm, desired, spec }) => {
+  if (swarm === null || desired === null) return SWARM_STATE_UNKNOWN_VERDICT;
   return (
     failIfMissing('ObjectsMissing', [
       ...findMissingNames([{ name: networkName(spec.cluster) }], swarm.networks),
@@ -41,7 +41,7 @@ export const checkObjectsReady: ConditionCheck = ({ swarm, desired, spec }) => {
 export const checkEndpointReady: ConditionCheck = ({ spec, swarm, desired }) => {
   if (spec.endpoint === undefined) return notConfiguredVerdict('no endpoint is configured');
   const services = desired?.endpoints?.services ?? [];
-  if (swarm === null || services.length === 0) return SWARM_UNKNOWN_VERDICT;
+  if (swarm === null || services.length === 0) return SWARM_STATE_UNKNOWN_VERDICT;
   // Check the node state too, because Swarm still reports a task as running after its node goes
   // down.
   const stranded = services.find(({ name }) =>
@@ -70,13 +70,13 @@ export const checkDatabasesReady: ConditionCheck = ({ spec, primary }) => {
   }
   if (primary?.report == null || primary.asPrimary === null) return NO_PRIMARY_VERDICT;
   return (
-    workerFailure(primary.report, 'declared-objects') ??
-    workerFailure(primary.report, 'logical-replication') ??
+    checkWorkerFailure(primary.report, 'declared-objects') ??
+    checkWorkerFailure(primary.report, 'logical-replication') ??
     passedVerdict('roles, databases and extensions match the spec')
   );
 };
 
-export const checkUpToDate: ConditionCheck = (view) => {
+export const checkServersUpToDate: ConditionCheck = (view) => {
   const [drift] = findServiceDrifts(view);
   if (drift !== undefined) {
     return failedVerdict(
@@ -101,7 +101,7 @@ export const checkUpToDate: ConditionCheck = (view) => {
   });
   if (problem !== null) return problem;
   return view.swarm === null || view.desired === null
-    ? SWARM_UNKNOWN_VERDICT
+    ? SWARM_STATE_UNKNOWN_VERDICT
     : passedVerdict('every running server has the declared settings and image');
 };
 

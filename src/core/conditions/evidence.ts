@@ -7,35 +7,35 @@ import { type ServerView, type ClusterView } from '../situation';
 import { formatDuration } from '../spec/quantities';
 import {
   inactiveVerdict,
-  SERVER_UNAVAILABLE,
+  SERVER_UNAVAILABLE_REASON,
   unknownVerdict,
   worstVerdict,
   type Verdict,
 } from './verdict';
 
-export interface Measurement {
+export interface MeasurementDefinition {
   readonly what: string;
   readonly worker: string;
   readonly maxAgeMs: number;
 }
 
-export const DATA_SPACE_MEASUREMENT: Measurement = {
+export const DATA_VOLUME_SPACE_MEASUREMENT: MeasurementDefinition = {
   what: 'the free space on its data volume',
   worker: 'disk-space',
   maxAgeMs: 15_000,
 };
-export const ARCHIVE_CONTENTS_MEASUREMENT: Measurement = {
+export const ARCHIVE_CONTENTS_MEASUREMENT: MeasurementDefinition = {
   what: 'the state of its archive volume',
   worker: 'archive-maintenance',
   maxAgeMs: 60_000,
 };
-export const ARCHIVE_LAG_MEASUREMENT: Measurement = {
+export const ARCHIVE_LAG_MEASUREMENT: MeasurementDefinition = {
   what: 'its archive lag',
   worker: 'open-segment',
   maxAgeMs: 15_000,
 };
 /** The maximum age is generous because the worker's interval grows with the number of databases. */
-export const COLLATION_MEASUREMENT: Measurement = {
+export const COLLATION_VERSION_MEASUREMENT: MeasurementDefinition = {
   what: 'its collation versions',
   worker: 'database-contents',
   maxAgeMs: 6 * 3_600_000,
@@ -47,12 +47,12 @@ const FAILURE_TOLERANCE_MS = 15_000;
 export const formatRoundedDuration = (ms: number): string =>
   formatDuration(Math.round(ms / 1000) * 1000);
 
-export const SWARM_UNKNOWN_VERDICT = unknownVerdict(
+export const SWARM_STATE_UNKNOWN_VERDICT = unknownVerdict(
   'EvidenceMissing',
   'could not compare the Swarm services with the spec',
 );
 export const NO_PRIMARY_VERDICT = unknownVerdict(
-  SERVER_UNAVAILABLE,
+  SERVER_UNAVAILABLE_REASON,
   'there is no status report from a running primary',
 );
 
@@ -69,7 +69,7 @@ export const missingEvidenceVerdict = ({ server, workers }: Report, what: string
       )
     : unknownVerdict('EvidenceMissing', `${server} has not reported ${what}`);
 
-export function workerFailure({ server, workers }: Report, worker: string): Verdict | null {
+export function checkWorkerFailure({ server, workers }: Report, worker: string): Verdict | null {
   const failure = workers?.find(({ name }) => name === worker)?.failure ?? null;
   if (failure === null || failure.forMs < FAILURE_TOLERANCE_MS) return null;
   const message = `worker ${worker} on ${server} has been failing for ${formatRoundedDuration(failure.forMs)}: ${failure.message}`;
@@ -80,12 +80,12 @@ export function workerFailure({ server, workers }: Report, worker: string): Verd
  * Returns a verdict if the measurement is stale. Returns null if it is recent, or if the server's
  * version is too old to report on its workers.
  */
-export function checkStaleness(
+export function checkMeasurementStaleness(
   report: Report,
-  { what, worker, maxAgeMs }: Measurement,
+  { what, worker, maxAgeMs }: MeasurementDefinition,
 ): Verdict | null {
   if (report.workers === undefined) return null;
-  const failure = workerFailure(report, worker);
+  const failure = checkWorkerFailure(report, worker);
   if (failure !== null) return failure;
   const ageMs = report.workers.find(({ name }) => name === worker)?.lastSuccessAgeMs ?? null;
   if (ageMs === null) return missingEvidenceVerdict(report, what);
@@ -97,20 +97,23 @@ export function checkStaleness(
       );
 }
 
-export const isMeasurementFresh = (report: Report | null, measurement: Measurement): boolean =>
-  report !== null && checkStaleness(report, measurement) === null;
+export const isMeasurementFresh = (
+  report: Report | null,
+  measurement: MeasurementDefinition,
+): boolean => report !== null && checkMeasurementStaleness(report, measurement) === null;
 
 /** Returns a verdict if the server's reported backup list is stale, and null otherwise. */
-export const backupListStaleness = (report: Report): Verdict | null =>
-  checkStaleness(report, ARCHIVE_CONTENTS_MEASUREMENT) ?? workerFailure(report, 'backup-catalogue');
+export const checkBackupListStaleness = (report: Report): Verdict | null =>
+  checkMeasurementStaleness(report, ARCHIVE_CONTENTS_MEASUREMENT) ??
+  checkWorkerFailure(report, 'backup-catalogue');
 
 /** Returns a verdict if the measured value is missing or stale, and null otherwise. */
 export const requireFreshMeasurement = (
   report: Report,
-  measurement: Measurement,
+  measurement: MeasurementDefinition,
   value: unknown,
 ): Verdict | null =>
-  checkStaleness(report, measurement) ??
+  checkMeasurementStaleness(report, measurement) ??
   (value == null ? missingEvidenceVerdict(report, measurement.what) : null);
 
 type ServerCheck = (report: Report, server: ServerView) => Verdict | null;
@@ -120,7 +123,7 @@ export const checkServers = (servers: readonly ServerView[], check: ServerCheck)
   worstVerdict(
     servers.map((server) =>
       server.report === null
-        ? unknownVerdict(SERVER_UNAVAILABLE, `${server.name} is not reporting`)
+        ? unknownVerdict(SERVER_UNAVAILABLE_REASON, `${server.name} is not reporting`)
         : check(server.report, server),
     ),
   );

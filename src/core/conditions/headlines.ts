@@ -226,7 +226,7 @@ const UNCHECKED_REASONS = [
 ];
 
 /** Describes a false condition in a short phrase that starts in lowercase and has no period. */
-export function conditionHeadline({
+export function getConditionHeadline({
   type,
   reason,
 }: {

@@ -2,14 +2,14 @@
  * Prepares a server's measurements for display. Stale values are hidden unless they indicate a
  * problem.
  */
-import { reportedWalEnd } from '../archive/archive-lag';
-import { archiveStatus, type ArchiveStatus } from '../archive/status';
+import { getReportedWalEndPosition } from '../archive/archive-lag';
+import { buildArchiveStatus, type ArchiveStatus } from '../archive/status';
 import { type VolumeSpace } from '../disk-space';
 import { type Report } from '../protocol';
 import {
   ARCHIVE_CONTENTS_MEASUREMENT,
   ARCHIVE_LAG_MEASUREMENT,
-  DATA_SPACE_MEASUREMENT,
+  DATA_VOLUME_SPACE_MEASUREMENT,
   isMeasurementFresh,
 } from './evidence';
 
@@ -17,16 +17,19 @@ const spaceForDisplay = (space: VolumeSpace | null, isRecent: boolean): VolumeSp
   isRecent || space?.stage !== 'ample' ? space : null;
 
 export const dataVolumeForDisplay = (report: Report | null): VolumeSpace | null =>
-  spaceForDisplay(report?.dataVolume ?? null, isMeasurementFresh(report, DATA_SPACE_MEASUREMENT));
+  spaceForDisplay(
+    report?.dataVolume ?? null,
+    isMeasurementFresh(report, DATA_VOLUME_SPACE_MEASUREMENT),
+  );
 
 /** The lag is relative to the server's own WAL, so it stays at zero while no WAL arrives. */
 const isLagKnown = (report: Report | null): boolean =>
   report !== null &&
-  reportedWalEnd(report.postgres) !== null &&
+  getReportedWalEndPosition(report.postgres) !== null &&
   isMeasurementFresh(report, ARCHIVE_LAG_MEASUREMENT);
 
 export function archiveStatusForDisplay(report: Report | null, now: string): ArchiveStatus | null {
-  const status = archiveStatus(report?.archive ?? null, now);
+  const status = buildArchiveStatus(report?.archive ?? null, now);
   if (status === null) return null;
   const { behindMs, recoveryWindow } = status;
   const isRecent = isMeasurementFresh(report, ARCHIVE_CONTENTS_MEASUREMENT);

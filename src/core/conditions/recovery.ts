@@ -1,6 +1,6 @@
 /** Condition checks for backups and recoverability. */
 import { selectBestRecoveryWindow, type RecoveryWindowReport } from '../archive/window-report';
-import { OVERDUE_AFTER_MS } from '../backup/health';
+import { SCHEDULE_OVERDUE_THRESHOLD_MS } from '../backup/health';
 import { type BackupSummary } from '../backup/task';
 import { type Report } from '../protocol';
 import { findOffSiteProblem } from '../remote/status';
@@ -9,7 +9,7 @@ import {
   ARCHIVE_CONTENTS_MEASUREMENT,
   checkRunningServers,
   isMeasurementFresh,
-  backupListStaleness,
+  checkBackupListStaleness,
   requireFreshMeasurement,
 } from './evidence';
 import {
@@ -32,7 +32,7 @@ const readableArchives = ({ servers }: ClusterView): readonly Report[] =>
 /** Returns the backups that are known to exist and are neither damaged nor unverified. */
 export const usableBackups = (view: ClusterView): readonly BackupSummary[] =>
   readableArchives(view)
-    .filter((report) => backupListStaleness(report) === null)
+    .filter((report) => checkBackupListStaleness(report) === null)
     .flatMap(({ backups }) => backups)
     .filter(
       ({ verification, isUnverified }) => verification?.problem == null && isUnverified !== true,
@@ -54,7 +54,7 @@ export const checkBackupRecent: ConditionCheck = (view) => {
   }
   if (view.state.lastBackup === null) return AWAITING_BACKUP;
   return (
-    checkRunningServers(view, backupListStaleness) ??
+    checkRunningServers(view, checkBackupListStaleness) ??
     unknownVerdict(
       'NoBackup',
       `no server has a usable backup; run pgswarm backup ${view.spec.cluster}`,
@@ -142,7 +142,7 @@ export const checkRestoreDrill: ConditionCheck = ({
     );
   }
   const dueAt = drillSchedule?.nextDueAt ?? situation.now;
-  if (Date.parse(situation.now) - Date.parse(dueAt) >= OVERDUE_AFTER_MS) {
+  if (Date.parse(situation.now) - Date.parse(dueAt) >= SCHEDULE_OVERDUE_THRESHOLD_MS) {
     return failedVerdict(
       'DrillOverdue',
       `the restore drill scheduled for ${dueAt} has not started`,

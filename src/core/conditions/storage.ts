@@ -8,8 +8,8 @@ import {
   ARCHIVE_LAG_MEASUREMENT,
   checkRunningServers,
   checkServers,
-  COLLATION_MEASUREMENT,
-  DATA_SPACE_MEASUREMENT,
+  COLLATION_VERSION_MEASUREMENT,
+  DATA_VOLUME_SPACE_MEASUREMENT,
   formatRoundedDuration,
   requireFreshMeasurement,
 } from './evidence';
@@ -18,12 +18,12 @@ import { failedVerdict, passedVerdict, type ConditionCheck } from './verdict';
 /**
  * A hung archive volume produces no error, so archive lag above this limit is treated as a failure.
  */
-const ARCHIVE_LAG_MAX_MS = 60_000;
+const MAX_ARCHIVE_LAG_MS = 60_000;
 
 export const checkWalArchived: ConditionCheck = (view) =>
   checkRunningServers(view, (report) => {
     const behindMs = report.archive?.behindMs;
-    return behindMs !== undefined && behindMs > ARCHIVE_LAG_MAX_MS
+    return behindMs !== undefined && behindMs > MAX_ARCHIVE_LAG_MS
       ? failedVerdict(
           'ArchiveBehind',
           `WAL archiving on ${report.server} is ${formatRoundedDuration(behindMs)} behind`,
@@ -34,7 +34,7 @@ export const checkWalArchived: ConditionCheck = (view) =>
 export const checkDataVolume: ConditionCheck = (view) =>
   checkServers(
     usesSharedStorage(view) && view.primary !== null ? [view.primary] : view.servers,
-    (report) => requireFreshMeasurement(report, DATA_SPACE_MEASUREMENT, report.dataVolume),
+    (report) => requireFreshMeasurement(report, DATA_VOLUME_SPACE_MEASUREMENT, report.dataVolume),
   ) ?? passedVerdict('all data volumes have enough free space');
 
 export const checkArchiveVolume: ConditionCheck = (view) =>
@@ -50,5 +50,5 @@ export const checkCollations: ConditionCheck = (view) =>
   checkRunningServers(view, (report, { asStandby }) =>
     asStandby?.isWarm === true
       ? null
-      : requireFreshMeasurement(report, COLLATION_MEASUREMENT, report.contents),
+      : requireFreshMeasurement(report, COLLATION_VERSION_MEASUREMENT, report.contents),
   ) ?? passedVerdict('collation versions match the libraries in the image');

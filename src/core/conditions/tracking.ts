@@ -28,7 +28,7 @@ export interface TrackedCondition {
  * replacement container to start and report.
  */
 export const EVIDENCE_GRACE_PERIOD_MS = 60_000;
-export const AWAITING_EVIDENCE = 'AwaitingEvidence';
+export const AWAITING_EVIDENCE_REASON = 'AwaitingEvidence';
 
 /**
  * Converts a verdict to a condition. No grace period applies, because the previous status is
@@ -64,7 +64,7 @@ export function trackConditions(
       nowMs - unknownSinceMs < EVIDENCE_GRACE_PERIOD_MS &&
       allowsGracePeriod(previous);
     const condition = verdictToCondition(
-      isInGrace ? { ...verdict, kind: 'inactive', reason: AWAITING_EVIDENCE } : verdict,
+      isInGrace ? { ...verdict, kind: 'inactive', reason: AWAITING_EVIDENCE_REASON } : verdict,
     );
     const since = previous?.status === condition.status ? previous.since : undefined;
     return { condition: { ...condition, since: since ?? now }, unknownSinceMs };

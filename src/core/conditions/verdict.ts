@@ -26,16 +26,16 @@ export interface OperatorProblems {
    * The error from the last Git poll. Null if the poll succeeded, and absent if the repository has
    * not been polled.
    */
-  readonly source?: SourceProblem | null;
+  readonly source?: GitSourceProblem | null;
 }
 
-export interface SourceProblem {
+export interface GitSourceProblem {
   /** A stable CamelCase identifier. */
   readonly reason: string;
   readonly message: string;
 }
 
-export interface CheckContext extends OperatorProblems {
+export interface ConditionCheckContext extends OperatorProblems {
   /**
    * Returns the failure that the rules report for a condition, if any. A null result does not imply
    * that the condition is met.
@@ -43,13 +43,13 @@ export interface CheckContext extends OperatorProblems {
   readonly objection: (type: ConditionType) => Verdict | null;
 }
 
-export type ConditionCheck = (view: ClusterView, context: CheckContext) => Verdict;
+export type ConditionCheck = (view: ClusterView, context: ConditionCheckContext) => Verdict;
 
 /**
  * The reason reported when a condition has been verified. A True condition with any other reason
  * has not been verified.
  */
-export const VERIFIED_REASON = 'AsDeclared';
+export const CONDITION_VERIFIED_REASON = 'AsDeclared';
 
 const verdict =
   (kind: Verdict['kind']) =>
@@ -60,20 +60,20 @@ export const unknownVerdict = verdict('unknown');
 export const inactiveVerdict = verdict('inactive');
 export const passedVerdict = (message: string): Verdict => ({
   kind: 'met',
-  reason: VERIFIED_REASON,
+  reason: CONDITION_VERIFIED_REASON,
   message,
 });
 export const notConfiguredVerdict = (message: string): Verdict =>
   inactiveVerdict('NotConfigured', message);
 
-export const SERVER_UNAVAILABLE = 'ServerUnavailable';
+export const SERVER_UNAVAILABLE_REASON = 'ServerUnavailable';
 
 /**
  * Alerts ignore `ServerUnavailable`. It therefore ranks below other unknown verdicts, so that it
  * cannot mask a problem on a different server.
  */
 const severity = ({ kind, reason }: Verdict): number =>
-  ({ met: 0, inactive: 1, unknown: reason === SERVER_UNAVAILABLE ? 2 : 3, failed: 4 })[kind];
+  ({ met: 0, inactive: 1, unknown: reason === SERVER_UNAVAILABLE_REASON ? 2 : 3, failed: 4 })[kind];
 
 /** Returns the most severe verdict. If several are equally severe, their messages are combined. */
 export function worstVerdict(verdicts: readonly (Verdict | null)[]): Verdict | null {

@@ -1,22 +1,22 @@
 /** Evaluates all cluster conditions, independently of which rule produced the current decision. */
-import { diagnose, type Decision } from '../decide';
+import { collectRuleFindings, type Decision } from '../decide';
 import { errorMessage } from '../errors';
 import { type ConditionType } from '../rules/rule';
 import { type ClusterView } from '../situation';
 import {
-  checkPrimaryAsDeclared,
-  checkReady,
+  checkPrimaryMatchesSpec,
+  checkClusterReady,
   checkServersReady,
-  checkSynchronous,
+  checkSynchronousReplication,
 } from './availability';
 import { checkCertificateValid } from './certificate';
 import {
   checkDatabasesReady,
   checkEndpointReady,
-  checkObjectsReady,
+  checkSwarmObjectsReady,
   checkGitSync,
   checkSpecValid,
-  checkUpToDate,
+  checkServersUpToDate,
 } from './declaration';
 import {
   checkBackupRecent,
@@ -30,7 +30,7 @@ import {
   inactiveVerdict,
   worstVerdict,
   type ConditionCheck,
-  type CheckContext,
+  type ConditionCheckContext,
   type OperatorProblems,
   type Verdict,
 } from './verdict';
@@ -55,10 +55,10 @@ const CREATING = failedVerdict('Creating', 'the cluster is being created');
 const NO_DATA = inactiveVerdict('NoDataYet', 'the cluster has no data yet');
 
 const DEFINITIONS: Readonly<Record<ConditionType, Definition>> = {
-  Ready: { check: checkReady, whileCreating: CREATING },
-  ObjectsReady: { check: checkObjectsReady },
+  Ready: { check: checkClusterReady, whileCreating: CREATING },
+  ObjectsReady: { check: checkSwarmObjectsReady },
   ServersReady: { check: checkServersReady, whileCreating: CREATING },
-  Synchronous: { check: checkSynchronous, whileCreating: NO_DATA },
+  Synchronous: { check: checkSynchronousReplication, whileCreating: NO_DATA },
   DatabasesReady: { check: checkDatabasesReady, whileCreating: NO_DATA },
   EndpointReady: { check: checkEndpointReady, whileCreating: NO_DATA },
   WalArchived: { check: checkWalArchived, whileCreating: CREATING, isPrecaution: true },
@@ -74,9 +74,9 @@ const DEFINITIONS: Readonly<Record<ConditionType, Definition>> = {
   DataVolume: { check: checkDataVolume, whileCreating: NO_DATA, isPrecaution: true },
   ArchiveVolume: { check: checkArchiveVolume, whileCreating: NO_DATA, isPrecaution: true },
   Collations: { check: checkCollations, whileCreating: NO_DATA, isPrecaution: true },
-  UpToDate: { check: checkUpToDate, whileCreating: NO_DATA },
+  UpToDate: { check: checkServersUpToDate, whileCreating: NO_DATA },
   PrimaryAsDeclared: {
-    check: checkPrimaryAsDeclared,
+    check: checkPrimaryMatchesSpec,
     whileCreating: NO_DATA,
     overridesRules: true,
   },
@@ -107,7 +107,7 @@ export function evaluateConditions(
   let findings: Decision['findings'] | undefined;
   const objection = (type: ConditionType): Verdict | null =>
     worstVerdict(
-      (findings ??= diagnose(view, decision)).map(({ condition, because }) =>
+      (findings ??= collectRuleFindings(view, decision)).map(({ condition, because }) =>
         condition?.type === type ? failedVerdict(condition.reason, because) : null,
       ),
     );
@@ -128,7 +128,11 @@ export function evaluateConditions(
   });
 }
 
-function evaluateCondition(type: ConditionType, view: ClusterView, context: CheckContext): Verdict {
+function evaluateCondition(
+  type: ConditionType,
+  view: ClusterView,
+  context: ConditionCheckContext,
+): Verdict {
   const { check, whileCreating, overridesRules } = DEFINITIONS[type];
   if (type === 'ObjectsReady' && context.failure !== null) {
     return failedVerdict('StepFailed', context.failure);

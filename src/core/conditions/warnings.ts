@@ -1,18 +1,18 @@
 /** Risks that deserve attention even if every condition is True. */
 import { type ClusterView } from '../situation';
-import { backupListStaleness, checkRunningServers } from './evidence';
+import { checkBackupListStaleness, checkRunningServers } from './evidence';
 import { usableBackups } from './recovery';
 
-export interface Warning {
+export interface ClusterWarning {
   readonly reason: string;
   readonly message: string;
 }
 
-export function collectWarnings(view: ClusterView): readonly Warning[] {
+export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
   const { state, situation, spec } = view;
   if (state.systemIdentifier === null || situation.record.deletion !== null) return [];
   if (usableBackups(view).length > 0) return [];
-  const doubt = checkRunningServers(view, backupListStaleness);
+  const doubt = checkRunningServers(view, checkBackupListStaleness);
   if (doubt !== null) {
     return [
       {

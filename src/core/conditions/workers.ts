@@ -1,5 +1,5 @@
 /** Health of the instance managers' background workers. */
-import { WORKER_FAILED, WORKER_STALLED, type WorkerReport } from '../workers';
+import { WORKER_FAILED_CODE, WORKER_STALLED_CODE, type WorkerReport } from '../workers';
 import { checkServers, missingEvidenceVerdict, formatRoundedDuration } from './evidence';
 import {
   failedVerdict,
@@ -23,9 +23,9 @@ function evaluateWorker(server: string, { name, failure }: WorkerReport): Verdic
   // should not raise two alerts.
   if (name.startsWith('off-site-')) return null;
   if (failure === null || failure.forMs < FAILING_AFTER_MS) return null;
-  const isStalled = failure.reason === WORKER_STALLED;
+  const isStalled = failure.reason === WORKER_STALLED_CODE;
   return failedVerdict(
-    isStalled ? WORKER_STALLED : WORKER_FAILED,
+    isStalled ? WORKER_STALLED_CODE : WORKER_FAILED_CODE,
     `worker ${name} on ${server} has been ${isStalled ? 'stalled' : 'failing'} for ${formatRoundedDuration(failure.forMs)}: ${failure.message}`,
   );
 }

@@ -1,5 +1,5 @@
 /** Checks free disk space and the size limits on container logs. */
-import { describeSpace, classifyVolumeSpace } from '../disk-space';
+import { describeVolumeSpace, classifyVolumeSpace } from '../disk-space';
 import {
   type ContainerDiagnostics,
   type EngineDiagnostics,
@@ -58,7 +58,7 @@ export function checkDiskSpace({
     {
       severity: space.stage === 'full' ? 'error' : 'warning',
       code: 'DiskFilling',
-      what: `The disk that holds ${disk.folder} on ${engine.hostname} is filling up: ${describeSpace(space)}.`,
+      what: `The disk that holds ${disk.folder} on ${engine.hostname} is filling up: ${describeVolumeSpace(space)}.`,
       why: 'Volumes are stored on this disk by default. pgswarm will block writes before PostgreSQL runs out of space for WAL.',
       remedy: "Free up disk space. Run `docker system df` to see Docker's disk usage.",
     },

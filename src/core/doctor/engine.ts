@@ -3,7 +3,7 @@ import { type EngineDiagnostics, type OperatorDiagnostics } from './diagnostics'
 import { joinWithAnd, type DoctorFinding } from './finding';
 
 /** The first release that supports Docker API 1.41. */
-export const ENGINE_VERSION_MIN = '20.10';
+export const MIN_DOCKER_VERSION = '20.10';
 
 /** If the initial request to Docker fails, this is the only finding that is reported. */
 export const dockerUnreachableFinding = (because: string): DoctorFinding => ({
@@ -13,7 +13,7 @@ export const dockerUnreachableFinding = (because: string): DoctorFinding => ({
   why: because,
   // Docker returns this error if it does not support the requested API version.
   remedy: /client version \S+ is too new/.test(because)
-    ? `Update Docker: pgswarm needs ${ENGINE_VERSION_MIN} or later.`
+    ? `Update Docker: pgswarm needs ${MIN_DOCKER_VERSION} or later.`
     : null,
 });
 

@@ -9,7 +9,7 @@ import {
 import { joinWithAnd, type DoctorFinding } from './finding';
 
 /** The underlying MTU that Docker assumes by default (`com.docker.network.driver.mtu`). */
-const MTU_ASSUMED = 1500;
+const DEFAULT_DOCKER_MTU = 1500;
 
 export function checkNetworkMtu({
   engine,
@@ -23,17 +23,17 @@ export function checkNetworkMtu({
   readonly clusters: readonly Spec[];
 }): DoctorFinding[] {
   const link = machine?.link ?? null;
-  if (link === null || link.mtu >= MTU_ASSUMED) return [];
+  if (link === null || link.mtu >= DEFAULT_DOCKER_MTU) return [];
   const names = [CONTROL_NETWORK, ...clusters.map(({ cluster }) => networkName(cluster))];
   const fitsMtu = (name: string): boolean =>
-    networks.some((each) => each.name === name && (each.mtu ?? MTU_ASSUMED) <= link.mtu);
+    networks.some((each) => each.name === name && (each.mtu ?? DEFAULT_DOCKER_MTU) <= link.mtu);
   const misconfigured = names.filter((name) => !fitsMtu(name));
   if (misconfigured.length === 0) return [];
   return [
     {
       severity: 'warning',
       code: 'LinkNarrow',
-      what: `Interface ${link.name} on ${engine.hostname} has an MTU of ${link.mtu}, but Docker assumes ${MTU_ASSUMED} for ${joinWithAnd(misconfigured)}.`,
+      what: `Interface ${link.name} on ${engine.hostname} has an MTU of ${link.mtu}, but Docker assumes ${DEFAULT_DOCKER_MTU} for ${joinWithAnd(misconfigured)}.`,
       why: 'Oversized packets are fragmented or dropped, so connections succeed but replication can hang.',
       remedy: `Run \`pgswarm install --mtu ${link.mtu}\` for the operator network, and set \`network: { mtu: ${link.mtu} }\` in each cluster file. Existing networks must be recreated. The \`install\` and \`apply\` commands will explain how.`,
     },

@@ -2,7 +2,7 @@
 import { resolveNode } from '../swarm/nodes';
 import { type Spec } from '../spec/spec';
 import { isLaterVersion } from '../versions';
-import { ENGINE_VERSION_MIN } from './engine';
+import { MIN_DOCKER_VERSION } from './engine';
 import { type NodeDiagnostics } from './diagnostics';
 import { singularOrPlural, joinWithAnd, type DoctorFinding } from './finding';
 
@@ -133,7 +133,7 @@ export function checkNodeCompatibility({ nodes }: Nodes): DoctorFinding[] {
   const platforms = describeDifferences(nodes, ({ platform }) => platform);
   const old = nodes.filter(
     ({ engineVersion }) =>
-      engineVersion !== null && isLaterVersion(ENGINE_VERSION_MIN, engineVersion) === true,
+      engineVersion !== null && isLaterVersion(MIN_DOCKER_VERSION, engineVersion) === true,
   );
   return [
     ...(old.length === 0 ? [] : [outdatedDockerFinding(old)]),
@@ -146,7 +146,7 @@ const outdatedDockerFinding = (old: readonly NodeDiagnostics[]): DoctorFinding =
   severity: 'warning',
   code: 'NodesTooOld',
   what: `Docker is too old on ${joinWithAnd(old.map(({ hostname, engineVersion }) => `${hostname} (${engineVersion ?? ''})`))}.`,
-  why: `The operator requires Docker ${ENGINE_VERSION_MIN} or later.`,
+  why: `The operator requires Docker ${MIN_DOCKER_VERSION} or later.`,
   remedy: 'Upgrade Docker on the affected nodes.',
 });
 

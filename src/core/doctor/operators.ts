@@ -1,5 +1,5 @@
 /** Checks that operators run on the expected nodes and that nodes have the required images. */
-import { isLocalImage, dockerLoginCommand, withoutDigest } from '../swarm/image-name';
+import { isLocalImage, dockerLoginCommand, stripImageDigest } from '../swarm/image-name';
 import { OPERATOR_SERVICE } from '../names';
 import { type Spec } from '../spec/spec';
 import {
@@ -122,7 +122,7 @@ const isImageError = (text: string): boolean =>
   /no such image|pull access denied|manifest (?:for|unknown)/i.test(text);
 
 function missingImageHint(image: string): string {
-  const load = `\`pgswarm image load ${withoutDigest(image)}\``;
+  const load = `\`pgswarm image load ${stripImageDigest(image)}\``;
   return isLocalImage(image)
     ? `Copy the image to the nodes with ${load}, or push it to a registry that every node can reach and run \`pgswarm install --image NAME\`.`
     : `If the registry is private, run \`${dockerLoginCommand(image)}\`, then \`${INSTALL}\`. To copy the image without a registry, run ${load}.`;

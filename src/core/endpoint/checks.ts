@@ -1,46 +1,46 @@
 /** Validation of `spec.endpoint` that the schema cannot express. */
 import { type SpecDraft } from '../spec/draft';
-import { errorAt, quoteForMessage, type Finding } from '../spec/findings';
+import { createFieldError, quoteForMessage, type ValidationFinding } from '../spec/findings';
 import { DEFAULTS } from '../spec/generated';
 import { endpointServiceName } from '../names';
-import { translateHba } from './hba';
+import { translateHbaForPgBouncer } from './hba';
 
 /** Swarm limits service names to the length of a DNS label. */
-const SERVICE_NAME_LENGTH_MAX = 63;
+const MAX_SERVICE_NAME_LENGTH = 63;
 
-export function checkEndpoint(
+export function checkEndpointSpec(
   { endpoint, servers = [], postgres }: SpecDraft,
   cluster = '',
-): Finding[] {
+): ValidationFinding[] {
   if (endpoint === undefined) return [];
   const at = 'spec.endpoint';
   const { port = DEFAULTS.endpoint.port, readOnlyPort } = endpoint;
   const ports = new Map(
     servers.map((server) => [server?.port ?? DEFAULTS.servers.port, server?.name ?? 'a server']),
   );
-  const taken = (path: string, wanted: number | undefined): Finding[] => {
+  const taken = (path: string, wanted: number | undefined): ValidationFinding[] => {
     // If `endpoint.nodes` is set, the endpoints may run on different nodes from the servers, so
     // using the same port is not necessarily a conflict.
     const owner =
       wanted === undefined || endpoint.nodes !== undefined ? undefined : ports.get(wanted);
     if (owner === undefined) return [];
     const message = `port ${wanted ?? ''} is already used by ${owner}, which runs on the same node as the endpoint`;
-    return [errorAt(`${at}.${path}`, message, 'use a different port, such as 6432')];
+    return [createFieldError(`${at}.${path}`, message, 'use a different port, such as 6432')];
   };
   return [
     ...taken('port', port),
     ...taken('readOnlyPort', readOnlyPort),
     ...servers.flatMap((server, index) => {
       const { length } = endpointServiceName(cluster, server?.name ?? '', 'rw');
-      if (length <= SERVICE_NAME_LENGTH_MAX) return [];
+      if (length <= MAX_SERVICE_NAME_LENGTH) return [];
       const message =
         "the endpoint's service name, which includes the cluster and server names, would be too long";
-      const hint = `shorten the cluster or server name by ${length - SERVICE_NAME_LENGTH_MAX} characters`;
-      return [errorAt(`spec.servers[${index}].name`, message, hint)];
+      const hint = `shorten the cluster or server name by ${length - MAX_SERVICE_NAME_LENGTH} characters`;
+      return [createFieldError(`spec.servers[${index}].name`, message, hint)];
     }),
     ...(port === readOnlyPort
       ? [
-          errorAt(
+          createFieldError(
             `${at}.readOnlyPort`,
             'the read-only port must differ from the read-write port',
             'use a different port',
@@ -48,11 +48,11 @@ export function checkEndpoint(
         ]
       : []),
     ...(postgres?.hba ?? []).flatMap((line, index) => {
-      const { unsupported } = translateHba(line ?? '');
+      const { unsupported } = translateHbaForPgBouncer(line ?? '');
       if (unsupported === null) return [];
       const message = `the endpoint cannot enforce this line, because it does not support ${unsupported}: ${quoteForMessage(line ?? '')}`;
       return [
-        errorAt(
+        createFieldError(
           `spec.postgres.hba[${index}]`,
           message,
           'use plain database and user names, an IP range or "all" as the address, and scram-sha-256 or reject as the method, with no options',

@@ -36,7 +36,7 @@ const DATABASE_KEYWORDS = ['all', 'sameuser', 'replication'];
 /** PgBouncer versions before 1.23 do not support the address keyword `all`. */
 const ALL_ADDRESSES = ['0.0.0.0/0', '::/0'];
 
-export function translateHba(line: string): HbaTranslation {
+export function translateHbaForPgBouncer(line: string): HbaTranslation {
   const [first = [], databases = [], users = [], ...rest] = parseFields(line);
   const type = textOf(first).replace('hostnogssenc', 'host');
   // Clients of an endpoint use neither Unix-domain sockets nor GSSAPI encryption.

@@ -1,5 +1,5 @@
 /** Renders the PgBouncer configuration (PgBouncer manual: "pgbouncer.ini"). */
-import { type RouteReport } from './route';
+import { type ServerRoutingReport } from './route';
 
 export interface PoolerFiles {
   /** PgBouncer's directory, which also contains the admin console's socket. */
@@ -37,7 +37,7 @@ const PREPARED_SINCE = 21;
 const PREPARED_MAX = 200;
 
 export function renderPgBouncerConfig(
-  to: readonly RouteReport[],
+  to: readonly ServerRoutingReport[],
   { port, role, files, version: [major, minor] }: PoolerEnvironment,
 ): string {
   const [first] = to;
@@ -102,7 +102,7 @@ function tlsSettings({ tls }: PoolerFiles, isRequired: boolean): Readonly<Record
   };
 }
 
-function destination(to: readonly RouteReport[]): string {
+function destination(to: readonly ServerRoutingReport[]): string {
   const [first] = to;
   if (first === undefined) return PLACEHOLDER_DESTINATION;
   return `host=${to.map(({ address }) => address).join(',')} port=${first.port}`;

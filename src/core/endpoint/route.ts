@@ -20,7 +20,7 @@ export interface EndpointSettings {
 }
 
 /** The status that a server reports to the endpoints, which use it to route clients. */
-export interface RouteReport {
+export interface ServerRoutingReport {
   readonly server: string;
   /** The highest term that the server has seen. */
   readonly term: number;
@@ -36,22 +36,25 @@ export interface RouteReport {
   readonly settings: EndpointSettings;
 }
 
-export type Route =
-  | { readonly kind: 'open'; readonly to: readonly RouteReport[] }
+export type EndpointRoute =
+  | { readonly kind: 'open'; readonly to: readonly ServerRoutingReport[] }
   /** Clients are paused. */
   | { readonly kind: 'held'; readonly because: string };
 
 /**
  * Chooses the servers to route clients to. `reports` must include only servers that are responding.
  */
-export function chooseRoute(kind: EndpointKind, reports: readonly RouteReport[]): Route {
+export function chooseRoute(
+  kind: EndpointKind,
+  reports: readonly ServerRoutingReport[],
+): EndpointRoute {
   const primary = routeToPrimary(reports);
   if (kind === 'rw') return primary;
   const standbys = reports.filter(({ serves, isEnding }) => serves === 'reads' && !isEnding);
   return standbys.length === 0 ? primary : { kind: 'open', to: standbys.toSorted(byName) };
 }
 
-function routeToPrimary(reports: readonly RouteReport[]): Route {
+function routeToPrimary(reports: readonly ServerRoutingReport[]): EndpointRoute {
   const primary = reports
     .filter(({ serves }) => serves === 'writes')
     .toSorted((a, b) => b.term - a.term)[0];
@@ -68,4 +71,5 @@ function routeToPrimary(reports: readonly RouteReport[]): Route {
       };
 }
 
-const byName = (a: RouteReport, b: RouteReport): number => a.server.localeCompare(b.server);
+const byName = (a: ServerRoutingReport, b: ServerRoutingReport): number =>
+  a.server.localeCompare(b.server);

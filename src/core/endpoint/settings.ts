@@ -1,17 +1,17 @@
 /** Derives the settings for servers and endpoints from `spec.endpoint`. */
 import { userParameters } from '../postgres/settings';
 import { type EndpointSpec, type Spec } from '../spec/spec';
-import { translateHba } from './hba';
+import { translateHbaForPgBouncer } from './hba';
 import { type EndpointSettings } from './route';
 
 /** PostgreSQL's default `max_connections`. */
-const CONNECTIONS = 100;
+const DEFAULT_MAX_CONNECTIONS = 100;
 /** Connection slots reserved for standbys, pgswarm and users who bypass the endpoint. */
 const RESERVED_CONNECTIONS = 15;
 
-export function endpointSettings(spec: Spec, endpoint: EndpointSpec): EndpointSettings {
+export function buildEndpointSettings(spec: Spec, endpoint: EndpointSpec): EndpointSettings {
   const { hba } = spec.postgres;
-  const all = Number(userParameters(spec.postgres)['max_connections'] ?? CONNECTIONS);
+  const all = Number(userParameters(spec.postgres)['max_connections'] ?? DEFAULT_MAX_CONNECTIONS);
   const kept = Math.min(RESERVED_CONNECTIONS, Math.floor(all / 2));
   const share = Math.floor((all - kept) / maxEndpointCount(spec));
   const rules = clientHbaRules(hba);
@@ -31,13 +31,13 @@ export function endpointSettings(spec: Spec, endpoint: EndpointSpec): EndpointSe
 const maxEndpointCount = ({ servers, endpoint }: Spec): number =>
   endpoint?.nodes?.length ?? servers.length;
 
-const ALLOW_ALL_RULES = translateHba('host all all all scram-sha-256').rules.join('\n');
+const ALLOW_ALL_RULES = translateHbaForPgBouncer('host all all all scram-sha-256').rules.join('\n');
 
 /**
  * The endpoint must enforce the HBA rules, because PostgreSQL sees the endpoint's address instead
  * of the client's. Returns null if any client may log in with a password.
  */
 function clientHbaRules(lines: readonly string[]): readonly string[] | null {
-  const rules = lines.flatMap((line) => translateHba(line).rules);
+  const rules = lines.flatMap((line) => translateHbaForPgBouncer(line).rules);
   return rules.join('\n') === ALLOW_ALL_RULES ? null : rules;
 }

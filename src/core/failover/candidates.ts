@@ -3,19 +3,23 @@
  * Failover, `pgswarm why` and the status all use this module.
  */
 import { compareLsn, maxLsn, lagBytes, type Lsn } from '../postgres/lsn';
-import { isDelayed, delayedPromotionHint, delayedStandbyReason } from '../replication/delayed';
+import {
+  hasDelayedReplay,
+  delayedStandbyPromotionHint,
+  delayedStandbyReason,
+} from '../replication/delayed';
 import { formatSize } from '../spec/quantities';
-import { volumeObstacle } from '../servers/volume';
+import { findDataVolumeProblem } from '../servers/volume';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
 import {
   sharedDataOwner,
   usesSharedStorage,
-  sharedTakeoverObstacle,
+  findSharedStorageTakeoverBlocker,
 } from '../shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState } from '../state';
 import { mayBeBehindSubscribers, countMissingFailoverSlots } from '../replication/subscribers';
-import { failoverQuorum } from '../replication/sync';
+import { checkFailoverQuorum } from '../replication/sync';
 import { failoverPriority } from './priority';
 
 export interface FailoverCandidate {
@@ -43,7 +47,7 @@ const POSITION_UNKNOWN =
   'the standby is replaying local WAL after a restart, so its final LSN is not yet known';
 
 /** Evaluates every server except the recorded primary as a failover candidate. */
-export function evaluateCandidates(view: ClusterView): CandidateEvaluation {
+export function evaluateFailoverCandidates(view: ClusterView): CandidateEvaluation {
   const knownLsn = lastKnownPrimaryLsn(view);
   if (usesSharedStorage(view)) return evaluateOnSharedStorage(view, knownLsn);
   const standbys: FailoverCandidate[] = [];
@@ -83,7 +87,7 @@ function evaluateOnSharedStorage(view: ClusterView, knownLsn: Lsn | null): Candi
   const placed = hasData ? view : { ...view, state: { ...view.state, contract: null } };
   for (const server of view.servers) {
     if (server.name === view.state.primary) continue;
-    const because = sharedTakeoverObstacle(server, view);
+    const because = findSharedStorageTakeoverBlocker(server, view);
     const blocker =
       checkAvailability(server, placed) ??
       checkRollCall(server, view) ??
@@ -147,7 +151,7 @@ export function cleanShutdownLsn({ state, primary }: ClusterView): Lsn | null {
 export function highestReceivedLsn({ asStandby, spec }: ServerView): Lsn | null {
   if (asStandby === null) return null;
   const { receivedLsn, replayedLsn } = asStandby;
-  const isKnown = receivedLsn !== null || isDelayed(spec);
+  const isKnown = receivedLsn !== null || hasDelayedReplay(spec);
   return isKnown ? maxLsn([receivedLsn, replayedLsn]) : null;
 }
 
@@ -175,11 +179,11 @@ function checkAvailability(server: ServerView, view: ClusterView): PromotionBloc
   if (server.report === null) return persistentBlocker(describeUnresponsiveServer(server, view));
   if (fenced.includes(name)) return persistentBlocker('the server was fenced with `pgswarm fence`');
   if (server.report.isLeaving) return persistentBlocker("the server's container is shutting down");
-  const blocker = isDelayed(server.spec)
+  const blocker = hasDelayedReplay(server.spec)
     ? checkDelayedStandby(server, view)
     : checkPeerEligibility(name, view);
   if (blocker !== null) return persistentBlocker(blocker);
-  const because = volumeObstacle(server, view);
+  const because = findDataVolumeProblem(server, view);
   return because === null ? null : persistentBlocker(because);
 }
 
@@ -210,7 +214,7 @@ function checkDelayedStandby(
   if (late === null) return null;
   if (request?.to !== name || !request.acceptsLoss) return late;
   if (asStandby?.isWarm === true) {
-    return `the standby cannot be promoted because it does not accept connections (hotStandby: false); ${delayedPromotionHint(spec)}`;
+    return `the standby cannot be promoted because it does not accept connections (hotStandby: false); ${delayedStandbyPromotionHint(spec)}`;
   }
   return contract === null || request.primaryIsDead
     ? null
@@ -304,7 +308,7 @@ function checkDataLoss(
       ? BEHIND_SUBSCRIBERS
       : checkLag(receivedLsn, knownLsn, view.spec.failover.lagBytesMax);
   }
-  const quorum = failoverQuorum(
+  const quorum = checkFailoverQuorum(
     sync.guaranteed,
     standbys.map((other) => other.server.name),
   );

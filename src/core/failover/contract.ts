@@ -5,14 +5,14 @@
  * recorded value. See docs/development/decisions/007.
  */
 import { isReceivingPrimaryData } from '../replication/cascade';
-import { isDelayed } from '../replication/delayed';
-import { MIN_PROTOCOL_PEER_SKIPPING, type LeaseContract } from '../protocol';
+import { hasDelayedReplay } from '../replication/delayed';
+import { MIN_PROTOCOL_FOR_PEER_SKIPPING, type LeaseContract } from '../protocol';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ServerSpec } from '../spec/spec';
 
 /** A peer that has not reported for this long is removed from the contract. */
-const PEER_SILENCE_MAX_MS = 60_000;
+const PEER_REPORT_TIMEOUT_MS = 60_000;
 
 /** Returns how many peers may be unreachable when the primary asks them to extend its lease. */
 export const skippablePeerCount = (contract: LeaseContract | null): number =>
@@ -74,15 +74,15 @@ export function narrowLeaseContract(view: ClusterView): LeaseContract | null {
 }
 
 /** Whether the primary has acknowledged the assigned contract in the current term. */
-export function isContractAcknowledged(
+export function isLeaseContractAcknowledged(
   { state, primary }: ClusterView,
   assigned: LeaseContract | null,
 ): boolean {
   const obeys = primary?.report?.obeys;
-  return obeys?.term === state.term && isSameContract(obeys.contract, assigned);
+  return obeys?.term === state.term && isSameLeaseContract(obeys.contract, assigned);
 }
 
-export const isSameContract = (a: LeaseContract | null, b: LeaseContract | null): boolean =>
+export const isSameLeaseContract = (a: LeaseContract | null, b: LeaseContract | null): boolean =>
   JSON.stringify(a) === JSON.stringify(b);
 
 function buildContract(
@@ -107,7 +107,7 @@ const withMaySkip = (maySkip: number, contract: LeaseContract): LeaseContract =>
 function canSkip(primary: ServerView | null, { state }: ClusterView): boolean {
   const report = primary?.report ?? null;
   if (report === null) return skippablePeerCount(state.contract) > 0;
-  return (report.protocol ?? 1) >= MIN_PROTOCOL_PEER_SKIPPING;
+  return (report.protocol ?? 1) >= MIN_PROTOCOL_FOR_PEER_SKIPPING;
 }
 
 /**
@@ -120,7 +120,7 @@ function isPeer(server: ServerView, view: ClusterView): boolean {
   const { state, nowMs, situation, primary } = view;
   if (name === state.primary || !isCandidate(name, spec, view)) return false;
   const lastContactMs = lastSeenMs ?? situation.observation.leadingSinceMs;
-  const isGone = primary?.asPrimary != null && nowMs - lastContactMs > PEER_SILENCE_MAX_MS;
+  const isGone = primary?.asPrimary != null && nowMs - lastContactMs > PEER_REPORT_TIMEOUT_MS;
   return !isGone && (isKnownPeer(name, view) || isReceivingPrimaryData(server, view));
 }
 
@@ -139,7 +139,7 @@ function isKnownPeer(name: string, { state, primary }: ClusterView): boolean {
 }
 
 const isCandidate = (name: string, spec: ServerSpec, view: ClusterView): boolean =>
-  usesSharedStorage(view) || (view.state.volumes[name] !== undefined && !isDelayed(spec));
+  usesSharedStorage(view) || (view.state.volumes[name] !== undefined && !hasDelayedReplay(spec));
 
 const union = (a: readonly string[], b: readonly string[]): readonly string[] =>
   [...new Set([...a, ...b])].sort();

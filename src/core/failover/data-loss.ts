@@ -1,11 +1,11 @@
 /** Classifies and summarizes the data lost when the primary changes. */
-import { type LastChange, type DataLoss, type LossVerdict } from '../state';
+import { type LastRoleChange, type DataLoss, type DataLossVerdict } from '../state';
 
 /**
  * Returns the data loss verdict, inferring it if necessary. Versions before 0.3.0 omit the verdict
  * and report an unknown loss as zero bytes.
  */
-export const lossVerdict = ({ kind, loss }: LastChange): LossVerdict =>
+export const getDataLossVerdict = ({ kind, loss }: LastRoleChange): DataLossVerdict =>
   loss ?? (kind === 'failover' || kind === 'restore' ? 'unknown' : 'none');
 
 /** Whether the entry describes acknowledged commits that a failover lost or may have lost. */
@@ -25,10 +25,10 @@ export function totalLostBytes(losses: readonly DataLoss[]): number {
 }
 
 /** Summarizes the data lost during the given primary terms. */
-export function summarizeLossForTerms(
+export function summarizeDataLossInTerms(
   losses: readonly DataLoss[],
   terms: readonly number[],
-): Required<Pick<LastChange, 'loss' | 'lostBytes'>> {
+): Required<Pick<LastRoleChange, 'loss' | 'lostBytes'>> {
   const entries = losses.filter((loss) => terms.includes(loss.term) && isDataLoss(loss));
   if (entries.length === 0) return { loss: 'none', lostBytes: 0 };
   const isUnknown = entries.some(({ measured }) => measured === null);

@@ -19,31 +19,31 @@
  * Most of this time is spent waiting for a CPU. A process cannot acknowledge commits after SIGKILL
  * has been sent; the kernel only has to release its memory.
  */
-import { errorAt, type Finding } from '../spec/findings';
-import { HEARTBEAT_MS } from '../protocol';
+import { createFieldError, type ValidationFinding } from '../spec/findings';
+import { HEARTBEAT_INTERVAL_MS } from '../protocol';
 import { formatDuration } from '../spec/quantities';
 
 /** The number of heartbeats that may go unanswered without stopping a healthy primary. */
-export const HEARTBEATS_MISSED_MAX = 2;
+export const MAX_MISSED_HEARTBEATS = 2;
 /** Time allowed for the last heartbeat before fencing to receive a response. */
-export const RESPONSE_ALLOWANCE_MS = 600;
+export const HEARTBEAT_LATENCY_ALLOWANCE_MS = 600;
 /**
  * Time allowed for a fast shutdown, which refuses new connections and rolls back open transactions.
  */
-export const STOP_BUDGET_MS = 400;
+export const FENCING_SHUTDOWN_BUDGET_MS = 400;
 /** Time between SIGQUIT (backends exit without cleanup) and SIGKILL. */
-export const QUIT_MARGIN_MS = 250;
+export const SIGQUIT_MARGIN_MS = 250;
 /** Time between SIGKILL and the exit of the last process, on a loaded machine. */
-export const KILL_MARGIN_MS = 250;
+export const SIGKILL_MARGIN_MS = 250;
 /** Minimum allowance for clock drift and for late timers in a busy process. */
-export const DRIFT_MIN_MS = 100;
+export const MIN_CLOCK_DRIFT_ALLOWANCE_MS = 100;
 /**
  * NTP adjusts a clock's rate by at most 500 ppm, so two clocks diverge by at most 1000 ppm. The
  * allowance is twice that.
  */
-export const DRIFT_PPM = 2000;
+export const CLOCK_DRIFT_PPM = 2000;
 /** The maximum lease duration. A longer lease would only delay failover. */
-export const TTL_MAX_MS = 5 * 60_000;
+export const MAX_LEASE_TTL_MS = 5 * 60_000;
 
 /** Offsets from the time the heartbeat was sent, on the instance manager's monotonic clock. */
 export interface LeaseTimes {
@@ -58,45 +58,51 @@ export interface LeaseTimes {
 }
 
 export const clockDriftAllowanceMs = (ttlMs: number): number =>
-  Math.max(DRIFT_MIN_MS, Math.ceil((ttlMs * DRIFT_PPM) / 1_000_000));
+  Math.max(MIN_CLOCK_DRIFT_ALLOWANCE_MS, Math.ceil((ttlMs * CLOCK_DRIFT_PPM) / 1_000_000));
 
-export function leaseTimes(ttlMs: number): LeaseTimes {
+export function computeLeaseTimes(ttlMs: number): LeaseTimes {
   const goneAtMs = ttlMs - clockDriftAllowanceMs(ttlMs);
-  const killAtMs = goneAtMs - KILL_MARGIN_MS;
-  const quitAtMs = killAtMs - QUIT_MARGIN_MS;
-  return { stopAtMs: quitAtMs - STOP_BUDGET_MS, quitAtMs, killAtMs, goneAtMs, endMs: ttlMs };
+  const killAtMs = goneAtMs - SIGKILL_MARGIN_MS;
+  const quitAtMs = killAtMs - SIGQUIT_MARGIN_MS;
+  return {
+    stopAtMs: quitAtMs - FENCING_SHUTDOWN_BUDGET_MS,
+    quitAtMs,
+    killAtMs,
+    goneAtMs,
+    endMs: ttlMs,
+  };
 }
 
 /**
  * Returns the minimum lease duration that covers all safety margins. `ttlMs` determines the clock
  * drift allowance.
  */
-export function requiredTtlMs(ttlMs: number, heartbeatMs = HEARTBEAT_MS): number {
-  const kill = QUIT_MARGIN_MS + KILL_MARGIN_MS;
-  const silence = HEARTBEATS_MISSED_MAX * heartbeatMs + RESPONSE_ALLOWANCE_MS;
-  return silence + STOP_BUDGET_MS + kill + clockDriftAllowanceMs(ttlMs);
+export function requiredLeaseTtlMs(ttlMs: number, heartbeatMs = HEARTBEAT_INTERVAL_MS): number {
+  const kill = SIGQUIT_MARGIN_MS + SIGKILL_MARGIN_MS;
+  const silence = MAX_MISSED_HEARTBEATS * heartbeatMs + HEARTBEAT_LATENCY_ALLOWANCE_MS;
+  return silence + FENCING_SHUTDOWN_BUDGET_MS + kill + clockDriftAllowanceMs(ttlMs);
 }
 
 /** Validates a lease duration. If it is too short, the finding lists the required margins. */
-export function checkLease(path: string, ttlMs: number): Finding[] {
-  const neededMs = requiredTtlMs(ttlMs);
+export function checkLeaseTtl(path: string, ttlMs: number): ValidationFinding[] {
+  const neededMs = requiredLeaseTtlMs(ttlMs);
   if (ttlMs < neededMs) return [leaseTooShortError(path, ttlMs, neededMs)];
-  if (ttlMs <= TTL_MAX_MS) return [];
-  const [length, most] = [formatDuration(ttlMs), formatDuration(TTL_MAX_MS)];
+  if (ttlMs <= MAX_LEASE_TTL_MS) return [];
+  const [length, most] = [formatDuration(ttlMs), formatDuration(MAX_LEASE_TTL_MS)];
   const message = `a lease of ${length} is too long, because failover must wait for the lease to expire`;
-  return [errorAt(path, message, `use ${most} or less; the default is 5s`)];
+  return [createFieldError(path, message, `use ${most} or less; the default is 5s`)];
 }
 
-function leaseTooShortError(path: string, ttlMs: number, neededMs: number): Finding {
+function leaseTooShortError(path: string, ttlMs: number, neededMs: number): ValidationFinding {
   const seconds = (ms: number) => `${ms / 1000}s`;
   const sum = [
-    `${seconds(HEARTBEATS_MISSED_MAX * HEARTBEAT_MS)} for ${HEARTBEATS_MISSED_MAX} missed heartbeats`,
-    `${seconds(RESPONSE_ALLOWANCE_MS)} for a slow response`,
-    `${seconds(STOP_BUDGET_MS)} for shutdown`,
-    `${seconds(QUIT_MARGIN_MS + KILL_MARGIN_MS)} for forced termination`,
+    `${seconds(MAX_MISSED_HEARTBEATS * HEARTBEAT_INTERVAL_MS)} for ${MAX_MISSED_HEARTBEATS} missed heartbeats`,
+    `${seconds(HEARTBEAT_LATENCY_ALLOWANCE_MS)} for a slow response`,
+    `${seconds(FENCING_SHUTDOWN_BUDGET_MS)} for shutdown`,
+    `${seconds(SIGQUIT_MARGIN_MS + SIGKILL_MARGIN_MS)} for forced termination`,
     `${seconds(clockDriftAllowanceMs(ttlMs))} for clock drift`,
   ].join(' + ');
-  return errorAt(
+  return createFieldError(
     path,
     `a lease of ${formatDuration(ttlMs)} is too short to cover ${sum} = ${seconds(neededMs)}`,
     `use ${Math.ceil(neededMs / 1000)}s or more; the default is 5s`,

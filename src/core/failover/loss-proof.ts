@@ -42,7 +42,7 @@ export function proveLosslessPromotion(
  * Finds a failover that was recorded with unknown data loss, but whose old primary has since
  * verified that no commits were lost.
  */
-export function findDisprovenLoss({ state, servers, spec }: ClusterView): DataLoss | null {
+export function findRuledOutDataLoss({ state, servers, spec }: ClusterView): DataLoss | null {
   const isDisproven = ({ server, term, measured }: DataLoss): boolean => {
     const report = servers.find(({ name }) => name === server)?.report;
     return measured === null && report?.losslessTerm === term && (report.obeys?.term ?? 0) > term;

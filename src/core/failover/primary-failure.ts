@@ -2,7 +2,7 @@
  * Detects primary failure. A primary is not considered failed merely because it is slow, restarting
  * or not reporting.
  */
-import { evaluateCandidates } from './candidates';
+import { evaluateFailoverCandidates } from './candidates';
 import { isFencingQuorumReachable, currentFencingQuorum } from './fencing-quorum';
 import { type Report } from '../protocol';
 import { isRestoring } from '../restore/task';
@@ -11,7 +11,7 @@ import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState, type RoleChange } from '../state';
 import { nextServerToRestart } from '../restarts/order';
 import { isTaskTerminated } from '../swarm/tasks';
-import { LEADER_DISCOVERY_MS } from './timing';
+import { LEADER_DISCOVERY_TIMEOUT_MS } from './timing';
 
 /**
  * A primary that keeps reporting but cannot accept writes is replaced after this long, provided
@@ -103,7 +103,7 @@ export function detectPrimaryFailure(view: ClusterView): PrimaryFailure | null {
 function detectFailedTakeover(view: ClusterView, { report }: ServerView): PrimaryFailure | null {
   if (report?.obeys?.task !== 'take-over' || report.problem === null) return null;
   const sinceMs = view.situation.observation.phaseSinceMs ?? view.nowMs;
-  if (view.nowMs - sinceMs < UNUSABLE_MAX_MS || evaluateCandidates(view).fit.length === 0) {
+  if (view.nowMs - sinceMs < UNUSABLE_MAX_MS || evaluateFailoverCandidates(view).fit.length === 0) {
     return null;
   }
   return {
@@ -151,7 +151,7 @@ function detectUnreachablePrimary(
     return nowMs - (lastSeenMs ?? 0) >= delayMs ? 'its container exited' : null;
   }
   if (report !== null || state.contract === null || !isLeaseExpired(view)) return null;
-  if (nowMs - view.situation.observation.leadingSinceMs < LEADER_DISCOVERY_MS) return null;
+  if (nowMs - view.situation.observation.leadingSinceMs < LEADER_DISCOVERY_TIMEOUT_MS) return null;
   const endMs = Math.max(...view.situation.observation.grants.map(({ endsAtMs }) => endsAtMs));
   // Peers can extend the primary's lease without a leading operator, so expiry alone is not
   // sufficient.
@@ -176,7 +176,7 @@ export function describeUnconfirmedPeers(view: ClusterView): string | null {
   if (state.contract === null || spec.failover.mode === 'manual' || !isLeaseExpired(view)) {
     return null;
   }
-  if (nowMs - situation.observation.leadingSinceMs < LEADER_DISCOVERY_MS) return null;
+  if (nowMs - situation.observation.leadingSinceMs < LEADER_DISCOVERY_TIMEOUT_MS) return null;
   if (state.fenced.includes(primary.name) || isRuledOut(view)) return null;
   return currentFencingQuorum(view).missing || null;
 }
@@ -192,7 +192,8 @@ function detectUnusablePrimary(
 ): PrimaryFailure | null {
   const { state } = view;
   if (report === null || asPrimary !== null || isPlannedDowntime(state, report)) return null;
-  if (!hasPrimaryTask(state, report) || evaluateCandidates(view).fit.length === 0) return null;
+  if (!hasPrimaryTask(state, report) || evaluateFailoverCandidates(view).fit.length === 0)
+    return null;
   const { postgres, problem } = report;
   if (postgres.state === 'starting') {
     const reason = detectSlowRecovery(view, postgres.recoveryBytes ?? 0);

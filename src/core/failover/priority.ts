@@ -1,4 +1,4 @@
-import { isDelayed } from '../replication/delayed';
+import { hasDelayedReplay } from '../replication/delayed';
 import { type ClusterView } from '../situation';
 
 /** The priority of a server that is not listed in `failover.priorities`. */
@@ -6,6 +6,8 @@ export const DEFAULT_FAILOVER_PRIORITY = 100;
 
 /** A delayed standby always has priority 0. */
 export function failoverPriority(server: string, { spec }: ClusterView): number {
-  const isDelayedStandby = spec.servers.some((each) => each.name === server && isDelayed(each));
+  const isDelayedStandby = spec.servers.some(
+    (each) => each.name === server && hasDelayedReplay(each),
+  );
   return isDelayedStandby ? 0 : (spec.failover.priorities[server] ?? DEFAULT_FAILOVER_PRIORITY);
 }

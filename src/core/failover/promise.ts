@@ -6,13 +6,13 @@
  * Promises are not persisted. An instance manager therefore behaves as if it had given a promise at
  * startup, lasting one lease.
  */
-import { isSameContract } from './contract';
-import { TTL_MAX_MS } from './lease';
+import { isSameLeaseContract } from './contract';
+import { MAX_LEASE_TTL_MS } from './lease';
 import {
   type LeaseContract,
   type PromiseResponse,
   type PromiseRequest,
-  type Task,
+  type AssignedTask,
 } from '../protocol';
 
 /** The state of the instance manager that receives the request. */
@@ -22,7 +22,7 @@ export interface PromiseResponderState {
   /** The term of the latest accepted assignment; 0 if there is none. */
   readonly term: number;
   /** The assigned task; null before the first assignment. */
-  readonly task: Task['kind'] | null;
+  readonly task: AssignedTask['kind'] | null;
   /** The id of the active roll call; null if there is none. */
   readonly rollCall: string | null;
 }
@@ -46,8 +46,8 @@ function reasonToRefuse(request: PromiseRequest, self: PromiseResponderState): s
   }
   if (to !== self.server) return `this server is ${self.server}, not ${to}`;
   if (from === self.server) return `${from} cannot extend its own lease`;
-  if (!(forMs > 0 && forMs <= TTL_MAX_MS)) {
-    return `invalid lease extension of ${forMs} ms: must be greater than 0 and at most ${TTL_MAX_MS} ms`;
+  if (!(forMs > 0 && forMs <= MAX_LEASE_TTL_MS)) {
+    return `invalid lease extension of ${forMs} ms: must be greater than 0 and at most ${MAX_LEASE_TTL_MS} ms`;
   }
   // Refuse until the first assignment arrives, because the instance manager may have answered a
   // failover's roll call before it restarted.
@@ -76,7 +76,7 @@ function reasonToRefuse(request: PromiseRequest, self: PromiseResponderState): s
 export const invalidatesPromises = (
   contract: LeaseContract | null,
   next: LeaseContract | null,
-): boolean => !isSameContract(contract, next);
+): boolean => !isSameLeaseContract(contract, next);
 
 /**
  * Returns the time, on the same clock as `nowMs`, at which all of this server's promises will have
@@ -93,7 +93,7 @@ export const extendPromiseDeadline = (
  * must wait until its promises expire, and for `ttlMs` after startup in case the previous process
  * made a promise. All times are on the same monotonic clock.
  */
-export function promiseLeftMs(
+export function remainingPromiseMs(
   untilMs: number | null,
   bootedAtMs: number,
   ttlMs: number,

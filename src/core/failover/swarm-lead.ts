@@ -25,8 +25,8 @@ const MANAGERS_MIN = 3;
 const MOVING = 'moving';
 const MOVED = 'moved';
 
-export const formatMoveStartedLabel = (now: string): string => `${MOVING} ${now}`;
-export const formatMoveFinishedLabel = (now: string): string => `${MOVED} ${now}`;
+export const formatLeaderMoveStartedLabel = (now: string): string => `${MOVING} ${now}`;
+export const formatLeaderMoveFinishedLabel = (now: string): string => `${MOVED} ${now}`;
 
 export interface SwarmLeaderMove {
   /** `begin` starts a leadership transfer, and `finish` completes an interrupted one. */

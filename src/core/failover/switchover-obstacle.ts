@@ -1,17 +1,17 @@
 /** The preconditions of a switchover. */
 import { describeSplitBrainRisk } from './fencing-quorum';
-import { delayedPromotionHint, delayedStandbyReason } from '../replication/delayed';
+import { delayedStandbyPromotionHint, delayedStandbyReason } from '../replication/delayed';
 import { lagBytes } from '../postgres/lsn';
 import {
-  MIN_PROTOCOL_HANDOVER,
+  MIN_PROTOCOL_FOR_HANDOVER,
   type PrimaryReport,
   type StandbyReport,
   type StreamingStandby,
 } from '../protocol';
 import {
   usesSharedStorage,
-  sharedTakeoverObstacle,
-  slowCopyReason,
+  findSharedStorageTakeoverBlocker,
+  describeSlowDataCopy,
 } from '../shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../situation';
 import { describeUnconfirmedPeers } from './primary-failure';
@@ -20,7 +20,7 @@ import { describeUnconfirmedPeers } from './primary-failure';
  * Explains why a switchover to `target` is not currently possible, or returns null if it is
  * possible.
  */
-export function switchoverObstacle(
+export function findSwitchoverObstacle(
   view: ClusterView,
   target: ServerView,
 ): SwitchoverObstacle | null {
@@ -37,7 +37,7 @@ export function switchoverObstacle(
   }
   const late = delayedStandbyReason(target.spec);
   if (late !== null) {
-    const because = `${target.name} cannot be promoted: ${late}; ${delayedPromotionHint(target.spec)}`;
+    const because = `${target.name} cannot be promoted: ${late}; ${delayedStandbyPromotionHint(target.spec)}`;
     return { reason: 'TargetLate', because };
   }
   if (state.fenced.includes(target.name)) {
@@ -67,9 +67,9 @@ export function switchoverObstacle(
 }
 
 function obstacleOnSharedStorage(view: ClusterView, target: ServerView): SwitchoverObstacle | null {
-  const because = sharedTakeoverObstacle(target, view);
+  const because = findSharedStorageTakeoverBlocker(target, view);
   if (because !== null) return { reason: 'TargetNotReady', because };
-  const copyObstacle = slowCopyReason(target);
+  const copyObstacle = describeSlowDataCopy(target);
   if (copyObstacle !== null) return { reason: 'CopyTooLong', because: copyObstacle };
   return transientObstacle(view, target);
 }
@@ -101,7 +101,7 @@ function transientObstacle(
       because: `WAL replay on ${name} is blocked: ${asStandby.heldBy}`,
     };
   }
-  const isBound = state.contract !== null && (report?.protocol ?? 1) < MIN_PROTOCOL_HANDOVER;
+  const isBound = state.contract !== null && (report?.protocol ?? 1) < MIN_PROTOCOL_FOR_HANDOVER;
   const promiseLeftMs = isBound ? (report?.promiseLeftMs ?? null) : null;
   if (promiseLeftMs === null) return null;
   const because = `${name} cannot be promoted for another ${(promiseLeftMs / 1000).toFixed(1)} s because it has just started up or has recently extended the primary's lease`;

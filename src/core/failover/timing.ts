@@ -1,10 +1,10 @@
 /** How long a failover waits for reports. */
 
 /** Time allowed for a healthy primary to find a new leading operator. */
-export const LEADER_DISCOVERY_MS = 2_000;
+export const LEADER_DISCOVERY_TIMEOUT_MS = 2_000;
 
 /**
  * How long a failover waits for the remaining standbys to report their LSNs once there is an
  * eligible candidate.
  */
-export const STRAGGLER_TIMEOUT_MS = 1000;
+export const SLOW_CANDIDATE_TIMEOUT_MS = 1000;

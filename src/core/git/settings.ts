@@ -31,7 +31,7 @@ export type GitSettingsResult =
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-export const WEBHOOK_PORT = 7703;
+export const DEFAULT_WEBHOOK_PORT = 7703;
 const POLL_MS = 30_000;
 /** The minimum polling interval. Users who need lower latency should use the webhook. */
 const POLL_MIN_MS = 1_000;
@@ -68,7 +68,7 @@ const parseWebhookSettings = (
   secretFile: string | null,
   port: string | null,
 ): GitSettings['webhook'] =>
-  secretFile === null ? null : { secretFile, port: Number(port ?? WEBHOOK_PORT) };
+  secretFile === null ? null : { secretFile, port: Number(port ?? DEFAULT_WEBHOOK_PORT) };
 
 const validateSettings = (settings: GitSettings): string | null =>
   repositoryProblem(settings.repository) ??

@@ -35,10 +35,10 @@ export const describeCommit = ({ id, author }: Pick<Commit, 'id' | 'author'>): s
   `commit ${shortCommitId(id)} by ${author}`;
 
 /** The `git log` format that `parseCommit` reads. */
-export const COMMIT_FORMAT = '--format=%H%x00%an%x00%cI%x00%s';
+export const GIT_LOG_FORMAT_OPTION = '--format=%H%x00%an%x00%cI%x00%s';
 
 /**
- * Parses `COMMIT_FORMAT` output. The text is sanitized because it comes from anyone with push
+ * Parses `GIT_LOG_FORMAT_OPTION` output. The text is sanitized because it comes from anyone with push
  * access and ends up in records, logs and terminals.
  */
 export function parseCommit(text: string): Commit {

@@ -4,7 +4,7 @@ import { type NodeDiagnostics } from '../doctor/diagnostics';
 import { OperatingError } from '../errors';
 import { DEFAULTS } from '../spec/generated';
 import { type Spec } from '../spec/spec';
-import { DEFAULT_POSTGRES_VERSION, withoutDigest } from '../swarm/image-name';
+import { DEFAULT_POSTGRES_VERSION, stripImageDigest } from '../swarm/image-name';
 import { resolveNode } from '../swarm/nodes';
 
 export interface SwarmInventory {
@@ -92,7 +92,7 @@ const NOT_INSTALLED_WARNING =
 
 function detectPostgresVersion({ name, environment }: InstalledImage): number {
   const version =
-    postgresVersionFromEnv(environment) ?? /:[^/]*-pg(\d+)[^/]*$/.exec(withoutDigest(name))?.[1];
+    postgresVersionFromEnv(environment) ?? /:[^/]*-pg(\d+)[^/]*$/.exec(stripImageDigest(name))?.[1];
   if (version !== undefined) return Number(version);
   throw createInitError(
     'VersionUnknown',

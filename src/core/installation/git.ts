@@ -1,5 +1,5 @@
 /** Configures the operator service's variables, secrets and webhook port for a Git repository. */
-import { isSshRepository, parseGitSettings, WEBHOOK_PORT } from '../git/settings';
+import { isSshRepository, parseGitSettings, DEFAULT_WEBHOOK_PORT } from '../git/settings';
 import { setPublishedPort, resolvePortOption } from './published-ports';
 import {
   getServiceEnvironment,
@@ -87,14 +87,14 @@ function webhook(
   if (chosen === undefined) return leaveServiceUnchanged;
   return (spec) => {
     const isOn = getEnvVariable(spec, WEBHOOK_SECRET_FILE_VARIABLE) !== null;
-    const before = isOn ? (getEnvPort(spec, WEBHOOK_PORT_VARIABLE) ?? WEBHOOK_PORT) : null;
-    const port = resolvePortOption(chosen, before, WEBHOOK_PORT);
+    const before = isOn ? (getEnvPort(spec, WEBHOOK_PORT_VARIABLE) ?? DEFAULT_WEBHOOK_PORT) : null;
+    const port = resolvePortOption(chosen, before, DEFAULT_WEBHOOK_PORT);
     const secret =
       port === null
         ? withoutSecret(WEBHOOK_SECRET_FILE_VARIABLE)
         : withSecret(WEBHOOK_SECRET_FILE_VARIABLE, secrets);
     const listening = setPublishedPort(WEBHOOK_PORT_VARIABLE, before, port)(secret(spec));
-    return port === WEBHOOK_PORT
+    return port === DEFAULT_WEBHOOK_PORT
       ? setEnvVariable(WEBHOOK_PORT_VARIABLE, null)(listening)
       : listening;
   };

@@ -2,7 +2,7 @@
  * The operator service and network for a new installation. They match what `docker stack deploy`
  * creates from `manifests/pgswarm.yaml`, which documents each setting.
  */
-import { withDefaultTag } from '../swarm/image-name';
+import { withDefaultImageTag } from '../swarm/image-name';
 import { CONTROL_NETWORK, METRICS_PORT, OPERATOR_SERVICE, OPERATOR_STACK } from '../names';
 import { type ServiceSpec } from './service-spec';
 
@@ -13,12 +13,12 @@ export const STACK_LABELS = { 'com.docker.stack.namespace': OPERATOR_STACK };
 /** The label that holds the image name as the user wrote it. */
 export const IMAGE_LABEL = 'com.docker.stack.image';
 
-export const initialOperatorService = (image: string): ServiceSpec => ({
+export const buildInitialOperatorService = (image: string): ServiceSpec => ({
   Name: OPERATOR_SERVICE,
   Labels: { [IMAGE_LABEL]: image, ...STACK_LABELS },
   TaskTemplate: {
     ContainerSpec: {
-      Image: withDefaultTag(image),
+      Image: withDefaultImageTag(image),
       Labels: STACK_LABELS,
       Args: ['operator'],
       Env: [
@@ -57,7 +57,7 @@ export const initialOperatorService = (image: string): ServiceSpec => ({
 });
 
 /** The network option that sets the MTU in bytes. Docker's default is 1500. */
-export const MTU_OPTION = 'com.docker.network.driver.mtu';
+export const NETWORK_MTU_OPTION = 'com.docker.network.driver.mtu';
 
 /**
  * The network shared by operators and instance managers. Set `mtu` if the underlying network's MTU
@@ -68,5 +68,5 @@ export const controlNetworkSpec = (mtu: number | undefined): object => ({
   Driver: 'overlay',
   Attachable: true,
   Labels: STACK_LABELS,
-  ...(mtu === undefined ? {} : { Options: { [MTU_OPTION]: String(mtu) } }),
+  ...(mtu === undefined ? {} : { Options: { [NETWORK_MTU_OPTION]: String(mtu) } }),
 });

@@ -2,9 +2,9 @@
  * Applies installation options to the operator service, which is the only place they are stored.
  * Only the given options change. Everything else, including manual changes, is preserved.
  */
-import { WEBHOOK_PORT } from '../git/settings';
-import { withoutDigest, withDefaultTag } from '../swarm/image-name';
-import { METRICS_PORT, OPERATOR_PORT, PAGE_PORT } from '../names';
+import { DEFAULT_WEBHOOK_PORT } from '../git/settings';
+import { stripImageDigest, withDefaultImageTag } from '../swarm/image-name';
+import { METRICS_PORT, OPERATOR_PORT, WEB_PAGE_PORT } from '../names';
 import { IMAGE_LABEL } from './initial-service';
 import {
   buildGitServiceEdits,
@@ -105,12 +105,13 @@ function image(chosen: ResolvedImage | undefined): ServiceSpecEdit {
   return (spec) => {
     const { ContainerSpec: container, Placement: placement } = spec.TaskTemplate;
     // If no registry responds, keep the digest previously resolved for the same name.
-    if (pinned === null && withoutDigest(container.Image) === withDefaultTag(name)) return spec;
+    if (pinned === null && stripImageDigest(container.Image) === withDefaultImageTag(name))
+      return spec;
     const { Platforms: _, ...rest } = placement ?? {};
     const platforms = pinned?.platforms ?? [];
     const template = {
       ...spec.TaskTemplate,
-      ContainerSpec: { ...container, Image: pinned?.image ?? withDefaultTag(name) },
+      ContainerSpec: { ...container, Image: pinned?.image ?? withDefaultImageTag(name) },
       Placement: platforms.length === 0 ? rest : { ...rest, Platforms: platforms },
     };
     return { ...spec, Labels: { ...spec.Labels, [IMAGE_LABEL]: name }, TaskTemplate: template };
@@ -125,7 +126,7 @@ function page(chosen: InstallationOptions['page']): ServiceSpecEdit {
   return (spec) => {
     const before = getEnvPort(spec, PAGE);
     const salt = getEnvVariable(spec, SALT) ?? '';
-    const port = resolvePortOption(chosen, before, PAGE_PORT);
+    const port = resolvePortOption(chosen, before, WEB_PAGE_PORT);
     // Keep a non-empty salt, so that revoked links remain invalid if the page is re-enabled.
     const salted = setEnvVariable(SALT, port === null && salt === '' ? null : salt)(spec);
     return setPublishedPort(PAGE, before, port)(salted);
@@ -168,7 +169,10 @@ function portProblem(spec: ServiceSpec): string | null {
     ['the operator API', OPERATOR_PORT],
     ['metrics', getEnvPort(spec, METRICS)],
     ['the web page', getEnvPort(spec, PAGE)],
-    ['the webhook', hasHook ? (getEnvPort(spec, WEBHOOK_PORT_VARIABLE) ?? WEBHOOK_PORT) : null],
+    [
+      'the webhook',
+      hasHook ? (getEnvPort(spec, WEBHOOK_PORT_VARIABLE) ?? DEFAULT_WEBHOOK_PORT) : null,
+    ],
   ] as const;
   const taken = new Map<number, string>();
   for (const [what, port] of ports) {
@@ -200,11 +204,11 @@ export function summarizeInstallationOptions(
   ];
   const hasHook = getEnvVariable(spec, WEBHOOK_SECRET_FILE_VARIABLE) !== null;
   return [
-    ['image', withoutDigest(spec.TaskTemplate.ContainerSpec.Image)],
+    ['image', stripImageDigest(spec.TaskTemplate.ContainerSpec.Image)],
     ['logins', listRegistryLogins(spec).join(', ') || 'none'],
     ['web page', port(PAGE) ?? 'off'],
     ['Git', repository === '' ? 'off' : [repository, ...from.filter((each) => each)].join(' ')],
-    ['webhook', hasHook ? (port(WEBHOOK_PORT_VARIABLE) ?? `port ${WEBHOOK_PORT}`) : 'off'],
+    ['webhook', hasHook ? (port(WEBHOOK_PORT_VARIABLE) ?? `port ${DEFAULT_WEBHOOK_PORT}`) : 'off'],
     ['folder', getEnvVariable(spec, WATCH) ?? 'none'],
     ['metrics', metrics === 'off' ? 'off' : `port ${metrics}`],
     ['log level', getEnvVariable(spec, LOG_LEVEL) ?? 'info'],

@@ -3,7 +3,7 @@
  * user's login does not replace another user's login to a different registry.
  */
 import { isLocalImage, imageRegistry } from '../swarm/image-name';
-import { REGISTRY_FILE, registrySecretName } from '../names';
+import { REGISTRY_CREDENTIALS_FILE, registrySecretName } from '../names';
 import { type SecretIdsByName } from './git';
 import { withSecrets, type SecretReference, type ServiceSpec } from './service-spec';
 
@@ -22,7 +22,7 @@ export const listImageRegistries = (images: readonly string[]): readonly string[
 const secretsOf = (spec: ServiceSpec): readonly SecretReference[] =>
   spec.TaskTemplate.ContainerSpec.Secrets ?? [];
 
-const PREFIX = `${REGISTRY_FILE}.`;
+const PREFIX = `${REGISTRY_CREDENTIALS_FILE}.`;
 const fileOf = (registry: string): string => `${PREFIX}${registry}`;
 
 /**
@@ -61,7 +61,7 @@ const mountedAt = (file: string, { name, id }: RegistryLoginSecret): SecretRefer
  */
 export const listRegistryLogins = (spec: ServiceSpec): readonly string[] =>
   secretsOf(spec).flatMap(({ SecretName: name, File: at }) => {
-    if (at?.Name === REGISTRY_FILE) return [`secret ${name}`];
+    if (at?.Name === REGISTRY_CREDENTIALS_FILE) return [`secret ${name}`];
     return at?.Name.startsWith(PREFIX) === true ? [at.Name.slice(PREFIX.length)] : [];
   });
 

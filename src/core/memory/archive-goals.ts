@@ -7,7 +7,7 @@ import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
 import { type Report } from '../protocol';
 import { omitKey } from './streams';
 
-export interface ArchiveReplayGoals {
+export interface ArchiveReplayTargets {
   /** The target LSN for each standby that has one, keyed by server name. */
   readonly goals: Readonly<Record<string, { readonly lsn: Lsn; readonly sinceMs: number }>>;
   /** The primary's name and timeline. */
@@ -15,13 +15,17 @@ export interface ArchiveReplayGoals {
   readonly archivedLsn: Lsn | null;
 }
 
-export const NO_REPLAY_GOALS: ArchiveReplayGoals = { goals: {}, primary: null, archivedLsn: null };
+export const NO_ARCHIVE_REPLAY_TARGETS: ArchiveReplayTargets = {
+  goals: {},
+  primary: null,
+  archivedLsn: null,
+};
 
-export function updateReplayGoals(
-  before: ArchiveReplayGoals,
+export function updateArchiveReplayTargets(
+  before: ArchiveReplayTargets,
   report: Report,
   nowMs: number,
-): ArchiveReplayGoals {
+): ArchiveReplayTargets {
   const { server, postgres, archive, restored } = report;
   if (restored !== null) return before;
   if (postgres.state === 'primary') {
@@ -45,12 +49,12 @@ export function updateReplayGoals(
  * archived by the old primary may not be in the new timeline's history.
  */
 function recordArchivedLsn(
-  before: ArchiveReplayGoals,
+  before: ArchiveReplayTargets,
   primary: string,
   archivedLsn: Lsn | null,
   server: string,
-): ArchiveReplayGoals {
-  const known = primary === before.primary ? before : NO_REPLAY_GOALS;
+): ArchiveReplayTargets {
+  const known = primary === before.primary ? before : NO_ARCHIVE_REPLAY_TARGETS;
   return {
     primary,
     archivedLsn: maxLsn([known.archivedLsn, archivedLsn]),

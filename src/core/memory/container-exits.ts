@@ -4,13 +4,13 @@
  * any activity after the reported exit, Swarm's status for that container is ignored from then on.
  */
 import { type Observation } from '../observation';
-import { HEARTBEAT_MS } from '../protocol';
+import { HEARTBEAT_INTERVAL_MS } from '../protocol';
 import { isTaskTerminated } from '../swarm/tasks';
 
 /** How long a connection can appear open after its container has exited. */
 const CONNECTION_LINGER_MS = 300;
 /** The longest expected gap between reports from a connected instance manager. */
-const SILENT_MS = HEARTBEAT_MS + 500;
+const SILENT_MS = HEARTBEAT_INTERVAL_MS + 500;
 
 /** The connection state of the instance managers, by boot id. */
 export interface InstanceConnections {

@@ -11,7 +11,7 @@ export type Leases = readonly LeaseGrant[];
  * At the start of a term or after an operator takeover, assumes that an unknown container holds a
  * lease for `forMs`.
  */
-export const assumeUnknownLease = (forMs: number, nowMs: number): Leases => [
+export const assumeOutstandingLease = (forMs: number, nowMs: number): Leases => [
   { taskId: null, endsAtMs: nowMs + forMs },
 ];
 

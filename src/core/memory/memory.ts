@@ -12,20 +12,29 @@ import {
 import { type Report } from '../protocol';
 import { type SpecRecord } from '../spec/spec';
 import { type ClusterState } from '../state';
-import { updateReplayGoals, NO_REPLAY_GOALS, type ArchiveReplayGoals } from './archive-goals';
+import {
+  updateArchiveReplayTargets,
+  NO_ARCHIVE_REPLAY_TARGETS,
+  type ArchiveReplayTargets,
+} from './archive-goals';
 import {
   recordContainerExit,
   mayContainerBeRunning,
   type InstanceConnections,
   type ContainerExits,
 } from './container-exits';
-import { type MemoryEvent } from './events';
+import { type ClusterMemoryEvent } from './events';
 import { updateUpstreamConnections, type UpstreamConnections } from './upstream-connections';
-import { recordLeaseGrant, assumeUnknownLease, type Leases } from './leases';
-import { NO_REPORTS, withReport, recordReportSequence, type Reports } from './reports';
+import { recordLeaseGrant, assumeOutstandingLease, type Leases } from './leases';
+import {
+  NO_REPORTS,
+  recordServerReport,
+  recordReportSequence,
+  type TrackedReports,
+} from './reports';
 import { updateStreamingStartTimes, type StreamingStartTimes } from './streams';
 import {
-  NO_VOLUMES,
+  NO_TRACKED_VOLUMES,
   updateTrackedVolumes,
   markVolumesRemoved,
   type TrackedVolumes,
@@ -47,7 +56,7 @@ export interface ClusterMemoryState {
   /** The current phase of the role change in progress. */
   readonly phase: { readonly id: string; readonly sinceMs: number } | null;
   readonly swarm: ObservedSwarm | null;
-  readonly reports: Reports;
+  readonly reports: TrackedReports;
   readonly gap: WriteDowntime;
   readonly streams: StreamingStartTimes;
   /**
@@ -55,7 +64,7 @@ export interface ClusterMemoryState {
    * versions.
    */
   readonly feeds?: UpstreamConnections;
-  readonly archive: ArchiveReplayGoals;
+  readonly archive: ArchiveReplayTargets;
   readonly leases: Leases;
   readonly contacts: InstanceConnections;
   readonly endings: ContainerExits;
@@ -63,7 +72,7 @@ export interface ClusterMemoryState {
   readonly volumes: TrackedVolumes;
 }
 
-export const emptyMemory = (nowMs: number): ClusterMemoryState => ({
+export const createEmptyClusterMemory = (nowMs: number): ClusterMemoryState => ({
   leadingSinceMs: nowMs,
   term: null,
   record: null,
@@ -74,18 +83,18 @@ export const emptyMemory = (nowMs: number): ClusterMemoryState => ({
   gap: NO_WRITE_DOWNTIME,
   streams: {},
   feeds: {},
-  archive: NO_REPLAY_GOALS,
+  archive: NO_ARCHIVE_REPLAY_TARGETS,
   leases: [],
   contacts: { connected: [], hungUpAtMs: {} },
   endings: {},
   updates: {},
-  volumes: NO_VOLUMES,
+  volumes: NO_TRACKED_VOLUMES,
 });
 
 /** Applies an event. Returns the same object if the event is a duplicate or outdated report. */
 export function applyMemoryEvent(
   memory: ClusterMemoryState,
-  event: MemoryEvent,
+  event: ClusterMemoryEvent,
   nowMs: number,
 ): ClusterMemoryState {
   const after = dispatchEvent(memory, event, nowMs);
@@ -94,14 +103,14 @@ export function applyMemoryEvent(
 
 function dispatchEvent(
   memory: ClusterMemoryState,
-  event: MemoryEvent,
+  event: ClusterMemoryEvent,
   nowMs: number,
 ): ClusterMemoryState {
   switch (event.kind) {
     case 'records':
       return applyRecords({ ...memory, record: event.record, state: event.state }, nowMs);
     case 'taken-over': {
-      const leases = assumeUnknownLease(event.leasesForMs, nowMs);
+      const leases = assumeOutstandingLease(event.leasesForMs, nowMs);
       return { ...memory, leases, term: memory.state?.term ?? 0 };
     }
     case 'swarm':
@@ -134,7 +143,7 @@ function applyReport(
   report: Report,
   nowMs: number,
 ): ClusterMemoryState {
-  const reports = withReport(memory.reports, report, nowMs);
+  const reports = recordServerReport(memory.reports, report, nowMs);
   if (reports === memory.reports) return memory;
   return {
     ...memory,
@@ -147,7 +156,7 @@ function applyReport(
     ),
     streams: updateStreamingStartTimes(memory.streams, report, nowMs),
     feeds: updateUpstreamConnections(memory.feeds ?? {}, report, nowMs),
-    archive: updateReplayGoals(memory.archive, report, nowMs),
+    archive: updateArchiveReplayTargets(memory.archive, report, nowMs),
   };
 }
 
@@ -173,7 +182,7 @@ function newTerm(
   nowMs: number,
 ): Partial<Pick<ClusterMemoryState, 'term' | 'leases'>> {
   if (term === null || state === null || state.term === term) return {};
-  return { term: state.term, leases: assumeUnknownLease(state.contract?.ttlMs ?? 0, nowMs) };
+  return { term: state.term, leases: assumeOutstandingLease(state.contract?.ttlMs ?? 0, nowMs) };
 }
 
 const reportsAndSwarm = ({

@@ -4,7 +4,7 @@
  */
 import { decide } from '../decide';
 import { type ClusterSnapshot } from '../situation';
-import { type MemoryEvent } from './events';
+import { type ClusterMemoryEvent } from './events';
 import { buildObservation, applyMemoryEvent, type ClusterMemoryState } from './memory';
 
 /** The inputs to a decision that are not part of the operator's in-memory cluster state. */
@@ -15,7 +15,7 @@ export type DecisionInputs = Pick<
 
 export interface RecordedEvent {
   readonly atMs: number;
-  readonly event: MemoryEvent;
+  readonly event: ClusterMemoryEvent;
 }
 
 export interface RecordedDecision {
@@ -26,7 +26,7 @@ export interface RecordedDecision {
   readonly steps: number;
 }
 
-export interface Recording {
+export interface DecisionRecording {
   /**
    * The format version, incremented whenever a change would prevent earlier releases from replaying
    * a recording.
@@ -44,7 +44,7 @@ export interface ReplayedDecision {
   readonly steps: number;
 }
 
-export function replay({ from, entries }: Recording): readonly ReplayedDecision[] {
+export function replayDecisions({ from, entries }: DecisionRecording): readonly ReplayedDecision[] {
   const decisions: ReplayedDecision[] = [];
   let memory = from;
   for (const entry of entries) {

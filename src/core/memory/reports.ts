@@ -2,7 +2,7 @@
 import { type ReceivedReport } from '../observation';
 import { type Report } from '../protocol';
 
-export interface Reports {
+export interface TrackedReports {
   /** The latest report of each server, keyed by server name. */
   readonly newest: Readonly<Record<string, ReceivedReport>>;
   /** The highest sequence number received, keyed by server and boot id. */
@@ -16,10 +16,14 @@ export interface Reports {
   readonly news: number;
 }
 
-export const NO_REPORTS: Reports = { newest: {}, sequences: {}, settled: {}, news: 0 };
+export const NO_REPORTS: TrackedReports = { newest: {}, sequences: {}, settled: {}, news: 0 };
 
 /** Returns `before` unchanged for a duplicate or out-of-order report. */
-export function withReport(before: Reports, report: Report, seenAtMs: number): Reports {
+export function recordServerReport(
+  before: TrackedReports,
+  report: Report,
+  seenAtMs: number,
+): TrackedReports {
   const sequenced = recordReportSequence(before, report);
   if (sequenced === before) return before;
   const { server } = report;
@@ -39,9 +43,9 @@ export function withReport(before: Reports, report: Report, seenAtMs: number): R
  * until the current process reports again.
  */
 export function recordReportSequence(
-  before: Reports,
+  before: TrackedReports,
   { server, bootId, sequence }: Report,
-): Reports {
+): TrackedReports {
   const start = `${server} ${bootId}`;
   if (sequence <= (before.sequences[start] ?? 0)) return before;
   return { ...before, sequences: { ...before.sequences, [start]: sequence } };

@@ -3,7 +3,7 @@
  * old primary is told to stop or, in a failover, when it last reported accepting writes. It ends
  * when the new primary accepts writes and its synchronous standbys stream from it.
  */
-import { REPORT_AGE_MAX_MS, type Report } from '../protocol';
+import { REPORT_MAX_AGE_MS, type Report } from '../protocol';
 import { type Observation } from '../observation';
 import { canAcknowledgeCommits } from '../replication/sync';
 import { type ClusterState } from '../state';
@@ -113,7 +113,7 @@ function trackPrimaryReport(
 ): WriteDowntime {
   if (server !== state.primary || obeys?.term !== state.term) return gap;
   const before = gap.obeying;
-  const isSame = before?.bootId === bootId && nowMs - before.lastMs <= REPORT_AGE_MAX_MS;
+  const isSame = before?.bootId === bootId && nowMs - before.lastMs <= REPORT_MAX_AGE_MS;
   const sinceMs = isSame ? before.sinceMs : nowMs;
   return {
     ...gap,

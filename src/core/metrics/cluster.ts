@@ -3,18 +3,18 @@
  * spec or fixed identifiers, so cardinality is bounded.
  */
 import { hasBackupFailure } from '../backup/health';
-import { type BackupStatus, type ServerStatus, type Status } from '../status';
+import { type BackupStatus, type ServerStatus, type ClusterStatus } from '../status';
 import { serverMetricFamilies, collectServerSamples } from './server';
 import {
   gauge,
   buildEnumSamples,
-  buildSamples,
+  buildMetricSamples,
   msToSeconds,
   toUnixSeconds,
   type MetricFamilies,
   type MetricSample,
 } from './family';
-import { isDataLoss, lossVerdict, totalLostBytes } from '../failover/data-loss';
+import { isDataLoss, getDataLossVerdict, totalLostBytes } from '../failover/data-loss';
 
 export const clusterMetricFamilies = {
   pgswarm_cluster_phase: gauge(
@@ -151,7 +151,7 @@ export const clusterMetricFamilies = {
 
 type ClusterSample = MetricSample<keyof typeof clusterMetricFamilies>;
 
-const PHASES: Readonly<Record<Status['phase'], true>> = {
+const PHASES: Readonly<Record<ClusterStatus['phase'], true>> = {
   Creating: true,
   Switchover: true,
   Failover: true,
@@ -168,7 +168,7 @@ const BACKUP_METHODS: Readonly<Record<BackupStatus['method'], true>> = {
   snapshot: true,
 };
 
-export function collectClusterSamples(status: Status): readonly ClusterSample[] {
+export function collectClusterSamples(status: ClusterStatus): readonly ClusterSample[] {
   const { cluster, servers } = status;
   return [
     ...buildEnumSamples('pgswarm_cluster_phase', { cluster }, phaseOf(status)),
@@ -177,13 +177,19 @@ export function collectClusterSamples(status: Status): readonly ClusterSample[] 
       return { name: 'pgswarm_cluster_condition', labels, value: Number(is === 'True') };
     }),
     ...status.conditions.flatMap(({ type, reason }) =>
-      buildSamples({ cluster, type, reason }, { pgswarm_cluster_condition_info: 1 }),
+      buildMetricSamples({ cluster, type, reason }, { pgswarm_cluster_condition_info: 1 }),
     ),
-    ...buildSamples({ cluster, rule: status.decision.rule }, { pgswarm_cluster_decision_info: 1 }),
+    ...buildMetricSamples(
+      { cluster, rule: status.decision.rule },
+      { pgswarm_cluster_decision_info: 1 },
+    ),
     ...(status.primary === null
       ? []
-      : buildSamples({ cluster, server: status.primary }, { pgswarm_cluster_primary_info: 1 })),
-    ...buildSamples(
+      : buildMetricSamples(
+          { cluster, server: status.primary },
+          { pgswarm_cluster_primary_info: 1 },
+        )),
+    ...buildMetricSamples(
       { cluster },
       {
         pgswarm_cluster_primary_up: servers.some((server) => isPrimary(server, status)),
@@ -207,7 +213,7 @@ export function collectClusterSamples(status: Status): readonly ClusterSample[] 
   ];
 }
 
-const phaseOf = ({ phase }: Status): Parameters<typeof buildEnumSamples>[2] => ({
+const phaseOf = ({ phase }: ClusterStatus): Parameters<typeof buildEnumSamples>[2] => ({
   label: 'phase',
   of: Object.keys(PHASES),
   is: phase,
@@ -217,19 +223,19 @@ const phaseOf = ({ phase }: Status): Parameters<typeof buildEnumSamples>[2] => (
  * A server counts as the primary only if both its own report and the state record identify it as
  * such.
  */
-const isPrimary = ({ name, role }: ServerStatus, { primary }: Status): boolean =>
+const isPrimary = ({ name, role }: ServerStatus, { primary }: ClusterStatus): boolean =>
   name === primary && role === 'primary';
 
-function changeSamples({ cluster, lastChange, losses }: Status): readonly ClusterSample[] {
+function changeSamples({ cluster, lastChange, losses }: ClusterStatus): readonly ClusterSample[] {
   const unknown = losses.filter(({ measured }) => measured === null);
   const measured = losses.filter((loss) => loss.measured !== null && isDataLoss(loss));
-  const newest = (loss: string, entries: Status['losses']): readonly ClusterSample[] => {
+  const newest = (loss: string, entries: ClusterStatus['losses']): readonly ClusterSample[] => {
     const at = entries
       .map((entry) => entry.at)
       .toSorted()
       .at(-1);
     if (at === undefined) return [];
-    return buildSamples(
+    return buildMetricSamples(
       { cluster, loss },
       { pgswarm_cluster_last_loss_timestamp_seconds: toUnixSeconds(at) },
     );
@@ -239,18 +245,18 @@ function changeSamples({ cluster, lastChange, losses }: Status): readonly Cluste
     ...newest('measured', measured),
     ...(lastChange === null
       ? []
-      : buildSamples(
+      : buildMetricSamples(
           { cluster, kind: lastChange.kind },
           {
             pgswarm_cluster_last_change_timestamp_seconds: toUnixSeconds(lastChange.at),
             pgswarm_cluster_last_change_write_gap_seconds: msToSeconds(lastChange.writeGapMs),
             pgswarm_cluster_last_change_lost_bytes:
-              lastChange.lostBytes === 0 && lossVerdict(lastChange) === 'unknown'
+              lastChange.lostBytes === 0 && getDataLossVerdict(lastChange) === 'unknown'
                 ? null
                 : lastChange.lostBytes,
           },
         )),
-    ...buildSamples(
+    ...buildMetricSamples(
       { cluster },
       {
         pgswarm_cluster_losses: losses.length,
@@ -261,7 +267,7 @@ function changeSamples({ cluster, lastChange, losses }: Status): readonly Cluste
   ];
 }
 
-function backupSamples(status: Status): readonly ClusterSample[] {
+function backupSamples(status: ClusterStatus): readonly ClusterSample[] {
   const { cluster, backups, schedules, servers } = status;
   const confirmed = backups.filter(
     ({ on, unconfirmedOn = [] }) => unconfirmedOn.length < on.length,
@@ -273,12 +279,12 @@ function backupSamples(status: Status): readonly ClusterSample[] {
     ...Object.keys(BACKUP_METHODS).flatMap((method) => {
       const good = confirmed.filter((each) => each.method === method && each.problem === null);
       const newest = good.toSorted((a, b) => a.stoppedAt.localeCompare(b.stoppedAt)).at(-1);
-      return buildSamples(
+      return buildMetricSamples(
         { cluster, method },
         { pgswarm_cluster_backups: count(good), ...newestBackup(newest) },
       );
     }),
-    ...buildSamples(
+    ...buildMetricSamples(
       { cluster },
       {
         pgswarm_cluster_backups_broken: count(backups.filter(({ problem }) => problem !== null)),
@@ -302,10 +308,10 @@ function newestBackup(
   };
 }
 
-function offSiteSamples({ cluster, offSite }: Status): readonly ClusterSample[] {
+function offSiteSamples({ cluster, offSite }: ClusterStatus): readonly ClusterSample[] {
   if (offSite?.waiting == null) return [];
   const { waiting, behindMs, backups, restorableUntil } = offSite;
-  return buildSamples(
+  return buildMetricSamples(
     { cluster },
     {
       pgswarm_cluster_off_site_waiting_files: waiting,
@@ -317,9 +323,12 @@ function offSiteSamples({ cluster, offSite }: Status): readonly ClusterSample[] 
   );
 }
 
-const subscriptionSamples = ({ cluster, subscriptions = [] }: Status): readonly ClusterSample[] =>
+const subscriptionSamples = ({
+  cluster,
+  subscriptions = [],
+}: ClusterStatus): readonly ClusterSample[] =>
   subscriptions.flatMap(({ name, database, lagBytes, problem }) =>
-    buildSamples(
+    buildMetricSamples(
       { cluster, database, subscription: name },
       {
         pgswarm_cluster_subscription_following: problem === null,
@@ -328,10 +337,10 @@ const subscriptionSamples = ({ cluster, subscriptions = [] }: Status): readonly 
     ),
   );
 
-function drillSamples({ cluster, lastDrill }: Status): readonly ClusterSample[] {
+function drillSamples({ cluster, lastDrill }: ClusterStatus): readonly ClusterSample[] {
   if (lastDrill === null) return [];
   const { unpackMs, recoverMs, checkMs } = lastDrill.durations;
-  return buildSamples(
+  return buildMetricSamples(
     { cluster },
     {
       pgswarm_cluster_drill_last_timestamp_seconds: toUnixSeconds(lastDrill.at),

@@ -38,7 +38,7 @@ export const histogram = (help: string, buckets: readonly number[]): MetricFamil
 });
 
 /** Omits null values, because reporting them as 0 would be misleading. */
-export function buildSamples<Name extends string>(
+export function buildMetricSamples<Name extends string>(
   labels: Readonly<Record<string, string>>,
   values: Readonly<Partial<Record<Name, number | boolean | null>>>,
 ): readonly MetricSample<Name>[] {

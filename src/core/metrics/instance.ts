@@ -1,12 +1,12 @@
 /** The instance manager's own metrics, which are available even if no operator is reachable. */
-import { type Lsn, lsnBytes } from '../postgres/lsn';
+import { type Lsn, lsnToBytes } from '../postgres/lsn';
 import { type PostgresReport, type Report } from '../protocol';
 import {
   counter,
   gauge,
   histogram,
   buildEnumSamples,
-  buildSamples,
+  buildMetricSamples,
   msToSeconds,
   type MetricFamilies,
   type MetricSample,
@@ -90,7 +90,7 @@ export function collectInstanceSamples(input: InstanceMetricsInput): readonly In
       {},
       { label: 'role', of: ['primary', 'standby'], is: role },
     ),
-    ...buildSamples(
+    ...buildMetricSamples(
       {},
       {
         pgswarm_instance_up: role !== null,
@@ -135,4 +135,4 @@ function extractRunningState(postgres: PostgresReport): RunningState {
   }
 }
 
-const bytesOf = (lsn: Lsn | null): number | null => (lsn === null ? null : Number(lsnBytes(lsn)));
+const bytesOf = (lsn: Lsn | null): number | null => (lsn === null ? null : Number(lsnToBytes(lsn)));

@@ -5,7 +5,7 @@ import { type ServerStatus } from '../status';
 import {
   gauge,
   buildEnumSamples,
-  buildSamples,
+  buildMetricSamples,
   msToSeconds,
   toUnixSeconds,
   type MetricFamilies,
@@ -111,7 +111,7 @@ export function collectServerSamples(
       of: ['primary', 'standby'],
       is: server.role,
     }),
-    ...buildSamples(labels, {
+    ...buildMetricSamples(labels, {
       pgswarm_server_known: server.known,
       pgswarm_server_streaming: server.role === 'primary' ? null : server.streaming,
       pgswarm_server_late: server.late,
@@ -135,13 +135,13 @@ const managerSamples = (
   labels: Readonly<Record<string, string>>,
   { certificateExpiresAt, workers = [] }: ServerStatus,
 ): readonly ServerSample[] => [
-  ...buildSamples(labels, {
+  ...buildMetricSamples(labels, {
     pgswarm_server_certificate_expiry_timestamp_seconds: toUnixSeconds(
       certificateExpiresAt ?? null,
     ),
   }),
   ...workers.flatMap(({ name, failure, lastSuccessAgeMs }) =>
-    buildSamples(
+    buildMetricSamples(
       { ...labels, worker: name },
       {
         pgswarm_server_worker_failing_seconds: failure === null ? 0 : msToSeconds(failure.forMs),
@@ -156,7 +156,7 @@ const replicationSamples = (
   positions: ReplicationStatus['positions'],
 ): readonly ServerSample[] =>
   Object.entries(positions).flatMap(([position, { behindBytes, delayMs }]) =>
-    buildSamples(
+    buildMetricSamples(
       { ...labels, position },
       {
         pgswarm_server_replication_behind_bytes: behindBytes,
@@ -171,7 +171,7 @@ function diskSpaceSamples(
   room: VolumeSpace | null,
 ): readonly ServerSample[] {
   if (room === null) return [];
-  return buildSamples(
+  return buildMetricSamples(
     { ...labels, volume },
     {
       pgswarm_server_volume_size_bytes: room.sizeBytes,
@@ -186,7 +186,7 @@ function archiveSamples(
   archive: NonNullable<ServerStatus['archive']>,
 ): readonly ServerSample[] {
   const { lastArchivedAt, failedSince, waiting, behindMs, recoveryWindow: window } = archive;
-  return buildSamples(labels, {
+  return buildMetricSamples(labels, {
     pgswarm_server_archive_last_success_timestamp_seconds: toUnixSeconds(lastArchivedAt),
     pgswarm_server_archive_failing_since_timestamp_seconds: toUnixSeconds(failedSince),
     pgswarm_server_archive_waiting_files: waiting,

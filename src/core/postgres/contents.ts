@@ -41,7 +41,7 @@ export interface CollationChange {
   readonly actual: string;
 }
 
-export const LISTED_NAMES_MAX = 5;
+export const MAX_LISTED_NAMES = 5;
 
 /** Formats a truncated list as `a, b and 3 more`. */
 export const formatNameList = ({ count, names }: TruncatedNameList): string =>
@@ -54,7 +54,7 @@ export function describeUnreplicatedObjects(
   if (contents === undefined) return [];
   const { unlogged, slots } = contents;
   const tables = unlogged.count === 1 ? 'an unlogged table' : `${unlogged.count} unlogged tables`;
-  const names = slots.slice(0, LISTED_NAMES_MAX).map(({ name }) => name);
+  const names = slots.slice(0, MAX_LISTED_NAMES).map(({ name }) => name);
   return [
     ...(unlogged.count === 0
       ? []

@@ -1,6 +1,6 @@
 /** Validation of `spec.roles` and `spec.databases` that the schema cannot express. */
 import { type SpecDraft } from '../spec/draft';
-import { errorAt, quoteForMessage, type Finding } from '../spec/findings';
+import { createFieldError, quoteForMessage, type ValidationFinding } from '../spec/findings';
 import { DEFAULTS } from '../spec/generated';
 
 /**
@@ -20,7 +20,7 @@ export function checkRolesAndDatabases({
   roles = [],
   databases = [],
   postgres,
-}: SpecDraft): Finding[] {
+}: SpecDraft): ValidationFinding[] {
   const { owner = DEFAULTS.postgres.owner, database = DEFAULTS.postgres.database } = postgres ?? {};
   return [
     ...checkNames('spec.roles', roles, { taken: RESERVED_ROLES, first: owner }),
@@ -29,7 +29,7 @@ export function checkRolesAndDatabases({
       const other = each?.name === database ? each.owner : undefined;
       if (other === undefined || other === owner) return [];
       const message = `the owner of database ${quoteForMessage(database)} is already set in \`spec.postgres.owner\``;
-      return [errorAt(`spec.databases[${index}].owner`, message, 'remove this field')];
+      return [createFieldError(`spec.databases[${index}].owner`, message, 'remove this field')];
     }),
     ...roles.flatMap((role, index) =>
       (role?.memberOf ?? []).flatMap((group, place) => {
@@ -38,7 +38,7 @@ export function checkRolesAndDatabases({
         }
         const message = `membership in the privileged role ${group} cannot be granted in a cluster file`;
         const hint = 'remove this entry; a superuser can grant the membership manually';
-        return [errorAt(`spec.roles[${index}].memberOf[${place}]`, message, hint)];
+        return [createFieldError(`spec.roles[${index}].memberOf[${place}]`, message, hint)];
       }),
     ),
   ];
@@ -57,7 +57,7 @@ function checkNames(
   path: string,
   items: readonly ({ readonly name?: string | undefined } | undefined)[],
   { taken, first }: Names,
-): Finding[] {
+): ValidationFinding[] {
   const seen = new Set<string>();
   return items.flatMap((item, index) => {
     const name = item?.name;
@@ -67,16 +67,20 @@ function checkNames(
     seen.add(name);
     if (isDuplicate) {
       return [
-        errorAt(at, `${quoteForMessage(name)} is declared more than once`, 'remove the duplicate'),
+        createFieldError(
+          at,
+          `${quoteForMessage(name)} is declared more than once`,
+          'remove the duplicate',
+        ),
       ];
     }
     if (name === first) {
       const message = `role ${quoteForMessage(name)} is already declared in \`spec.postgres.owner\``;
-      return [errorAt(at, message, 'remove this entry')];
+      return [createFieldError(at, message, 'remove this entry')];
     }
     if (!taken.includes(name) && !isInternalName(name) && !name.startsWith('pg_')) return [];
     return [
-      errorAt(
+      createFieldError(
         at,
         `the name ${quoteForMessage(name)} is reserved by PostgreSQL or pgswarm`,
         'use a different name',

@@ -49,7 +49,7 @@ interface ManagedGrants {
  * their statements can refer to any declared role. New roles have no password. If a user has set a
  * managed role to `NOLOGIN`, that setting is preserved.
  */
-export function roleStatements(
+export function buildRoleStatements(
   role: RoleSpec,
   observed: ObservedRole | undefined,
 ): readonly string[] {
@@ -66,7 +66,7 @@ export function roleStatements(
  * Returns the statements that reconcile a role's memberships, attributes and settings. They must
  * run in one transaction, because the last statement records the changes made by the others.
  */
-export function rolePrivilegeStatements(
+export function buildRolePrivilegeStatements(
   role: RoleSpec,
   observed: ObservedRole | undefined,
 ): readonly string[] {
@@ -164,7 +164,7 @@ const byLowerCase = (settings: Readonly<Record<string, string>>): ReadonlyMap<st
  * after the database has been created. `GRANTS_SETTING` is not set on a database that has never had
  * declared settings.
  */
-export function databaseSettingStatements(
+export function buildDatabaseSettingStatements(
   { name, settings = {} }: DatabaseSpec,
   observed: ObservedDatabase | undefined,
 ): readonly string[] {
@@ -174,7 +174,7 @@ export function databaseSettingStatements(
   return settingStatements(`database ${quoted(name)}`, { wanted, present, given });
 }
 
-export function databaseStatements(
+export function buildDatabaseStatements(
   database: DatabaseSpec,
   observed: ObservedDatabase | undefined,
 ): readonly string[] {
@@ -224,7 +224,7 @@ const plainLocale = (locale: string): string => locale.toLowerCase().replaceAll(
  * Returns the statements that install or update the declared extensions, given those already
  * installed in the database.
  */
-export const extensionStatements = (
+export const buildExtensionStatements = (
   { extensions }: DatabaseSpec,
   present: readonly InstalledExtension[],
 ): readonly string[] =>
@@ -280,10 +280,10 @@ const isSame = (setting: string, value: string, present: string | undefined): bo
 const assignment = (setting: string, value: string): string =>
   `${parameter(setting)} = ${NAME_LISTS.includes(setting) ? parseIdentifierList(value).map(quoteSqlLiteral).join(', ') || "''" : quoteSqlLiteral(value)}`;
 
-export const roleSettingStatement = (role: string, setting: string, value: string): string =>
+export const buildRoleSettingStatement = (role: string, setting: string, value: string): string =>
   `alter role ${quoted(role)} set ${assignment(setting, value)}`;
 
-export const resetRoleSettingStatement = (role: string, setting: string): string =>
+export const buildResetRoleSettingStatement = (role: string, setting: string): string =>
   `alter role ${quoted(role)} reset ${parameter(setting)}`;
 
 /** Splits an identifier list: `"$user", Public` yields `$user` and `public`. */

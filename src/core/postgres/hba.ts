@@ -2,7 +2,12 @@
  * Validates user-supplied `pg_hba.conf` lines (manual: "The pg_hba.conf File"). Detects syntax
  * errors, which make PostgreSQL reject the whole file, and insecure authentication methods.
  */
-import { errorAt, quoteForMessage, warningAt, type Finding } from '../spec/findings';
+import {
+  createFieldError,
+  quoteForMessage,
+  createFieldWarning,
+  type ValidationFinding,
+} from '../spec/findings';
 import { REPLICATION_ROLE } from '../names';
 
 const TYPES = ['local', 'host', 'hostssl', 'hostnossl', 'hostgssenc', 'hostnogssenc'];
@@ -27,7 +32,10 @@ const FORMAT_HINT =
   'use the format TYPE DATABASE USER ADDRESS METHOD, such as: host app app 10.1.0.0/16 scram-sha-256';
 const SCRAM = 'use scram-sha-256';
 
-export function checkHba(path: string, lines: readonly (string | undefined)[]): Finding[] {
+export function checkHba(
+  path: string,
+  lines: readonly (string | undefined)[],
+): ValidationFinding[] {
   const catchAll = lines.findIndex((line) => line !== undefined && isCatchAll(line));
   return lines.flatMap((line, index) => {
     if (line === undefined) return [];
@@ -51,29 +59,29 @@ function checkOrder(
   at: string,
   line: string,
   { index, catchAll }: { readonly index: number; readonly catchAll: number },
-): Finding[] {
+): ValidationFinding[] {
   const [type, , , , method] = tokenize(line) ?? [];
   if (catchAll === -1 || type === 'local') return [];
   if (index > catchAll) {
     const message = `this line never matches: line ${catchAll + 1} matches every connection, and the first match wins`;
-    return [warningAt(at, message, 'move this line above the catch-all line')];
+    return [createFieldWarning(at, message, 'move this line above the catch-all line')];
   }
   if (index !== 0 || catchAll !== 0 || method !== 'reject') return [];
   const message =
     'this line rejects every client because it comes first and matches every connection';
-  return [warningAt(at, message, 'put the lines that allow connections above this line')];
+  return [createFieldWarning(at, message, 'put the lines that allow connections above this line')];
 }
 
-function checkLine(at: string, line: string): Finding[] {
+function checkLine(at: string, line: string): ValidationFinding[] {
   // eslint-disable-next-line no-control-regex -- matches control characters deliberately
   if (/[\u0000-\u0008\u000a-\u001f\u007f]/.test(line) || line.trimEnd().endsWith('\\')) {
     const message =
       'a rule must not contain line breaks or other control characters, and must not end with a backslash';
-    return [errorAt(at, message, 'write each rule as a separate list item')];
+    return [createFieldError(at, message, 'write each rule as a separate list item')];
   }
   const tokens = tokenize(line);
   if (tokens === null)
-    return [errorAt(at, 'unterminated quoted string', 'add the closing double quote')];
+    return [createFieldError(at, 'unterminated quoted string', 'add the closing double quote')];
   return checkTokens(at, tokens);
 }
 
@@ -99,17 +107,17 @@ function tokenize(line: string): string[] | null {
   return word === '' ? tokens : [...tokens, word];
 }
 
-function checkTokens(at: string, tokens: readonly string[]): Finding[] {
+function checkTokens(at: string, tokens: readonly string[]): ValidationFinding[] {
   const [type, database, user, ...rest] = tokens;
-  if (type === undefined) return [errorAt(at, 'this line contains no rule', FORMAT_HINT)];
+  if (type === undefined) return [createFieldError(at, 'this line contains no rule', FORMAT_HINT)];
   if (type.startsWith('include')) {
     const message =
       'include directives are not allowed, because the included file could differ between servers';
-    return [errorAt(at, message, 'list the rules directly in the cluster file')];
+    return [createFieldError(at, message, 'list the rules directly in the cluster file')];
   }
   if (!TYPES.includes(type)) {
     return [
-      errorAt(
+      createFieldError(
         at,
         `invalid connection type ${quoteForMessage(type)}`,
         `use one of ${TYPES.join(', ')}`,
@@ -117,12 +125,12 @@ function checkTokens(at: string, tokens: readonly string[]): Finding[] {
     ];
   }
   if (database === undefined || user === undefined) {
-    return [errorAt(at, 'the line has too few fields', FORMAT_HINT)];
+    return [createFieldError(at, 'the line has too few fields', FORMAT_HINT)];
   }
   if (/(^|,)[@+]?@/.test(database) || /(^|,)@/.test(user)) {
     const message =
       'file references with @ are not allowed, because the file is not part of the spec';
-    return [errorAt(at, message, 'list the names directly, separated by commas')];
+    return [createFieldError(at, message, 'list the names directly, separated by commas')];
   }
   if (type === 'local') return checkMethod(at, type, rest);
   return [...checkShadowedRule(at, database, user), ...checkAddress(at, type, rest)];
@@ -132,24 +140,24 @@ function checkTokens(at: string, tokens: readonly string[]): Finding[] {
 const INTERNAL_ROLES: readonly string[] = ['postgres', REPLICATION_ROLE];
 
 /** Warns about lines shadowed by pgswarm's own rules, which come first (`renderHba`). */
-function checkShadowedRule(at: string, database: string, user: string): Finding[] {
+function checkShadowedRule(at: string, database: string, user: string): ValidationFinding[] {
   if (database.toLowerCase() === 'replication') {
     const message =
       "this line never matches: physical replication is restricted to this cluster's standbys, because other clients could impersonate a synchronous standby";
     const hint =
       'remove this line; use `spec.backup` for backups, or specify a database name for logical replication';
-    return [warningAt(at, message, hint)];
+    return [createFieldWarning(at, message, hint)];
   }
   const isOurs = (name: string): boolean => INTERNAL_ROLES.includes(name.replaceAll('"', ''));
   if (!user.split(',').every(isOurs)) return [];
   const message = `this line never matches: clients cannot log in as ${user} over the network`;
-  return [warningAt(at, message, 'create a separate role for these clients')];
+  return [createFieldWarning(at, message, 'create a separate role for these clients')];
 }
 
-function checkAddress(at: string, type: string, rest: readonly string[]): Finding[] {
+function checkAddress(at: string, type: string, rest: readonly string[]): ValidationFinding[] {
   const [address, ...afterAddress] = rest;
   if (address === undefined) {
-    return [errorAt(at, 'the address and authentication method are missing', FORMAT_HINT)];
+    return [createFieldError(at, 'the address and authentication method are missing', FORMAT_HINT)];
   }
   const isBare = isIpv4(address) || isIpv6(address);
   const [mask, ...afterMask] = afterAddress;
@@ -159,7 +167,7 @@ function checkAddress(at: string, type: string, rest: readonly string[]): Findin
   if (isBare) {
     const message = `the address ${quoteForMessage(address)} has no prefix length`;
     return [
-      errorAt(
+      createFieldError(
         at,
         message,
         `use ${address}/${isIpv4(address) ? 32 : 128} to match a single address`,
@@ -169,29 +177,38 @@ function checkAddress(at: string, type: string, rest: readonly string[]): Findin
   if (!isRange(address) && !isHost(address)) {
     const message = `invalid address ${quoteForMessage(address)}`;
     return [
-      errorAt(at, message, 'use "all", "samenet", a host name, or a range such as 10.1.0.0/16'),
+      createFieldError(
+        at,
+        message,
+        'use "all", "samenet", a host name, or a range such as 10.1.0.0/16',
+      ),
     ];
   }
   return checkMethod(at, type, afterAddress);
 }
 
-function checkMethod(at: string, type: string, rest: readonly string[]): Finding[] {
+function checkMethod(at: string, type: string, rest: readonly string[]): ValidationFinding[] {
   const [method, ...options] = rest;
   if (method === undefined) {
-    return [errorAt(at, 'the authentication method is missing', FORMAT_HINT)];
+    return [createFieldError(at, 'the authentication method is missing', FORMAT_HINT)];
   }
   const weakness = Object.hasOwn(WEAK, method) ? WEAK[method] : undefined;
-  if (weakness !== undefined) return [errorAt(at, `${method} authentication ${weakness}`, SCRAM)];
+  if (weakness !== undefined)
+    return [createFieldError(at, `${method} authentication ${weakness}`, SCRAM)];
   if (!STRONG.includes(method)) {
-    return [errorAt(at, `invalid authentication method ${quoteForMessage(method)}`, SCRAM)];
+    return [
+      createFieldError(at, `invalid authentication method ${quoteForMessage(method)}`, SCRAM),
+    ];
   }
   if (method === 'peer' && type !== 'local') {
-    return [errorAt(at, 'peer authentication is only supported for local connections', SCRAM)];
+    return [
+      createFieldError(at, 'peer authentication is only supported for local connections', SCRAM),
+    ];
   }
   const stray = options.find((option) => !/^[^=]+=./.test(option.replaceAll('"', '')));
   if (stray !== undefined) {
     return [
-      errorAt(
+      createFieldError(
         at,
         `invalid authentication option ${quoteForMessage(stray)}`,
         'use the format name=value',
@@ -201,11 +218,11 @@ function checkMethod(at: string, type: string, rest: readonly string[]): Finding
   return checkTlsRequirement(at, type, method);
 }
 
-function checkTlsRequirement(at: string, type: string, method: string): Finding[] {
+function checkTlsRequirement(at: string, type: string, method: string): ValidationFinding[] {
   const exposed = Object.hasOwn(EXPOSED, method) ? EXPOSED[method] : undefined;
   if (exposed !== undefined && type !== 'local' && type !== 'hostssl') {
     return [
-      warningAt(
+      createFieldWarning(
         at,
         `${method} authentication ${exposed}`,
         'change the connection type to hostssl, or the method to scram-sha-256',
@@ -215,7 +232,7 @@ function checkTlsRequirement(at: string, type: string, method: string): Finding[
   if (method !== 'cert') return [];
   const message =
     'no client can log in with this rule, because client certificates are not supported';
-  return [warningAt(at, message, 'use hostssl and scram-sha-256')];
+  return [createFieldWarning(at, message, 'use hostssl and scram-sha-256')];
 }
 
 const isOctet = (text: string): boolean => /^\d{1,3}$/.test(text) && Number(text) <= 255;

@@ -24,7 +24,7 @@ export type HotStandbyLimits = Readonly<Record<string, number>>;
  * Returns the configured or default value of a limit. Returns null for a non-integer value, which
  * is left for PostgreSQL to interpret.
  */
-export function effectiveLimit(
+export function effectiveHotStandbyLimit(
   parameters: Readonly<Record<string, string>>,
   name: string,
 ): number | null {
@@ -43,7 +43,7 @@ export function findHigherPrimaryLimits(
 ): HotStandbyLimits {
   return Object.fromEntries(
     Object.entries(primary).filter(([name, value]) => {
-      const wanted = effectiveLimit(parameters, name);
+      const wanted = effectiveHotStandbyLimit(parameters, name);
       return wanted !== null && wanted < value;
     }),
   );

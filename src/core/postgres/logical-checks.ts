@@ -1,6 +1,11 @@
 /** Validation of `spec.publications` and `spec.subscriptions` that the schema cannot express. */
 import { type SpecDraft } from '../spec/draft';
-import { errorAt, quoteForMessage, warningAt, type Finding } from '../spec/findings';
+import {
+  createFieldError,
+  quoteForMessage,
+  createFieldWarning,
+  type ValidationFinding,
+} from '../spec/findings';
 import { DEFAULTS } from '../spec/generated';
 import { parseTableName } from './publications';
 
@@ -13,7 +18,7 @@ const WORKERS = 4;
 const SUBSCRIBES_SINCE = 16;
 const NAME_BYTES_MAX = 63;
 
-export function checkLogicalReplication(spec: SpecDraft): Finding[] {
+export function checkLogicalReplication(spec: SpecDraft): ValidationFinding[] {
   const { publications = [], subscriptions = [] } = spec;
   const first = spec.postgres?.database ?? DEFAULTS.postgres.database;
   return [
@@ -36,7 +41,11 @@ interface Named {
   readonly database?: string | undefined;
 }
 
-function checkNames(path: string, items: readonly (Named | undefined)[], first: string): Finding[] {
+function checkNames(
+  path: string,
+  items: readonly (Named | undefined)[],
+  first: string,
+): ValidationFinding[] {
   const seen = new Set<string>();
   return items.flatMap((item, index) => {
     const { name, database = first } = item ?? {};
@@ -47,12 +56,12 @@ function checkNames(path: string, items: readonly (Named | undefined)[], first: 
     seen.add(key);
     if (isDuplicate) {
       const message = `${quoteForMessage(name)} is declared more than once in the same database`;
-      return [errorAt(at, message, 'remove the duplicate')];
+      return [createFieldError(at, message, 'remove the duplicate')];
     }
     // PostgreSQL would truncate the name, and pgswarm would then fail to find the object.
     if (new TextEncoder().encode(name).length > NAME_BYTES_MAX) {
       return [
-        errorAt(
+        createFieldError(
           at,
           `the name ${quoteForMessage(name)} is longer than 63 bytes`,
           'use a shorter name',
@@ -62,17 +71,21 @@ function checkNames(path: string, items: readonly (Named | undefined)[], first: 
     // eslint-disable-next-line no-control-regex -- matches control characters deliberately
     if (!/[\u0000-\u001f\u007f]/.test(name)) return [];
     return [
-      errorAt(at, 'the name contains a control character', 'write the name on a single line'),
+      createFieldError(
+        at,
+        'the name contains a control character',
+        'write the name on a single line',
+      ),
     ];
   });
 }
 
-function checkTable(at: string, table: string): Finding[] {
+function checkTable(at: string, table: string): ValidationFinding[] {
   if (parseTableName(table) !== null) return [];
   const message = `invalid table name ${quoteForMessage(table)}`;
   const hint =
     'use the format SCHEMA.TABLE, such as public.orders; quote names that contain a dot, as in "v1.0"."orders"';
-  return [errorAt(at, message, hint)];
+  return [createFieldError(at, message, hint)];
 }
 
 /** Parameter names are case-insensitive. */
@@ -83,25 +96,29 @@ const parameterOf = ({ postgres }: SpecDraft, wanted: string): string | undefine
   return found?.[1] === undefined ? undefined : String(found[1]);
 };
 
-function checkLevel(spec: SpecDraft): Finding[] {
+function checkLevel(spec: SpecDraft): ValidationFinding[] {
   if (parameterOf(spec, 'wal_level')?.toLowerCase() === 'logical') return [];
   const message = 'publications require wal_level to be logical';
   const hint =
     'set `wal_level: logical` under `spec.postgres.parameters`; this causes a rolling restart';
-  return [errorAt('spec.publications', message, hint)];
+  return [createFieldError('spec.publications', message, hint)];
 }
 
-function checkSubscriber(spec: SpecDraft, count: number): Finding[] {
+function checkSubscriber(spec: SpecDraft, count: number): ValidationFinding[] {
   const version = spec.postgres?.version;
   if (version !== undefined && version < SUBSCRIBES_SINCE) {
     const message = `subscriptions are not supported on PostgreSQL ${version}, because that version applies changes as a superuser and would run other roles' triggers with superuser privileges`;
     return [
-      errorAt('spec.subscriptions', message, 'use PostgreSQL 16 or later for the subscriber'),
+      createFieldError(
+        'spec.subscriptions',
+        message,
+        'use PostgreSQL 16 or later for the subscriber',
+      ),
     ];
   }
   const workers = Number(parameterOf(spec, 'max_logical_replication_workers') ?? WORKERS);
   if (workers > count) return [];
   const message = `the subscriptions need ${count + 1} workers (one each, plus one to copy tables), but max_logical_replication_workers is ${workers}`;
   const hint = `set \`max_logical_replication_workers: ${count + 2}\` and \`max_worker_processes: ${count + 8}\` under \`spec.postgres.parameters\``;
-  return [warningAt('spec.subscriptions', message, hint)];
+  return [createFieldWarning('spec.subscriptions', message, hint)];
 }

@@ -5,8 +5,8 @@
  */
 import {
   quoteSqlIdentifier,
-  resetRoleSettingStatement,
-  roleSettingStatement,
+  buildResetRoleSettingStatement,
+  buildRoleSettingStatement,
   type ObservedRole,
 } from './declared';
 
@@ -115,7 +115,7 @@ function enableLoginStatements(
     ...(isNew
       ? [
           `alter role ${quoteSqlIdentifier(name)} login password '${verifier()}'`,
-          roleSettingStatement(name, ROTATION_NUMBER_SETTING, String(number)),
+          buildRoleSettingStatement(name, ROTATION_NUMBER_SETTING, String(number)),
         ]
       : []),
     ...(isSecond ? changedAttributes(base, observed) : []).map(
@@ -155,10 +155,10 @@ function syncSettingStatements(
   return [
     ...[...current.keys()]
       .filter((setting) => !desired.has(setting) && !isInternal(setting))
-      .map((setting) => resetRoleSettingStatement(name, setting)),
+      .map((setting) => buildResetRoleSettingStatement(name, setting)),
     ...[...desired]
       .filter(([setting, value]) => current.get(setting) !== value)
-      .map(([setting, value]) => roleSettingStatement(name, setting, value)),
+      .map(([setting, value]) => buildRoleSettingStatement(name, setting, value)),
   ];
 }
 
@@ -189,11 +189,11 @@ function disableLoginStatements(
   }
   return [
     `alter role ${quoteSqlIdentifier(name)} password null`,
-    roleSettingStatement(name, ROTATION_NUMBER_SETTING, LOGIN_DISABLED_MARKER),
+    buildRoleSettingStatement(name, ROTATION_NUMBER_SETTING, LOGIN_DISABLED_MARKER),
     // Record that pgswarm removed the password, so that the removal is not mistaken for a manual
     // change. The marker is stored in the database so that copies of the data include it too.
     ...(name === role
-      ? [roleSettingStatement(name, 'pgswarm.verifier', LOGIN_DISABLED_MARKER)]
+      ? [buildRoleSettingStatement(name, 'pgswarm.verifier', LOGIN_DISABLED_MARKER)]
       : []),
   ];
 }

@@ -9,7 +9,7 @@ const FORM = /^([0-9A-F]{1,8})\/([0-9A-F]{1,8})$/i;
 export const isLsn = (text: string): boolean => FORM.test(text);
 
 /** Converts an LSN to a byte offset. Throws if the text is not a valid LSN. */
-export function lsnBytes(lsn: Lsn): bigint {
+export function lsnToBytes(lsn: Lsn): bigint {
   const match = FORM.exec(lsn);
   if (match?.[1] === undefined || match[2] === undefined) {
     throw new Error(`invalid LSN ${JSON.stringify(lsn)}`);
@@ -17,7 +17,7 @@ export function lsnBytes(lsn: Lsn): bigint {
   return (BigInt(`0x${match[1]}`) << 32n) + BigInt(`0x${match[2]}`);
 }
 
-/** The inverse of `lsnBytes`. */
+/** The inverse of `lsnToBytes`. */
 export function formatLsn(bytes: bigint): Lsn {
   const hexadecimal = (part: bigint): string => part.toString(16).toUpperCase();
   return `${hexadecimal(bytes >> 32n)}/${hexadecimal(bytes & 0xffffffffn)}`;
@@ -30,13 +30,13 @@ export function formatLsn(bytes: bigint): Lsn {
 export function compareLsn(a: Lsn, b: Lsn): number {
   // Skip parsing for identical strings, which are common when timeline histories are compared.
   if (a === b) return 0;
-  const difference = lsnBytes(a) - lsnBytes(b);
+  const difference = lsnToBytes(a) - lsnToBytes(b);
   return difference < 0n ? -1 : difference > 0n ? 1 : 0;
 }
 
 /** Returns `ahead` minus `behind` in bytes, or 0 if the difference is negative. */
 export function lagBytes(ahead: Lsn, behind: Lsn): number {
-  const difference = lsnBytes(ahead) - lsnBytes(behind);
+  const difference = lsnToBytes(ahead) - lsnToBytes(behind);
   return difference > 0n ? Number(difference) : 0;
 }
 

@@ -75,7 +75,7 @@ const SETTINGS: Readonly<Record<SessionKind, readonly SessionSetting[]>> = {
 };
 
 /** The value for libpq's `options` parameter, or for the same field of the startup message. */
-export function sessionOptions(
+export function buildSessionOptions(
   kind: SessionKind,
   majorVersion: number,
   more: Readonly<Record<string, string>> = {},

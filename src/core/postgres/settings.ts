@@ -10,13 +10,13 @@
 import { isWalLevelLogical } from './logical-slots';
 import { HOT_STANDBY_LIMIT_NAMES, findHigherPrimaryLimits, type HotStandbyLimits } from './limits';
 import { REPLICATION_ROLE } from '../names';
-import { sessionOptions } from './session';
+import { buildSessionOptions } from './session';
 import { type ArchiveSpec, type DelayedStandbySpec } from '../spec/spec';
-import { renderSyncNames } from '../replication/sync';
+import { renderSynchronousStandbyNames } from '../replication/sync';
 import {
   type InstanceSettings,
   type ServerLocation,
-  type SyncSet,
+  type SyncStandbySet,
   type Upstream,
 } from '../protocol';
 
@@ -41,15 +41,15 @@ export interface ServerEnvironment {
 /** Names of the generated files, inside the data directory. */
 export const MAIN_CONFIG_FILE = 'postgresql.conf';
 export const SETTINGS_FILE = 'pgswarm.conf';
-export const UPSTREAM_FILE = 'pgswarm-upstream.conf';
-export const SYNC_FILE = 'pgswarm-sync.conf';
-export const SUBSCRIBERS_FILE = 'pgswarm-subscribers.conf';
+export const UPSTREAM_CONFIG_FILE = 'pgswarm-upstream.conf';
+export const SYNC_REPLICATION_CONFIG_FILE = 'pgswarm-sync.conf';
+export const SLOT_SYNC_CONFIG_FILE = 'pgswarm-subscribers.conf';
 export const WAL_SUMMARY_CONFIG_FILE = 'pgswarm-summaries.conf';
 export const READ_ONLY_CONFIG_FILE = 'pgswarm-load.conf';
 /** The file for settings that apply only until the server becomes a primary. */
-export const RECOVERY_FILE = 'pgswarm-recovery.conf';
+export const RECOVERY_CONFIG_FILE = 'pgswarm-recovery.conf';
 /** The recovery target of an in-place restore. Included last so that it takes precedence. */
-export const RESTORE_FILE = 'pgswarm-restore.conf';
+export const RESTORE_CONFIG_FILE = 'pgswarm-restore.conf';
 export const HBA_FILE = 'pg_hba.conf';
 
 const MEGABYTE = 1024 * 1024;
@@ -57,7 +57,7 @@ const MEGABYTE = 1024 * 1024;
  * The fraction of the data volume that may be used for WAL retained by replication slots. The
  * resulting size is subject to the limits below.
  */
-export const SLOT_WAL_VOLUME_FRACTION = 0.25;
+export const MAX_SLOT_WAL_DISK_FRACTION = 0.25;
 const SLOT_WAL_MEGABYTES_MIN = 1024;
 const SLOT_WAL_SHARE_MAX = 0.5;
 
@@ -74,7 +74,7 @@ export function defaultParameters(machine: ServerEnvironment): Parameters {
     wal_keep_size: '128MB',
     // Before crash recovery, sync the file system once instead of syncing each file.
     recovery_init_sync_method: 'syncfs',
-    max_slot_wal_keep_size: `${slotWalMegabytes(machine.volumeBytes)}MB`,
+    max_slot_wal_keep_size: `${maxSlotWalKeepSizeMb(machine.volumeBytes)}MB`,
     max_wal_senders: '16',
   };
 }
@@ -82,11 +82,14 @@ export function defaultParameters(machine: ServerEnvironment): Parameters {
 /**
  * Computes `max_slot_wal_keep_size` in megabytes. `volumeBytes` is 0 if the volume size is unknown.
  */
-export function slotWalMegabytes(volumeBytes: number): number {
+export function maxSlotWalKeepSizeMb(volumeBytes: number): number {
   const share = (part: number): number => Math.floor((volumeBytes * part) / MEGABYTE);
   // If the size is unknown, assume there is enough disk space.
   const maxMegabytes = volumeBytes === 0 ? Infinity : share(SLOT_WAL_SHARE_MAX);
-  return Math.min(Math.max(share(SLOT_WAL_VOLUME_FRACTION), SLOT_WAL_MEGABYTES_MIN), maxMegabytes);
+  return Math.min(
+    Math.max(share(MAX_SLOT_WAL_DISK_FRACTION), SLOT_WAL_MEGABYTES_MIN),
+    maxMegabytes,
+  );
 }
 
 /** The log line prefix that `log-line.ts` parses. */
@@ -110,7 +113,7 @@ export const timelineHistoryDirectory = (socket: string): string => `${socket}.h
  * handles these requests directly, because each round trip to the instance manager would add to the
  * write downtime.
  */
-export function restoreCommand(
+export function buildRestoreCommand(
   { wal: { command, socket } }: ServerEnvironment,
   verb: 'restore' | 'recover' = 'restore',
 ): string {
@@ -149,7 +152,7 @@ export function managedParameters(
     password_encryption: 'scram-sha-256',
     port: String(machine.port),
     recovery_target_timeline: 'latest',
-    restore_command: restoreCommand(machine),
+    restore_command: buildRestoreCommand(machine),
     tcp_keepalives_count: '3',
     tcp_keepalives_idle: '5',
     tcp_keepalives_interval: '2',
@@ -231,14 +234,14 @@ export function renderMainConfig(): string {
   return joinConfigLines([
     GENERATED_FILE_HEADER,
     // Included first so that the user's settings take precedence.
-    `include_if_exists '${SUBSCRIBERS_FILE}'`,
+    `include_if_exists '${SLOT_SYNC_CONFIG_FILE}'`,
     `include '${SETTINGS_FILE}'`,
-    `include_if_exists '${RECOVERY_FILE}'`,
-    `include_if_exists '${UPSTREAM_FILE}'`,
-    `include_if_exists '${SYNC_FILE}'`,
+    `include_if_exists '${RECOVERY_CONFIG_FILE}'`,
+    `include_if_exists '${UPSTREAM_CONFIG_FILE}'`,
+    `include_if_exists '${SYNC_REPLICATION_CONFIG_FILE}'`,
     `include_if_exists '${WAL_SUMMARY_CONFIG_FILE}'`,
     `include_if_exists '${READ_ONLY_CONFIG_FILE}'`,
-    `include_if_exists '${RESTORE_FILE}'`,
+    `include_if_exists '${RESTORE_CONFIG_FILE}'`,
   ]);
 }
 
@@ -315,7 +318,7 @@ const mapValues = (values: HotStandbyLimits, text: (value: number) => string): P
   Object.fromEntries(Object.entries(values).map(([name, value]) => [name, text(value)]));
 
 /** A separate password file for streaming. Removing it makes new streaming connections fail. */
-export const streamPassfile = ({ passfile }: Pick<ServerEnvironment, 'passfile'>): string =>
+export const streamingPassfilePath = ({ passfile }: Pick<ServerEnvironment, 'passfile'>): string =>
   `${passfile}.stream`;
 
 /** The server that a standby streams from. */
@@ -345,7 +348,7 @@ export function renderUpstreamConfig(
   }
   // PostgreSQL synchronizes slots only from a primary, not from an upstream standby.
   const isCascaded = upstream.through !== undefined;
-  const streaming = { ...machine, passfile: streamPassfile(machine) };
+  const streaming = { ...machine, passfile: streamingPassfilePath(machine) };
   return joinConfigLines([
     GENERATED_FILE_HEADER,
     ...renderParameterLines(
@@ -357,7 +360,7 @@ export function renderUpstreamConfig(
           }
         : {
             ...(isCascaded ? isolated : {}),
-            primary_conninfo: `${renderConnection(streamingSource(upstream), streaming, machine.server)}${isCascaded ? '' : database}`,
+            primary_conninfo: `${renderServerConninfo(streamingSource(upstream), streaming, machine.server)}${isCascaded ? '' : database}`,
             primary_slot_name: upstream.slot,
           },
     ),
@@ -368,7 +371,7 @@ export function renderUpstreamConfig(
  * Parses the output of `renderUpstreamConfig`. The file does not contain the server name, so the
  * host name is used instead. Returns null if streaming is not configured.
  */
-export function parseUpstream(text: string, systemIdentifier: string): Upstream | null {
+export function parseUpstreamConfig(text: string, systemIdentifier: string): Upstream | null {
   const slot = /^primary_slot_name = '(\w+)'$/m.exec(text)?.[1];
   const connection = /^primary_conninfo = '(.*)'$/m.exec(text)?.[1] ?? '';
   const valueOf = (name: string): string | undefined =>
@@ -385,10 +388,10 @@ export function parseUpstream(text: string, systemIdentifier: string): Upstream 
 /**
  * Renders `pgswarm-sync.conf`, which names the synchronous standbys. It has no effect on a standby.
  */
-export function renderSyncConfig(sync: SyncSet | null): string {
+export function renderSyncConfig(sync: SyncStandbySet | null): string {
   return joinConfigLines([
     GENERATED_FILE_HEADER,
-    ...renderParameterLines({ synchronous_standby_names: renderSyncNames(sync) }),
+    ...renderParameterLines({ synchronous_standby_names: renderSynchronousStandbyNames(sync) }),
   ]);
 }
 
@@ -479,7 +482,7 @@ const REQUIRE_AUTH_SINCE = 16;
  * that is resolving a removed host name can delay promotion by several seconds (manual: "libpq:
  * hostaddr").
  */
-export function renderConnection(
+export function renderServerConninfo(
   upstream: ServerLocation,
   machine: ServerEnvironment,
   applicationName: string,
@@ -514,7 +517,7 @@ export const formatConninfo = (parts: Readonly<Record<string, string | number>>)
 
 /**
  * Returns the connection string for PostgreSQL client programs, which is the result of
- * `renderConnection` plus pgswarm's session options. These options are left out of
+ * `renderServerConninfo` plus pgswarm's session options. These options are left out of
  * `primary_conninfo`, which is limited to 1023 bytes.
  */
 export function renderClientToolConninfo(
@@ -523,13 +526,13 @@ export function renderClientToolConninfo(
   { applicationName, database }: { readonly applicationName: string; readonly database?: string },
 ): string {
   const more = {
-    options: sessionOptions('replication', machine.majorVersion),
+    options: buildSessionOptions('replication', machine.majorVersion),
     ...(database === undefined ? {} : { dbname: database }),
   };
   const pairs = Object.entries(more).map(
     ([name, value]) => `${name}=${quoteConnectionValue(value)}`,
   );
-  return [renderConnection(upstream, machine, applicationName), ...pairs].join(' ');
+  return [renderServerConninfo(upstream, machine, applicationName), ...pairs].join(' ');
 }
 
 /** Renders configuration lines, sorted by name. */

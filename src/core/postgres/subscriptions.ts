@@ -7,7 +7,7 @@ import { type PublisherSpec } from '../spec/spec';
 import { quoteSqlLiteral, quoteSqlIdentifier } from './declared';
 import { hasSameElements, formatTableName, type TableName } from './publications';
 import { formatConninfo } from './settings';
-import { formatNameList, LISTED_NAMES_MAX } from './contents';
+import { formatNameList, MAX_LISTED_NAMES } from './contents';
 
 export interface DesiredSubscription {
   readonly name: string;
@@ -172,7 +172,7 @@ function rowSecurityProblem(
   const copied = new Set(followed.filter(({ isCopied }) => isCopied).map(formatTableName));
   const names = restricted.map(formatTableName).filter((name) => !copied.has(name));
   if (names.length === 0) return null;
-  const tables = formatNameList({ count: names.length, names: names.slice(0, LISTED_NAMES_MAX) });
+  const tables = formatNameList({ count: names.length, names: names.slice(0, MAX_LISTED_NAMES) });
   return `could not copy ${tables}: row-level security on the publisher may hide rows. Give the subscription's role the BYPASSRLS attribute on the publisher`;
 }
 
@@ -284,7 +284,7 @@ export interface SubscriptionStall {
 const permanentStall = (problem: string): SubscriptionStall => ({ problem, mayPass: false });
 
 /** Drops a subscription that was removed from the spec. */
-export function dropStatements(
+export function buildDropSubscriptionStatements(
   { name, slot }: ObservedSubscription,
   publisher: Pick<ObservedPublisher, 'slot'>,
 ): readonly string[] {
@@ -299,7 +299,7 @@ export function dropStatements(
  * Explains why a subscription could not be dropped, and how to drop it manually if the publisher is
  * permanently gone.
  */
-export function describeDropFailure(
+export function describeSubscriptionDropFailure(
   {
     name,
     database,

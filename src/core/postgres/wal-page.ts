@@ -6,10 +6,10 @@
  * valid addresses. A walreceiver overwrites only the bytes it receives, so records of the abandoned
  * timeline remain in the rest of the page. The next recovery would mistake them for the upstream's.
  */
-import { formatLsn, lsnBytes, type Lsn } from './lsn';
+import { formatLsn, lsnToBytes, type Lsn } from './lsn';
 
 /** The WAL page size of all PostgreSQL builds that pgswarm runs (`--with-wal-blocksize`). */
-export const PAGE_BYTES = 8192;
+export const WAL_PAGE_BYTES = 8192;
 
 /**
  * Header sizes for a segment's first page and for other pages (`SizeOfXLogLongPHD`,
@@ -24,16 +24,16 @@ const SEGMENT_BYTES_MIN = 1024n ** 2n;
  * leftover data from the previous page as a record and reports valid WAL as corrupt.
  */
 export function trimTrailingPageHeader(lsn: Lsn): Lsn {
-  const position = lsnBytes(lsn);
+  const position = lsnToBytes(lsn);
   if (position % SEGMENT_BYTES_MIN === HEADER_BYTES.long) {
     return formatLsn(position - HEADER_BYTES.long);
   }
-  const isAfterHeader = position % BigInt(PAGE_BYTES) === HEADER_BYTES.short;
+  const isAfterHeader = position % BigInt(WAL_PAGE_BYTES) === HEADER_BYTES.short;
   return isAfterHeader ? formatLsn(position - HEADER_BYTES.short) : lsn;
 }
 
 /** Fields of `XLogPageHeaderData` (access/xlog_internal.h). */
-export interface PageHeader {
+export interface WalPageHeader {
   readonly timeline: number;
   readonly address: bigint;
 }
@@ -42,17 +42,17 @@ export interface PageHeader {
  * The origin of a WAL page. `own` pages belong to this timeline or an ancestor, `left over` pages
  * remain from an abandoned timeline, and `empty` pages contain nothing that recovery would read.
  */
-export type PageOrigin = 'own' | 'left over' | 'empty';
+export type WalPageOrigin = 'own' | 'left over' | 'empty';
 
 /** Classifies the page at `address` in a segment of `timeline`, which started at `sinceLsn`. */
 export function classifyWalPage(
-  page: PageHeader,
+  page: WalPageHeader,
   address: bigint,
   { timeline, sinceLsn }: { readonly timeline: number; readonly sinceLsn: Lsn },
-): PageOrigin {
+): WalPageOrigin {
   if (page.address !== address) return 'empty';
   // If a timeline starts mid-page, that page's header names the previous timeline.
-  const isOwn = page.timeline === timeline || address < lsnBytes(sinceLsn);
+  const isOwn = page.timeline === timeline || address < lsnToBytes(sinceLsn);
   return isOwn ? 'own' : 'left over';
 }
 
@@ -80,8 +80,8 @@ export interface UpstreamWalBytes {
  * on that timeline. WAL beyond the upstream's timeline switch is handled in `timelines.ts`.
  */
 export function findWalDivergence(own: WalBytes, upstream: UpstreamWalBytes): Lsn | null {
-  const start = lsnBytes(own.startLsn);
-  const lengthTo = (lsn: Lsn): number => Math.max(0, Number(lsnBytes(lsn) - start));
+  const start = lsnToBytes(own.startLsn);
+  const lengthTo = (lsn: Lsn): number => Math.max(0, Number(lsnToBytes(lsn) - start));
   const left = upstream.leftAtLsn === null ? Infinity : lengthTo(upstream.leftAtLsn);
   const bytes = own.bytes.subarray(0, Math.min(own.bytes.length, left));
   const written = lengthTo(upstream.endLsn);

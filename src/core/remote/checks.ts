@@ -1,10 +1,10 @@
 /** Validation of `spec.archive.remote` that the schema cannot express. */
 import { type SpecDraft } from '../spec/draft';
-import { errorAt, warningAt, type Finding } from '../spec/findings';
+import { createFieldError, createFieldWarning, type ValidationFinding } from '../spec/findings';
 
 const AT = 'spec.archive.remote';
 
-export function checkOffSiteSpec({ archive }: SpecDraft): Finding[] {
+export function checkOffSiteSpec({ archive }: SpecDraft): ValidationFinding[] {
   const remote = archive?.remote;
   if (remote === undefined) return [];
   // Check which keys are present, regardless of their values. An invalid destination still counts
@@ -15,13 +15,13 @@ export function checkOffSiteSpec({ archive }: SpecDraft): Finding[] {
       destinations.length === 0
         ? 'no off-site destination is specified'
         : 'only one off-site destination is allowed';
-    return [errorAt(AT, message, 'specify either `s3` or `volume`')];
+    return [createFieldError(AT, message, 'specify either `s3` or `volume`')];
   }
   const { endpoint } = remote.s3 ?? {};
   if (endpoint?.startsWith('http://') !== true) return [];
   const message = 'plain HTTP exposes the names of clusters, backups and files in transit';
   return [
-    warningAt(
+    createFieldWarning(
       `${AT}.s3.endpoint`,
       message,
       'use https:// unless the store is on a private network',

@@ -1,11 +1,19 @@
 /** Chooses the database, the backups and the WAL that a restore downloads from a store. */
 import { resolveBackupChain, sortByStopLsn } from '../archive/backups';
-import { type WalEnd } from '../archive/archive-lag';
+import { type WalEndPosition } from '../archive/archive-lag';
 import { chooseBackup, resolveTargetTimeline, type RestoreRequest } from '../archive/choose-backup';
-import { containsSegment, segmentsStartingAt, intersectInventories } from '../archive/inventory';
-import { renderWalFile, segmentNumberAt } from '../archive/wal-files';
+import {
+  containsSegment,
+  segmentsStartingAt,
+  intersectSegmentInventories,
+} from '../archive/inventory';
+import { formatWalFileName, segmentNumberAtLsn } from '../archive/wal-files';
 import { segmentsInLineage } from '../archive/lineage-segments';
-import { findLineage, timelineRanges, type TimelineHistories } from '../replication/timelines';
+import {
+  findTimelineLineage,
+  timelineRanges,
+  type TimelineHistories,
+} from '../replication/timelines';
 import {
   incompleteRestoreReason,
   type ChosenBackup,
@@ -14,10 +22,10 @@ import {
 import {
   toRestorableArchive,
   availableBackups,
-  backupIds,
+  listStoredBackupIds,
   isItemAvailable,
-  openSegmentItems,
-  walItems,
+  iterateOpenSegmentItems,
+  iterateWalItems,
   type StoredDatabase,
   type WalItem,
 } from './stored-database';
@@ -32,7 +40,7 @@ export interface DownloadPlan {
   readonly backups: readonly string[];
   /** The item names of the complete WAL segments, in replay order. */
   readonly segments: readonly string[];
-  readonly end: WalEnd;
+  readonly end: WalEndPosition;
   readonly histories: TimelineHistories;
 }
 
@@ -40,13 +48,13 @@ export interface DownloadPlan {
  * Maximum number of entries listed in an error message. Messages must be short because they are
  * stored in the state record.
  */
-const LISTED_MAX = 3;
+const MAX_LISTED_BACKUPS = 3;
 
 /**
  * Chooses the database to restore. The store holds several databases under one cluster name if the
  * cluster was deleted and recreated.
  */
-export function chooseDatabase<Database extends StoredDatabase>(
+export function chooseDatabaseToRestore<Database extends StoredDatabase>(
   backup: string | null,
   databases: readonly Database[],
 ): Database | DownloadRejection {
@@ -62,7 +70,7 @@ export function chooseDatabase<Database extends StoredDatabase>(
   }
   // Reject the choice if another database has a newer backup. Otherwise, a key file that decrypts
   // only old backups would silently restore an earlier, deleted cluster with the same name.
-  const newest = ({ items }: StoredDatabase): string => backupIds(items).at(-1) ?? '';
+  const newest = ({ items }: StoredDatabase): string => listStoredBackupIds(items).at(-1) ?? '';
   const isOutdated = backup === null && databases.some((each) => newest(each) > newest(chosen));
   if (others.length === 0 && !isOutdated) return chosen;
   return {
@@ -77,7 +85,7 @@ const hasUnreadableBackup = ({ unreadable }: StoredDatabase): boolean => unreada
 
 function describeDatabase(database: StoredDatabase): string {
   const newest = availableBackups(database)
-    .slice(-LISTED_MAX)
+    .slice(-MAX_LISTED_BACKUPS)
     .map(({ id, stoppedAtMs }) => `${id} (${new Date(stoppedAtMs).toISOString()})`);
   const backups = newest.join(', ') || 'no usable backup';
   return `database ${database.systemIdentifier} has ${backups}${describeUnreadable(database)}`;
@@ -98,13 +106,13 @@ export function chooseOpenSegments(
 ): readonly string[] {
   const archive = toRestorableArchive({ ...database, openBytes: new Map() });
   const { inventory, segmentBytes } = archive;
-  const lineage = findLineage(resolveTargetTimeline(request, archive), archive.histories);
+  const lineage = findTimelineLineage(resolveTargetTimeline(request, archive), archive.histories);
   const [oldest] = sortByStopLsn(archive.backups);
   if (lineage === null || oldest === undefined) return [];
-  const complete = intersectInventories(segmentsInLineage(lineage, segmentBytes), inventory);
+  const complete = intersectSegmentInventories(segmentsInLineage(lineage, segmentBytes), inventory);
   const timelines = new Set(timelineRanges(lineage).map(({ timeline }) => timeline));
-  const first = segmentNumberAt(oldest.startLsn, segmentBytes);
-  return [...openSegmentItems(database.items)]
+  const first = segmentNumberAtLsn(oldest.startLsn, segmentBytes);
+  return [...iterateOpenSegmentItems(database.items)]
     .filter((open) => timelines.has(open.timeline) && !containsSegment(inventory, open))
     .filter(({ number }) => number >= first)
     .filter(({ number }) => !complete.some(({ from, to }) => from <= number && number <= to))
@@ -129,17 +137,17 @@ export function planDownload(
   const choice = preferStarted(request, best, archive, started);
   const candidates = [choice.backup, ...choice.older];
   const first = Math.min(
-    ...candidates.map((b) => segmentNumberAt(b.startLsn, archive.segmentBytes)),
+    ...candidates.map((b) => segmentNumberAtLsn(b.startLsn, archive.segmentBytes)),
   );
   const needed = kind === 'immediate' ? [] : segmentsStartingAt(choice.segments, first);
   const isRelevant = ({ item, segment }: WalItem): boolean =>
     isItemAvailable(database, item) && (segment === null || containsSegment(needed, segment));
-  const available = [...walItems(database.items, isRelevant)];
+  const available = [...iterateWalItems(database.items, isRelevant)];
   const segments = available.filter(({ segment }) => segment !== null);
   // If the user chose a backup, ignore conflicting history files for timelines older than that
   // backup.
   const since = request.backup === null ? 0 : choice.backup.timeline;
-  const ancestors = findLineage(choice.timeline, archive.histories)?.history ?? [];
+  const ancestors = findTimelineLineage(choice.timeline, archive.histories)?.history ?? [];
   const timelines = [...ancestors, choice].map((each) => each.timeline).filter((t) => t >= since);
   const histories = available.filter(
     ({ file }) => file.kind === 'history' && timelines.includes(file.timeline),
@@ -150,7 +158,7 @@ export function planDownload(
   if (because !== null) return { code: 'WalMissing', because };
   const chains = candidates.flatMap((backup) => resolveBackupChain(backup, archive.backups).chain);
   // Deduplicate segments that were uploaded with several compression methods.
-  const unique = new Map(segments.map(({ file, item }) => [renderWalFile(file), item]));
+  const unique = new Map(segments.map(({ file, item }) => [formatWalFileName(file), item]));
   return {
     backups: [...new Set(chains.map(({ id }) => id))],
     segments: [...unique.values()].toSorted(),
@@ -183,7 +191,7 @@ function preferStarted(
 function findConflict(files: readonly WalItem[]): DownloadRejection | null {
   const byName = new Map<string, WalItem>();
   for (const each of files) {
-    const name = renderWalFile(each.file);
+    const name = formatWalFileName(each.file);
     const other = byName.get(name) ?? each;
     byName.set(name, other);
     if (other.hash === each.hash) continue;

@@ -6,27 +6,27 @@ import { isUsableBackup, computeReplayRanges, type BaseBackup } from '../archive
 import { describeSegmentRange, type SegmentRange } from '../archive/inventory';
 import {
   formatSegmentName,
-  parseSegment,
-  segmentNumberAt,
-  segmentStart,
+  parseWalSegmentName,
+  segmentNumberAtLsn,
+  segmentStartLsn,
 } from '../archive/wal-files';
 import { isSegmentInLineage } from '../archive/lineage-segments';
-import { compareLsn, formatLsn, maxLsn, lsnBytes, type Lsn } from '../postgres/lsn';
+import { compareLsn, formatLsn, maxLsn, lsnToBytes, type Lsn } from '../postgres/lsn';
 import {
-  historyFile,
-  findLineage,
+  timelineHistoryFileName,
+  findTimelineLineage,
   type TimelineHistories,
   type TimelineLineage,
 } from '../replication/timelines';
-import { describeDamage } from './damage';
+import { describeDamagedObjects } from './damage';
 import { BACKUPS_PREFIX, OPEN_SEGMENT_PREFIX } from './items';
 import { formatPartName } from './parts';
 import { isUploadReplaced } from './replacements';
 import { type RestoreBlocker } from './report';
-import { getUploadPart, type ItemUpload, type StoreIndex } from './store-index';
+import { getUploadPart, type ItemUpload, type OffSiteStoreIndex } from './store-index';
 
-export interface StoreContents {
-  readonly index: StoreIndex;
+export interface OffSiteStoreContents {
+  readonly index: OffSiteStoreIndex;
   readonly segmentBytes: number;
   /** The backups that are complete and readable in the store. */
   readonly backups: readonly BaseBackup[];
@@ -45,7 +45,7 @@ const blocked = (reason: RestoreBlocker['reason'], message: string): OffSiteCove
 });
 
 export function computeOffSiteCoverage(
-  store: StoreContents,
+  store: OffSiteStoreContents,
   timeline: number,
   histories: TimelineHistories,
 ): OffSiteCoverage {
@@ -54,13 +54,13 @@ export function computeOffSiteCoverage(
   if (obstacle === null || ['NotVerified', 'HistoryConflict'].includes(obstacle.reason)) {
     return coverage;
   }
-  const damaged = damagedObjects(store);
+  const damaged = findDamagedObjects(store);
   if (damaged.length === 0) return coverage;
-  return blocked('RemoteDamaged', `${describeDamage(damaged)} (${obstacle.message})`);
+  return blocked('RemoteDamaged', `${describeDamagedObjects(damaged)} (${obstacle.message})`);
 }
 
 /** The names of the damaged objects that have no intact replacement. */
-export function damagedObjects(store: StoreContents): readonly string[] {
+export function findDamagedObjects(store: OffSiteStoreContents): readonly string[] {
   const { index } = store;
   return [
     ...[...index.unreadable].flatMap((entry) => index.runs(entry)),
@@ -71,7 +71,7 @@ export function damagedObjects(store: StoreContents): readonly string[] {
 }
 
 function damagedOpenRuns(
-  { index, openBytes }: StoreContents,
+  { index, openBytes }: OffSiteStoreContents,
   entry: string,
 ): readonly ItemUpload[] {
   const runs = index.open.has(entry) ? index.runs(entry) : [];
@@ -82,7 +82,7 @@ function damagedOpenRuns(
 }
 
 function intactCoverage(
-  store: StoreContents,
+  store: OffSiteStoreContents,
   timeline: number,
   histories: TimelineHistories,
 ): OffSiteCoverage {
@@ -98,8 +98,8 @@ function intactCoverage(
           `could not decrypt backup ${unreadable} with any key in the off-site secret`,
         );
   }
-  const lineage = findLineage(timeline, histories);
-  const history = historyFile(timeline);
+  const lineage = findTimelineLineage(timeline, histories);
+  const history = timelineHistoryFileName(timeline);
   if (lineage === null || (timeline > 1 && index.readable(history) === undefined)) {
     return blocked('HistoryMissing', `timeline history file ${history} is missing or unreadable`);
   }
@@ -128,15 +128,15 @@ const missing = (hole: SegmentRange, segmentBytes: number): OffSiteCoverage =>
  * complete segment.
  */
 function withOpenSegment(
-  store: StoreContents,
+  store: OffSiteStoreContents,
   lineage: TimelineLineage,
   endLsn: Lsn,
 ): OffSiteCoverage {
   const { index, segmentBytes, openBytes } = store;
-  const next = segmentNumberAt(endLsn, segmentBytes);
+  const next = segmentNumberAtLsn(endLsn, segmentBytes);
   let bytes = 0;
   for (const entry of index.open) {
-    const segment = parseSegment(entry.slice(OPEN_SEGMENT_PREFIX.length), segmentBytes);
+    const segment = parseWalSegmentName(entry.slice(OPEN_SEGMENT_PREFIX.length), segmentBytes);
     if (segment === null || !isSegmentInLineage(segment, lineage, segmentBytes)) continue;
     if (segment.number > next) {
       const name = formatSegmentName(segment, segmentBytes);
@@ -147,7 +147,7 @@ function withOpenSegment(
     }
     if (segment.number === next) bytes = Math.max(...index.runs(entry).map(openBytes));
   }
-  const openLsn = formatLsn(lsnBytes(segmentStart(next, segmentBytes)) + BigInt(bytes));
+  const openLsn = formatLsn(lsnToBytes(segmentStartLsn(next, segmentBytes)) + BigInt(bytes));
   const lsn = maxLsn([endLsn, openLsn]) ?? endLsn;
   const name = formatSegmentName({ timeline: lineage.timeline, number: next }, segmentBytes);
   if (isDamaged(index, name) || damagedOpenRuns(store, OPEN_SEGMENT_PREFIX + name).length > 0) {
@@ -162,7 +162,7 @@ function withOpenSegment(
 }
 
 /** Whether the named segment was uploaded but can no longer be read. */
-function isDamaged(index: StoreIndex, name: string): boolean {
+function isDamaged(index: OffSiteStoreIndex, name: string): boolean {
   if (index.readable(name) === undefined && index.runs(name).some(({ last }) => last !== null)) {
     return true;
   }
@@ -178,7 +178,11 @@ function isDamaged(index: StoreIndex, name: string): boolean {
  * Whether a history file or a backup proves that WAL was written after `lsn`. If so, a restore to
  * the latest point would be rejected as incomplete.
  */
-function hasLaterWal({ described }: StoreContents, lineage: TimelineLineage, lsn: Lsn): boolean {
+function hasLaterWal(
+  { described }: OffSiteStoreContents,
+  lineage: TimelineLineage,
+  lsn: Lsn,
+): boolean {
   return (
     compareLsn(lsn, lineage.history.at(-1)?.endLsn ?? '0/0') <= 0 ||
     described.some(

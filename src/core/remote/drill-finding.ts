@@ -1,7 +1,7 @@
 /** Tracks problems found by the last off-site restore drill until they are resolved. */
 import { type ScratchRestoreResult } from '../restore/scratch-restore';
 import { type DamageReport } from './damage';
-import { type StoreReport } from './report';
+import { type OffSiteStoreReport } from './report';
 
 export interface DrillFinding {
   readonly id: string;
@@ -70,7 +70,7 @@ export function updateDrillFinding(
  */
 export function unresolvedDrillFinding(
   finding: DrillFinding | undefined,
-  store: StoreReport | undefined,
+  store: OffSiteStoreReport | undefined,
   cluster: string,
 ): { readonly reason: string; readonly because: string } | null {
   if (finding === undefined) return null;

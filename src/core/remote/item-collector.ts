@@ -13,7 +13,7 @@ interface PendingRun {
 
 const NO_RUNS: StoredItem['runs'] = new Map();
 
-export class ItemCollector {
+export class StoredItemCollector {
   readonly #items = new Map<string, StoredItem>();
   readonly #pending = new Map<string, PendingRun>();
 

@@ -1,9 +1,9 @@
 /** Names of the items in an off-site location. See parts.ts for the layout. */
 import {
   walSubdirectory,
-  parseStoredFile,
-  renderStoredFile,
-  type StoredFile,
+  parseStoredWalFileName,
+  formatStoredWalFileName,
+  type StoredWalFile,
 } from '../archive/stored-files';
 
 export const WAL_PREFIX = 'wal/';
@@ -17,14 +17,16 @@ export const REPLACEMENT_MARKER_PREFIX = 'replaced/';
  * Marker objects carry all their information in their names, so they need no decryption key and
  * cannot be damaged.
  */
-export const isMarker = (item: string): boolean =>
+export const isMarkerObject = (item: string): boolean =>
   item.startsWith(OWNER_MARKER_PREFIX) || item.startsWith(REPLACEMENT_MARKER_PREFIX);
 
-export const walItemName = (stored: StoredFile): string =>
-  `${WAL_PREFIX}${walSubdirectory(stored.file)}/${renderStoredFile(stored)}`;
+export const walItemName = (stored: StoredWalFile): string =>
+  `${WAL_PREFIX}${walSubdirectory(stored.file)}/${formatStoredWalFileName(stored)}`;
 
-export const parseWalItemName = (item: string): StoredFile | null =>
-  item.startsWith(WAL_PREFIX) ? parseStoredFile(item.slice(item.lastIndexOf('/') + 1)) : null;
+export const parseWalItemName = (item: string): StoredWalFile | null =>
+  item.startsWith(WAL_PREFIX)
+    ? parseStoredWalFileName(item.slice(item.lastIndexOf('/') + 1))
+    : null;
 
 /**
  * Returns an item's index key: the PostgreSQL file name (without hash or compression suffix) for

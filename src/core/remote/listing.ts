@@ -2,18 +2,18 @@
  * The result of `pgswarm backups --key-file`: the contents of an off-site store and its latest
  * recoverable point.
  */
-import { type WalEnd } from '../archive/archive-lag';
+import { type WalEndPosition } from '../archive/archive-lag';
 import { chooseBackup, type RestoreRequest } from '../archive/choose-backup';
 import { type Backup } from '../backup/backup';
 import { parseBackupRemarks } from '../backup/remarks';
-import { findLaterWal, furthestRecoverablePoint } from '../restore/later-wal';
+import { findUnreachableWalEvidence, furthestRecoverablePoint } from '../restore/later-wal';
 import { DRILL_RECOVERY_TARGET } from '../restore/scratch-restore';
-import { chooseDatabase, planDownload } from './choose';
+import { chooseDatabaseToRestore, planDownload } from './choose';
 import {
   toRestorableArchive,
-  backupIds,
-  skippedItems,
-  type SkippedItem,
+  listStoredBackupIds,
+  listSkippedStoreItems,
+  type SkippedStoreItem,
   type StoredDatabase,
 } from './stored-database';
 
@@ -35,9 +35,9 @@ export interface DatabaseListing {
   readonly systemIdentifier: string;
   readonly backups: readonly ListedBackup[];
   /** The latest recoverable point, and the backup from which recovery would start. */
-  readonly reaches: (WalEnd & { readonly backup: string }) | null;
+  readonly reaches: (WalEndPosition & { readonly backup: string }) | null;
   readonly problem: string | null;
-  readonly unreadable: readonly SkippedItem[];
+  readonly unreadable: readonly SkippedStoreItem[];
 }
 
 type Details = Pick<Backup, 'method' | 'parent' | 'startedAt' | 'stoppedAt' | 'bytes' | 'wal'>;
@@ -50,18 +50,18 @@ export interface ListedBackup extends Partial<Details> {
   readonly remarks?: readonly string[];
 }
 
-export const LATEST_RESTORE_REQUEST: RestoreRequest = {
+export const RESTORE_TO_LATEST_REQUEST: RestoreRequest = {
   target: DRILL_RECOVERY_TARGET,
   backup: null,
 };
 
-export function storeListing(
+export function buildStoreListing(
   cluster: string,
   stored: readonly StoredDatabase[],
   isVerified: boolean,
 ): StoreListing {
   const databases = stored.map(databaseListing);
-  const chosen = chooseDatabase(null, stored);
+  const chosen = chooseDatabaseToRestore(null, stored);
   const problem =
     'because' in chosen ? chosen.because : (databases[stored.indexOf(chosen)]?.problem ?? null);
   return { cluster, isVerified, problem, databases };
@@ -69,22 +69,24 @@ export function storeListing(
 
 function databaseListing(database: StoredDatabase): DatabaseListing {
   const archive = toRestorableArchive(database);
-  const choice = chooseBackup(LATEST_RESTORE_REQUEST, archive);
+  const choice = chooseBackup(RESTORE_TO_LATEST_REQUEST, archive);
   const contents = {
     systemIdentifier: database.systemIdentifier,
-    backups: backupIds(database.items).map((id) => listedBackup(id, database)),
-    unreadable: skippedItems(database),
+    backups: listStoredBackupIds(database.items).map((id) => listedBackup(id, database)),
+    unreadable: listSkippedStoreItems(database),
   };
   if (choice.kind === 'refused') return { ...contents, reaches: null, problem: choice.because };
-  const plan = planDownload(LATEST_RESTORE_REQUEST, database);
+  const plan = planDownload(RESTORE_TO_LATEST_REQUEST, database);
   return {
     ...contents,
     reaches: {
-      ...furthestRecoverablePoint(LATEST_RESTORE_REQUEST, choice, archive),
+      ...furthestRecoverablePoint(RESTORE_TO_LATEST_REQUEST, choice, archive),
       backup: choice.backup.id,
     },
     problem:
-      'because' in plan ? plan.because : findLaterWal(LATEST_RESTORE_REQUEST, choice, archive),
+      'because' in plan
+        ? plan.because
+        : findUnreachableWalEvidence(RESTORE_TO_LATEST_REQUEST, choice, archive),
   };
 }
 

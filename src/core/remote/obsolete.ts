@@ -1,11 +1,16 @@
 /** Decides which uploads can be deleted because other objects in the store supersede them. */
-import { parseSegment } from '../archive/wal-files';
+import { parseWalSegmentName } from '../archive/wal-files';
 import { isSegmentInLineage } from '../archive/lineage-segments';
 import { compareLsn } from '../postgres/lsn';
-import { type OffSiteCoverage, type StoreContents } from './coverage';
+import { type OffSiteCoverage, type OffSiteStoreContents } from './coverage';
 import { BACKUP_METADATA_PREFIX, BACKUPS_PREFIX, OPEN_SEGMENT_PREFIX } from './items';
-import { parseReplacement } from './replacements';
-import { uploadContentHash, isComplete, type ItemUpload, type StoreIndex } from './store-index';
+import { parseReplacementMarker } from './replacements';
+import {
+  getUploadContentHash,
+  isUploadComplete,
+  type ItemUpload,
+  type OffSiteStoreIndex,
+} from './store-index';
 
 export interface ObsoleteUploads {
   readonly runs: readonly ItemUpload[];
@@ -19,13 +24,13 @@ const NONE: ObsoleteUploads = { runs: [] };
  * Finds uploads that are incomplete, damaged or encrypted with an old key, provided that the same
  * content is stored under the current key.
  */
-export function findSupersededUploads(index: StoreIndex, entry: string): ObsoleteUploads {
+export function findSupersededUploads(index: OffSiteStoreIndex, entry: string): ObsoleteUploads {
   const replacement = index.readable(entry);
   if (replacement?.key !== 'current') return NONE;
   const runs = index
     .runs(entry)
-    .filter((run) => uploadContentHash(run) === uploadContentHash(replacement))
-    .filter((run) => !isComplete(run) || run.key === 'old' || run.damagedPart !== null);
+    .filter((run) => getUploadContentHash(run) === getUploadContentHash(replacement))
+    .filter((run) => !isUploadComplete(run) || run.key === 'old' || run.damagedPart !== null);
   return { runs, replacement };
 }
 
@@ -34,7 +39,7 @@ export function findSupersededUploads(index: StoreIndex, entry: string): Obsolet
  * from a previous uploader is kept if it might contain more WAL than `own`.
  */
 export function findSupersededOpenSegments(
-  { index, segmentBytes, openBytes }: StoreContents,
+  { index, segmentBytes, openBytes }: OffSiteStoreContents,
   entry: string,
   {
     own,
@@ -50,7 +55,7 @@ export function findSupersededOpenSegments(
       run.parts === 0 || (openBytes(run) > 0 && openBytes(run) <= openBytes(own));
     return { runs: runs.filter((run) => run !== own && isContained(run)), replacement: own };
   }
-  const segment = parseSegment(name, segmentBytes);
+  const segment = parseWalSegmentName(name, segmentBytes);
   if (segment === null || coverage?.obstacle !== null) return NONE;
   // The first segment of a new timeline contains a copy of the parent timeline's WAL up to the
   // switch point, so it supersedes the parent's open segment.
@@ -65,14 +70,16 @@ export function findSupersededOpenSegments(
  * Finds incomplete backup uploads that can be deleted. An upload qualifies if the store has a newer
  * full backup and this server lacks the local copy needed to finish the upload.
  */
-export function abandonedBackups(
-  { index, backups }: StoreContents,
+export function findAbandonedBackupUploads(
+  { index, backups }: OffSiteStoreContents,
   localIds: readonly string[],
 ): ObsoleteUploads {
   const runs = [
     ...new Set([...index.listIds(BACKUPS_PREFIX), ...index.listIds(BACKUP_METADATA_PREFIX)]),
   ]
-    .filter((id) => !localIds.includes(id) && !index.runs(BACKUPS_PREFIX + id).some(isComplete))
+    .filter(
+      (id) => !localIds.includes(id) && !index.runs(BACKUPS_PREFIX + id).some(isUploadComplete),
+    )
     .filter((id) => backups.some((backup) => backup.parent === null && backup.id > id))
     .flatMap((id) => [
       ...index.runs(BACKUPS_PREFIX + id),
@@ -84,9 +91,9 @@ export function abandonedBackups(
 /**
  * Finds replacement markers that are no longer needed because the damaged upload has been deleted.
  */
-export function unusedMarkers(index: StoreIndex): ObsoleteUploads {
+export function findUnusedReplacementMarkers(index: OffSiteStoreIndex): ObsoleteUploads {
   const unused = [...index.metadata].filter((entry) => {
-    const run = parseReplacement(entry);
+    const run = parseReplacementMarker(entry);
     return run !== null && index.find(run.item, run.id) === undefined;
   });
   return { runs: unused.flatMap((entry) => index.runs(entry)) };

@@ -12,7 +12,7 @@
  * earlier parts exist. Since 0.3.0, the first half of a run ID identifies the encryption key.
  */
 
-export const PART_BYTES = 4 * 1024 * 1024;
+export const UPLOAD_PART_SIZE_BYTES = 4 * 1024 * 1024;
 
 export interface UploadPart {
   readonly item: string;
@@ -21,7 +21,7 @@ export interface UploadPart {
   readonly isLast: boolean;
 }
 
-export interface ListedPart extends UploadPart {
+export interface ListedUploadPart extends UploadPart {
   /** The object's size minus the encryption overhead; undefined if the store does not report it. */
   readonly bytes?: number | undefined;
 }

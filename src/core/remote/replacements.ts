@@ -11,10 +11,12 @@ interface OpenRun {
   readonly id: string;
 }
 
-export const replacementMarker = ({ item, id }: OpenRun, bytes: number): string =>
+export const formatReplacementMarker = ({ item, id }: OpenRun, bytes: number): string =>
   `${REPLACEMENT_MARKER_PREFIX}${item.slice(OPEN_SEGMENT_PREFIX.length)}-${id}-${bytes}`;
 
-export function parseReplacement(marker: string): (OpenRun & { readonly bytes: number }) | null {
+export function parseReplacementMarker(
+  marker: string,
+): (OpenRun & { readonly bytes: number }) | null {
   if (!marker.startsWith(REPLACEMENT_MARKER_PREFIX)) return null;
   const [, segment, id, bytes] = /\/(\w+)-(\w+)-(\d+)$/.exec(marker) ?? [];
   if (segment === undefined || id === undefined) return null;
@@ -31,7 +33,7 @@ export function isUploadReplaced(
   items: Iterable<string>,
 ): boolean {
   for (const item of items) {
-    const marker = parseReplacement(item);
+    const marker = parseReplacementMarker(item);
     if (marker?.item === run.item && marker.id === run.id && marker.bytes <= intactBytes) {
       return true;
     }

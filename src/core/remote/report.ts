@@ -2,14 +2,14 @@
 import { type Lsn } from '../postgres/lsn';
 
 /** A WAL position that includes every commit acknowledged before the timestamp `at` (ISO 8601). */
-export interface TimedPosition {
+export interface WalPositionAtTimestamp {
   readonly timeline: number;
   readonly lsn: Lsn;
   readonly at: string;
 }
 
 /** The IDs of the parts that the last off-site drill found damaged. */
-export interface DrillDamagedParts {
+export interface DrillDamageReport {
   readonly id: string;
   readonly parts: readonly string[];
 }
@@ -19,8 +19,8 @@ export interface UploadContext {
   /** Distinguishes this cluster from earlier clusters with the same name. */
   readonly clusterUid: string;
   /** The primary's WAL position, or null if the operator has no recent report from a primary. */
-  readonly primary: TimedPosition | null;
-  readonly drill?: DrillDamagedParts | undefined;
+  readonly primary: WalPositionAtTimestamp | null;
+  readonly drill?: DrillDamageReport | undefined;
 }
 
 /** The reason why the cluster's latest state cannot be restored from the off-site store alone. */
@@ -40,7 +40,7 @@ export interface RestoreBlocker {
  * The state of the off-site store as of its last listing, adjusted for subsequent uploads and
  * deletions.
  */
-export interface StoreReport {
+export interface OffSiteStoreReport {
   /** Time since the last complete listing started. */
   readonly listingAgeMs: number;
   /**

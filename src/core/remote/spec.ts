@@ -1,7 +1,7 @@
 /** The location of the off-site copy and the credentials for accessing it. */
 
 /** The off-site destination. Exactly one of `s3` and `volume` is set. */
-export interface RemoteSpec {
+export interface RemoteArchiveSpec {
   readonly s3?: S3Location;
   /** A Docker volume that is backed by off-site storage and exists on every server's node. */
   readonly volume?: string;

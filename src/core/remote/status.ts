@@ -1,11 +1,11 @@
 /** Computes the status of the off-site copy and evaluates the OffSiteCopy condition. */
-import { MIN_PROTOCOL_OFF_SITE, type OffSiteReport } from '../protocol';
+import { MIN_PROTOCOL_FOR_OFF_SITE, type OffSiteReport } from '../protocol';
 import { formatDuration } from '../spec/quantities';
 import { type ServerView, type ClusterView } from '../situation';
 import { hasServiceDrifted } from '../swarm/drift';
 import { chooseOffSiteUploader } from './uploader';
 import { unresolvedDrillFinding } from './drill-finding';
-import { type StoreReport } from './report';
+import { type OffSiteStoreReport } from './report';
 
 /** The optional fields are absent if the operator is older than 0.3.0. */
 export interface OffSiteStatus {
@@ -49,7 +49,7 @@ export interface OffSiteProblem {
 }
 
 const FAILING_AFTER_MS = 60_000;
-const BEHIND_MAX_MS = 2 * 60_000;
+const MAX_UPLOAD_LAG_MS = 2 * 60_000;
 
 const UNKNOWN = {
   waiting: null,
@@ -65,7 +65,7 @@ const UNKNOWN = {
  * Returns the `offSite` field of the cluster status, or an empty object if no off-site copy is
  * configured.
  */
-export function offSiteStatus(view: ClusterView): { readonly offSite?: OffSiteStatus } {
+export function buildOffSiteStatus(view: ClusterView): { readonly offSite?: OffSiteStatus } {
   if (view.spec.archive.remote === undefined) return {};
   const uploader = findUploader(view);
   const remote = uploader?.report?.remote;
@@ -119,7 +119,7 @@ function findUploaderProblem(view: ClusterView): OffSiteProblem | null {
     );
   }
   const { name, report } = uploader;
-  if ((report.protocol ?? 1) < MIN_PROTOCOL_OFF_SITE) {
+  if ((report.protocol ?? 1) < MIN_PROTOCOL_FOR_OFF_SITE) {
     const because = `${name} runs an earlier version that does not support off-site copies`;
     return { reason: 'ServersTooOld', because };
   }
@@ -146,7 +146,7 @@ function failureOf(server: string, { problem }: OffSiteReport): OffSiteProblem |
 
 function findStoreProblem(
   { spec, situation }: ClusterView,
-  store: StoreReport,
+  store: OffSiteStoreReport,
 ): OffSiteProblem | null {
   const { obstacle, restorableUntil } = store;
   if (isStale(store)) {
@@ -165,7 +165,7 @@ function findStoreProblem(
     return unknown('NotVerified', 'the off-site copy has not caught up with the primary yet');
   }
   const behindMs = Date.parse(situation.now) - Date.parse(restorableUntil);
-  if (behindMs < BEHIND_MAX_MS) return null;
+  if (behindMs < MAX_UPLOAD_LAG_MS) return null;
   const because = `the off-site copy may be missing commits from the last ${duration(behindMs)}`;
   return { reason: 'FarBehind', because };
 }
@@ -179,7 +179,7 @@ function findUploader(view: ClusterView): ServerView | undefined {
   return [assigned, ...view.servers].find((each) => each?.report?.remote !== undefined) ?? assigned;
 }
 
-const isStale = (store: StoreReport): boolean => store.listingAgeMs > store.listingMaxAgeMs;
+const isStale = (store: OffSiteStoreReport): boolean => store.listingAgeMs > store.listingMaxAgeMs;
 
 const unknown = (reason: string, because: string): OffSiteProblem => ({
   reason,

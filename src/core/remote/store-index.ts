@@ -4,30 +4,30 @@
  */
 import {
   containsSegment,
-  mergeInventories,
-  subtractInventory,
+  mergeSegmentInventories,
+  subtractSegmentInventory,
   type SegmentInventory,
 } from '../archive/inventory';
-import { parseSegment } from '../archive/wal-files';
+import { parseWalSegmentName } from '../archive/wal-files';
 import {
   BACKUP_METADATA_PREFIX,
   BACKUPS_PREFIX,
   indexKeyForItem,
-  isMarker,
+  isMarkerObject,
   OPEN_SEGMENT_PREFIX,
   parseWalItemName,
 } from './items';
-import { type ListedPart, type UploadPart } from './parts';
+import { type ListedUploadPart, type UploadPart } from './parts';
 
 /** Whether an upload can be decrypted with the current key, with an old key, or not at all. */
-export type KeyState = 'current' | 'old' | 'unreadable';
+export type EncryptionKeyState = 'current' | 'old' | 'unreadable';
 
 /** One upload of an item. */
 export interface ItemUpload {
   readonly item: string;
   readonly id: string;
   /** Null until the upload's encryption key has been identified. */
-  key: KeyState | null;
+  key: EncryptionKeyState | null;
   /** The number of consecutive parts that are stored, starting at part 0. */
   parts: number;
   /** The indexes of stored parts that follow a missing part. */
@@ -40,18 +40,19 @@ export interface ItemUpload {
   damagedPart: number | null;
 }
 
-export function markDamaged(run: ItemUpload | undefined, index: number): void {
+export function markPartDamaged(run: ItemUpload | undefined, index: number): void {
   if (run === undefined) return;
   run.key = 'unreadable';
   run.damagedPart = index;
 }
 
-export const isComplete = ({ parts, last }: ItemUpload): boolean => last !== null && parts > last;
+export const isUploadComplete = ({ parts, last }: ItemUpload): boolean =>
+  last !== null && parts > last;
 
-export const isReadable = (run: ItemUpload): boolean =>
-  isComplete(run) && (run.key === 'current' || run.key === 'old');
+export const isUploadReadable = (run: ItemUpload): boolean =>
+  isUploadComplete(run) && (run.key === 'current' || run.key === 'old');
 
-export const hasPart = ({ parts, scattered }: ItemUpload, index: number): boolean =>
+export const hasUploadPart = ({ parts, scattered }: ItemUpload, index: number): boolean =>
   index < parts || scattered?.has(index) === true;
 
 export const getUploadPart = ({ item, id, last }: ItemUpload, index: number): UploadPart => ({
@@ -65,14 +66,14 @@ export const listUploadParts = (run: ItemUpload): readonly UploadPart[] =>
   [...Array(run.parts).keys(), ...(run.scattered ?? [])].map((index) => getUploadPart(run, index));
 
 /** Returns the content hash of an uploaded WAL file, or null for any other item. */
-export const uploadContentHash = ({ item }: ItemUpload): string | null =>
+export const getUploadContentHash = ({ item }: ItemUpload): string | null =>
   parseWalItemName(item)?.hash ?? null;
 
 /**
  * Groups uploads into entries. An entry's key is the file name for a WAL file, and the item name
  * for anything else.
  */
-export class StoreIndex {
+export class OffSiteStoreIndex {
   readonly #segmentBytes: number;
   readonly #entries = new Map<string, readonly ItemUpload[]>();
   /** A counter that increases whenever the contents change. */
@@ -107,13 +108,13 @@ export class StoreIndex {
   }
 
   readable(entry: string): ItemUpload | undefined {
-    const runs = this.runs(entry).filter(isReadable);
+    const runs = this.runs(entry).filter(isUploadReadable);
     return runs.find(({ key }) => key === 'current') ?? runs[0];
   }
 
   /** The distinct hashes under which a WAL file is stored. */
   hashes(entry: string): ReadonlySet<string | null> {
-    return new Set(this.runs(entry).filter(isComplete).map(uploadContentHash));
+    return new Set(this.runs(entry).filter(isUploadComplete).map(getUploadContentHash));
   }
 
   /** Returns the sorted names under a prefix such as `BACKUPS_PREFIX`, with the prefix removed. */
@@ -125,7 +126,10 @@ export class StoreIndex {
   }
 
   /** Adds a part to the index. The caller must call `summarize` afterwards. */
-  add({ item, run: id, index, isLast, bytes }: ListedPart, key: KeyState | null): void {
+  add(
+    { item, run: id, index, isLast, bytes }: ListedUploadPart,
+    key: EncryptionKeyState | null,
+  ): void {
     let run = this.find(item, id);
     if (run === undefined) {
       run = {
@@ -176,28 +180,28 @@ export class StoreIndex {
       return;
     }
     mark(this.metadata, isMetadata(entry));
-    if (isMarker(entry)) return;
+    if (isMarkerObject(entry)) return;
     const readable = this.readable(entry);
     mark(this.redundant, runs.length > 1);
     mark(this.oldKey, readable?.key === 'old');
-    mark(this.unreadable, readable === undefined && runs.some(isComplete));
+    mark(this.unreadable, readable === undefined && runs.some(isUploadComplete));
     const isUnique = runs.length === 1 || this.hashes(entry).size === 1;
     this.#summarizeSegment(entry, readable !== undefined && isUnique);
   }
 
   #summarizeSegment(name: string, isUsable: boolean): void {
-    const segment = parseSegment(name, this.#segmentBytes);
+    const segment = parseWalSegmentName(name, this.#segmentBytes);
     if (segment === null) return;
     if (this.#entries.has(OPEN_SEGMENT_PREFIX + name)) this.summarize(OPEN_SEGMENT_PREFIX + name);
     if (containsSegment(this.inventory, segment) === isUsable) return;
     const range = [{ timeline: segment.timeline, from: segment.number, to: segment.number }];
     this.inventory = isUsable
-      ? mergeInventories(this.inventory, range)
-      : subtractInventory(this.inventory, range);
+      ? mergeSegmentInventories(this.inventory, range)
+      : subtractSegmentInventory(this.inventory, range);
   }
 }
 
 const isMetadata = (entry: string): boolean =>
   entry.endsWith('.history') ||
-  isMarker(entry) ||
+  isMarkerObject(entry) ||
   [BACKUPS_PREFIX, BACKUP_METADATA_PREFIX].some((each) => entry.startsWith(each));

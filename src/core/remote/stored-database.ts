@@ -3,15 +3,19 @@
  * restore.
  */
 import { selectBaseBackups } from '../archive/backups';
-import { buildInventory } from '../archive/inventory';
-import { walSubdirectory, parseStoredFile, type StoredFile } from '../archive/stored-files';
+import { createSegmentInventory } from '../archive/inventory';
 import {
-  parseSegment,
-  parseWalFile,
-  renderWalFile,
-  SEGMENT_BYTES_DEFAULT,
-  segmentStart,
-  type Segment,
+  walSubdirectory,
+  parseStoredWalFileName,
+  type StoredWalFile,
+} from '../archive/stored-files';
+import {
+  parseWalSegmentName,
+  parseWalFileName,
+  formatWalFileName,
+  DEFAULT_WAL_SEGMENT_BYTES,
+  segmentStartLsn,
+  type WalSegment,
 } from '../archive/wal-files';
 import { type Backup } from '../backup/backup';
 import { isBackupId } from '../backup/names';
@@ -38,34 +42,37 @@ export interface StoredDatabase {
   readonly unreadable: ReadonlyMap<string, string>;
 }
 
-export interface WalItem extends StoredFile {
+export interface WalItem extends StoredWalFile {
   readonly item: string;
   /** Null for history files, backup labels and partial segments. */
-  readonly segment: Segment | null;
+  readonly segment: WalSegment | null;
 }
 
-export function* walItems(
+export function* iterateWalItems(
   items: StoredItems,
   isWanted: (wal: WalItem) => boolean = () => true,
 ): Generator<WalItem> {
   for (const item of items.keys()) {
     const name = item.slice(item.lastIndexOf('/') + 1);
-    const stored = parseStoredFile(name);
+    const stored = parseStoredWalFileName(name);
     if (stored === null || item !== `wal/${walSubdirectory(stored.file)}/${name}`) continue;
-    const segment = parseSegment(renderWalFile(stored.file), SEGMENT_BYTES_DEFAULT);
+    const segment = parseWalSegmentName(formatWalFileName(stored.file), DEFAULT_WAL_SEGMENT_BYTES);
     const { file, hash, compression } = stored;
     const wal = { file, hash, compression, item, segment };
     if (isWanted(wal)) yield wal;
   }
 }
 
-export function* openSegmentItems(
+export function* iterateOpenSegmentItems(
   items: StoredItems,
-): Generator<Pick<WalItem, 'item' | 'file'> & Segment> {
+): Generator<Pick<WalItem, 'item' | 'file'> & WalSegment> {
   for (const item of items.keys()) {
     if (!item.startsWith('open/')) continue;
     const name = item.slice('open/'.length);
-    const [file, segment] = [parseWalFile(name), parseSegment(name, SEGMENT_BYTES_DEFAULT)];
+    const [file, segment] = [
+      parseWalFileName(name),
+      parseWalSegmentName(name, DEFAULT_WAL_SEGMENT_BYTES),
+    ];
     if (file !== null && segment !== null) yield { item, file, ...segment };
   }
 }
@@ -74,7 +81,7 @@ export function* openSegmentItems(
  * Lists the backup IDs, oldest first. The IDs sort chronologically because they start with a
  * timestamp.
  */
-export function backupIds(items: StoredItems): readonly string[] {
+export function listStoredBackupIds(items: StoredItems): readonly string[] {
   const ids = [...items.keys()].flatMap((item) => /^(?:about|backups)\/(.+)/.exec(item)?.[1] ?? []);
   return [...new Set(ids)].filter(isBackupId).toSorted();
 }
@@ -91,29 +98,29 @@ export const availableBackups = (database: StoredDatabase): ArchiveWithWalEviden
 
 export function toRestorableArchive(database: StoredDatabase): ArchiveWithWalEvidence {
   const { items, openBytes, unreadable } = database;
-  const segmentBytes = SEGMENT_BYTES_DEFAULT;
-  const segments: Segment[] = [];
+  const segmentBytes = DEFAULT_WAL_SEGMENT_BYTES;
+  const segments: WalSegment[] = [];
   const evidence: WalEvidence[] = [];
-  for (const { item, file, segment } of walItems(items)) {
+  for (const { item, file, segment } of iterateWalItems(items)) {
     const error = unreadable.get(item);
     if (error !== undefined) evidence.push(walEvidenceFromFile(file, error, segmentBytes));
     else if (segment !== null && isItemAvailable(database, item)) segments.push(segment);
     // An interrupted upload is normal after a disaster. It does not block the restore, provided
     // that all earlier WAL is present.
-    else evidence.push(walEvidenceFromFile(file, `the store lists ${renderWalFile(file)}`, 0));
+    else evidence.push(walEvidenceFromFile(file, `the store lists ${formatWalFileName(file)}`, 0));
   }
-  const begun = [...openSegmentItems(items)].flatMap(({ item, file, timeline, number }) => {
+  const begun = [...iterateOpenSegmentItems(items)].flatMap(({ item, file, timeline, number }) => {
     const [bytes = 0, error] = [openBytes.get(item), unreadable.get(item)];
     const writtenBytes = error === undefined ? bytes : bytes + 1;
     evidence.push(walEvidenceFromFile(file, error ?? `the store lists ${item}`, writtenBytes));
     if (bytes === 0) return [];
     segments.push({ timeline, number });
-    return { timeline, lsn: advanceLsn(segmentStart(number, segmentBytes), bytes) };
+    return { timeline, lsn: advanceLsn(segmentStartLsn(number, segmentBytes), bytes) };
   });
   const backups = availableBackups(database);
   return {
     segmentBytes,
-    inventory: buildInventory(segments),
+    inventory: createSegmentInventory(segments),
     begun,
     backups,
     histories: withBackupTimelines(database.histories, backups),
@@ -122,13 +129,16 @@ export function toRestorableArchive(database: StoredDatabase): ArchiveWithWalEvi
   };
 }
 
-export interface SkippedItem {
+export interface SkippedStoreItem {
   readonly item: string;
   readonly problem: string;
 }
 
 /** Lists the items that a restore skips because they are unreadable or only partially uploaded. */
-export function skippedItems({ items, unreadable }: StoredDatabase): readonly SkippedItem[] {
+export function listSkippedStoreItems({
+  items,
+  unreadable,
+}: StoredDatabase): readonly SkippedStoreItem[] {
   const problems = new Map(unreadable);
   for (const [item, { whole }] of items) {
     if (whole !== null || item.startsWith('open/') || problems.has(item)) continue;

@@ -1,7 +1,7 @@
 /** Formats the off-site status as a one-line summary. */
 import { type OffSiteStatus } from './status';
 
-export function offSiteSummary(status: OffSiteStatus): string {
+export function formatOffSiteSummary(status: OffSiteStatus): string {
   const { restorableUntil, problem, oldKeysNeeded, warnings = [] } = status;
   const headline =
     restorableUntil == null

@@ -2,9 +2,9 @@
  * Chooses the server that uploads to the off-site store. The preferred choice is a streaming
  * standby that has a healthy archive and is not a delayed standby.
  */
-import { isDelayed } from '../replication/delayed';
+import { hasDelayedReplay } from '../replication/delayed';
 import { isStreaming, type ServerView, type ClusterView } from '../situation';
-import { POSITION_AGE_MS } from './positions';
+import { WAL_POSITION_MAX_AGE_MS } from './positions';
 import { type UploadContext } from './report';
 
 /** Changing the uploader requires a full listing of the store, so brief failures are tolerated. */
@@ -19,7 +19,9 @@ function hasBrokenArchive({ report }: ServerView): boolean {
 export function chooseOffSiteUploader(view: ClusterView): string | null {
   const { spec, servers, state } = view;
   if (spec.archive.remote === undefined || state.systemIdentifier === null) return null;
-  const standbys = servers.filter((each) => !isDelayed(each.spec) && isStreaming(each, view));
+  const standbys = servers.filter(
+    (each) => !hasDelayedReplay(each.spec) && isStreaming(each, view),
+  );
   const primary = servers.filter(({ name, report }) => name === state.primary && report !== null);
   const healthy = [...standbys, ...primary].find((each) => !hasBrokenArchive(each));
   return (healthy ?? standbys[0])?.name ?? state.primary;
@@ -29,7 +31,12 @@ export function chooseOffSiteUploader(view: ClusterView): string | null {
  * Builds the context for the uploader. It includes the primary's WAL position, because a standby
  * cannot otherwise distinguish an idle primary from stalled replication.
  */
-export function uploadContext({ state, primary, situation, nowMs }: ClusterView): UploadContext {
+export function buildUploadContext({
+  state,
+  primary,
+  situation,
+  nowMs,
+}: ClusterView): UploadContext {
   const { uid: clusterUid, offSiteFinding: finding } = state;
   const drill =
     finding === undefined ? {} : { drill: { id: finding.id, parts: finding.damage?.parts ?? [] } };
@@ -37,6 +44,6 @@ export function uploadContext({ state, primary, situation, nowMs }: ClusterView)
     return { clusterUid, ...drill, primary: null };
   }
   const { timeline, lsn } = primary.asPrimary;
-  const atMs = Date.parse(situation.now) - (nowMs - primary.lastSeenMs) - POSITION_AGE_MS;
+  const atMs = Date.parse(situation.now) - (nowMs - primary.lastSeenMs) - WAL_POSITION_MAX_AGE_MS;
   return { clusterUid, ...drill, primary: { timeline, lsn, at: new Date(atMs).toISOString() } };
 }

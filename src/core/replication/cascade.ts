@@ -12,16 +12,19 @@
 import { backoffMs } from '../backoff';
 import { lagBytes, type Lsn } from '../postgres/lsn';
 import { RECONNECT_TIMEOUT_MS, type UpstreamConnection } from '../memory/upstream-connections';
-import { MIN_PROTOCOL_CASCADING } from '../protocol';
-import { usesSharedStorage, sharedTakeoverObstacle } from '../shared-storage/shared-storage';
+import { MIN_PROTOCOL_FOR_CASCADING } from '../protocol';
 import {
-  hasReportGraceElapsed,
+  usesSharedStorage,
+  findSharedStorageTakeoverBlocker,
+} from '../shared-storage/shared-storage';
+import {
+  hasReportGracePeriodElapsed,
   isStreaming,
   type ServerView,
   type ClusterView,
 } from '../situation';
-import { isDelayed } from './delayed';
-import { namesInSyncSets } from './sync';
+import { hasDelayedReplay } from './delayed';
+import { listSyncSetMembers } from './sync';
 import {
   ancestorStandbys,
   nearestUsableUpstream,
@@ -33,19 +36,19 @@ import {
 export const UPSTREAM_STABILIZATION_MS = 20_000;
 /** The initial retry delay for an upstream that sent no WAL. It doubles with each failure. */
 const RETRY_MS = 60_000;
-const RETRY_MAX_MS = 3_600_000;
+const MAX_RETRY_DELAY_MS = 3_600_000;
 /**
  * A standby switches away from an upstream whose lag exceeds this value. It switches back once the
  * lag is at most one WAL segment.
  */
-const FAR_BYTES = 1024 ** 3;
+const MAX_UPSTREAM_LAG_BYTES = 1024 ** 3;
 const CLOSE_BYTES = 16 * 1024 ** 2;
 
 /** The upstream that a standby should use now. */
 export function chooseUpstream(view: ClusterView, server: ServerView): UpstreamChoice {
   const wanted = preferredUpstream(view, server);
   const primary = view.state.primary ?? '';
-  if (wanted.server === primary || !namesInSyncSets(view.state).includes(server.name)) {
+  if (wanted.server === primary || !listSyncSetMembers(view.state).includes(server.name)) {
     return wanted;
   }
   return { server: primary, because: 'the server is still a synchronous standby' };
@@ -85,7 +88,7 @@ export function reportedUpstreamStandby(
  * primary's data on shared storage.
  */
 export function isReceivingPrimaryData(server: ServerView, view: ClusterView): boolean {
-  if (usesSharedStorage(view)) return sharedTakeoverObstacle(server, view) === null;
+  if (usesSharedStorage(view)) return findSharedStorageTakeoverBlocker(server, view) === null;
   if (isStreaming(server, view)) return true;
   const relay = reportedUpstreamStandby(server, view);
   const upstream = view.servers.find(({ name }) => name === relay);
@@ -156,7 +159,7 @@ function directStreamingReason(view: ClusterView, server: ServerView): string | 
   // Until the standby reaches a consistent state, it may need WAL that is available only on the
   // primary.
   if (asStandby === null) return 'the server is not running as a standby yet';
-  if ((lastReport?.protocol ?? 1) < MIN_PROTOCOL_CASCADING) {
+  if ((lastReport?.protocol ?? 1) < MIN_PROTOCOL_FOR_CASCADING) {
     return 'the server runs an earlier pgswarm version that does not support cascading replication';
   }
   if (spec.late?.replication === 'archive') return 'the standby receives WAL only from the archive';
@@ -177,7 +180,7 @@ function checkDirectStandbyCount(view: ClusterView, server: ServerView): string 
     ({ name, spec }) =>
       name !== tree.primary &&
       ancestorStandbys(name, tree).length === 0 &&
-      !isDelayed(spec) &&
+      !hasDelayedReplay(spec) &&
       view.spec.failover.priorities[name] !== 0 &&
       checkUpstreamHealth(view, name, isCurrentUpstream) === null,
   );
@@ -212,14 +215,16 @@ function checkUpstreamHealth(
 ): string | null {
   const server = view.servers.find((each) => each.name === name);
   if (server === undefined) return `${name} is not in the spec`;
-  if (isDelayed(server.spec)) return `${name} is a delayed standby`;
+  if (hasDelayedReplay(server.spec)) return `${name} is a delayed standby`;
   if (view.state.fenced.includes(name)) return `${name} was fenced with \`pgswarm fence\``;
   // A new leading operator may not have received every server's report yet.
   if (server.report === null) {
-    return isCurrentUpstream && !hasReportGraceElapsed(view) ? null : `${name} is not responding`;
+    return isCurrentUpstream && !hasReportGracePeriodElapsed(view)
+      ? null
+      : `${name} is not responding`;
   }
   if (server.asStandby === null) return `${name} is not running as a standby`;
-  if ((server.report.protocol ?? 1) < MIN_PROTOCOL_CASCADING) {
+  if ((server.report.protocol ?? 1) < MIN_PROTOCOL_FOR_CASCADING) {
     return `${name} runs an earlier pgswarm version`;
   }
   if (server.report.strayLsn !== undefined) {
@@ -243,7 +248,7 @@ function checkUpstreamPosition(
   }
   if (present === null) return null;
   const lag = lagBytes(present.lsn, asStandby.receivedLsn ?? asStandby.replayedLsn);
-  return lag > (isCurrentUpstream ? FAR_BYTES : CLOSE_BYTES)
+  return lag > (isCurrentUpstream ? MAX_UPSTREAM_LAG_BYTES : CLOSE_BYTES)
     ? `${name} is far behind the primary`
     : null;
 }
@@ -312,7 +317,7 @@ function checkUpstreamConnection(
 
 const isInBackoff = ({ failure }: UpstreamConnection, upstream: string, nowMs: number): boolean =>
   failure?.upstream === upstream &&
-  nowMs - failure.atMs < backoffMs(failure.times, RETRY_MS, RETRY_MAX_MS);
+  nowMs - failure.atMs < backoffMs(failure.times, RETRY_MS, MAX_RETRY_DELAY_MS);
 
 // ── positions ────────────────────────────────────────────────────────────────────────────────
 

@@ -7,9 +7,9 @@ import { formatDuration } from '../spec/quantities';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ServerSpec } from '../spec/spec';
 import { type ClusterState } from '../state';
-import { namesInSyncSets } from './sync';
+import { listSyncSetMembers } from './sync';
 
-export const isDelayed = ({ late }: ServerSpec): boolean => late !== undefined;
+export const hasDelayedReplay = ({ late }: ServerSpec): boolean => late !== undefined;
 
 /**
  * Returns a message fragment that explains why the server counts as a delayed standby, or null if
@@ -29,7 +29,7 @@ export function delayedStandbyReason({ late }: ServerSpec): string | null {
 }
 
 /** A hint on how to make a delayed standby eligible for promotion. */
-export function delayedPromotionHint({ name, late }: ServerSpec): string {
+export function delayedStandbyPromotionHint({ name, late }: ServerSpec): string {
   const fields = [
     ...(late?.replication === 'archive' ? ['`replication: archive`'] : []),
     ...(late?.hotStandby === false ? ['`hotStandby: false`'] : []),
@@ -43,20 +43,23 @@ export function delayedPromotionHint({ name, late }: ServerSpec): string {
  * streaming until it has been removed from the synchronous sets.
  */
 export const usesLogShipping = ({ name, late }: ServerSpec, state: ClusterState): boolean =>
-  late?.replication === 'archive' && !namesInSyncSets(state).includes(name);
+  late?.replication === 'archive' && !listSyncSetMembers(state).includes(name);
 
 /** The time allowed for replaying archived WAL, in addition to the configured delay. */
-const SHIPPING_MAX_MS = 60_000;
+const MAX_LOG_SHIPPING_LAG_MS = 60_000;
 
 /**
  * Whether a delayed standby is running and is replaying archived WAL within the allowed time. The
  * leading operator measures how long the standby has been behind its target LSN (see
  * `memory/archive-goals.ts`).
  */
-export function isKeepingUp({ name, spec, asStandby }: ServerView, view: ClusterView): boolean {
+export function isDelayedStandbyKeepingUp(
+  { name, spec, asStandby }: ServerView,
+  view: ClusterView,
+): boolean {
   if (spec.late === undefined || asStandby === null) return false;
   const sinceMs = view.situation.observation.lateSinceMs[name] ?? view.nowMs;
-  return view.nowMs - sinceMs <= spec.late.applyDelayMs + SHIPPING_MAX_MS;
+  return view.nowMs - sinceMs <= spec.late.applyDelayMs + MAX_LOG_SHIPPING_LAG_MS;
 }
 
 /**

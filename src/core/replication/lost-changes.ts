@@ -33,7 +33,7 @@ export function findSubscriptionsAtRisk(
 }
 
 /** The most recent data loss that may have affected this subscription; null if there is none. */
-export const findSubscriptionLoss = (
+export const findSubscriptionDataLoss = (
   losses: readonly DataLoss[],
   { oid }: Subscription,
 ): DataLoss | null =>

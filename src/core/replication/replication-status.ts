@@ -9,16 +9,16 @@ export interface ReplicationStatus {
   readonly state: StreamingStandby['state'];
   /** The standby's `sync_state`; absent in earlier versions. */
   readonly synchronous?: SyncState;
-  readonly positions: Readonly<Partial<Record<PositionName, PositionStatus>>>;
+  readonly positions: Readonly<Partial<Record<ReplicationStage, ReplicationStageStatus>>>;
 }
 
 export type SyncState = 'async' | 'potential' | 'sync' | 'quorum';
 
 /** The replication stages, in the order in which WAL passes through them. */
-export const POSITION_NAMES = ['sent', 'written', 'flushed', 'replayed'] as const;
-export type PositionName = (typeof POSITION_NAMES)[number];
+export const REPLICATION_STAGES = ['sent', 'written', 'flushed', 'replayed'] as const;
+export type ReplicationStage = (typeof REPLICATION_STAGES)[number];
 
-export interface PositionStatus {
+export interface ReplicationStageStatus {
   readonly lsn: Lsn;
   /** The distance from this LSN to the end of the primary's WAL. */
   readonly behindBytes: number;
@@ -55,7 +55,7 @@ export function buildReplicationStatus(
 function positionsOf(standby: StreamingStandby, end: Lsn): ReplicationStatus['positions'] {
   const { sentLsn, writtenLsn, flushedLsn, replayedLsn } = standby;
   const { writeDelayMs, flushDelayMs, replayDelayMs } = standby;
-  const all: readonly [PositionName, Lsn | null | undefined, number | null | undefined][] = [
+  const all: readonly [ReplicationStage, Lsn | null | undefined, number | null | undefined][] = [
     ['sent', sentLsn, null],
     ['written', writtenLsn, writeDelayMs],
     ['flushed', flushedLsn, flushDelayMs],

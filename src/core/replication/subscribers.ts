@@ -20,7 +20,7 @@ import { slotName } from '../names';
 import {
   describeUnreplicatedObjects,
   formatNameList,
-  LISTED_NAMES_MAX,
+  MAX_LISTED_NAMES,
 } from '../postgres/contents';
 import {
   isSlotSyncEnabled,
@@ -29,11 +29,11 @@ import {
 } from '../postgres/logical-slots';
 import { compareLsn } from '../postgres/lsn';
 import { userParameters } from '../postgres/settings';
-import { MIN_PROTOCOL_LOGICAL_SLOTS, type Task } from '../protocol';
-import { isReconnecting, syncStateForNewPrimary } from './sync-candidates';
+import { MIN_PROTOCOL_FOR_LOGICAL_SLOTS, type AssignedTask } from '../protocol';
+import { isInReconnectGracePeriod, syncStateForNewPrimary } from './sync-candidates';
 import { type ServerView, type ClusterView } from '../situation';
 import { cascadingStandbys } from './cascade';
-import { isDelayed } from './delayed';
+import { hasDelayedReplay } from './delayed';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 
 const slotsOf = (server: ServerView | null): readonly LogicalSlotReport[] =>
@@ -46,7 +46,7 @@ const hasSlotSync = ({ spec: { postgres } }: ClusterView): boolean =>
   isSlotSyncEnabled(userParameters(postgres), postgres.version);
 
 const supportsLogicalSlots = ({ report }: ServerView): boolean =>
-  (report?.protocol ?? 1) >= MIN_PROTOCOL_LOGICAL_SLOTS;
+  (report?.protocol ?? 1) >= MIN_PROTOCOL_FOR_LOGICAL_SLOTS;
 
 /**
  * Computes the value of `synchronized_standby_slots` that `server` uses as primary, either now or
@@ -56,9 +56,9 @@ export function synchronizedStandbySlots(
   view: ClusterView,
   server: ServerView,
   slots: readonly string[],
-): Pick<Extract<Task, { kind: 'primary' }>, 'subscribersAwait'> {
+): Pick<Extract<AssignedTask, { kind: 'primary' }>, 'subscribersAwait'> {
   const isSubscribed = [...slotsOf(server), ...slotsOf(view.primary)].some(isUsableFailoverSlot);
-  if (!isSubscribed || isDelayed(server.spec) || !supportsLogicalSlots(server)) return {};
+  if (!isSubscribed || hasDelayedReplay(server.spec) || !supportsLogicalSlots(server)) return {};
   if (!hasSlotSync(view)) return { subscribersAwait: null };
   const awaited = standbysAwaited(view, server).map(({ name }) => slotName(name));
   return { subscribersAwait: awaited.filter((name) => slots.includes(name)) };
@@ -70,14 +70,14 @@ function standbysAwaited(view: ClusterView, primary: ServerView): readonly Serve
   const wanted = isPrimary ? state.sync.wanted : syncStateForNewPrimary(view, primary.name).wanted;
   const rows = isPrimary ? primary.asPrimary?.standbys : undefined;
   // Standbys need time to connect to a new primary.
-  const isSettling = rows === undefined || isReconnecting(view);
+  const isSettling = rows === undefined || isInReconnectGracePeriod(view);
   // Do not wait for cascading standbys. They are promoted only if they have all WAL or the user
   // accepts the loss.
   const cascading = cascadingStandbys(view);
   const others = view.servers.filter(
     (each) =>
       each.name !== primary.name &&
-      !isDelayed(each.spec) &&
+      !hasDelayedReplay(each.spec) &&
       !cascading.includes(each) &&
       each.report?.strayLsn === undefined,
   );
@@ -125,10 +125,10 @@ const isOutdated = (own: LogicalSlotReport, present: LogicalSlotReport): boolean
  * does not synchronize any slots while a leftover slot exists. Even an up-to-date leftover is
  * therefore dropped if a different slot still has to be synchronized.
  */
-export function outdatedSlots(
+export function findOutdatedLogicalSlots(
   view: ClusterView,
   server: ServerView,
-): Pick<Extract<Task, { kind: 'standby' }>, 'outdatedSlots'> {
+): Pick<Extract<AssignedTask, { kind: 'standby' }>, 'outdatedSlots'> {
   if (view.primary?.asPrimary == null || !supportsLogicalSlots(server)) return {};
   const present = slotsOf(view.primary).filter(isUsableFailoverSlot);
   const standbySlots = slotsOf(server);
@@ -168,7 +168,7 @@ export function slotsAwaitingSync(view: ClusterView): readonly string[] {
   const target = view.servers.find(({ name }) => name === change?.to);
   if (change?.phase !== 'checkpointing' || target === undefined || !hasSlotSync(view)) return [];
   const ageMs = view.nowMs - (view.situation.observation.phaseSinceMs ?? view.nowMs);
-  const cannotSync = isDelayed(target.spec) || !supportsLogicalSlots(target);
+  const cannotSync = hasDelayedReplay(target.spec) || !supportsLogicalSlots(target);
   if (cannotSync || ageMs > SLOT_SYNC_TIMEOUT_MS || view.primary?.report?.isLeaving === true) {
     return [];
   }
@@ -184,18 +184,20 @@ const slotsMissingOn = (view: ClusterView, target: ServerView): readonly Logical
 export const countMissingFailoverSlots = (view: ClusterView, server: ServerView): number =>
   slotsMissingOn(view, server).filter(({ failover }) => failover).length;
 
-export interface UnsafeSlot {
+export interface UnsynchronizedSlot {
   readonly name: string;
   /** The standbys that are not known to have a usable copy of the slot. */
   readonly missingOn: readonly string[];
 }
 
 /** Finds the failover slots that could be lost in a switchover or failover. */
-export function findUnsafeSlots(view: ClusterView): {
-  readonly unsafeSlots?: readonly UnsafeSlot[];
+export function findUnsynchronizedSlots(view: ClusterView): {
+  readonly unsafeSlots?: readonly UnsynchronizedSlot[];
 } {
   if (usesSharedStorage(view)) return {};
-  const standbys = view.servers.filter((each) => each !== view.primary && !isDelayed(each.spec));
+  const standbys = view.servers.filter(
+    (each) => each !== view.primary && !hasDelayedReplay(each.spec),
+  );
   const unsafeSlots = slotsOf(view.primary)
     .filter(isUsableFailoverSlot)
     .map((slot) => ({
@@ -207,7 +209,7 @@ export function findUnsafeSlots(view: ClusterView): {
 }
 
 /** A message suffix that lists the logical slots missing on the new primary; empty if none. */
-export function missingSlotsSuffix(view: ClusterView, successor: string | null): string {
+export function formatMissingSlotsSuffix(view: ClusterView, successor: string | null): string {
   const target = view.servers.find(({ name }) => name === successor);
   const names = target === undefined ? [] : slotsMissingOn(view, target).map(({ name }) => name);
   return names.length === 0
@@ -219,10 +221,13 @@ export function missingSlotsSuffix(view: ClusterView, successor: string | null):
  * Returns warnings about the unreplicated objects and logical slots that would be lost by promoting
  * `successor`.
  */
-export function describeSwitchoverLosses(view: ClusterView, successor: string): readonly string[] {
+export function describeObjectsLostInSwitchover(
+  view: ClusterView,
+  successor: string,
+): readonly string[] {
   const { protocol = 1, contents } = view.primary?.lastReport ?? {};
   const target = view.servers.find(({ name }) => name === successor);
-  if (protocol < MIN_PROTOCOL_LOGICAL_SLOTS || target === undefined) {
+  if (protocol < MIN_PROTOCOL_FOR_LOGICAL_SLOTS || target === undefined) {
     return describeUnreplicatedObjects(contents);
   }
   const tables =
@@ -234,7 +239,7 @@ function describeMissingSlots(view: ClusterView, target: ServerView): readonly s
   const { version } = view.spec.postgres;
   const lost = slotsMissingOn(view, target);
   const sentence = (slots: readonly LogicalSlotReport[], why: string): readonly string[] => {
-    const names = slots.slice(0, LISTED_NAMES_MAX).map(({ name }) => name);
+    const names = slots.slice(0, MAX_LISTED_NAMES).map(({ name }) => name);
     if (slots.length === 0) return [];
     return [
       `The new primary will be missing logical replication slots (${formatNameList({ count: slots.length, names })}). ${why} Their consumers will fail until the slots are recreated.`,

@@ -1,17 +1,17 @@
 /** Determines which standbys are eligible to be synchronous. */
 import { failoverPriority } from '../failover/priority';
-import { isDelayed } from './delayed';
+import { hasDelayedReplay } from './delayed';
 import { lagBytes } from '../postgres/lsn';
 import { type PrimaryReport } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
-import { type SyncState } from '../state';
+import { type SyncReplicationState } from '../state';
 import { initialSyncSet, initialSyncState, type SyncCandidate } from './sync';
 
 /**
  * A standby may become synchronous once its lag is below this value. It can then catch up in well
  * under a second.
  */
-export const JOIN_LAG_BYTES_MAX = 16 * 1024 * 1024;
+export const SYNC_CANDIDATE_MAX_LAG_BYTES = 16 * 1024 * 1024;
 /** The time allowed for standbys to connect to a newly promoted primary. */
 export const RECONNECT_GRACE_MS = 3_000;
 
@@ -19,7 +19,7 @@ export const RECONNECT_GRACE_MS = 3_000;
  * Returns the initial synchronous replication state for a new primary. In a switchover, the old
  * primary is treated as a running standby because it rejoins immediately.
  */
-export function syncStateForNewPrimary(view: ClusterView, primary: string): SyncState {
+export function syncStateForNewPrimary(view: ClusterView, primary: string): SyncReplicationState {
   const { change } = view.state;
   const returning = change?.kind === 'switchover' ? change.from : null;
   const standbys = eligibleSyncStandbys(view, primary).map((server) => ({
@@ -39,7 +39,7 @@ export function eligibleSyncStandbys(
   { servers, spec }: ClusterView,
   primary: string | null,
 ): readonly ServerView[] {
-  const standbys = servers.filter((each) => each.name !== primary && !isDelayed(each.spec));
+  const standbys = servers.filter((each) => each.name !== primary && !hasDelayedReplay(each.spec));
   const consistent = standbys.filter(({ report }) => report?.strayLsn === undefined);
   const mustWait = spec.replication.synchronous?.durability === 'required';
   return consistent.length === 0 && mustWait ? standbys : consistent;
@@ -56,11 +56,11 @@ export function toSyncCandidate(
   return {
     name,
     priority: failoverPriority(name, view),
-    isStreaming: isStreaming || (isInWanted(name, view) && isReconnecting(view)),
+    isStreaming: isStreaming || (isInWanted(name, view) && isInReconnectGracePeriod(view)),
     isClose:
       primary !== null &&
       row?.flushedLsn != null &&
-      lagBytes(primary.lsn, row.flushedLsn) < JOIN_LAG_BYTES_MAX,
+      lagBytes(primary.lsn, row.flushedLsn) < SYNC_CANDIDATE_MAX_LAG_BYTES,
     isRunning: server.asStandby !== null,
   };
 }
@@ -73,7 +73,7 @@ const isInWanted = (name: string, { state }: ClusterView): boolean =>
  * the wall clock, which may jump. A jump affects only how long commits wait, not any safety
  * guarantee.
  */
-export function isReconnecting({ state, situation }: ClusterView): boolean {
+export function isInReconnectGracePeriod({ state, situation }: ClusterView): boolean {
   if (state.lastChange === null) return false;
   const sinceMs = Date.parse(situation.now) - Date.parse(state.lastChange.at);
   return sinceMs >= 0 && sinceMs < RECONNECT_GRACE_MS;

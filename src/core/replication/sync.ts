@@ -25,29 +25,33 @@
  */
 import { compareLsn } from '../postgres/lsn';
 import { type Observation } from '../observation';
-import { type PrimaryReport, type Report, type SyncSet } from '../protocol';
-import { type SynchronousSpec } from '../spec/spec';
-import { type ClusterState, type SyncState } from '../state';
+import { type PrimaryReport, type Report, type SyncStandbySet } from '../protocol';
+import { type SyncReplicationSpec } from '../spec/spec';
+import { type ClusterState, type SyncReplicationState } from '../state';
 
-export const ASYNCHRONOUS_STATE: SyncState = { wanted: null, guaranteed: null, barrier: null };
+export const ASYNC_REPLICATION_STATE: SyncReplicationState = {
+  wanted: null,
+  guaranteed: null,
+  barrier: null,
+};
 
 /**
  * Renders `synchronous_standby_names`. Names are quoted because a server may be called `any` or
  * contain a hyphen.
  */
-export function renderSyncNames(set: SyncSet | null): string {
+export function renderSynchronousStandbyNames(set: SyncStandbySet | null): string {
   if (set === null) return '';
   return `ANY ${set.number} (${set.names.map((name) => `"${name}"`).join(', ')})`;
 }
 
-export const isSameSyncSet = (a: SyncSet | null, b: SyncSet | null): boolean =>
-  renderSyncNames(a) === renderSyncNames(b);
+export const isSameSyncSet = (a: SyncStandbySet | null, b: SyncStandbySet | null): boolean =>
+  renderSynchronousStandbyNames(a) === renderSynchronousStandbyNames(b);
 
 /**
  * Formats a set of synchronous standbys for messages, as `pg2 and pg3` if all members are required,
  * or as `1 of pg2, pg3` otherwise.
  */
-export function describeSyncSet(set: SyncSet | null): string {
+export function describeSyncSet(set: SyncStandbySet | null): string {
   if (set === null) return 'no standby';
   const { number, names } = set;
   return number >= names.length ? names.join(' and ') : `${number} of ${names.join(', ')}`;
@@ -58,10 +62,10 @@ export function describeSyncSet(set: SyncSet | null): string {
  * be removed.
  */
 export const isInSyncSet = (state: ClusterState, server: string): boolean =>
-  namesInSyncSets(state).includes(server);
+  listSyncSetMembers(state).includes(server);
 
 /** Returns the names of all servers in `sync.wanted` and `sync.guaranteed`. */
-export const namesInSyncSets = ({ sync }: ClusterState): readonly string[] =>
+export const listSyncSetMembers = ({ sync }: ClusterState): readonly string[] =>
   [sync.wanted, sync.guaranteed].flatMap((set) => set?.names ?? []);
 
 // ── failover ─────────────────────────────────────────────────────────────────────────────────
@@ -77,8 +81,8 @@ export interface FailoverQuorum {
  * commit. A commit may exist on only `number` members of the set, so all but `number − 1` members
  * must respond.
  */
-export function failoverQuorum(
-  guaranteed: SyncSet | null,
+export function checkFailoverQuorum(
+  guaranteed: SyncStandbySet | null,
   answered: readonly string[],
 ): FailoverQuorum {
   if (guaranteed === null) {
@@ -144,10 +148,10 @@ export interface SyncCandidate {
  * set after every brief disconnection.
  */
 export function targetSyncSet(
-  spec: SynchronousSpec | null,
+  spec: SyncReplicationSpec | null,
   candidates: readonly SyncCandidate[],
-  current: SyncSet | null,
-): SyncSet | null {
+  current: SyncStandbySet | null,
+): SyncStandbySet | null {
   if (spec === null) return null;
   const isMember = ({ name }: SyncCandidate): boolean => current?.names.includes(name) ?? false;
   const streaming = candidates.filter((each) => isMember(each) && each.isStreaming);
@@ -171,9 +175,9 @@ export function targetSyncSet(
  * begin streaming shortly.
  */
 export function initialSyncSet(
-  spec: SynchronousSpec | null,
+  spec: SyncReplicationSpec | null,
   candidates: readonly SyncCandidate[],
-): SyncSet | null {
+): SyncStandbySet | null {
   const soon = candidates.map((each) => ({ ...each, isStreaming: each.isRunning, isClose: true }));
   return targetSyncSet(spec, soon, null);
 }
@@ -183,12 +187,15 @@ const isDeclared =
   (name: string): boolean =>
     candidates.some((each) => each.name === name);
 
-const matchesSpec = ({ number, names }: SyncSet, spec: SynchronousSpec): boolean =>
+const matchesSpec = ({ number, names }: SyncStandbySet, spec: SyncReplicationSpec): boolean =>
   number === spec.number &&
   (spec.mode === 'any' ? names.length >= number : names.length === number);
 
 /** Standbys with priority 0 are chosen only if there are too few promotable ones. */
-function choose({ mode, number }: SynchronousSpec, from: readonly SyncCandidate[]): SyncSet {
+function choose(
+  { mode, number }: SyncReplicationSpec,
+  from: readonly SyncCandidate[],
+): SyncStandbySet {
   const promotable = from.filter(({ priority }) => priority > 0);
   const pool = promotable.length >= number ? promotable : from;
   const chosen = mode === 'any' ? pool : pool.toSorted(byPreference).slice(0, number);
@@ -208,7 +215,7 @@ export type SyncStep =
    * One of the three state record updates that change the synchronous standbys (see the file
    * header).
    */
-  | { readonly kind: 'change' | 'barrier' | 'guarantee'; readonly next: SyncState }
+  | { readonly kind: 'change' | 'barrier' | 'guarantee'; readonly next: SyncReplicationState }
   /** Not all PostgreSQL processes have applied `wanted` yet. */
   | { readonly kind: 'await-reload' }
   /** Too few standbys have flushed the barrier LSN. `behind` lists those that have not. */
@@ -226,12 +233,12 @@ export type SyncObservation = Pick<
  * primary's report, because the leading operator may change between steps.
  */
 export function nextSyncStep(
-  sync: SyncState,
-  target: SyncSet | null,
+  sync: SyncReplicationState,
+  target: SyncStandbySet | null,
   observed: SyncObservation,
 ): SyncStep {
   const { wanted, guaranteed, barrier } = sync;
-  if (observed.syncNames !== renderSyncNames(wanted)) return { kind: 'await-reload' };
+  if (observed.syncNames !== renderSynchronousStandbyNames(wanted)) return { kind: 'await-reload' };
   if (!isSameSyncSet(target, wanted)) {
     return { kind: 'change', next: transitionalSyncState(target, guaranteed) };
   }
@@ -260,12 +267,15 @@ export function nextSyncStep(
  * A new term starts without a durability guarantee, because earlier commits may exist only on the
  * new primary.
  */
-export const initialSyncState = (wanted: SyncSet | null): SyncState => ({
-  ...ASYNCHRONOUS_STATE,
+export const initialSyncState = (wanted: SyncStandbySet | null): SyncReplicationState => ({
+  ...ASYNC_REPLICATION_STATE,
   wanted,
 });
 
-function transitionalSyncState(target: SyncSet | null, guaranteed: SyncSet | null): SyncState {
+function transitionalSyncState(
+  target: SyncStandbySet | null,
+  guaranteed: SyncStandbySet | null,
+): SyncReplicationState {
   if (target === null || guaranteed === null) return initialSyncState(target);
   const names = [...new Set([...guaranteed.names, ...target.names])].sort();
   const number = Math.min(guaranteed.number, target.number);

@@ -60,7 +60,7 @@ const truncateHistory = (
     .map((each) => ({ ...each, endLsn: earlier(each.endLsn, endLsn) ?? endLsn }));
 
 /** The name of a timeline's history file. Timeline 1 has none. */
-export const historyFile = (timeline: number): string =>
+export const timelineHistoryFileName = (timeline: number): string =>
   `${timeline.toString(16).toUpperCase().padStart(8, '0')}.history`;
 
 /**
@@ -76,7 +76,7 @@ export function timelineRanges({ timeline, history }: TimelineLineage): readonly
 }
 
 /** Whether an LSN on a given timeline is part of the lineage. */
-export const isInLineage = (
+export const isInTimelineLineage = (
   { timeline, lsn }: { readonly timeline: number; readonly lsn: Lsn },
   lineage: TimelineLineage,
 ): boolean =>
@@ -92,7 +92,7 @@ export const isInLineage = (
  * if neither file exists. In contrast, PostgreSQL assumes that a timeline without a history file
  * has no parents (timeline.c, `readTimeLineHistory`).
  */
-export function findLineage(
+export function findTimelineLineage(
   timeline: number,
   histories: TimelineHistories,
 ): TimelineLineage | null {
@@ -117,7 +117,7 @@ export function findLineage(
  * timeline 2 thus fails with a FATAL error if timeline 3 branched off from timeline 1. pgswarm
  * therefore specifies the target timeline by number.
  */
-export function newestLineage(histories: TimelineHistories): TimelineLineage {
+export function newestTimelineLineage(histories: TimelineHistories): TimelineLineage {
   const known = newestLineageCache.get(histories);
   if (known !== undefined) return known;
   const lineage = findNewest(histories);
@@ -156,7 +156,10 @@ export function findForkPoint(
 }
 
 /** A server's WAL ranges after the fork, one per timeline. */
-export function rangesAfterFork(own: TimelineLineage, fork: ForkPoint): readonly TimelineRange[] {
+export function timelineRangesAfterFork(
+  own: TimelineLineage,
+  fork: ForkPoint,
+): readonly TimelineRange[] {
   const all = timelineRanges(own);
   const at = all.findIndex(({ timeline }) => timeline === fork.timeline);
   return all

@@ -3,9 +3,9 @@
  * restarts wait until the cluster can tolerate the server's downtime.
  */
 import { failoverPriority } from '../failover/priority';
-import { isDelayed } from '../replication/delayed';
+import { hasDelayedReplay } from '../replication/delayed';
 import { HOT_STANDBY_LIMIT_NAMES } from '../postgres/limits';
-import { isBeingReplaced, hasServiceDrifted } from '../swarm/drift';
+import { isContainerBeingReplaced, hasServiceDrifted } from '../swarm/drift';
 import { isReplicatingAsDeclared } from '../servers/following';
 import { deferredParameters, pendingRestartParameters } from './pending';
 import { type ServerView, type ClusterView } from '../situation';
@@ -36,7 +36,7 @@ export const promotableStandbys = (view: ClusterView): readonly ServerView[] =>
  * A standby that could take over if a user had not fenced it. Null if there is an unfenced
  * candidate, or no candidate at all.
  */
-export const findFencedSuccessor = (view: ClusterView): ServerView | null =>
+export const findFencedSwitchoverCandidate = (view: ClusterView): ServerView | null =>
   promotableStandbys(view).length > 0 ? null : (candidatesOf(view)[0] ?? null);
 
 const candidatesOf = (view: ClusterView): readonly ServerView[] =>
@@ -61,13 +61,13 @@ export function restartDelayReason(view: ClusterView, server: string): string | 
   if (notReplicating !== undefined) {
     return `${notReplicating.name} is not replicating from the primary`;
   }
-  const beingReplaced = others.find((each) => isBeingReplaced(each, view));
+  const beingReplaced = others.find((each) => isContainerBeingReplaced(each, view));
   if (beingReplaced !== undefined) {
     return `the container for ${beingReplaced.name} is being replaced`;
   }
   const { synchronous } = spec.replication;
   if (server === state.primary || synchronous?.durability !== 'required') return null;
-  const left = others.filter((each) => !isDelayed(each.spec)).length;
+  const left = others.filter((each) => !hasDelayedReplay(each.spec)).length;
   return left >= synchronous.number
     ? null
     : `restarting ${server} would block commits because synchronous.durability is "required" (standbys needed: ${synchronous.number}, remaining: ${left}). To restart anyway, run: pgswarm restart ${spec.cluster} ${server}`;
@@ -100,7 +100,8 @@ function isBehindLimits({ state, servers, primary }: ClusterView, name: string):
   if (standby === undefined || primary === null || name === state.primary) return false;
   const awaited = pendingRestartParameters(primary);
   return (
-    !isDelayed(standby.spec) && deferredParameters(standby).some((each) => !awaited.includes(each))
+    !hasDelayedReplay(standby.spec) &&
+    deferredParameters(standby).some((each) => !awaited.includes(each))
   );
 }
 

@@ -3,10 +3,15 @@
  * recovery target. The source archive is never modified.
  */
 import { type SpecDraft } from '../spec/draft';
-import { errorAt, quoteForMessage, type Finding } from '../spec/findings';
+import { createFieldError, quoteForMessage, type ValidationFinding } from '../spec/findings';
 import { type RestoreSource } from '../spec/generated';
 import { archiveVolumeName } from '../names';
-import { describeTarget, parseTarget, type RestoreTarget, type TargetDocument } from './target';
+import {
+  describeRecoveryTarget,
+  parseRecoveryTarget,
+  type RestoreTarget,
+  type RecoveryTargetDocument,
+} from './target';
 
 /** The restore instructions for the new cluster's initial primary. */
 export interface BootstrapRestore {
@@ -27,7 +32,7 @@ export interface BootstrapRestore {
  * passed validation.
  */
 export function buildBootstrapRestore(source: RestoreSource): BootstrapRestore {
-  const parsed = parseTarget(withPromoteAction(source.target));
+  const parsed = parseRecoveryTarget(withPromoteAction(source.target));
   const { from, remote, backup = null } = source;
   const volume = remote === true ? '' : volumeOf(source);
   if (parsed.kind === 'findings' || volume === undefined) {
@@ -38,24 +43,24 @@ export function buildBootstrapRestore(source: RestoreSource): BootstrapRestore {
 }
 
 /** Describes the source archive for use in messages. */
-export const describeSource = ({ volume, remoteOf }: BootstrapRestore): string =>
+export const describeRestoreSource = ({ volume, remoteOf }: BootstrapRestore): string =>
   remoteOf === undefined ? volume : `the off-site copy of ${remoteOf}`;
 
 /** Describes the source and the recovery target. In messages, this text follows "restored from". */
 export const describeBootstrapRestore = (order: BootstrapRestore): string => {
   const { target, backup } = order;
-  const from = describeSource(order);
-  return `${from}${backup === null ? '' : `, backup ${backup}`}, to ${describeTarget(target)}`;
+  const from = describeRestoreSource(order);
+  return `${from}${backup === null ? '' : `, backup ${backup}`}, to ${describeRecoveryTarget(target)}`;
 };
 
 const AT = 'spec.bootstrap.restore';
 
 type SourceDraft = NonNullable<NonNullable<SpecDraft['bootstrap']>['restore']>;
 
-export function checkBootstrap(
+export function checkBootstrapSpec(
   { bootstrap, archive, servers = [] }: SpecDraft,
   cluster?: string,
-): Finding[] {
+): ValidationFinding[] {
   const source = bootstrap?.restore;
   if (source === undefined) return [];
   const own = servers.flatMap((server) =>
@@ -71,30 +76,43 @@ export function checkBootstrap(
  * Checks that the source is specified in exactly one way. Only the presence of each key matters
  * here, because invalid values are reported separately.
  */
-function checkNames(source: SourceDraft): Finding[] {
+function checkNames(source: SourceDraft): ValidationFinding[] {
   const [from, server, volume] = ['from', 'server', 'volume'].map((name) => name in source);
   const hint =
     'specify either the source cluster and server (`from` and `server`) or the archive `volume`';
   if (volume === true) {
     if (from !== true && server !== true) return [];
-    return [errorAt(AT, '`volume` cannot be combined with `from` or `server`', hint)];
+    return [createFieldError(AT, '`volume` cannot be combined with `from` or `server`', hint)];
   }
   if (from === true && server === true) return [];
-  return [errorAt(AT, 'the source archive is not fully specified', hint)];
+  return [createFieldError(AT, 'the source archive is not fully specified', hint)];
 }
 
-function checkRemoteSource(source: SourceDraft, archive: SpecDraft['archive']): Finding[] {
+function checkRemoteSource(
+  source: SourceDraft,
+  archive: SpecDraft['archive'],
+): ValidationFinding[] {
   if (archive === undefined || !('remote' in archive)) {
     const message = 'no off-site store is configured to restore from';
     return [
-      errorAt(`${AT}.remote`, message, "copy `archive.remote` from the source cluster's file"),
+      createFieldError(
+        `${AT}.remote`,
+        message,
+        "copy `archive.remote` from the source cluster's file",
+      ),
     ];
   }
   const [from, server, volume] = ['from', 'server', 'volume'].map((name) => name in source);
   if (from === true && server !== true && volume !== true) return [];
   const message =
     '`remote: true` requires `from`, and cannot be combined with `server` or `volume`';
-  return [errorAt(AT, message, 'set `from` to the source cluster, and omit `server` and `volume`')];
+  return [
+    createFieldError(
+      AT,
+      message,
+      'set `from` to the source cluster, and omit `server` and `volume`',
+    ),
+  ];
 }
 
 interface NewCluster {
@@ -106,21 +124,21 @@ interface NewCluster {
 function checkSelfReference(
   { from, volume }: SourceDraft,
   { cluster, own }: NewCluster,
-): Finding[] {
+): ValidationFinding[] {
   const isOwnName = from !== undefined && from === cluster;
   const isOwnVolume = volume !== undefined && own.includes(volume);
   if (!isOwnName && !isOwnVolume) return [];
   const message = `a cluster cannot be bootstrapped from its own archive (${quoteForMessage((isOwnName ? from : volume) ?? '')})`;
   const hint =
     'keep the old volumes, and give the new cluster a different name so that it writes to a separate archive';
-  return [errorAt(`${AT}.${isOwnName ? 'from' : 'volume'}`, message, hint)];
+  return [createFieldError(`${AT}.${isOwnName ? 'from' : 'volume'}`, message, hint)];
 }
 
-function checkTarget({ target }: SourceDraft): Finding[] {
+function checkTarget({ target }: SourceDraft): ValidationFinding[] {
   // Skip the check if a field has already been rejected as invalid. That field may be the intended
   // target, so reporting a missing target would be misleading.
   if (target === undefined || Object.values(target).includes(undefined)) return [];
-  const parsed = parseTarget(withPromoteAction(target), `${AT}.target`);
+  const parsed = parseRecoveryTarget(withPromoteAction(target), `${AT}.target`);
   return parsed.kind === 'findings' ? [...parsed.findings] : [];
 }
 
@@ -128,7 +146,7 @@ function checkTarget({ target }: SourceDraft): Finding[] {
  * A bootstrap restore always promotes at the recovery target, because there is no step at which the
  * user could confirm the result.
  */
-const withPromoteAction = (target: TargetDocument): TargetDocument => ({
+const withPromoteAction = (target: RecoveryTargetDocument): RecoveryTargetDocument => ({
   ...target,
   action: 'promote',
 });

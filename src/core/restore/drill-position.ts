@@ -2,18 +2,22 @@
  * Checks that a restore drill recovered all the WAL that the primary had written when the drill
  * started.
  */
-import { type WalEnd } from '../archive/archive-lag';
+import { type WalEndPosition } from '../archive/archive-lag';
 import { compareLsn } from '../postgres/lsn';
-import { isInLineage, findLineage, type TimelineHistories } from '../replication/timelines';
+import {
+  isInTimelineLineage,
+  findTimelineLineage,
+  type TimelineHistories,
+} from '../replication/timelines';
 import { type RecoveryProblem } from './recovery';
 
-export function findDrillShortfall(
-  reached: WalEnd,
-  primary: WalEnd,
+export function checkDrillReachedPrimaryLsn(
+  reached: WalEndPosition,
+  primary: WalEndPosition,
   histories: TimelineHistories,
 ): RecoveryProblem | null {
-  const lineage = findLineage(reached.timeline, histories);
-  const isSameHistory = lineage !== null && isInLineage(primary, lineage);
+  const lineage = findTimelineLineage(reached.timeline, histories);
+  const isSameHistory = lineage !== null && isInTimelineLineage(primary, lineage);
   if (isSameHistory && compareLsn(reached.lsn, primary.lsn) >= 0) return null;
   return {
     reason: 'RestoreIncomplete',

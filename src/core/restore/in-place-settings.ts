@@ -2,15 +2,15 @@
  * PostgreSQL settings for a copy that has been restored in place. They apply until the user accepts
  * the restore.
  */
-import { effectiveLimit, type HotStandbyLimits } from '../postgres/limits';
+import { effectiveHotStandbyLimit, type HotStandbyLimits } from '../postgres/limits';
 import {
   renderParameterLines,
   GENERATED_FILE_HEADER,
-  restoreCommand,
+  buildRestoreCommand,
   type ServerEnvironment,
   userParameters,
 } from '../postgres/settings';
-import { targetParameters, type RestoreTarget } from './target';
+import { buildRecoveryTargetParameters, type RestoreTarget } from './target';
 
 /**
  * Limits that may have to be raised, so that PostgreSQL can recover the prepared transactions in
@@ -21,7 +21,7 @@ const LIMIT_PARAMETERS = [
   'max_locks_per_transaction',
   'max_connections',
 ];
-const ORIGINS_MIN = 100;
+const MIN_REPLICATION_ORIGINS = 100;
 
 export interface RestoreSettings {
   readonly target: RestoreTarget;
@@ -44,7 +44,7 @@ export interface RestoreSettings {
 export function renderRestoreConfig(settings: RestoreSettings): string {
   const { target, machine } = settings;
   const parameters = {
-    ...targetParameters(target),
+    ...buildRecoveryTargetParameters(target),
     ...raisedLimits(settings),
     archive_cleanup_command: '',
     archive_mode: 'off',
@@ -59,7 +59,7 @@ export function renderRestoreConfig(settings: RestoreSettings): string {
     primary_conninfo: '',
     recovery_end_command: '',
     recovery_min_apply_delay: '0',
-    restore_command: restoreCommand(machine, 'recover'),
+    restore_command: buildRestoreCommand(machine, 'recover'),
     // Retain the WAL written while archiving is off, so that it can be archived once the user
     // accepts the restore.
     wal_keep_size: '1TB',
@@ -83,12 +83,14 @@ function raisedLimits(settings: RestoreSettings): Readonly<Record<string, string
   const parameters = userParameters(settings);
   const slots = Number(parameters['max_replication_slots'] ?? 0);
   const raised = LIMIT_PARAMETERS.flatMap((name) => {
-    const [wanted, needed] = [effectiveLimit(parameters, name), settings.limits[name]];
+    const [wanted, needed] = [effectiveHotStandbyLimit(parameters, name), settings.limits[name]];
     const isLow = wanted !== null && needed !== undefined && wanted < needed;
     return isLow ? [[name, String(needed)] as const] : [];
   });
   return {
     ...Object.fromEntries(raised),
-    ...(slots < ORIGINS_MIN ? { max_replication_slots: String(ORIGINS_MIN) } : {}),
+    ...(slots < MIN_REPLICATION_ORIGINS
+      ? { max_replication_slots: String(MIN_REPLICATION_ORIGINS) }
+      : {}),
   };
 }

@@ -3,29 +3,37 @@
  * as the end of the WAL and reports success, so the archive is checked for signs of later WAL.
  */
 import { type BaseBackup } from '../archive/backups';
-import { type WalEnd } from '../archive/archive-lag';
+import { type WalEndPosition } from '../archive/archive-lag';
 import {
   chooseBackup,
   type BackupChoice,
   type RestorableArchive,
   type RestoreRequest,
 } from '../archive/choose-backup';
-import { containsSegment, describeSegmentRange, mergeInventories } from '../archive/inventory';
 import {
-  parseSegment,
-  SEGMENT_BYTES_DEFAULT,
-  segmentNumberBefore,
-  segmentEnd,
-  segmentStart,
+  containsSegment,
+  describeSegmentRange,
+  mergeSegmentInventories,
+} from '../archive/inventory';
+import {
+  parseWalSegmentName,
+  DEFAULT_WAL_SEGMENT_BYTES,
+  segmentNumberBeforeLsn,
+  segmentEndLsn,
+  segmentStartLsn,
   type WalFile,
 } from '../archive/wal-files';
 import { isPhysicalBackup, type Backup } from '../backup/backup';
-import { compareLsn, formatLsn, lsnBytes, type Lsn } from '../postgres/lsn';
-import { historyFile, findLineage, type TimelineHistories } from '../replication/timelines';
-import { withLatestTarget } from './target';
+import { compareLsn, formatLsn, lsnToBytes, type Lsn } from '../postgres/lsn';
+import {
+  timelineHistoryFileName,
+  findTimelineLineage,
+  type TimelineHistories,
+} from '../replication/timelines';
+import { withLatestRecoveryTarget } from './target';
 
 /** Proof that a timeline existed, and that its WAL extended at least to `lsn`. */
-export interface WalEvidence extends WalEnd {
+export interface WalEvidence extends WalEndPosition {
   readonly description: string;
 }
 
@@ -42,7 +50,7 @@ export type ChosenBackup = Extract<BackupChoice, { kind: 'chosen' }>;
 const UNKNOWN_POSITION: Lsn = '0/0';
 
 export const advanceLsn = (lsn: Lsn, bytes: number): Lsn =>
-  formatLsn(lsnBytes(lsn) + BigInt(bytes));
+  formatLsn(lsnToBytes(lsn) + BigInt(bytes));
 
 /**
  * Infers from a WAL file's name how far the WAL extended. For a segment, `bytes` is the number of
@@ -56,12 +64,12 @@ export function walEvidenceFromFile(
   // Ignore the position of a `.partial` file. An in-place restore can archive a recycled segment
   // under such a name, so the file does not prove that WAL was written at that position.
   const hasPosition = file.kind === 'segment' || file.kind === 'label';
-  const segment = hasPosition ? parseSegment(file.segment, SEGMENT_BYTES_DEFAULT) : null;
+  const segment = hasPosition ? parseWalSegmentName(file.segment, DEFAULT_WAL_SEGMENT_BYTES) : null;
   const offset = file.kind === 'label' ? file.offsetBytes : bytes;
   const lsn =
     segment === null
       ? UNKNOWN_POSITION
-      : advanceLsn(segmentStart(segment.number, SEGMENT_BYTES_DEFAULT), offset);
+      : advanceLsn(segmentStartLsn(segment.number, DEFAULT_WAL_SEGMENT_BYTES), offset);
   return { timeline: file.timeline, lsn, description };
 }
 
@@ -84,7 +92,7 @@ export function withBackupTimelines(
   known: TimelineHistories,
   backups: readonly BaseBackup[],
 ): TimelineHistories {
-  const missing = backups.filter(({ timeline }) => findLineage(timeline, known) === null);
+  const missing = backups.filter(({ timeline }) => findTimelineLineage(timeline, known) === null);
   return { ...known, ...Object.fromEntries(missing.map(({ timeline }) => [timeline, []])) };
 }
 
@@ -92,7 +100,7 @@ export function withBackupTimelines(
  * Looks for evidence that WAL exists beyond the point that the restore would reach. Returns a
  * description of the evidence, or null if there is none.
  */
-export function findLaterWal(
+export function findUnreachableWalEvidence(
   { target }: RestoreRequest,
   { timeline, reach: { untilLsn, hole } }: ChosenBackup,
   archive: ArchiveWithWalEvidence,
@@ -106,7 +114,7 @@ export function findLaterWal(
   );
   const signs = later === undefined ? [] : [later.description];
   if (later !== undefined && later.timeline > timeline) {
-    signs.push(`${historyFile(later.timeline)} is missing or unusable`);
+    signs.push(`${timelineHistoryFileName(later.timeline)} is missing or unusable`);
   }
   if (hole !== null) {
     signs.push(
@@ -141,13 +149,13 @@ export function furthestRecoverablePoint(
   request: RestoreRequest,
   choice: ChosenBackup,
   archive: RestorableArchive,
-): WalEnd {
+): WalEndPosition {
   const { untilLsn } = choice.reach;
-  const ancestors = findLineage(choice.timeline, archive.histories)?.history ?? [];
+  const ancestors = findTimelineLineage(choice.timeline, archive.histories)?.history ?? [];
   let best = { timeline: choice.timeline, lsn: untilLsn };
   for (const { timeline, endLsn } of ancestors) {
     if (compareLsn(endLsn, untilLsn) < 0) continue;
-    const target = { ...withLatestTarget(request.target), timeline };
+    const target = { ...withLatestRecoveryTarget(request.target), timeline };
     const other = chooseBackup({ target, backup: choice.backup.id }, archive);
     if (other.kind === 'refused') continue;
     const lsn = compareLsn(other.reach.untilLsn, endLsn) < 0 ? other.reach.untilLsn : endLsn;
@@ -166,10 +174,10 @@ export function incompleteRestoreReason(
   choice: ChosenBackup,
   archive: ArchiveWithWalEvidence,
 ): string | null {
-  const sign = findLaterWal(request, choice, archive);
+  const sign = findUnreachableWalEvidence(request, choice, archive);
   if (sign === null || mayBridgeGap(request, choice, archive)) return null;
   const point = furthestRecoverablePoint(request, choice, archive);
-  return `replay would end at ${point.lsn} on timeline ${point.timeline}, but ${sign}. ${formatAcceptLossHint(point)}`;
+  return `replay would end at ${point.lsn} on timeline ${point.timeline}, but ${sign}. ${formatAcceptDataLossHint(point)}`;
 }
 
 /**
@@ -185,19 +193,19 @@ function mayBridgeGap(
 ): boolean {
   const { segmentBytes } = archive;
   const { hole } = choice.reach;
-  const last = segmentNumberBefore(choice.backup.stopLsn, segmentBytes);
+  const last = segmentNumberBeforeLsn(choice.backup.stopLsn, segmentBytes);
   if (hole?.to !== last || containsSegment(archive.inventory, { ...hole, number: last })) {
     return false;
   }
-  const nextEnd = segmentEnd(last + 1, segmentBytes);
+  const nextEnd = segmentEndLsn(last + 1, segmentBytes);
   if (compareLsn(choice.walEndsAtLsn ?? UNKNOWN_POSITION, nextEnd) < 0) return false;
-  const bridged = { ...archive, inventory: mergeInventories(archive.inventory, [hole]) };
+  const bridged = { ...archive, inventory: mergeSegmentInventories(archive.inventory, [hole]) };
   const other = chooseBackup(request, bridged);
-  return other.kind === 'chosen' && findLaterWal(request, other, bridged) === null;
+  return other.kind === 'chosen' && findUnreachableWalEvidence(request, other, bridged) === null;
 }
 
 /** Builds a hint that shows how to accept the data loss and restore to a reachable point. */
-export function formatAcceptLossHint(
+export function formatAcceptDataLossHint(
   { lsn, timeline }: { readonly lsn: Lsn; readonly timeline: number | string },
   isExclusive = true,
 ): string {

@@ -1,9 +1,9 @@
 /** Describes an archive's lost and damaged segments, to explain why a restore was rejected. */
 import { describeSegmentRange, type SegmentInventory } from '../archive/inventory';
-import { segmentEnd } from '../archive/wal-files';
+import { segmentEndLsn } from '../archive/wal-files';
 import { type WalEvidence } from './later-wal';
 
-const RANGES_NAMED_MAX = 3;
+const MAX_RANGES_IN_MESSAGE = 3;
 
 /**
  * Returns a sentence to append to the error message of a rejected restore, or an empty string if no
@@ -12,9 +12,9 @@ const RANGES_NAMED_MAX = 3;
 export function describeDamagedWal(damaged: SegmentInventory, segmentBytes: number): string {
   if (damaged.length === 0) return '';
   const names = damaged
-    .slice(0, RANGES_NAMED_MAX)
+    .slice(0, MAX_RANGES_IN_MESSAGE)
     .map((each) => describeSegmentRange(each, segmentBytes));
-  const more = damaged.length > RANGES_NAMED_MAX ? ', and more' : '';
+  const more = damaged.length > MAX_RANGES_IN_MESSAGE ? ', and more' : '';
   return `. This archive contains damaged WAL files (${names.join(', ')}${more}), but another copy of the archive may be intact`;
 }
 
@@ -24,6 +24,6 @@ export const walEvidenceFromLostSegments = (
 ): readonly WalEvidence[] =>
   lost.map((range) => ({
     timeline: range.timeline,
-    lsn: segmentEnd(range.to, segmentBytes),
+    lsn: segmentEndLsn(range.to, segmentBytes),
     description: `the archive has lost ${describeSegmentRange(range, segmentBytes)}`,
   }));

@@ -3,7 +3,7 @@
  * unreached target and an unreadable segment produce the same exit code. The patterns match the
  * English messages of versions 15 to 17 (access/transam/xlogrecovery.c).
  */
-import { parseWalFile } from '../archive/wal-files';
+import { parseWalFileName } from '../archive/wal-files';
 import { type Lsn } from '../postgres/lsn';
 
 export interface RecoveryLog {
@@ -92,7 +92,7 @@ const LOG_MATCHERS: readonly LogMatcher[] = [
     // not end replay. The exception is after redo is done, when PostgreSQL restores the last valid
     // segment again.
     read: (name, _, { redoDoneLsn }) =>
-      redoDoneLsn === null && parseWalFile(name)?.kind === 'segment'
+      redoDoneLsn === null && parseWalFileName(name)?.kind === 'segment'
         ? { lastRestored: name, damage: null }
         : {},
   },
@@ -101,7 +101,7 @@ const LOG_MATCHERS: readonly LogMatcher[] = [
 ];
 
 /** Updates the recovery state with one log message. */
-export function readRecoveryLog(log: RecoveryLog, entry: RecoveryLogEntry): RecoveryLog {
+export function applyRecoveryLogEntry(log: RecoveryLog, entry: RecoveryLogEntry): RecoveryLog {
   const { level, message, fields } = entry;
   if (fields['pid'] === undefined && level === 'LOG') return { ...log, commandWords: message };
   // Ignore other backends. A connection rejected during startup is not a server failure.

@@ -2,20 +2,20 @@
 import { containsSegment, segmentsStartingAt, type SegmentInventory } from '../archive/inventory';
 import {
   formatSegmentName,
-  parseSegment,
-  segmentNumberBefore,
-  segmentStart,
-  type Segment,
+  parseWalSegmentName,
+  segmentNumberBeforeLsn,
+  segmentStartLsn,
+  type WalSegment,
 } from '../archive/wal-files';
 import { segmentsInLineage } from '../archive/lineage-segments';
 import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
-import { findLineage, type TimelineHistories } from '../replication/timelines';
-import { advanceLsn, formatAcceptLossHint } from './later-wal';
+import { findTimelineLineage, type TimelineHistories } from '../replication/timelines';
+import { advanceLsn, formatAcceptDataLossHint } from './later-wal';
 import { postgresTimestampToIso, type RecoveryLog } from './recovery-log';
-import { describeTarget, type RestorePoint, type RestoreTarget } from './target';
+import { describeRecoveryTarget, type RestorePoint, type RestoreTarget } from './target';
 
 /** The server's state after recovery. With `failed`, it has exited and cannot be queried. */
-export type RecoveryEnd = 'paused' | 'promoted' | 'shut down' | 'failed';
+export type RecoveryEndState = 'paused' | 'promoted' | 'shut down' | 'failed';
 
 export interface RecoveryProblem {
   /** A stable reason code, such as `TargetTooEarly` or `WalMissing`. */
@@ -37,7 +37,7 @@ export interface RecoveredPosition {
 }
 
 export interface RecoveryResult {
-  readonly end: RecoveryEnd;
+  readonly end: RecoveryEndState;
   readonly restoredTo: RecoveredPosition;
   /** A summary for the user, on success or failure. */
   readonly message: string;
@@ -80,7 +80,7 @@ export function evaluateRecovery(observation: RecoveryObservation): RecoveryResu
   };
   const end = endOf(observation);
   const problem = problemOf(observation, restoredTo);
-  const done = `restored to ${describeTarget(target)}${describePosition(restoredTo)}`;
+  const done = `restored to ${describeRecoveryTarget(target)}${describePosition(restoredTo)}`;
   return { end, restoredTo, message: problem?.message ?? done, problem };
 }
 
@@ -101,7 +101,7 @@ export function rejectTargetBeforeBackup(
   return { end: 'failed', restoredTo, message: problem.message, problem };
 }
 
-function endOf({ end, log }: RecoveryObservation): RecoveryEnd {
+function endOf({ end, log }: RecoveryObservation): RecoveryEndState {
   if (end !== 'exited') return end;
   return log.isShutDownAtTarget ? 'shut down' : 'failed';
 }
@@ -210,7 +210,7 @@ function detectPrematureEnd(
     (isEarly(observation, restoredTo) ? missingWalProblem(observation, restoredTo) : null);
   const { redoDoneLsn: lsn } = observation.log;
   if (problem === null || lsn === null) return problem;
-  const hint = formatAcceptLossHint({ lsn, timeline: observation.target.timeline }, false);
+  const hint = formatAcceptDataLossHint({ lsn, timeline: observation.target.timeline }, false);
   return { ...problem, message: `${problem.message}. ${hint}` };
 }
 
@@ -221,9 +221,9 @@ function detectPrematureEnd(
 function endsInPadding({ log, openEndLsn = null, segmentBytes }: RecoveryObservation): boolean {
   const zeroPage = /^invalid magic number 0000 in \w+ segment (\w+),.* offset (\d+)$/;
   const [, name = '', offset] = zeroPage.exec(log.damage ?? '') ?? [];
-  const segment = parseSegment(name, segmentBytes);
+  const segment = parseWalSegmentName(name, segmentBytes);
   if (segment === null || openEndLsn === null) return false;
-  const pageLsn = advanceLsn(segmentStart(segment.number, segmentBytes), Number(offset));
+  const pageLsn = advanceLsn(segmentStartLsn(segment.number, segmentBytes), Number(offset));
   return compareLsn(pageLsn, openEndLsn) >= 0;
 }
 
@@ -251,26 +251,31 @@ const isEarly = (
 ): boolean =>
   walEndsAtLsn !== null &&
   lsn !== null &&
-  segmentNumberBefore(lsn, segmentBytes) < segmentNumberBefore(walEndsAtLsn, segmentBytes);
+  segmentNumberBeforeLsn(lsn, segmentBytes) < segmentNumberBeforeLsn(walEndsAtLsn, segmentBytes);
 
 /**
  * Returns the next segment that recovery needed. It may be on a later timeline than the last
  * segment read.
  */
-function nextNeeded(observation: RecoveryObservation, { lsn }: RecoveredPosition): Segment | null {
+function nextNeeded(
+  observation: RecoveryObservation,
+  { lsn }: RecoveredPosition,
+): WalSegment | null {
   const { log, target, segmentBytes, histories = {} } = observation;
-  const last = parseSegment(log.lastRestored ?? '', segmentBytes);
+  const last = parseWalSegmentName(log.lastRestored ?? '', segmentBytes);
   const lineage =
-    typeof target.timeline === 'number' ? findLineage(target.timeline, histories) : null;
+    typeof target.timeline === 'number' ? findTimelineLineage(target.timeline, histories) : null;
   if (lineage === null) return last === null ? null : { ...last, number: last.number + 1 };
   const lineageSegments = segmentsInLineage(lineage, segmentBytes);
   if (last !== null) return firstFrom(lineageSegments, last.number + 1);
   // Recovery read only the WAL included in the backup, which means that the backup's last segment
   // could not be restored from the archive.
-  return lsn === null ? null : firstFrom(lineageSegments, segmentNumberBefore(lsn, segmentBytes));
+  return lsn === null
+    ? null
+    : firstFrom(lineageSegments, segmentNumberBeforeLsn(lsn, segmentBytes));
 }
 
-function firstFrom(lineageSegments: SegmentInventory, number: number): Segment | null {
+function firstFrom(lineageSegments: SegmentInventory, number: number): WalSegment | null {
   const [range] = segmentsStartingAt(lineageSegments, number);
   return range === undefined ? null : { timeline: range.timeline, number: range.from };
 }
@@ -306,7 +311,7 @@ function notReached(
   return {
     reason: 'TargetNotReached',
     message:
-      `the WAL ended before the recovery target (${describeTarget(target)}) was reached. ` +
+      `the WAL ended before the recovery target (${describeRecoveryTarget(target)}) was reached. ` +
       `Recovery ${describeProgress(restoredTo)}. ${adviceFor(target.point, restoredTo)}`,
   };
 }
@@ -329,7 +334,7 @@ function adviceFor(point: RestorePoint, { at }: RecoveredPosition): string {
 const tooEarly = (target: RestoreTarget): RecoveryProblem => ({
   reason: 'TargetTooEarly',
   message:
-    `the recovery target (${describeTarget(target)}) is before the end of the backup, so the data ` +
+    `the recovery target (${describeRecoveryTarget(target)}) is before the end of the backup, so the data ` +
     'would be inconsistent. Use an earlier backup or a later target',
 });
 

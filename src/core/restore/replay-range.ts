@@ -3,11 +3,11 @@ import { type RestorableArchive } from '../archive/choose-backup';
 import {
   containsSegment,
   segmentsStartingAt,
-  buildInventory,
-  subtractInventory,
+  createSegmentInventory,
+  subtractSegmentInventory,
   type SegmentInventory,
 } from '../archive/inventory';
-import { segmentNumberAt, segmentNumberBefore, segmentStart } from '../archive/wal-files';
+import { segmentNumberAtLsn, segmentNumberBeforeLsn, segmentStartLsn } from '../archive/wal-files';
 import { compareLsn, maxLsn, type Lsn } from '../postgres/lsn';
 import { type ChosenBackup } from './later-wal';
 import { type RestoreTarget } from './target';
@@ -32,18 +32,18 @@ export function replayRange(
   { begun = [], segmentBytes }: RestorableArchive,
 ): ReplayRange {
   const open = begun
-    .map((end) => ({ ...end, number: segmentNumberBefore(end.lsn, segmentBytes) }))
+    .map((end) => ({ ...end, number: segmentNumberBeforeLsn(end.lsn, segmentBytes) }))
     .filter((each) => containsSegment(all, each));
   // Withhold open segments that end before the backup does. PostgreSQL prefers an archived segment
   // to the backup's own copy, even if the backup's copy contains more WAL.
   const shorter = open.filter(({ lsn }) => compareLsn(lsn, backup.stopLsn) < 0);
-  const segments = subtractInventory(all, buildInventory(shorter));
+  const segments = subtractSegmentInventory(all, createSegmentInventory(shorter));
   const openEndLsn = open.some(({ lsn }) => lsn === untilLsn) ? untilLsn : null;
   if (hole === null || point.kind !== 'lsn') return { segments, walEndsAtLsn, openEndLsn };
   // The target LSN precedes the gap, so recovery is not expected to replay any WAL after the gap.
-  const lastStart = segmentStart(segmentNumberAt(untilLsn, segmentBytes), segmentBytes);
+  const lastStart = segmentStartLsn(segmentNumberAtLsn(untilLsn, segmentBytes), segmentBytes);
   return {
-    segments: subtractInventory(segments, segmentsStartingAt(segments, hole.to + 1)),
+    segments: subtractSegmentInventory(segments, segmentsStartingAt(segments, hole.to + 1)),
     walEndsAtLsn: maxLsn([lastStart, backup.stopLsn]),
     openEndLsn,
   };

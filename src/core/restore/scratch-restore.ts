@@ -7,7 +7,7 @@
 import { type DamageReport } from '../remote/damage';
 import { formatDuration } from '../spec/quantities';
 import { type RecoveryProblem, type RecoveredPosition } from './recovery';
-import { describeTarget, type RestoreTarget } from './target';
+import { describeRecoveryTarget, type RestoreTarget } from './target';
 
 export type ScratchRestoreKind = 'drill' | 'preview';
 
@@ -89,7 +89,7 @@ export interface RestoreDurations {
   readonly checkMs: number;
 }
 
-export const ZERO_DURATIONS: RestoreDurations = { unpackMs: 0, recoverMs: 0, checkMs: 0 };
+export const ZERO_RESTORE_DURATIONS: RestoreDurations = { unpackMs: 0, recoverMs: 0, checkMs: 0 };
 
 /** The outcome of the last drill or preview. */
 export interface ScratchRestoreResult extends ScratchRestoreOutcome {
@@ -118,7 +118,7 @@ export function describeScratchRestore({
   target,
   isRemote,
 }: Pick<ScratchRestoreInstruction, 'kind' | 'target' | 'isRemote'>): string {
-  if (kind === 'preview') return `a preview of ${describeTarget(target)}`;
+  if (kind === 'preview') return `a preview of ${describeRecoveryTarget(target)}`;
   return isRemote === true ? 'an off-site restore drill' : 'a restore drill';
 }
 

@@ -4,7 +4,7 @@
  * port, archive and upstream.
  */
 import { renderParameterLines, LOG_LINE_PREFIX } from '../postgres/settings';
-import { targetParameters, type RestoreTarget } from './target';
+import { buildRecoveryTargetParameters, type RestoreTarget } from './target';
 
 /**
  * The parameters that must be at least as high on a standby as on the primary, with their
@@ -18,13 +18,13 @@ const MINIMUMS = {
   max_locks_per_transaction: 'max_locks_per_xact setting',
 } as const;
 
-export type MinimumSettings = Readonly<Record<string, number>>;
+export type MinimumRecoverySettings = Readonly<Record<string, number>>;
 
 /**
  * Parses the minimum parameter values required for recovery from pg_controldata output, which must
  * be in English.
  */
-export function parseMinimumSettings(text: string): MinimumSettings {
+export function parseMinimumRecoverySettings(text: string): MinimumRecoverySettings {
   return Object.fromEntries(
     Object.entries(MINIMUMS).flatMap(([name, label]) => {
       const value = new RegExp(`^${label}: +(\\d+)$`, 'm').exec(text)?.[1];
@@ -34,10 +34,10 @@ export function parseMinimumSettings(text: string): MinimumSettings {
 }
 
 /** Takes the maximum of each setting. */
-export const mergeMinimumSettings = (
-  minimums: MinimumSettings,
-  observed: MinimumSettings,
-): MinimumSettings =>
+export const mergeMinimumRecoverySettings = (
+  minimums: MinimumRecoverySettings,
+  observed: MinimumRecoverySettings,
+): MinimumRecoverySettings =>
   Object.entries(observed).reduce(
     (before, [name, value]) => ({ ...before, [name]: Math.max(before[name] ?? 0, value) }),
     minimums,
@@ -48,7 +48,7 @@ export interface ScratchServerSettings {
   readonly port: number;
   readonly restoreCommand: string;
   readonly target: RestoreTarget;
-  readonly minimums: MinimumSettings;
+  readonly minimums: MinimumRecoverySettings;
   readonly isOpen: boolean;
   /** Settings needed to read the data, such as `shared_preload_libraries` for an index type. */
   readonly parameters: Readonly<Record<string, string>>;
@@ -73,7 +73,7 @@ export function renderScratchServerSettings(settings: ScratchServerSettings): st
       ...ISOLATION_SETTINGS,
       ...(isKept ? PERSISTENT_COPY_SETTINGS : {}),
       ...Object.fromEntries(needed),
-      ...targetParameters(target),
+      ...buildRecoveryTargetParameters(target),
       listen_addresses: isOpen ? '*' : '',
       // Default to read-only transactions, because any writes would be lost when the copy is
       // deleted.

@@ -36,7 +36,7 @@ interface DropOperation {
  * Checks whether it is safe to stop recovery at `stop`. The events must be in WAL order, have no
  * gaps, and extend at least to the stop point.
  */
-export function checkStopPoint(
+export function checkRecoveryStopPoint(
   events: readonly WalEvent[],
   stop: RecoveryStopPoint,
 ): StopPointSafety {

@@ -3,11 +3,16 @@
  * Target" in the PostgreSQL manual). Exactly one target must be specified. Replaying all WAL, which
  * is PostgreSQL's default, must be requested explicitly as `latest`.
  */
-import { errorAt, fieldPath, quoteForMessage, type Finding } from '../spec/findings';
-import { formatLsn, lsnBytes, type Lsn } from '../postgres/lsn';
+import {
+  createFieldError,
+  fieldPath,
+  quoteForMessage,
+  type ValidationFinding,
+} from '../spec/findings';
+import { formatLsn, lsnToBytes, type Lsn } from '../postgres/lsn';
 
 /** The target as written in a `Restore` document or in command-line options. */
-export interface TargetDocument {
+export interface RecoveryTargetDocument {
   readonly time?: string | undefined;
   readonly lsn?: string | undefined;
   readonly xid?: string | number | undefined;
@@ -44,19 +49,19 @@ export type TargetTimeline = 'latest' | 'current' | number;
  * The action to take when the recovery target is reached. PostgreSQL can pause only if hot standby
  * is enabled.
  */
-export type TargetAction = (typeof ACTIONS)[number];
+export type RecoveryTargetAction = (typeof ACTIONS)[number];
 
 export interface RestoreTarget {
   readonly point: RestorePoint;
   /** Whether to stop just before the recovery target instead of just after it. */
   readonly isExclusive: boolean;
   readonly timeline: TargetTimeline;
-  readonly action: TargetAction;
+  readonly action: RecoveryTargetAction;
 }
 
-export type ParsedTarget =
+export type ParsedRecoveryTarget =
   | { readonly kind: 'target'; readonly target: RestoreTarget }
-  | { readonly kind: 'findings'; readonly findings: readonly Finding[] };
+  | { readonly kind: 'findings'; readonly findings: readonly ValidationFinding[] };
 
 const POINTS = ['time', 'lsn', 'xid', 'name', 'immediate', 'latest'] as const;
 const ACTIONS = ['promote', 'pause', 'shutdown'] as const;
@@ -66,7 +71,10 @@ const CHOICE = `specify one of ${POINTS.join(', ')}`;
 const EXAMPLE_TIME = '2026-11-21T17:14:59Z';
 
 /** Returns the target or all validation errors. `at` is the target's path in the document. */
-export function parseTarget(document: TargetDocument, at = 'spec.target'): ParsedTarget {
+export function parseRecoveryTarget(
+  document: RecoveryTargetDocument,
+  at = 'spec.target',
+): ParsedRecoveryTarget {
   const specified = POINTS.filter((name) => document[name] !== undefined);
   const points = specified.map((name) => parsePoint(name, document, fieldPath(at, name)));
   const timeline = parseTimeline(document.timeline, fieldPath(at, 'timeline'));
@@ -87,7 +95,9 @@ export function parseTarget(document: TargetDocument, at = 'spec.target'): Parse
 }
 
 /** The PostgreSQL settings for a target. They take effect only with `recovery.signal`. */
-export function targetParameters(target: RestoreTarget): Readonly<Record<string, string>> {
+export function buildRecoveryTargetParameters(
+  target: RestoreTarget,
+): Readonly<Record<string, string>> {
   const { point, isExclusive, timeline, action } = target;
   return {
     ...pointParameters(point),
@@ -101,7 +111,7 @@ export function targetParameters(target: RestoreTarget): Readonly<Record<string,
 }
 
 /** Returns a copy of the target that recovers to the end of the WAL on the same timeline. */
-export const withLatestTarget = <Target extends RestoreTarget>(target: Target): Target => ({
+export const withLatestRecoveryTarget = <Target extends RestoreTarget>(target: Target): Target => ({
   ...target,
   point: { kind: 'latest' },
   isExclusive: false,
@@ -111,7 +121,7 @@ export const withLatestTarget = <Target extends RestoreTarget>(target: Target): 
  * Describes a recovery target for use after "restored to", for example `just before transaction
  * 731`.
  */
-export function describeTarget({ point, isExclusive, timeline }: RestoreTarget): string {
+export function describeRecoveryTarget({ point, isExclusive, timeline }: RestoreTarget): string {
   const side = isExclusive ? 'just before ' : '';
   const timelineSuffix = typeof timeline === 'number' ? ` on timeline ${timeline}` : '';
   switch (point.kind) {
@@ -153,14 +163,19 @@ function pointParameters(point: RestorePoint): Readonly<Record<string, string>> 
 
 type PointName = (typeof POINTS)[number];
 
-function checkNumber(specified: readonly PointName[], at: string): Finding[] {
+function checkNumber(specified: readonly PointName[], at: string): ValidationFinding[] {
   if (specified.length === 1) return [];
-  if (specified.length === 0) return [errorAt(at, 'no recovery target is specified', CHOICE)];
+  if (specified.length === 0)
+    return [createFieldError(at, 'no recovery target is specified', CHOICE)];
   const message = `${specified.length} recovery targets are specified: ${specified.join(', ')}`;
-  return [errorAt(at, message, 'specify exactly one recovery target')];
+  return [createFieldError(at, message, 'specify exactly one recovery target')];
 }
 
-function parsePoint(name: PointName, document: TargetDocument, at: string): RestorePoint | Finding {
+function parsePoint(
+  name: PointName,
+  document: RecoveryTargetDocument,
+  at: string,
+): RestorePoint | ValidationFinding {
   switch (name) {
     case 'time':
       return parseTime(document.time ?? '', at);
@@ -173,7 +188,7 @@ function parsePoint(name: PointName, document: TargetDocument, at: string): Rest
     case 'immediate':
     case 'latest':
       if (document[name] === true) return { kind: name };
-      return errorAt(
+      return createFieldError(
         at,
         `${name} must be true if it is specified`,
         `set this field to true, or remove it and ${CHOICE}`,
@@ -187,25 +202,29 @@ const TIME =
  * Maximum number of fractional digits in a timestamp. PostgreSQL would round additional digits,
  * which could move the target past the intended commit.
  */
-const FRACTION_DIGITS_MAX = 6;
+const MAX_FRACTION_DIGITS = 6;
 
-function parseTime(text: string, at: string): RestorePoint | Finding {
+function parseTime(text: string, at: string): RestorePoint | ValidationFinding {
   const [, date, time, seconds = '00', fraction = '', zone] = TIME.exec(text.trim()) ?? [];
   const formatHint = `use an ISO 8601 timestamp with a time zone, such as ${EXAMPLE_TIME}`;
   if (date === undefined || time === undefined) {
-    return errorAt(at, `invalid timestamp ${quoteForMessage(text)}`, formatHint);
+    return createFieldError(at, `invalid timestamp ${quoteForMessage(text)}`, formatHint);
   }
   if (zone === undefined) {
     const message = `timestamp ${quoteForMessage(text)} is ambiguous because it has no time zone`;
-    return errorAt(at, message, `add Z for UTC, or a UTC offset, as in ${date}T${time}+02:00`);
+    return createFieldError(
+      at,
+      message,
+      `add Z for UTC, or a UTC offset, as in ${date}T${time}+02:00`,
+    );
   }
-  if (fraction.length > FRACTION_DIGITS_MAX) {
+  if (fraction.length > MAX_FRACTION_DIGITS) {
     const message = `timestamp ${quoteForMessage(text)} exceeds PostgreSQL's microsecond precision`;
-    return errorAt(at, message, 'use at most six fractional digits');
+    return createFieldError(at, message, 'use at most six fractional digits');
   }
   const moment = toUtc(`${date}T${time}:${seconds}`, zone);
   if (moment === null) {
-    return errorAt(at, `timestamp ${quoteForMessage(text)} is out of range`, formatHint);
+    return createFieldError(at, `timestamp ${quoteForMessage(text)} is out of range`, formatHint);
   }
   // Time zone offsets are whole minutes, so converting to UTC does not affect the fractional
   // seconds.
@@ -226,25 +245,25 @@ function toUtc(local: string, zone: string): string | null {
   return new Date(asIfUtc.getTime() - eastMinutes * 60_000).toISOString().slice(0, 19);
 }
 
-function parsePosition(text: string, at: string): RestorePoint | Finding {
+function parsePosition(text: string, at: string): RestorePoint | ValidationFinding {
   try {
-    return { kind: 'lsn', lsn: formatLsn(lsnBytes(text.trim())) };
+    return { kind: 'lsn', lsn: formatLsn(lsnToBytes(text.trim())) };
   } catch {
     const hint = 'use the format of pg_current_wal_lsn(), such as 0/3000060';
-    return errorAt(at, `invalid LSN ${quoteForMessage(text)}`, hint);
+    return createFieldError(at, `invalid LSN ${quoteForMessage(text)}`, hint);
   }
 }
 
 /** Lower transaction IDs are reserved (access/transam.h, `FirstNormalTransactionId`). */
-const XID_MIN = 3n;
-const XID_MAX = 2n ** 64n - 1n;
+const MIN_XID = 3n;
+const MAX_XID = 2n ** 64n - 1n;
 const EPOCH = 2n ** 32n;
 
-function parseXid(specified: string | number, at: string): RestorePoint | Finding {
+function parseXid(specified: string | number, at: string): RestorePoint | ValidationFinding {
   const text = String(specified).trim();
   const hint = 'use the number shown by pg_current_xact_id() or pg_waldump, such as 731';
   if (typeof specified === 'number' && !Number.isSafeInteger(specified)) {
-    return errorAt(
+    return createFieldError(
       at,
       `invalid transaction ID ${text}`,
       `${hint}; put very large numbers in quotes`,
@@ -252,33 +271,34 @@ function parseXid(specified: string | number, at: string): RestorePoint | Findin
   }
   // WAL stores only the low 32 bits, and PostgreSQL compares only those. Leading zeros are removed
   // because PostgreSQL would read the number as octal.
-  const isNumber = /^\d{1,20}$/.test(text) && BigInt(text) <= XID_MAX;
+  const isNumber = /^\d{1,20}$/.test(text) && BigInt(text) <= MAX_XID;
   const xid = isNumber ? BigInt(text) % EPOCH : 0n;
-  if (xid < XID_MIN) return errorAt(at, `invalid transaction ID ${quoteForMessage(text)}`, hint);
+  if (xid < MIN_XID)
+    return createFieldError(at, `invalid transaction ID ${quoteForMessage(text)}`, hint);
   return { kind: 'xid', xid: String(xid) };
 }
 
 /** `MAXFNAMELEN` minus the terminating null byte (access/xlog_internal.h). */
-const NAME_BYTES_MAX = 63;
+const MAX_NAME_BYTES = 63;
 
-function parseName(name: string, at: string): RestorePoint | Finding {
+function parseName(name: string, at: string): RestorePoint | ValidationFinding {
   const bytes = new TextEncoder().encode(name).length;
-  if (bytes >= 1 && bytes <= NAME_BYTES_MAX) return { kind: 'name', name };
+  if (bytes >= 1 && bytes <= MAX_NAME_BYTES) return { kind: 'name', name };
   const message =
     bytes === 0
       ? 'the restore point name is empty'
       : `the restore point name is too long (${bytes} bytes)`;
-  const hint = `use the name that was passed to pg_create_restore_point() (at most ${NAME_BYTES_MAX} bytes)`;
-  return errorAt(at, message, hint);
+  const hint = `use the name that was passed to pg_create_restore_point() (at most ${MAX_NAME_BYTES} bytes)`;
+  return createFieldError(at, message, hint);
 }
 
 // ── options ──────────────────────────────────────────────────────────────────────────────────
 
 function checkExclusive(
-  { exclusive }: TargetDocument,
+  { exclusive }: RecoveryTargetDocument,
   specified: readonly PointName[],
   at: string,
-): Finding[] {
+): ValidationFinding[] {
   const [point] = specified;
   if (
     exclusive !== true ||
@@ -289,7 +309,7 @@ function checkExclusive(
   }
   const message = `exclusive cannot be combined with ${point}`;
   return [
-    errorAt(
+    createFieldError(
       at,
       message,
       `remove this option, which applies only to these targets: ${WITH_EXCLUSIVE.join(', ')}`,
@@ -297,30 +317,30 @@ function checkExclusive(
   ];
 }
 
-const TIMELINE_MAX = 2 ** 32 - 1;
+const MAX_TIMELINE = 2 ** 32 - 1;
 
 function parseTimeline(
   specified: string | number = 'latest',
   at: string,
-): TargetTimeline | Finding {
+): TargetTimeline | ValidationFinding {
   if (specified === 'latest' || specified === 'current') return specified;
   const number = /^\d{1,10}$/.test(String(specified)) ? Number(specified) : 0;
-  if (number >= 1 && number <= TIMELINE_MAX) return number;
+  if (number >= 1 && number <= MAX_TIMELINE) return number;
   const hint = 'use latest, current, or a timeline number such as 2';
-  return errorAt(at, `invalid timeline ${quoteForMessage(String(specified))}`, hint);
+  return createFieldError(at, `invalid timeline ${quoteForMessage(String(specified))}`, hint);
 }
 
 function parseAction(
-  { action }: TargetDocument,
+  { action }: RecoveryTargetDocument,
   specified: readonly PointName[],
   at: string,
-): TargetAction | Finding {
+): RecoveryTargetAction | ValidationFinding {
   const isLatest = specified.includes('latest');
   // Like PostgreSQL, pause at an explicit target by default, so that the user can inspect the data.
   const wanted = action ?? (isLatest ? 'promote' : 'pause');
   const known = ACTIONS.find((each) => each === wanted);
   if (known === undefined) {
-    return errorAt(
+    return createFieldError(
       at,
       `invalid recovery target action ${quoteForMessage(wanted)}`,
       `use one of ${ACTIONS.join(', ')}`,
@@ -328,12 +348,12 @@ function parseAction(
   }
   if (!isLatest || known === 'promote') return known;
   const message = `action ${known} cannot be combined with latest, because PostgreSQL always promotes at the end of the WAL`;
-  return errorAt(
+  return createFieldError(
     at,
     message,
     'set the action to "promote", or specify an explicit recovery target',
   );
 }
 
-const isFinding = (part: object | string | number): part is Finding =>
+const isFinding = (part: object | string | number): part is ValidationFinding =>
   typeof part === 'object' && 'severity' in part;

@@ -47,7 +47,7 @@ const SHARED_ROW =
   /^(INPLACE|DELETE) .*?\boff:? (\d+).*?blkref #0: rel (1664\/0\/\d+) .*?blk (\d+)/;
 
 /** The start LSN of a record, or null if the line does not describe a record. */
-export const parseRecordLsn = (line: string): Lsn | null => normalizeLsn(RECORD.exec(line)?.[3]);
+export const parseWalRecordLsn = (line: string): Lsn | null => normalizeLsn(RECORD.exec(line)?.[3]);
 
 /**
  * Parses one line of pg_waldump output. Returns null for records that do not affect where recovery

@@ -10,14 +10,14 @@ import {
   type ArchiveContents,
 } from '../archive/backups';
 import { planRetention, type BackupRetentionDecision } from './backups';
-import { segmentNumberAt } from '../archive/wal-files';
+import { segmentNumberAtLsn } from '../archive/wal-files';
 import { decideWalRetention, type WalRetentionDecision } from './wal';
 import { type Lsn } from '../postgres/lsn';
 import { formatDuration } from '../spec/quantities';
 import { type RetentionSpec } from '../spec/spec';
-import { newestLineage, type TimelineHistories } from '../replication/timelines';
+import { newestTimelineLineage, type TimelineHistories } from '../replication/timelines';
 import { isPhysicalBackup } from '../backup/backup';
-import { assumeBackupsRepaired, isCorrupt } from '../backup/damage';
+import { assumeBackupsRepaired, isBackupCorrupt } from '../backup/damage';
 import { type BackupSummary } from '../backup/task';
 
 export interface PrunableArchive extends Omit<ArchiveContents, 'backups'> {
@@ -38,7 +38,7 @@ export function decideBackupRetention(
   context: { readonly rules: RetentionSpec; readonly nowMs: number },
 ): readonly BackupRetentionDecision[] {
   const verdicts = judgeAll(archive, inUse, context);
-  if (!archive.backups.some(isCorrupt)) return verdicts;
+  if (!archive.backups.some(isBackupCorrupt)) return verdicts;
   // A corrupt backup does not count toward the retention rules. It is still kept if the rules would
   // retain it once it has been repaired.
   const repaired = judgeAll(
@@ -89,12 +89,12 @@ export function computeWalCutoffs(
   replayedLsn: Lsn | null,
 ): readonly WalRetentionDecision[] {
   const contents = toRetentionInput(archive);
-  const reach = computeReplayRanges(contents, newestLineage(archive.histories));
+  const reach = computeReplayRanges(contents, newestTimelineLineage(archive.histories));
   const isAnyUsable = reach.some(isUsableBackup);
   const kept = selectBaseBackups(assumeBackupsRepaired(archive.backups));
   const verdicts = decideWalRetention(contents, { kept, isAnyUsable, maxAgeMs: null });
   if (replayedLsn === null) return verdicts;
-  const needed = segmentNumberAt(replayedLsn, archive.segmentBytes);
+  const needed = segmentNumberAtLsn(replayedLsn, archive.segmentBytes);
   const because = `this server has replayed WAL only up to ${replayedLsn}`;
   return verdicts.map((each) => (each.below > needed ? { ...each, below: needed, because } : each));
 }

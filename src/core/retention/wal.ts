@@ -4,14 +4,22 @@
  * History files are always kept, because they are tiny and recovery depends on them.
  */
 import { formatDuration } from '../spec/quantities';
-import { findLineage, newestLineage, type TimelineHistories } from '../replication/timelines';
-import { lineageMismatchReason, type ArchiveContents, type BaseBackup } from '../archive/backups';
+import {
+  findTimelineLineage,
+  newestTimelineLineage,
+  type TimelineHistories,
+} from '../replication/timelines';
+import {
+  describeTimelineMismatch,
+  type ArchiveContents,
+  type BaseBackup,
+} from '../archive/backups';
 import { segmentsStartingAt, type SegmentRange } from '../archive/inventory';
 import {
   maxSegmentNumber,
   formatSegmentName,
-  segmentNumberAt,
-  type Segment,
+  segmentNumberAtLsn,
+  type WalSegment,
 } from '../archive/wal-files';
 import { segmentsInLineage } from '../archive/lineage-segments';
 
@@ -21,7 +29,7 @@ export interface WalRetentionInput extends ArchiveContents {
    * For each timeline, the oldest segment that has not yet reached the maximum age. Used only if
    * there are no backups.
    */
-  readonly young: readonly Segment[];
+  readonly young: readonly WalSegment[];
 }
 
 export interface RetainedBackupSet {
@@ -71,10 +79,10 @@ export function decideWalRetention(
  */
 function neededBy(backup: BaseBackup, archive: WalRetentionInput): readonly WalRequirement[] {
   const { segmentBytes, histories, inventory } = archive;
-  const first = segmentNumberAt(backup.startLsn, segmentBytes);
+  const first = segmentNumberAtLsn(backup.startLsn, segmentBytes);
   const lineages = timelinesOf(backup, histories)
-    .flatMap((timeline) => findLineage(timeline, histories) ?? [])
-    .filter((lineage) => lineageMismatchReason(backup, lineage) === null);
+    .flatMap((timeline) => findTimelineLineage(timeline, histories) ?? [])
+    .filter((lineage) => describeTimelineMismatch(backup, lineage) === null);
   const ranges = lineages.flatMap((way) =>
     segmentsStartingAt(segmentsInLineage(way, segmentBytes), first),
   );
@@ -103,8 +111,8 @@ function decideUnreachableTimeline(
   timeline: number,
   { histories, inventory }: WalRetentionInput,
 ): WalRetentionDecision {
-  const isNew = timeline > newestLineage(histories).timeline;
-  if (isNew || findLineage(timeline, histories) === null) {
+  const isNew = timeline > newestTimelineLineage(histories).timeline;
+  if (isNew || findTimelineLineage(timeline, histories) === null) {
     return retainAllWal(timeline, `the history of timeline ${timeline} is unknown`);
   }
   const last = inventory.findLast((range) => range.timeline === timeline)?.to ?? -1;

@@ -6,7 +6,7 @@ import { findOffSiteProblem, type OffSiteProblem } from '../remote/status';
 import { formatDuration } from '../spec/quantities';
 import { type ClusterView } from '../situation';
 import { clearArchivePause } from '../transitions/maintenance';
-import { stateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
 
 /**
  * How long archiving must keep failing before the failure is reported. Brief failures are ignored
@@ -60,7 +60,7 @@ export const archiveRules: readonly Rule[] = [
     },
     because: (servers) => `the archiving pause on ${servers.join(', ')} has expired`,
     steps: (servers, view) =>
-      stateUpdateSteps(clearArchivePause(view.state, servers), {
+      buildStateUpdateSteps(clearArchivePause(view.state, servers), {
         summary: `resume archiving on ${servers.join(', ')}`,
         message: `archiving resumed on ${servers.join(', ')} because the pause expired`,
       }),

@@ -3,10 +3,10 @@ import { type BackupInstruction } from '../backup/backup';
 import { nextBackupId } from '../backup/names';
 import { describeScheduleFailure, findBackupProblem, type BackupProblem } from '../backup/health';
 import { type BackupRequest, type BackupResult, type BackupTask } from '../backup/task';
-import { isDelayed } from '../replication/delayed';
+import { hasDelayedReplay } from '../replication/delayed';
 import { type ServerView, type ClusterView } from '../situation';
 import { recordBackupStart, recordBackupResult } from '../transitions/backups';
-import { stateUpdateSteps, rule, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { isReplicatingAsDeclared } from '../servers/following';
 
 /**
@@ -40,7 +40,7 @@ export const backupRules: readonly Rule[] = [
     },
     because: (result) => describeResult(result),
     steps: (result, view) =>
-      stateUpdateSteps(recordBackupResult(view.state, result), {
+      buildStateUpdateSteps(recordBackupResult(view.state, result), {
         summary: `record the result of backup ${result.id}`,
         message: describeResult(result),
       }),
@@ -59,7 +59,7 @@ export const backupRules: readonly Rule[] = [
     },
     because: ({ server, order }) => `${server.name} is available to take backup ${order.id}`,
     steps: ({ server: { name }, order }, view) =>
-      stateUpdateSteps(recordBackupStart(view.state, { server: name, order }), {
+      buildStateUpdateSteps(recordBackupStart(view.state, { server: name, order }), {
         summary: `take backup ${order.id} on ${name}`,
         message: `${name} started ${describe(order)}: ${order.because}`,
       }),
@@ -118,7 +118,7 @@ export function chooseBackupServer(
   }
   if (wanted.method === 'dump') return view.primary?.asPrimary == null ? null : view.primary;
   const all = view.servers.filter(
-    (server) => canTakeBackup(server, view) && !isDelayed(server.spec),
+    (server) => canTakeBackup(server, view) && !hasDelayedReplay(server.spec),
   );
   const preferred = all.filter(isPreferred);
   const candidates = preferred.length > 0 ? preferred : all;

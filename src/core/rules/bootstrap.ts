@@ -5,7 +5,7 @@
 import { highestReceivedLsn } from '../failover/candidates';
 import { initialLeaseContract } from '../failover/contract';
 import { compareLsn, type Lsn } from '../postgres/lsn';
-import { MIN_PROTOCOL_RESTORE_ROLLBACK, type Report, type VolumeTag } from '../protocol';
+import { MIN_PROTOCOL_FOR_RESTORE_ROLLBACK, type Report, type VolumeTag } from '../protocol';
 import { describeBootstrapRestore, type BootstrapRestore } from '../restore/bootstrap';
 import {
   serverBeingInitialized,
@@ -16,7 +16,7 @@ import {
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ClusterState } from '../state';
 import { beginInitialization, recordFirstPrimary } from '../transitions/roles';
-import { stateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
 
 const notReady = (reason: string): RaisedCondition => ({ type: 'Ready', reason });
@@ -88,7 +88,7 @@ function whyUnknown(server: ServerView, view: ClusterView): string | null {
  * the restored copy until there is a primary.
  */
 const isRevertingRestore = ({ restored, protocol = 1 }: Report): boolean =>
-  restored !== null && protocol >= MIN_PROTOCOL_RESTORE_ROLLBACK;
+  restored !== null && protocol >= MIN_PROTOCOL_FOR_RESTORE_ROLLBACK;
 
 function findExistingVolumes(view: ClusterView): ExistingVolumes | null {
   if (!isNew(view) || serverBeingInitialized(view) !== null) return null;
@@ -200,10 +200,13 @@ export const bootstrapRules: readonly Rule[] = [
     because: ({ name }) => `${name} has been initialized`,
     steps: (server, view) => {
       const tags = [serverVolumeTag(server)].filter((tag) => tag !== null);
-      return stateUpdateSteps(stateWithFirstPrimary(view, server, { kind: 'initialised', tags }), {
-        summary: `start ${server.name} as primary`,
-        message: firstPrimaryText(server, view),
-      });
+      return buildStateUpdateSteps(
+        stateWithFirstPrimary(view, server, { kind: 'initialised', tags }),
+        {
+          summary: `start ${server.name} as primary`,
+          message: firstPrimaryText(server, view),
+        },
+      );
     },
   }),
   rule<ServerView>({
@@ -234,7 +237,7 @@ export const bootstrapRules: readonly Rule[] = [
       const { primary } = view.spec;
       const server = view.servers.find(({ name }) => name === primary);
       if (server === undefined) throw new Error(`server ${primary} is not in the spec`);
-      return stateUpdateSteps(stateWithFirstPrimary(view, server, { kind: 'adopted', tags }), {
+      return buildStateUpdateSteps(stateWithFirstPrimary(view, server, { kind: 'adopted', tags }), {
         summary: `start ${primary} as primary with its existing data`,
         message: `starting ${primary} as primary with its existing data`,
       });
@@ -267,7 +270,7 @@ export const bootstrapRules: readonly Rule[] = [
         bootstrap === undefined
           ? { summary: `initialize ${primary} with initdb`, message: `initializing ${primary}` }
           : restoreMessages(primary, bootstrap.restore);
-      return stateUpdateSteps(beginInitialization(view.state, primary), {
+      return buildStateUpdateSteps(beginInitialization(view.state, primary), {
         summary: filling.summary,
         message: `${filling.message}: all data volumes are empty`,
       });

@@ -4,13 +4,17 @@
  * and the rollout stops if a server fails to start with them.
  */
 import { type Problem } from '../protocol';
-import { findFencedSuccessor, promotableStandbys, restartDelayReason } from '../restarts/rollout';
+import {
+  findFencedSwitchoverCandidate,
+  promotableStandbys,
+  restartDelayReason,
+} from '../restarts/rollout';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState, type RollingRestart, type Rollout } from '../state';
-import { clearRestart, restartInPlace, beginRollout } from '../transitions/maintenance';
+import { clearRollingRestart, restartInPlace, beginRollout } from '../transitions/maintenance';
 import { needsSwitchoverBeforeRestart, nextServerToRestart } from '../restarts/order';
-import { findPrimaryDrift } from '../swarm/drift';
-import { stateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
+import { findPrimaryServiceDrift } from '../swarm/drift';
+import { buildStateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
 import { deferredParameters, pendingRestartParameters } from '../restarts/pending';
 
 const notApplied = (reason: string): RaisedCondition => ({ type: 'UpToDate', reason });
@@ -19,15 +23,15 @@ const notApplied = (reason: string): RaisedCondition => ({ type: 'UpToDate', rea
  * The number of rolling restarts allowed for one spec generation before exponential backoff
  * applies.
  */
-export const ROLLOUTS_MAX = 4;
+export const MAX_ROLLING_RESTARTS = 4;
 const ROLLOUTS_WITHIN_MS = 3_600_000;
 
 /**
  * Returns the delay before another rolling restart is allowed, measured from the first attempt for
- * this spec generation. The delay doubles with each attempt beyond `ROLLOUTS_MAX`.
+ * this spec generation. The delay doubles with each attempt beyond `MAX_ROLLING_RESTARTS`.
  */
 const rolloutBackoffMs = (count: number): number =>
-  count < ROLLOUTS_MAX ? 0 : ROLLOUTS_WITHIN_MS * 2 ** (count - ROLLOUTS_MAX);
+  count < MAX_ROLLING_RESTARTS ? 0 : ROLLOUTS_WITHIN_MS * 2 ** (count - MAX_ROLLING_RESTARTS);
 
 const REJECTION_REASONS: readonly string[] = ['ParameterRefused', 'HbaRefused'];
 
@@ -80,7 +84,8 @@ export function planRollingRestart(view: ClusterView): RestartPlan | null {
     spec.update.primary === 'automatic' && pendingRestartParameters(primary).length > 0;
   const primaries = isPrimaryAllowed ? [primary] : [];
   const isPrimaryFirst = isLowered && own.length === 0;
-  const isPrimaryLater = isLowered || (own.length > 0 && findFencedSuccessor(view) !== null);
+  const isPrimaryLater =
+    isLowered || (own.length > 0 && findFencedSwitchoverCandidate(view) !== null);
   const round = isPrimaryFirst
     ? primaries.flatMap((each) => [each, ...waiting])
     : [...own, ...(isPrimaryLater ? [] : primaries)];
@@ -125,7 +130,7 @@ function rolloutDelayReason(view: ClusterView, rolloutStart: RolloutStart): stri
  */
 function whyNotInPlace(view: ClusterView, { server, primary }: RolloutStart): string | null {
   if (server !== view.state.primary || primary !== 'last') return null;
-  const fencedStandby = findFencedSuccessor(view)?.name;
+  const fencedStandby = findFencedSwitchoverCandidate(view)?.name;
   if (fencedStandby === undefined) return null;
   const { cluster } = view.spec;
   return `a switchover is not possible while ${fencedStandby} is fenced. Run \`pgswarm unfence ${cluster} ${fencedStandby}\`, or restart ${server} in place with \`pgswarm restart ${cluster} ${server}\``;
@@ -157,7 +162,7 @@ const isClusterIdle = ({ state, primary }: ClusterView): boolean =>
 function rolloutStart(view: ClusterView): (RestartPlan & { readonly because: string }) | null {
   const plan = isClusterIdle(view) ? planRollingRestart(view) : null;
   const [first] = plan?.servers ?? [];
-  if (plan === null || first === undefined || findPrimaryDrift(view) !== null) return null;
+  if (plan === null || first === undefined || findPrimaryServiceDrift(view) !== null) return null;
   if (rolloutDelayReason(view, { server: first, primary: plan.primary }) !== null) return null;
   return { ...plan, because: `${plan.parameters.join(', ')} changed` };
 }
@@ -170,7 +175,7 @@ interface Update {
 }
 
 function updateOfPrimary(view: ClusterView): Update | null {
-  const drift = isClusterIdle(view) ? findPrimaryDrift(view) : null;
+  const drift = isClusterIdle(view) ? findPrimaryServiceDrift(view) : null;
   return drift === null ? null : { name: drift.server.name, paths: drift.paths };
 }
 
@@ -235,7 +240,7 @@ export const configurationRules: readonly Rule[] = [
       ) ?? null,
     because: ({ name, report }) => `${name}: ${report?.settings?.refused?.message ?? ''}`,
     steps: ({ name, report }, view) =>
-      stateUpdateSteps(clearRestart(view.state), {
+      buildStateUpdateSteps(clearRollingRestart(view.state), {
         summary: 'abort the rolling restart',
         message: `rolling restart aborted because ${name} reverted to its previous settings: ${report?.settings?.refused?.message ?? ''}`,
       }),
@@ -265,7 +270,7 @@ export const configurationRules: readonly Rule[] = [
     steps: ({ name, paths }, view) => {
       const because = `a service update is required (${paths.join(', ')})`;
       const rollout = { because, primary: primaryRestartStrategy(view) };
-      return stateUpdateSteps(withRollout(view, { servers: [name], rollout }), {
+      return buildStateUpdateSteps(withRollout(view, { servers: [name], rollout }), {
         summary: `prepare to update the primary ${name}`,
         message: `updating the primary ${name} now that the other servers are up to date: ${because}`,
       });
@@ -291,7 +296,7 @@ export const configurationRules: readonly Rule[] = [
     because: ({ because, servers }) =>
       `${joinWithAnd(servers)} must be restarted because ${because}`,
     steps: ({ servers, primary, because }, view) =>
-      stateUpdateSteps(withRollout(view, { servers, rollout: { because, primary } }), {
+      buildStateUpdateSteps(withRollout(view, { servers, rollout: { because, primary } }), {
         summary: `restart PostgreSQL on ${servers.join(', then ')}, because ${because}`,
         message: `restarting PostgreSQL on ${servers.join(', then ')}, because ${because}`,
       }),
@@ -306,7 +311,7 @@ export const configurationRules: readonly Rule[] = [
         : null,
     because: ({ name }) => `${name} must be restarted in place because no standby can take over`,
     steps: ({ name }, view) =>
-      stateUpdateSteps(restartInPlace(view.state), {
+      buildStateUpdateSteps(restartInPlace(view.state), {
         summary: `restart PostgreSQL on ${name} in place`,
         message: `restarting PostgreSQL on ${name} in place because no standby can take over`,
       }),

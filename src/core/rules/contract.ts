@@ -6,8 +6,8 @@
  */
 import {
   assignedLeaseContract,
-  isContractAcknowledged,
-  isSameContract,
+  isLeaseContractAcknowledged,
+  isSameLeaseContract,
   narrowLeaseContract,
   skippablePeerCount,
   desiredLeaseContract,
@@ -16,7 +16,7 @@ import { type LeaseContract } from '../protocol';
 import { type ClusterView } from '../situation';
 import { type PromotionRequest } from '../state';
 import { recordLeaseContract, clearPromotionForceFlags } from '../transitions/roles';
-import { stateUpdateSteps, rule, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 
 function describeContract(contract: LeaseContract | null): string {
   if (contract === null) return 'no lease';
@@ -66,7 +66,7 @@ export const leaseContractRules: readonly Rule[] = [
     because: ({ to }, { state }) =>
       `${state.primary ?? ''} is still accepting writes, so promoting ${to} requires a normal switchover`,
     steps: ({ by, to }, view) =>
-      stateUpdateSteps(clearPromotionForceFlags(view.state), {
+      buildStateUpdateSteps(clearPromotionForceFlags(view.state), {
         summary: `clear the force options from the request to promote ${to}`,
         message: `${view.state.primary ?? ''} is still accepting writes, so --primary-is-dead and --accept-data-loss were cleared from the request to promote ${to} (submitted by ${by})`,
       }),
@@ -78,11 +78,11 @@ export const leaseContractRules: readonly Rule[] = [
       'Records a change to the failover settings before the primary applies it. This order is required when removing a failover candidate, lengthening or disabling the lease, or allowing lease extensions while one standby is unreachable.',
     when: (view) => {
       const next = narrowLeaseContract(view);
-      return isSettled(view) && !isSameContract(next, view.state.contract) ? { next } : null;
+      return isSettled(view) && !isSameLeaseContract(next, view.state.contract) ? { next } : null;
     },
     because: ({ next }) => `the failover settings have changed (${describeContract(next)})`,
     steps: ({ next }, view) =>
-      stateUpdateSteps(recordLeaseContract(view.state, next), {
+      buildStateUpdateSteps(recordLeaseContract(view.state, next), {
         summary: `update the failover settings (${describeContract(next)})`,
         message: `failover settings updated (${describeContract(next)})`,
       }),
@@ -95,15 +95,15 @@ export const leaseContractRules: readonly Rule[] = [
     when: (view) => {
       const next = desiredLeaseContract(view);
       const assigned = assignedLeaseContract(view);
-      if (!isSettled(view) || next === null || isSameContract(next, view.state.contract)) {
+      if (!isSettled(view) || next === null || isSameLeaseContract(next, view.state.contract)) {
         return null;
       }
-      return isContractAcknowledged(view, assigned) ? { next } : null;
+      return isLeaseContractAcknowledged(view, assigned) ? { next } : null;
     },
     because: ({ next }, { state }) =>
       `${state.primary ?? ''} has confirmed the failover settings (${describeContract(next)})`,
     steps: ({ next }, view) =>
-      stateUpdateSteps(recordLeaseContract(view.state, next), {
+      buildStateUpdateSteps(recordLeaseContract(view.state, next), {
         summary: `enable automatic failover (${describeContract(next)})`,
         message: `${view.state.primary ?? ''} confirmed the failover settings (${describeContract(next)})`,
       }),

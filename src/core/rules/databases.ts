@@ -1,8 +1,12 @@
 /** Rules that report on the declared roles, databases, publications and subscriptions. */
-import { MIN_PROTOCOL_DATABASES, MIN_PROTOCOL_LOGICAL_REPLICATION, type Report } from '../protocol';
+import {
+  MIN_PROTOCOL_FOR_DATABASES,
+  MIN_PROTOCOL_FOR_LOGICAL_REPLICATION,
+  type Report,
+} from '../protocol';
 import { quoteSqlIdentifier } from '../postgres/declared';
 import { formatResyncHint } from '../postgres/subscriptions';
-import { findSubscriptionLoss, type Subscription } from '../replication/lost-changes';
+import { findSubscriptionDataLoss, type Subscription } from '../replication/lost-changes';
 import { type ClusterView } from '../situation';
 import { type ClusterState, type DataLoss } from '../state';
 import { rule, type Rule } from './rule';
@@ -18,7 +22,7 @@ function findDifference({ spec, primary }: ClusterView): Difference | null {
   if (report === null || report.postgres.state !== 'primary') return null;
   if (spec.roles === undefined && spec.databases === undefined) return null;
   const name = primary?.name ?? '';
-  if ((report.protocol ?? 1) < MIN_PROTOCOL_DATABASES) {
+  if ((report.protocol ?? 1) < MIN_PROTOCOL_FOR_DATABASES) {
     const sentence = `${name} runs an earlier version that does not support \`spec.roles\` and \`spec.databases\`; run: pgswarm upgrade ${spec.cluster}`;
     return { reason: 'ServersTooOld', sentence };
   }
@@ -47,7 +51,7 @@ function findLogicalDifference({ spec, state, primary }: ClusterView): LogicalDi
   if (report === null || report.postgres.state !== 'primary') return null;
   const { publications = [], subscriptions = [], roles = [] } = spec;
   const isWanted = publications.length + subscriptions.length > 0;
-  const isKnown = (report.protocol ?? 1) >= MIN_PROTOCOL_LOGICAL_REPLICATION;
+  const isKnown = (report.protocol ?? 1) >= MIN_PROTOCOL_FOR_LOGICAL_REPLICATION;
   const name = primary?.name ?? '';
   if (!isKnown && (isWanted || roles.some(({ replication }) => replication === true))) {
     const sentence = `${name} runs an earlier version that does not support \`spec.publications\` and \`spec.subscriptions\`; run: pgswarm upgrade ${spec.cluster}`;
@@ -72,7 +76,7 @@ function findReplicationProblem(
     return { reason: 'SubscriptionStandsStill', sentence: stalled.join('; ') };
   }
   const lacking = subscriptions.flatMap((each) => {
-    const loss = findSubscriptionLoss(losses, each);
+    const loss = findSubscriptionDataLoss(losses, each);
     return loss === null ? [] : [describeMissingChanges(each, loss)];
   });
   if (lacking.length > 0) {

@@ -1,5 +1,5 @@
 /** Rules that warn about low disk space and report how pgswarm has responded. */
-import { describeSpace, type VolumeSpace } from '../disk-space';
+import { describeVolumeSpace, type VolumeSpace } from '../disk-space';
 import { type LogicalSlot } from '../postgres/contents';
 import { archiveVolumeName } from '../names';
 import { isSlotCreatedOnPrimary } from '../replication/subscribers';
@@ -26,7 +26,7 @@ export const diskSpaceRules: readonly Rule[] = [
       usesSharedStorage(view) && name !== view.state.primary ? null : (report?.dataVolume ?? null),
     words: ({ server, room }, view) =>
       [
-        `data volume ${serverDataLocation(view.spec, server.name)} on ${server.nodeName ?? 'its node'}: ${describeSpace(room)}`,
+        `data volume ${serverDataLocation(view.spec, server.name)} on ${server.nodeName ?? 'its node'}: ${describeVolumeSpace(room)}`,
         ...serversWithAbandonedSlots(view, server).map(
           (absentServer) => `WAL is no longer retained for the unreachable server ${absentServer}`,
         ),
@@ -39,7 +39,7 @@ export const diskSpaceRules: readonly Rule[] = [
     type: 'ArchiveVolume',
     roomOf: ({ report }) => report?.archive?.room ?? null,
     words: ({ server, room }, { spec }) =>
-      `archive volume ${archiveVolumeName(spec.cluster, server.name)} on ${server.nodeName ?? 'its node'}: ${describeSpace(room)}`,
+      `archive volume ${archiveVolumeName(spec.cluster, server.name)} on ${server.nodeName ?? 'its node'}: ${describeVolumeSpace(room)}`,
   }),
   rule<readonly LeftoverSlot[]>({
     id: 'slot-left',

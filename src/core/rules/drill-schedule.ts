@@ -1,13 +1,13 @@
 /**
  * Rules for scheduled restore drills. As with backups, a single run makes up for all missed runs.
  */
-import { nextOccurrence } from '../backup/schedule';
+import { nextCronOccurrence } from '../backup/schedule';
 import { DRILL_RECOVERY_TARGET } from '../restore/scratch-restore';
 import { type ClusterView } from '../situation';
 import { type ScheduleState } from '../state';
 import { setDrillSchedule, recordScratchRestoreRequest } from '../transitions/backups';
 import { chooseBackupServer } from './backup';
-import { stateUpdateSteps, rule, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 
 interface ScheduleChange {
   readonly schedule: ScheduleState | null;
@@ -27,7 +27,7 @@ export const drillScheduleRules: readonly Rule[] = [
     },
     because: (followed) => `the restore drill schedule has changed: ${describe(followed)}`,
     steps: (followed, view) =>
-      stateUpdateSteps(setDrillSchedule(view.state, followed.schedule), {
+      buildStateUpdateSteps(setDrillSchedule(view.state, followed.schedule), {
         summary: 'update the restore drill schedule',
         message: `restore drill schedule updated: ${describe(followed)}`,
       }),
@@ -62,10 +62,10 @@ export const drillScheduleRules: readonly Rule[] = [
       });
       const next = {
         ...followed,
-        nextDueAt: nextOccurrence(followed, now),
+        nextDueAt: nextCronOccurrence(followed, now),
         last: { dueAt: nextDueAt ?? now, at: now },
       };
-      return stateUpdateSteps(setDrillSchedule(requested, next), {
+      return buildStateUpdateSteps(setDrillSchedule(requested, next), {
         summary: 'request a restore drill',
         message: `requested the restore drill scheduled for ${nextDueAt ?? ''}`,
       });
@@ -77,7 +77,7 @@ function desiredSchedule({ spec, situation }: ClusterView): ScheduleState | null
   const { schedule = null, timeZone = 'UTC' } = spec.backup.drill ?? {};
   if (schedule === null) return null;
   const time = { schedule, timeZone };
-  return { ...time, nextDueAt: nextOccurrence(time, situation.now), last: null };
+  return { ...time, nextDueAt: nextCronOccurrence(time, situation.now), last: null };
 }
 
 const serverOf = ({ spec }: ClusterView): string | null => spec.backup.drill?.server ?? null;

@@ -1,11 +1,11 @@
 /** Rules that manage endpoints, which give clients a stable address for the current primary. */
 import { type ObservedService, type ObservedTask } from '../observation';
-import { MIN_PROTOCOL_ENDPOINTS } from '../protocol';
+import { MIN_PROTOCOL_FOR_ENDPOINTS } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
 import { type DesiredService } from '../steps';
 import { diffServiceSpec } from '../swarm/diff';
 import { resolveNode } from '../swarm/nodes';
-import { preserveServerList } from '../swarm/endpoints';
+import { preserveEndpointServerList } from '../swarm/endpoints';
 import { rule, type RaisedCondition, type Rule } from './rule';
 
 const notReady = (reason: string): RaisedCondition => ({ type: 'EndpointReady', reason });
@@ -48,7 +48,7 @@ interface Drift {
 
 const drift = (view: ClusterView): Drift | null => drifts(view)[0] ?? null;
 
-export const isEndpointDrifted = (view: ClusterView): boolean => drift(view) !== null;
+export const hasEndpointDrifted = (view: ClusterView): boolean => drift(view) !== null;
 
 /**
  * Whether a running endpoint still uses an old key. Such an endpoint must be updated before the
@@ -79,7 +79,7 @@ function drifts(view: ClusterView): readonly Drift[] {
   return services.flatMap((service) => {
     const seen = findService(view, service);
     if (seen === undefined) return [];
-    const desired = preserveServerList(service, seen.spec);
+    const desired = preserveEndpointServerList(service, seen.spec);
     const paths = diffServiceSpec(desired.spec, seen.spec, ids);
     return paths.length === 0 ? [] : [{ desired, seen, paths }];
   });
@@ -109,7 +109,7 @@ const findOutdatedServer = (view: ClusterView): ServerView | null =>
   endpointsOf(view) === null
     ? null
     : (view.servers.find(
-        ({ report }) => report !== null && (report.protocol ?? 1) < MIN_PROTOCOL_ENDPOINTS,
+        ({ report }) => report !== null && (report.protocol ?? 1) < MIN_PROTOCOL_FOR_ENDPOINTS,
       ) ?? null);
 
 /**

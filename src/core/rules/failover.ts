@@ -7,23 +7,23 @@
  *       └─→ aborted: the old primary has returned and keeps its role
  */
 import {
-  evaluateCandidates,
+  evaluateFailoverCandidates,
   type FailoverCandidate,
   type CandidateEvaluation,
 } from '../failover/candidates';
 import { describeSplitBrainRisk, rollCallFencingQuorum } from '../failover/fencing-quorum';
 import { compareLsn, type Lsn } from '../postgres/lsn';
-import { missingSlotsSuffix } from '../replication/subscribers';
+import { formatMissingSlotsSuffix } from '../replication/subscribers';
 import { type RoleChange } from '../state';
 import { type ClusterView } from '../situation';
 import { beginFailover, restartRollCall, abortFailover } from '../transitions/roles';
 import {
   findRoleChangeInPhase,
   stateWithNewPrimary,
-  confirmedStopReport,
+  findConfirmedShutdownReport,
   type ActiveRoleChange,
 } from './promotion';
-import { stateUpdateSteps, rule, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import {
   describeUnconfirmedPeers,
   haveAllLeaseHoldersExited,
@@ -32,8 +32,8 @@ import {
   detectPrimaryFailure,
   type PrimaryFailure,
 } from '../failover/primary-failure';
-import { STRAGGLER_TIMEOUT_MS } from '../failover/timing';
-import { recordLossAssessment } from '../transitions/losses';
+import { SLOW_CANDIDATE_TIMEOUT_MS } from '../failover/timing';
+import { recordDataLossAssessment } from '../transitions/losses';
 import { proveLosslessPromotion, type NoDataLossProof } from '../failover/loss-proof';
 import { findSubscriptionsAtRisk } from '../replication/lost-changes';
 
@@ -41,7 +41,7 @@ import { findSubscriptionsAtRisk } from '../replication/lost-changes';
 function fencingEvidence(view: ClusterView, found: ActiveRoleChange | null): string | null {
   const { request, contract, primary } = view.state;
   const old = primary ?? '';
-  if (found !== null && confirmedStopReport(found.from, found.change) !== null) {
+  if (found !== null && findConfirmedShutdownReport(found.from, found.change) !== null) {
     return `${old} has stopped`;
   }
   if (haveActiveLeaseHoldersExited(view)) return `the container for ${old} has exited`;
@@ -63,14 +63,14 @@ function describeMissingPeers(found: Election, view: ClusterView): string {
   const isProven =
     contract === null ||
     request?.primaryIsDead === true ||
-    confirmedStopReport(found.from, found.change) !== null ||
+    findConfirmedShutdownReport(found.from, found.change) !== null ||
     haveAllLeaseHoldersExited(view);
   return isProven ? '' : rollCallFencingQuorum(found.change.id, view).missing;
 }
 
 function election(view: ClusterView): Election | null {
   const found = findRoleChangeInPhase(view, 'electing');
-  return found === null ? null : { ...found, judgement: evaluateCandidates(view) };
+  return found === null ? null : { ...found, judgement: evaluateFailoverCandidates(view) };
 }
 
 /**
@@ -86,7 +86,7 @@ function electCandidate(found: Election, view: ClusterView): FailoverCandidate |
   const isAwaited = judgement.rejected.some(({ isPassing }) => isPassing);
   // Wait briefly in case a better candidate responds. The wait is limited so that a failed standby
   // cannot hold up the failover.
-  return isAwaited && phaseAgeMs < STRAGGLER_TIMEOUT_MS ? null : (judgement.fit[0] ?? null);
+  return isAwaited && phaseAgeMs < SLOW_CANDIDATE_TIMEOUT_MS ? null : (judgement.fit[0] ?? null);
 }
 
 /**
@@ -94,7 +94,7 @@ function electCandidate(found: Election, view: ClusterView): FailoverCandidate |
  * and could resume as primary; otherwise null.
  */
 function returnedPrimaryLsn({ from, change }: Election): Lsn | null {
-  const control = confirmedStopReport(from, change)?.control;
+  const control = findConfirmedShutdownReport(from, change)?.control;
   return from?.report?.problem === null && control != null ? control.endLsn : null;
 }
 
@@ -115,7 +115,7 @@ function shouldKeepOldPrimary(found: Election, view: ClusterView): boolean {
   // Limit the wait, because a standby that seems only temporarily ineligible may never become
   // eligible. For example, it may be waiting for the old primary to start.
   const isAwaited = found.judgement.rejected.some(({ isPassing }) => isPassing);
-  return !isAwaited || found.phaseAgeMs > spec.failover.ttlMs + STRAGGLER_TIMEOUT_MS;
+  return !isAwaited || found.phaseAgeMs > spec.failover.ttlMs + SLOW_CANDIDATE_TIMEOUT_MS;
 }
 
 /** Whether the user has fenced the old primary in order to promote another server. */
@@ -134,7 +134,7 @@ export const failoverRules: readonly Rule[] = [
     when: (view) => {
       const loss = detectPrimaryFailure(view);
       if (loss === null) return null;
-      const judgement = evaluateCandidates(view);
+      const judgement = evaluateFailoverCandidates(view);
       const { fit, rejected } = judgement;
       return fit.length > 0 || rejected.some(({ isPassing }) => isPassing)
         ? { ...loss, judgement }
@@ -152,12 +152,12 @@ export const failoverRules: readonly Rule[] = [
       };
       // This failover may interrupt a promotion started by an earlier pgswarm version, which did
       // not assess data loss. Record that assessment first.
-      const state = recordLossAssessment(view.state, {
+      const state = recordDataLossAssessment(view.state, {
         proof: null,
         at: request.at,
         subscriptions: [],
       });
-      return stateUpdateSteps(beginFailover(state, request), {
+      return buildStateUpdateSteps(beginFailover(state, request), {
         summary: 'start a failover and collect the WAL position of every server',
         message: `the primary ${view.state.primary ?? ''} is unavailable: ${loss.reason}; starting a failover`,
       });
@@ -178,7 +178,7 @@ export const failoverRules: readonly Rule[] = [
     },
     because: ({ harmless }) => `${harmless}, so the standbys' WAL positions are now final`,
     steps: ({ change, harmless }, view) =>
-      stateUpdateSteps(restartRollCall(view.state, change, harmless), {
+      buildStateUpdateSteps(restartRollCall(view.state, change, harmless), {
         summary: 'collect the final WAL position of every server',
         message: `${harmless}; collecting the final WAL position of every server`,
       }),
@@ -207,10 +207,14 @@ export const failoverRules: readonly Rule[] = [
       const subscriptions = findSubscriptionsAtRisk({ ...view, state: named }, view.state.term, [
         view.primary,
       ]);
-      const next = recordLossAssessment(named, { proof, subscriptions, at: view.situation.now });
-      return stateUpdateSteps(next, {
+      const next = recordDataLossAssessment(named, {
+        proof,
+        subscriptions,
+        at: view.situation.now,
+      });
+      return buildStateUpdateSteps(next, {
         summary: `promote ${name}`,
-        message: `${change.harmless ?? ''}; promoting ${name}, which has received WAL up to ${candidate.receivedLsn}${missingSlotsSuffix(view, name)}`,
+        message: `${change.harmless ?? ''}; promoting ${name}, which has received WAL up to ${candidate.receivedLsn}${formatMissingSlotsSuffix(view, name)}`,
       });
     },
   }),
@@ -228,7 +232,7 @@ export const failoverRules: readonly Rule[] = [
       const { change, judgement } = found;
       const because = `${change.from} ${describeOldPrimary(found, view)} (${describeRejections(judgement) || 'it has the latest data'})`;
       const why = { because, at: view.situation.now };
-      return stateUpdateSteps(abortFailover(view.state, change, why), {
+      return buildStateUpdateSteps(abortFailover(view.state, change, why), {
         summary: `abort the failover and keep ${change.from} as primary`,
         message: because,
       });
@@ -276,7 +280,7 @@ export const failoverRules: readonly Rule[] = [
       'The primary has failed and no standby is eligible for promotion. The operator waits for the primary to return.',
     when: (view) => {
       const loss = detectPrimaryFailure(view);
-      return loss === null ? null : { ...loss, judgement: evaluateCandidates(view) };
+      return loss === null ? null : { ...loss, judgement: evaluateFailoverCandidates(view) };
     },
     because: ({ reason, judgement }, { state }) =>
       `${state.primary ?? ''} is unavailable (${reason}) and no standby can be promoted: ${describeRejections(judgement) || 'there is no other server'}`,

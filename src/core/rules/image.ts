@@ -3,17 +3,19 @@
  * image is recorded, and changes only on request or during the spec's update window. The service
  * rules then roll it out to one server at a time.
  */
-import { isInUpdateWindow, isSameImage, runningImage } from '../swarm/image';
+import { isInUpdateWindow, isSameImage, getRunningImage } from '../swarm/image';
 import { type ClusterView } from '../situation';
-import { stateUpdateSteps, rule, type Rule } from './rule';
-import { withImage } from '../transitions/maintenance';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { setClusterImage } from '../transitions/maintenance';
 
 /**
  * Returns the servers' current image if it is missing from the state record. Earlier pgswarm
  * versions did not record the image.
  */
 function unrecordedImage({ state, swarm }: ClusterView): string | null {
-  return state.image === undefined && swarm !== null ? runningImage(state, swarm.services) : null;
+  return state.image === undefined && swarm !== null
+    ? getRunningImage(state, swarm.services)
+    : null;
 }
 
 /** The operator's image, if the servers should be upgraded to it now. */
@@ -34,7 +36,7 @@ export const imageRules: readonly Rule[] = [
     when: unrecordedImage,
     because: (image) => `the servers' current image ${image} has not been recorded yet`,
     steps: (image, view) =>
-      stateUpdateSteps(withImage(view.state, image), {
+      buildStateUpdateSteps(setClusterImage(view.state, image), {
         summary: `pin the servers to their current image ${image}`,
         message: `the servers are pinned to ${image}; to upgrade them, run: pgswarm upgrade ${view.spec.cluster}`,
       }),
@@ -46,7 +48,7 @@ export const imageRules: readonly Rule[] = [
     when: dueImage,
     because: (image) => `the update window is open and image ${image} is available`,
     steps: (image, view) =>
-      stateUpdateSteps(withImage(view.state, image), {
+      buildStateUpdateSteps(setClusterImage(view.state, image), {
         summary: `upgrade the servers to ${image}`,
         message: `upgrading the servers from ${view.state.image ?? ''} to ${image}, one at a time`,
       }),

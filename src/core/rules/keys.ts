@@ -6,12 +6,12 @@
 import { type ObservedSecret } from '../observation';
 import { type ClusterView } from '../situation';
 import { recordKeyRotation, completeKeyRotation } from '../transitions/credentials';
-import { isEndpointDrifted } from './endpoints';
-import { stateUpdateSteps, rule, type Rule } from './rule';
+import { hasEndpointDrifted } from './endpoints';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import {
   isKeySwitchPending,
   describePendingServiceUpdate,
-  keyRotationObstacle,
+  findKeyRotationBlocker,
 } from '../servers/key-rotation';
 
 /** Whether this operator has the key that the servers use. */
@@ -62,7 +62,7 @@ function findUnusedSecrets(view: ClusterView): readonly ObservedSecret[] | null 
   if (
     former.length === 0 ||
     describePendingServiceUpdate(view) !== null ||
-    isEndpointDrifted(view)
+    hasEndpointDrifted(view)
   ) {
     return null;
   }
@@ -71,7 +71,7 @@ function findUnusedSecrets(view: ClusterView): readonly ObservedSecret[] | null 
   return left.length === 0 ? null : left;
 }
 
-export const keyRules: readonly Rule[] = [
+export const keyRotationRules: readonly Rule[] = [
   rule<true>({
     id: 'keys-unknown',
     section: 'keys',
@@ -86,7 +86,7 @@ export const keyRules: readonly Rule[] = [
     id: 'keys-wait',
     section: 'keys',
     about: 'A root key rotation is in progress, but the cluster cannot switch to the new key yet.',
-    when: keyRotationObstacle,
+    when: findKeyRotationBlocker,
     because: (obstacle) => `the new root key is not in use yet: ${obstacle}`,
     condition: { type: 'UpToDate', reason: 'KeysWait' },
   }),
@@ -96,12 +96,12 @@ export const keyRules: readonly Rule[] = [
     about:
       'Switches to the new keys and rotates the generated passwords once every server has received the keys.',
     when: (view) =>
-      isKeySwitchPending(view) && keyRotationObstacle(view) === null
+      isKeySwitchPending(view) && findKeyRotationBlocker(view) === null
         ? (view.situation.fingerprints?.next ?? null)
         : null,
     because: () => 'every server has the keys derived from the new root key',
     steps: (key, view) =>
-      stateUpdateSteps(recordKeyRotation(view.state, key, rolesToRotate(view)), {
+      buildStateUpdateSteps(recordKeyRotation(view.state, key, rolesToRotate(view)), {
         summary: 'switch to the new root key',
         message:
           'switched to the new root key and rotated the generated passwords; the previous passwords remain valid',
@@ -115,12 +115,12 @@ export const keyRules: readonly Rule[] = [
     when: (view) =>
       isRotationComplete(view) &&
       describePendingServiceUpdate(view) === null &&
-      !isEndpointDrifted(view)
+      !hasEndpointDrifted(view)
         ? true
         : null,
     because: () => 'the previous keys have been removed from all servers',
     steps: (_, { state }) =>
-      stateUpdateSteps(completeKeyRotation(state), {
+      buildStateUpdateSteps(completeKeyRotation(state), {
         summary: 'complete the root key rotation',
         message: 'root key rotation completed: the previous keys were removed from all servers',
       }),

@@ -2,28 +2,28 @@
 import {
   describeDumpLoad,
   replacedDatabaseName,
-  type LoadRequest,
-  type LoadResult,
-  type LoadTask,
+  type DumpLoadRequest,
+  type DumpLoadResult,
+  type DumpLoadTask,
 } from '../backup/load';
 import { type ClusterView } from '../situation';
-import { recordLoadStart, recordLoadResult } from '../transitions/backups';
-import { stateUpdateSteps, rule, type Rule } from './rule';
+import { recordDumpLoadStart, recordDumpLoadResult } from '../transitions/backups';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 
 export const dumpLoadRules: readonly Rule[] = [
-  rule<LoadResult>({
+  rule<DumpLoadResult>({
     id: 'load-end',
     section: 'backup',
     about: 'Records whether loading a dump succeeded, failed or was interrupted.',
     when: findLoadResult,
     because: describeResult,
     steps: (result, view) =>
-      stateUpdateSteps(recordLoadResult(view.state, result), {
+      buildStateUpdateSteps(recordDumpLoadResult(view.state, result), {
         summary: 'record the result of loading the dump',
         message: describeResult(result, view),
       }),
   }),
-  rule<{ readonly server: string; readonly bootId: string; readonly task: LoadTask }>({
+  rule<{ readonly server: string; readonly bootId: string; readonly task: DumpLoadTask }>({
     id: 'load-begin',
     section: 'backup',
     about: 'Starts loading a requested dump on the primary.',
@@ -36,12 +36,12 @@ export const dumpLoadRules: readonly Rule[] = [
     },
     because: ({ server, task }) => `${server} is ready to load ${describeDumpLoad(task.request)}`,
     steps: ({ server, bootId, task }, view) =>
-      stateUpdateSteps(recordLoadStart(view.state, { server, bootId }), {
+      buildStateUpdateSteps(recordDumpLoadStart(view.state, { server, bootId }), {
         summary: `load ${describeDumpLoad(task.request)} on ${server}`,
         message: `${server} started loading ${describeDumpLoad(task.request)}, requested by ${task.request.by}`,
       }),
   }),
-  rule<LoadTask>({
+  rule<DumpLoadTask>({
     id: 'load-waits',
     section: 'backup',
     about: 'A dump is being loaded, or will be loaded once a primary is available.',
@@ -56,7 +56,7 @@ export const dumpLoadRules: readonly Rule[] = [
   }),
 ];
 
-function findLoadResult(view: ClusterView): LoadResult | null {
+function findLoadResult(view: ClusterView): DumpLoadResult | null {
   const { load } = view.state;
   if (load?.begun == null) return null;
   const { request, begun } = load;
@@ -73,7 +73,7 @@ function findLoadResult(view: ClusterView): LoadResult | null {
  * not interrupted.
  */
 function interruptionReason(
-  { server, bootId }: NonNullable<LoadTask['begun']>,
+  { server, bootId }: NonNullable<DumpLoadTask['begun']>,
   { primary }: ClusterView,
 ): string | null {
   if (primary?.name !== server) return `${server} is no longer the primary`;
@@ -81,13 +81,16 @@ function interruptionReason(
   return isSameBoot ? null : 'the instance manager restarted';
 }
 
-const interruptedLoadHint = ({ database, replace, at }: LoadRequest): string =>
+const interruptedLoadHint = ({ database, replace, at }: DumpLoadRequest): string =>
   `the dump may have been only partially loaded, so check database ${database} and load the dump again` +
   (replace
     ? `; if database ${replacedDatabaseName(at)} exists, it contains the original data`
     : '');
 
-function describeResult({ server, problem }: LoadResult, { state: { load } }: ClusterView): string {
+function describeResult(
+  { server, problem }: DumpLoadResult,
+  { state: { load } }: ClusterView,
+): string {
   const what = load === null ? 'a dump' : describeDumpLoad(load.request);
   return problem === null
     ? `loaded ${what} on ${server}`

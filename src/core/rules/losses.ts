@@ -2,31 +2,31 @@
  * Rules that record timelines, data loss and interruptions, so that these facts survive a change of
  * leading operator.
  */
-import { type Divergence, type Interruption } from '../protocol';
+import { type WalDivergence, type PostgresInterruption } from '../protocol';
 import { describeSpecSource } from '../history';
-import { newInterruptions } from '../interruptions';
+import { findNewInterruptions } from '../interruptions';
 import { findSubscriptionsAtRisk } from '../replication/lost-changes';
 import { formatSize } from '../spec/quantities';
 import { type ClusterState, type DataLoss } from '../state';
 import { recordTimeline } from '../transitions/roles';
 import { type ServerView, type ClusterView } from '../situation';
-import { stateUpdateSteps, rule, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { recordInterruptions } from '../transitions/interruptions';
 import {
   lostOnlyUnacknowledgedCommits,
-  removeDisprovenLoss,
-  recordMeasuredLoss,
+  removeRuledOutDataLoss,
+  recordMeasuredDataLoss,
 } from '../transitions/losses';
-import { findDisprovenLoss } from '../failover/loss-proof';
+import { findRuledOutDataLoss } from '../failover/loss-proof';
 
 interface ServerInterruptions {
   readonly server: string;
-  readonly found: readonly Interruption[];
+  readonly found: readonly PostgresInterruption[];
 }
 
 interface ServerDivergence {
   readonly server: ServerView;
-  readonly divergence: Divergence;
+  readonly divergence: WalDivergence;
 }
 
 /**
@@ -48,7 +48,7 @@ function findUnrecordedDivergence({ servers, state }: ClusterView): ServerDiverg
   return null;
 }
 
-export const lossRules: readonly Rule[] = [
+export const dataLossRules: readonly Rule[] = [
   rule<number>({
     id: 'record-timeline',
     section: 'contract',
@@ -61,7 +61,7 @@ export const lossRules: readonly Rule[] = [
     },
     because: (timeline, { state }) => `${state.primary ?? ''} is on timeline ${timeline}`,
     steps: (timeline, view) =>
-      stateUpdateSteps(recordTimeline(view.state, timeline), {
+      buildStateUpdateSteps(recordTimeline(view.state, timeline), {
         summary: `record timeline ${timeline}`,
         message: `the primary for term ${view.state.term} is on timeline ${timeline}`,
       }),
@@ -75,7 +75,7 @@ export const lossRules: readonly Rule[] = [
     because: ({ server, divergence }) =>
       `${server.name} has reported diverged WAL: ${describeDivergence(divergence)}`,
     steps: ({ server, divergence }, view) =>
-      stateUpdateSteps(measured(view, server, divergence), {
+      buildStateUpdateSteps(measured(view, server, divergence), {
         summary: `record the transactions that existed only on ${server.name}`,
         message: `${describeLossKind(view.state, divergence)} in term ${divergence.term}: ${describeDivergence(divergence)}; the WAL is saved on ${server.name} in ${divergence.keptIn}`,
       }),
@@ -85,10 +85,10 @@ export const lossRules: readonly Rule[] = [
     section: 'contract',
     about:
       'The old primary has rejoined the cluster and verified that no commits were lost in the failover.',
-    when: findDisprovenLoss,
+    when: findRuledOutDataLoss,
     because: ({ server }) => `the primary has every commit from ${server}`,
     steps: (loss, { state }) =>
-      stateUpdateSteps(removeDisprovenLoss(state, loss), {
+      buildStateUpdateSteps(removeRuledOutDataLoss(state, loss), {
         summary: `record that no commits from ${loss.server} were lost`,
         message: `no data lost in term ${loss.term}: the primary has every commit from ${loss.server}`,
       }),
@@ -99,7 +99,7 @@ export const lossRules: readonly Rule[] = [
     about: 'Records an event when PostgreSQL stops or terminates its sessions unexpectedly.',
     when: ({ servers, state }) => {
       for (const { name, report } of servers) {
-        const found = newInterruptions(state, name, report?.interruptions ?? []);
+        const found = findNewInterruptions(state, name, report?.interruptions ?? []);
         if (found.length > 0) return { server: name, found };
       }
       return null;
@@ -125,18 +125,18 @@ export const lossRules: readonly Rule[] = [
   }),
 ];
 
-function measured(view: ClusterView, server: ServerView, divergence: Divergence): ClusterState {
+function measured(view: ClusterView, server: ServerView, divergence: WalDivergence): ClusterState {
   const { state, situation, primary } = view;
   const subscriptions = findSubscriptionsAtRisk(view, divergence.term, [primary]);
-  return recordMeasuredLoss(state, server.name, divergence, situation.now, subscriptions);
+  return recordMeasuredDataLoss(state, server.name, divergence, situation.now, subscriptions);
 }
 
-function describeLossKind(state: ClusterState, { term }: Divergence): string {
+function describeLossKind(state: ClusterState, { term }: WalDivergence): string {
   if (state.restoredTerms?.includes(term) === true) return 'data discarded by a restore';
   return lostOnlyUnacknowledgedCommits(state, term)
     ? 'unacknowledged commits discarded'
     : 'data lost';
 }
 
-const describeDivergence = ({ transactions, bytes, fromLsn, toLsn }: Divergence): string =>
+const describeDivergence = ({ transactions, bytes, fromLsn, toLsn }: WalDivergence): string =>
   `${transactions} ${transactions === 1 ? 'transaction' : 'transactions'}, ${formatSize(bytes)} of WAL (${fromLsn} to ${toLsn})`;

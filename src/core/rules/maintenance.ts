@@ -4,7 +4,7 @@
  * rather than the cluster.
  */
 import { isReceivingPrimaryData } from '../replication/cascade';
-import { isDelayed } from '../replication/delayed';
+import { hasDelayedReplay } from '../replication/delayed';
 import {
   nextPendingReclone,
   recloneDelayReason,
@@ -16,8 +16,8 @@ import { isIdleOnSharedStorage } from '../shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../situation';
 import { clearRecloneRequest, markServerRestarted } from '../transitions/maintenance';
 import { needsSwitchoverBeforeRestart, nextServerToRestart } from '../restarts/order';
-import { isBeingReplaced, hasServiceDrifted } from '../swarm/drift';
-import { stateUpdateSteps, rule, type Rule } from './rule';
+import { isContainerBeingReplaced, hasServiceDrifted } from '../swarm/drift';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { isReplicatingAsDeclared } from '../servers/following';
 
 interface CurrentRestart {
@@ -49,9 +49,9 @@ function describeRestartOutcome(
   if (isIdleOnSharedStorage(server, view)) return `PostgreSQL is not running on ${name}`;
   if (server.report?.restartedFor !== view.state.restart?.id) return null;
   // PostgreSQL has restarted, but the container must also be up to date.
-  if (hasServiceDrifted(server, view) || isBeingReplaced(server, view)) return null;
+  if (hasServiceDrifted(server, view) || isContainerBeingReplaced(server, view)) return null;
   if (server.asPrimary !== null) return `${name} has restarted and is accepting writes`;
-  if (isDelayed(server.spec)) {
+  if (hasDelayedReplay(server.spec)) {
     return isReplicatingAsDeclared(server, view)
       ? `${name} has restarted and is replaying WAL`
       : null;
@@ -142,7 +142,7 @@ export const maintenanceRules: readonly Rule[] = [
     },
     because: ({ why, others }) => `${why}; ${describeNextServer(others)}`,
     steps: ({ name, why, others }, view) =>
-      stateUpdateSteps(markServerRestarted(view.state, name), {
+      buildStateUpdateSteps(markServerRestarted(view.state, name), {
         summary: summaryOf(others, view),
         message: `restart: ${why}; ${describeNextServer(others)}`,
       }),
@@ -170,7 +170,7 @@ export const maintenanceRules: readonly Rule[] = [
     },
     because: ({ why }) => why,
     steps: ({ name, why }, view) =>
-      stateUpdateSteps(clearRecloneRequest(view.state, name), {
+      buildStateUpdateSteps(clearRecloneRequest(view.state, name), {
         summary: `clear the reclone request for ${name}`,
         message: why,
       }),

@@ -4,16 +4,16 @@
  * modify volumes, so a recreated service reuses the existing data.
  */
 import { type DesiredService, type Step } from '../steps';
-import { desiredNetwork, networkOptions } from '../swarm/desired';
+import { buildDesiredNetwork, buildNetworkOptions } from '../swarm/desired';
 import { type ObservedNetwork, type ObservedService } from '../observation';
 import { findFreeSubnet, EMPTY_VALIDATION_CONTEXT, listUsedSubnets } from '../spec/free-subnet';
 import { readServiceImage } from '../swarm/image';
 import { isLocalImage } from '../swarm/image-name';
-import { isEndpoint, networkName, serviceName } from '../names';
-import { hasReportGraceElapsed, type ServerView, type ClusterView } from '../situation';
+import { isEndpointService, networkName, serviceName } from '../names';
+import { hasReportGracePeriodElapsed, type ServerView, type ClusterView } from '../situation';
 import { cidrsOverlap } from '../spec/subnet';
 import { hasEndpointWithOldKey, findEndpointNodeProblem } from './endpoints';
-import { namesInSyncSets } from '../replication/sync';
+import { listSyncSetMembers } from '../replication/sync';
 import { isIdleOnSharedStorage } from '../shared-storage/shared-storage';
 import { nextServerToRestart } from '../restarts/order';
 import { rule, type RaisedCondition, type Rule } from './rule';
@@ -22,8 +22,8 @@ import {
   type ServiceDrift,
   findServiceDrifts,
   isHealthyPrimary,
-  wasRecentlyUpdated,
-  isBeingReplaced,
+  wasServiceRecentlyUpdated,
+  isContainerBeingReplaced,
 } from '../swarm/drift';
 
 const notReady = (reason: string): RaisedCondition => ({ type: 'ObjectsReady', reason });
@@ -50,11 +50,12 @@ function nextUpdate(view: ClusterView): ServiceDrift | null {
   const [drift] = findServiceDrifts(view);
   if (drift === undefined) return null;
   // A new leading operator has no reports yet and would consider every server down.
-  if (view.state.systemIdentifier !== null && !hasReportGraceElapsed(view)) return null;
+  if (view.state.systemIdentifier !== null && !hasReportGracePeriodElapsed(view)) return null;
   if (hasEndpointWithOldKey(view)) return null;
   if (isHealthyPrimary(drift.server, view) && !isPrimaryRestartingInPlace(view)) return null;
   const others = view.servers.filter((server) => server !== drift.server);
-  const blocksUpdate = drift.server.report === null ? wasRecentlyUpdated : isStartingOrReplaced;
+  const blocksUpdate =
+    drift.server.report === null ? wasServiceRecentlyUpdated : isStartingOrReplaced;
   return others.some((server) => blocksUpdate(server, view)) ? null : drift;
 }
 
@@ -63,7 +64,7 @@ function isStartingOrReplaced(server: ServerView, view: ClusterView): boolean {
   if (view.state.systemIdentifier === null || server.service === null) return false;
   const isOperational =
     server.asPrimary !== null || server.asStandby !== null || isIdleOnSharedStorage(server, view);
-  return !isOperational || isBeingReplaced(server, view);
+  return !isOperational || isContainerBeingReplaced(server, view);
 }
 
 interface FailedImagePull {
@@ -111,7 +112,7 @@ function wrongNetwork(view: ClusterView): WrongNetwork | null {
       ? []
       : [`has subnet ${seen.subnets.join(', ')}, but the spec requires ${network.subnet}`]),
     // Options that the spec does not set are not compared.
-    ...Object.entries(networkOptions(network))
+    ...Object.entries(buildNetworkOptions(network))
       .filter(([name, value]) => seen.options?.[name] !== value)
       .map(([name, value]) => optionText(name, seen.options?.[name], value)),
   ];
@@ -184,7 +185,7 @@ function findPortConflict({ servers }: ClusterView): PortConflict | null {
  * service must not be removed.
  */
 function isReliedOn(service: string, { state, spec }: ClusterView): boolean {
-  const names = [...(state.contract?.peers ?? []), ...namesInSyncSets(state)];
+  const names = [...(state.contract?.peers ?? []), ...listSyncSetMembers(state)];
   return names.some((name) => serviceName(spec.cluster, name) === service);
 }
 
@@ -216,7 +217,7 @@ export const swarmObjectRules: readonly Rule[] = [
     about: "Creates the cluster's overlay network if it does not exist.",
     when: (view) => (missingNetwork(view) ? true : null),
     because: (_, view) => `the network ${networkName(view.spec.cluster)} does not exist`,
-    steps: (_, view) => [{ kind: 'create-network', network: desiredNetwork(view.spec) }],
+    steps: (_, view) => [{ kind: 'create-network', network: buildDesiredNetwork(view.spec) }],
   }),
   rule<readonly Step[]>({
     id: 'secrets-create',
@@ -318,7 +319,7 @@ export const swarmObjectRules: readonly Rule[] = [
       const names = new Set(services.map(({ name }) => name));
       // A typo in a node name must not cause the removal of an endpoint that clients are using.
       const mustKeep = (name: string): boolean =>
-        isEndpoint(name) && findEndpointNodeProblem(view) !== null;
+        isEndpointService(name) && findEndpointNodeProblem(view) !== null;
       return (
         view.swarm?.services.find(
           ({ name }) => !names.has(name) && !isReliedOn(name, view) && !mustKeep(name),

@@ -6,16 +6,16 @@ import { findSubscriptionsAtRisk } from '../replication/lost-changes';
 import { canAcknowledgeCommits, describeSyncSet } from '../replication/sync';
 import {
   type ClusterState,
-  type LastChange,
+  type LastRoleChange,
   type PrimaryOverride,
   type RoleChange,
 } from '../state';
 import { recordWritesResumed, finishRoleChange, recordNewPrimary } from '../transitions/roles';
 import { needsSwitchoverBeforeRestart } from '../restarts/order';
-import { activeOverride } from './request';
-import { stateUpdateSteps, rule, type Rule } from './rule';
+import { activePrimaryOverride } from './request';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { syncStateForNewPrimary } from '../replication/sync-candidates';
-import { recordLossAssessment } from '../transitions/losses';
+import { recordDataLossAssessment } from '../transitions/losses';
 
 export interface ActiveRoleChange {
   readonly change: RoleChange;
@@ -49,7 +49,7 @@ type StoppedReport = Extract<PostgresReport, { state: 'stopped' }>;
  * Returns the old primary's report once it confirms that PostgreSQL was stopped for this role
  * change, and will therefore stay stopped.
  */
-export function confirmedStopReport(
+export function findConfirmedShutdownReport(
   from: ServerView | null,
   change: RoleChange,
 ): StoppedReport | null {
@@ -104,7 +104,9 @@ function overrideFor(
  * back to the declared primary afterwards. Returns false if an override is already active.
  */
 const isForRollout = (view: ClusterView, { cause }: RoleChange): boolean =>
-  cause === 'turn' && activeOverride(view) === null && needsSwitchoverBeforeRestart(view.state);
+  cause === 'turn' &&
+  activePrimaryOverride(view) === null &&
+  needsSwitchoverBeforeRestart(view.state);
 
 /**
  * Returns the write downtime so far. For a restore, the downtime is measured with the wall clock,
@@ -118,7 +120,7 @@ function writeDowntimeMs({ kind }: RoleChange, { state, situation }: ClusterView
 
 /** The total write downtime, including the wait for synchronous standbys after the promotion. */
 function totalWriteDowntimeMs(
-  { kind, writeGapMs, at }: LastChange,
+  { kind, writeGapMs, at }: LastRoleChange,
   { situation }: ClusterView,
 ): number | null {
   if (kind !== 'restore') return situation.observation.writeGapMs;
@@ -157,20 +159,20 @@ export const promotionRules: readonly Rule[] = [
         ? downtimeSuffix(result.writeGapMs)
         : `; commits are waiting for ${describeSyncSet(state.sync.wanted)}`;
       // An earlier pgswarm version may have recorded the new primary without assessing data loss.
-      const assessed = recordLossAssessment(state, {
+      const assessed = recordDataLossAssessment(state, {
         proof: null,
         at: situation.now,
         subscriptions: findSubscriptionsAtRisk(view, state.term - 1, [found.from, found.to]),
       });
       const next = finishRoleChange(assessed, change, result);
       const loss = next.lastChange?.loss === 'unknown' ? '; data loss unknown' : '';
-      return stateUpdateSteps(next, {
+      return buildStateUpdateSteps(next, {
         summary: `record that ${change.to ?? ''} is the primary`,
         message: `${change.to ?? ''} is now the primary (previously ${change.from})${rest}${loss}`,
       });
     },
   }),
-  rule<LastChange>({
+  rule<LastRoleChange>({
     id: 'promotion-answered',
     section: 'switchover',
     about:
@@ -185,7 +187,7 @@ export const promotionRules: readonly Rule[] = [
     because: ({ to }) => `${to} is acknowledging commits`,
     steps: (last, view) => {
       const writeGapMs = totalWriteDowntimeMs(last, view);
-      return stateUpdateSteps(recordWritesResumed(view.state, writeGapMs), {
+      return buildStateUpdateSteps(recordWritesResumed(view.state, writeGapMs), {
         summary: `record that writes have resumed on ${last.to}`,
         message: `${last.to} is acknowledging commits again${downtimeSuffix(writeGapMs)}`,
       });

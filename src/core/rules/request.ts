@@ -10,17 +10,17 @@ import { type ServerView, type ClusterView } from '../situation';
 import { type PrimaryOverride, type RoleChange } from '../state';
 import { beginSwitchover, clearPrimaryOverride } from '../transitions/roles';
 import { needsSwitchoverBeforeRestart, restartSwitchoverReason } from '../restarts/order';
-import { stateUpdateSteps, rule, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { hasSpaceForSwitchover, isDataVolumeFull } from '../servers/volume';
-import { switchoverObstacle, type SwitchoverObstacle } from '../failover/switchover-obstacle';
+import { findSwitchoverObstacle, type SwitchoverObstacle } from '../failover/switchover-obstacle';
 
 /** The initial retry delay after an aborted switchover. It doubles each time, up to an hour. */
-export const RETRY_AFTER_MS = 60_000;
-const RETRY_AFTER_MAX_MS = 3_600_000;
+export const INITIAL_SWITCHOVER_RETRY_DELAY_MS = 60_000;
+const MAX_SWITCHOVER_RETRY_DELAY_MS = 3_600_000;
 
 /** The delay before an aborted switchover is retried for the same spec generation. */
-export function retryAfterMs(attempts: number): number {
-  return backoffMs(attempts, RETRY_AFTER_MS, RETRY_AFTER_MAX_MS);
+export function switchoverRetryDelayMs(attempts: number): number {
+  return backoffMs(attempts, INITIAL_SWITCHOVER_RETRY_DELAY_MS, MAX_SWITCHOVER_RETRY_DELAY_MS);
 }
 
 /** A pending switchover, including why it is needed and what, if anything, is blocking it. */
@@ -65,7 +65,7 @@ function manualRequest({ state }: ClusterView): DesiredPrimary | null {
  */
 function declared(view: ClusterView): DesiredPrimary | null {
   const { spec, state, generation } = view;
-  if (activeOverride(view) !== null) {
+  if (activePrimaryOverride(view) !== null) {
     return isFailbackDue(view)
       ? { to: spec.primary, reason: 'the declared primary has recovered (failback: auto)' }
       : null;
@@ -87,7 +87,7 @@ function origin({ situation }: ClusterView): string {
  * Returns the active override of `spec.primary`, if any. The override is cleared for good when
  * `spec.primary` changes.
  */
-export function activeOverride({ spec, state }: ClusterView): PrimaryOverride | null {
+export function activePrimaryOverride({ spec, state }: ClusterView): PrimaryOverride | null {
   const { override, primary } = state;
   return override?.declared === spec.primary && primary !== spec.primary ? override : null;
 }
@@ -137,7 +137,7 @@ function handoverRequest(view: ClusterView): Request | null {
   const handover = findHandoverReason(view);
   if (handover === null) return null;
   const { isUrgent, isForRoom, ...why } = handover;
-  const obstacleTo = isUrgent ? switchoverObstacle : obstacleOf;
+  const obstacleTo = isUrgent ? findSwitchoverObstacle : obstacleOf;
   const target = view.servers
     .filter((server) => server !== primary && failoverPriority(server.name, view) > 0)
     .filter((server) => !isForRoom || hasSpaceForSwitchover(server))
@@ -149,14 +149,14 @@ function handoverRequest(view: ClusterView): Request | null {
 function obstacleOf(view: ClusterView, target: ServerView): SwitchoverObstacle | null {
   const { refusal } = view.state;
   if (refusal?.generation === view.generation && refusal.to === target.name) {
-    const nextMs = Date.parse(refusal.at) + retryAfterMs(refusal.attempts);
+    const nextMs = Date.parse(refusal.at) + switchoverRetryDelayMs(refusal.attempts);
     if (Date.parse(view.situation.now) < nextMs) {
       const at = new Date(nextMs).toISOString();
       const because = `the last attempt was aborted: ${refusal.because}. The switchover will be retried at ${at}, or sooner if the spec changes`;
       return { reason: 'SwitchoverGivenUp', because };
     }
   }
-  return switchoverObstacle(view, target);
+  return findSwitchoverObstacle(view, target);
 }
 
 /** A message suffix that explains how the declared and the actual primary will be reconciled. */
@@ -179,13 +179,15 @@ export const switchoverRequestRules: readonly Rule[] = [
     about:
       'Clears the failover override when the declared primary changes or matches the current primary, so that `spec.primary` is enforced again.',
     when: (view) =>
-      view.state.change === null && activeOverride(view) === null ? view.state.override : null,
+      view.state.change === null && activePrimaryOverride(view) === null
+        ? view.state.override
+        : null,
     because: ({ declared }, { spec, state }) =>
       state.primary === spec.primary
         ? `the current primary ${spec.primary} matches the cluster file`
         : `the declared primary changed from ${declared} to ${spec.primary}`,
     steps: (_, view) =>
-      stateUpdateSteps(clearPrimaryOverride(view.state), {
+      buildStateUpdateSteps(clearPrimaryOverride(view.state), {
         summary: 'clear the failover override so that spec.primary applies again',
         message: `the failover override was cleared, so spec.primary (${view.spec.primary}) applies again`,
       }),
@@ -201,7 +203,7 @@ export const switchoverRequestRules: readonly Rule[] = [
     because: ({ target, reason }, view) =>
       `${target.name} should replace ${view.state.primary ?? 'none'} as primary: ${reason}`,
     steps: ({ target, obstacle: _, ...why }, view) =>
-      stateUpdateSteps(
+      buildStateUpdateSteps(
         beginSwitchover(view.state, {
           to: target.name,
           generation: view.generation,
@@ -231,7 +233,7 @@ export const switchoverRequestRules: readonly Rule[] = [
     section: 'failover',
     about:
       'After a failover or manual promotion, the current primary differs from the declared primary. The current primary keeps its role until a user requests a switchover or automatic failback occurs.',
-    when: activeOverride,
+    when: activePrimaryOverride,
     because: (override, view) => {
       const { declared, from, to, reason, at } = override;
       const what = `${to} is the primary instead of ${declared} (it replaced ${from} at ${at}: ${reason})`;

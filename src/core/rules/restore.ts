@@ -1,6 +1,6 @@
 /** Rules for an in-place restore. Its phases are described in `core/restore/task.ts`. */
 import { initialLeaseContract } from '../failover/contract';
-import { describeTarget } from '../restore/target';
+import { describeRecoveryTarget } from '../restore/target';
 import {
   type InPlaceRestoreRequest,
   type RestoreProgress,
@@ -14,7 +14,7 @@ import {
   promoteRestoredServer,
   refuseRestore,
 } from '../transitions/restore';
-import { stateUpdateSteps, rule, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
 import { syncStateForNewPrimary } from '../replication/sync-candidates';
 
@@ -31,7 +31,7 @@ interface RestoreAttempt extends ActiveRestore {
  * How long to wait for an unreachable server when undoing a restore. After this timeout, the
  * restore is marked as undone so that a standby can take over with the original data.
  */
-const SILENCE_MAX_MS = 15_000;
+const MAX_SILENCE_MS = 15_000;
 
 function activeRestore(view: ClusterView): ActiveRestore | null {
   const { restore: task } = view.state;
@@ -87,9 +87,9 @@ export const restoreRules: readonly Rule[] = [
     },
     because: ({ prospect }) => prospect.words,
     steps: ({ prospect, order }, view) =>
-      stateUpdateSteps(refuseRestore(view.state, order, prospect.words, view.situation.now), {
+      buildStateUpdateSteps(refuseRestore(view.state, order, prospect.words, view.situation.now), {
         summary: 'reject the restore request without changing any data',
-        message: `could not restore to ${describeTarget(order.target)}: ${prospect.words}`,
+        message: `could not restore to ${describeRecoveryTarget(order.target)}: ${prospect.words}`,
       }),
   }),
   rule<RestoreAttempt & { prospect: RestoreFeasibility }>({
@@ -103,9 +103,9 @@ export const restoreRules: readonly Rule[] = [
     },
     because: ({ prospect }) => prospect.words,
     steps: ({ prospect, order, server }, view) =>
-      stateUpdateSteps(beginRestore(view.state, order, view.situation.now), {
+      buildStateUpdateSteps(beginRestore(view.state, order, view.situation.now), {
         summary: `stop PostgreSQL on all servers and restore ${server.name}`,
-        message: `restoring to ${describeTarget(order.target)}, requested by ${order.by}: ${prospect.words}`,
+        message: `restoring to ${describeRecoveryTarget(order.target)}, requested by ${order.by}: ${prospect.words}`,
       }),
   }),
   rule<RestoreAttempt>({
@@ -121,7 +121,7 @@ export const restoreRules: readonly Rule[] = [
     because: ({ server, order }, view) =>
       server.report === null
         ? describeUnresponsiveServer(server, view)
-        : `${server.name} is verifying the backup and WAL needed to restore to ${describeTarget(order.target)}`,
+        : `${server.name} is verifying the backup and WAL needed to restore to ${describeRecoveryTarget(order.target)}`,
   }),
   rule<RestoreAttempt>({
     id: 'restore-accept',
@@ -132,14 +132,14 @@ export const restoreRules: readonly Rule[] = [
       const found = attemptWithDecision(view, 'accept');
       return found !== null && progressOf(found)?.state === 'reached' ? found : null;
     },
-    because: ({ order }) => `the restore to ${describeTarget(order.target)} was accepted`,
+    because: ({ order }) => `the restore to ${describeRecoveryTarget(order.target)} was accepted`,
     steps: ({ order, server }, view) => {
       const contract = initialLeaseContract(view, server.name);
       const sync = syncStateForNewPrimary(view, server.name);
       const next = promoteRestoredServer(view.state, { contract, sync }, view.situation.now);
-      return stateUpdateSteps(next, {
+      return buildStateUpdateSteps(next, {
         summary: `promote ${server.name}`,
-        message: `the restore to ${describeTarget(order.target)} was accepted; promoting ${server.name}`,
+        message: `the restore to ${describeRecoveryTarget(order.target)} was accepted; promoting ${server.name}`,
       });
     },
   }),
@@ -155,7 +155,7 @@ export const restoreRules: readonly Rule[] = [
     },
     because: ({ server }) => `${server.name} is running as primary with the restored data`,
     steps: ({ order, server }, view) =>
-      stateUpdateSteps(
+      buildStateUpdateSteps(
         endRestore(view.state, 'accepted', describeResult(order), view.situation.now),
         {
           summary: 'start the other servers as standbys',
@@ -172,7 +172,7 @@ export const restoreRules: readonly Rule[] = [
       if (found === null) return null;
       const { lastSeenMs, report } = found.server;
       const lastContactMs = lastSeenMs ?? view.situation.observation.leadingSinceMs;
-      const isGone = report === null && view.nowMs - lastContactMs > SILENCE_MAX_MS;
+      const isGone = report === null && view.nowMs - lastContactMs > MAX_SILENCE_MS;
       return hasAppliedDecision(found) || isGone ? found : null;
     },
     because: ({ server }) =>
@@ -180,7 +180,7 @@ export const restoreRules: readonly Rule[] = [
         ? `${server.name} is not reporting and will revert to its original data when it returns`
         : `${server.name} has reverted to its original data`,
     steps: ({ server }, view) =>
-      stateUpdateSteps(
+      buildStateUpdateSteps(
         endRestore(view.state, 'undone', 'the restore was undone', view.situation.now),
         {
           summary: `restart ${server.name} as primary`,
@@ -204,7 +204,7 @@ export const restoreRules: readonly Rule[] = [
 ];
 
 const describeResult = ({ target }: InPlaceRestoreRequest): string =>
-  `restored to ${describeTarget(target)}`;
+  `restored to ${describeRecoveryTarget(target)}`;
 
 function reasonOf(found: RestoreAttempt): string {
   const state = progressOf(found)?.state;
@@ -216,7 +216,7 @@ function reasonOf(found: RestoreAttempt): string {
 function progressText(found: RestoreAttempt, view: ClusterView): string {
   const { server, order, task } = found;
   const { report } = server;
-  const point = describeTarget(order.target);
+  const point = describeRecoveryTarget(order.target);
   if (report === null) return describeUnresponsiveServer(server, view);
   if (report.problem !== null) return `${server.name}: ${report.problem.message}`;
   if (report.busy !== null) return `${server.name} is ${report.busy}`;

@@ -5,9 +5,9 @@
  */
 import { type ClusterView } from '../situation';
 import { type ClusterState } from '../state';
-import { type RecordStep, type Step } from '../steps';
+import { type WriteStateRecordStep, type Step } from '../steps';
 import { describeServerStates, describeSpecSource } from '../history';
-import { withEvent } from '../transitions/roles';
+import { appendClusterEvent } from '../transitions/roles';
 
 export type RuleSection =
   | 'deletion'
@@ -129,7 +129,7 @@ export interface StateUpdate {
   readonly message: string;
 }
 
-export const stateUpdateSteps = (
+export const buildStateUpdateSteps = (
   next: ClusterState,
   text: Pick<StateUpdate, 'summary' | 'message'>,
 ): readonly StateUpdate[] => [{ kind: 'next-record', next, ...text }];
@@ -138,7 +138,7 @@ function recordStep(
   id: string,
   { next, summary, message }: StateUpdate,
   view: ClusterView,
-): RecordStep {
+): WriteStateRecordStep {
   const { record, now } = view.situation;
   const event = {
     at: now,
@@ -150,5 +150,5 @@ function recordStep(
     // events.
     ...(next.change === view.state.change ? {} : { evidence: describeServerStates(view) }),
   };
-  return { kind: 'record', summary, next: withEvent(next, event) };
+  return { kind: 'record', summary, next: appendClusterEvent(next, event) };
 }

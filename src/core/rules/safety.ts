@@ -1,10 +1,10 @@
 /** Rules that check the preconditions for acting on a cluster. */
 import { isRestoring } from '../restore/task';
-import { unlistedPrimary, type ServerView } from '../situation';
-import { type ChangePhase, type RoleChange } from '../state';
+import { findPrimaryMissingFromSpec, type ServerView } from '../situation';
+import { type RoleChangePhase, type RoleChange } from '../state';
 import { rule, type Rule } from './rule';
 
-const PHASES: Readonly<Record<ChangePhase, true>> = {
+const PHASES: Readonly<Record<RoleChangePhase, true>> = {
   electing: true,
   checkpointing: true,
   stopping: true,
@@ -32,7 +32,7 @@ export const safetyRules: readonly Rule[] = [
     about:
       'The primary is not accepting writes and has been removed from the spec. No standby is promoted until the primary is added back to `spec.servers`.',
     when: (view) => {
-      const unlisted = unlistedPrimary(view);
+      const unlisted = findPrimaryMissingFromSpec(view);
       return unlisted?.asPrimary === null && !isRestoring(view.state) ? unlisted : null;
     },
     because: ({ name, report }) =>

@@ -3,7 +3,11 @@
  * backup is still taken if there is no leading operator at the scheduled time. A single backup
  * makes up for all missed runs.
  */
-import { countDueOccurrences, nextOccurrence, type DueOccurrences } from '../backup/schedule';
+import {
+  countDueOccurrences,
+  nextCronOccurrence,
+  type DueCronOccurrences,
+} from '../backup/schedule';
 import { type ScheduleFailure } from '../backup/task';
 import { type ClusterView } from '../situation';
 import { type ScheduleSpec } from '../spec/spec';
@@ -14,7 +18,7 @@ import {
   setScheduleFailures,
 } from '../transitions/backups';
 import { describeBackupBlocker, chooseBackupServer } from './backup';
-import { stateUpdateSteps, rule, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 
 type Schedules = ClusterState['schedules'];
 
@@ -25,7 +29,7 @@ interface DueSchedule {
   readonly since: string;
 }
 
-export const scheduleRules: readonly Rule[] = [
+export const backupScheduleRules: readonly Rule[] = [
   rule<Schedules>({
     id: 'schedules-follow',
     section: 'backup',
@@ -44,7 +48,7 @@ export const scheduleRules: readonly Rule[] = [
     },
     because: (schedules) => `the backup schedules have changed: ${describe(schedules)}`,
     steps: (schedules, view) =>
-      stateUpdateSteps(
+      buildStateUpdateSteps(
         setScheduleFailures(
           setBackupSchedules(view.state, schedules),
           declaredScheduleFailures(view),
@@ -75,11 +79,11 @@ export const scheduleRules: readonly Rule[] = [
         name: spec.name,
         followed: {
           ...followed,
-          nextDueAt: nextOccurrence(spec, now),
+          nextDueAt: nextCronOccurrence(spec, now),
           last: { dueAt: due.at, at: now },
         },
       };
-      return stateUpdateSteps(
+      return buildStateUpdateSteps(
         recordScheduledBackupRequest(view.state, requestOf(spec, now), next),
         {
           summary: `request a ${spec.method} backup for schedule ${spec.name}`,
@@ -124,7 +128,7 @@ function desiredSchedules(
       const before = state.schedules[each.name];
       if (before !== undefined && isSame(each, before)) return [each.name, before];
       const { schedule, timeZone } = each;
-      const nextDueAt = nextOccurrence(each, situation.now);
+      const nextDueAt = nextCronOccurrence(each, situation.now);
       return [each.name, { schedule, timeZone, nextDueAt, last: before?.last ?? null }];
     }),
   );
@@ -152,7 +156,7 @@ const describe = (schedules: Schedules): string =>
     .map(([name, { nextDueAt }]) => `${name}, next run ${nextDueAt ?? 'not scheduled'}`)
     .join('; ') || 'no schedule is active';
 
-const describeDueRuns = ({ at, count }: DueOccurrences, since: string): string =>
+const describeDueRuns = ({ at, count }: DueCronOccurrences, since: string): string =>
   count === 1
     ? `due at ${at}`
     : `due at ${at}, with ${count - 1} missed ${count === 2 ? 'run' : 'runs'} since ${since}`;

@@ -2,10 +2,10 @@
 import { nextBackupId } from '../backup/names';
 import { type BackupSummary } from '../backup/task';
 import { compareLsn } from '../postgres/lsn';
-import { MIN_PROTOCOL_OFF_SITE_DRILLS } from '../protocol';
+import { MIN_PROTOCOL_FOR_OFF_SITE_DRILLS } from '../protocol';
 import {
   describeScratchRestore,
-  ZERO_DURATIONS,
+  ZERO_RESTORE_DURATIONS,
   formatRestoreOutcome,
   PREVIEW_LIFETIME_MS,
   type ScratchRestoreInstruction,
@@ -22,7 +22,7 @@ import {
   recordScratchRestoreRequest,
 } from '../transitions/backups';
 import { chooseBackupServer } from './backup';
-import { stateUpdateSteps, rule, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 
 type StartedRestore = NonNullable<ScratchRestoreTask['begun']>;
 
@@ -46,7 +46,7 @@ export const scratchRestoreRules: readonly Rule[] = [
     },
     because: (result, { state }) => describeResult(result, state.rehearsal),
     steps: (result, view) =>
-      stateUpdateSteps(recordScratchRestoreResult(view.state, result), {
+      buildStateUpdateSteps(recordScratchRestoreResult(view.state, result), {
         summary: `record the result of ${describeTask(view.state.rehearsal)}`,
         message: describeResult(result, view.state.rehearsal),
       }),
@@ -63,7 +63,7 @@ export const scratchRestoreRules: readonly Rule[] = [
     },
     because: (task, view) => describeAbort(task, view),
     steps: (task, view) =>
-      stateUpdateSteps(recordScratchRestoreRequest(view.state, task.request), {
+      buildStateUpdateSteps(recordScratchRestoreRequest(view.state, task.request), {
         summary: `retry ${describeScratchRestore(task.request)}`,
         message: describeAbort(task, view),
       }),
@@ -87,7 +87,7 @@ export const scratchRestoreRules: readonly Rule[] = [
     because: ({ server, order }) =>
       `${server.name} is available to run ${describeScratchRestore(order)}`,
     steps: ({ server: { name: server }, order }, view) =>
-      stateUpdateSteps(
+      buildStateUpdateSteps(
         recordScratchRestoreStart(view.state, { server, order, at: view.situation.now }),
         {
           summary: `start ${describeScratchRestore(order)} on ${server}`,
@@ -138,7 +138,7 @@ const hasBackup = (
   );
 
 const supportsOffSiteDrills = ({ report }: ServerView): boolean =>
-  (report?.protocol ?? 1) >= MIN_PROTOCOL_OFF_SITE_DRILLS;
+  (report?.protocol ?? 1) >= MIN_PROTOCOL_FOR_OFF_SITE_DRILLS;
 
 /**
  * Whether the backup ends before the recovery target. Returns true if this cannot be determined
@@ -151,7 +151,7 @@ function isBefore({ wal, stoppedAt }: BackupSummary, point: RestorePoint): boole
 
 function outcomeOf(view: ClusterView, begun: StartedRestore): ScratchRestoreOutcome | null {
   const { server, order } = begun;
-  const nothing = { backup: null, restoredTo: null, durations: ZERO_DURATIONS };
+  const nothing = { backup: null, restoredTo: null, durations: ZERO_RESTORE_DURATIONS };
   if (!view.servers.some(({ name }) => name === server)) {
     const message = `server ${server} is no longer in the spec`;
     return { ...nothing, problem: { reason: 'ServerGone', message } };
@@ -173,7 +173,7 @@ function isPreviewExpired(
 ): boolean {
   const { situation, servers, nowMs } = view;
   if (work?.state === 'ready') {
-    const { unpackMs, recoverMs } = work.outcome?.durations ?? ZERO_DURATIONS;
+    const { unpackMs, recoverMs } = work.outcome?.durations ?? ZERO_RESTORE_DURATIONS;
     return Date.parse(situation.now) - Date.parse(at) - unpackMs - recoverMs > PREVIEW_LIFETIME_MS;
   }
   const lastSeenMs = servers.find(({ name }) => name === server)?.lastSeenMs;

@@ -1,16 +1,19 @@
 /** Rules that check the volumes and PostgreSQL health of a running cluster's servers. */
 import { chooseUpstream, buildUpstreamStatus } from '../replication/cascade';
-import { isDelayed } from '../replication/delayed';
+import { hasDelayedReplay } from '../replication/delayed';
 import { type VolumeTag } from '../protocol';
 import { formatSize } from '../spec/quantities';
 import { serverDataLocation } from '../spec/volumes';
 import { isRestoring } from '../restore/task';
 import { type ServerView, type ClusterView, serverVolumeTag } from '../situation';
-import { usesSharedStorage, sharedTakeoverObstacle } from '../shared-storage/shared-storage';
+import {
+  usesSharedStorage,
+  findSharedStorageTakeoverBlocker,
+} from '../shared-storage/shared-storage';
 import { recordVolume } from '../transitions/roles';
-import { stateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
-import { volumeObstacle, freeBytes, isDataVolumeFull } from '../servers/volume';
+import { findDataVolumeProblem, dataVolumeFreeBytes, isDataVolumeFull } from '../servers/volume';
 import { isReplicatingAsDeclared } from '../servers/following';
 
 const notReady = (reason: string): RaisedCondition => ({ type: 'ServersReady', reason });
@@ -29,13 +32,13 @@ export const serverRules: readonly Rule[] = [
         (each) =>
           serverVolumeTag(each) !== null &&
           view.state.volumes[each.name] === undefined &&
-          volumeObstacle(each, view) === null,
+          findDataVolumeProblem(each, view) === null,
       );
       return server === undefined ? null : serverVolumeTag(server);
     },
     because: ({ server, volumeId }) => `the data volume for ${server} is ready (${volumeId})`,
     steps: (tag, view) =>
-      stateUpdateSteps(recordVolume(view.state, tag), {
+      buildStateUpdateSteps(recordVolume(view.state, tag), {
         summary: `register the data volume for ${tag.server}`,
         message: `the data volume for ${tag.server} is ready`,
       }),
@@ -48,7 +51,7 @@ export const serverRules: readonly Rule[] = [
     when: (view) => {
       if (!isInitialised(view)) return null;
       for (const server of view.servers) {
-        const because = volumeObstacle(server, view);
+        const because = findDataVolumeProblem(server, view);
         if (because !== null) return { server, because };
       }
       return null;
@@ -120,7 +123,7 @@ export const serverRules: readonly Rule[] = [
     about: 'A data volume is full. PostgreSQL keeps running but rejects writes.',
     when: (view) => view.servers.find(isDataVolumeFull) ?? null,
     because: (server, view) =>
-      `the data volume ${serverDataLocation(view.spec, server.name)} on ${server.nodeName ?? 'its node'} is full (${formatSize(freeBytes(server) ?? 0)} left); free up disk space on the volume`,
+      `the data volume ${serverDataLocation(view.spec, server.name)} on ${server.nodeName ?? 'its node'} is full (${formatSize(dataVolumeFreeBytes(server) ?? 0)} left); free up disk space on the volume`,
     condition: notReady('DataVolumeFull'),
   }),
 ];
@@ -132,10 +135,10 @@ function describeStandbyProblem(server: ServerView, view: ClusterView): string {
   if (report.busy !== null) return `${server.name} is ${report.busy}`;
   const primary = view.state.primary ?? 'the primary';
   if (usesSharedStorage(view)) {
-    return sharedTakeoverObstacle(server, view) ?? `${server.name} is ready`;
+    return findSharedStorageTakeoverBlocker(server, view) ?? `${server.name} is ready`;
   }
   if (server.asStandby === null) return `${server.name} is ${report.postgres.state}`;
-  return isDelayed(server.spec)
+  return hasDelayedReplay(server.spec)
     ? `${server.name} has fallen behind in replaying the WAL archived by ${primary} (replay LSN ${server.asStandby.replayedLsn})`
     : `${server.name} is running but is not streaming from ${chooseUpstream(view, server).server} yet`;
 }

@@ -4,7 +4,7 @@ import {
   hasCopiedSharedData,
   sharedDataOwner,
 } from '../shared-storage/shared-storage';
-import { stateUpdateSteps, rule, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 import { setSharedDataOwner } from '../transitions/roles';
 
 export const sharedStorageRules: readonly Rule[] = [
@@ -17,7 +17,7 @@ export const sharedStorageRules: readonly Rule[] = [
     because: (primary, { state }) =>
       `${primary} has copied the data directory from ${sharedDataOwner(state) ?? ''}`,
     steps: (primary, { state }) =>
-      stateUpdateSteps(setSharedDataOwner(state, primary, volumeIdForTerm(state, primary)), {
+      buildStateUpdateSteps(setSharedDataOwner(state, primary, volumeIdForTerm(state, primary)), {
         summary: `start ${primary} with its copy of the data`,
         message: `${primary} now owns the active data directory on shared storage`,
       }),

@@ -8,26 +8,29 @@
  * Only the old primary may accept writes until `promoting` is recorded, and only the new one
  * afterwards. The state record never permits two primaries.
  */
-import { isDelayed } from '../replication/delayed';
-import { slotsAwaitingSync, missingSlotsSuffix } from '../replication/subscribers';
+import { hasDelayedReplay } from '../replication/delayed';
+import { slotsAwaitingSync, formatMissingSlotsSuffix } from '../replication/subscribers';
 import { compareLsn, lagBytes, type Lsn } from '../postgres/lsn';
-import { usesSharedStorage, sharedTakeoverObstacle } from '../shared-storage/shared-storage';
-import { hasReportGraceElapsed, type ServerView, type ClusterView } from '../situation';
+import {
+  usesSharedStorage,
+  findSharedStorageTakeoverBlocker,
+} from '../shared-storage/shared-storage';
+import { hasReportGracePeriodElapsed, type ServerView, type ClusterView } from '../situation';
 import { abortSwitchover, stopOldPrimary } from '../transitions/roles';
 import {
   findRoleChangeInPhase,
   stateWithNewPrimary,
-  confirmedStopReport,
+  findConfirmedShutdownReport,
   type ActiveRoleChange,
 } from './promotion';
-import { switchoverObstacle } from '../failover/switchover-obstacle';
-import { stateUpdateSteps, rule, type Rule } from './rule';
+import { findSwitchoverObstacle } from '../failover/switchover-obstacle';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
 
 /**
  * The primary is stopped only when the target's lag is at most this value, so that the target
  * catches up within milliseconds.
  */
-export const SWITCHOVER_STOP_MAX_LAG_BYTES = 1024 * 1024;
+export const MAX_LAG_BEFORE_SHUTDOWN_BYTES = 1024 * 1024;
 /**
  * The timeout is generous because a CHECKPOINT can be slow on a busy server and does not interrupt
  * writes.
@@ -36,13 +39,13 @@ export const CHECKPOINT_TIMEOUT_MS = 5 * 60_000;
 
 /** Returns the old primary's final LSN if it has shut down cleanly, and null otherwise. */
 function endOfWal({ from, change }: ActiveRoleChange): Lsn | null {
-  const control = confirmedStopReport(from, change)?.control;
+  const control = findConfirmedShutdownReport(from, change)?.control;
   return control?.clusterState === 'shut down' ? control.endLsn : null;
 }
 
 function hasReplayedTo(server: ServerView | null, lsn: Lsn, view: ClusterView): boolean {
   if (usesSharedStorage(view)) {
-    return server !== null && sharedTakeoverObstacle(server, view) === null;
+    return server !== null && findSharedStorageTakeoverBlocker(server, view) === null;
   }
   const standby = server?.asStandby;
   // Receiving the WAL is not enough, because blocked replay would stall the promotion indefinitely.
@@ -54,12 +57,12 @@ function hasReplayedTo(server: ServerView | null, lsn: Lsn, view: ClusterView): 
  * promoted.
  */
 const hasTargetBecomeDelayed = ({ to }: ActiveRoleChange): boolean =>
-  to !== null && isDelayed(to.spec);
+  to !== null && hasDelayedReplay(to.spec);
 
 /** Why the switchover must be aborted and the old primary restarted; null if it can continue. */
 function stopFailure(found: ActiveRoleChange, view: ClusterView): string | null {
   const { from, to, phaseAgeMs } = found;
-  const stopped = confirmedStopReport(from, found.change);
+  const stopped = findConfirmedShutdownReport(from, found.change);
   const seconds = view.spec.switchover.timeoutMs / 1000;
   if (stopped !== null && endOfWal(found) === null) {
     return `${found.change.from} did not shut down cleanly (${stopped.control?.clusterState ?? 'no data directory'})`;
@@ -87,7 +90,7 @@ export const switchoverRules: readonly Rule[] = [
     because: ({ change, lsn }) =>
       `${change.from} has stopped at ${lsn} and ${change.to} has replayed all of its WAL`,
     steps: ({ change, lsn }, view) =>
-      stateUpdateSteps(
+      buildStateUpdateSteps(
         stateWithNewPrimary(view, { ...change, shutdownLsn: lsn }, change.to ?? ''),
         {
           summary: `promote ${change.to}`,
@@ -107,7 +110,7 @@ export const switchoverRules: readonly Rule[] = [
     },
     because: ({ change, why }) => `${why}; ${change.from} remains the primary`,
     steps: ({ change, why }, view) =>
-      stateUpdateSteps(
+      buildStateUpdateSteps(
         abortSwitchover(view.state, change, { because: why, at: view.situation.now }),
         {
           summary: `restart ${change.from} as primary`,
@@ -140,7 +143,7 @@ export const switchoverRules: readonly Rule[] = [
     },
     because: ({ why }) => `${why}; the primary was not stopped`,
     steps: ({ change, why }, view) =>
-      stateUpdateSteps(
+      buildStateUpdateSteps(
         abortSwitchover(view.state, change, { because: why, at: view.situation.now }),
         {
           summary: `abort the switchover and keep ${change.from} as primary`,
@@ -161,9 +164,9 @@ export const switchoverRules: readonly Rule[] = [
     because: ({ change }) =>
       `${change.from} has completed its CHECKPOINT and ${change.to} has nearly caught up`,
     steps: ({ change }, view) =>
-      stateUpdateSteps(stopOldPrimary(view.state, change), {
+      buildStateUpdateSteps(stopOldPrimary(view.state, change), {
         summary: `stop PostgreSQL on ${change.from} (write downtime starts here)`,
-        message: `stopping ${change.from} so that ${change.to} can take over${missingSlotsSuffix(view, change.to)}`,
+        message: `stopping ${change.from} so that ${change.to} can take over${formatMissingSlotsSuffix(view, change.to)}`,
       }),
   }),
   rule<ActiveRoleChange>({
@@ -198,13 +201,14 @@ function obstacleBeforeStop(found: ActiveRoleChange, view: ClusterView): string 
       ? `${change.to} did not catch up with ${change.from} within five minutes`
       : 'the CHECKPOINT took more than five minutes';
   }
-  if (phaseAgeMs <= view.spec.switchover.timeoutMs || !hasReportGraceElapsed(view)) return null;
+  if (phaseAgeMs <= view.spec.switchover.timeoutMs || !hasReportGracePeriodElapsed(view))
+    return null;
   if (to === null) return 'the switchover target is no longer in the spec';
-  return switchoverObstacle(view, to)?.because ?? null;
+  return findSwitchoverObstacle(view, to)?.because ?? null;
 }
 
 function isClose({ from, to }: ActiveRoleChange): boolean {
   if (from?.asPrimary == null || to?.asStandby == null) return false;
   if (to.asStandby.heldBy !== undefined) return false;
-  return lagBytes(from.asPrimary.lsn, to.asStandby.replayedLsn) <= SWITCHOVER_STOP_MAX_LAG_BYTES;
+  return lagBytes(from.asPrimary.lsn, to.asStandby.replayedLsn) <= MAX_LAG_BEFORE_SHUTDOWN_BYTES;
 }

@@ -6,7 +6,7 @@
 import { preferredUpstream } from '../replication/cascade';
 import { type PrimaryReport } from '../protocol';
 import { type ClusterView } from '../situation';
-import { type SyncState } from '../state';
+import { type SyncReplicationState } from '../state';
 import {
   describeSyncSet,
   isSameSyncSet,
@@ -15,7 +15,7 @@ import {
   type SyncStep,
 } from '../replication/sync';
 import { setSyncState } from '../transitions/roles';
-import { stateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
+import { buildStateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
 import { eligibleSyncStandbys, toSyncCandidate } from '../replication/sync-candidates';
 
 const notSynchronous = (reason: string): RaisedCondition => ({ type: 'Synchronous', reason });
@@ -48,7 +48,10 @@ function stepOf(view: ClusterView): SyncStep | null {
   );
 }
 
-function nextOf(view: ClusterView, kind: 'change' | 'barrier' | 'guarantee'): SyncState | null {
+function nextOf(
+  view: ClusterView,
+  kind: 'change' | 'barrier' | 'guarantee',
+): SyncReplicationState | null {
   const step = stepOf(view);
   return step?.kind === kind && 'next' in step ? step.next : null;
 }
@@ -61,8 +64,8 @@ function missingStandbys(view: ClusterView, report: PrimaryReport): readonly str
   );
 }
 
-export const synchronousRules: readonly Rule[] = [
-  rule<SyncState>({
+export const synchronousReplicationRules: readonly Rule[] = [
+  rule<SyncReplicationState>({
     id: 'sync-change',
     section: 'synchronous',
     about:
@@ -71,7 +74,7 @@ export const synchronousRules: readonly Rule[] = [
     because: ({ wanted }, { state }) =>
       `the synchronous standbys need to change from ${describeSyncSet(state.sync.wanted)} to ${describeSyncSet(wanted)}`,
     steps: (next, view) =>
-      stateUpdateSteps(setSyncState(view.state, next), {
+      buildStateUpdateSteps(setSyncState(view.state, next), {
         summary:
           next.wanted === null
             ? 'disable synchronous replication'
@@ -79,7 +82,7 @@ export const synchronousRules: readonly Rule[] = [
         message: `changing the synchronous standbys from ${describeSyncSet(view.state.sync.wanted)} to ${describeSyncSet(next.wanted)}`,
       }),
   }),
-  rule<SyncState>({
+  rule<SyncReplicationState>({
     id: 'sync-barrier',
     section: 'synchronous',
     about:
@@ -96,7 +99,7 @@ export const synchronousRules: readonly Rule[] = [
       },
     ],
   }),
-  rule<SyncState>({
+  rule<SyncReplicationState>({
     id: 'sync-guarantee',
     section: 'synchronous',
     about:
@@ -105,7 +108,7 @@ export const synchronousRules: readonly Rule[] = [
     because: ({ wanted }) =>
       `every acknowledged commit is replicated to ${describeSyncSet(wanted)}`,
     steps: (next, view) =>
-      stateUpdateSteps(setSyncState(view.state, next), {
+      buildStateUpdateSteps(setSyncState(view.state, next), {
         summary: `record that every acknowledged commit is replicated to ${describeSyncSet(next.wanted)}`,
         message: `every acknowledged commit is replicated to ${describeSyncSet(next.wanted)}`,
       }),

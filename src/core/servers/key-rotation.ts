@@ -1,7 +1,7 @@
 /** Checks whether the servers are ready to switch to a new root key. */
-import { MIN_PROTOCOL_KEY_ROTATION } from '../protocol';
+import { MIN_PROTOCOL_FOR_KEY_ROTATION } from '../protocol';
 import { type ClusterView } from '../situation';
-import { isBeingReplaced, hasServiceDrifted } from '../swarm/drift';
+import { isContainerBeingReplaced, hasServiceDrifted } from '../swarm/drift';
 
 /** Whether a key rotation has started but the new keys are not in use yet. */
 export const isKeySwitchPending = ({ state, situation: { fingerprints } }: ClusterView): boolean =>
@@ -17,7 +17,9 @@ export function describePendingServiceUpdate(view: ClusterView): string | null {
   if (state.systemIdentifier === null) return 'the cluster has no data yet';
   const outdated = servers.find(
     (server) =>
-      server.service === null || hasServiceDrifted(server, view) || isBeingReplaced(server, view),
+      server.service === null ||
+      hasServiceDrifted(server, view) ||
+      isContainerBeingReplaced(server, view),
   );
   return outdated === undefined ? null : `${outdated.name} has not been updated yet`;
 }
@@ -26,14 +28,15 @@ export function describePendingServiceUpdate(view: ClusterView): string | null {
  * Returns the reason why the cluster cannot switch to the new keys yet. Returns null if it can, or
  * if no rotation is pending.
  */
-export function keyRotationObstacle(view: ClusterView): string | null {
+export function findKeyRotationBlocker(view: ClusterView): string | null {
   if (!isKeySwitchPending(view)) return null;
   const { spec, state, primary, servers } = view;
   if (state.paused !== null) return `the cluster is paused; run: pgswarm resume ${spec.cluster}`;
   const missing = describePendingServiceUpdate(view);
   if (missing !== null) return missing;
   const old = servers.find(
-    ({ report }) => (report?.protocol ?? MIN_PROTOCOL_KEY_ROTATION) < MIN_PROTOCOL_KEY_ROTATION,
+    ({ report }) =>
+      (report?.protocol ?? MIN_PROTOCOL_FOR_KEY_ROTATION) < MIN_PROTOCOL_FOR_KEY_ROTATION,
   );
   if (old !== undefined) {
     return `${old.name} runs an earlier version; run: pgswarm upgrade ${spec.cluster}`;

@@ -3,8 +3,8 @@
  * fix.
  */
 import { readServiceImage } from '../swarm/image';
-import { isLocalImage, dockerLoginCommand, withoutDigest } from '../swarm/image-name';
-import { hasReportGraceElapsed, type ServerView, type ClusterView } from '../situation';
+import { isLocalImage, dockerLoginCommand, stripImageDigest } from '../swarm/image-name';
+import { hasReportGracePeriodElapsed, type ServerView, type ClusterView } from '../situation';
 
 /** Returns a message with the unresponsive server's name and the status of its Swarm task. */
 export function describeUnresponsiveServer(server: ServerView, view: ClusterView): string {
@@ -17,7 +17,7 @@ export function describeUnresponsiveServer(server: ServerView, view: ClusterView
       ? ''
       : ` for ${String(Math.round((view.nowMs - server.lastSeenMs) / 1000))} s`;
   const task = server.task === null ? '' : ` (Swarm task state: ${server.task.state})`;
-  return hasReportGraceElapsed(view) || server.lastSeenMs !== null
+  return hasReportGracePeriodElapsed(view) || server.lastSeenMs !== null
     ? `${server.name}${where} has not reported${age}${task}`
     : `${server.name}${where} has not reported yet${task}`;
 }
@@ -30,7 +30,7 @@ export const isImageMissing = ({ taskError }: ServerView): boolean =>
 
 /** Docker reports a missing image even if the real cause is that the registry requires a login. */
 function missingImageHint({ service, nodeName }: ServerView): string {
-  const image = withoutDigest(readServiceImage(service ?? undefined) ?? '');
+  const image = stripImageDigest(readServiceImage(service ?? undefined) ?? '');
   const load = `pgswarm image load ${image}`;
   if (isLocalImage(image)) return `to copy the image to ${nodeName ?? 'the node'}, run: ${load}`;
   return `if the image is in a private registry, run \`${dockerLoginCommand(image)}\` and then \`pgswarm install\`. If you do not use a registry, run \`${load}\``;

@@ -9,7 +9,7 @@ import { sharedDataOwner, usesSharedStorage } from '../shared-storage/shared-sto
  * Explains why this server's volume must not be used, or returns null if it is usable. A volume
  * that should contain data but is empty is also rejected, so that the user can investigate first.
  */
-export function volumeObstacle(server: ServerView, view: ClusterView): string | null {
+export function findDataVolumeProblem(server: ServerView, view: ClusterView): string | null {
   const known = view.state.volumes[server.name];
   const { volume } = server;
   // With shared storage, only one server's directory holds the current data. The other directories
@@ -62,11 +62,11 @@ function tagObstacle(
  */
 const FULL_BYTES = 32 * 1024 * 1024;
 
-export const freeBytes = ({ asPrimary, asStandby }: ServerView): number | undefined =>
+export const dataVolumeFreeBytes = ({ asPrimary, asStandby }: ServerView): number | undefined =>
   asPrimary?.freeBytes ?? asStandby?.freeBytes;
 
 export function isDataVolumeFull(server: ServerView): boolean {
-  const free = freeBytes(server);
+  const free = dataVolumeFreeBytes(server);
   const isRefusing = isRunning(server) && server.report?.dataVolume?.stage === 'full';
   return isRefusing || (free !== undefined && free < FULL_BYTES);
 }
@@ -78,4 +78,4 @@ const isRunning = ({ asPrimary, asStandby }: ServerView): boolean =>
  * Whether the server has enough free disk space to take over from a primary whose volume is full.
  */
 export const hasSpaceForSwitchover = (server: ServerView): boolean =>
-  (freeBytes(server) ?? 0) > 4 * FULL_BYTES && !isLowOnSpace(server.report?.dataVolume);
+  (dataVolumeFreeBytes(server) ?? 0) > 4 * FULL_BYTES && !isLowOnSpace(server.report?.dataVolume);

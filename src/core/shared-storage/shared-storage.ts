@@ -7,7 +7,7 @@
  * The `volumes` field of the state record lists only the server that holds the current data. The
  * field is updated once the copy is complete, and no writes are accepted before then.
  */
-import { type Task } from '../protocol';
+import { type AssignedTask } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState } from '../state';
 
@@ -38,7 +38,7 @@ export function hasCopiedSharedData({ state, primary, spec }: ClusterView): bool
 }
 
 /** Returns the reason why the server cannot take over the shared data now, or null if it can. */
-export function sharedTakeoverObstacle(
+export function findSharedStorageTakeoverBlocker(
   { name, report, volume }: ServerView,
   view: ClusterView,
 ): string | null {
@@ -63,12 +63,12 @@ export const isIdleOnSharedStorage = ({ name, report }: ServerView, view: Cluste
   usesSharedStorage(view) && name !== view.state.primary && report !== null;
 
 /** The largest data directory that can be copied without noticeably increasing write downtime. */
-const COPY_BYTES_MAX = 256 * 1024 ** 2;
+const MAX_COPY_BYTES = 256 * 1024 ** 2;
 
 /** Returns why copying the data would make a switchover too slow, or null if it would not. */
-export function slowCopyReason({ name, report }: ServerView): string | null {
+export function describeSlowDataCopy({ name, report }: ServerView): string | null {
   const { canClone = true, bytes = 0 } = report?.shared ?? {};
-  if (canClone || bytes <= COPY_BYTES_MAX) return null;
+  if (canClone || bytes <= MAX_COPY_BYTES) return null;
   const size = `${Math.round(bytes / 1024 ** 2)} MB`;
   return `the shared file system does not support file cloning, so writes would be unavailable while ${name} copies ${size}`;
 }
@@ -77,7 +77,7 @@ export function slowCopyReason({ name, report }: ServerView): string | null {
  * Builds the task that makes a new primary copy the data. Returns null if the primary's directory
  * already holds the data.
  */
-export function buildTakeoverTask(state: ClusterState, server: string): Task | null {
+export function buildTakeoverTask(state: ClusterState, server: string): AssignedTask | null {
   const from = sharedDataOwner(state);
   if (from === null || from === server) return null;
   return { kind: 'take-over', from, volumeId: volumeIdForTerm(state, server) };
@@ -87,7 +87,7 @@ export function buildTakeoverTask(state: ClusterState, server: string): Task | n
  * Builds the task for a standby on shared storage. The standby deletes its outdated data directory
  * only after the primary is running on its own copy.
  */
-export function idleTask({ state, primary }: ClusterView, server: string): Task {
+export function buildIdleTask({ state, primary }: ClusterView, server: string): AssignedTask {
   const holder = sharedDataOwner(state) ?? '';
   const isOutdated = holder !== server && state.change === null && primary?.asPrimary != null;
   return { kind: 'idle', holder, ...(isOutdated ? { isOutdated } : {}) };

@@ -5,7 +5,7 @@
  * them.
  */
 import { type SpecDraft } from './draft';
-import { errorAt, quoteForMessage, type Finding } from './findings';
+import { createFieldError, quoteForMessage, type ValidationFinding } from './findings';
 import { archiveVolumeName } from '../names';
 
 /** Allowlists of patterns, with `*` as a wildcard. Null allows everything. */
@@ -58,12 +58,18 @@ export function checkAllowlists(
     subscriptions = [],
   }: SpecDraft,
   { images, sources, secrets, ports }: SpecAllowlists,
-): Finding[] {
+): ValidationFinding[] {
   const volume = bootstrap?.restore?.volume;
-  const taken = (at: string, port: number | undefined): Finding[] =>
+  const taken = (at: string, port: number | undefined): ValidationFinding[] =>
     port === undefined || !ports.includes(port)
       ? []
-      : [errorAt(at, `port ${port} is reserved for the pgswarm operator`, 'use a different port')];
+      : [
+          createFieldError(
+            at,
+            `port ${port} is reserved for the pgswarm operator`,
+            'use a different port',
+          ),
+        ];
   return [
     ...checkAllowlist('spec.image', image, { patterns: images, option: '--allow-images' }),
     ...checkAllowlist('spec.bootstrap.restore.volume', volume, {
@@ -98,10 +104,14 @@ export function checkAllowlists(
  */
 const OWN_SECRET = /^pgswarm\b/;
 
-function checkSecret(at: string, name: string | undefined, patterns: readonly string[]): Finding[] {
+function checkSecret(
+  at: string,
+  name: string | undefined,
+  patterns: readonly string[],
+): ValidationFinding[] {
   if (name !== undefined && OWN_SECRET.test(name)) {
     return [
-      errorAt(
+      createFieldError(
         at,
         `the secret name ${quoteForMessage(name)} is reserved by pgswarm`,
         'create your own secret with a different name',
@@ -121,13 +131,13 @@ function checkAllowlist(
   at: string,
   name: string | undefined,
   { patterns, option }: Limit,
-): Finding[] {
+): ValidationFinding[] {
   if (name === undefined || patterns === null) return [];
   if (patterns.some((pattern) => matchesPattern(name, pattern))) return [];
   const message = `${quoteForMessage(name)} is not allowed in cluster files from a Git repository or watched directory`;
   const like = patterns.length === 0 ? '' : `use a name that matches ${patterns.join(' or ')}, or `;
   const hint = `${like}allow this name with: pgswarm install ${option}`;
-  return [errorAt(at, message, hint)];
+  return [createFieldError(at, message, hint)];
 }
 
 /** Wildcard matching without backtracking, so that no pattern can cause excessive run time. */

@@ -9,14 +9,20 @@ import {
   delayedStandbyNames,
 } from './delayed-checks';
 import type { SpecDraft } from './draft';
-import { errorAt, fieldPath, quoteForMessage, warningAt, type Finding } from './findings';
+import {
+  createFieldError,
+  fieldPath,
+  quoteForMessage,
+  createFieldWarning,
+  type ValidationFinding,
+} from './findings';
 import { DEFAULTS } from './generated';
 import { findClosestMatch } from './suggestions';
 import { checkUpstreams } from './upstream-checks';
 import { describeWeakCommitMode } from './unprotected-commits';
 
 /** Validates `replication` and `failover` against the declared servers. */
-export function checkAvailability(spec: SpecDraft): Finding[] {
+export function checkHighAvailabilitySpec(spec: SpecDraft): ValidationFinding[] {
   return [
     ...checkDelayedStandbys(spec),
     ...checkUpstreams(spec),
@@ -41,7 +47,7 @@ function namesOf({ servers }: SpecDraft): readonly string[] | null {
 
 // ── synchronous replication ──────────────────────────────────────────────────────────────────
 
-function checkNumber({ servers, replication }: SpecDraft): Finding[] {
+function checkNumber({ servers, replication }: SpecDraft): ValidationFinding[] {
   const at = 'spec.replication.synchronous.number';
   const { number, durability } = replication?.synchronous ?? {};
   if (number === undefined || servers === undefined || servers.length === 0) return [];
@@ -51,7 +57,7 @@ function checkNumber({ servers, replication }: SpecDraft): Finding[] {
   if (number < standbys || durability !== 'required') return [];
   const all = standbys === 1 ? 'the only standby' : `each of the ${standbys} standbys`;
   return [
-    warningAt(
+    createFieldWarning(
       at,
       `${all} must acknowledge every commit, so all writes block whenever a standby is unavailable`,
       'reduce `number`, add a server, or set `durability: preferred`',
@@ -59,14 +65,14 @@ function checkNumber({ servers, replication }: SpecDraft): Finding[] {
   ];
 }
 
-function tooMany(at: string, number: number, standbys: number): Finding {
+function tooMany(at: string, number: number, standbys: number): ValidationFinding {
   const wanted = number === 1 ? 'a standby' : `${number} standbys`;
   const message = `synchronous replication requires ${wanted}, but ${standbys === 0 ? 'none' : `only ${standbys}`} ${standbys > 1 ? 'are' : 'is'} eligible`;
   const hint =
     standbys === 0
       ? 'remove `replication.synchronous`, or add a server'
       : `set \`number\` to ${standbys}${standbys === 1 ? '' : ' or less'}, or add servers`;
-  return errorAt(at, message, hint);
+  return createFieldError(at, message, hint);
 }
 
 /**
@@ -74,7 +80,7 @@ function tooMany(at: string, number: number, standbys: number): Finding {
  * and per-database overrides are intentionally ignored here, because `pgswarm plan` reports the
  * risk that they pose.
  */
-function checkCommits({ replication, postgres }: SpecDraft): Finding[] {
+function checkCommits({ replication, postgres }: SpecDraft): ValidationFinding[] {
   if (replication?.synchronous === undefined) return [];
   return Object.entries(postgres?.parameters ?? {}).flatMap(([name, value]) => {
     if (name.toLowerCase() !== 'synchronous_commit' || value === undefined) return [];
@@ -83,13 +89,13 @@ function checkCommits({ replication, postgres }: SpecDraft): Finding[] {
     if (consequence === null) return [];
     const message = `${consequence}, so a failover may lose commits despite synchronous replication`;
     const hint = `remove this parameter; sessions that can tolerate data loss can run: SET synchronous_commit = ${text}`;
-    return [warningAt(fieldPath('spec.postgres.parameters', name), message, hint)];
+    return [createFieldWarning(fieldPath('spec.postgres.parameters', name), message, hint)];
   });
 }
 
 // ── failover candidates ──────────────────────────────────────────────────────────────────────
 
-function checkPriorities(spec: SpecDraft): Finding[] {
+function checkPriorities(spec: SpecDraft): ValidationFinding[] {
   const names = namesOf(spec);
   if (names === null) return [];
   return Object.keys(spec.failover?.priorities ?? {})
@@ -101,18 +107,18 @@ function checkPriorities(spec: SpecDraft): Finding[] {
           ? `specify one of the servers in spec.servers: ${[...names].sort().join(', ')}`
           : `did you mean \`${suggestion}\`?`;
       const at = fieldPath('spec.failover.priorities', name);
-      return errorAt(at, `unknown server ${quoteForMessage(name)}`, hint);
+      return createFieldError(at, `unknown server ${quoteForMessage(name)}`, hint);
     });
 }
 
-function checkCandidates(spec: SpecDraft): Finding[] {
+function checkCandidates(spec: SpecDraft): ValidationFinding[] {
   const { primary, failover } = spec;
   const standbys = namesOf(spec)?.filter((name) => name !== primary) ?? [];
   if (primary === undefined || standbys.length === 0 || modeOf(spec) !== 'automatic') return [];
   const delayed = delayedStandbyNames(spec);
   if (standbys.every((name) => delayed.includes(name))) {
     return [
-      warningAt(
+      createFieldWarning(
         'spec.servers',
         `all standbys are delayed, so none can be promoted automatically if ${primary} fails`,
         'add a streaming standby without a delay, or set `failover.mode: manual`',
@@ -122,7 +128,7 @@ function checkCandidates(spec: SpecDraft): Finding[] {
   const ready = standbys.filter((name) => !delayed.includes(name));
   if (ready.some((name) => failover?.priorities?.[name] !== 0)) return [];
   return [
-    warningAt(
+    createFieldWarning(
       'spec.failover.priorities',
       `all standbys have priority 0, so none can be promoted automatically if ${primary} fails`,
       'give a standby a higher priority, or set `mode: manual`',
@@ -130,10 +136,10 @@ function checkCandidates(spec: SpecDraft): Finding[] {
   ];
 }
 
-function checkFailback(spec: SpecDraft): Finding[] {
+function checkFailback(spec: SpecDraft): ValidationFinding[] {
   if (spec.failover?.failback !== 'auto' || modeOf(spec) === 'automatic') return [];
   return [
-    warningAt(
+    createFieldWarning(
       'spec.failover.failback',
       'automatic failback has no effect without automatic failover',
       'remove this field, or set `mode: automatic`',

@@ -1,7 +1,7 @@
 /** The valid ranges of sizes and durations in a spec. */
 import type { SpecDraft } from './draft';
-import { errorAt, type Finding } from './findings';
-import { checkLease } from '../failover/lease';
+import { createFieldError, type ValidationFinding } from './findings';
+import { checkLeaseTtl } from '../failover/lease';
 import { formatDuration, parseDuration, parseSize, type ParsedQuantity } from './quantities';
 
 const HOUR_MS = 3_600_000;
@@ -84,14 +84,14 @@ const WINDOW: Range = {
 };
 
 /** Checks the syntax and range of the sizes and durations in a spec. */
-export function checkBounds({
+export function checkSpecValueRanges({
   switchover,
   failover,
   archive,
   backup,
   servers,
   update,
-}: SpecDraft): Finding[] {
+}: SpecDraft): ValidationFinding[] {
   return [
     ...(servers ?? []).flatMap((server, index) =>
       checkDuration(
@@ -103,7 +103,7 @@ export function checkBounds({
     ...checkQuantity('spec.switchover.maxLag', switchover?.maxLag, parseSize),
     ...checkDuration('spec.switchover.timeout', switchover?.timeout, within(TIMEOUT)),
     ...checkQuantity('spec.failover.maxLag', failover?.maxLag, parseSize),
-    ...checkDuration('spec.failover.ttl', failover?.ttl, checkLease),
+    ...checkDuration('spec.failover.ttl', failover?.ttl, checkLeaseTtl),
     ...checkDuration('spec.failover.delay', failover?.delay, within(DELAY)),
     ...checkDuration(
       'spec.failover.failbackAfter',
@@ -120,21 +120,21 @@ export function checkBounds({
   ];
 }
 
-type Check = (at: string, value: number) => Finding[];
+type Check = (at: string, value: number) => ValidationFinding[];
 
 function checkQuantity(
   at: string,
   text: string | undefined,
   parse: (text: string) => ParsedQuantity,
   check: Check = () => [],
-): Finding[] {
+): ValidationFinding[] {
   if (text === undefined) return [];
   const parsed = parse(text);
-  if (parsed.kind === 'problem') return [errorAt(at, parsed.message, parsed.hint)];
+  if (parsed.kind === 'problem') return [createFieldError(at, parsed.message, parsed.hint)];
   return check(at, parsed.value);
 }
 
-const checkDuration = (at: string, text: string | undefined, check: Check): Finding[] =>
+const checkDuration = (at: string, text: string | undefined, check: Check): ValidationFinding[] =>
   checkQuantity(at, text, parseDuration, check);
 
 const unlessZero =
@@ -146,7 +146,7 @@ function within({ minMs, maxMs, tooShort, tooLong, usual }: Range): Check {
   const [least, most] = [formatDuration(minMs), formatDuration(maxMs)];
   const hint = `use a value between ${least} and ${most}; the default is ${usual}`;
   return (at, ms) => {
-    if (ms < minMs) return [errorAt(at, tooShort, hint)];
-    return ms > maxMs ? [errorAt(at, tooLong, hint)] : [];
+    if (ms < minMs) return [createFieldError(at, tooShort, hint)];
+    return ms > maxMs ? [createFieldError(at, tooLong, hint)] : [];
   };
 }

@@ -4,19 +4,19 @@
  * together.
  */
 import { checkAllowlists } from './allowlists';
-import { checkAvailability } from './availability';
-import { checkEndpoint } from '../endpoint/checks';
-import { checkSchedules } from '../backup/check-schedules';
-import { checkBounds } from './bounds';
+import { checkHighAvailabilitySpec } from './availability';
+import { checkEndpointSpec } from '../endpoint/checks';
+import { checkBackupSchedules } from '../backup/check-schedules';
+import { checkSpecValueRanges } from './bounds';
 import { type Draft, type ServerDraft, type SpecDraft } from './draft';
 import { DEFAULTS, type NodeChoice, type PostgresCluster } from './generated';
 import {
-  errorAt,
+  createFieldError,
   fieldPath,
   quoteForMessage,
   sortFindings,
-  warningAt,
-  type Finding,
+  createFieldWarning,
+  type ValidationFinding,
 } from './findings';
 import {
   findFreeSubnet,
@@ -34,7 +34,7 @@ import { type ObservedNode } from '../observation';
 import { checkParameters } from './parameters';
 import { checkResources } from './resource-checks';
 import { checkOffSiteSpec } from '../remote/checks';
-import { checkBootstrap } from '../restore/bootstrap';
+import { checkBootstrapSpec } from '../restore/bootstrap';
 import { checkSharedStorage } from './shared-checks';
 import { type NodeSelector } from './spec';
 import { type ExistingCluster } from './existing-clusters';
@@ -52,7 +52,7 @@ export function checkSpec(
   document: Draft<PostgresCluster>,
   others: readonly ExistingCluster[] = [],
   context: ValidationContext = EMPTY_VALIDATION_CONTEXT,
-): Finding[] {
+): ValidationFinding[] {
   const cluster = document.metadata?.name;
   const spec = document.spec ?? {};
   const otherClusters = others.filter((other) => other.cluster !== cluster);
@@ -64,15 +64,15 @@ export function checkSpec(
     ...checkPrimary(spec),
     ...checkSubnet(spec, cluster, others, context),
     ...checkOffSiteSpec(spec),
-    ...checkBootstrap(spec, cluster),
+    ...checkBootstrapSpec(spec, cluster),
     ...checkPostgres(spec),
     ...checkVersion(spec, own?.dataVersion),
     ...checkSharedStorage(spec, own),
-    ...checkBounds(spec),
+    ...checkSpecValueRanges(spec),
     ...checkResources(spec),
-    ...checkAvailability(spec),
-    ...checkSchedules(spec),
-    ...checkEndpoint(spec, cluster),
+    ...checkHighAvailabilitySpec(spec),
+    ...checkBackupSchedules(spec),
+    ...checkEndpointSpec(spec, cluster),
     ...checkRolesAndDatabases(spec),
     ...checkLogicalReplication(spec),
     ...(context.allowed === undefined ? [] : checkAllowlists(spec, context.allowed)),
@@ -91,7 +91,7 @@ const listServerEntries = (spec: SpecDraft): ServerEntry[] =>
     server === undefined ? [] : [{ at: `spec.servers[${index}]`, server }],
   );
 
-function checkServers(spec: SpecDraft, cluster: string | undefined): Finding[] {
+function checkServers(spec: SpecDraft, cluster: string | undefined): ValidationFinding[] {
   const first = new Map<string, string>();
   return listServerEntries(spec).flatMap(({ at, server: { name, node, port } }) => {
     const findings = [...checkLabels(at, node), ...checkPort(`${at}.port`, port)];
@@ -100,37 +100,47 @@ function checkServers(spec: SpecDraft, cluster: string | undefined): Finding[] {
     if (duplicatePath === undefined) first.set(name, at);
     else {
       const message = `server ${name} is already declared at ${duplicatePath}`;
-      findings.push(errorAt(`${at}.name`, message, 'give each server a unique name'));
+      findings.push(createFieldError(`${at}.name`, message, 'give each server a unique name'));
     }
     return [...findings, ...checkNameLength(at, name, cluster)];
   });
 }
 
-function checkLabels(at: string, node: Draft<NodeChoice> | undefined): Finding[] {
+function checkLabels(at: string, node: Draft<NodeChoice> | undefined): ValidationFinding[] {
   if (node?.labels === undefined || Object.keys(node.labels).length > 0) return [];
   const hint = 'specify a label that identifies one node, such as `labels: { rack: b }`';
-  return [errorAt(`${at}.node.labels`, 'an empty label selector matches every node', hint)];
+  return [
+    createFieldError(`${at}.node.labels`, 'an empty label selector matches every node', hint),
+  ];
 }
 
 /** TCP ports used by Swarm itself. */
 const SWARM_PORTS: readonly number[] = [2377, 7946];
 
-function checkPort(at: string, port: number | undefined): Finding[] {
+function checkPort(at: string, port: number | undefined): ValidationFinding[] {
   if (port === undefined || !SWARM_PORTS.includes(port)) return [];
   const hint = `use a different port, such as ${POSTGRES_PORT}`;
-  return [errorAt(at, `port ${port} is reserved by Docker Swarm`, hint)];
+  return [createFieldError(at, `port ${port} is reserved by Docker Swarm`, hint)];
 }
 
 /** Swarm limits service names to the length of a DNS label. */
-const SERVICE_NAME_LENGTH_MAX = 63;
+const MAX_SERVICE_NAME_LENGTH = 63;
 
-function checkNameLength(at: string, name: string, cluster: string | undefined): Finding[] {
+function checkNameLength(
+  at: string,
+  name: string,
+  cluster: string | undefined,
+): ValidationFinding[] {
   const excess =
-    cluster === undefined ? 0 : serviceName(cluster, name).length - SERVICE_NAME_LENGTH_MAX;
+    cluster === undefined ? 0 : serviceName(cluster, name).length - MAX_SERVICE_NAME_LENGTH;
   if (excess <= 0) return [];
   const message = `the cluster name and the server name ${quoteForMessage(name)} are too long to form a service name`;
   return [
-    errorAt(`${at}.name`, message, `shorten the cluster or server name by ${excess} characters`),
+    createFieldError(
+      `${at}.name`,
+      message,
+      `shorten the cluster or server name by ${excess} characters`,
+    ),
   ];
 }
 
@@ -142,7 +152,7 @@ function checkServiceNames(
   spec: SpecDraft,
   cluster: string | undefined,
   others: readonly ExistingCluster[],
-): Finding[] {
+): ValidationFinding[] {
   if (cluster === undefined) return [];
   const taken = new Map(
     others.flatMap((other) =>
@@ -156,7 +166,7 @@ function checkServiceNames(
     const owner = name === undefined ? undefined : taken.get(serviceName(cluster, name));
     if (name === undefined || owner === undefined) return [];
     const message = `the service name ${serviceName(cluster, name)} is already used by ${owner}`;
-    return [errorAt(`${at}.name`, message, 'give the server a different name')];
+    return [createFieldError(`${at}.name`, message, 'give the server a different name')];
   });
 }
 
@@ -165,7 +175,7 @@ function checkPortConflicts(
   spec: SpecDraft,
   others: readonly ExistingCluster[],
   nodes: readonly ObservedNode[],
-): Finding[] {
+): ValidationFinding[] {
   const taken = new Map<string, string>();
   const take = (binding: PortBinding | null, owner: string): void => {
     if (binding !== null) taken.set(binding.key, owner);
@@ -192,7 +202,7 @@ function checkPortConflicts(
     const binding = bindings.find((each) => each !== null && taken.has(each.key)) ?? null;
     if (binding === null) return [];
     const message = `port ${port} on ${binding.node} is already used by ${taken.get(binding.key) ?? ''}`;
-    return [errorAt(`spec.endpoint.${field}`, message, 'use a different port')];
+    return [createFieldError(`spec.endpoint.${field}`, message, 'use a different port')];
   });
   const servers = listServerEntries(spec).flatMap(({ at, server: { name, node, port } }) => {
     const binding = resolvePortBinding(node, port, nodes);
@@ -203,7 +213,7 @@ function checkPortConflicts(
       return [];
     }
     const message = `port ${port ?? DEFAULTS.servers.port} on ${binding.node} is already used by ${owner}`;
-    return [errorAt(`${at}.port`, message, 'use a different port or node')];
+    return [createFieldError(`${at}.port`, message, 'use a different port or node')];
   });
   return [...servers, ...endpoints];
 }
@@ -252,7 +262,7 @@ function selectorOf({ hostname, id, labels = {} }: Draft<NodeChoice>): NodeSelec
   return { labels: Object.fromEntries(definedEntries.toSorted(([a], [b]) => (a < b ? -1 : 1))) };
 }
 
-function checkPrimary(spec: SpecDraft): Finding[] {
+function checkPrimary(spec: SpecDraft): ValidationFinding[] {
   const { primary, servers = [] } = spec;
   const names = new Set(servers.map((server) => server?.name));
   // Skip the check if any server has an invalid name, because that server might be the intended
@@ -261,18 +271,18 @@ function checkPrimary(spec: SpecDraft): Finding[] {
   if (names.has(primary)) return [];
   const known = [...names].sort().join(', ');
   const message = `unknown server ${quoteForMessage(primary)}`;
-  return [errorAt('spec.primary', message, `specify a declared server: ${known}`)];
+  return [createFieldError('spec.primary', message, `specify a declared server: ${known}`)];
 }
 
 // ── network ──────────────────────────────────────────────────────────────────────────────────
 
 /** Each subnet reserves its network, broadcast and gateway addresses. */
-const ADDRESSES_OF_A_NETWORK = 3;
+const RESERVED_ADDRESSES_PER_SUBNET = 3;
 /**
  * Each server needs addresses for its container, a replacement container, and the load balancer
  * that Swarm adds on its node.
  */
-const ADDRESSES_OF_A_SERVER = 3;
+const ADDRESSES_PER_SERVER = 3;
 
 const range = (text: string): Subnet => {
   const parsed = parseSubnet(text);
@@ -292,12 +302,12 @@ function checkSubnet(
   cluster: string | undefined,
   others: readonly ExistingCluster[],
   context: ValidationContext,
-): Finding[] {
+): ValidationFinding[] {
   const at = 'spec.network.subnet';
   const text = spec.network?.subnet;
   if (text === undefined) return [];
   const parsed = parseSubnet(text);
-  if (parsed.kind === 'problem') return [errorAt(at, parsed.message, parsed.hint)];
+  if (parsed.kind === 'problem') return [createFieldError(at, parsed.message, parsed.hint)];
   const { subnet } = parsed;
   const isCurrentSubnet = others.some((each) => each.cluster === cluster && each.subnet === text);
   const taken = listUsedSubnets(cluster, others, context);
@@ -310,7 +320,11 @@ function checkSubnet(
     ...listUsedSubnets(cluster, others, isCurrentSubnet ? EMPTY_VALIDATION_CONTEXT : context)
       .filter((each) => subnetsOverlap(subnet, each.subnet))
       .map((each) =>
-        errorAt(at, `${text} overlaps ${formatSubnet(each.subnet)}, ${each.what}`, freeSubnetHint),
+        createFieldError(
+          at,
+          `${text} overlaps ${formatSubnet(each.subnet)}, ${each.what}`,
+          freeSubnetHint,
+        ),
       ),
     ...(isCurrentSubnet ? [] : checkMachines(at, subnet, context, freeSubnetHint)),
   ];
@@ -321,30 +335,30 @@ function checkMachines(
   subnet: Subnet,
   context: ValidationContext,
   freeSubnetHint: string,
-): Finding[] {
+): ValidationFinding[] {
   const node = findNodeInSubnet(subnet, context);
   if (node === undefined) return [];
   const message = `${formatSubnet(subnet)} contains ${node.address}, the address of node ${node.hostname}, so the servers cannot communicate with that node`;
-  return [warningAt(at, message, freeSubnetHint)];
+  return [createFieldWarning(at, message, freeSubnetHint)];
 }
 
-function checkRange(at: string, subnet: Subnet, freeSubnetHint: string): Finding[] {
+function checkRange(at: string, subnet: Subnet, freeSubnetHint: string): ValidationFinding[] {
   const text = formatSubnet(subnet);
   if (UNUSABLE.some((unusable) => subnetsOverlap(subnet, unusable))) {
-    return [errorAt(at, `${text} contains reserved addresses`, freeSubnetHint)];
+    return [createFieldError(at, `${text} contains reserved addresses`, freeSubnetHint)];
   }
   if (PRIVATE.some((outer) => containsSubnet(outer, subnet))) return [];
   const message = `${text} is not a private range, so the servers cannot reach the public hosts that use these addresses`;
-  return [warningAt(at, message, freeSubnetHint)];
+  return [createFieldWarning(at, message, freeSubnetHint)];
 }
 
-function checkSize(at: string, subnet: Subnet, servers: number): Finding[] {
-  const needed = ADDRESSES_OF_A_NETWORK + ADDRESSES_OF_A_SERVER * servers;
+function checkSize(at: string, subnet: Subnet, servers: number): ValidationFinding[] {
+  const needed = RESERVED_ADDRESSES_PER_SUBNET + ADDRESSES_PER_SERVER * servers;
   if (subnetSize(subnet) >= needed) return [];
   const prefix = 32 - Math.ceil(Math.log2(needed));
   const message = `${formatSubnet(subnet)} has ${subnetSize(subnet)} addresses, but ${servers} servers need ${needed}`;
   return [
-    errorAt(
+    createFieldError(
       at,
       message,
       `use a /${prefix} or larger subnet; a /24 is large enough for any cluster`,
@@ -367,7 +381,7 @@ const RESERVED_OWNERS = [
 /** Keywords in `pg_hba.conf`. */
 const HBA_WORDS = ['sameuser', 'samerole', 'samegroup'];
 
-function checkPostgres(spec: SpecDraft): Finding[] {
+function checkPostgres(spec: SpecDraft): ValidationFinding[] {
   const { database, owner, parameters, hba } = spec.postgres ?? {};
   const at = 'spec.postgres';
   const definedEntries = Object.entries(parameters ?? {}).flatMap(([name, value]) =>
@@ -385,30 +399,34 @@ function checkPostgres(spec: SpecDraft): Finding[] {
   ];
 }
 
-function checkVersion({ postgres }: SpecDraft, present: number | undefined): Finding[] {
+function checkVersion({ postgres }: SpecDraft, present: number | undefined): ValidationFinding[] {
   const wanted = postgres?.version;
   if (wanted === undefined || present === undefined || wanted === present) return [];
   const message = `the major version cannot be changed: this cluster's data was initialized by PostgreSQL ${present}`;
   const hint = `keep version ${present}, or migrate to version ${wanted} by loading a dump into a new cluster`;
-  return [errorAt('spec.postgres.version', message, hint)];
+  return [createFieldError('spec.postgres.version', message, hint)];
 }
 
 function checkReservedName(
   at: string,
   name: string | undefined,
   taken: readonly string[],
-): Finding[] {
+): ValidationFinding[] {
   if (name === undefined) return [];
   const hint = 'use a different name, such as app';
   if (!/^[a-z_][a-z0-9_]{0,62}$/.test(name)) {
     const message = `invalid PostgreSQL identifier ${quoteForMessage(name)}`;
-    return [errorAt(at, message, 'use at most 63 lowercase letters, digits and underscores')];
+    return [
+      createFieldError(at, message, 'use at most 63 lowercase letters, digits and underscores'),
+    ];
   }
   const prefix = ['pg_', 'pgswarm_'].find((start) => name.startsWith(start));
   if (prefix !== undefined) {
     const owner = prefix === 'pg_' ? 'PostgreSQL' : 'pgswarm';
-    return [errorAt(at, `names that start with ${prefix} are reserved by ${owner}`, hint)];
+    return [createFieldError(at, `names that start with ${prefix} are reserved by ${owner}`, hint)];
   }
   if (!taken.includes(name)) return [];
-  return [errorAt(at, `the name ${quoteForMessage(name)} is reserved by PostgreSQL`, hint)];
+  return [
+    createFieldError(at, `the name ${quoteForMessage(name)} is reserved by PostgreSQL`, hint),
+  ];
 }

@@ -14,10 +14,10 @@ export interface SpecDifference {
 
 /** Whether two specs are equal. Applying an unchanged spec does not create a new generation. */
 export const isSameSpec = (before: Spec, after: Spec): boolean =>
-  specDifferences(before, after).length === 0;
+  listSpecDifferences(before, after).length === 0;
 
 /** Compares specs as they are stored in JSON. List order is significant; key order is not. */
-export const specDifferences = (before: Spec, after: Spec): readonly SpecDifference[] =>
+export const listSpecDifferences = (before: Spec, after: Spec): readonly SpecDifference[] =>
   differences('spec', before, after);
 
 function differences(path: string, before: unknown, after: unknown): readonly SpecDifference[] {

@@ -1,5 +1,5 @@
 /** Describes consequences of a spec change that are not evident from the planned steps. */
-import { specDifferences } from './compare';
+import { listSpecDifferences } from './compare';
 import { formatDuration } from './quantities';
 import { serverVolumeNames } from './volumes';
 import { type RetentionSpec, type ServerSpec, type Spec } from './spec';
@@ -65,7 +65,7 @@ function protectionReduced(before: Spec, after: Spec): readonly SpecChangeConseq
 }
 
 function storageChanged(before: Spec, after: Spec): readonly SpecChangeConsequence[] {
-  const isChanged = specDifferences(before, after).some(({ path }) =>
+  const isChanged = listSpecDifferences(before, after).some(({ path }) =>
     path.startsWith('spec.sharedStorage.'),
   );
   if (!isChanged) return [];

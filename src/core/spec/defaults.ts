@@ -3,7 +3,7 @@
  * sizes to bytes, and normalizes ordering.
  */
 import { parseNodeSelector } from '../swarm/nodes';
-import { FIRST_SUBNET } from './free-subnet';
+import { FIRST_CANDIDATE_SUBNET } from './free-subnet';
 import { DEFAULTS, type NodeChoice, type PostgresCluster, type RemoteArchive } from './generated';
 import { ROTATING_LOG_DRIVER, LOG_ROTATION_OPTIONS } from '../swarm/user-settings';
 import { buildBootstrapRestore } from '../restore/bootstrap';
@@ -28,7 +28,10 @@ export type ParameterValue = string | number | boolean;
 type BackupDocument = NonNullable<PostgresCluster['spec']['backup']>;
 
 /** Builds a spec by applying defaults to a document. `subnet` is the default subnet. */
-export function withDefaults(document: PostgresCluster, subnet = FIRST_SUBNET): Spec {
+export function applySpecDefaults(
+  document: PostgresCluster,
+  subnet = FIRST_CANDIDATE_SUBNET,
+): Spec {
   const { metadata, spec } = document;
   const postgres = { ...DEFAULTS.postgres, ...spec.postgres };
   const switchover = { ...DEFAULTS.switchover, ...spec.switchover };

@@ -1,10 +1,15 @@
 /** Validates the settings for delayed standbys. */
 import type { ServerDraft, SpecDraft } from './draft';
-import { errorAt, fieldPath, warningAt, type Finding } from './findings';
+import {
+  createFieldError,
+  fieldPath,
+  createFieldWarning,
+  type ValidationFinding,
+} from './findings';
 import { DEFAULTS } from './generated';
 import { parseDuration } from './quantities';
 
-/** Whether `withDefaults` would treat the server as a delayed standby. */
+/** Whether `applySpecDefaults` would treat the server as a delayed standby. */
 export function declaresDelayedStandby(server: ServerDraft | undefined): boolean {
   return server !== undefined && delayFields(server).length > 0;
 }
@@ -13,7 +18,7 @@ export function declaresDelayedStandby(server: ServerDraft | undefined): boolean
 export const delayedStandbyNames = ({ servers }: SpecDraft): readonly string[] =>
   (servers ?? []).flatMap((server) => (declaresDelayedStandby(server) ? (server?.name ?? []) : []));
 
-export function checkDelayedStandbys(spec: SpecDraft): Finding[] {
+export function checkDelayedStandbys(spec: SpecDraft): ValidationFinding[] {
   return (spec.servers ?? []).flatMap((server, index) => {
     if (server === undefined) return [];
     const at = `spec.servers[${index}]`;
@@ -36,27 +41,39 @@ function delayFields({ replication, applyDelay }: ServerDraft): readonly string[
 }
 
 /** A streaming standby needs hot standby, because pgswarm monitors it with queries. */
-function checkHotStandby(at: string, { replication, hotStandby }: ServerDraft): Finding[] {
+function checkHotStandby(
+  at: string,
+  { replication, hotStandby }: ServerDraft,
+): ValidationFinding[] {
   if (hotStandby !== false || replication === 'archive') return [];
   const message = 'a streaming standby requires hot standby, because it may have to be promoted';
-  return [errorAt(`${at}.hotStandby`, message, 'remove this field, or set `replication: archive`')];
+  return [
+    createFieldError(
+      `${at}.hotStandby`,
+      message,
+      'remove this field, or set `replication: archive`',
+    ),
+  ];
 }
 
 /** A delayed standby cannot be the declared primary or have a positive failover priority. */
-function checkPromotionSettings(server: ServerDraft, { primary, failover }: SpecDraft): Finding[] {
+function checkPromotionSettings(
+  server: ServerDraft,
+  { primary, failover }: SpecDraft,
+): ValidationFinding[] {
   const { name } = server;
   if (name === undefined) return [];
   const why = `${name} has ${delayFields(server).join(' and ')}`;
-  const findings: Finding[] = [];
+  const findings: ValidationFinding[] = [];
   if (name === primary) {
     const message = `${why}, so it is a delayed standby and cannot be the primary`;
     const hint = "choose a different primary, or remove this server's delayed standby settings";
-    findings.push(errorAt('spec.primary', message, hint));
+    findings.push(createFieldError('spec.primary', message, hint));
   }
   if ((failover?.priorities?.[name] ?? 0) > 0) {
     const message = `${why}, so it is never promoted automatically`;
     const at = fieldPath('spec.failover.priorities', name);
-    findings.push(errorAt(at, message, 'remove the priority, or set it to 0'));
+    findings.push(createFieldError(at, message, 'remove the priority, or set it to 0'));
   }
   return findings;
 }
@@ -65,12 +82,16 @@ function checkArchiveTimeout(
   at: string,
   { name, replication }: ServerDraft,
   { archive }: SpecDraft,
-): Finding[] {
+): ValidationFinding[] {
   const timeout = parseDuration(archive?.timeout ?? DEFAULTS.archive.timeout);
   const isUnbounded = timeout.kind === 'value' && timeout.value === 0;
   if (replication !== 'archive' || !isUnbounded) return [];
   const message = `${name ?? 'this server'} receives only complete WAL segments, so it may lag by days when write activity is low`;
   return [
-    warningAt(`${at}.replication`, message, 'set `archive.timeout` to a nonzero value, such as 5m'),
+    createFieldWarning(
+      `${at}.replication`,
+      message,
+      'set `archive.timeout` to a nonzero value, such as 5m',
+    ),
   ];
 }

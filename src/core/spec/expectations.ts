@@ -4,14 +4,18 @@
  * results of `npm run bench:failover`.
  */
 import { DEFAULT_FAILOVER_PRIORITY } from '../failover/priority';
-import { isDelayed } from '../replication/delayed';
+import { hasDelayedReplay } from '../replication/delayed';
 import { LEADERSHIP_TIMING } from '../failover/leadership';
-import { leaseTimes } from '../failover/lease';
-import { HEARTBEAT_MS } from '../protocol';
+import { computeLeaseTimes } from '../failover/lease';
+import { HEARTBEAT_INTERVAL_MS } from '../protocol';
 import { formatDuration, formatSize, parseSize } from './quantities';
-import { STRAGGLER_TIMEOUT_MS } from '../failover/timing';
-import { LEADER_DISCOVERY_MS } from '../failover/timing';
-import { SLOT_WAL_VOLUME_FRACTION, slotWalMegabytes, userParameters } from '../postgres/settings';
+import { SLOW_CANDIDATE_TIMEOUT_MS } from '../failover/timing';
+import { LEADER_DISCOVERY_TIMEOUT_MS } from '../failover/timing';
+import {
+  MAX_SLOT_WAL_DISK_FRACTION,
+  maxSlotWalKeepSizeMb,
+  userParameters,
+} from '../postgres/settings';
 import { type ServerSpec, type Spec } from './spec';
 import { describeUnprotectedCommits, hasUnflushedCommits } from './unprotected-commits';
 
@@ -30,11 +34,11 @@ export interface ClusterEstimates {
   readonly archive: DiskSpaceEstimate;
 }
 
-export type Fault = 'container' | 'node' | 'operatorLeader' | 'swarmLeader';
+export type FailureScenario = 'container' | 'node' | 'operatorLeader' | 'swarmLeader';
 
 export interface DowntimeEstimate {
   /** The kind of failure that takes down the primary. */
-  readonly fault: Fault;
+  readonly fault: FailureScenario;
   readonly bestMs: number;
   readonly typicalMs: number;
   readonly worstMs: number;
@@ -108,7 +112,7 @@ const successorsOf = ({ servers, primary, failover }: Spec): readonly ServerSpec
   servers.filter(
     (server) =>
       server.name !== primary &&
-      !isDelayed(server) &&
+      !hasDelayedReplay(server) &&
       (failover.priorities[server.name] ?? DEFAULT_FAILOVER_PRIORITY) > 0,
   );
 
@@ -121,13 +125,13 @@ const isSameNode = (a: ServerSpec['node'], b: ServerSpec['node'] | undefined): b
  * primary.
  */
 function outagesOf(spec: Spec, hasCandidateOnOtherNode: boolean): readonly DowntimeEstimate[] {
-  const faults: readonly Fault[] = hasCandidateOnOtherNode
+  const faults: readonly FailureScenario[] = hasCandidateOnOtherNode
     ? ['container', 'node', 'swarmLeader']
     : ['container'];
   return faults.map((fault) => estimateDowntime(spec, fault));
 }
 
-const RANGES: Readonly<Record<Fault, (spec: Spec) => DurationRange>> = {
+const RANGES: Readonly<Record<FailureScenario, (spec: Spec) => DurationRange>> = {
   container: containerEnded,
   node: nodeLost,
   operatorLeader: operatorLeaderLost,
@@ -135,7 +139,7 @@ const RANGES: Readonly<Record<Fault, (spec: Spec) => DurationRange>> = {
 };
 
 /** Estimates the write downtime during a failover in the given failure scenario. */
-export const estimateDowntime = (spec: Spec, fault: Fault): DowntimeEstimate => ({
+export const estimateDowntime = (spec: Spec, fault: FailureScenario): DowntimeEstimate => ({
   fault,
   ...RANGES[fault](spec),
 });
@@ -152,9 +156,9 @@ function nodeLost({ failover, sharedStorage }: Spec): DurationRange {
   const { ttlMs } = failover;
   const laterMs = failover.delayMs + startMs;
   return plus(PROMOTION_DURATION, {
-    bestMs: Math.min(ttlMs, leaseMs - renewEveryMs) + laterMs - HEARTBEAT_MS,
-    typicalMs: Math.min(ttlMs, leaseMs - renewEveryMs / 2) + laterMs - HEARTBEAT_MS / 2,
-    worstMs: ttlMs + laterMs + STRAGGLER_TIMEOUT_MS,
+    bestMs: Math.min(ttlMs, leaseMs - renewEveryMs) + laterMs - HEARTBEAT_INTERVAL_MS,
+    typicalMs: Math.min(ttlMs, leaseMs - renewEveryMs / 2) + laterMs - HEARTBEAT_INTERVAL_MS / 2,
+    worstMs: ttlMs + laterMs + SLOW_CANDIDATE_TIMEOUT_MS,
   });
 }
 
@@ -175,11 +179,11 @@ function containerEnded(spec: Spec): DurationRange {
  */
 function operatorLeaderLost({ failover }: Spec): DurationRange {
   const { leaseMs, driftMs, renewEveryMs, lookEveryMs } = LEADERSHIP_TIMING;
-  const laterMs = leaseMs + driftMs + LEADER_DISCOVERY_MS + failover.delayMs;
+  const laterMs = leaseMs + driftMs + LEADER_DISCOVERY_TIMEOUT_MS + failover.delayMs;
   return plus(PROMOTION_DURATION, {
     bestMs: laterMs - renewEveryMs,
     typicalMs: laterMs - renewEveryMs / 2 + lookEveryMs / 2,
-    worstMs: laterMs + lookEveryMs + STRAGGLER_TIMEOUT_MS,
+    worstMs: laterMs + lookEveryMs + SLOW_CANDIDATE_TIMEOUT_MS,
   });
 }
 
@@ -188,11 +192,11 @@ function operatorLeaderLost({ failover }: Spec): DurationRange {
  * of `failover.ttl`, because a lease never outlasts the leadership of the operator that granted it.
  */
 function swarmLeaderLost({ failover }: Spec): DurationRange {
-  const laterMs = LEADER_DISCOVERY_MS + failover.delayMs;
+  const laterMs = LEADER_DISCOVERY_TIMEOUT_MS + failover.delayMs;
   return plus(plus(RAFT_ELECTION_DURATION, PROMOTION_DURATION), {
     bestMs: laterMs,
     typicalMs: laterMs,
-    worstMs: laterMs + LEADERSHIP_TIMING.lookEveryMs + STRAGGLER_TIMEOUT_MS,
+    worstMs: laterMs + LEADERSHIP_TIMING.lookEveryMs + SLOW_CANDIDATE_TIMEOUT_MS,
   });
 }
 
@@ -259,7 +263,7 @@ function lossOfAsynchronous({ failover }: Spec, isAutomatic: boolean): DataLossE
   if (!isAutomatic) {
     return { bytesMax: 0, because: 'a failover that would lose data requires user confirmation' };
   }
-  const partitionWindow = formatDuration(leaseTimes(failover.ttlMs).goneAtMs);
+  const partitionWindow = formatDuration(computeLeaseTimes(failover.ttlMs).goneAtMs);
   const known = `up to ${formatSize(failover.lagBytesMax)} of WAL (failover.maxLag)`;
   const because = `${known}, plus up to ${partitionWindow} of commits if a network partition isolates the primary`;
   return { bytesMax: null, because };
@@ -285,11 +289,11 @@ function estimateWalSpace({ postgres }: Spec, volumeBytes: number | null): DiskS
     };
   }
   if (volumeBytes === null) {
-    const least = formatSize(slotWalMegabytes(0) * MEGABYTE);
-    const share = `${SLOT_WAL_VOLUME_FRACTION * 100}% of the volume or ${least}`;
+    const least = formatSize(maxSlotWalKeepSizeMb(0) * MEGABYTE);
+    const share = `${MAX_SLOT_WAL_DISK_FRACTION * 100}% of the volume or ${least}`;
     return { bytesMax: null, because: `${usual} ${share}, whichever is larger` };
   }
-  const bytes = slotWalMegabytes(volumeBytes) * MEGABYTE;
+  const bytes = maxSlotWalKeepSizeMb(volumeBytes) * MEGABYTE;
   return {
     bytesMax: Math.max(bytes, bytesOf(own) ?? 0),
     because: `${usual} ${formatSize(bytes)} on a volume of ${formatApproximateSize(volumeBytes)}`,

@@ -1,5 +1,5 @@
 /** Validation errors and warnings, each with a location, a message and a hint. */
-export interface Finding {
+export interface ValidationFinding {
   /** A field path such as `spec.servers[1].port`, or a file name with line and column. */
   readonly path: string;
   /** An error causes the whole document to be rejected. A warning is advisory. */
@@ -9,25 +9,33 @@ export interface Finding {
   readonly hint: string;
 }
 
-export const errorAt = (path: string, message: string, hint: string): Finding => ({
+export const createFieldError = (
+  path: string,
+  message: string,
+  hint: string,
+): ValidationFinding => ({
   path,
   severity: 'error',
   message,
   hint,
 });
 
-export const warningAt = (path: string, message: string, hint: string): Finding => ({
+export const createFieldWarning = (
+  path: string,
+  message: string,
+  hint: string,
+): ValidationFinding => ({
   path,
   severity: 'warning',
   message,
   hint,
 });
 
-export const hasErrors = (findings: readonly Finding[]): boolean =>
+export const hasErrors = (findings: readonly ValidationFinding[]): boolean =>
   findings.some((finding) => finding.severity === 'error');
 
 /** Sorts by severity (errors first) and path, and removes duplicates. */
-export function sortFindings(findings: readonly Finding[]): Finding[] {
+export function sortFindings(findings: readonly ValidationFinding[]): ValidationFinding[] {
   const rank = { error: 0, warning: 1 };
   const seen = new Set<string>();
   return [...findings]
@@ -44,7 +52,7 @@ export function sortFindings(findings: readonly Finding[]): Finding[] {
 }
 
 /** Formats findings as plain text, two lines each. */
-export function formatFindings(findings: readonly Finding[]): string {
+export function formatFindings(findings: readonly ValidationFinding[]): string {
   return findings
     .map(({ severity, path, message, hint }) => `${severity}: ${path}: ${message}\n  → ${hint}`)
     .join('\n');

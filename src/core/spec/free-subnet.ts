@@ -79,7 +79,7 @@ const LAST = 0x0aff_ff00;
 const PREFIX = 24;
 const SIZE = 2 ** (32 - PREFIX);
 /** The default subnet when nothing is known about existing networks. */
-export const FIRST_SUBNET = formatSubnet({ first: FIRST, prefix: PREFIX });
+export const FIRST_CANDIDATE_SUBNET = formatSubnet({ first: FIRST, prefix: PREFIX });
 /** The prefix length assumed for the hosts' network, whose real size is unknown. */
 const HOST_NETWORK_PREFIX = 16;
 

@@ -420,7 +420,7 @@ export interface PostgresCluster {
        */
       mode?: 'automatic' | 'manual';
       /**
-       * Duration of the primary's lease. An isolated primary fences itself within this time, and the operator waits for the lease to expire before promoting a standby.
+       * Maximum duration of the primary's lease. An isolated primary fences itself before its lease expires, and only then is a standby promoted. The operator grants at most 6 seconds at a time; a longer value applies to extensions by standbys while no operator is reachable. To postpone failover, set `delay`.
        */
       ttl?: string;
       /**

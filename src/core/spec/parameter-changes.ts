@@ -2,7 +2,7 @@
  * Predicts whether a parameter change needs a reload or a restart. The prediction is used only for
  * plans. Actual restarts are based on each server's `pg_settings.pending_restart`.
  */
-import { HOT_STANDBY_LIMIT_NAMES, effectiveLimit } from '../postgres/limits';
+import { HOT_STANDBY_LIMIT_NAMES, effectiveHotStandbyLimit } from '../postgres/limits';
 import { type ReceivedReport } from '../observation';
 import { type ClusterSnapshot } from '../situation';
 import { type PostgresSpec } from './spec';
@@ -59,7 +59,10 @@ type Parameters = Readonly<Record<string, string>>;
 
 function isLowered(name: string, before: Parameters, after: Parameters): boolean {
   if (!HOT_STANDBY_LIMIT_NAMES.includes(name)) return false;
-  const [from, to] = [effectiveLimit(lower(before), name), effectiveLimit(lower(after), name)];
+  const [from, to] = [
+    effectiveHotStandbyLimit(lower(before), name),
+    effectiveHotStandbyLimit(lower(after), name),
+  ];
   return from !== null && to !== null && to < from;
 }
 

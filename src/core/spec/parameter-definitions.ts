@@ -5,7 +5,13 @@
  * accepted.
  */
 import { formatParameterValue, type ParameterValue } from './defaults';
-import { errorAt, fieldPath, quoteForMessage, warningAt, type Finding } from './findings';
+import {
+  createFieldError,
+  fieldPath,
+  quoteForMessage,
+  createFieldWarning,
+  type ValidationFinding,
+} from './findings';
 import { findClosestMatch } from './suggestions';
 
 /** A parameter's definition in the listed major versions. */
@@ -72,12 +78,12 @@ export function checkParameterValues(
   path: string,
   parameters: Readonly<Record<string, ParameterValue>>,
   { version, forms }: { readonly version: number; readonly forms: ParameterDefinitions },
-): Finding[] {
+): ValidationFinding[] {
   return Object.entries(parameters).flatMap(([name, value]) => {
     if (name.includes('.')) return [];
     const problem = checkParameter(name.toLowerCase(), formatParameterValue(value), version, forms);
     if (problem === null) return [];
-    const finding = problem.isPerhaps === true ? warningAt : errorAt;
+    const finding = problem.isPerhaps === true ? createFieldWarning : createFieldError;
     return [finding(fieldPath(path, name), problem.message, problem.hint)];
   });
 }
@@ -119,7 +125,7 @@ export function isTextParameter(name: string, forms: ParameterDefinitions): bool
   return isText || MODES.includes(name.toLowerCase());
 }
 
-export const isNumberParameter = (name: string, forms: ParameterDefinitions): boolean =>
+export const isNumericParameter = (name: string, forms: ParameterDefinitions): boolean =>
   kindsOf(name, forms).some((type) => type === 'integer' || type === 'real');
 
 function kindsOf(

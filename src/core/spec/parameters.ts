@@ -4,7 +4,13 @@
  * and an alternative (manual: "Server Configuration").
  */
 import { formatParameterValue, type ParameterValue } from './defaults';
-import { errorAt, fieldPath, quoteForMessage, warningAt, type Finding } from './findings';
+import {
+  createFieldError,
+  fieldPath,
+  quoteForMessage,
+  createFieldWarning,
+  type ValidationFinding,
+} from './findings';
 
 interface ManagedParameter {
   /** An exact name, or a prefix followed by `*`. */
@@ -145,18 +151,18 @@ const NAME = /^[A-Za-z_][A-Za-z0-9_]{0,62}(\.[A-Za-z_][A-Za-z0-9_]{0,62})?$/;
  * The minimum `max_wal_senders`. A standby uses one WAL sender for streaming, and cloning uses two.
  * The minimum applies to every server, since any of them may become the primary.
  */
-export const walSendersMin = (servers: number): number => 2 * (servers - 1) + 2;
+export const minRequiredWalSenders = (servers: number): number => 2 * (servers - 1) + 2;
 /**
  * The minimum `max_replication_slots`: one slot per standby, plus a spare for a server that is
  * being replaced.
  */
-export const replicationSlotsMin = (servers: number): number => servers;
+export const minRequiredReplicationSlots = (servers: number): number => servers;
 
 export function checkParameters(
   path: string,
   parameters: Readonly<Record<string, ParameterValue>>,
   servers: number,
-): Finding[] {
+): ValidationFinding[] {
   const written = new Map<string, string>();
   return Object.entries(parameters).flatMap(([name, value]) => {
     const at = fieldPath(path, name);
@@ -173,54 +179,58 @@ export function checkParameters(
   });
 }
 
-const duplicateParameterError = (at: string, name: string, earlierName: string): Finding =>
-  errorAt(
+const duplicateParameterError = (
+  at: string,
+  name: string,
+  earlierName: string,
+): ValidationFinding =>
+  createFieldError(
     at,
     `${quoteForMessage(name)} is the same parameter as ${quoteForMessage(earlierName)}, because parameter names are case-insensitive`,
     'remove the duplicate',
   );
 
-function checkName(at: string, name: string): Finding[] {
+function checkName(at: string, name: string): ValidationFinding[] {
   const plain = name.toLowerCase();
   if (!NAME.test(name)) {
     const hint =
       'use the name from postgresql.conf, which consists of letters, digits and underscores';
-    return [errorAt(at, `invalid parameter name ${quoteForMessage(name)}`, hint)];
+    return [createFieldError(at, `invalid parameter name ${quoteForMessage(name)}`, hint)];
   }
   if (PRESETS.has(plain)) {
-    return [errorAt(at, `${plain} is a read-only PostgreSQL parameter`, REMOVE)];
+    return [createFieldError(at, `${plain} is a read-only PostgreSQL parameter`, REMOVE)];
   }
   const owned = MANAGED_PARAMETERS.find((row) => covers(row.name, plain));
   if (owned === undefined) return [];
-  return [errorAt(at, `${plain} is managed by pgswarm: ${owned.reason}`, owned.instead)];
+  return [createFieldError(at, `${plain} is managed by pgswarm: ${owned.reason}`, owned.instead)];
 }
 
 const covers = (row: string, name: string): boolean =>
   row.endsWith('*') ? name.startsWith(row.slice(0, -1)) : name === row;
 
 /** Rejects control characters, which could inject additional lines into the configuration file. */
-function checkText(at: string, text: string): Finding[] {
+function checkText(at: string, text: string): ValidationFinding[] {
   // eslint-disable-next-line no-control-regex -- matches control characters deliberately
   if (!/[\u0000-\u001f\u007f]/.test(text)) return [];
   const message = 'the value contains a line break or other control character';
-  return [errorAt(at, message, 'write the value on a single line')];
+  return [createFieldError(at, message, 'write the value on a single line')];
 }
 
 /** Checks parameters for which only some values are allowed or advisable. */
-function checkValue(at: string, name: string, text: string, servers: number): Finding[] {
+function checkValue(at: string, name: string, text: string, servers: number): ValidationFinding[] {
   if (name === 'wal_level' && !['replica', 'logical'].includes(text.toLowerCase())) {
     const message = `wal_level ${quoteForMessage(text)} is not sufficient: standbys require replica or logical`;
-    return [errorAt(at, message, 'remove this parameter, or set it to logical')];
+    return [createFieldError(at, message, 'remove this parameter, or set it to logical')];
   }
   if (name === 'password_encryption' && text.toLowerCase() !== 'scram-sha-256') {
     const message = `password_encryption ${quoteForMessage(text)} is insecure: only scram-sha-256 is allowed`;
-    return [errorAt(at, message, REMOVE)];
+    return [createFieldError(at, message, REMOVE)];
   }
   if (name === 'default_transaction_isolation' && text.toLowerCase() === 'serializable') {
     const message =
       'standbys do not support serializable transactions, so queries on a standby fail unless the session sets a lower isolation level';
     return [
-      warningAt(
+      createFieldWarning(
         at,
         message,
         'set this parameter only for roles or databases that are used exclusively on the primary',
@@ -229,20 +239,20 @@ function checkValue(at: string, name: string, text: string, servers: number): Fi
   }
   if (name === 'transaction_timeout' && /^(0*[1-9]\d{0,2})\s*(ms)?$/.test(text)) {
     const message = `a timeout of ${Number.parseInt(text, 10)} ms can expire during session startup on a busy machine, which would prevent all logins`;
-    return [warningAt(at, message, 'specify a longer timeout with a unit, such as 30s')];
+    return [createFieldWarning(at, message, 'specify a longer timeout with a unit, such as 30s')];
   }
-  if (name === 'max_wal_senders') return checkCount(at, name, text, walSendersMin(servers));
+  if (name === 'max_wal_senders') return checkCount(at, name, text, minRequiredWalSenders(servers));
   if (name === 'max_replication_slots') {
-    return checkCount(at, name, text, replicationSlotsMin(servers));
+    return checkCount(at, name, text, minRequiredReplicationSlots(servers));
   }
   return [];
 }
 
-function checkCount(at: string, name: string, text: string, minimum: number): Finding[] {
+function checkCount(at: string, name: string, text: string, minimum: number): ValidationFinding[] {
   const hint = `use ${minimum} or more, or remove this parameter`;
   if (!/^\d{1,9}$/.test(text)) {
     return [
-      errorAt(
+      createFieldError(
         at,
         `invalid value ${quoteForMessage(text)} for ${name}: expected a non-negative integer`,
         hint,
@@ -251,6 +261,10 @@ function checkCount(at: string, name: string, text: string, minimum: number): Fi
   }
   if (Number(text) >= minimum) return [];
   return [
-    errorAt(at, `${name} = ${text} is too low: this cluster needs at least ${minimum}`, hint),
+    createFieldError(
+      at,
+      `${name} = ${text} is too low: this cluster needs at least ${minimum}`,
+      hint,
+    ),
   ];
 }

@@ -3,13 +3,18 @@
  * limit.
  */
 import type { SpecDraft } from './draft';
-import { errorAt, fieldPath, warningAt, type Finding } from './findings';
+import {
+  createFieldError,
+  fieldPath,
+  createFieldWarning,
+  type ValidationFinding,
+} from './findings';
 import { parseSize } from './quantities';
 
 /** The minimum memory that PostgreSQL and the instance manager need to start. */
 const MEMORY_MIN = 256 * 1024 ** 2;
 
-export function checkResources({ resources, postgres }: SpecDraft): Finding[] {
+export function checkResources({ resources, postgres }: SpecDraft): ValidationFinding[] {
   const at = 'spec.resources';
   const { limits = {}, reservations = {} } = resources ?? {};
   const memory = memoryOf(`${at}.limits.memory`, limits.memory);
@@ -28,19 +33,24 @@ export function checkResources({ resources, postgres }: SpecDraft): Finding[] {
 const exceeds = (value: number | undefined, limit: number | undefined): boolean =>
   value !== undefined && limit !== undefined && value > limit;
 
-const moreThanLimit = (at: string): Finding =>
-  errorAt(at, 'the reservation exceeds the limit', 'raise the limit or lower the reservation');
+const moreThanLimit = (at: string): ValidationFinding =>
+  createFieldError(
+    at,
+    'the reservation exceeds the limit',
+    'raise the limit or lower the reservation',
+  );
 
 function memoryOf(
   at: string,
   text: string | undefined,
-): { readonly bytes?: number; readonly findings: readonly Finding[] } {
+): { readonly bytes?: number; readonly findings: readonly ValidationFinding[] } {
   if (text === undefined) return { findings: [] };
   const parsed = parseSize(text);
-  if (parsed.kind === 'problem') return { findings: [errorAt(at, parsed.message, parsed.hint)] };
+  if (parsed.kind === 'problem')
+    return { findings: [createFieldError(at, parsed.message, parsed.hint)] };
   if (parsed.value >= MEMORY_MIN) return { bytes: parsed.value, findings: [] };
   const message = 'this is not enough memory to run PostgreSQL';
-  return { findings: [errorAt(at, message, 'use 256MB or more')] };
+  return { findings: [createFieldError(at, message, 'use 256MB or more')] };
 }
 
 type Parameters = Readonly<Record<string, string | number | boolean | undefined>>;
@@ -49,7 +59,7 @@ type Parameters = Readonly<Record<string, string | number | boolean | undefined>
  * Warns if `shared_buffers` is unset or too large for the memory limit. Neither PostgreSQL nor
  * pgswarm adjusts this parameter automatically.
  */
-function checkBuffers(limit: number, parameters: Parameters): Finding[] {
+function checkBuffers(limit: number, parameters: Parameters): ValidationFinding[] {
   const [name = 'shared_buffers', sharedBuffers] =
     Object.entries(parameters).find(([each]) => each.toLowerCase() === 'shared_buffers') ?? [];
   const at = fieldPath('spec.postgres.parameters', name);
@@ -57,7 +67,7 @@ function checkBuffers(limit: number, parameters: Parameters): Finding[] {
   if (sharedBuffers === undefined) {
     const message =
       'shared_buffers is not set, so PostgreSQL uses 128MB regardless of the memory limit';
-    return [warningAt(at, message, hint)];
+    return [createFieldWarning(at, message, hint)];
   }
   // A value without a unit is a number of 8 kB pages.
   const parsed = parseSize(
@@ -66,7 +76,7 @@ function checkBuffers(limit: number, parameters: Parameters): Finding[] {
   if (parsed.kind === 'problem' || parsed.value <= limit / 2) return [];
   const comparison = parsed.value > limit ? 'exceeds' : 'is more than half of';
   const message = `${String(sharedBuffers)} ${comparison} the memory limit, so PostgreSQL may run out of memory and be killed`;
-  return [warningAt(at, message, hint)];
+  return [createFieldWarning(at, message, hint)];
 }
 
 const share = (limit: number, part: number): string =>

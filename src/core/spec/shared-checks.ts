@@ -3,13 +3,16 @@
  * that depend on replication are rejected.
  */
 import type { SpecDraft } from './draft';
-import { errorAt, warningAt, type Finding } from './findings';
+import { createFieldError, createFieldWarning, type ValidationFinding } from './findings';
 import type { ExistingCluster } from './existing-clusters';
 
 const AT = 'spec.sharedStorage';
 const NO_COPY = 'with `sharedStorage`, only the primary runs PostgreSQL';
 
-export function checkSharedStorage(spec: SpecDraft, own: ExistingCluster | undefined): Finding[] {
+export function checkSharedStorage(
+  spec: SpecDraft,
+  own: ExistingCluster | undefined,
+): ValidationFinding[] {
   const { sharedStorage } = spec;
   const moved = checkMove(sharedStorage !== undefined, own);
   if (sharedStorage === undefined) return moved;
@@ -20,20 +23,24 @@ export function checkSharedStorage(spec: SpecDraft, own: ExistingCluster | undef
  * Rejects switching an initialized cluster to or from shared storage, because its data would not be
  * moved.
  */
-function checkMove(isShared: boolean, own: ExistingCluster | undefined): Finding[] {
+function checkMove(isShared: boolean, own: ExistingCluster | undefined): ValidationFinding[] {
   if (own?.dataVersion === undefined || (own.sharedStorage !== undefined) === isShared) return [];
   const message = isShared
     ? 'an existing cluster cannot be moved from per-server volumes to shared storage'
     : 'an existing cluster cannot be moved from shared storage to per-server volumes';
   const hint = `${isShared ? 'remove `sharedStorage`' : 'restore the previous `sharedStorage` setting'}, or create a new cluster from a backup of this cluster`;
-  return [errorAt(AT, message, hint)];
+  return [createFieldError(AT, message, hint)];
 }
 
-function checkPlace({ path, driver, options }: NonNullable<SpecDraft['sharedStorage']>): Finding[] {
+function checkPlace({
+  path,
+  driver,
+  options,
+}: NonNullable<SpecDraft['sharedStorage']>): ValidationFinding[] {
   const isMounted = (driver ?? options) !== undefined;
   if (path === undefined && !isMounted) {
     return [
-      errorAt(
+      createFieldError(
         AT,
         'the storage location is not specified',
         'specify either `path`, or `driver` and `options`',
@@ -43,7 +50,7 @@ function checkPlace({ path, driver, options }: NonNullable<SpecDraft['sharedStor
   if (path === undefined || !isMounted) return [];
   const message = '`path` cannot be combined with `driver` or `options`';
   return [
-    errorAt(
+    createFieldError(
       AT,
       message,
       'use `path` if the storage is already mounted on the nodes, or `driver` and `options` to have Docker mount it',
@@ -51,7 +58,7 @@ function checkPlace({ path, driver, options }: NonNullable<SpecDraft['sharedStor
   ];
 }
 
-function checkStandbys({ servers, replication, endpoint }: SpecDraft): Finding[] {
+function checkStandbys({ servers, replication, endpoint }: SpecDraft): ValidationFinding[] {
   const remove = 'remove this field';
   return [
     ...(servers ?? []).flatMap((server, index) =>
@@ -59,7 +66,7 @@ function checkStandbys({ servers, replication, endpoint }: SpecDraft): Finding[]
         server?.[field] === undefined
           ? []
           : [
-              errorAt(
+              createFieldError(
                 `spec.servers[${index}].${field}`,
                 `${NO_COPY}, so no standby replays WAL`,
                 remove,
@@ -70,7 +77,7 @@ function checkStandbys({ servers, replication, endpoint }: SpecDraft): Finding[]
     ...(replication?.synchronous === undefined
       ? []
       : [
-          errorAt(
+          createFieldError(
             'spec.replication.synchronous',
             `${NO_COPY}, so synchronous replication is not possible`,
             remove,
@@ -79,7 +86,7 @@ function checkStandbys({ servers, replication, endpoint }: SpecDraft): Finding[]
     ...(endpoint?.readOnlyPort === undefined
       ? []
       : [
-          errorAt(
+          createFieldError(
             'spec.endpoint.readOnlyPort',
             `${NO_COPY}, so no standby can serve read-only queries`,
             remove,
@@ -88,8 +95,8 @@ function checkStandbys({ servers, replication, endpoint }: SpecDraft): Finding[]
   ];
 }
 
-function checkCount({ servers }: SpecDraft): Finding[] {
+function checkCount({ servers }: SpecDraft): ValidationFinding[] {
   if (servers?.length !== 1) return [];
   const message = 'failover is not possible with only one server';
-  return [warningAt('spec.servers', message, 'add a server on a different node')];
+  return [createFieldWarning('spec.servers', message, 'add a server on a different node')];
 }

@@ -1,10 +1,10 @@
 import { type Commit, type AppliedGitRevision } from '../git/source';
-import { type RemoteSpec } from '../remote/spec';
+import { type RemoteArchiveSpec } from '../remote/spec';
 import { type BootstrapRestore } from '../restore/bootstrap';
 
 /**
  * The desired cluster configuration, with defaults applied, durations in milliseconds and sizes in
- * bytes. `withDefaults` produces it, and later stages read this type instead of the YAML.
+ * bytes. `applySpecDefaults` produces it, and later stages read this type instead of the YAML.
  */
 export interface Spec {
   /** The cluster name from `metadata.name`, which is a DNS label of at most 30 characters. */
@@ -29,7 +29,7 @@ export interface Spec {
   };
   readonly replication: {
     /** The synchronous replication settings, or null for asynchronous replication. */
-    readonly synchronous: SynchronousSpec | null;
+    readonly synchronous: SyncReplicationSpec | null;
   };
   readonly failover: {
     readonly mode: 'manual' | 'automatic';
@@ -217,7 +217,7 @@ export interface ArchiveSpec {
   /** A partially filled segment is archived after this interval. 0 disables the timeout. */
   readonly timeoutMs: number;
   /** The off-site destination, if any. */
-  readonly remote?: RemoteSpec;
+  readonly remote?: RemoteArchiveSpec;
 }
 
 export interface BackupSpec {
@@ -225,10 +225,10 @@ export interface BackupSpec {
   /** The backup schedules, in the order in which they were declared. */
   readonly schedules: readonly ScheduleSpec[];
   /** If absent, restore drills run only on request and without a validation query. */
-  readonly drill?: DrillSpec;
+  readonly drill?: RestoreDrillSpec;
 }
 
-export interface DrillSpec {
+export interface RestoreDrillSpec {
   /** A five-field cron expression, or null to run only on request. */
   readonly schedule: string | null;
   /** The IANA time zone of the schedule. */
@@ -269,7 +269,7 @@ export interface ScheduleSpec {
 
 export type Compression = 'zstd' | 'lz4' | 'gzip' | 'none';
 
-export interface SynchronousSpec {
+export interface SyncReplicationSpec {
   /**
    * `any` waits for a quorum of `number` standbys. `first` waits for those with the highest
    * priority.

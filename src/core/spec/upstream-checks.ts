@@ -2,7 +2,12 @@
 import { ancestorStandbys } from '../replication/tree';
 import { declaresDelayedStandby } from './delayed-checks';
 import type { SpecDraft } from './draft';
-import { errorAt, quoteForMessage, warningAt, type Finding } from './findings';
+import {
+  createFieldError,
+  quoteForMessage,
+  createFieldWarning,
+  type ValidationFinding,
+} from './findings';
 import { findClosestMatch } from './suggestions';
 
 /** The server fields needed for upstream validation. */
@@ -14,7 +19,7 @@ interface NamedServer {
   readonly isShipped: boolean;
 }
 
-export function checkUpstreams(spec: SpecDraft): Finding[] {
+export function checkUpstreams(spec: SpecDraft): ValidationFinding[] {
   const servers = namedServers(spec);
   // Skip the checks if any server has an invalid name, because that server might be the intended
   // upstream.
@@ -34,17 +39,17 @@ const namedServers = ({ servers }: SpecDraft): readonly NamedServer[] =>
     return [upstream === undefined ? named : { ...named, upstream }];
   });
 
-function checkUpstream(server: NamedServer, servers: readonly NamedServer[]): Finding[] {
+function checkUpstream(server: NamedServer, servers: readonly NamedServer[]): ValidationFinding[] {
   const { at, name, upstream, isShipped } = server;
   if (upstream === undefined) return [];
   if (isShipped) {
     const message = `${name} cannot have an upstream, because it receives WAL only from the archives (\`replication: archive\`)`;
-    return [errorAt(at, message, 'remove either `upstream` or `replication: archive`')];
+    return [createFieldError(at, message, 'remove either `upstream` or `replication: archive`')];
   }
   const others = servers.flatMap((other) => (other.name === name ? [] : [other.name])).sort();
   if (upstream === name) {
     const hint = `specify a different server, or remove this field so that ${name} streams from the primary`;
-    return [errorAt(at, `${name} cannot be its own upstream`, hint)];
+    return [createFieldError(at, `${name} cannot be its own upstream`, hint)];
   }
   const upstreamServer = servers.find((other) => other.name === upstream);
   if (upstreamServer === undefined) {
@@ -53,18 +58,18 @@ function checkUpstream(server: NamedServer, servers: readonly NamedServer[]): Fi
       suggestion === null
         ? `specify a declared server: ${others.join(', ')}`
         : `did you mean \`${suggestion}\`?`;
-    return [errorAt(at, `unknown server ${quoteForMessage(upstream)}`, hint)];
+    return [createFieldError(at, `unknown server ${quoteForMessage(upstream)}`, hint)];
   }
   if (!upstreamServer.isDelayed) return [];
   const message = `${upstream} is a delayed standby and cannot be an upstream`;
   const hint = `specify a streaming standby without \`applyDelay\`, or remove this field so that ${name} streams from the primary`;
-  return [errorAt(at, message, hint)];
+  return [createFieldError(at, message, hint)];
 }
 
 /**
  * Detects cycles in the upstream settings. Each cycle is reported only once, for its first server.
  */
-function checkLoops(servers: readonly NamedServer[]): Finding[] {
+function checkLoops(servers: readonly NamedServer[]): ValidationFinding[] {
   const known = new Set<string>();
   return servers.flatMap(({ at, name }) => {
     const line = ancestorStandbys(name, { primary: '', servers });
@@ -73,7 +78,7 @@ function checkLoops(servers: readonly NamedServer[]): Finding[] {
     for (const each of [name, ...line]) known.add(each);
     const message = `the upstream settings form a cycle: ${[name, ...line, name].join(' → ')}`;
     return [
-      errorAt(
+      createFieldError(
         at,
         message,
         'remove `upstream` from one of these servers so that it streams from the primary',
@@ -86,7 +91,7 @@ function checkLoops(servers: readonly NamedServer[]): Finding[] {
  * Warns if too few failover candidates stream directly from the primary. Cascading standbys cannot
  * acknowledge the primary's commits.
  */
-function checkDirect(spec: SpecDraft, servers: readonly NamedServer[]): Finding[] {
+function checkDirect(spec: SpecDraft, servers: readonly NamedServer[]): ValidationFinding[] {
   const { primary, replication, failover } = spec;
   if (primary === undefined) return [];
   const standbys = servers.filter(({ name, isDelayed }) => name !== primary && !isDelayed);
@@ -100,5 +105,5 @@ function checkDirect(spec: SpecDraft, servers: readonly NamedServer[]): Finding[
   const who = candidates.map(({ name }) => name).join(' and ') || 'none';
   const message = `\`upstream\` is ignored on all servers, because at least ${needed} must stream directly from ${primary} (candidates configured to stream directly: ${who})`;
   const hint = `remove \`upstream\` from failover candidates until this minimum is met${number > 1 ? ', or lower `replication.synchronous.number`' : ''}`;
-  return [warningAt('spec.servers', message, hint)];
+  return [createFieldWarning('spec.servers', message, hint)];
 }

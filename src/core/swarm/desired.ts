@@ -11,15 +11,15 @@ import {
   dataVolumeName,
   networkName,
   OPERATOR_SERVICE,
-  passwordFile,
+  rolePasswordFileName,
   subscriptionPasswordFile,
-  REMOTE_SECRET_FILE,
+  OFF_SITE_CREDENTIALS_FILE,
   POSTGRES_PORT,
   secretName,
   sharedVolumeName,
   SERVER_LABEL,
   serviceName,
-  type Fingerprints,
+  type KeyFingerprints,
   type KeyPurpose,
   type SecretPurpose,
 } from '../names';
@@ -31,19 +31,19 @@ import { type DesiredNetwork, type DesiredSecret, type DesiredService } from '..
 export { resolveNode } from './nodes';
 
 /** Distinguishes a cluster's objects from those of an earlier cluster with the same name. */
-export const UID_LABEL = 'dev.pgswarm.uid';
+export const CLUSTER_UID_LABEL = 'dev.pgswarm.uid';
 
-export const DATA_PATH = '/var/lib/pgswarm/data';
+export const DATA_MOUNT_PATH = '/var/lib/pgswarm/data';
 /** The mount point of shared storage, which has a data directory for each server. */
-export const SHARED_PATH = '/var/lib/pgswarm/shared';
-export const ARCHIVE_PATH = '/var/lib/pgswarm/archive';
+export const SHARED_STORAGE_MOUNT_PATH = '/var/lib/pgswarm/shared';
+export const ARCHIVE_MOUNT_PATH = '/var/lib/pgswarm/archive';
 /** The read-only mount point of the archive from which the cluster is bootstrapped. */
-export const SOURCE_PATH = '/var/lib/pgswarm/source';
+export const RESTORE_SOURCE_MOUNT_PATH = '/var/lib/pgswarm/source';
 /** The mount point of an off-site volume. */
-export const REMOTE_PATH = '/var/lib/pgswarm/remote';
+export const OFF_SITE_MOUNT_PATH = '/var/lib/pgswarm/remote';
 
 /** Time between SIGTERM and SIGKILL: enough for the shutdown checkpoint of a busy primary. */
-export const STOP_GRACE_MS = 60_000;
+export const STOP_GRACE_PERIOD_MS = 60_000;
 /** The delay before Swarm restarts an exited container. Attempts are unlimited. */
 const RESTART_DELAY_MS = 2_000;
 /**
@@ -77,7 +77,7 @@ interface KeySecret {
  */
 const keySecrets = (
   { cluster }: Spec,
-  { fingerprints }: Pick<DesiredObjectInputs, 'fingerprints'>,
+  { fingerprints }: Pick<DesiredSwarmObjectInputs, 'fingerprints'>,
 ): readonly KeySecret[] => [
   ...PURPOSES.map((purpose) => ({
     purpose,
@@ -88,7 +88,7 @@ const keySecrets = (
     : [{ purpose: 'next' as const, name: secretName(cluster, 'next', fingerprints.next) }]),
 ];
 
-export interface DesiredObjects {
+export interface DesiredSwarmObjects {
   readonly network: DesiredNetwork;
   readonly secrets: readonly DesiredSecret[];
   /** The servers' services, in spec order. Servers whose node could not be resolved are omitted. */
@@ -99,7 +99,7 @@ export interface DesiredObjects {
  * The inputs needed in addition to the spec. They come from the state record, the operator and the
  * observed nodes.
  */
-export interface DesiredObjectInputs {
+export interface DesiredSwarmObjectInputs {
   readonly uid: string;
   /** The image to use if the spec does not set one. */
   readonly image: string;
@@ -112,15 +112,18 @@ export interface DesiredObjectInputs {
    * the servers' nodes.
    */
   readonly endpointNodes?: readonly ObservedNode[];
-  readonly fingerprints: Fingerprints;
+  readonly fingerprints: KeyFingerprints;
   /** The server that is initialized first, or null once the cluster has data. */
   readonly first: string | null;
 }
 
-export function desiredObjects(spec: Spec, inputs: DesiredObjectInputs): DesiredObjects {
+export function buildDesiredSwarmObjects(
+  spec: Spec,
+  inputs: DesiredSwarmObjectInputs,
+): DesiredSwarmObjects {
   const { cluster } = spec;
   return {
-    network: desiredNetwork(spec),
+    network: buildDesiredNetwork(spec),
     secrets: keySecrets(spec, inputs).map((secret) => ({ ...secret, cluster })),
     services: spec.servers.flatMap((server) => {
       const nodeId = inputs.nodeIds[server.name];
@@ -129,8 +132,8 @@ export function desiredObjects(spec: Spec, inputs: DesiredObjectInputs): Desired
   };
 }
 
-export function desiredNetwork({ cluster, network }: Spec): DesiredNetwork {
-  const options = networkOptions(network);
+export function buildDesiredNetwork({ cluster, network }: Spec): DesiredNetwork {
+  const options = buildNetworkOptions(network);
   return {
     name: networkName(cluster),
     cluster,
@@ -140,7 +143,7 @@ export function desiredNetwork({ cluster, network }: Spec): DesiredNetwork {
 }
 
 /** Options for Docker's overlay driver (`docker network create --opt`). */
-export const networkOptions = ({
+export const buildNetworkOptions = ({
   mtu,
   encrypted,
 }: NetworkSpec): Readonly<Record<string, string>> => ({
@@ -153,7 +156,7 @@ function desiredService(
   spec: Spec,
   server: ServerSpec,
   nodeId: string,
-  inputs: DesiredObjectInputs,
+  inputs: DesiredSwarmObjectInputs,
 ): DesiredService {
   const { cluster } = spec;
   const name = serviceName(cluster, server.name);
@@ -163,7 +166,7 @@ function desiredService(
     server: server.name,
     spec: {
       Name: name,
-      Labels: { ...identity, [UID_LABEL]: inputs.uid, ...specManagedLabel(spec) },
+      Labels: { ...identity, [CLUSTER_UID_LABEL]: inputs.uid, ...specManagedLabel(spec) },
       TaskTemplate: {
         ContainerSpec: containerOf(spec, server, inputs, identity),
         // Use the node ID, because host names may not be unique.
@@ -244,7 +247,7 @@ const ulimitsOf = ({ ulimits }: Spec): Readonly<Record<string, unknown>> =>
 function containerOf(
   spec: Spec,
   server: ServerSpec,
-  inputs: DesiredObjectInputs,
+  inputs: DesiredSwarmObjectInputs,
   identity: Readonly<Record<string, string>>,
 ): Readonly<Record<string, unknown>> {
   const { cluster } = spec;
@@ -257,7 +260,7 @@ function containerOf(
       `PGSWARM_CLUSTER=${cluster}`,
       `PGSWARM_OPERATOR=tasks.${OPERATOR_SERVICE}`,
       `PGSWARM_SERVER=${server.name}`,
-      `PGSWARM_STOP_GRACE_MS=${STOP_GRACE_MS}`,
+      `PGSWARM_STOP_GRACE_MS=${STOP_GRACE_PERIOD_MS}`,
       ...sharedStorageEnv(spec, server),
       // Docker expands this template to the task ID, which Swarm uses when it reports the
       // container's exit.
@@ -265,14 +268,14 @@ function containerOf(
     ],
     // The image has its own init process.
     Init: false,
-    StopGracePeriod: STOP_GRACE_MS * NANOSECONDS,
+    StopGracePeriod: STOP_GRACE_PERIOD_MS * NANOSECONDS,
     // No capabilities are needed, because all processes run as the unprivileged owner of the
     // volumes.
     CapabilityDrop: ['ALL'],
     ...ulimitsOf(spec),
     Mounts: [
       dataMount(spec, server, identity),
-      volume(archiveVolumeName(cluster, server.name), ARCHIVE_PATH, identity),
+      volume(archiveVolumeName(cluster, server.name), ARCHIVE_MOUNT_PATH, identity),
       ...bootstrapSourceMounts(spec, server, inputs),
       ...remoteVolume(spec),
       {
@@ -282,7 +285,7 @@ function containerOf(
       },
     ],
     Secrets: [
-      ...keySecrets(spec, inputs).map(({ purpose, name }) => secretMount(purpose, name)),
+      ...keySecrets(spec, inputs).map(({ purpose, name }) => buildSecretMount(purpose, name)),
       ...userCertificateMounts(spec),
       ...rolePasswordMounts(spec),
       ...publisherPasswords(spec),
@@ -292,31 +295,33 @@ function containerOf(
 }
 
 /** Mounts a secret under `/run/secrets`, readable only by `postgres`. */
-export const secretMount = (file: string, name: string): unknown => ({
+export const buildSecretMount = (file: string, name: string): unknown => ({
   SecretName: name,
   File: { Name: file, UID: POSTGRES_UID, GID: POSTGRES_UID, Mode: SECRET_MODE },
 });
 
 const rolePasswordMounts = ({ roles = [] }: Spec): readonly unknown[] =>
   roles.flatMap(({ name, passwordSecret }) =>
-    passwordSecret === undefined ? [] : [secretMount(passwordFile(name), passwordSecret)],
+    passwordSecret === undefined
+      ? []
+      : [buildSecretMount(rolePasswordFileName(name), passwordSecret)],
   );
 
 const publisherPasswords = ({ subscriptions = [] }: Spec): readonly unknown[] =>
   [...new Set(subscriptions.map(({ from }) => from.passwordSecret))].map((secret) =>
-    secretMount(subscriptionPasswordFile(secret), secret),
+    buildSecretMount(subscriptionPasswordFile(secret), secret),
   );
 
 const remoteSecret = ({ archive: { remote } }: Spec): readonly unknown[] =>
-  remote === undefined ? [] : [secretMount(REMOTE_SECRET_FILE, remote.secret)];
+  remote === undefined ? [] : [buildSecretMount(OFF_SITE_CREDENTIALS_FILE, remote.secret)];
 
 const remoteVolume = ({ archive: { remote } }: Spec): readonly unknown[] =>
   remote?.volume === undefined
     ? []
-    : [{ Type: 'volume', Source: remote.volume, Target: REMOTE_PATH }];
+    : [{ Type: 'volume', Source: remote.volume, Target: OFF_SITE_MOUNT_PATH }];
 
 export const userCertificateMounts = ({ tls }: Spec): readonly unknown[] =>
-  tls?.secret === undefined ? [] : [secretMount(CERTIFICATE_FILE, tls.secret)];
+  tls?.secret === undefined ? [] : [buildSecretMount(CERTIFICATE_FILE, tls.secret)];
 
 /** Mounts a named volume. Docker creates it with these labels if it does not exist on the node. */
 function volume(source: string, target: string, labels: Readonly<Record<string, string>>): unknown {
@@ -328,15 +333,16 @@ function dataMount(
   { name }: ServerSpec,
   labels: Readonly<Record<string, string>>,
 ): unknown {
-  if (sharedStorage === undefined) return volume(dataVolumeName(cluster, name), DATA_PATH, labels);
+  if (sharedStorage === undefined)
+    return volume(dataVolumeName(cluster, name), DATA_MOUNT_PATH, labels);
   if ('path' in sharedStorage) {
-    return { Type: 'bind', Source: sharedStorage.path, Target: SHARED_PATH };
+    return { Type: 'bind', Source: sharedStorage.path, Target: SHARED_STORAGE_MOUNT_PATH };
   }
   const { driver, options } = sharedStorage;
   return {
     Type: 'volume',
     Source: sharedVolumeName(cluster),
-    Target: SHARED_PATH,
+    Target: SHARED_STORAGE_MOUNT_PATH,
     VolumeOptions: { Labels: labels, DriverConfig: { Name: driver, Options: options } },
   };
 }
@@ -347,7 +353,7 @@ function sharedStorageEnv(
   { name }: ServerSpec,
 ): readonly string[] {
   if (sharedStorage === undefined) return [];
-  const folder = `${SHARED_PATH}/${cluster}`;
+  const folder = `${SHARED_STORAGE_MOUNT_PATH}/${cluster}`;
   return [`PGSWARM_SHARED_DIR=${folder}`, `PGSWARM_DATA_DIR=${folder}/${name}`];
 }
 
@@ -358,10 +364,10 @@ function sharedStorageEnv(
 function bootstrapSourceMounts(
   { bootstrap }: Spec,
   { name }: ServerSpec,
-  { first }: DesiredObjectInputs,
+  { first }: DesiredSwarmObjectInputs,
 ): unknown[] {
   if (bootstrap === undefined || name !== first) return [];
   const { volume: Source, remoteOf } = bootstrap.restore;
   if (remoteOf !== undefined) return [];
-  return [{ Type: 'volume', Source, Target: SOURCE_PATH, ReadOnly: true }];
+  return [{ Type: 'volume', Source, Target: RESTORE_SOURCE_MOUNT_PATH, ReadOnly: true }];
 }

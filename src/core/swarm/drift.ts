@@ -1,6 +1,6 @@
 /** Detects Swarm services that have drifted from the spec or are being updated. */
 import { type DesiredService } from '../steps';
-import { SOURCE_PATH } from './desired';
+import { RESTORE_SOURCE_MOUNT_PATH } from './desired';
 import { diffServiceSpec, describeUnexpectedMount, type NetworkIds } from './diff';
 import { type ObservedNetwork, type ObservedService } from '../observation';
 import { type ServerView, type ClusterView } from '../situation';
@@ -13,7 +13,7 @@ export interface ServiceDrift {
 }
 
 /** A leftover bootstrap mount does not justify a restart. The next update removes it. */
-const LEFTOVER_SOURCE_MOUNT = describeUnexpectedMount(SOURCE_PATH);
+const LEFTOVER_SOURCE_MOUNT = describeUnexpectedMount(RESTORE_SOURCE_MOUNT_PATH);
 
 /** The services that differ from their desired spec, with standbys before the primary. */
 export function findServiceDrifts(view: ClusterView): readonly ServiceDrift[] {
@@ -81,7 +81,7 @@ export const hasServiceDrifted = (server: ServerView, view: ClusterView): boolea
  * Returns the drift in a healthy primary's service. Returns null until all other services are up to
  * date.
  */
-export function findPrimaryDrift(view: ClusterView): ServiceDrift | null {
+export function findPrimaryServiceDrift(view: ClusterView): ServiceDrift | null {
   const [drift] = findServiceDrifts(view);
   return drift !== undefined && isHealthyPrimary(drift.server, view) ? drift : null;
 }
@@ -101,7 +101,7 @@ export const isHealthyPrimary = (server: ServerView, { primary }: ClusterView): 
  */
 const REPLACED_WITHIN_MS = 10_000;
 
-export function wasRecentlyUpdated(
+export function wasServiceRecentlyUpdated(
   { name }: ServerView,
   { situation, state, nowMs }: ClusterView,
 ): boolean {
@@ -111,9 +111,9 @@ export function wasRecentlyUpdated(
 }
 
 /** Whether the container is still running but about to be replaced. */
-export function isBeingReplaced(server: ServerView, view: ClusterView): boolean {
+export function isContainerBeingReplaced(server: ServerView, view: ClusterView): boolean {
   const { name, report } = server;
   const lastUpdate = view.situation.observation.updates?.[name];
   const isOld = lastUpdate !== undefined && report?.bootId === lastUpdate.bootId;
-  return report?.isLeaving === true || (isOld && wasRecentlyUpdated(server, view));
+  return report?.isLeaving === true || (isOld && wasServiceRecentlyUpdated(server, view));
 }

@@ -16,11 +16,11 @@ import { type EndpointSpec, type Spec } from '../spec/spec';
 import { type DesiredNetwork, type DesiredSecret, type DesiredService } from '../steps';
 import { nodeHostNames } from './nodes';
 import {
-  networkOptions,
+  buildNetworkOptions,
   userCertificateMounts,
-  secretMount,
-  UID_LABEL,
-  type DesiredObjectInputs,
+  buildSecretMount,
+  CLUSTER_UID_LABEL,
+  type DesiredSwarmObjectInputs,
 } from './desired';
 
 export interface DesiredEndpoints {
@@ -44,10 +44,13 @@ const STOP_GRACE_MS = 10_000;
 const SYSCTLS = { 'net.ipv4.tcp_retries2': '5' };
 
 /** Returns null if the spec has no endpoint. */
-export function desiredEndpoints(spec: Spec, around: DesiredObjectInputs): DesiredEndpoints | null {
+export function buildDesiredEndpoints(
+  spec: Spec,
+  around: DesiredSwarmObjectInputs,
+): DesiredEndpoints | null {
   const { cluster, endpoint, network } = spec;
   if (endpoint === undefined) return null;
-  const options = networkOptions(network);
+  const options = buildNetworkOptions(network);
   return {
     network: {
       name: applicationNetworkName(cluster),
@@ -80,7 +83,7 @@ const NODE_ID_PREFIX_LENGTH = 12;
 
 function endpointPlacements(
   { servers }: Spec,
-  { nodeIds, nodeNames = {}, endpointNodes }: DesiredObjectInputs,
+  { nodeIds, nodeNames = {}, endpointNodes }: DesiredSwarmObjectInputs,
 ): readonly EndpointPlacement[] {
   if (endpointNodes !== undefined) {
     return endpointNodes.map((node) => ({
@@ -113,7 +116,7 @@ const kindsOf = ({ port, readOnlyPort }: EndpointSpec): readonly Kind[] => [
 function serviceOf(
   spec: Spec,
   { nodeId, server, names }: EndpointPlacement,
-  { kind, port, around }: Kind & { readonly around: DesiredObjectInputs },
+  { kind, port, around }: Kind & { readonly around: DesiredSwarmObjectInputs },
 ): DesiredService {
   const { cluster } = spec;
   const name = endpointServiceName(cluster, server, kind);
@@ -124,7 +127,7 @@ function serviceOf(
     isEndpoint: true,
     spec: {
       Name: name,
-      Labels: { ...identity, [UID_LABEL]: around.uid },
+      Labels: { ...identity, [CLUSTER_UID_LABEL]: around.uid },
       TaskTemplate: {
         ContainerSpec: {
           Image: spec.image ?? around.image,
@@ -141,7 +144,10 @@ function serviceOf(
           CapabilityDrop: ['ALL'],
           Sysctls: SYSCTLS,
           Secrets: [
-            secretMount('endpoint', secretName(cluster, 'endpoint', around.fingerprints.endpoint)),
+            buildSecretMount(
+              'endpoint',
+              secretName(cluster, 'endpoint', around.fingerprints.endpoint),
+            ),
             ...userCertificateMounts(spec),
           ],
         },
@@ -177,7 +183,10 @@ const SERVERS = 'PGSWARM_SERVERS=';
  * the list only to discover the other servers, so updating it is not worth a restart that would
  * disconnect clients.
  */
-export function preserveServerList(desired: DesiredService, actual: unknown): DesiredService {
+export function preserveEndpointServerList(
+  desired: DesiredService,
+  actual: unknown,
+): DesiredService {
   const { TaskTemplate: template } = desired.spec;
   const wanted = environmentOf(template.ContainerSpec);
   const present = environmentOf((actual as typeof desired.spec).TaskTemplate.ContainerSpec).find(

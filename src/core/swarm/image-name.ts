@@ -7,7 +7,7 @@ export const DEFAULT_POSTGRES_VERSION = 17;
  * Returns the image name used by `pgswarm image build`. The tag includes the pgswarm version, the
  * PostgreSQL version and any extras, so that different builds do not share a name.
  */
-export const builtImageName = (
+export const formatLocalImageName = (
   version: string,
   postgres = DEFAULT_POSTGRES_VERSION,
   more = '',
@@ -20,12 +20,12 @@ export function imageRegistry(image: string): string {
   return !isRegistry || first === 'index.docker.io' ? 'docker.io' : first;
 }
 
-export const withoutDigest = (image: string): string => image.replace(/@.*$/, '');
+export const stripImageDigest = (image: string): string => image.replace(/@.*$/, '');
 
 const TAG = /:(?<tag>[\w][\w.-]*)$/;
 
 /** Appends `:latest` if the image has neither a tag nor a digest, as Docker does. */
-export const withDefaultTag = (image: string): string =>
+export const withDefaultImageTag = (image: string): string =>
   image.includes('@') || TAG.test(image) ? image : `${image}:latest`;
 
 const VERSION = /^v?\d+\.\d+\.\d+/;
@@ -37,7 +37,7 @@ const CONTENTS = /-pg\d+(-.*)?$/;
  * version. Floating tags such as `dev` and `latest` are left unchanged.
  */
 export function imageForVersion(image: string, version: string): string {
-  const name = withoutDigest(image);
+  const name = stripImageDigest(image);
   const tag = TAG.exec(name)?.groups?.['tag'] ?? '';
   if (!VERSION.test(tag)) return name;
   return `${name.slice(0, -tag.length)}${version}${CONTENTS.exec(tag)?.[0] ?? ''}`;

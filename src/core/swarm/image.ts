@@ -3,26 +3,26 @@
  * upgrading the operator does not restart any servers. The servers switch to the operator's image
  * at a user's request or during the spec's update window.
  */
-import { nextOccurrence } from '../backup/schedule';
+import { nextCronOccurrence } from '../backup/schedule';
 import { type ObservedService } from '../observation';
 import { serviceName } from '../names';
 import { type ImageUpdateWindow } from '../spec/spec';
 import { type ClusterState } from '../state';
 
 /** Returns the image that the servers should run if the spec does not set one. */
-export function recordedImage(
+export function getRecordedImage(
   state: ClusterState,
   services: readonly ObservedService[],
   operatorImage: string,
 ): string {
-  return state.image ?? runningImage(state, services) ?? operatorImage;
+  return state.image ?? getRunningImage(state, services) ?? operatorImage;
 }
 
 /**
  * Returns the image that is currently deployed, checking the primary first. This is the fallback
  * for older state records, which have no `image` field.
  */
-export function runningImage(
+export function getRunningImage(
   { cluster, primary }: ClusterState,
   services: readonly ObservedService[],
 ): string | null {
@@ -47,6 +47,6 @@ export function isInUpdateWindow(
   now: string,
 ): boolean {
   const from = new Date(Date.parse(now) - forMs).toISOString();
-  const begun = nextOccurrence({ schedule, timeZone }, from);
+  const begun = nextCronOccurrence({ schedule, timeZone }, from);
   return begun !== null && Date.parse(begun) <= Date.parse(now);
 }

@@ -1,7 +1,7 @@
 /** State transitions for backups, dump loads, schedules, restore drills and previews. */
 import { updateDrillFinding } from '../remote/drill-finding';
 import { updateScheduleFailures } from '../backup/health';
-import { type LoadRequest, type LoadResult, type LoadTask } from '../backup/load';
+import { type DumpLoadRequest, type DumpLoadResult, type DumpLoadTask } from '../backup/load';
 import {
   type BackupRequest,
   type BackupResult,
@@ -48,17 +48,23 @@ export const setScheduleFailures = (
     ? state
     : { ...state, scheduleFailures };
 
-export const recordLoadRequest = (state: ClusterState, request: LoadRequest): ClusterState => ({
+export const recordDumpLoadRequest = (
+  state: ClusterState,
+  request: DumpLoadRequest,
+): ClusterState => ({
   ...state,
   load: { request, begun: null },
 });
 
-export const recordLoadStart = (
+export const recordDumpLoadStart = (
   state: ClusterState,
-  begun: NonNullable<LoadTask['begun']>,
+  begun: NonNullable<DumpLoadTask['begun']>,
 ): ClusterState => (state.load === null ? state : { ...state, load: { ...state.load, begun } });
 
-export const recordLoadResult = (state: ClusterState, lastLoad: LoadResult): ClusterState => ({
+export const recordDumpLoadResult = (
+  state: ClusterState,
+  lastLoad: DumpLoadResult,
+): ClusterState => ({
   ...state,
   load: null,
   lastLoad,

@@ -1,6 +1,6 @@
 /** Records unexpected PostgreSQL exits as events. Repeated events are merged. */
-import { type Interruption } from '../protocol';
-import { EVENTS_MAX, type ClusterEvent, type ClusterState } from '../state';
+import { type PostgresInterruption } from '../protocol';
+import { MAX_STORED_EVENTS, type ClusterEvent, type ClusterState } from '../state';
 
 /** Identical interruptions within this interval are merged into one event. */
 const MERGE_WINDOW_MS = 60 * 60_000;
@@ -12,7 +12,7 @@ const MERGE_WINDOW_MS = 60 * 60_000;
 export function recordInterruptions(
   state: ClusterState,
   server: string,
-  found: readonly Interruption[],
+  found: readonly PostgresInterruption[],
   base: Omit<ClusterEvent, 'term' | 'message'>,
 ): ClusterState {
   const id = found.at(-1)?.id;
@@ -22,7 +22,7 @@ export function recordInterruptions(
   return {
     ...state,
     interruptions: { ...state.interruptions, [server]: id },
-    events: events.slice(-EVENTS_MAX),
+    events: events.slice(-MAX_STORED_EVENTS),
   };
 
   function appendOrMerge(all: readonly ClusterEvent[], message: string): readonly ClusterEvent[] {

@@ -1,18 +1,20 @@
 /** State transitions that update the data loss records and their summary in `lastChange`. */
-import { summarizeLossForTerms } from '../failover/data-loss';
+import { summarizeDataLossInTerms } from '../failover/data-loss';
 import { type NoDataLossProof } from '../failover/loss-proof';
 import { lagBytes } from '../postgres/lsn';
-import { type Divergence } from '../protocol';
-import { LOSSES_MAX, type ClusterState, type DataLoss } from '../state';
+import { type WalDivergence } from '../protocol';
+import { MAX_DATA_LOSS_RECORDS, type ClusterState, type DataLoss } from '../state';
 
 /** Replaces the list of data losses and updates the summary of the last failover accordingly. */
-export function withLosses(state: ClusterState, losses: readonly DataLoss[]): ClusterState {
+export function setDataLossRecords(state: ClusterState, losses: readonly DataLoss[]): ClusterState {
   const last = state.lastChange;
   return {
     ...state,
-    losses: losses.slice(-LOSSES_MAX),
+    losses: losses.slice(-MAX_DATA_LOSS_RECORDS),
     lastChange:
-      last?.terms === undefined ? last : { ...last, ...summarizeLossForTerms(losses, last.terms) },
+      last?.terms === undefined
+        ? last
+        : { ...last, ...summarizeDataLossInTerms(losses, last.terms) },
   };
 }
 
@@ -28,7 +30,7 @@ interface Assessment {
  * be recorded in the same write as the new primary. If it were recorded at the end of the
  * promotion, it would be missed whenever the new primary failed before then.
  */
-export function recordLossAssessment(
+export function recordDataLossAssessment(
   state: ClusterState,
   { proof, at, subscriptions }: Assessment,
 ): ClusterState {
@@ -38,13 +40,17 @@ export function recordLossAssessment(
   if (change.assessedTerm === term) return addAffectedSubscriptions(state, term, subscriptions);
   const next = { ...state, change: { ...change, assessedTerm: term } };
   if (proof === 'synchronous') {
-    return { ...next, synchronousTerms: [...synchronousTerms, term].slice(-LOSSES_MAX) };
+    return { ...next, synchronousTerms: [...synchronousTerms, term].slice(-MAX_DATA_LOSS_RECORDS) };
   }
   if (proof !== null) return next;
   const { from: server, knownLsn, shutdownLsn } = change;
   const bytes = knownLsn === null || shutdownLsn === null ? 0 : lagBytes(knownLsn, shutdownLsn);
   const loss = { term, server, at, estimatedBytes: bytes > 0 ? bytes : null, measured: null };
-  return addAffectedSubscriptions(withLosses(next, [...state.losses, loss]), term, subscriptions);
+  return addAffectedSubscriptions(
+    setDataLossRecords(next, [...state.losses, loss]),
+    term,
+    subscriptions,
+  );
 }
 
 function addAffectedSubscriptions(
@@ -62,8 +68,8 @@ function addAffectedSubscriptions(
 }
 
 /** Removes a possible data loss after the old primary has verified that no commits were lost. */
-export function removeDisprovenLoss(state: ClusterState, loss: DataLoss): ClusterState {
-  return withLosses(
+export function removeRuledOutDataLoss(state: ClusterState, loss: DataLoss): ClusterState {
+  return setDataLossRecords(
     state,
     state.losses.filter((each) => each !== loss),
   );
@@ -73,10 +79,10 @@ export function removeDisprovenLoss(state: ClusterState, loss: DataLoss): Cluste
  * Records a measured data loss: the WAL that exists on a rejoining server but not on the primary.
  * `subscriptions` lists the OIDs of the subscriptions that may have lost changes.
  */
-export function recordMeasuredLoss(
+export function recordMeasuredDataLoss(
   state: ClusterState,
   server: string,
-  measured: Divergence,
+  measured: WalDivergence,
   at: string,
   subscriptions: readonly number[] = [],
 ): ClusterState {
@@ -102,7 +108,7 @@ export function recordMeasuredLoss(
     ...(state.restoredTerms?.includes(term) === true ? { isGivenUp: true } : {}),
     ...(lostOnlyUnacknowledgedCommits(state, term) ? { isUnacknowledged: true } : {}),
   };
-  return withLosses(state, [...state.losses.filter((each) => !isPending(each)), loss]);
+  return setDataLossRecords(state, [...state.losses.filter((each) => !isPending(each)), loss]);
 }
 
 /**

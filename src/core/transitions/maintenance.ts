@@ -62,7 +62,10 @@ export function restartInPlace(state: ClusterState): ClusterState {
 }
 
 /** Ends the rolling restart and skips the remaining servers. */
-export const clearRestart = (state: ClusterState): ClusterState => ({ ...state, restart: null });
+export const clearRollingRestart = (state: ClusterState): ClusterState => ({
+  ...state,
+  restart: null,
+});
 
 /** Removes a server from the rolling restart once its restart is complete or no longer needed. */
 export function markServerRestarted(state: ClusterState, server: string): ClusterState {
@@ -108,7 +111,7 @@ export function clearArchivePause(state: ClusterState, servers: readonly string[
   return { ...state, archivePauses: Object.fromEntries(left) };
 }
 
-export const withImage = (state: ClusterState, image: string): ClusterState => ({
+export const setClusterImage = (state: ClusterState, image: string): ClusterState => ({
   ...state,
   image,
   imageEpoch: state.leaderEpoch,

@@ -1,7 +1,12 @@
 /** State transitions for an in-place restore. */
 import { type InPlaceRestoreRequest, type RestoreResult } from '../restore/task';
 import { type LeaseContract } from '../protocol';
-import { LOSSES_MAX, type ClusterState, type DataLoss, type SyncState } from '../state';
+import {
+  MAX_DATA_LOSS_RECORDS,
+  type ClusterState,
+  type DataLoss,
+  type SyncReplicationState,
+} from '../state';
 import { createRoleChange, recordNewPrimary } from './roles';
 
 /**
@@ -72,7 +77,7 @@ export function beginRestore(
  */
 export function promoteRestoredServer(
   state: ClusterState,
-  next: { readonly contract: LeaseContract | null; readonly sync: SyncState },
+  next: { readonly contract: LeaseContract | null; readonly sync: SyncReplicationState },
   at: string,
 ): ClusterState {
   const { restore } = state;
@@ -106,8 +111,8 @@ export function promoteRestoredServer(
       override: state.override,
     }),
     changes: state.changes + 1,
-    losses: [...state.losses, discarded].slice(-LOSSES_MAX),
-    restoredTerms: [...(state.restoredTerms ?? []), state.term].slice(-LOSSES_MAX),
+    losses: [...state.losses, discarded].slice(-MAX_DATA_LOSS_RECORDS),
+    restoredTerms: [...(state.restoredTerms ?? []), state.term].slice(-MAX_DATA_LOSS_RECORDS),
     timeline: null,
     restore: { ...restore, decision: 'accepted' },
   };

@@ -5,21 +5,26 @@
  */
 import { type LeaseContract, type VolumeTag } from '../protocol';
 import {
-  EVENTS_MAX,
+  MAX_STORED_EVENTS,
   type ClusterEvent,
   type ClusterState,
   type PrimaryOverride,
   type PromotionRequest,
   type RoleChange,
-  type SyncState,
+  type SyncReplicationState,
 } from '../state';
 import { truncate } from '../truncate';
-import { summarizeLossForTerms } from '../failover/data-loss';
+import { summarizeDataLossInTerms } from '../failover/data-loss';
 
-/** Appends an event to the history, dropping the oldest events beyond `EVENTS_MAX`. */
-export function withEvent(state: ClusterState, event: Omit<ClusterEvent, 'term'>): ClusterState {
+/** Appends an event to the history, dropping the oldest events beyond `MAX_STORED_EVENTS`. */
+export function appendClusterEvent(
+  state: ClusterState,
+  event: Omit<ClusterEvent, 'term'>,
+): ClusterState {
   const message = truncate(event.message);
-  const events = [...state.events, { ...event, message, term: state.term }].slice(-EVENTS_MAX);
+  const events = [...state.events, { ...event, message, term: state.term }].slice(
+    -MAX_STORED_EVENTS,
+  );
   return { ...state, events };
 }
 
@@ -207,7 +212,7 @@ export function recordNewPrimary(
   next: {
     readonly primary: string;
     readonly contract: LeaseContract | null;
-    readonly sync: SyncState;
+    readonly sync: SyncReplicationState;
     readonly override: PrimaryOverride | null;
   },
 ): ClusterState {
@@ -276,7 +281,7 @@ export function finishRoleChange(
   const terms = endedTerms(state);
   const loss =
     kind === 'failover'
-      ? { terms, ...summarizeLossForTerms(state.losses, terms) }
+      ? { terms, ...summarizeDataLossInTerms(state.losses, terms) }
       : { lostBytes: 0, ...(kind === 'restore' ? { loss: 'unknown' as const } : {}) };
   return {
     ...state,
@@ -348,6 +353,6 @@ export function abortSwitchover(
  * Records one step in changing the synchronous standbys. `replication/sync.ts` defines the order of
  * the steps.
  */
-export function setSyncState(state: ClusterState, sync: SyncState): ClusterState {
+export function setSyncState(state: ClusterState, sync: SyncReplicationState): ClusterState {
   return { ...state, sync };
 }

@@ -10,8 +10,8 @@ import {
   type DurationRange,
 } from '../spec/expectations';
 import { LEADERSHIP_TIMING } from '../failover/leadership';
-import { leaseTimes } from '../failover/lease';
-import { HEARTBEAT_MS } from '../protocol';
+import { computeLeaseTimes } from '../failover/lease';
+import { HEARTBEAT_INTERVAL_MS } from '../protocol';
 import { type Spec } from '../spec/spec';
 
 const { leaseMs, driftMs, renewEveryMs, lookEveryMs } = LEADERSHIP_TIMING;
@@ -47,8 +47,8 @@ function lastLeaseExpiry(ttlMs: number): TimeEstimate {
   const { bestMs, typicalMs, worstMs } = OPERATOR_STEP_DOWN_TIME;
   return timeEstimate(
     Math.min(ttlMs, bestMs),
-    Math.min(ttlMs, typicalMs) - HEARTBEAT_MS / 2,
-    Math.min(ttlMs, worstMs) - HEARTBEAT_MS,
+    Math.min(ttlMs, typicalMs) - HEARTBEAT_INTERVAL_MS / 2,
+    Math.min(ttlMs, worstMs) - HEARTBEAT_INTERVAL_MS,
   );
 }
 
@@ -57,7 +57,7 @@ function primaryStopTime(
   { bestMs, typicalMs, worstMs }: TimeEstimate,
   ttlMs: number,
 ): TimeEstimate {
-  const marginMs = ttlMs - leaseTimes(ttlMs).stopAtMs;
+  const marginMs = ttlMs - computeLeaseTimes(ttlMs).stopAtMs;
   return timeEstimate(bestMs - marginMs, typicalMs - marginMs, worstMs - marginMs);
 }
 
@@ -91,6 +91,7 @@ function downtimeBetween(stop: TimeEstimate, back: TimeEstimate): DurationRange 
   return {
     bestMs: Math.max(0, back.bestMs - stop.bestMs) + PROMOTION_DURATION.bestMs,
     typicalMs: Math.max(0, back.typicalMs - stop.typicalMs) + PROMOTION_DURATION.typicalMs,
-    worstMs: Math.max(0, back.worstMs - stop.worstMs) + HEARTBEAT_MS + PROMOTION_DURATION.worstMs,
+    worstMs:
+      Math.max(0, back.worstMs - stop.worstMs) + HEARTBEAT_INTERVAL_MS + PROMOTION_DURATION.worstMs,
   };
 }

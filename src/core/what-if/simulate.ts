@@ -8,7 +8,7 @@ import { decide, type Decision } from '../decide';
 import { simulateStep } from '../model';
 import { type Observation } from '../observation';
 import {
-  REPORT_AGE_MAX_MS,
+  REPORT_MAX_AGE_MS,
   type PostgresReport,
   type PrimaryReport,
   type Report,
@@ -19,7 +19,7 @@ import {
   type ClusterSnapshot,
   type ClusterView,
 } from '../situation';
-import { renderSyncNames } from '../replication/sync';
+import { renderSynchronousStandbyNames } from '../replication/sync';
 import { describeStep } from '../steps';
 import { type FailureTargets } from './failure-targets';
 
@@ -81,7 +81,7 @@ function withLoss(situation: ClusterSnapshot, lost: FailureTargets): ClusterSnap
     if (!lost.servers.includes(server)) {
       return [server, { report: disconnectLostServers(report, primary, lost), seenAtMs }];
     }
-    const silentSinceMs = Math.min(seenAtMs, nowMs - REPORT_AGE_MAX_MS - 1);
+    const silentSinceMs = Math.min(seenAtMs, nowMs - REPORT_MAX_AGE_MS - 1);
     return [server, { report, seenAtMs: silentSinceMs }];
   });
   return {
@@ -205,6 +205,6 @@ function asPrimary({ state }: ClusterView, postgres: PostgresReport): PostgresRe
 const syncOf = (
   state: NonNullable<ClusterSnapshot['state']>,
 ): Pick<PrimaryReport, 'syncNames' | 'isSyncInForce'> => ({
-  syncNames: renderSyncNames(state.sync.wanted),
+  syncNames: renderSynchronousStandbyNames(state.sync.wanted),
   isSyncInForce: true,
 });

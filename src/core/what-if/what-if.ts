@@ -2,15 +2,15 @@
  * Predicts the effect of losing nodes or servers by applying the operator's rules to the latest
  * observation. The surviving nodes and servers are assumed to remain in their current state.
  */
-import { evaluateCandidates, type CandidateEvaluation } from '../failover/candidates';
+import { evaluateFailoverCandidates, type CandidateEvaluation } from '../failover/candidates';
 import {
   describeSharedStorageLoss,
   estimateDowntime,
-  type Fault,
+  type FailureScenario,
   type DowntimeEstimate,
 } from '../spec/expectations';
 import { skippablePeerCount } from '../failover/contract';
-import { leaseTimes } from '../failover/lease';
+import { computeLeaseTimes } from '../failover/lease';
 import { describeUnprotectedCommits } from '../spec/unprotected-commits';
 import { formatDuration, formatSize } from '../spec/quantities';
 import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../situation';
@@ -108,7 +108,7 @@ export function predictFailureImpact(
 
 function classifyFault(
   place: Pick<FailurePrediction, 'lost' | 'isSwarmLeaderLost' | 'isLeadingOperatorLost'>,
-): Fault {
+): FailureScenario {
   if (place.isSwarmLeaderLost) return 'swarmLeader';
   if (place.isLeadingOperatorLost) return 'operatorLeader';
   return place.lost.nodes.length > 0 ? 'node' : 'container';
@@ -122,7 +122,11 @@ const NO_CHANGE = { successor: null, outage: null, loss: null };
 function predictFailover(
   simulation: FailureSimulation | null,
   end: ClusterView | null,
-  { state, managers, fault }: { state: ClusterState; managers: ManagerQuorum; fault: Fault },
+  {
+    state,
+    managers,
+    fault,
+  }: { state: ClusterState; managers: ManagerQuorum; fault: FailureScenario },
 ): Verdict {
   if (simulation === null || end === null) {
     const because = `${describeManagerQuorum(managers)}; failover is not possible until quorum is restored`;
@@ -161,7 +165,7 @@ function predictDataLoss({ sync }: ClusterState, { state, spec }: ClusterView): 
         : `possibly ${uncovered}; all other acknowledged commits are replicated to ${place}`;
     return { knownBytes, because };
   }
-  const isolationTime = formatDuration(leaseTimes(spec.failover.ttlMs).goneAtMs);
+  const isolationTime = formatDuration(computeLeaseTimes(spec.failover.ttlMs).goneAtMs);
   const known =
     knownBytes === 0 ? 'none at the current replication lag' : `${formatSize(knownBytes)} of WAL`;
   return {
@@ -176,7 +180,7 @@ function evaluateSurvivors(
   state: ClusterState,
   lost: FailureTargets,
 ): readonly CandidateEligibility[] {
-  const { fit, rejected }: CandidateEvaluation = evaluateCandidates(
+  const { fit, rejected }: CandidateEvaluation = evaluateFailoverCandidates(
     buildClusterView(situation, state),
   );
   return [
@@ -220,7 +224,7 @@ interface Survivor {
   readonly state: ClusterState;
   readonly managers: ManagerQuorum;
   readonly lost: FailureTargets;
-  readonly fault: Fault;
+  readonly fault: FailureScenario;
 }
 
 function predictSurvivingPrimary(

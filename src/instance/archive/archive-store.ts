@@ -12,16 +12,16 @@
  */
 import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { fallbackIfMissing } from '../../adapters/files/missing';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import {
   walSubdirectory,
   truncateFileHash,
-  renderStoredFile,
+  formatStoredWalFileName,
   type Compression,
-  type StoredFile,
+  type StoredWalFile,
 } from '../../core/archive/stored-files';
-import { renderWalFile, type WalFile } from '../../core/archive/wal-files';
+import { formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
 import { ensureArchiveFormatFile, assertSupportedArchiveFormat } from './format-file';
 import { WalCatalogue } from './catalogue';
@@ -43,7 +43,7 @@ export interface ArchiveStoreOptions {
   readonly volume: string;
   readonly systemIdentifier: string;
   readonly segmentBytes: number;
-  /** Compression for new files; must be one of `availableCompressions()`. */
+  /** Compression for new files; must be one of `listAvailableCompressionMethods()`. */
   readonly compression: Compression;
   /** Set for another server's archive, in which no file may be created, deleted or moved. */
   readonly isReadOnly?: boolean;
@@ -53,16 +53,16 @@ export interface ArchiveStoreOptions {
    */
   readonly mayDiffer: (file: WalFile) => boolean;
   /** Called after a corrupt file has been quarantined. */
-  readonly onCorrupt: (stored: StoredFile, because: string) => void;
+  readonly onCorrupt: (stored: StoredWalFile, because: string) => void;
 }
 
-export interface ArchiveSpace {
+export interface ArchiveDiskSpace {
   readonly totalBytes: number;
   readonly freeBytes: number;
 }
 
 export interface LocatedWalFile {
-  readonly stored: StoredFile;
+  readonly stored: StoredWalFile;
   readonly path: string;
 }
 
@@ -109,7 +109,7 @@ export class ArchiveStore {
    * content, and throws `ArchiveConflict` if the content differs.
    */
   async put(file: WalFile, path: string): Promise<'stored' | 'present'> {
-    const name = renderWalFile(file);
+    const name = formatWalFileName(file);
     return await this.#withFileLock(name, async () => {
       const source = await openSource(path);
       try {
@@ -128,7 +128,7 @@ export class ArchiveStore {
    * not archived. A corrupt file is quarantined and treated as missing.
    */
   async get(file: WalFile, destination: string): Promise<boolean> {
-    return await this.#withVolumeErrors(`could not read ${renderWalFile(file)}`, async () => {
+    return await this.#withVolumeErrors(`could not read ${formatWalFileName(file)}`, async () => {
       await this.#ensureOpen();
       for (const stored of this.#catalogue.find(file)) {
         if (await this.#extract(stored, destination)) return true;
@@ -141,8 +141,8 @@ export class ArchiveStore {
    * Returns whether a file exists and matches its checksum. A damaged file is quarantined, and an
    * intact file that the user has copied into the archive is added to the catalogue.
    */
-  async verify(stored: StoredFile): Promise<boolean> {
-    const name = renderWalFile(stored.file);
+  async verify(stored: StoredWalFile): Promise<boolean> {
+    const name = formatWalFileName(stored.file);
     return await this.#withFileLock(name, async () => {
       await this.open();
       return await this.#withVolumeErrors(
@@ -187,7 +187,7 @@ export class ArchiveStore {
   async storedAtMs(file: WalFile): Promise<number | null> {
     const path = this.locate(file)?.path;
     if (path === undefined) return null;
-    return await stat(path).then(({ mtimeMs }) => mtimeMs, fallbackIfMissing(null));
+    return await stat(path).then(({ mtimeMs }) => mtimeMs, fallbackIfFileMissing(null));
   }
 
   /** A token that changes whenever the set of archived files changes. */
@@ -196,7 +196,7 @@ export class ArchiveStore {
   }
 
   /** Yields the segments in name order, then the timeline history files. */
-  files(): Generator<StoredFile> {
+  files(): Generator<StoredWalFile> {
     return this.#catalogue.files();
   }
 
@@ -205,7 +205,7 @@ export class ArchiveStore {
    * crash is harmless.
    */
   async remove(file: WalFile): Promise<void> {
-    const name = renderWalFile(file);
+    const name = formatWalFileName(file);
     await this.#withFileLock(name, async () => {
       await this.#withVolumeErrors(`could not delete ${name}`, async () => {
         await this.#ensureOpen();
@@ -217,7 +217,7 @@ export class ArchiveStore {
     });
   }
 
-  async space(): Promise<ArchiveSpace> {
+  async space(): Promise<ArchiveDiskSpace> {
     return await this.#withVolumeErrors('could not determine the free disk space', async () => {
       const { blocks, bavail, bsize } = await statfs(this.directory);
       return { totalBytes: blocks * bsize, freeBytes: bavail * bsize };
@@ -290,7 +290,7 @@ export class ArchiveStore {
 
   async #write(file: WalFile, from: FileHandle): Promise<void> {
     this.#puts += 1;
-    const temporary = join(this.directory, INCOMING, `${renderWalFile(file)}.${this.#puts}`);
+    const temporary = join(this.directory, INCOMING, `${formatWalFileName(file)}.${this.#puts}`);
     const { compression } = this;
     try {
       const sha256 = await writeSynced(temporary, from, compression);
@@ -334,8 +334,8 @@ export class ArchiveStore {
    * Drops catalogue entries whose files no longer exist. The user may have moved a file to resolve
    * an `ArchiveConflict`.
    */
-  async #filterExisting(known: readonly StoredFile[]): Promise<readonly StoredFile[]> {
-    const found: StoredFile[] = [];
+  async #filterExisting(known: readonly StoredWalFile[]): Promise<readonly StoredWalFile[]> {
+    const found: StoredWalFile[] = [];
     for (const stored of known) {
       if (await pathExists(this.#pathOf(stored))) found.push(stored);
       else this.#catalogue.remove(stored);
@@ -343,7 +343,7 @@ export class ArchiveStore {
     return found;
   }
 
-  async #extract(stored: StoredFile, destination: string): Promise<boolean> {
+  async #extract(stored: StoredWalFile, destination: string): Promise<boolean> {
     const { segmentBytes } = this.#options;
     const path = this.#pathOf(stored);
     const because = await extractWalFile({ path, stored, destination, segmentBytes }).catch(
@@ -354,7 +354,7 @@ export class ArchiveStore {
     return false;
   }
 
-  async #verify(stored: StoredFile): Promise<boolean> {
+  async #verify(stored: StoredWalFile): Promise<boolean> {
     const path = this.#pathOf(stored);
     const because = await findWalFileDamage(path, stored).catch(
       async (error: unknown) => await this.#describeMissingFile(error, path),
@@ -376,7 +376,7 @@ export class ArchiveStore {
     throw error;
   }
 
-  async #reject(stored: StoredFile, because: string): Promise<void> {
+  async #reject(stored: StoredWalFile, because: string): Promise<void> {
     const { file } = stored;
     if (because === DISAPPEARED) {
       this.#catalogue.remove(stored);
@@ -387,10 +387,10 @@ export class ArchiveStore {
   }
 
   /** Quarantines a corrupt file. It is removed from the catalogue even if it cannot be moved. */
-  async #quarantine(stored: StoredFile): Promise<void> {
+  async #quarantine(stored: StoredWalFile): Promise<void> {
     this.#catalogue.remove(stored);
     if (this.#options.isReadOnly === true) return;
-    const quarantinePath = join(this.directory, CORRUPT, renderStoredFile(stored));
+    const quarantinePath = join(this.directory, CORRUPT, formatStoredWalFileName(stored));
     // Ignore a failed rename. The corruption is reported anyway, and a read-only volume must still
     // serve its other files.
     await rename(this.#pathOf(stored), quarantinePath).catch(() => undefined);
@@ -434,8 +434,8 @@ export class ArchiveStore {
     }
   }
 
-  #pathOf(stored: StoredFile): string {
-    return join(this.directory, WAL, walSubdirectory(stored.file), renderStoredFile(stored));
+  #pathOf(stored: StoredWalFile): string {
+    return join(this.directory, WAL, walSubdirectory(stored.file), formatStoredWalFileName(stored));
   }
 }
 
@@ -476,14 +476,14 @@ const unreadableSourceError = (path: string, error: unknown): OperatingError =>
   );
 
 function archiveConflictError(
-  known: readonly StoredFile[],
+  known: readonly StoredWalFile[],
   {
     path,
     hash,
     archive,
   }: { readonly path: string; readonly hash: string; readonly archive: string },
 ): OperatingError {
-  const names = known.map(renderStoredFile).join(', ');
+  const names = known.map(formatStoredWalFileName).join(', ');
   return new OperatingError(
     'refused',
     'ArchiveConflict',

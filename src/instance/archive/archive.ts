@@ -9,28 +9,33 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type ArchivedFile } from '../../adapters/control/peer-server';
 import { type PeerClient } from '../../adapters/control/peer-client';
-import { fallbackIfMissing } from '../../adapters/files/missing';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
 import { createTimeoutSignal } from '../../adapters/timeout';
 import { type BaseBackup } from '../../core/archive/backups';
-import { type WalEnd } from '../../core/archive/archive-lag';
-import { findGap, isPersistentGap, trackGap, type TrackedGap } from '../../core/archive/gap';
+import { type WalEndPosition } from '../../core/archive/archive-lag';
 import {
-  mergeInventories,
-  subtractInventory,
+  findArchiveGap,
+  isPersistentArchiveGap,
+  trackArchiveGap,
+  type TrackedArchiveGap,
+} from '../../core/archive/gap';
+import {
+  mergeSegmentInventories,
+  subtractSegmentInventory,
   type SegmentInventory,
 } from '../../core/archive/inventory';
 import { type ArchiveWithWalEvidence } from '../../core/restore/later-wal';
 import { walEvidenceFromLostSegments } from '../../core/restore/lost-wal';
-import { renderStoredFile, type StoredFile } from '../../core/archive/stored-files';
+import { formatStoredWalFileName, type StoredWalFile } from '../../core/archive/stored-files';
 import {
   segmentFileEndLsn,
-  parseWalFile,
-  renderWalFile,
+  parseWalFileName,
+  formatWalFileName,
   type WalFile,
 } from '../../core/archive/wal-files';
 import {
-  extendWindowToOpenSegment,
+  extendRecoveryWindowToOpenSegment,
   type RecoveryWindowReport,
 } from '../../core/archive/window-report';
 import { type WalRetentionDecision } from '../../core/retention/wal';
@@ -45,7 +50,7 @@ import {
   promotionMarkerPath,
 } from '../../core/postgres/settings';
 import { type Compression } from '../../core/spec/spec';
-import { ArchiveStore, type ArchiveSpace } from './archive-store';
+import { ArchiveStore, type ArchiveDiskSpace } from './archive-store';
 import { Archiver, type RoleChangeStage, type LastArchivedFile } from './archiver';
 import { OpenSegmentArchiver, type TimestampedWalPosition } from './open-segment-archiver';
 import { type WalRetentionPort, type LocalWalInventory } from '../retention/retention';
@@ -55,8 +60,8 @@ import { setMarkerFile } from './marker-files';
 import { readSegmentTimestamps } from './milestones';
 import { GrowthRateEstimator } from '../volume/growth-rate';
 import { type ArchiveMetricsRecorder } from '../instance-metrics';
-import { PeerArchives, type DatabaseSystem } from './peer-archives';
-import { readReadyFiles } from './ready-files';
+import { PeerArchives, type DatabaseSystemIdentity } from './peer-archives';
+import { listWalFilesReadyToArchive } from './ready-files';
 import {
   openRecoverySource,
   type RecoverySource,
@@ -68,7 +73,7 @@ import { WalRestorer, type WalRestorerOptions } from './restorer';
 import { ArchiveScrubber, SCRUB_INTERVAL_MS } from './scrub';
 import { ArchiveReplayTracker } from './replay-tracker';
 import { retryLaterResponse, openWalSocket, type WalResponse, type WalRequest } from './wal-socket';
-import { type SupervisedWorker, type Supervisor } from '../workers/supervisor';
+import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
 
 export interface ArchiveOptions {
   /** Mount point of the archive volume. */
@@ -88,17 +93,17 @@ export interface ArchiveOptions {
 export type AvailableWal = Omit<ArchiveWithWalEvidence, 'backups'>;
 
 /** Read access to the archived files, for components that copy them. */
-export interface WalArchiveReader extends DatabaseSystem {
+export interface WalArchiveReader extends DatabaseSystemIdentity {
   /** A token that changes whenever the set of archived files changes. */
   readonly revision: string;
-  readonly files: () => Iterable<{ readonly stored: StoredFile; readonly path: string }>;
+  readonly files: () => Iterable<{ readonly stored: StoredWalFile; readonly path: string }>;
   readonly locate: ArchiveStore['locate'];
   readonly verify: ArchiveStore['verify'];
   readonly histories: () => TimelineHistoryCache['all'];
 }
 
 interface ArchiveComponents {
-  readonly database: DatabaseSystem;
+  readonly database: DatabaseSystemIdentity;
   readonly store: ArchiveStore;
   readonly archiver: Archiver;
   readonly restorer: WalRestorer;
@@ -146,8 +151,8 @@ export class Archive implements WalRetentionPort {
   #space: VolumeSpace | null = null;
   readonly #growth = new GrowthRateEstimator(GROWTH_KNOWN_AFTER_MS);
   #window: RecoveryWindowReport | null = null;
-  #gap: TrackedGap | null = null;
-  #walEnd: () => WalEnd | null = () => null;
+  #gap: TrackedArchiveGap | null = null;
+  #walEnd: () => WalEndPosition | null = () => null;
   readonly #withheld = new Set<WithholdReason>();
   #suspensionTimer: NodeJS.Timeout | null = null;
 
@@ -187,7 +192,7 @@ export class Archive implements WalRetentionPort {
    * Starts the background workers. `walEnd` returns the server's WAL position, or null if the
    * server has no WAL that should be archived.
    */
-  startWorkers(supervisor: Supervisor, walEnd: () => WalEnd | null): void {
+  startWorkers(supervisor: WorkerSupervisor, walEnd: () => WalEndPosition | null): void {
     this.#walEnd = walEnd;
     const isEnabled = (): boolean => this.#components !== null;
     const maintenanceSchedule = {
@@ -244,8 +249,8 @@ export class Archive implements WalRetentionPort {
     if (parts === null || this.isPaused) return;
     const { walDirectory, log } = this.#options;
     const putAll = (async (): Promise<void> => {
-      for (const file of await readReadyFiles(walDirectory)) {
-        await parts.store.put(file, join(walDirectory, renderWalFile(file)));
+      for (const file of await listWalFilesReadyToArchive(walDirectory)) {
+        await parts.store.put(file, join(walDirectory, formatWalFileName(file)));
       }
     })().catch((error: unknown) => {
       log.warn('Could not archive the remaining WAL at shutdown', { error: errorMessage(error) });
@@ -345,7 +350,7 @@ export class Archive implements WalRetentionPort {
   }
 
   /** The database system whose WAL is archived, or null until `use` has been called. */
-  get database(): DatabaseSystem | null {
+  get database(): DatabaseSystemIdentity | null {
     return this.#components?.database ?? null;
   }
 
@@ -359,7 +364,7 @@ export class Archive implements WalRetentionPort {
    * Selects the database system whose WAL is archived. This succeeds even if the volume is
    * unusable, in which case the next archiving attempt reports the error.
    */
-  use(database: DatabaseSystem): void {
+  use(database: DatabaseSystemIdentity): void {
     this.#components = this.#createComponents(database);
     this.#histories.forget();
     this.#repair.keepFrom(null);
@@ -441,7 +446,7 @@ export class Archive implements WalRetentionPort {
 
   /** Waits for PostgreSQL to archive a file. Returns false on timeout. */
   async untilArchived(name: string, maxMs: number): Promise<boolean> {
-    const file = parseWalFile(name);
+    const file = parseWalFileName(name);
     const deadlineMs = performance.now() + maxMs;
     while (file !== null && performance.now() < deadlineMs) {
       if (this.#components?.store.has(file) === true) return true;
@@ -463,11 +468,11 @@ export class Archive implements WalRetentionPort {
       waiting: waiting ?? 0,
       pausedLeftMs: pausedForMs === null ? null : Math.round(pausedForMs),
       room: this.#space,
-      window: extendWindowToOpenSegment(this.#window, following.copied, {
+      window: extendRecoveryWindowToOpenSegment(this.#window, following.copied, {
         segmentBytes: database.segmentBytes,
         has: (file) => store.has(file),
       }),
-      ...(isPersistentGap(this.#gap) ? { missingFile: this.#gap.file } : {}),
+      ...(isPersistentArchiveGap(this.#gap) ? { missingFile: this.#gap.file } : {}),
       behindMs: following.measureLagMs(this.#walEnd()),
     };
   }
@@ -496,8 +501,11 @@ export class Archive implements WalRetentionPort {
     await this.#histories.read(parts.store);
     await this.#peers.refresh(database);
     const own = this.#inventory(parts);
-    const inventory = mergeInventories(own, ...this.#peers.holdings.map(({ ranges }) => ranges));
-    const lost = subtractInventory(store.losses.segments(), inventory);
+    const inventory = mergeSegmentInventories(
+      own,
+      ...this.#peers.holdings.map(({ ranges }) => ranges),
+    );
+    const lost = subtractSegmentInventory(store.losses.segments(), inventory);
     return {
       segmentBytes: database.segmentBytes,
       inventory,
@@ -523,7 +531,7 @@ export class Archive implements WalRetentionPort {
       createTimeoutSignal(FETCH_TIMEOUT_MS),
     );
     if (answer !== 'unreachable') return answer === 'fetched';
-    const message = `could not fetch ${renderWalFile(file)}: the file is not in the local archive, and another server that may have it is unreachable. Try again later`;
+    const message = `could not fetch ${formatWalFileName(file)}: the file is not in the local archive, and another server that may have it is unreachable. Try again later`;
     throw new OperatingError('transient', 'PeerSilent', message);
   }
 
@@ -538,7 +546,7 @@ export class Archive implements WalRetentionPort {
   }
 
   async open(name: string, systemIdentifier: string): Promise<ArchivedFile | null> {
-    const file = parseWalFile(name);
+    const file = parseWalFileName(name);
     if (file === null || this.#components?.database.systemIdentifier !== systemIdentifier) {
       return null;
     }
@@ -546,7 +554,7 @@ export class Archive implements WalRetentionPort {
     if (found === null) return null;
     const { size: bytes } = await stat(found.path);
     const stream = createReadStream(found.path);
-    return { stored: renderStoredFile(found.stored), bytes, stream };
+    return { stored: formatStoredWalFileName(found.stored), bytes, stream };
   }
 
   // ── for retention ────────────────────────────────────────────────────────────────────────
@@ -560,7 +568,10 @@ export class Archive implements WalRetentionPort {
     return {
       ...parts.database,
       inventory,
-      everywhere: mergeInventories(inventory, ...this.#peers.holdings.map(({ ranges }) => ranges)),
+      everywhere: mergeSegmentInventories(
+        inventory,
+        ...this.#peers.holdings.map(({ ranges }) => ranges),
+      ),
       histories: this.#histories.all,
     };
   }
@@ -581,7 +592,7 @@ export class Archive implements WalRetentionPort {
 
   // ── for PostgreSQL ───────────────────────────────────────────────────────────────────────
 
-  #createComponents(database: DatabaseSystem): ArchiveComponents {
+  #createComponents(database: DatabaseSystemIdentity): ArchiveComponents {
     const { volume, walDirectory, spoolDirectory, meter, log } = this.#options;
     const { segmentBytes } = database;
     const store = new ArchiveStore({
@@ -590,7 +601,7 @@ export class Archive implements WalRetentionPort {
       compression: this.#compression,
       mayDiffer: (file) => file.kind === 'partial' || !this.#histories.belongs(file, segmentBytes),
       onCorrupt: (stored, because) => {
-        const file = renderStoredFile(stored);
+        const file = formatStoredWalFileName(stored);
         log.error('Dropped a WAL file from the archive because it is corrupt or missing on disk', {
           file,
           because,
@@ -619,7 +630,7 @@ export class Archive implements WalRetentionPort {
     return { database, store, archiver, restorer, following, scrub: new ArchiveScrubber(store) };
   }
 
-  #createPeerFetcher(database: DatabaseSystem): WalRestorerOptions['fetchFromPeer'] {
+  #createPeerFetcher(database: DatabaseSystemIdentity): WalRestorerOptions['fetchFromPeer'] {
     return async (file, destination, signal) =>
       await this.#peers.fetch(file, { database, destination }, signal);
   }
@@ -652,7 +663,7 @@ export class Archive implements WalRetentionPort {
     if (parts === null) return;
     try {
       // There is no data directory during a clone or a restore.
-      await parts.archiver.countWaiting().catch(fallbackIfMissing(0));
+      await parts.archiver.countWaiting().catch(fallbackIfFileMissing(0));
     } finally {
       await this.#inspectVolume(parts);
     }
@@ -685,18 +696,21 @@ export class Archive implements WalRetentionPort {
     const { store, database } = parts;
     const inventory = this.#inventory(parts);
     const peerInventories = this.#peers.holdings.map(({ ranges }) => ranges);
-    const gap = findGap({
+    const gap = findArchiveGap({
       segmentBytes: database.segmentBytes,
       inventory,
-      known: mergeInventories(inventory, store.losses.segments(), ...peerInventories),
+      known: mergeSegmentInventories(inventory, store.losses.segments(), ...peerInventories),
       backups: this.#options.backups(),
       histories: this.#histories.all,
       hasHistory: (timeline) => store.has({ kind: 'history', timeline }),
     });
-    this.#gap = trackGap(this.#gap, gap, { nowMs: performance.now(), isPaused: this.isPaused });
+    this.#gap = trackArchiveGap(this.#gap, gap, {
+      nowMs: performance.now(),
+      isPaused: this.isPaused,
+    });
   }
 
-  #measureSpace({ totalBytes: sizeBytes, freeBytes }: ArchiveSpace): VolumeSpace {
+  #measureSpace({ totalBytes: sizeBytes, freeBytes }: ArchiveDiskSpace): VolumeSpace {
     const nowMs = performance.now();
     this.#growth.addSample(sizeBytes - freeBytes, nowMs);
     const bytesPerSecond = this.#growth.bytesPerSecond(nowMs);
@@ -742,7 +756,7 @@ export class Archive implements WalRetentionPort {
  */
 function buildLastArchivedReport(
   { file, atMs }: LastArchivedFile,
-  { segmentBytes }: DatabaseSystem,
+  { segmentBytes }: DatabaseSystemIdentity,
   copied: TimestampedWalPosition | null,
 ): ArchiveReport['last'] {
   const endLsn = segmentFileEndLsn(file, segmentBytes);

@@ -8,12 +8,12 @@
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ARCHIVE_PAUSE_MAX_MS } from '../../core/archive/pause';
-import { renderWalFile, type WalFile } from '../../core/archive/wal-files';
+import { MAX_ARCHIVE_PAUSE_MS } from '../../core/archive/pause';
+import { formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type Log } from '../../adapters/log';
 import { type ArchiveStore } from './archive-store';
-import { readReadyFiles } from './ready-files';
+import { listWalFilesReadyToArchive } from './ready-files';
 import { GrowthRateEstimator } from '../volume/growth-rate';
 import { type ArchiveMetricsRecorder } from '../instance-metrics';
 import {
@@ -137,7 +137,7 @@ export class Archiver {
         `archiving is paused for another ${Math.ceil(pausedForMs / 1000)} s`,
       );
     }
-    const name = renderWalFile(file);
+    const name = formatWalFileName(file);
     try {
       if (this.isQuiet && (await this.#untilSettled()) === 'leave') return SHUTDOWN_RESPONSE;
       const job = this.#jobFor(file, path);
@@ -168,7 +168,7 @@ export class Archiver {
 
   /** Pauses archiving. Returns the effective duration, which is capped. */
   pause(forMs: number): number {
-    const boundedMs = Math.min(forMs, ARCHIVE_PAUSE_MAX_MS);
+    const boundedMs = Math.min(forMs, MAX_ARCHIVE_PAUSE_MS);
     if (this.state.pausedForMs === null) {
       this.#options.log.warn('WAL archiving paused', { seconds: Math.round(boundedMs / 1000) });
     }
@@ -201,7 +201,7 @@ export class Archiver {
    * Counts the `.ready` files. Call periodically, so that the count stays current between requests.
    */
   async countWaiting(): Promise<number> {
-    const { length } = await readReadyFiles(this.#options.walDirectory);
+    const { length } = await listWalFilesReadyToArchive(this.#options.walDirectory);
     this.#noteWaiting(length);
     return length;
   }
@@ -220,7 +220,7 @@ export class Archiver {
   }
 
   #jobFor(file: WalFile, path: string): Promise<void> {
-    const name = renderWalFile(file);
+    const name = formatWalFileName(file);
     const known = this.#jobs.get(name);
     if (known !== undefined) return known;
     // Forget jobs for files that PostgreSQL never requested and no longer needs archived.
@@ -267,10 +267,10 @@ export class Archiver {
   async #scanReadyFiles(): Promise<void> {
     this.#isScanning = true;
     try {
-      const ready = await readReadyFiles(this.#options.walDirectory);
+      const ready = await listWalFilesReadyToArchive(this.#options.walDirectory);
       this.#noteWaiting(ready.length);
       for (const file of ready) {
-        const name = renderWalFile(file);
+        const name = formatWalFileName(file);
         const isHandled = this.#jobs.has(name) || this.#acknowledged.has(name);
         if (!isHandled) this.#ahead.set(name, file);
       }
@@ -301,7 +301,7 @@ export class Archiver {
 
   #noteArchived(file: WalFile): void {
     const { log, onChange, segmentBytes } = this.#options;
-    const name = renderWalFile(file);
+    const name = formatWalFileName(file);
     this.#acknowledged.add(name);
     const [oldest] = this.#acknowledged;
     if (this.#acknowledged.size > ACKNOWLEDGED_FILES_MAX && oldest !== undefined) {

@@ -4,14 +4,14 @@
  */
 import { readdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fallbackIfMissing } from '../../adapters/files/missing';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
 import {
   walSubdirectory,
-  parseStoredFile,
-  renderStoredFile,
-  type StoredFile,
+  parseStoredWalFileName,
+  formatStoredWalFileName,
+  type StoredWalFile,
 } from '../../core/archive/stored-files';
-import { renderWalFile, type WalFile } from '../../core/archive/wal-files';
+import { formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 
 /** The number of directories to read in parallel. A higher value does not improve throughput. */
 const READ_CONCURRENCY = 16;
@@ -39,10 +39,10 @@ export class WalCatalogue {
   }
 
   /** Yields the segments in name order, then the timeline history files. */
-  *files(): Generator<StoredFile> {
+  *files(): Generator<StoredWalFile> {
     for (const folder of [...this.#folders.keys()].toSorted()) {
       for (const name of this.#folders.get(folder)?.toSorted() ?? []) {
-        const stored = parseStoredFile(name);
+        const stored = parseStoredWalFileName(name);
         if (stored !== null) yield stored;
       }
     }
@@ -52,47 +52,50 @@ export class WalCatalogue {
    * The stored versions of a file. Usually at most one, but a manually merged archive may have
    * more.
    */
-  find(file: WalFile): readonly StoredFile[] {
-    const prefix = `${renderWalFile(file)}-`;
+  find(file: WalFile): readonly StoredWalFile[] {
+    const prefix = `${formatWalFileName(file)}-`;
     return (this.#folders.get(walSubdirectory(file)) ?? [])
       .filter((name) => name.startsWith(prefix))
-      .flatMap((name) => parseStoredFile(name) ?? []);
+      .flatMap((name) => parseStoredWalFileName(name) ?? []);
   }
 
   /** Lists the subdirectories that are in the index or on disk, in name order. */
   async folders(directory: string): Promise<string[]> {
-    const entries = await readdir(directory, { withFileTypes: true }).catch(fallbackIfMissing([]));
+    const entries = await readdir(directory, { withFileTypes: true }).catch(
+      fallbackIfFileMissing([]),
+    );
     const found = entries.filter((each) => each.isDirectory()).map(({ name }) => name);
     return [...new Set([...this.#folders.keys(), ...found])].toSorted();
   }
 
   /** Lists a subdirectory's files in name order, whether they are in the index or on disk. */
-  async filesIn(directory: string, folder: string): Promise<StoredFile[]> {
-    const found = await readdir(join(directory, folder)).catch(fallbackIfMissing([]));
+  async filesIn(directory: string, folder: string): Promise<StoredWalFile[]> {
+    const found = await readdir(join(directory, folder)).catch(fallbackIfFileMissing([]));
     return [...new Set([...(this.#folders.get(folder) ?? []), ...found])]
       .toSorted()
-      .flatMap((name) => parseStoredFile(name) ?? [])
+      .flatMap((name) => parseStoredWalFileName(name) ?? [])
       .filter(({ file }) => walSubdirectory(file) === folder);
   }
 
-  includes(stored: StoredFile): boolean {
+  includes(stored: StoredWalFile): boolean {
     return (
-      this.#folders.get(walSubdirectory(stored.file))?.includes(renderStoredFile(stored)) === true
+      this.#folders.get(walSubdirectory(stored.file))?.includes(formatStoredWalFileName(stored)) ===
+      true
     );
   }
 
-  add(stored: StoredFile): void {
+  add(stored: StoredWalFile): void {
     this.#changes += 1;
     const folder = walSubdirectory(stored.file);
     const names = this.#folders.get(folder);
-    if (names === undefined) this.#folders.set(folder, [renderStoredFile(stored)]);
-    else names.push(renderStoredFile(stored));
+    if (names === undefined) this.#folders.set(folder, [formatStoredWalFileName(stored)]);
+    else names.push(formatStoredWalFileName(stored));
   }
 
-  remove(stored: StoredFile): void {
+  remove(stored: StoredWalFile): void {
     this.#changes += 1;
     const names = this.#folders.get(walSubdirectory(stored.file)) ?? [];
-    const at = names.indexOf(renderStoredFile(stored));
+    const at = names.indexOf(formatStoredWalFileName(stored));
     if (at >= 0) names.splice(at, 1);
   }
 
@@ -104,7 +107,7 @@ export class WalCatalogue {
       await rmdir(join(directory, folder)).catch(() => undefined);
     }
     const known = names.filter((name) => {
-      const stored = parseStoredFile(name);
+      const stored = parseStoredWalFileName(name);
       return stored !== null && walSubdirectory(stored.file) === folder;
     });
     if (known.length > 0) this.#folders.set(folder, known);

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
-import { truncateFileHash, type StoredFile } from '../../core/archive/stored-files';
+import { truncateFileHash, type StoredWalFile } from '../../core/archive/stored-files';
 import { OperatingError } from '../../core/errors';
 import { assertDecompressorInstalled } from './extract';
 import { getDecompressCommand, type FilterCommand } from './filters';
@@ -13,7 +13,10 @@ import { getDecompressCommand, type FilterCommand } from './filters';
 const READ_OPTIONS = { highWaterMark: 1024 ** 2 };
 
 /** Describes the damage, or returns null if the file is intact. Throws if it cannot be read. */
-export async function findWalFileDamage(path: string, stored: StoredFile): Promise<string | null> {
+export async function findWalFileDamage(
+  path: string,
+  stored: StoredWalFile,
+): Promise<string | null> {
   const { size } = await stat(path);
   const filter = size === 0 ? null : getDecompressCommand(stored.compression);
   const hash = createHash('sha256');

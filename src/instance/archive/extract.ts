@@ -1,15 +1,19 @@
 /** Decompresses an archived file and verifies its hash and size. */
 import { type FileHandle, open, rename, rm } from 'node:fs/promises';
-import { truncateFileHash, type StoredFile } from '../../core/archive/stored-files';
+import { truncateFileHash, type StoredWalFile } from '../../core/archive/stored-files';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { copyAndHashOutput, type FileDigest } from './copy';
-import { availableCompressions, getDecompressCommand, isFilterExitError } from './filters';
+import {
+  listAvailableCompressionMethods,
+  getDecompressCommand,
+  isFilterExitError,
+} from './filters';
 import { getErrno, isReadError } from './volume-errors';
 
 export interface WalExtractionOptions {
   /** The file in its stored form, in the local archive or downloaded from a peer. */
   readonly path: string;
-  readonly stored: StoredFile;
+  readonly stored: StoredWalFile;
   /** The output path. The file appears atomically once it is complete. */
   readonly destination: string;
   readonly segmentBytes: number;
@@ -52,7 +56,7 @@ async function decompressTo(
 
 function describeCorruption(
   { sha256, bytes }: FileDigest,
-  { file, hash }: StoredFile,
+  { file, hash }: StoredWalFile,
   segmentBytes: number,
 ): string | null {
   if (truncateFileHash(sha256) !== hash) {
@@ -67,7 +71,7 @@ export async function assertDecompressorInstalled({
   stored,
   path,
 }: Pick<WalExtractionOptions, 'stored' | 'path'>): Promise<void> {
-  if ((await availableCompressions()).includes(stored.compression)) return;
+  if ((await listAvailableCompressionMethods()).includes(stored.compression)) return;
   throw new OperatingError(
     'refused',
     'CompressionUnavailable',

@@ -38,7 +38,7 @@ export const getDecompressCommand = (compression: Compression): FilterCommand | 
 let available: Promise<readonly Compression[]> | null = null;
 
 /** The compression methods installed on this machine. The result is cached. */
-export async function availableCompressions(): Promise<readonly Compression[]> {
+export async function listAvailableCompressionMethods(): Promise<readonly Compression[]> {
   available ??= findAvailable();
   return await available;
 }

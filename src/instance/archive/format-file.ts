@@ -1,13 +1,13 @@
 /** `archive.json` records the format version of an archive. If it is absent, the version is 1. */
 import { join } from 'node:path';
-import { readText, writeDurably } from '../../adapters/postgres/durable-files';
+import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { stripFormatVersion, withFormatVersion } from '../../core/format-version';
 
 const FILE = 'archive.json';
 
 /** Throws if a newer pgswarm wrote the archive in a format that this version would misread. */
 export async function assertSupportedArchiveFormat(archive: string): Promise<void> {
-  const text = await readText(join(archive, FILE));
+  const text = await readTextFileIfExists(join(archive, FILE));
   if (text !== null) {
     stripFormatVersion(JSON.parse(text) as object, `could not open archive ${archive}`);
   }
@@ -20,8 +20,8 @@ export async function assertSupportedArchiveFormat(archive: string): Promise<voi
 export async function ensureArchiveFormatFile(archive: string): Promise<void> {
   const path = join(archive, FILE);
   try {
-    if ((await readText(path)) !== null) return;
-    await writeDurably(path, `${JSON.stringify(withFormatVersion({}))}\n`);
+    if ((await readTextFileIfExists(path)) !== null) return;
+    await writeFileDurably(path, `${JSON.stringify(withFormatVersion({}))}\n`);
   } catch {
     return;
   }

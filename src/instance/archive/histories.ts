@@ -3,11 +3,11 @@ import { randomUUID } from 'node:crypto';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
-import { writeDurably } from '../../adapters/postgres/durable-files';
+import { writeFileDurably } from '../../adapters/postgres/durable-files';
 import {
-  parseSegment,
-  renderWalFile,
-  segmentNumberAt,
+  parseWalSegmentName,
+  formatWalFileName,
+  segmentNumberAtLsn,
   type WalFile,
 } from '../../core/archive/wal-files';
 import { isSegmentInLineage } from '../../core/archive/lineage-segments';
@@ -15,8 +15,8 @@ import { errorMessage } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { timelineHistoryDirectory } from '../../core/postgres/settings';
 import {
-  findLineage,
-  newestLineage,
+  findTimelineLineage,
+  newestTimelineLineage,
   parseTimelineHistory,
   type TimelineHistories,
 } from '../../core/replication/timelines';
@@ -82,17 +82,17 @@ export class TimelineHistoryCache {
   }
 
   belongs(file: WalFile, segmentBytes: number): boolean {
-    const segment = parseSegment(renderWalFile(file), segmentBytes);
+    const segment = parseWalSegmentName(formatWalFileName(file), segmentBytes);
     if (segment === null) return true;
     const histories = this.all;
     if (this.#target === null) {
-      return isSegmentInLineage(segment, newestLineage(histories), segmentBytes);
+      return isSegmentInLineage(segment, newestTimelineLineage(histories), segmentBytes);
     }
     const { timeline, endLsn } = this.#target;
     // The restore does not need WAL beyond `endLsn`, so do not wait for an unreachable peer to
     // supply it.
-    if (endLsn !== null && segment.number >= segmentNumberAt(endLsn, segmentBytes)) return false;
-    const lineage = findLineage(timeline, histories) ?? newestLineage(histories);
+    if (endLsn !== null && segment.number >= segmentNumberAtLsn(endLsn, segmentBytes)) return false;
+    const lineage = findTimelineLineage(timeline, histories) ?? newestTimelineLineage(histories);
     return isSegmentInLineage(segment, lineage, segmentBytes);
   }
 
@@ -103,7 +103,7 @@ export class TimelineHistoryCache {
     for (const { file } of store.files()) {
       if (file.kind !== 'history' || file.timeline in this.#own) continue;
       // Several workers may read the same file at once.
-      const name = `${renderWalFile(file)}.${randomUUID()}.read`;
+      const name = `${formatWalFileName(file)}.${randomUUID()}.read`;
       const path = join(this.#options.spoolDirectory, name);
       try {
         if (await store.get(file, path)) await this.load(file, path);
@@ -120,7 +120,7 @@ export class TimelineHistoryCache {
    */
   async learnIfPossible(file: WalFile, path: string): Promise<void> {
     await this.load(file, path).catch((error: unknown) => {
-      const fields = { file: renderWalFile(file), error: errorMessage(error) };
+      const fields = { file: formatWalFileName(file), error: errorMessage(error) };
       this.#options.log.warn('Could not load a timeline history file; will retry', fields);
     });
   }
@@ -143,8 +143,8 @@ export class TimelineHistoryCache {
    */
   async #add(file: WalFile & { readonly kind: 'history' }, text: string): Promise<void> {
     const history = parseTimelineHistory(text);
-    await writeDurably(
-      join(timelineHistoryDirectory(this.#options.socket), renderWalFile(file)),
+    await writeFileDurably(
+      join(timelineHistoryDirectory(this.#options.socket), formatWalFileName(file)),
       text,
     );
     this.#own = { ...this.#own, [file.timeline]: history };

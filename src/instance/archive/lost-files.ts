@@ -1,9 +1,9 @@
 /** Tracks archived files that were found damaged or deleted and have not been replaced yet. */
 import { readdir } from 'node:fs/promises';
-import { fallbackIfMissing } from '../../adapters/files/missing';
-import { buildInventory, type SegmentInventory } from '../../core/archive/inventory';
-import { parseStoredFile } from '../../core/archive/stored-files';
-import { parseSegment, renderWalFile, type WalFile } from '../../core/archive/wal-files';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { createSegmentInventory, type SegmentInventory } from '../../core/archive/inventory';
+import { parseStoredWalFileName } from '../../core/archive/stored-files';
+import { parseWalSegmentName, formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 
 type Cause = 'damaged' | 'deleted';
 
@@ -17,28 +17,28 @@ export class LostWalFiles {
 
   /** Loads the files that were quarantined earlier. */
   async read(quarantine: string, isReplaced: (file: WalFile) => boolean): Promise<void> {
-    for (const name of await readdir(quarantine).catch(fallbackIfMissing([]))) {
-      const file = parseStoredFile(name)?.file;
+    for (const name of await readdir(quarantine).catch(fallbackIfFileMissing([]))) {
+      const file = parseStoredWalFileName(name)?.file;
       if (file !== undefined && !isReplaced(file)) this.add(file, 'damaged');
     }
   }
 
   add(file: WalFile, cause: Cause): void {
-    const name = renderWalFile(file);
+    const name = formatWalFileName(file);
     // Keep `damaged` as the cause. Once the file is quarantined, a concurrent reader may wrongly
     // report it as deleted.
     if (this.#causes.get(name) !== 'damaged') this.#causes.set(name, cause);
   }
 
   forget(file: WalFile): void {
-    this.#causes.delete(renderWalFile(file));
+    this.#causes.delete(formatWalFileName(file));
   }
 
   segments(only?: Cause): SegmentInventory {
-    return buildInventory(
+    return createSegmentInventory(
       [...this.#causes]
         .filter(([, cause]) => only === undefined || cause === only)
-        .flatMap(([name]) => parseSegment(name, this.#segmentBytes) ?? []),
+        .flatMap(([name]) => parseWalSegmentName(name, this.#segmentBytes) ?? []),
     );
   }
 }

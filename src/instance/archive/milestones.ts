@@ -1,7 +1,7 @@
 /** Maps LSNs to times, using the modification times of archived segments. */
-import { type WalMilestone } from '../../core/archive/choose-backup';
+import { type TimestampedWalPosition } from '../../core/archive/choose-backup';
 import { type SegmentInventory } from '../../core/archive/inventory';
-import { formatSegmentName, segmentEnd } from '../../core/archive/wal-files';
+import { formatSegmentName, segmentEndLsn } from '../../core/archive/wal-files';
 import { type ArchiveStore } from './archive-store';
 
 /**
@@ -12,13 +12,14 @@ export async function readSegmentTimestamps(
   store: Pick<ArchiveStore, 'storedAtMs'>,
   inventory: SegmentInventory,
   segmentBytes: number,
-): Promise<readonly WalMilestone[]> {
-  const milestones: WalMilestone[] = [];
+): Promise<readonly TimestampedWalPosition[]> {
+  const milestones: TimestampedWalPosition[] = [];
   for (const { timeline, from, to } of inventory) {
     for (const number of new Set([from, to])) {
       const segment = formatSegmentName({ timeline, number }, segmentBytes);
       const atMs = await store.storedAtMs({ kind: 'segment', timeline, segment });
-      if (atMs !== null) milestones.push({ timeline, lsn: segmentEnd(number, segmentBytes), atMs });
+      if (atMs !== null)
+        milestones.push({ timeline, lsn: segmentEndLsn(number, segmentBytes), atMs });
     }
   }
   return milestones;

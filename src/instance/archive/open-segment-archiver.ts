@@ -3,15 +3,15 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   archiveLagMs,
-  updateUnarchivedSamples,
-  type WalEnd,
+  updateUnarchivedWalSamples,
+  type WalEndPosition,
   type WalPositionSample,
 } from '../../core/archive/archive-lag';
 import {
   segmentFileEndLsn,
   formatSegmentName,
-  parseWalFile,
-  segmentNumberBefore,
+  parseWalFileName,
+  segmentNumberBeforeLsn,
 } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { maxLsn, type Lsn } from '../../core/postgres/lsn';
@@ -27,7 +27,7 @@ export interface OpenSegmentArchiverOptions extends OpenSegmentCopierOptions {
 }
 
 /** A WAL position and a time (ISO 8601) at which the server had reached it. */
-export interface TimestampedWalPosition extends WalEnd {
+export interface TimestampedWalPosition extends WalEndPosition {
   readonly at: string;
 }
 
@@ -67,15 +67,15 @@ export class OpenSegmentArchiver {
    * Records the server's position and returns the age of the oldest unarchived WAL. This method
    * performs no I/O, so it reports the growing lag even while the archive volume hangs.
    */
-  measureLagMs(end: WalEnd | null): number {
+  measureLagMs(end: WalEndPosition | null): number {
     const nowMs = performance.now();
     if (end !== null) this.#observe(end);
     const archivedLsn = this.#observed === null ? null : this.#archivedLsn(this.#observed);
-    this.#unarchived = updateUnarchivedSamples(this.#unarchived, { end, archivedLsn, nowMs });
+    this.#unarchived = updateUnarchivedWalSamples(this.#unarchived, { end, archivedLsn, nowMs });
     return Math.round(archiveLagMs(this.#unarchived, nowMs));
   }
 
-  #observe(end: WalEnd): void {
+  #observe(end: WalEndPosition): void {
     if (end.timeline !== this.#observed?.timeline) {
       // A restore or a rewind moves the position backward, and the abandoned WAL is never archived.
       this.#unarchived = this.#unarchived.slice(0, 1).map(({ atMs }) => ({ lsn: end.lsn, atMs }));
@@ -92,7 +92,7 @@ export class OpenSegmentArchiver {
    * Archives the open segment up to `end`. The copy is skipped while archiving is paused, and
    * during a role change, when it would compete with PostgreSQL for disk I/O.
    */
-  async follow(end: WalEnd | null): Promise<void> {
+  async follow(end: WalEndPosition | null): Promise<void> {
     this.measureLagMs(end);
     const { archiver } = this.#options;
     const isPaused = archiver.state.pausedForMs !== null;
@@ -101,7 +101,7 @@ export class OpenSegmentArchiver {
     else await this.#copy(end, this.#observed);
   }
 
-  async #copy(end: WalEnd, observed: TimestampedWalPosition | null): Promise<void> {
+  async #copy(end: WalEndPosition, observed: TimestampedWalPosition | null): Promise<void> {
     try {
       await this.#options.store.open();
       await this.#archiveHistories(end.timeline);
@@ -128,7 +128,7 @@ export class OpenSegmentArchiver {
     const { store, histories, walDirectory } = this.#options;
     if (timeline === this.#archivedTimeline) return;
     for (const name of await readdir(walDirectory)) {
-      const file = parseWalFile(name);
+      const file = parseWalFileName(name);
       if (file?.kind !== 'history' || file.timeline > timeline || store.has(file)) continue;
       await store.put(file, join(walDirectory, name));
       await histories.learnIfPossible(file, join(walDirectory, name));
@@ -140,11 +140,11 @@ export class OpenSegmentArchiver {
    * Returns the LSN up to which the given timeline is archived. Positions on other timelines are
    * ignored, because after a restore they may be ahead of the server.
    */
-  #archivedLsn({ timeline, lsn }: WalEnd): Lsn | null {
+  #archivedLsn({ timeline, lsn }: WalEndPosition): Lsn | null {
     const { archiver, store, segmentBytes } = this.#options;
     const { lastArchived, failure } = archiver.state;
     const segment = formatSegmentName(
-      { timeline, number: segmentNumberBefore(lsn, segmentBytes) },
+      { timeline, number: segmentNumberBeforeLsn(lsn, segmentBytes) },
       segmentBytes,
     );
     if (failure === null && store.has({ kind: 'segment', timeline, segment })) return lsn;
@@ -152,7 +152,9 @@ export class OpenSegmentArchiver {
     const whole = lastArchived?.file ?? '';
     return maxLsn([
       open?.timeline === timeline ? open.lsn : null,
-      parseWalFile(whole)?.timeline === timeline ? segmentFileEndLsn(whole, segmentBytes) : null,
+      parseWalFileName(whole)?.timeline === timeline
+        ? segmentFileEndLsn(whole, segmentBytes)
+        : null,
     ]);
   }
 }

@@ -20,21 +20,21 @@ import {
 } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { fallbackIfMissing } from '../../adapters/files/missing';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
-import { isOpenSegmentObsolete, type WalEnd } from '../../core/archive/archive-lag';
+import { isOpenSegmentObsolete, type WalEndPosition } from '../../core/archive/archive-lag';
 import {
   formatSegmentName,
-  parseWalFile,
-  renderWalFile,
-  segmentNumberBefore,
-  segmentStart,
+  parseWalFileName,
+  formatWalFileName,
+  segmentNumberBeforeLsn,
+  segmentStartLsn,
   type WalFile,
 } from '../../core/archive/wal-files';
 import { lagBytes } from '../../core/postgres/lsn';
 import { type ArchiveStore } from './archive-store';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { readReadyFiles } from './ready-files';
+import { listWalFilesReadyToArchive } from './ready-files';
 import { explainVolumeError } from './volume-errors';
 
 export interface OpenSegmentCopierOptions {
@@ -68,7 +68,7 @@ export class OpenSegmentCopier {
   #copy: Copy | null = null;
   /** The copy that `#end` describes. Unlike `#copy`, it survives a reset or a failed write. */
   #lastCopy: Copy | null = null;
-  #end: WalEnd | null = null;
+  #end: WalEndPosition | null = null;
   #verifiedAtMs = performance.now();
 
   constructor(options: OpenSegmentCopierOptions) {
@@ -76,7 +76,7 @@ export class OpenSegmentCopier {
   }
 
   /** The position up to which the open segment is archived, or null if none of it is. */
-  get end(): WalEnd | null {
+  get end(): WalEndPosition | null {
     return this.#end;
   }
 
@@ -93,13 +93,13 @@ export class OpenSegmentCopier {
   }
 
   /** Copies and syncs new WAL up to `end`. Does nothing while earlier segments await archiving. */
-  async follow(end: WalEnd): Promise<void> {
+  async follow(end: WalEndPosition): Promise<void> {
     const { store, segmentBytes } = this.#options;
     const { timeline, lsn } = end;
-    const number = segmentNumberBefore(lsn, segmentBytes);
+    const number = segmentNumberBeforeLsn(lsn, segmentBytes);
     const name = formatSegmentName({ timeline, number }, segmentBytes);
-    const bytes = lagBytes(lsn, segmentStart(number, segmentBytes));
-    const file = parseWalFile(name);
+    const bytes = lagBytes(lsn, segmentStartLsn(number, segmentBytes));
+    const file = parseWalFileName(name);
     if (file === null || store.has(file)) return;
     const before = this.#copy?.name === name ? this.#copy : null;
     if (before === null && (await this.#mustWait(name, bytes))) return;
@@ -140,7 +140,7 @@ export class OpenSegmentCopier {
    */
   async #isIntact({ name, bytes, checksum, mtimeMs }: Copy): Promise<boolean> {
     const path = join(openSegmentDirectory(this.#options.store.directory), name);
-    const found = await stat(path).catch(fallbackIfMissing(null));
+    const found = await stat(path).catch(fallbackIfFileMissing(null));
     if (found?.size !== bytes || found.mtimeMs !== mtimeMs) return false;
     if (performance.now() - this.#verifiedAtMs < VERIFY_EVERY_MS) return true;
     this.#verifiedAtMs = performance.now();
@@ -154,10 +154,10 @@ export class OpenSegmentCopier {
    */
   async #mustWait(name: string, bytes: number): Promise<boolean> {
     const { store, walDirectory } = this.#options;
-    const ready = await readReadyFiles(walDirectory);
+    const ready = await listWalFilesReadyToArchive(walDirectory);
     if (ready.some((file) => file.kind === 'segment' && !store.has(file))) return true;
     const known = await stat(join(openSegmentDirectory(store.directory), name)).catch(
-      fallbackIfMissing(null),
+      fallbackIfFileMissing(null),
     );
     return known !== null && known.size > bytes;
   }
@@ -209,7 +209,7 @@ export class OpenSegmentCopier {
     const { store } = this.#options;
     const folder = openSegmentDirectory(store.directory);
     for (const name of await readdir(folder)) {
-      const file = parseWalFile(name);
+      const file = parseWalFileName(name);
       if (name === own) continue;
       if (file !== null && !isOpenSegmentObsolete(file, timeline, (each) => store.has(each))) {
         continue;
@@ -267,11 +267,11 @@ export async function listPartialSegments(
   store: Pick<ArchiveStore, 'directory' | 'has'>,
 ): Promise<readonly PartialSegment[]> {
   const folder = openSegmentDirectory(store.directory);
-  const names = await readdir(folder).catch(fallbackIfMissing([]));
+  const names = await readdir(folder).catch(fallbackIfFileMissing([]));
   const found: PartialSegment[] = [];
   for (const name of names.toSorted()) {
-    const file = parseWalFile(name);
-    if (file?.kind !== 'segment' || renderWalFile(file) !== name || store.has(file)) continue;
+    const file = parseWalFileName(name);
+    if (file?.kind !== 'segment' || formatWalFileName(file) !== name || store.has(file)) continue;
     const path = join(folder, name);
     const handle = await open(path, 'r');
     try {
@@ -295,7 +295,7 @@ export async function padPartialSegment(
     const temporary = `${destination}.new`;
     const target = await open(temporary, 'w', 0o600);
     try {
-      await copyRange(source, target, { name: renderWalFile(file), from: 0, to: bytes });
+      await copyRange(source, target, { name: formatWalFileName(file), from: 0, to: bytes });
       await target.truncate(segmentBytes);
     } finally {
       await target.close();

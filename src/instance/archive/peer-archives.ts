@@ -5,15 +5,15 @@ import { pipeline } from 'node:stream/promises';
 import { type PeerClient } from '../../adapters/control/peer-client';
 import { type Log } from '../../adapters/log';
 import { containsSegment } from '../../core/archive/inventory';
-import { parseStoredFile } from '../../core/archive/stored-files';
-import { parseSegment, renderWalFile, type WalFile } from '../../core/archive/wal-files';
+import { parseStoredWalFileName } from '../../core/archive/stored-files';
+import { parseWalSegmentName, formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type ArchivedWalInventory } from '../../core/protocol';
 import { extractWalFile } from './extract';
 import { type PeerFetchResult } from './restorer';
 
 /** Identifies the PostgreSQL database system whose WAL is archived. */
-export interface DatabaseSystem {
+export interface DatabaseSystemIdentity {
   readonly systemIdentifier: string;
   readonly segmentBytes: number;
 }
@@ -42,7 +42,7 @@ export class PeerArchives {
    * respond. Returns errors only for running peers, because the operator already reports peers that
    * have no container.
    */
-  async refresh({ systemIdentifier }: DatabaseSystem): Promise<readonly string[]> {
+  async refresh({ systemIdentifier }: DatabaseSystemIdentity): Promise<readonly string[]> {
     const errors: string[] = [];
     const refreshOne = async (peer: string): Promise<void> => {
       try {
@@ -67,7 +67,10 @@ export class PeerArchives {
    */
   async fetch(
     file: WalFile,
-    { database, destination }: { readonly database: DatabaseSystem; readonly destination: string },
+    {
+      database,
+      destination,
+    }: { readonly database: DatabaseSystemIdentity; readonly destination: string },
     signal: AbortSignal,
   ): Promise<PeerFetchResult> {
     let isCertain = true;
@@ -90,18 +93,18 @@ export class PeerArchives {
       destination,
       signal,
     }: {
-      readonly database: DatabaseSystem;
+      readonly database: DatabaseSystemIdentity;
       readonly destination: string;
       readonly signal: AbortSignal;
     },
   ): Promise<PeerFetchResult> {
-    const name = renderWalFile(file);
+    const name = formatWalFileName(file);
     const answer = await this.#client.openArchived(peer, { file: name, systemIdentifier }, signal);
     if (typeof answer === 'string') return answer;
     const path = `${destination}.stored`;
     try {
-      const stored = parseStoredFile(answer.stored);
-      if (stored === null || renderWalFile(stored.file) !== name) {
+      const stored = parseStoredWalFileName(answer.stored);
+      if (stored === null || formatWalFileName(stored.file) !== name) {
         throw new OperatingError(
           'refused',
           'OtherFile',
@@ -128,9 +131,9 @@ export class PeerArchives {
 function peerHasFile(
   { ranges, histories }: ArchivedWalInventory,
   file: WalFile,
-  { segmentBytes }: DatabaseSystem,
+  { segmentBytes }: DatabaseSystemIdentity,
 ): boolean {
-  const segment = parseSegment(renderWalFile(file), segmentBytes);
+  const segment = parseWalSegmentName(formatWalFileName(file), segmentBytes);
   if (segment !== null) return containsSegment(ranges, segment);
   return file.kind === 'history' && file.timeline in histories;
 }

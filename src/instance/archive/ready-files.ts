@@ -3,23 +3,25 @@
  */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { parseWalFile, renderWalFile, type WalFile } from '../../core/archive/wal-files';
+import { parseWalFileName, formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 
 const READY = '.ready';
 
 /**
  * Uses PostgreSQL's archiving order: history files first, then the others from oldest to newest.
  */
-export async function readReadyFiles(walDirectory: string): Promise<readonly WalFile[]> {
+export async function listWalFilesReadyToArchive(
+  walDirectory: string,
+): Promise<readonly WalFile[]> {
   const names = await readdir(join(walDirectory, 'archive_status'));
   return names
     .filter((name) => name.endsWith(READY))
-    .flatMap((name) => parseWalFile(name.slice(0, -READY.length)) ?? [])
+    .flatMap((name) => parseWalFileName(name.slice(0, -READY.length)) ?? [])
     .toSorted(compareArchivingOrder);
 }
 
 function compareArchivingOrder(a: WalFile, b: WalFile): number {
   const isLater = (file: WalFile): number => (file.kind === 'history' ? 0 : 1);
-  const [one, other] = [renderWalFile(a), renderWalFile(b)];
+  const [one, other] = [formatWalFileName(a), formatWalFileName(b)];
   return isLater(a) - isLater(b) || (one < other ? -1 : one > other ? 1 : 0);
 }

@@ -4,7 +4,7 @@
  */
 import { rm } from 'node:fs/promises';
 import { containsSegment, type SegmentInventory } from '../../core/archive/inventory';
-import { parseSegment, renderWalFile, type WalFile } from '../../core/archive/wal-files';
+import { parseWalSegmentName, formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 import { type TimelineHistories } from '../../core/replication/timelines';
 import { WalRestorer, type WalRestorerOptions } from './restorer';
 import { retryLaterResponse, openWalSocket } from './wal-socket';
@@ -13,7 +13,7 @@ import { retryLaterResponse, openWalSocket } from './wal-socket';
  * The WAL that the recovery may read. Later WAL is excluded, so that recovery ends at the planned
  * point.
  */
-export interface RecoveryWal {
+export interface RecoveryWalMetadata {
   readonly segmentBytes: number;
   readonly segments: SegmentInventory;
   readonly histories: TimelineHistories;
@@ -28,7 +28,7 @@ export interface RecoverySourceOptions extends Pick<
   WalRestorerOptions,
   'store' | 'spoolDirectory' | 'fetchFromPeer' | 'prepare'
 > {
-  readonly wal: RecoveryWal;
+  readonly wal: RecoveryWalMetadata;
   readonly socket: string;
   /** The program that PostgreSQL runs as its restore_command. */
   readonly command: string;
@@ -60,10 +60,10 @@ export async function openRecoverySource(options: RecoverySourceOptions): Promis
 }
 
 function isRecoveryFile(
-  { segments, histories, segmentBytes }: RecoveryWal,
+  { segments, histories, segmentBytes }: RecoveryWalMetadata,
   file: WalFile,
 ): boolean {
   if (file.kind === 'history') return file.timeline in histories;
-  const segment = parseSegment(renderWalFile(file), segmentBytes);
+  const segment = parseWalSegmentName(formatWalFileName(file), segmentBytes);
   return segment !== null && containsSegment(segments, segment);
 }

@@ -1,18 +1,18 @@
 /** Computes the point-in-time recovery window of this server's archive. */
 import { type ArchiveContents } from '../../core/archive/backups';
-import { buildInventory, type SegmentInventory } from '../../core/archive/inventory';
+import { createSegmentInventory, type SegmentInventory } from '../../core/archive/inventory';
 import {
   formatSegmentName,
-  parseSegment,
-  renderWalFile,
-  segmentNumberBefore,
+  parseWalSegmentName,
+  formatWalFileName,
+  segmentNumberBeforeLsn,
 } from '../../core/archive/wal-files';
 import { segmentsInLineage } from '../../core/archive/lineage-segments';
 import {
   buildRecoveryWindowReport,
   type RecoveryWindowReport,
 } from '../../core/archive/window-report';
-import { newestLineage, type TimelineHistories } from '../../core/replication/timelines';
+import { newestTimelineLineage, type TimelineHistories } from '../../core/replication/timelines';
 import { type ArchiveStore } from './archive-store';
 
 /** Computes the recovery window for the latest timeline. */
@@ -21,11 +21,11 @@ export async function computeArchiveRecoveryWindow(
   contents: ArchiveContents,
   histories: TimelineHistories,
 ): Promise<RecoveryWindowReport> {
-  const lineage = newestLineage(histories);
+  const lineage = newestTimelineLineage(histories);
   const report = buildRecoveryWindowReport(contents, histories, lineage.timeline);
   if (report.points === null || report.points.latest.at !== null) return report;
   const { earliest, latest } = report.points;
-  const number = segmentNumberBefore(latest.lsn, contents.segmentBytes);
+  const number = segmentNumberBeforeLsn(latest.lsn, contents.segmentBytes);
   const lineageRanges = segmentsInLineage(lineage, contents.segmentBytes);
   const { timeline } =
     lineageRanges.find(({ from, to }) => from <= number && number <= to) ?? lineage;
@@ -39,6 +39,8 @@ export const buildSegmentInventory = (
   store: Pick<ArchiveStore, 'files'>,
   segmentBytes: number,
 ): SegmentInventory =>
-  buildInventory(
-    [...store.files()].flatMap(({ file }) => parseSegment(renderWalFile(file), segmentBytes) ?? []),
+  createSegmentInventory(
+    [...store.files()].flatMap(
+      ({ file }) => parseWalSegmentName(formatWalFileName(file), segmentBytes) ?? [],
+    ),
   );

@@ -5,12 +5,12 @@ import { type Log } from '../../adapters/log';
 import { createTimeoutSignal } from '../../adapters/timeout';
 import { type SegmentInventory } from '../../core/archive/inventory';
 import { findMissingWalFiles } from '../../core/archive/missing-files';
-import { renderWalFile, type WalFile } from '../../core/archive/wal-files';
+import { formatWalFileName, type WalFile } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
 import { type WalRetentionDecision } from '../../core/retention/wal';
 import { type ArchiveStore } from './archive-store';
 import { type TimelineHistoryCache } from './histories';
-import { type DatabaseSystem, type PeerArchives } from './peer-archives';
+import { type DatabaseSystemIdentity, type PeerArchives } from './peer-archives';
 import { type PeerFetchResult } from './restorer';
 
 export interface ArchiveRepairerOptions {
@@ -22,7 +22,7 @@ export interface ArchiveRepairerOptions {
 
 interface RepairTarget {
   readonly store: ArchiveStore;
-  readonly database: DatabaseSystem;
+  readonly database: DatabaseSystemIdentity;
 }
 
 /**
@@ -73,13 +73,14 @@ export class ArchiveRepairer {
     const unavailable: string[] = [];
     for (const file of missing) {
       // Skip segments that this server may be about to archive itself.
-      if (file.kind !== 'history' && !this.#previouslyMissing.has(renderWalFile(file))) continue;
+      if (file.kind !== 'history' && !this.#previouslyMissing.has(formatWalFileName(file)))
+        continue;
       if (signal.aborted || performance.now() > untilMs) break;
       if ((await store.space()).freeBytes < FREE_BYTES_MIN) break;
       const answer = await this.#fetchFile(file, target, createTimeoutSignal(FETCH_MAX_MS, signal));
-      if (answer === 'unreachable') unavailable.push(renderWalFile(file));
+      if (answer === 'unreachable') unavailable.push(formatWalFileName(file));
     }
-    this.#previouslyMissing = new Set(missing.map(renderWalFile));
+    this.#previouslyMissing = new Set(missing.map(formatWalFileName));
     const [first] = unavailable;
     if (first === undefined) return;
     const message = `could not fetch the missing WAL file ${first} from another server's archive`;
@@ -92,7 +93,7 @@ export class ArchiveRepairer {
     signal: AbortSignal,
   ): Promise<PeerFetchResult> {
     const { spoolDirectory, peers, histories, log } = this.#options;
-    const name = renderWalFile(file);
+    const name = formatWalFileName(file);
     const destination = join(spoolDirectory, `${name}.repair`);
     try {
       const answer = await peers.fetch(file, { database, destination }, signal);

@@ -4,9 +4,9 @@
  * (xlogrecovery.c, `WaitForWALToBecomeAvailable`).
  */
 import {
-  parseSegment,
-  renderWalFile,
-  segmentStart,
+  parseWalSegmentName,
+  formatWalFileName,
+  segmentStartLsn,
   type WalFile,
 } from '../../core/archive/wal-files';
 import { type Lsn } from '../../core/postgres/lsn';
@@ -21,7 +21,7 @@ export class ArchiveReplayTracker {
 
   recordRequest(file: WalFile): void {
     if (file.kind !== 'segment') return;
-    const name = renderWalFile(file);
+    const name = formatWalFileName(file);
     if (this.#requested.includes(name)) this.#awaited = name;
     else {
       this.#requested = [
@@ -44,8 +44,8 @@ export class ArchiveReplayTracker {
 
 function startOf(name: string | null, segmentBytes: number | null): Lsn | null {
   if (name === null || segmentBytes === null) return null;
-  const segment = parseSegment(name, segmentBytes);
-  return segment === null ? null : segmentStart(segment.number, segmentBytes);
+  const segment = parseWalSegmentName(name, segmentBytes);
+  return segment === null ? null : segmentStartLsn(segment.number, segmentBytes);
 }
 
 /** Compares segment names, ignoring the timeline in the first eight characters. */

@@ -9,9 +9,9 @@ import { access } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import {
   formatSegmentName,
-  parseSegment,
-  parseWalFile,
-  renderWalFile,
+  parseWalSegmentName,
+  parseWalFileName,
+  formatWalFileName,
   type WalFile,
 } from '../../core/archive/wal-files';
 import { createTimeoutSignal } from '../../adapters/timeout';
@@ -110,12 +110,12 @@ export class WalRestorer {
     const isInPgWal =
       isSegment &&
       verb === 'restore' &&
-      (await this.#canFallBackToPgWal(renderWalFile(file), path));
+      (await this.#canFallBackToPgWal(formatWalFileName(file), path));
     const limitMs = isSegment && !isInPgWal ? SEGMENT_MAX_MS : SHORT_TIMEOUT_MS;
     const answer = await this.#fetchFile(file, path, { limitMs, gone });
     if (answer.kind === 'done') {
       this.#prefetchAfter(file);
-      await this.#options.prepare?.(path, renderWalFile(file));
+      await this.#options.prepare?.(path, formatWalFileName(file));
     }
     if (answer.kind !== 'later') this.#lastError = null;
     return answer.kind === 'later' && verb === 'restore'
@@ -144,7 +144,7 @@ export class WalRestorer {
   }
 
   async #fetchFile(file: WalFile, path: string, limits: RequestLimits): Promise<WalResponse> {
-    if (await this.#spool.take(renderWalFile(file), path)) return SUCCESS_RESPONSE;
+    if (await this.#spool.take(formatWalFileName(file), path)) return SUCCESS_RESPONSE;
     let localError: string | null = null;
     try {
       if (await this.#options.store.get(file, path)) return SUCCESS_RESPONSE;
@@ -170,7 +170,7 @@ export class WalRestorer {
     this.#peerFiles += 1;
     // Use a unique path, so that a download that finishes after its timeout never reaches
     // PostgreSQL.
-    const received = this.#spool.pathOf(`${renderWalFile(file)}.peer${this.#peerFiles}`);
+    const received = this.#spool.pathOf(`${formatWalFileName(file)}.peer${this.#peerFiles}`);
     const signal = createTimeoutSignal(limitMs, gone, this.#peerRequestController.signal);
     const fetching = this.#options.fetchFromPeer(file, received, signal).catch(unreachable);
     const answer = await Promise.race([fetching, aborted(signal)]);
@@ -203,7 +203,7 @@ export class WalRestorer {
   #prefetch(): void {
     while (this.#running.size < PREFETCH_CONCURRENCY) {
       const inSpool = this.#spool.names;
-      const next = this.#ahead.find((file) => !inSpool.includes(renderWalFile(file)));
+      const next = this.#ahead.find((file) => !inSpool.includes(formatWalFileName(file)));
       if (next === undefined) return;
       const prefetching = this.#prefetchFile(next).finally(() => {
         this.#running.delete(prefetching);
@@ -218,12 +218,12 @@ export class WalRestorer {
    * overwritten or are removed when the spool is next opened.
    */
   #keepOnly(files: readonly WalFile[]): void {
-    this.#spool.keepOnly(files.map(renderWalFile)).catch(() => undefined);
+    this.#spool.keepOnly(files.map(formatWalFileName)).catch(() => undefined);
   }
 
   async #prefetchFile(file: WalFile): Promise<void> {
     const wasFetched = await this.#spool.fill(
-      renderWalFile(file),
+      formatWalFileName(file),
       async (path) => await this.#find(file, path),
     );
     // Replay cannot continue past a missing segment, so stop prefetching there.
@@ -249,11 +249,11 @@ export class WalRestorer {
 }
 
 function nextSegments(file: WalFile, segmentBytes: number): readonly WalFile[] {
-  const segment = parseSegment(renderWalFile(file), segmentBytes);
+  const segment = parseWalSegmentName(formatWalFileName(file), segmentBytes);
   if (segment === null) return [];
   return Array.from({ length: PREFETCH_SEGMENTS }, (_, index) => index + 1).flatMap(
     (distance) =>
-      parseWalFile(
+      parseWalFileName(
         formatSegmentName({ ...segment, number: segment.number + distance }, segmentBytes),
       ) ?? [],
   );

@@ -6,7 +6,7 @@
 import { randomInt } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
-import { fallbackIfMissing } from '../../adapters/files/missing';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type ArchiveStore, type LocatedWalFile } from './archive-store';
 
@@ -20,7 +20,7 @@ const SUSPECTS_PER_RUN = 4;
 const QUEUE_MAX = 1000;
 const NEW_FILES_MAX = 16;
 
-export interface ScrubRun {
+export interface ArchiveScrubRun {
   /** The current time on a monotonic clock. */
   readonly nowMs: number;
   /** Called before each file is checked. Returning false ends the run. */
@@ -56,7 +56,7 @@ export class ArchiveScrubber {
    * Checks the next batch of files. An unreadable file does not stop the scan, but every run throws
    * until the problem is resolved.
    */
-  async run(run: ScrubRun): Promise<void> {
+  async run(run: ArchiveScrubRun): Promise<void> {
     const [retry] = this.#unreadable.values();
     if (retry !== undefined && run.mayContinue()) await this.#verify(retry.file);
     await this.#continueStatPass(run);
@@ -68,7 +68,7 @@ export class ArchiveScrubber {
     throw new OperatingError('transient', 'WalFileUnreadable', message, failure.error);
   }
 
-  async #continueStatPass(run: ScrubRun): Promise<void> {
+  async #continueStatPass(run: ArchiveScrubRun): Promise<void> {
     if (!run.mayContinue()) return;
     if (this.#statPass.folders.length === 0 && run.nowMs >= this.#statPass.dueAtMs) {
       const folders = await this.#store.folders();
@@ -87,7 +87,11 @@ export class ArchiveScrubber {
   /**
    * Records the attributes of each file in a directory. Returns false if the run was interrupted.
    */
-  async #statFolder(folder: string, files: LocatedWalFile[], run: ScrubRun): Promise<boolean> {
+  async #statFolder(
+    folder: string,
+    files: LocatedWalFile[],
+    run: ArchiveScrubRun,
+  ): Promise<boolean> {
     const before = this.#fingerprints.get(folder);
     const paths = Uint32Array.from(files, ({ path }) => crc32(path));
     const attributes = new Uint32Array(files.length);
@@ -106,7 +110,7 @@ export class ArchiveScrubber {
 
   /** Returns the file's fingerprint, or 0 to make the next pass treat the file as modified. */
   async #statFile(file: LocatedWalFile, previous: number | undefined): Promise<number> {
-    const stats = await stat(file.path).catch(fallbackIfMissing(null));
+    const stats = await stat(file.path).catch(fallbackIfFileMissing(null));
     if (stats === null || stats.size === 0) {
       await this.#verify(file);
       return 0;
@@ -122,7 +126,7 @@ export class ArchiveScrubber {
     return current;
   }
 
-  async #verifySuspects({ mayContinue }: ScrubRun): Promise<void> {
+  async #verifySuspects({ mayContinue }: ArchiveScrubRun): Promise<void> {
     for (let count = 0; count < SUSPECTS_PER_RUN && mayContinue(); count += 1) {
       const file = this.#modified.values().next().value ?? this.#new.pop();
       if (file === undefined) return;
@@ -130,7 +134,7 @@ export class ArchiveScrubber {
     }
   }
 
-  async #continueChecksumPass({ nowMs, mayContinue }: ScrubRun): Promise<void> {
+  async #continueChecksumPass({ nowMs, mayContinue }: ArchiveScrubRun): Promise<void> {
     if (!mayContinue()) return;
     const pass = this.#checksumPass;
     if (pass.files.length + pass.folders.length === 0 && nowMs >= pass.dueAtMs) {

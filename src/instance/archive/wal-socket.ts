@@ -5,7 +5,7 @@
  */
 import { chmod, rm } from 'node:fs/promises';
 import { createServer, type Server, type Socket } from 'node:net';
-import { parseWalFile, type WalFile } from '../../core/archive/wal-files';
+import { parseWalFileName, type WalFile } from '../../core/archive/wal-files';
 import { errorMessage } from '../../core/errors';
 
 export type WalOperation = 'archive' | 'restore' | 'recover';
@@ -107,7 +107,7 @@ async function answerLine(
 export function parseWalRequest(line: string): WalRequest | null {
   const [, verb, name = '', path = ''] = REQUEST_PATTERN.exec(line) ?? [];
   const known = VERBS.find((each) => each === verb);
-  const file = parseWalFile(name);
+  const file = parseWalFileName(name);
   if (known === undefined || file === null) return null;
   return { verb: known, file, path };
 }

@@ -1,12 +1,12 @@
 /** A supervised worker whose next run can be requested and awaited. */
-import { type SupervisedWorker, type Supervisor } from '../workers/supervisor';
+import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
 import { type Worker } from '../workers/worker';
 
 export class AwaitableWorker {
   readonly supervised: SupervisedWorker;
   readonly #waiting: (() => void)[] = [];
 
-  constructor(supervisor: Supervisor, worker: Omit<Worker, 'isDue'>) {
+  constructor(supervisor: WorkerSupervisor, worker: Omit<Worker, 'isDue'>) {
     this.supervised = supervisor.start({
       ...worker,
       isEnabled: () => {

@@ -5,7 +5,7 @@
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import { type Log } from '../../adapters/log';
 import { type BackupInstruction } from '../../core/backup/backup';
-import { withInheritedDamage } from '../../core/backup/damage';
+import { markDependentBackupsCorrupt } from '../../core/backup/damage';
 import { type DumpLoadInstruction } from '../../core/backup/load';
 import {
   summarizeBackup,
@@ -17,11 +17,11 @@ import { errorMessage, OperatingError } from '../../core/errors';
 import { type Report } from '../../core/protocol';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 import { truncate } from '../../core/truncate';
-import { type Supervisor } from '../workers/supervisor';
-import { type Worker, type WorkerRun } from '../workers/worker';
+import { type WorkerSupervisor } from '../workers/supervisor';
+import { type Worker, type WorkerRunContext } from '../workers/worker';
 import { AwaitableWorker } from './awaitable-worker';
 import { BackupCatalogue, type BackupListing } from './catalogue';
-import { type OpenedFile } from './copies';
+import { type OpenedBackupFile } from './copies';
 import { BackupIntegrityChecker } from './integrity';
 import { DumpLoader } from './dump-loader';
 import { PeerBackups, type PeerBackupClient } from './peer-backups';
@@ -43,7 +43,7 @@ export interface BackupManagerOptions {
   readonly binDirectory: string;
   readonly peers: PeerBackupClient;
   readonly wal: WalRetentionPort;
-  readonly supervisor: Supervisor;
+  readonly supervisor: WorkerSupervisor;
   readonly log: Log;
 }
 
@@ -150,7 +150,7 @@ export class BackupManager {
     return await (await this.#open()).peerBackups.copies.files(id, scope);
   }
 
-  async openFile(id: string, path: string): Promise<OpenedFile | null> {
+  async openFile(id: string, path: string): Promise<OpenedBackupFile | null> {
     return await (await this.#open()).peerBackups.copies.open(id, path);
   }
 
@@ -199,7 +199,7 @@ export class BackupManager {
     const { work: load } = this.#loads;
     return {
       backup: this.#work,
-      backups: withInheritedDamage(this.#listed).slice(-REPORTED_BACKUPS_MAX),
+      backups: markDependentBackupsCorrupt(this.#listed).slice(-REPORTED_BACKUPS_MAX),
       load,
     };
   }
@@ -342,24 +342,24 @@ export class BackupManager {
     throw new OperatingError('refused', 'BackupBroken', message);
   }
 
-  async #scrub(run: WorkerRun): Promise<void> {
+  async #scrub(run: WorkerRunContext): Promise<void> {
     const onSuspect = (id: string): void => this.suspect(id);
     const pauseMs = await scrubBackups({ ...(await this.#open()), onSuspect }, run);
     this.#scrubDueAtMs = performance.now() + pauseMs;
   }
 
-  async #discover(run: WorkerRun): Promise<void> {
+  async #discover(run: WorkerRunContext): Promise<void> {
     const { peerBackups } = await this.#open();
     await peerBackups.discover(this.#peerNames, run);
   }
 
-  async #applyRetention(run: WorkerRun): Promise<void> {
+  async #applyRetention(run: WorkerRunContext): Promise<void> {
     const { catalogue, peerBackups } = await this.#open();
     this.#retentionNotes = (await this.#retention.apply(catalogue, peerBackups.offered, run)).words;
     await this.#refreshListing();
   }
 
-  async #copy(run: WorkerRun): Promise<void> {
+  async #copy(run: WorkerRunContext): Promise<void> {
     const { catalogue, peerBackups } = await this.#open();
     const { offered } = peerBackups;
     if (offered.length === 0) return;

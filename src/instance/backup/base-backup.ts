@@ -4,25 +4,28 @@
  */
 import { mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readText, writeDurably } from '../../adapters/postgres/durable-files';
+import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { runProgram } from '../../adapters/postgres/programs';
 import { CLONE_APPLICATION_NAME } from '../../adapters/postgres/sql';
-import { linkedTablespaces, mapTablespaces } from '../../adapters/postgres/tablespaces';
+import {
+  listLinkedTablespaces,
+  buildTablespaceMappings,
+} from '../../adapters/postgres/tablespaces';
 import { type BackupInstruction } from '../../core/backup/backup';
 import {
-  baseBackupArguments,
+  buildPgBasebackupArguments,
   parseBaseBackupProgress,
-  storedCompression,
+  getEffectiveBackupCompression,
 } from '../../core/backup/base-backup';
-import { parseManifest, type Manifest } from '../../core/backup/manifest';
+import { parseBackupManifest, type BackupManifest } from '../../core/backup/manifest';
 import { type BackupFileEntry } from '../../core/backup/file-list';
 import {
   MAIN_CONFIG_FILE,
   HBA_FILE,
   renderClientToolConninfo,
   SETTINGS_FILE,
-  SYNC_FILE,
-  UPSTREAM_FILE,
+  SYNC_REPLICATION_CONFIG_FILE,
+  UPSTREAM_CONFIG_FILE,
 } from '../../core/postgres/settings';
 import { BACKUP_CONFIG_DIRECTORY, BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE } from './catalogue';
 import { checkWalSpaceReserve } from './disk-space';
@@ -37,8 +40,8 @@ const AUTO_FILE = 'postgresql.auto.conf';
 const CONFIGURATION_FILES = [
   MAIN_CONFIG_FILE,
   SETTINGS_FILE,
-  UPSTREAM_FILE,
-  SYNC_FILE,
+  UPSTREAM_CONFIG_FILE,
+  SYNC_REPLICATION_CONFIG_FILE,
   HBA_FILE,
   AUTO_FILE,
 ];
@@ -51,13 +54,13 @@ export async function writeBaseBackup(
   const { order, source } = context;
   await runBaseBackup(join(directory, BACKUP_DATA_DIRECTORY), context);
   await saveConfigurationFiles(source.dataDirectory, directory);
-  const manifest = parseManifest(
+  const manifest = parseBackupManifest(
     await readFile(join(directory, BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE), 'utf8'),
   );
   return {
     wal: manifest.wal,
     format: order.format,
-    compression: storedCompression(order),
+    compression: getEffectiveBackupCompression(order),
     known: checksumsFromManifest(order, manifest),
   };
 }
@@ -82,7 +85,7 @@ async function runBaseBackup(directory: string, context: BackupContext): Promise
       if (spaceError !== null) shortage.abort(spaceError);
     });
   };
-  const commandLine = baseBackupArguments({
+  const commandLine = buildPgBasebackupArguments({
     order,
     directory,
     // Use the same application name as a clone operation, so that this connection is not mistaken
@@ -94,8 +97,9 @@ async function runBaseBackup(directory: string, context: BackupContext): Promise
       parent === null ? null : join(parent.directory, BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE),
   });
   // In tar format, each tablespace gets its own archive and needs no mapping.
-  const tablespaces = order.format === 'tar' ? [] : await linkedTablespaces(source.dataDirectory);
-  const mapping = mapTablespaces(
+  const tablespaces =
+    order.format === 'tar' ? [] : await listLinkedTablespaces(source.dataDirectory);
+  const mapping = buildTablespaceMappings(
     directory,
     tablespaces.map(({ location }) => location),
   );
@@ -117,8 +121,8 @@ export async function saveConfigurationFiles(
   const folder = join(directory, BACKUP_CONFIG_DIRECTORY);
   await mkdir(folder, { mode: 0o700 });
   for (const name of CONFIGURATION_FILES) {
-    const text = await readText(join(dataDirectory, name));
-    if (text !== null) await writeDurably(join(folder, name), text);
+    const text = await readTextFileIfExists(join(dataDirectory, name));
+    if (text !== null) await writeFileDurably(join(folder, name), text);
   }
 }
 
@@ -128,7 +132,7 @@ export async function saveConfigurationFiles(
  */
 const checksumsFromManifest = (
   { format }: BackupInstruction,
-  { files }: Manifest,
+  { files }: BackupManifest,
 ): ReadonlyMap<string, BackupFileEntry> =>
   new Map(
     format === 'tar'

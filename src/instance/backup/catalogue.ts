@@ -20,13 +20,17 @@
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { readText, syncDirectory, writeDurably } from '../../adapters/postgres/durable-files';
+import {
+  readTextFileIfExists,
+  syncDirectory,
+  writeFileDurably,
+} from '../../adapters/postgres/durable-files';
 import {
   type Backup,
   type CataloguedBackup,
   type BackupVerification,
 } from '../../core/backup/backup';
-import { parseBackup, parseVerification } from '../../core/backup/backup-json';
+import { parseBackupMetadata, parseBackupVerification } from '../../core/backup/backup-json';
 import { isBackupId } from '../../core/backup/names';
 import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -36,7 +40,7 @@ import { parseFileList } from './parse-file-list';
 export const BACKUP_DATA_DIRECTORY = 'data';
 export const BACKUP_CONFIG_DIRECTORY = 'configuration';
 export const BACKUP_METADATA_FILE = 'backup.json';
-export const FILE_LIST_NAME = 'files.json';
+export const BACKUP_FILE_LIST_FILENAME = 'files.json';
 /** PostgreSQL's list of the backed-up files, stored in `data`. */
 export const BACKUP_MANIFEST_FILE = 'backup_manifest';
 export const UNVERIFIED_MARKER_FILE = 'unverified';
@@ -78,7 +82,7 @@ export interface BackupLease {
   readonly release: () => void;
 }
 
-export interface CatalogueOptions {
+export interface BackupCatalogueOptions {
   /** Mount point of the archive volume. */
   readonly volume: string;
   readonly systemIdentifier: string;
@@ -110,7 +114,7 @@ export class BackupCatalogue {
    * Creates the catalogue's directories and removes files left by interrupted operations. Call
    * once, before any other operation.
    */
-  static async open(options: CatalogueOptions): Promise<BackupCatalogue> {
+  static async open(options: BackupCatalogueOptions): Promise<BackupCatalogue> {
     const catalogue = new BackupCatalogue(options);
     await catalogue.#prepare();
     return catalogue;
@@ -120,11 +124,11 @@ export class BackupCatalogue {
    * Opens another server's catalogue. The caller must not modify it, because that server may be
    * using it.
    */
-  static view(options: CatalogueOptions): BackupCatalogue {
+  static view(options: BackupCatalogueOptions): BackupCatalogue {
     return new BackupCatalogue(options);
   }
 
-  private constructor({ volume, systemIdentifier }: CatalogueOptions) {
+  private constructor({ volume, systemIdentifier }: BackupCatalogueOptions) {
     this.systemIdentifier = systemIdentifier;
     this.#directory = join(volume, systemIdentifier);
   }
@@ -271,12 +275,12 @@ export class BackupCatalogue {
     list: BackupFileList | null,
   ): Promise<CataloguedBackup> {
     if (list !== null) {
-      await writeDurably(
-        join(directory, FILE_LIST_NAME),
+      await writeFileDurably(
+        join(directory, BACKUP_FILE_LIST_FILENAME),
         `${JSON.stringify(withFormatVersion(list))}\n`,
       );
     }
-    await writeDurably(
+    await writeFileDurably(
       join(directory, BACKUP_METADATA_FILE),
       `${JSON.stringify(withFormatVersion(backup), null, 2)}\n`,
     );
@@ -287,7 +291,7 @@ export class BackupCatalogue {
 
   async recordVerification(id: string, verification: BackupVerification): Promise<void> {
     const text = `${JSON.stringify(withFormatVersion(verification), null, 2)}\n`;
-    await writeDurably(join(this.folderOf(id), VERIFIED), text);
+    await writeFileDurably(join(this.folderOf(id), VERIFIED), text);
     await rm(join(this.folderOf(id), UNVERIFIED_MARKER_FILE), { force: true });
   }
 
@@ -300,7 +304,7 @@ export class BackupCatalogue {
     const damage = { at, problem: `damaged: ${cause}`, isCorrupt: true } as const;
     this.#unsavedDamage.set(id, damage);
     this.#intactAtMs.delete(id);
-    await writeDurably(
+    await writeFileDurably(
       join(this.folderOf(id), DAMAGED),
       `${JSON.stringify(withFormatVersion(damage))}\n`,
     );
@@ -328,10 +332,10 @@ export class BackupCatalogue {
 
   /** Reads the list of files that the backup must contain. */
   async readFileList(id: string): Promise<BackupFileList> {
-    const text = await readText(join(this.folderOf(id), FILE_LIST_NAME));
+    const text = await readTextFileIfExists(join(this.folderOf(id), BACKUP_FILE_LIST_FILENAME));
     const list = text === null ? 'the file is missing' : await parseFileList(text);
     if (typeof list !== 'string') return list;
-    const message = `could not read ${FILE_LIST_NAME} for backup ${id}: ${list}`;
+    const message = `could not read ${BACKUP_FILE_LIST_FILENAME} for backup ${id}: ${list}`;
     throw new OperatingError('refused', 'BackupBroken', message);
   }
 
@@ -381,9 +385,9 @@ export class BackupCatalogue {
 
   async #read(id: string): Promise<CataloguedBackup | BrokenBackup> {
     try {
-      const text = await readText(join(this.folderOf(id), BACKUP_METADATA_FILE));
+      const text = await readTextFileIfExists(join(this.folderOf(id), BACKUP_METADATA_FILE));
       if (text === null) return { id, problem: `${BACKUP_METADATA_FILE} is missing` };
-      const backup = parseBackup(text);
+      const backup = parseBackupMetadata(text);
       if (typeof backup === 'string') return { id, problem: `${BACKUP_METADATA_FILE}: ${backup}` };
       if (backup.id !== id) {
         return {
@@ -402,9 +406,9 @@ export class BackupCatalogue {
       // Read the `unverified` marker first, because `recordVerification` removes it only after
       // writing the result.
       const isUnverified =
-        (await readText(join(this.folderOf(id), UNVERIFIED_MARKER_FILE))) !== null;
-      const verified = await readText(join(this.folderOf(id), VERIFIED));
-      if (verified !== null) return { ...backup, verification: parseVerification(verified) };
+        (await readTextFileIfExists(join(this.folderOf(id), UNVERIFIED_MARKER_FILE))) !== null;
+      const verified = await readTextFileIfExists(join(this.folderOf(id), VERIFIED));
+      if (verified !== null) return { ...backup, verification: parseBackupVerification(verified) };
       return { ...backup, verification: null, ...(isUnverified ? { isUnverified } : {}) };
     } catch (error) {
       return { id, problem: errorMessage(error) };
@@ -412,8 +416,8 @@ export class BackupCatalogue {
   }
 
   async #damageOf(id: string): Promise<BackupVerification | null> {
-    const text = await readText(join(this.folderOf(id), DAMAGED));
-    return text === null ? null : parseVerification(text);
+    const text = await readTextFileIfExists(join(this.folderOf(id), DAMAGED));
+    return text === null ? null : parseBackupVerification(text);
   }
 
   async #acquire(

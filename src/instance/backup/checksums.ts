@@ -7,10 +7,10 @@ import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline, Transform, type Readable } from 'node:stream';
-import { fallbackIfMissing } from '../../adapters/files/missing';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
 import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
 import { getErrno } from '../archive/volume-errors';
-import { type WorkerRun } from '../workers/worker';
+import { type WorkerRunContext } from '../workers/worker';
 
 const READ_BYTES_MAX = 1024 * 1024;
 
@@ -21,10 +21,10 @@ const READ_BYTES_MAX = 1024 * 1024;
 export async function findChecksumMismatch(
   directory: string,
   { directories, files }: BackupFileList,
-  run: WorkerRun,
+  run: WorkerRunContext,
 ): Promise<string | null> {
   for (const path of directories) {
-    const found = await stat(join(directory, path)).catch(fallbackIfMissing(null));
+    const found = await stat(join(directory, path)).catch(fallbackIfFileMissing(null));
     if (found === null) return `${path} is missing`;
   }
   for (const file of files) {
@@ -37,7 +37,7 @@ export async function findChecksumMismatch(
 export async function verifyFileChecksum(
   directory: string,
   { path, bytes, sha256 }: BackupFileEntry,
-  { signal, progress }: WorkerRun,
+  { signal, progress }: WorkerRunContext,
 ): Promise<string | null> {
   signal.throwIfAborted();
   const hash = createHash('sha256');

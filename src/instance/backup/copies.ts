@@ -8,10 +8,10 @@ import { createHash } from 'node:crypto';
 import { dirname, join, sep } from 'node:path';
 import { type Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { fallbackIfMissing } from '../../adapters/files/missing';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
 import { syncDirectory } from '../../adapters/postgres/durable-files';
 import { type Backup, type CataloguedBackup } from '../../core/backup/backup';
-import { parseBackup } from '../../core/backup/backup-json';
+import { parseBackupMetadata } from '../../core/backup/backup-json';
 import { isSafeRelativePath } from '../../core/backup/names';
 import {
   totalFileBytes,
@@ -23,7 +23,7 @@ import {
 import { errorMessage, OperatingError } from '../../core/errors';
 import {
   BACKUP_METADATA_FILE,
-  FILE_LIST_NAME,
+  BACKUP_FILE_LIST_FILENAME,
   type BackupCatalogue,
   type BackupLease,
 } from './catalogue';
@@ -43,7 +43,7 @@ export interface BackupPeers {
   openFile(peer: string, id: string, path: string, signal: AbortSignal): Promise<Readable>;
 }
 
-export interface OpenedFile {
+export interface OpenedBackupFile {
   readonly bytes: number;
   readonly stream: Readable;
 }
@@ -91,7 +91,11 @@ export class BackupCopier {
       const { directories, files } =
         scope === 'all' ? await this.#catalogue.readFileList(id) : { directories: [], files: [] };
       const signal = new AbortController().signal;
-      const own = await hashFiles(directory, [FILE_LIST_NAME, BACKUP_METADATA_FILE], signal);
+      const own = await hashFiles(
+        directory,
+        [BACKUP_FILE_LIST_FILENAME, BACKUP_METADATA_FILE],
+        signal,
+      );
       return { directories, files: [...files, ...own.values()] };
     } catch (error) {
       this.#onSuspect(id);
@@ -105,12 +109,12 @@ export class BackupCopier {
    * Opens a file, or returns null if `files` does not list it. Leases the backup until the stream
    * closes.
    */
-  async open(id: string, path: string): Promise<OpenedFile | null> {
+  async open(id: string, path: string): Promise<OpenedBackupFile | null> {
     if (!isSafeRelativePath(path)) return null;
     const lease = await this.#catalogue.lease(id);
     try {
       const directory = lease.chain[0]?.directory ?? '';
-      const opened = [FILE_LIST_NAME, BACKUP_METADATA_FILE].includes(path)
+      const opened = [BACKUP_FILE_LIST_FILENAME, BACKUP_METADATA_FILE].includes(path)
         ? await openInside(directory, path)
         : await this.#openListed(id, path);
       if (opened === null) lease.release();
@@ -122,7 +126,7 @@ export class BackupCopier {
     }
   }
 
-  async #openListed(id: string, path: string): Promise<OpenedFile | null> {
+  async #openListed(id: string, path: string): Promise<OpenedBackupFile | null> {
     const file = await this.#catalogue.findFileEntry(id, path);
     if (file === null) return null;
     const opened = await openInside(this.#catalogue.folderOf(id), path);
@@ -163,7 +167,7 @@ export class BackupCopier {
           await this.#copyAll(staging, single, options);
           await install(file.path);
         }
-        await install(FILE_LIST_NAME);
+        await install(BACKUP_FILE_LIST_FILENAME);
       });
       await this.#catalogue.markIntact(id);
     } finally {
@@ -264,9 +268,10 @@ export class BackupCopier {
     options: BackupPullOptions,
   ): Promise<BackupFileList> {
     const list = await parseFileList(
-      await this.#download(FILE_LIST_NAME, directory, signed, options),
+      await this.#download(BACKUP_FILE_LIST_FILENAME, directory, signed, options),
     );
-    if (typeof list === 'string') throw damagedCopyError(`${FILE_LIST_NAME} is invalid: ${list}`);
+    if (typeof list === 'string')
+      throw damagedCopyError(`${BACKUP_FILE_LIST_FILENAME} is invalid: ${list}`);
     return list;
   }
 
@@ -321,7 +326,7 @@ export class BackupCopier {
 
   /** Parses a backup's metadata file and checks its backup ID and system identifier. */
   #parseMetadata(id: string, description: string): Backup {
-    const backup = parseBackup(description);
+    const backup = parseBackupMetadata(description);
     if (typeof backup === 'string') {
       throw damagedCopyError(`${BACKUP_METADATA_FILE} is invalid: ${backup}`);
     }
@@ -349,8 +354,8 @@ export class BackupCopier {
 }
 
 /** Opens a file below `directory`. Returns null if it is missing or its path contains a symlink. */
-async function openInside(directory: string, path: string): Promise<OpenedFile | null> {
-  const real = await realpath(join(directory, path)).catch(fallbackIfMissing(null));
+async function openInside(directory: string, path: string): Promise<OpenedBackupFile | null> {
+  const real = await realpath(join(directory, path)).catch(fallbackIfFileMissing(null));
   if (real !== join(await realpath(directory), path) || real.endsWith(sep)) return null;
   const file = await open(real, constants.O_RDONLY | constants.O_NOFOLLOW);
   const { size: bytes } = await file.stat();

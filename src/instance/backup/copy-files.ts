@@ -14,7 +14,7 @@ import { OperatingError } from '../../core/errors';
 /** Creates a reflink. On failure, throws and leaves no file at `to`. */
 export type ReflinkFunction = (from: string, to: string) => Promise<void>;
 
-export interface CopyOptions {
+export interface FileCopierOptions {
   readonly from: string;
   readonly to: string;
   /** Read rate limit, or null for unlimited. */
@@ -55,7 +55,7 @@ export async function supportsReflinks(file: string, directory: string): Promise
   }
 }
 
-export interface CopyDataOptions extends CopyOptions {
+export interface CopyDataDirectoryOptions extends FileCopierOptions {
   /** Checks that the copied control file was not torn by a concurrent write. */
   readonly isControlWhole: (directory: string) => Promise<boolean>;
 }
@@ -64,7 +64,7 @@ export interface CopyDataOptions extends CopyOptions {
  * Copies a data directory into an empty directory, skipping paths that match `isExcludedFromSnapshot`.
  * Concurrent changes are safe, because WAL replay repairs them. The copy is not synced.
  */
-export async function copyDataDirectory(options: CopyDataOptions): Promise<void> {
+export async function copyDataDirectory(options: CopyDataDirectoryOptions): Promise<void> {
   const { from, to, isControlWhole } = options;
   const { directories, files } = await scanTree(from, '');
   for (const path of directories) await mkdir(join(to, path), { mode: 0o700 });
@@ -91,7 +91,7 @@ export async function copyDataDirectory(options: CopyDataOptions): Promise<void>
 
 /** Copies individual files and tracks the overall progress. */
 export class FileCopier {
-  readonly #options: Omit<CopyOptions, 'from' | 'to'>;
+  readonly #options: Omit<FileCopierOptions, 'from' | 'to'>;
   readonly #total: number;
   readonly #startedMs = performance.now();
   #useReflinks = true;
@@ -99,7 +99,7 @@ export class FileCopier {
   #read = 0;
   #reportedAtMs = -Infinity;
 
-  constructor(options: Omit<CopyOptions, 'from' | 'to'>, totalBytes: number) {
+  constructor(options: Omit<FileCopierOptions, 'from' | 'to'>, totalBytes: number) {
     this.#options = options;
     this.#total = totalBytes;
   }

@@ -3,7 +3,7 @@
  * only once, even if it fails.
  */
 import { type Log } from '../../adapters/log';
-import { describeDamage } from '../../core/backup/damage';
+import { describeCorruptBackup } from '../../core/backup/damage';
 import { type DumpLoadInstruction, type DumpLoadProgress } from '../../core/backup/load';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type ServerEnvironment } from '../../core/postgres/settings';
@@ -58,7 +58,7 @@ export class DumpLoader {
   async #requireIntact(id: string): Promise<void> {
     const { catalogue, ensureIntact } = this.#options;
     if (await ensureIntact(id, this.#closed.signal)) return;
-    const damage = describeDamage([await (await catalogue()).get(id)]);
+    const damage = describeCorruptBackup([await (await catalogue()).get(id)]);
     if (damage === null) return;
     const message = `could not load the dump: ${damage}. Start a server that has an intact copy and retry, or load a different dump`;
     throw new OperatingError('refused', 'BackupDamaged', message);

@@ -8,19 +8,23 @@
  */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { syncDirectory, writeDurably } from '../../adapters/postgres/durable-files';
+import { syncDirectory, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { runPostgresClient } from '../../adapters/postgres/clients';
 import { DATABASES_TO_DUMP_SQL } from '../../adapters/postgres/sql';
-import { type OmittedRelations } from '../../core/backup/backup';
-import { dumpArguments, dumpCompression, PARALLEL_JOBS } from '../../core/backup/dump';
+import { type OmittedUnloggedRelations } from '../../core/backup/backup';
+import {
+  buildPgDumpArguments,
+  chooseDumpCompression,
+  DUMP_PARALLEL_JOBS,
+} from '../../core/backup/dump';
 import { formatNameList } from '../../core/postgres/contents';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 import { BACKUP_DATA_DIRECTORY } from './catalogue';
 import { type BackupOutput, type BackupContext } from './backup-context';
 import { describeStandbyPosition, findUnloggedRelations } from './standby-dump';
 
-export const GLOBALS_FILE = 'globals.sql';
-export const DATABASES_FILE = 'databases.json';
+export const DUMP_GLOBALS_FILE = 'globals.sql';
+export const DUMP_DATABASE_LIST_FILE = 'databases.json';
 const TIMEOUT_MS = 10_000;
 
 export interface DumpedDatabase {
@@ -44,7 +48,7 @@ export async function writeDump(directory: string, context: BackupContext): Prom
   await mkdir(data, { mode: 0o700 });
   const globals = [
     '--globals-only',
-    `--file=${join(data, GLOBALS_FILE)}`,
+    `--file=${join(data, DUMP_GLOBALS_FILE)}`,
     ...superuserConnectionArguments(machine),
   ];
   await runPostgresClient('pg_dumpall', globals, { binDirectory, signal });
@@ -52,20 +56,20 @@ export async function writeDump(directory: string, context: BackupContext): Prom
     await source.connection.query<DatabaseRow>(DATABASES_TO_DUMP_SQL, { timeoutMs: TIMEOUT_MS });
   const seen = await listDatabases();
   const { majorVersion } = machine;
-  const compression = dumpCompression(order.compression, majorVersion);
+  const compression = chooseDumpCompression(order.compression, majorVersion);
   const dumped: DumpedDatabase[] = [];
   const standby = await describeStandbyPosition(source);
-  const omittedUnlogged: OmittedRelations[] = [];
+  const omittedUnlogged: OmittedUnloggedRelations[] = [];
   for (const [index, { folder, name, lacking }] of seen.entries()) {
     signal.throwIfAborted();
     if (lacking !== null) continue;
     const plan = {
       directory: join(data, folder),
       database: name,
-      jobs: PARALLEL_JOBS,
+      jobs: DUMP_PARALLEL_JOBS,
       compression,
     };
-    const dumping = dumpArguments({ ...plan, majorVersion });
+    const dumping = buildPgDumpArguments({ ...plan, majorVersion });
     try {
       await runPostgresClient('pg_dump', [...dumping, ...superuserConnectionArguments(machine)], {
         binDirectory,
@@ -82,7 +86,10 @@ export async function writeDump(directory: string, context: BackupContext): Prom
     }
     onProgress({ percent: Math.floor(((index + 1) / seen.length) * 100), bytes: 0 });
   }
-  await writeDurably(join(data, DATABASES_FILE), `${JSON.stringify(dumped, null, 2)}\n`);
+  await writeFileDurably(
+    join(data, DUMP_DATABASE_LIST_FILE),
+    `${JSON.stringify(dumped, null, 2)}\n`,
+  );
   await syncDirectory(data);
   const remark = describeOmissions(seen, standby, omittedUnlogged);
   return { wal: null, format: 'plain', compression, known: new Map(), omittedUnlogged, ...remark };
@@ -91,7 +98,7 @@ export async function writeDump(directory: string, context: BackupContext): Prom
 function describeOmissions(
   seen: readonly DatabaseRow[],
   standby: string | null,
-  unlogged: readonly OmittedRelations[],
+  unlogged: readonly OmittedUnloggedRelations[],
 ): Pick<BackupOutput, 'remark'> {
   const skipped = seen.flatMap(({ name, lacking }) =>
     lacking === null ? [] : [`${name} (${lacking})`],

@@ -3,7 +3,7 @@ import { explainFailure } from '../../adapters/postgres/failures';
 import { errorMessage, OperatingError, type ErrorKind } from '../../core/errors';
 import { truncate } from '../../core/truncate';
 
-export const ERROR_SUMMARY_MAX_LENGTH = 1000;
+export const MAX_ERROR_SUMMARY_LENGTH = 1000;
 const LINE_MAX_LENGTH = 400;
 const HINT_MAX_LENGTH = 300;
 const STATEMENT = /(Query|Command) was: /;
@@ -149,14 +149,14 @@ export function explainBackupFailure(error: unknown, attempted: string): unknown
 }
 
 /**
- * Summarizes a program's errors in at most `ERROR_SUMMARY_MAX_LENGTH` characters, ending with the
+ * Summarizes a program's errors in at most `MAX_ERROR_SUMMARY_LENGTH` characters, ending with the
  * server's last hint.
  */
 export function summarizeProgramErrors(output: string): string {
   const errors = errorLines(output).map((line) => truncate(line, LINE_MAX_LENGTH));
   const hint = output.split('\n').findLast((line) => line.startsWith('HINT: '));
   const hints = hint === undefined ? [] : [truncate(hint, HINT_MAX_LENGTH)];
-  return truncate([...new Set([...errors, ...hints])].join('; '), ERROR_SUMMARY_MAX_LENGTH);
+  return truncate([...new Set([...errors, ...hints])].join('; '), MAX_ERROR_SUMMARY_LENGTH);
 }
 
 /**

@@ -4,13 +4,17 @@
  */
 import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fallbackIfMissing } from '../../adapters/files/missing';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
-import { readText, writeDurably } from '../../adapters/postgres/durable-files';
-import { describeDamage, isCorrupt, backupsToVerifyBeforeDeletion } from '../../core/backup/damage';
+import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
+import {
+  describeCorruptBackup,
+  isBackupCorrupt,
+  backupsToVerifyBeforeDeletion,
+} from '../../core/backup/damage';
 import { summarizeBackup } from '../../core/backup/task';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { type WorkerRun } from '../workers/worker';
+import { type WorkerRunContext } from '../workers/worker';
 import { BACKUP_METADATA_FILE, type BackupCatalogue } from './catalogue';
 import { findChecksumMismatch } from './checksums';
 
@@ -48,13 +52,13 @@ export class BackupIntegrityChecker {
   async suspect(id: string): Promise<void> {
     if (this.#suspects.has(id)) return;
     this.#suspects.add(id);
-    await writeDurably(this.#marker(id), '').catch((error: unknown) => this.#warn(id, error));
+    await writeFileDurably(this.#marker(id), '').catch((error: unknown) => this.#warn(id, error));
   }
 
   /** Returns the wall-clock time at which the copy was created or last matched its checksums. */
   async lastVerifiedAtMs(id: string): Promise<number> {
     const folder = this.#catalogue.folderOf(id);
-    const checked = await stat(join(folder, CHECKED)).catch(fallbackIfMissing(null));
+    const checked = await stat(join(folder, CHECKED)).catch(fallbackIfFileMissing(null));
     const { mtimeMs } = checked ?? (await stat(join(folder, BACKUP_METADATA_FILE)));
     return this.#unsavedChecks.get(id) ?? mtimeMs;
   }
@@ -63,16 +67,16 @@ export class BackupIntegrityChecker {
    * Verifies the backups that are suspected of being damaged. Every run throws until all damage has
    * been repaired.
    */
-  async run(run: WorkerRun): Promise<void> {
+  async run(run: WorkerRunContext): Promise<void> {
     const errors: unknown[] = [];
     for (const backup of (await this.#catalogue.list()).backups) {
       const { id } = backup;
-      const isDue = isCorrupt(backup)
+      const isDue = isBackupCorrupt(backup)
         ? performance.now() - (this.#damagedAtMs.get(id) ?? -Infinity) > RECHECK_AFTER_MS
-        : this.#suspects.has(id) || (await readText(this.#marker(id))) !== null;
+        : this.#suspects.has(id) || (await readTextFileIfExists(this.#marker(id))) !== null;
       if (isDue) await this.check(id, run).catch((error: unknown) => errors.push(error));
     }
-    const damage = describeDamage((await this.#catalogue.list()).backups);
+    const damage = describeCorruptBackup((await this.#catalogue.list()).backups);
     if (damage !== null) {
       const message = `${damage}. The backup will be repaired automatically if a running server has an intact copy. Otherwise, take a new backup and remove the damaged backup's directory`;
       throw new OperatingError('refused', 'BackupDamaged', message);
@@ -84,7 +88,7 @@ export class BackupIntegrityChecker {
    * Expired backups can be deleted only after the backups that supersede them have been verified.
    * Verifies the next such backup, or returns false if none remain.
    */
-  async checkNextSuccessor(expired: readonly string[], run: WorkerRun): Promise<boolean> {
+  async checkNextSuccessor(expired: readonly string[], run: WorkerRunContext): Promise<boolean> {
     const nowMs = performance.now();
     this.#expiredAtMs = new Map(expired.map((id) => [id, this.#expiredAtMs.get(id) ?? nowMs]));
     if (expired.length === 0) return false;
@@ -111,7 +115,7 @@ export class BackupIntegrityChecker {
         if (await this.check(backup.id, { signal, progress: () => undefined })) continue;
         await repair();
         signal.throwIfAborted();
-        if (isCorrupt(await this.#catalogue.get(backup.id))) return false;
+        if (isBackupCorrupt(await this.#catalogue.get(backup.id))) return false;
       }
       return true;
     } finally {
@@ -122,7 +126,7 @@ export class BackupIntegrityChecker {
   /**
    * Reads the whole copy and returns whether it is intact. An interrupted check records no result.
    */
-  async check(id: string, run: WorkerRun): Promise<boolean> {
+  async check(id: string, run: WorkerRunContext): Promise<boolean> {
     const catalogue = this.#catalogue;
     const { release } = await catalogue.lease(id);
     try {
@@ -142,7 +146,7 @@ export class BackupIntegrityChecker {
     }
   }
 
-  async #findMismatch(id: string, run: WorkerRun): Promise<string | null> {
+  async #findMismatch(id: string, run: WorkerRunContext): Promise<string | null> {
     try {
       const list = await this.#catalogue.readFileList(id);
       return await findChecksumMismatch(this.#catalogue.folderOf(id), list, run);
@@ -163,7 +167,7 @@ export class BackupIntegrityChecker {
     }
     await rm(this.#marker(id), { force: true });
     if (mismatch !== null) return;
-    await writeDurably(join(this.#catalogue.folderOf(id), CHECKED), '');
+    await writeFileDurably(join(this.#catalogue.folderOf(id), CHECKED), '');
     this.#unsavedChecks.delete(id);
   }
 

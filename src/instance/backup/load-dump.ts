@@ -4,15 +4,15 @@
  * their old passwords would replace the current ones, including the replication password.
  */
 import { join } from 'node:path';
-import { readText } from '../../adapters/postgres/durable-files';
+import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { LocalConnection } from '../../adapters/postgres/local-connection';
 import {
   DATABASE_OWNER_SQL,
   TERMINATE_SESSIONS_SQL,
   IS_INVALID_DATABASE_SQL,
   IS_READ_ONLY_SQL,
-  IS_TEMPLATE_SQL,
-  quoteName,
+  IS_TEMPLATE_DATABASE_SQL,
+  quotePgIdentifier,
 } from '../../adapters/postgres/sql';
 import { subscriptionSlotName } from '../../adapters/postgres/subscriptions';
 import { type Backup } from '../../core/backup/backup';
@@ -24,7 +24,7 @@ import {
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 import { BACKUP_DATA_DIRECTORY, type BackupCatalogue } from './catalogue';
-import { DATABASES_FILE, type DumpedDatabase } from './dump';
+import { DUMP_DATABASE_LIST_FILE, type DumpedDatabase } from './dump';
 import { summarizeProgramErrors, explainBackupFailure } from './failures';
 import { dropRestoredSubscriptions, assertNoLogicalReplication } from './load-replication';
 import { restoreDatabase } from './restore-database';
@@ -102,7 +102,7 @@ async function findDatabaseFolder(
   { database }: DumpLoadInstruction,
   refuse: (code: string, because: string) => never,
 ): Promise<string> {
-  const text = await readText(join(data, DATABASES_FILE));
+  const text = await readTextFileIfExists(join(data, DUMP_DATABASE_LIST_FILE));
   const databases = text === null ? [] : (JSON.parse(text) as readonly DumpedDatabase[]);
   const found = databases.find(({ name }) => name === database);
   if (found !== undefined) return join(data, found.folder);
@@ -186,16 +186,18 @@ async function replace(
     await connection.query(text, { timeoutMs: TIMEOUT_MS });
   };
   const open = async (): Promise<void> => {
-    await run(`alter database ${quoteName(database)} allow_connections true`);
+    await run(`alter database ${quotePgIdentifier(database)} allow_connections true`);
   };
   await assertNoLogicalReplication(connection, database);
   context.onProgress('terminating sessions in the existing database');
-  await run(`alter database ${quoteName(database)} allow_connections false`);
+  await run(`alter database ${quotePgIdentifier(database)} allow_connections false`);
   try {
     await connection.query(TERMINATE_SESSIONS_SQL, { values: [database], timeoutMs: TIMEOUT_MS });
     // A session may have created a subscription or slot since the first check.
     await assertNoLogicalReplication(connection, database);
-    await run(`alter database ${quoteName(database)} rename to ${quoteName(renamedDatabase)}`);
+    await run(
+      `alter database ${quotePgIdentifier(database)} rename to ${quotePgIdentifier(renamedDatabase)}`,
+    );
   } catch (error) {
     await open();
     throw error;
@@ -206,7 +208,9 @@ async function replace(
     try {
       await dropRestoredSubscriptions(connection, { ...context.machine, database });
       await drop(connection, database);
-      await run(`alter database ${quoteName(renamedDatabase)} rename to ${quoteName(database)}`);
+      await run(
+        `alter database ${quotePgIdentifier(renamedDatabase)} rename to ${quotePgIdentifier(database)}`,
+      );
       await open();
     } catch (rollbackError) {
       const message = `could not load database ${database}: ${summarizeProgramErrors(errorMessage(error))}. The rollback also failed: ${errorMessage(rollbackError)}. The previous database was kept as ${renamedDatabase}, with ALLOW_CONNECTIONS false`;
@@ -223,8 +227,11 @@ async function replace(
 /** Clears the template flag first, because PostgreSQL refuses to drop a template. */
 async function drop(connection: LocalConnection, database: string): Promise<void> {
   const timeoutMs = TIMEOUT_MS;
-  const name = quoteName(database);
-  const templates = await connection.query(IS_TEMPLATE_SQL, { values: [database], timeoutMs });
+  const name = quotePgIdentifier(database);
+  const templates = await connection.query(IS_TEMPLATE_DATABASE_SQL, {
+    values: [database],
+    timeoutMs,
+  });
   if (templates.length > 0) {
     await connection.query(`alter database ${name} is_template false`, { timeoutMs });
   }

@@ -1,6 +1,9 @@
 /** Handles subscriptions and logical replication slots when a database is loaded from a dump. */
-import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
-import { quoteName } from '../../adapters/postgres/sql';
+import {
+  LocalConnection,
+  type LocalPostgresAddress,
+} from '../../adapters/postgres/local-connection';
+import { quotePgIdentifier } from '../../adapters/postgres/sql';
 import { describeReplicationConflict } from '../../core/backup/load';
 import { OperatingError } from '../../core/errors';
 
@@ -38,7 +41,7 @@ export async function assertNoLogicalReplication(
 /** Drops the disabled subscriptions that pg_restore created, without contacting their publishers. */
 export async function dropRestoredSubscriptions(
   connection: LocalConnection,
-  address: Required<LocalAddress>,
+  address: Required<LocalPostgresAddress>,
   isSelected: (subscription: Subscription) => boolean = () => true,
 ): Promise<void> {
   const values = [address.database];
@@ -46,7 +49,7 @@ export async function dropRestoredSubscriptions(
   const inDatabase = new LocalConnection(address);
   try {
     for (const subscription of found.filter(isSelected)) {
-      const name = quoteName(subscription.name);
+      const name = quotePgIdentifier(subscription.name);
       await inDatabase.query(`alter subscription ${name} set (slot_name = none)`, { timeoutMs });
       await inDatabase.query(`drop subscription ${name}`, { timeoutMs });
     }

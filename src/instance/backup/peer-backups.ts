@@ -2,11 +2,11 @@
 import { type PeerClient } from '../../adapters/control/peer-client';
 import { type Log } from '../../adapters/log';
 import { runWithTimeout } from '../../adapters/timeout';
-import { isCorrupt } from '../../core/backup/damage';
+import { isBackupCorrupt } from '../../core/backup/damage';
 import { summarizeBackup, type BackupSummary } from '../../core/backup/task';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { WORKER_FAILED } from '../../core/workers';
-import { type WorkerRun } from '../workers/worker';
+import { WORKER_FAILED_CODE } from '../../core/workers';
+import { type WorkerRunContext } from '../workers/worker';
 import { type BackupCatalogue } from './catalogue';
 import { BackupCopier } from './copies';
 
@@ -66,7 +66,7 @@ export class PeerBackups {
    * Queries all peers concurrently, so that an unresponsive peer does not delay the discovery of
    * backups on other peers.
    */
-  async discover(peers: readonly string[], run: WorkerRun): Promise<void> {
+  async discover(peers: readonly string[], run: WorkerRunContext): Promise<void> {
     for (const peer of this.#offers.keys()) if (!peers.includes(peer)) this.#offers.delete(peer);
     const local = new Set(await this.#catalogue.ids());
     const failures = await Promise.all(peers.map((peer) => this.#discoverAt(peer, local, run)));
@@ -77,7 +77,10 @@ export class PeerBackups {
    * Copies the oldest backup first, because an incremental backup needs its parent. Retries come
    * last, so that a copy that always hangs cannot starve the others.
    */
-  async copy(isWanted: (id: string) => boolean, { signal, progress }: WorkerRun): Promise<void> {
+  async copy(
+    isWanted: (id: string) => boolean,
+    { signal, progress }: WorkerRunContext,
+  ): Promise<void> {
     const offers = [...this.#offers.values()].flat().toSorted((a, b) => a.attempts - b.attempts);
     const failures = new Map<string, readonly OperatingError[]>();
     for (const offer of offers) {
@@ -101,9 +104,9 @@ export class PeerBackups {
   }
 
   /** Repairs each corrupt local copy from the first peer that can supply the damaged files. */
-  async repair(peers: readonly string[], run: WorkerRun): Promise<void> {
+  async repair(peers: readonly string[], run: WorkerRunContext): Promise<void> {
     const failures: OperatingError[] = [];
-    for (const { id } of (await this.#catalogue.list()).backups.filter(isCorrupt)) {
+    for (const { id } of (await this.#catalogue.list()).backups.filter(isBackupCorrupt)) {
       failures.push(...(await this.#repairOne(id, peers, run)));
     }
     throwFirst(failures);
@@ -112,7 +115,7 @@ export class PeerBackups {
   async #repairOne(
     id: string,
     peers: readonly string[],
-    { signal, progress }: WorkerRun,
+    { signal, progress }: WorkerRunContext,
   ): Promise<readonly OperatingError[]> {
     const failures: OperatingError[] = [];
     for (const peer of peers) {
@@ -136,7 +139,7 @@ export class PeerBackups {
   async #discoverAt(
     peer: string,
     local: ReadonlySet<string>,
-    { signal, progress }: WorkerRun,
+    { signal, progress }: WorkerRunContext,
   ): Promise<readonly OperatingError[]> {
     const failures: OperatingError[] = [];
     const request = <T>(action: string, send: (limit: AbortSignal) => Promise<T>) =>
@@ -171,7 +174,7 @@ export class PeerBackups {
  * because the `ServersReady` condition already reports that.
  */
 function collectPeerFailure(action: string, error: unknown): readonly OperatingError[] {
-  const code = error instanceof OperatingError ? error.code : WORKER_FAILED;
+  const code = error instanceof OperatingError ? error.code : WORKER_FAILED_CODE;
   if (code === 'PeerUnknown') return [];
   return [
     new OperatingError('transient', code, `could not ${action}: ${errorMessage(error)}`, error),

@@ -7,26 +7,29 @@ import { randomBytes } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runPostgresClient } from '../../adapters/postgres/clients';
-import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
-import { scramVerifier } from '../../adapters/postgres/scram';
+import {
+  LocalConnection,
+  type LocalPostgresAddress,
+} from '../../adapters/postgres/local-connection';
+import { buildScramVerifier } from '../../adapters/postgres/scram';
 import {
   CONNECTION_LIMIT_SQL,
   TABLE_OWNERS_SQL,
-  quoteName,
-  SUPERUSER_DATA_ENTRIES_SQL,
+  quotePgIdentifier,
+  SUPERUSER_OWNED_TOC_ENTRIES_SQL,
 } from '../../adapters/postgres/sql';
 import { type ProgramOptions } from '../../adapters/postgres/programs';
 import {
   parseTocEntry,
-  restoreArguments,
-  splitSuperuserEntries,
-  type RestoreSection,
+  buildPgRestoreArguments,
+  partitionSuperuserTocEntries,
+  type PgRestoreSection,
 } from '../../core/backup/dump';
 import { DUMP_LOADER_ROLE } from '../../core/names';
 import { INACCESSIBLE_RELATIONS_SQL, GRANT_OWNER_PRIVILEGES_SQL } from './row-privileges';
 
-export interface RestoreOptions extends ProgramOptions {
-  readonly address: LocalAddress;
+export interface RestoreDatabaseOptions extends ProgramOptions {
+  readonly address: LocalPostgresAddress;
   readonly database: string;
   /** Whether to create the database. False if it already exists, like `template1`. */
   readonly isMade: boolean;
@@ -39,7 +42,10 @@ const TIMEOUT_MS = 10 * 60_000;
 const DEPENDENT_OBJECTS_STILL_EXIST = '2BP01';
 const PASSWORD_BYTES = 24;
 
-export async function restoreDatabase(directory: string, options: RestoreOptions): Promise<void> {
+export async function restoreDatabase(
+  directory: string,
+  options: RestoreDatabaseOptions,
+): Promise<void> {
   const { database, isMade, withRows } = options;
   const begin = isMade ? { create: true, database: 'template1' } : { create: false, database };
   await restore(directory, { section: 'pre-data', ...begin }, options);
@@ -48,7 +54,7 @@ export async function restoreDatabase(directory: string, options: RestoreOptions
 }
 
 interface Part {
-  readonly section: RestoreSection;
+  readonly section: PgRestoreSection;
   readonly create: boolean;
   readonly database: string;
   /** A file that lists the entries to restore (manual: pg_restore, `--use-list`). */
@@ -60,14 +66,14 @@ interface Part {
 async function restore(
   directory: string,
   { password, ...part }: Part,
-  { address, binDirectory, signal, isNice }: RestoreOptions,
+  { address, binDirectory, signal, isNice }: RestoreDatabaseOptions,
 ): Promise<void> {
   const user = password === undefined ? 'postgres' : DUMP_LOADER_ROLE;
   const connectionArguments = [`--host=${address.socketDirectory}`, `--port=${address.port}`];
   await runPostgresClient(
     'pg_restore',
     [
-      ...restoreArguments(directory, part),
+      ...buildPgRestoreArguments(directory, part),
       ...connectionArguments,
       `--username=${user}`,
       '--no-password',
@@ -81,7 +87,7 @@ async function restore(
   );
 }
 
-async function restoreRows(directory: string, options: RestoreOptions): Promise<void> {
+async function restoreRows(directory: string, options: RestoreDatabaseOptions): Promise<void> {
   const { address, database, binDirectory, signal } = options;
   const connection = new LocalConnection({ ...address, database });
   const folder = await mkdtemp(join(address.socketDirectory, 'rows-'));
@@ -91,9 +97,11 @@ async function restoreRows(directory: string, options: RestoreOptions): Promise<
         binDirectory,
         ...(signal === undefined ? {} : { signal }),
       }),
-      connection.query<{ entry: string }>(SUPERUSER_DATA_ENTRIES_SQL, { timeoutMs: TIMEOUT_MS }),
+      connection.query<{ entry: string }>(SUPERUSER_OWNED_TOC_ENTRIES_SQL, {
+        timeoutMs: TIMEOUT_MS,
+      }),
     ]);
-    const parts = splitSuperuserEntries(
+    const parts = partitionSuperuserTocEntries(
       list,
       superusers.map(({ entry }) => entry),
     );
@@ -135,7 +143,7 @@ async function writeAsOwners(
   await write(lines.filter((line) => !isClosed(line)));
   for (const name of new Set(closed.map(({ schema }) => schema))) {
     await connection.query(
-      `grant usage on schema ${quoteName(name)} to ${DUMP_LOADER_ROLE}`,
+      `grant usage on schema ${quotePgIdentifier(name)} to ${DUMP_LOADER_ROLE}`,
       limit,
     );
   }
@@ -173,22 +181,22 @@ async function withLoaderRole(
   const [limit] = await query<{ limit: number }>(CONNECTION_LIMIT_SQL);
   const verb = (await roleExists()) ? 'alter' : 'create';
   await run(
-    `${verb} role ${DUMP_LOADER_ROLE} login bypassrls password '${scramVerifier(password)}'`,
+    `${verb} role ${DUMP_LOADER_ROLE} login bypassrls password '${buildScramVerifier(password)}'`,
   );
   try {
     for (const { owner } of await query<{ owner: string }>(TABLE_OWNERS_SQL)) {
-      await run(`grant ${quoteName(owner)} to ${DUMP_LOADER_ROLE}`);
+      await run(`grant ${quotePgIdentifier(owner)} to ${DUMP_LOADER_ROLE}`);
     }
     const connectPrivilegeSql = `select from pg_database where datname = current_database()
       and has_database_privilege('${DUMP_LOADER_ROLE}', oid, 'connect')`;
     if ((await query(connectPrivilegeSql)).length === 0) {
-      await run(`grant connect on database ${quoteName(database)} to ${DUMP_LOADER_ROLE}`);
+      await run(`grant connect on database ${quotePgIdentifier(database)} to ${DUMP_LOADER_ROLE}`);
     }
     const isLimited = limit !== undefined && limit.limit !== -1;
-    if (isLimited) await run(`alter database ${quoteName(database)} connection limit -1`);
+    if (isLimited) await run(`alter database ${quotePgIdentifier(database)} connection limit -1`);
     await use(password);
     if (isLimited) {
-      await run(`alter database ${quoteName(database)} connection limit ${limit.limit}`);
+      await run(`alter database ${quotePgIdentifier(database)} connection limit ${limit.limit}`);
     }
   } finally {
     await end();

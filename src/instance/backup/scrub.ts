@@ -4,9 +4,9 @@
  */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fallbackIfMissing } from '../../adapters/files/missing';
-import { isCorrupt } from '../../core/backup/damage';
-import { type WorkerRun } from '../workers/worker';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { isBackupCorrupt } from '../../core/backup/damage';
+import { type WorkerRunContext } from '../workers/worker';
 import { type BackupCatalogue } from './catalogue';
 import { type BackupIntegrityChecker } from './integrity';
 
@@ -14,7 +14,7 @@ import { type BackupIntegrityChecker } from './integrity';
 const PAUSE_PER_FILE_MS = 10;
 const VERIFY_EVERY_MS = 30 * 24 * 3_600_000;
 
-export interface ScrubOptions {
+export interface BackupScrubOptions {
   readonly catalogue: BackupCatalogue;
   readonly integrity: Pick<BackupIntegrityChecker, 'lastVerifiedAtMs'>;
   readonly onSuspect: (id: string) => void;
@@ -24,7 +24,10 @@ export interface ScrubOptions {
  * Checks every backup once. Returns the delay until the next pass, which is chosen to limit the
  * average load.
  */
-export async function scrubBackups(options: ScrubOptions, run: WorkerRun): Promise<number> {
+export async function scrubBackups(
+  options: BackupScrubOptions,
+  run: WorkerRunContext,
+): Promise<number> {
   const { catalogue, onSuspect } = options;
   let files = 0;
   const progress = (): void => {
@@ -32,7 +35,7 @@ export async function scrubBackups(options: ScrubOptions, run: WorkerRun): Promi
     run.progress();
   };
   for (const backup of (await catalogue.list()).backups) {
-    if (isCorrupt(backup)) continue;
+    if (isBackupCorrupt(backup)) continue;
     // Treat any error as a reason to verify the backup. The verification will encounter the same
     // error and report it.
     const isSuspect = await needsVerification(backup.id, options, { ...run, progress }).catch(
@@ -47,8 +50,8 @@ export async function scrubBackups(options: ScrubOptions, run: WorkerRun): Promi
 
 async function needsVerification(
   id: string,
-  { catalogue, integrity }: ScrubOptions,
-  { signal, progress }: WorkerRun,
+  { catalogue, integrity }: BackupScrubOptions,
+  { signal, progress }: WorkerRunContext,
 ): Promise<boolean> {
   const verifiedAtMs = await integrity.lastVerifiedAtMs(id);
   if (Date.now() - verifiedAtMs > VERIFY_EVERY_MS) return true;
@@ -56,7 +59,7 @@ async function needsVerification(
   const attributes = async (path: string) => {
     signal.throwIfAborted();
     progress();
-    return await stat(join(catalogue.folderOf(id), path)).catch(fallbackIfMissing(null));
+    return await stat(join(catalogue.folderOf(id), path)).catch(fallbackIfFileMissing(null));
   };
   for (const path of directories) if ((await attributes(path)) === null) return true;
   for (const { path, bytes } of files) {

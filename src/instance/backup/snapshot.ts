@@ -6,18 +6,22 @@ import { createHash } from 'node:crypto';
 import { mkdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isControlFileValid, readControlFields } from '../../adapters/postgres/control-data';
-import { readText, writeDurably } from '../../adapters/postgres/durable-files';
+import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { runProgram } from '../../adapters/postgres/programs';
 import { importTablespaceMap } from '../../adapters/postgres/tablespaces';
 import { listSegmentFiles } from '../../core/archive/wal-files';
 import { type BackupWalRange } from '../../core/backup/backup';
-import { parseManifest, renderManifest, renderManifestChecksum } from '../../core/backup/manifest';
-import { snapshotWalRanges } from '../../core/backup/snapshot';
-import { historyFile, parseTimelineHistory } from '../../core/replication/timelines';
+import {
+  parseBackupManifest,
+  renderBackupManifest,
+  renderManifestChecksum,
+} from '../../core/backup/manifest';
+import { computeSnapshotWalRanges } from '../../core/backup/snapshot';
+import { timelineHistoryFileName, parseTimelineHistory } from '../../core/replication/timelines';
 import { BackupSession, type BackupStopResult } from './backup-session';
 import { saveConfigurationFiles } from './base-backup';
 import { BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE } from './catalogue';
-import { copyDataDirectory, FileCopier, type CopyOptions } from './copy-files';
+import { copyDataDirectory, FileCopier, type FileCopierOptions } from './copy-files';
 import { listFiles } from './list-files';
 import { checkWalSpaceReserve } from './disk-space';
 import { type BackupOutput, type BackupContext } from './backup-context';
@@ -45,7 +49,7 @@ export async function writeSnapshot(
   await saveConfigurationFiles(source.dataDirectory, directory);
   const known = await writeManifest(data, ranges, context);
   await runProgram('initdb', ['--sync-only', '-D', data], { binDirectory, signal });
-  const { wal } = parseManifest(await readFile(join(data, BACKUP_MANIFEST_FILE), 'utf8'));
+  const { wal } = parseBackupManifest(await readFile(join(data, BACKUP_MANIFEST_FILE), 'utf8'));
   return { wal, format: 'plain', compression: 'none', known };
 }
 
@@ -76,7 +80,7 @@ async function copyRunningServer(
       },
     });
     const ended = await session.end();
-    await writeDurably(join(data, LABEL), ended.label);
+    await writeFileDurably(join(data, LABEL), ended.label);
     await importTablespaceMap(data, ended.tablespaceMap);
     return await copyWal(ended, { ...copyOptions, onProgress: assertFreeSpace }, binDirectory);
   } finally {
@@ -90,15 +94,15 @@ async function copyRunningServer(
  */
 async function copyWal(
   { start, stopLsn, timeline }: BackupStopResult,
-  copying: CopyOptions,
+  copying: FileCopierOptions,
   binDirectory: string,
 ): Promise<readonly BackupWalRange[]> {
   const [from, to] = [join(copying.from, WAL), join(copying.to, WAL)];
   await mkdir(join(to, STATUS), { mode: 0o700 });
-  const history = historyFile(timeline);
-  const historyText = await readText(join(from, history));
+  const history = timelineHistoryFileName(timeline);
+  const historyText = await readTextFileIfExists(join(from, history));
   const lineage = { timeline, history: parseTimelineHistory(historyText ?? '') };
-  const ranges = snapshotWalRanges(start, stopLsn, lineage);
+  const ranges = computeSnapshotWalRanges(start, stopLsn, lineage);
   if (ranges === null) {
     throw new Error(
       `timeline history file ${history} does not list timeline ${start.timeline} as an ancestor of timeline ${timeline}`,
@@ -116,7 +120,7 @@ async function copyWal(
     if (!(await copier.copy(join(from, name), join(to, name)))) {
       throw new Error(`WAL required by the backup has been removed: ${name}`);
     }
-    await writeDurably(join(to, STATUS, `${name}.done`), '');
+    await writeFileDurably(join(to, STATUS, `${name}.done`), '');
   }
   return ranges;
 }
@@ -135,9 +139,9 @@ async function writeManifest(
   );
   const { systemIdentifier } = catalogue;
   const { majorVersion } = source.machine;
-  const text = renderManifest({ majorVersion, systemIdentifier, files: dated, wal });
+  const text = renderBackupManifest({ majorVersion, systemIdentifier, files: dated, wal });
   const checksumLine = renderManifestChecksum(createHash('sha256').update(text).digest('hex'));
-  await writeDurably(join(data, BACKUP_MANIFEST_FILE), `${text}${checksumLine}`);
+  await writeFileDurably(join(data, BACKUP_MANIFEST_FILE), `${text}${checksumLine}`);
   return new Map(
     files.map((file) => {
       const path = join(BACKUP_DATA_DIRECTORY, file.path);

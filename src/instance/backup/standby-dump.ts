@@ -3,8 +3,8 @@
  * relations.
  */
 import { LocalConnection } from '../../adapters/postgres/local-connection';
-import { type OmittedRelations } from '../../core/backup/backup';
-import { LISTED_NAMES_MAX, type TruncatedNameList } from '../../core/postgres/contents';
+import { type OmittedUnloggedRelations } from '../../core/backup/backup';
+import { MAX_LISTED_NAMES, type TruncatedNameList } from '../../core/postgres/contents';
 import { type BackupSource } from './backup-context';
 
 const TIMEOUT_MS = 30_000;
@@ -37,11 +37,11 @@ export async function describeStandbyPosition({
 export async function findUnloggedRelations(
   { machine: { socketDirectory, port } }: BackupSource,
   database: string,
-): Promise<readonly OmittedRelations[]> {
+): Promise<readonly OmittedUnloggedRelations[]> {
   const connection = new LocalConnection({ socketDirectory, port, database });
   try {
     const rows = await connection.query<TruncatedNameList>(UNLOGGED_RELATIONS_SQL, {
-      values: [LISTED_NAMES_MAX],
+      values: [MAX_LISTED_NAMES],
       timeoutMs: TIMEOUT_MS,
     });
     return rows.map((row) => ({ database, ...row }));

@@ -3,7 +3,7 @@
  * backup methods.
  */
 import { join } from 'node:path';
-import { writeDurably } from '../../adapters/postgres/durable-files';
+import { writeFileDurably } from '../../adapters/postgres/durable-files';
 import { BACKUP_SOURCE_INFO_SQL } from '../../adapters/postgres/sql';
 import { rejectExternalTablespaces } from '../../adapters/postgres/tablespaces';
 import {
@@ -98,7 +98,7 @@ async function writeBackup(
     because: remark === undefined ? order.because : `${order.because}; ${remark}`,
     spec: source.spec,
   };
-  await writeDurably(join(directory, UNVERIFIED_MARKER_FILE), '');
+  await writeFileDurably(join(directory, UNVERIFIED_MARKER_FILE), '');
   return await catalogue.commit(directory, backup, list);
 }
 

@@ -10,7 +10,7 @@ import { OperatingError } from '../../core/errors';
 import { BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE, type StoredBackup } from './catalogue';
 import { requireDiskSpace } from './disk-space';
 
-export interface UnpackOptions {
+export interface UnpackBackupOptions {
   /** If empty, PostgreSQL's programs are looked up in PATH. */
   readonly binDirectory: string;
   readonly signal: AbortSignal;
@@ -43,7 +43,7 @@ const SIGNALS = ['standby.signal', 'recovery.signal'];
 export async function createDataDirectoryFromBackup(
   chain: BackupChain,
   destination: string,
-  options: UnpackOptions,
+  options: UnpackBackupOptions,
 ): Promise<void> {
   if (await exists(destination)) {
     const message = `could not unpack the backup: destination ${destination} already exists`;
@@ -69,7 +69,7 @@ export async function createDataDirectoryFromBackup(
 export async function unpackBackupChain(
   chain: BackupChain,
   directory: string,
-  options: UnpackOptions,
+  options: UnpackBackupOptions,
 ): Promise<void> {
   const [full, ...increments] = chain;
   const last = chain.at(-1);
@@ -105,7 +105,7 @@ export async function unpackFiles(
     signal,
     onProgress,
     isThrowaway: isNice = false,
-  }: Omit<UnpackOptions, 'binDirectory' | 'scratch'>,
+  }: Omit<UnpackBackupOptions, 'binDirectory' | 'scratch'>,
 ): Promise<void> {
   onProgress?.(`unpacking ${backup.id}`);
   const data = join(directory, BACKUP_DATA_DIRECTORY);
@@ -170,7 +170,7 @@ function tarArguments(archive: string, into: string): readonly string[] {
 async function combine(
   chain: BackupChain,
   directory: string,
-  options: UnpackOptions,
+  options: UnpackBackupOptions,
 ): Promise<void> {
   const inputs: string[] = [];
   for (const stored of chain) {
@@ -192,7 +192,7 @@ export const buildCombineBackupArguments = (
 async function directoryOf(
   stored: StoredBackup,
   scratch: string,
-  options: UnpackOptions,
+  options: UnpackBackupOptions,
 ): Promise<string> {
   if (stored.backup.format === 'plain') return join(stored.directory, BACKUP_DATA_DIRECTORY);
   await mkdir(scratch, { mode: 0o700 });

@@ -5,8 +5,11 @@
  */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readText, writeDurably } from '../../adapters/postgres/durable-files';
-import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
+import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
+import {
+  LocalConnection,
+  type LocalPostgresAddress,
+} from '../../adapters/postgres/local-connection';
 import { Postmaster } from '../../adapters/postgres/postmaster';
 import { runPostgresClient } from '../../adapters/postgres/clients';
 import { runProgram } from '../../adapters/postgres/programs';
@@ -17,8 +20,8 @@ import { errorMessage, OperatingError } from '../../core/errors';
 import { MAIN_CONFIG_FILE, HBA_FILE, type ServerEnvironment } from '../../core/postgres/settings';
 import { renderScratchServerHba } from '../../core/restore/scratch-settings';
 import { BACKUP_DATA_DIRECTORY, type BackupCatalogue, type StoredBackup } from './catalogue';
-import { DATABASES_FILE, GLOBALS_FILE, type DumpedDatabase } from './dump';
-import { ERROR_SUMMARY_MAX_LENGTH, summarizeProgramErrors } from './failures';
+import { DUMP_DATABASE_LIST_FILE, DUMP_GLOBALS_FILE, type DumpedDatabase } from './dump';
+import { MAX_ERROR_SUMMARY_LENGTH, summarizeProgramErrors } from './failures';
 import { requireDiskSpace } from './disk-space';
 import { restoreDatabase } from './restore-database';
 
@@ -41,7 +44,7 @@ const ENVIRONMENT_FAILURE =
 const EXPECTED = /role "postgres" already exists/;
 
 interface ScratchRestore extends VerifyDumpOptions {
-  readonly address: LocalAddress;
+  readonly address: LocalPostgresAddress;
   /** The directory that contains the dump. */
   readonly data: string;
   readonly isWhole: boolean;
@@ -127,11 +130,11 @@ async function withServer(
       isNice: true,
     },
   );
-  await writeDurably(
+  await writeFileDurably(
     join(directory, MAIN_CONFIG_FILE),
     renderDumpVerificationSettings(socketDirectory, parameters),
   );
-  await writeDurably(join(directory, HBA_FILE), renderScratchServerHba([]));
+  await writeFileDurably(join(directory, HBA_FILE), renderScratchServerHba([]));
   await rm(socketDirectory, { recursive: true, force: true });
   await mkdir(socketDirectory, { mode: 0o700 });
   const output: string[] = [];
@@ -158,9 +161,9 @@ async function withServer(
 
 async function restoreAll(scratchRestore: ScratchRestore): Promise<string | null> {
   const { data, address } = scratchRestore;
-  const text = (await readText(join(data, DATABASES_FILE))) ?? '[]';
+  const text = (await readTextFileIfExists(join(data, DUMP_DATABASE_LIST_FILE))) ?? '[]';
   const refused = await restoreGlobals(scratchRestore);
-  if (refused !== null) return `${GLOBALS_FILE}: ${refused}`;
+  if (refused !== null) return `${DUMP_GLOBALS_FILE}: ${refused}`;
   const connection = new LocalConnection(address);
   try {
     await connection.query('drop database postgres', { timeoutMs: TIMEOUT_MS });
@@ -184,10 +187,10 @@ async function restoreAll(scratchRestore: ScratchRestore): Promise<string | null
  */
 async function restoreGlobals(scratchRestore: ScratchRestore): Promise<string | null> {
   const { data, binDirectory, signal, address } = scratchRestore;
-  const file = join(address.socketDirectory, GLOBALS_FILE);
-  await writeDurably(
+  const file = join(address.socketDirectory, DUMP_GLOBALS_FILE);
+  await writeFileDurably(
     file,
-    withInPlaceTablespaces((await readText(join(data, GLOBALS_FILE))) ?? ''),
+    withInPlaceTablespaces((await readTextFileIfExists(join(data, DUMP_GLOBALS_FILE))) ?? ''),
   );
   const errors: string[] = [];
   const onLine = (line: string): void => {
@@ -206,7 +209,7 @@ async function restoreGlobals(scratchRestore: ScratchRestore): Promise<string | 
     ],
     { binDirectory, signal, onLine },
   );
-  return errors.length === 0 ? null : errors.join('; ').slice(0, ERROR_SUMMARY_MAX_LENGTH);
+  return errors.length === 0 ? null : errors.join('; ').slice(0, MAX_ERROR_SUMMARY_LENGTH);
 }
 
 async function restoreOne(

@@ -35,7 +35,7 @@ const IGNORE_ARGUMENTS = [TABLESPACE_MAP_FILE, TABLESPACE_LOCATIONS_FILE].map(
   (name) => `--ignore=${name}`,
 );
 
-export interface VerifyOptions {
+export interface VerifyBackupOptions {
   readonly catalogue: BackupCatalogue;
   /** If empty, PostgreSQL's programs are looked up in PATH. */
   readonly binDirectory: string;
@@ -50,7 +50,7 @@ export interface VerifyOptions {
  */
 export async function verifyBackup(
   id: string,
-  options: VerifyOptions,
+  options: VerifyBackupOptions,
 ): Promise<BackupVerification> {
   const { catalogue, signal } = options;
   const lease = await catalogue.lease(id);
@@ -76,7 +76,7 @@ export async function verifyBackup(
  */
 async function findDamage(
   { backup, directory }: StoredBackup,
-  { catalogue, signal }: VerifyOptions,
+  { catalogue, signal }: VerifyBackupOptions,
 ): Promise<string | null> {
   if (isPhysicalBackup(backup.method) && backup.format === 'plain') return null;
   const { files } = await catalogue.readFileList(backup.id);
@@ -101,7 +101,7 @@ async function findDamage(
 
 async function findProblem(
   stored: StoredBackup,
-  options: VerifyOptions,
+  options: VerifyBackupOptions,
 ): Promise<Omit<BackupVerification, 'at'>> {
   const { backup, directory } = stored;
   if (!isPhysicalBackup(backup.method)) return await verifyDump(stored, options);
@@ -124,7 +124,7 @@ async function findProblem(
 /** Returns the errors from pg_verifybackup or pg_waldump, or null if the backup is intact. */
 export async function compareWithManifest(
   directory: string,
-  { binDirectory, signal }: Pick<VerifyOptions, 'binDirectory' | 'signal'>,
+  { binDirectory, signal }: Pick<VerifyBackupOptions, 'binDirectory' | 'signal'>,
 ): Promise<string | null> {
   const options = { binDirectory, signal };
   try {
@@ -144,7 +144,7 @@ export async function compareWithManifest(
 async function readWal(
   directory: string,
   { timeline, startLsn, stopLsn }: BackupWalRange,
-  options: Pick<VerifyOptions, 'binDirectory' | 'signal'>,
+  options: Pick<VerifyBackupOptions, 'binDirectory' | 'signal'>,
 ): Promise<void> {
   const end = trimTrailingPageHeader(stopLsn);
   if (compareLsn(startLsn, end) >= 0) return;

@@ -1,6 +1,6 @@
 /** Pure functions that decide whether to accept an assignment. */
 import { invalidatesPromises } from '../../core/failover/promise';
-import { type Assignment, type Task } from '../../core/protocol';
+import { type Assignment, type AssignedTask } from '../../core/protocol';
 import { type InstanceIdentity } from '../local-state';
 
 /** Returns the reason for rejecting an assignment, or null if it is acceptable. */
@@ -22,7 +22,7 @@ export function assignmentRejectionReason(
   return null;
 }
 
-const TASKS: Readonly<Record<Task['kind'], true>> = {
+const TASKS: Readonly<Record<AssignedTask['kind'], true>> = {
   wait: true,
   initialise: true,
   clone: true,
@@ -46,7 +46,7 @@ export function replaceUnknownTask(received: Assignment): Assignment {
  * The shortest lease that a healthy operator grants. A shorter lease indicates that the operator
  * cannot renew its own leadership.
  */
-const LEASE_MIN_MS = 3000;
+const MIN_LEASE_MS = 3000;
 
 /**
  * Returns whether to keep the previous assignment for now. Changing the lease settings invalidates
@@ -59,7 +59,7 @@ export function shouldDeferAssignment(
   leaseMs: number | null,
 ): boolean {
   if (task.kind !== 'primary' || task.contract === null) return false;
-  if (leaseMs !== null && leaseMs >= Math.min(task.contract.ttlMs, LEASE_MIN_MS)) return false;
+  if (leaseMs !== null && leaseMs >= Math.min(task.contract.ttlMs, MIN_LEASE_MS)) return false;
   if (current?.task.kind !== 'primary' || current.term !== term) return false;
   return invalidatesPromises(current.task.contract, task.contract);
 }

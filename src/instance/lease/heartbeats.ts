@@ -4,17 +4,17 @@
  * watch) receives new assignments without delay.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ControlResponse, type ControlPort } from '../../adapters/control/client';
+import { type ControlResponse, type ControlClientPort } from '../../adapters/control/client';
 import { elapsedMs } from '../../adapters/clock';
 import { type Log } from '../../adapters/log';
 import { runAfterPendingIo } from '../../adapters/timeout';
 import { errorMessage } from '../../core/errors';
-import { HEARTBEAT_MS, type HeartbeatResponse, type Report } from '../../core/protocol';
+import { HEARTBEAT_INTERVAL_MS, type HeartbeatResponse, type Report } from '../../core/protocol';
 import { type InstanceIdentity } from '../local-state';
 
 export interface HeartbeatSenderPorts {
   readonly identity: InstanceIdentity;
-  readonly control: ControlPort;
+  readonly control: ControlClientPort;
   readonly log: Log;
   /** Returns the current report, with a new sequence number. */
   report(): Report;
@@ -42,7 +42,7 @@ export class HeartbeatSender {
   /** The sequence number of the latest report that received a response. */
   #answered = 0;
   #newest: ControlResponse | null = null;
-  #everyMs = HEARTBEAT_MS;
+  #everyMs = HEARTBEAT_INTERVAL_MS;
 
   constructor(ports: HeartbeatSenderPorts) {
     this.#ports = ports;
@@ -82,12 +82,12 @@ export class HeartbeatSender {
     try {
       const answer = await control.beat(this.#ports.report());
       // A later report was already answered, with a newer assignment and a longer lease.
-      if (number < this.#answered) return HEARTBEAT_MS;
+      if (number < this.#answered) return HEARTBEAT_INTERVAL_MS;
       this.#answered = number;
       return this.#accept(answer, sentAtMs);
     } catch (error) {
       if (number > this.#answered) this.#noteContact(error);
-      return HEARTBEAT_MS;
+      return HEARTBEAT_INTERVAL_MS;
     }
   }
 
@@ -118,7 +118,7 @@ export class HeartbeatSender {
   async #awaitWithinInterval(beat: Promise<number>): Promise<number> {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<number>((resolve) => {
-      timer = setTimeout(() => runAfterPendingIo(() => resolve(0)), HEARTBEAT_MS);
+      timer = setTimeout(() => runAfterPendingIo(() => resolve(0)), HEARTBEAT_INTERVAL_MS);
     });
     return await Promise.race([beat, late]).finally(() => clearTimeout(timer));
   }

@@ -8,7 +8,7 @@ import { elapsedMs, totalSuspendedMs } from '../../adapters/clock';
 import { type Log } from '../../adapters/log';
 import { runAfterPendingIo } from '../../adapters/timeout';
 import { skippablePeerCount } from '../../core/failover/contract';
-import { leaseTimes } from '../../core/failover/lease';
+import { computeLeaseTimes } from '../../core/failover/lease';
 import { invalidatesPromises } from '../../core/failover/promise';
 import { type LeaseContract, type HeartbeatResponse } from '../../core/protocol';
 import { type Watchdog } from './watchdog';
@@ -185,7 +185,7 @@ export class LeaseKeeper {
     readonly killAtMs: number;
   } {
     const beginMs = this.#deadlineMs - ttlMs;
-    const { stopAtMs, quitAtMs, killAtMs } = leaseTimes(ttlMs);
+    const { stopAtMs, quitAtMs, killAtMs } = computeLeaseTimes(ttlMs);
     return {
       stopAtMs: beginMs + stopAtMs,
       quitAtMs: beginMs + quitAtMs,

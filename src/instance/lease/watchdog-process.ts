@@ -24,13 +24,13 @@ const NS_PER_MS = 1_000_000;
  * The instance manager is considered hung after this many polls without a response. Polls are
  * counted instead of elapsed time, so that a freeze of both processes counts only once.
  */
-const HUNG_TURNS = 10;
+const MAX_UNANSWERED_POLLS = 10;
 const HUNG_TURN_MS = 100;
 /**
  * The maximum polling interval. Timers stop while the host is suspended, so polling is needed to
  * detect a suspension promptly. Polling every 10 ms would use 1% of a CPU.
  */
-const TIMER_MAX_MS = 50;
+const MAX_POLL_INTERVAL_MS = 50;
 
 class WatchdogProcess {
   readonly #directory: string;
@@ -71,7 +71,7 @@ class WatchdogProcess {
     // After a freeze, the timer fires late while a deadline extension may still be in the pipe.
     // setImmediate lets the event loop read pending input first.
     const look = (): void => void setImmediate(() => void this.#checkDeadline());
-    this.#timer = setTimeout(look, Math.min(Math.max(leftMs, 0), TIMER_MAX_MS));
+    this.#timer = setTimeout(look, Math.min(Math.max(leftMs, 0), MAX_POLL_INTERVAL_MS));
   }
 
   #lateNs(deadlineNs: bigint): bigint {
@@ -95,7 +95,7 @@ class WatchdogProcess {
   }
 
   async #managerAnswers(): Promise<boolean> {
-    for (let turn = 0; turn < HUNG_TURNS; turn += 1) {
+    for (let turn = 0; turn < MAX_UNANSWERED_POLLS; turn += 1) {
       await sleep(HUNG_TURN_MS);
       if (this.#hasHeard) return true;
     }

@@ -2,7 +2,7 @@
 import { type Lsn } from '../../core/postgres/lsn';
 import { type BootstrapRestore } from '../../core/restore/bootstrap';
 import { type InPlaceRestoreRequest } from '../../core/restore/task';
-import { type SyncSet, type Task, type Upstream } from '../../core/protocol';
+import { type SyncStandbySet, type AssignedTask, type Upstream } from '../../core/protocol';
 
 export type InstanceAction =
   | { readonly kind: 'initialise'; readonly volumeId: string; readonly restore?: BootstrapRestore }
@@ -61,7 +61,7 @@ export type InstanceAction =
   | { readonly kind: 'advance-slots'; readonly to: Readonly<Record<string, Lsn>> }
   /** Release the xmin of inactive slots, so that VACUUM can remove old rows. */
   | { readonly kind: 'release-rows'; readonly slots: readonly string[] }
-  | { readonly kind: 'set-sync'; readonly sync: SyncSet | null }
+  | { readonly kind: 'set-sync'; readonly sync: SyncStandbySet | null }
   /**
    * Set `synchronized_standby_slots`, so that logical subscribers cannot get ahead of the standbys.
    * `slots` is null if there are no subscribers.
@@ -81,7 +81,7 @@ export type InstanceAction =
   | { readonly kind: 'keep-restored' };
 
 /** Whether a new task makes a running action obsolete, so that it may be aborted. */
-export function isActionSuperseded(action: InstanceAction, task: Task): boolean {
+export function isActionSuperseded(action: InstanceAction, task: AssignedTask): boolean {
   if (task.kind === 'wait') return false;
   switch (action.kind) {
     case 'initialise':
@@ -127,23 +127,23 @@ export function isActionSuperseded(action: InstanceAction, task: Task): boolean 
  */
 const isSameInitialization = (
   { volumeId, restore }: Extract<InstanceAction, { kind: 'initialise' }>,
-  task: Task,
+  task: AssignedTask,
 ): boolean =>
   task.kind === 'initialise' &&
   task.volumeId === volumeId &&
   JSON.stringify(task.restore) === JSON.stringify(restore);
 
-const isWithdrawn = (requestId: string | undefined, task: Task): boolean =>
+const isWithdrawn = (requestId: string | undefined, task: AssignedTask): boolean =>
   requestId !== undefined && (task.kind !== 'standby' || task.recloneFor !== requestId);
 
-const canContinueStart = (task: Task, upstream: Upstream): boolean =>
+const canContinueStart = (task: AssignedTask, upstream: Upstream): boolean =>
   follows(task, upstream) && task.kind === 'standby' && task.recloneFor === undefined;
 
 /**
  * Whether the task still names this upstream. A new address counts as a change, because it means
  * that the upstream's container was replaced.
  */
-const follows = (task: Task, { server, address }: Upstream): boolean =>
+const follows = (task: AssignedTask, { server, address }: Upstream): boolean =>
   task.kind === 'standby' &&
   task.upstream.server === server &&
   (address === undefined || (task.upstream.address ?? address) === address);

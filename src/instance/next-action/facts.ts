@@ -5,7 +5,7 @@ import { type Lsn } from '../../core/postgres/lsn';
 import {
   type PostgresReport,
   type Problem,
-  type Task,
+  type AssignedTask,
   type Upstream,
   type VolumeReport,
 } from '../../core/protocol';
@@ -23,9 +23,9 @@ export interface LeasePermissions {
   readonly mayPromote: boolean;
 }
 
-export interface LocalFacts extends LeasePermissions {
+export interface LocalServerFacts extends LeasePermissions {
   /** The assigned task, or null if no assignment has been received since startup. */
-  readonly task: Task | null;
+  readonly task: AssignedTask | null;
   readonly term: number | null;
   readonly volume: VolumeReport;
   readonly marks: VolumeMarkers;
@@ -81,5 +81,5 @@ export interface LocalFacts extends LeasePermissions {
   readonly misledBy: string | null;
 }
 
-export const isRunning = ({ state }: PostgresReport): boolean =>
+export const isPostgresRunning = ({ state }: PostgresReport): boolean =>
   state !== 'stopped' && state !== 'stopping';

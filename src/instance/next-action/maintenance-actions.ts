@@ -1,42 +1,44 @@
 /** Maintenance actions for a running primary or standby, such as slots, settings and restarts. */
 import { type PhysicalSlotInfo } from '../../adapters/postgres/observe';
 import { planSlotChanges, findSlotsToAdvance } from '../../adapters/postgres/slots';
-import { type SyncSet, type Task } from '../../core/protocol';
-import { renderSyncNames } from '../../core/replication/sync';
+import { type SyncStandbySet, type AssignedTask } from '../../core/protocol';
+import { renderSynchronousStandbyNames } from '../../core/replication/sync';
 import { type InstanceAction } from './action';
-import { type LocalFacts } from './facts';
+import { type LocalServerFacts } from './facts';
 
 /**
  * Plans actions for an unresponsive server. These actions need no database connection, and may
  * allow pgswarm to connect again.
  */
 export const planUnresponsiveServerActions = (
-  facts: LocalFacts,
+  facts: LocalServerFacts,
   task: { readonly restartFor: string | null },
 ): readonly InstanceAction[] =>
   facts.silence === null
     ? []
     : [...planReconfiguration(facts), ...planRestart(facts, task.restartFor)];
 
-export function planTermUpdate({ term, marks }: LocalFacts): readonly InstanceAction[] {
+export function planTermUpdate({ term, marks }: LocalServerFacts): readonly InstanceAction[] {
   return term === null || term === marks.primaryTerm ? [] : [{ kind: 'note-term', term }];
 }
 
 export const planSwitchoverPreparation = (
-  { isReadyToChange }: LocalFacts,
+  { isReadyToChange }: LocalServerFacts,
   isAboutToChange = false,
 ): readonly InstanceAction[] =>
   isAboutToChange === isReadyToChange ? [] : [{ kind: 'get-ready', isAboutToChange }];
 
 export function planSyncStandbyUpdate(
-  { syncApplied }: LocalFacts,
-  wanted: SyncSet | null,
+  { syncApplied }: LocalServerFacts,
+  wanted: SyncStandbySet | null,
 ): readonly InstanceAction[] {
-  return syncApplied === renderSyncNames(wanted) ? [] : [{ kind: 'set-sync', sync: wanted }];
+  return syncApplied === renderSynchronousStandbyNames(wanted)
+    ? []
+    : [{ kind: 'set-sync', sync: wanted }];
 }
 
 export function planRestart(
-  { restartedFor }: LocalFacts,
+  { restartedFor }: LocalServerFacts,
   requestId: string | null,
 ): readonly InstanceAction[] {
   return requestId === null || requestId === restartedFor ? [] : [{ kind: 'restart', requestId }];
@@ -46,7 +48,7 @@ export function planSlotAdvance({
   slots: observedSlots,
   positions,
   postgres,
-}: LocalFacts): readonly InstanceAction[] {
+}: LocalServerFacts): readonly InstanceAction[] {
   if (observedSlots === null || postgres.state !== 'standby') return [];
   const to = findSlotsToAdvance(observedSlots, positions, postgres.replayedLsn);
   return Object.keys(to).length === 0 ? [] : [{ kind: 'advance-slots', to }];
@@ -57,7 +59,7 @@ export function planSlotAdvance({
  * would otherwise retain WAL.
  */
 export function planIdleSlotAdvance(
-  { slots: observedSlots, positions, postgres }: LocalFacts,
+  { slots: observedSlots, positions, postgres }: LocalServerFacts,
   idle: readonly string[],
 ): readonly InstanceAction[] {
   if (observedSlots === null || postgres.state !== 'primary') return [];
@@ -68,7 +70,7 @@ export function planIdleSlotAdvance(
 
 /** `idle` lists the slots whose standbys are not expected to reconnect soon. */
 export function planSlotXminRelease(
-  { slots: observedSlots }: LocalFacts,
+  { slots: observedSlots }: LocalServerFacts,
   idle: readonly string[] = [],
 ): readonly InstanceAction[] {
   const isKeeping = ({ name, keepsRows, hasRows }: PhysicalSlotInfo): boolean =>
@@ -78,15 +80,15 @@ export function planSlotXminRelease(
 }
 
 export function planCheckpoint(
-  { checkpointedFor }: LocalFacts,
-  { checkpointFor: changeId, isAboutToStop }: Extract<Task, { kind: 'primary' }>,
+  { checkpointedFor }: LocalServerFacts,
+  { checkpointFor: changeId, isAboutToStop }: Extract<AssignedTask, { kind: 'primary' }>,
 ): readonly InstanceAction[] {
   if (changeId === null || changeId === checkpointedFor) return [];
   return [{ kind: 'checkpoint', changeId, ...(isAboutToStop === true ? { isAboutToStop } : {}) }];
 }
 
 export function planSlotAction(
-  { slots: observedSlots }: LocalFacts,
+  { slots: observedSlots }: LocalServerFacts,
   wanted: readonly string[],
 ): readonly InstanceAction[] {
   if (observedSlots === null) return [];
@@ -99,8 +101,10 @@ export function planSlotAction(
  * PostgreSQL would wait for them indefinitely and some versions reject them.
  */
 export function planSynchronizedSlotsUpdate(
-  { awaited: known, slots: observedSlots, logicalSlots }: LocalFacts,
-  { subscribersAwait: wanted }: Pick<Extract<Task, { kind: 'primary' }>, 'subscribersAwait'>,
+  { awaited: known, slots: observedSlots, logicalSlots }: LocalServerFacts,
+  {
+    subscribersAwait: wanted,
+  }: Pick<Extract<AssignedTask, { kind: 'primary' }>, 'subscribersAwait'>,
 ): readonly InstanceAction[] {
   // Keep the setting while failover slots exist. The operator may not know about them yet, and
   // PostgreSQL must drop synchronized copies first.
@@ -114,8 +118,8 @@ export function planSynchronizedSlotsUpdate(
 }
 
 export function planOutdatedSlotRemoval(
-  { logicalSlots }: LocalFacts,
-  { outdatedSlots: outdated = [] }: Extract<Task, { kind: 'standby' }>,
+  { logicalSlots }: LocalServerFacts,
+  { outdatedSlots: outdated = [] }: Extract<AssignedTask, { kind: 'standby' }>,
 ): readonly InstanceAction[] {
   const found = logicalSlots
     .filter(({ name, synced, active }) => !synced && !active && outdated.includes(name))
@@ -123,5 +127,6 @@ export function planOutdatedSlotRemoval(
   return found.length === 0 ? [] : [{ kind: 'drop-outdated-slots', slots: found }];
 }
 
-export const planReconfiguration = ({ hasSettings }: LocalFacts): readonly InstanceAction[] =>
-  hasSettings ? [] : [{ kind: 'reconfigure' }];
+export const planReconfiguration = ({
+  hasSettings,
+}: LocalServerFacts): readonly InstanceAction[] => (hasSettings ? [] : [{ kind: 'reconfigure' }]);

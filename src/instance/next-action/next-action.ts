@@ -7,12 +7,17 @@
  * after it is assigned a role. A data directory with `standby.signal` becomes primary only by
  * promotion, which starts a new timeline.
  */
-import { type Problem, type Task, type Upstream, type VolumeTag } from '../../core/protocol';
+import {
+  type Problem,
+  type AssignedTask,
+  type Upstream,
+  type VolumeTag,
+} from '../../core/protocol';
 import { type InPlaceRestoreRequest } from '../../core/restore/task';
 import { type InstanceAction } from './action';
 import { planPrimaryActions } from './primary-actions';
 import { planStandbyActions, planRequestedReclone } from './standby-actions';
-import { isRunning, type LocalFacts } from './facts';
+import { isPostgresRunning, type LocalServerFacts } from './facts';
 import { planReconfiguration } from './maintenance-actions';
 
 export interface ActionDecision {
@@ -25,8 +30,8 @@ export interface ActionDecision {
  * Returns the next action. The action kinds in `heldBack` failed recently and are skipped, so that
  * they do not block other actions.
  */
-export function nextAction(
-  facts: LocalFacts,
+export function chooseNextAction(
+  facts: LocalServerFacts,
   heldBack: readonly InstanceAction['kind'][],
 ): ActionDecision {
   const problem = findBlockingProblem(facts);
@@ -37,9 +42,14 @@ export function nextAction(
 }
 
 /** Tasks that accept an empty volume, because they populate it or do not use it. */
-const EMPTY_VOLUME_TASKS: readonly Task['kind'][] = ['initialise', 'clone', 'take-over', 'idle'];
+const EMPTY_VOLUME_TASKS: readonly AssignedTask['kind'][] = [
+  'initialise',
+  'clone',
+  'take-over',
+  'idle',
+];
 
-function findBlockingProblem({ task, volume, marks }: LocalFacts): Problem | null {
+function findBlockingProblem({ task, volume, marks }: LocalServerFacts): Problem | null {
   if (task === null || task.kind === 'wait' || task.kind === 'stop') return null;
   if (volume.kind === 'foreign' || volume.kind === 'unusable') {
     const message = `the data volume cannot be used: ${volume.detail}`;
@@ -70,7 +80,7 @@ function foreignUpstream({ systemIdentifier }: VolumeTag, upstream: Upstream): P
 }
 
 /** Returns the pending actions in order of priority. */
-function planActions(facts: LocalFacts): readonly InstanceAction[] {
+function planActions(facts: LocalServerFacts): readonly InstanceAction[] {
   const { task, volume } = facts;
   if (facts.isUnreadable) {
     const copying =
@@ -103,16 +113,16 @@ function planActions(facts: LocalFacts): readonly InstanceAction[] {
       return isDone ? [] : planIdleActions(facts, true);
     }
     case 'stop':
-      return isRunning(facts.postgres) ? [{ kind: 'stop' }] : [];
+      return isPostgresRunning(facts.postgres) ? [{ kind: 'stop' }] : [];
   }
 }
 
 /** With shared storage, a server is idle while another server owns the data. */
 function planIdleActions(
-  { postgres, volume }: LocalFacts,
+  { postgres, volume }: LocalServerFacts,
   isOutdated: boolean,
 ): readonly InstanceAction[] {
-  if (isRunning(postgres)) return [{ kind: 'stop' }];
+  if (isPostgresRunning(postgres)) return [{ kind: 'stop' }];
   const isDataPresent = volume.kind === 'tagged' && postgres.state === 'stopped';
   return isDataPresent && isOutdated ? [{ kind: 'discard-data' }] : [];
 }
@@ -120,7 +130,7 @@ function planIdleActions(
 /**
  * Whether the data directory is a restored copy that must be rolled back before the task can run.
  */
-function hasUnwantedRestore({ task, term, marks: { restored } }: LocalFacts): boolean {
+function hasUnwantedRestore({ task, term, marks: { restored } }: LocalServerFacts): boolean {
   if (restored === null) return false;
   switch (task?.kind) {
     case 'standby':
@@ -135,13 +145,13 @@ function hasUnwantedRestore({ task, term, marks: { restored } }: LocalFacts): bo
   }
 }
 
-function planRestoreRollback({ postgres: { state } }: LocalFacts): readonly InstanceAction[] {
+function planRestoreRollback({ postgres: { state } }: LocalServerFacts): readonly InstanceAction[] {
   if (state === 'stopped') return [{ kind: 'leave-restored' }];
   return state === 'stopping' ? [] : [{ kind: 'stop' }];
 }
 
 function planRestoreActions(
-  facts: LocalFacts,
+  facts: LocalServerFacts,
   { id, ...order }: InPlaceRestoreRequest,
 ): readonly InstanceAction[] {
   const { postgres, marks, isSecluded } = facts;
@@ -169,7 +179,11 @@ function planRestoreActions(
  * Before the first assignment, a standby may start and serve reads. A former primary must wait,
  * because starting it could cause split-brain.
  */
-function planWithoutAssignment({ volume, marks, postgres }: LocalFacts): readonly InstanceAction[] {
+function planWithoutAssignment({
+  volume,
+  marks,
+  postgres,
+}: LocalServerFacts): readonly InstanceAction[] {
   const isIntact = !marks.isHalfRewound && marks.strayLsn === undefined;
   const isStandby = postgres.state === 'stopped' && postgres.standbySignal && isIntact;
   return volume.kind === 'tagged' && isStandby ? [{ kind: 'start-standby', upstream: null }] : [];

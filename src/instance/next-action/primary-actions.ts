@@ -1,7 +1,7 @@
 /** Chooses the actions that start and maintain a primary. */
-import { type Task } from '../../core/protocol';
+import { type AssignedTask } from '../../core/protocol';
 import { type InstanceAction } from './action';
-import { isRunning, type LocalFacts } from './facts';
+import { isPostgresRunning, type LocalServerFacts } from './facts';
 import {
   planIdleSlotAdvance,
   planSynchronizedSlotsUpdate,
@@ -17,11 +17,11 @@ import {
 } from './maintenance-actions';
 
 export function planPrimaryActions(
-  facts: LocalFacts,
-  task: Extract<Task, { kind: 'primary' }>,
+  facts: LocalServerFacts,
+  task: Extract<AssignedTask, { kind: 'primary' }>,
 ): readonly InstanceAction[] {
   const { postgres } = facts;
-  if (facts.isSecluded && isRunning(postgres)) return [{ kind: 'stop' }];
+  if (facts.isSecluded && isPostgresRunning(postgres)) return [{ kind: 'stop' }];
   switch (postgres.state) {
     case 'stopped':
       if (postgres.standbySignal) return [{ kind: 'start-standby', upstream: null }];

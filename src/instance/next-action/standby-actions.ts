@@ -2,7 +2,7 @@
  * Chooses the actions that make a server a streaming standby, with a rewind or reclone if needed.
  */
 import { streamingSource } from '../../core/postgres/settings';
-import { type Task, type Upstream } from '../../core/protocol';
+import { type AssignedTask, type Upstream } from '../../core/protocol';
 import { isStreaming } from '../postgres/stream-failures';
 import {
   chooseRejoinMethod,
@@ -10,7 +10,7 @@ import {
   type UpstreamComparison,
 } from '../rejoin/rejoin-method';
 import { type InstanceAction } from './action';
-import { type LocalFacts } from './facts';
+import { type LocalServerFacts } from './facts';
 import {
   planSlotAdvance,
   planSynchronizedSlotsUpdate,
@@ -25,8 +25,8 @@ import {
 } from './maintenance-actions';
 
 export function planStandbyActions(
-  facts: LocalFacts,
-  task: Extract<Task, { kind: 'standby' }>,
+  facts: LocalServerFacts,
+  task: Extract<AssignedTask, { kind: 'standby' }>,
 ): readonly InstanceAction[] {
   const { upstream: assigned } = task;
   const upstream =
@@ -39,8 +39,8 @@ export function planStandbyActions(
 
 /** A requested reclone applies in any state, even if PostgreSQL cannot start. */
 export function planRequestedReclone(
-  { marks, isToLeave }: LocalFacts,
-  { recloneFor: requestId }: Extract<Task, { kind: 'standby' }>,
+  { marks, isToLeave }: LocalServerFacts,
+  { recloneFor: requestId }: Extract<AssignedTask, { kind: 'standby' }>,
   upstream: Upstream,
 ): readonly InstanceAction[] {
   if (requestId === undefined || requestId === marks.reclonedFor || isToLeave) return [];
@@ -51,8 +51,8 @@ export function planRequestedReclone(
 }
 
 function planForCurrentState(
-  facts: LocalFacts,
-  task: Extract<Task, { kind: 'standby' }>,
+  facts: LocalServerFacts,
+  task: Extract<AssignedTask, { kind: 'standby' }>,
   upstream: Upstream,
 ): readonly InstanceAction[] {
   switch (facts.postgres.state) {
@@ -90,8 +90,8 @@ function planForCurrentState(
 
 /** Actions that need a database connection. */
 const planSqlActions = (
-  facts: LocalFacts,
-  task: Extract<Task, { kind: 'standby' }>,
+  facts: LocalServerFacts,
+  task: Extract<AssignedTask, { kind: 'standby' }>,
 ): readonly InstanceAction[] => [
   ...planSyncStandbyUpdate(facts, task.sync),
   ...planOutdatedSlotRemoval(facts, task),
@@ -101,7 +101,7 @@ const planSqlActions = (
   ...planSlotXminRelease(facts),
 ];
 
-const planDetach = ({ hasLeft }: LocalFacts): readonly InstanceAction[] =>
+const planDetach = ({ hasLeft }: LocalServerFacts): readonly InstanceAction[] =>
   hasLeft ? [] : [{ kind: 'leave-upstream' }];
 
 const alignedStart = (upstream: Upstream): InstanceAction => ({
@@ -115,8 +115,8 @@ const alignedStart = (upstream: Upstream): InstanceAction => ({
  * have diverged.
  */
 const isAligned = (
-  { postgres, marks, rejoin }: LocalFacts,
-  { endsAt, upstream }: Extract<Task, { kind: 'standby' }>,
+  { postgres, marks, rejoin }: LocalServerFacts,
+  { endsAt, upstream }: Extract<AssignedTask, { kind: 'standby' }>,
 ): boolean =>
   endsAt !== undefined &&
   postgres.state === 'stopped' &&
@@ -131,7 +131,7 @@ const isAligned = (
  * afterwards. A former primary is checked for WAL divergence first.
  */
 function chooseRejoinAction(
-  { postgres, marks, rejoin, isToLeave }: LocalFacts,
+  { postgres, marks, rejoin, isToLeave }: LocalServerFacts,
   upstream: Upstream,
 ): InstanceAction {
   const { strayLsn } = marks;
@@ -167,7 +167,7 @@ export const PERMANENT_STREAMING_FAILURES: readonly string[] = [
  * because the operator redirects them to the primary if their upstream cannot serve them.
  */
 function planDivergenceCheck(
-  { streamProblem }: LocalFacts,
+  { streamProblem }: LocalServerFacts,
   upstream: Upstream,
 ): readonly InstanceAction[] {
   if (upstream.through !== undefined) return [];
@@ -182,7 +182,7 @@ function planDivergenceCheck(
  * its rejoin is complete as soon as it has reached a consistent state.
  */
 function planRejoinCleanup(
-  { postgres, marks, rejoin, streamProblem }: LocalFacts,
+  { postgres, marks, rejoin, streamProblem }: LocalServerFacts,
   { slot }: Upstream,
 ): readonly InstanceAction[] {
   if (postgres.state !== 'standby' || streamProblem !== null) return [];
@@ -192,7 +192,7 @@ function planRejoinCleanup(
 }
 
 function planUpstreamChange(
-  { upstream: known, isOutOfReach }: LocalFacts,
+  { upstream: known, isOutOfReach }: LocalServerFacts,
   upstream: Upstream,
 ): readonly InstanceAction[] {
   if (known === null || !isSameUpstream(known, upstream)) return [{ kind: 'follow', upstream }];

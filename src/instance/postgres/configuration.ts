@@ -3,20 +3,20 @@
  * start with them.
  */
 import { checkHba, checkSettings } from '../../adapters/postgres/check-configuration';
-import { readPrimaryLimits } from '../../adapters/postgres/control-data';
+import { readPrimaryLimitSettings } from '../../adapters/postgres/control-data';
 import { OperatingError } from '../../core/errors';
 import { type HotStandbyLimits } from '../../core/postgres/limits';
 import { type InstanceSettings, type PostgresReport } from '../../core/protocol';
 import { renderHba, renderIsolatedHba } from '../../core/postgres/hba-file';
 import { limitsRequiredByPrimary, renderSettings } from '../../core/postgres/settings';
 import {
-  hasSettings,
+  hasSettingsFile,
   hasStandbySignal,
   raiseLimitsToMatchPrimary,
-  restoreHba,
-  restoreSettings,
-  writeHba,
-  writeSettings,
+  restorePreviousHbaFile,
+  restoreFallbackSettings,
+  writeHbaFile,
+  writePostgresSettings,
 } from './data-directory';
 import { type LocalState } from '../local-state';
 import { findOperatorNetworks } from '../operator-networks';
@@ -35,14 +35,14 @@ export async function applyAssignedSettings(
   const settings = getAssignedSettings(state);
   const directory = dataDirectory(environment.dataVolume);
   context.archive.compression = settings.archive.compression;
-  const limits = await loadPrimaryLimits(directory, environment.binDirectory);
+  const limits = await loadPrimaryParameterLimits(directory, environment.binDirectory);
   const text = renderSettings(settings, machine, limits);
   if (text !== state.values.refused?.text) {
     await validateAndWriteSettings(context, directory, text);
     state.set({ refused: null });
   }
   state.set({ heldBack: Object.keys(limitsRequiredByPrimary(settings, machine, limits)) });
-  await writeHba(directory, await renderAssignedHba(context), use);
+  await writeHbaFile(directory, await renderAssignedHba(context), use);
   return settings;
 }
 
@@ -72,8 +72,8 @@ const acceptsConnections = (report: PostgresReport): boolean =>
  */
 async function hasFormerSettings(error: unknown, directory: string): Promise<boolean> {
   if (!(error instanceof OperatingError)) return false;
-  if (error.code === 'HbaRefused') return await restoreHba(directory);
-  return error.code === 'ParameterRefused' && (await hasSettings(directory));
+  if (error.code === 'HbaRefused') return await restorePreviousHbaFile(directory);
+  return error.code === 'ParameterRefused' && (await hasSettingsFile(directory));
 }
 
 /** Error codes for startup failures that can be caused by invalid settings. */
@@ -106,7 +106,7 @@ export async function startWithPreviousSettings(
   const startWithRaisedLimits = async (): Promise<void> => {
     await raiseLimitsToMatchPrimary(
       directory,
-      await loadPrimaryLimits(directory, environment.binDirectory),
+      await loadPrimaryParameterLimits(directory, environment.binDirectory),
     );
     await starting({ hasOtherSettings: true });
   };
@@ -115,7 +115,7 @@ export async function startWithPreviousSettings(
     return;
   }
   const isSuspect = error instanceof OperatingError && SETTINGS_FAILURE_CODES.includes(error.code);
-  const text = isSuspect ? await restoreSettings(directory) : null;
+  const text = isSuspect ? await restoreFallbackSettings(directory) : null;
   if (text === null || !isSuspect) throw error;
   log.warn('Could not start PostgreSQL; retrying with the last working settings', {
     error: error.message,
@@ -130,7 +130,7 @@ export async function startWithPreviousSettings(
     // An abort only ends the wait. PostgreSQL keeps starting with the previous settings.
     if (signal.aborted) throw failure;
     state.set({ refused: null });
-    await writeSettings(directory, text, async () => await Promise.resolve());
+    await writePostgresSettings(directory, text, async () => await Promise.resolve());
     throw error;
   }
 }
@@ -139,11 +139,13 @@ export async function startWithPreviousSettings(
  * Reads the primary's limits, such as `max_connections`, as of this standby's replay position. The
  * result is empty on a primary.
  */
-export const loadPrimaryLimits = async (
+export const loadPrimaryParameterLimits = async (
   directory: string,
   binDirectory: string,
 ): Promise<HotStandbyLimits> =>
-  (await hasStandbySignal(directory)) ? await readPrimaryLimits(directory, binDirectory) : {};
+  (await hasStandbySignal(directory))
+    ? await readPrimaryLimitSettings(directory, binDirectory)
+    : {};
 
 /** Allows superuser logins from the operators' networks. */
 export async function allowSuperuserLogins(
@@ -152,7 +154,7 @@ export async function allowSuperuserLogins(
   const { environment, postgres, state } = context;
   state.set({ superusersFrom: await findOperatorNetworks(environment.operators) });
   const directory = dataDirectory(environment.dataVolume);
-  await writeHba(directory, await renderAssignedHba(context), async () => {
+  await writeHbaFile(directory, await renderAssignedHba(context), async () => {
     await postgres.reload();
   });
 }
@@ -173,7 +175,7 @@ export async function validateAndWriteSettings(
   text: string,
 ): Promise<void> {
   const { runDirectory, binDirectory } = environment;
-  await writeSettings(directory, text, async () => {
+  await writePostgresSettings(directory, text, async () => {
     await checkSettings(text, { directory, runDirectory, binDirectory });
   });
 }

@@ -1,17 +1,17 @@
 /** Reads and writes the files that pgswarm manages in the data directory. */
 import { access, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fallbackIfMissing } from '../../adapters/files/missing';
-import { readText, writeDurably } from '../../adapters/postgres/durable-files';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { type HotStandbyLimits } from '../../core/postgres/limits';
-import { type SyncSet, type Upstream } from '../../core/protocol';
+import { type SyncStandbySet, type Upstream } from '../../core/protocol';
 import {
   MAIN_CONFIG_FILE,
   HBA_FILE,
   READ_ONLY_CONFIG_FILE,
   parseSynchronizedStandbySlots,
-  parseUpstream,
-  RECOVERY_FILE,
+  parseUpstreamConfig,
+  RECOVERY_CONFIG_FILE,
   renderMainConfig,
   renderRecoveryConfig,
   type RecoveryConfigOptions,
@@ -20,10 +20,10 @@ import {
   renderSyncConfig,
   renderUpstreamConfig,
   SETTINGS_FILE,
-  SUBSCRIBERS_FILE,
+  SLOT_SYNC_CONFIG_FILE,
   WAL_SUMMARY_CONFIG_FILE,
-  SYNC_FILE,
-  UPSTREAM_FILE,
+  SYNC_REPLICATION_CONFIG_FILE,
+  UPSTREAM_CONFIG_FILE,
   raiseToPrimaryLimits,
   type ServerEnvironment,
 } from '../../core/postgres/settings';
@@ -44,9 +44,9 @@ export const MANAGED_CONFIG_FILES: readonly string[] = [
   KEPT_SETTINGS_FILE,
   WAL_SUMMARY_CONFIG_FILE,
   READ_ONLY_CONFIG_FILE,
-  RECOVERY_FILE,
-  SYNC_FILE,
-  SUBSCRIBERS_FILE,
+  RECOVERY_CONFIG_FILE,
+  SYNC_REPLICATION_CONFIG_FILE,
+  SLOT_SYNC_CONFIG_FILE,
   HBA_FILE,
   AUTO_FILE,
 ];
@@ -54,51 +54,52 @@ export const MANAGED_CONFIG_FILES: readonly string[] = [
 /**
  * Writes the settings, validating them with `check` if they changed. Does not reload the server.
  */
-export async function writeSettings(
+export async function writePostgresSettings(
   directory: string,
   text: string,
   check: (text: string) => Promise<void>,
 ): Promise<void> {
   const path = join(directory, SETTINGS_FILE);
-  if ((await readText(path)) !== text) await check(text);
-  await writeDurably(path, text);
-  await writeDurably(join(directory, MAIN_CONFIG_FILE), renderMainConfig());
-  await writeDurably(join(directory, AUTO_FILE), '');
+  if ((await readTextFileIfExists(path)) !== text) await check(text);
+  await writeFileDurably(path, text);
+  await writeFileDurably(join(directory, MAIN_CONFIG_FILE), renderMainConfig());
+  await writeFileDurably(join(directory, AUTO_FILE), '');
   const summaries = join(directory, WAL_SUMMARY_CONFIG_FILE);
-  if (!(await exists(summaries))) await writeDurably(summaries, renderWalSummaryConfig(false));
+  if (!(await exists(summaries))) await writeFileDurably(summaries, renderWalSummaryConfig(false));
 }
 
 /**
  * Writes `pg_hba.conf`. Only PostgreSQL can validate the file, so the last valid version is kept
  * until the `use` callback succeeds. That callback either checks the new file or starts the server.
  */
-export async function writeHba(
+export async function writeHbaFile(
   directory: string,
   text: string,
   use: () => Promise<void>,
 ): Promise<void> {
   const path = join(directory, HBA_FILE);
   const kept = join(directory, KEPT_HBA_FILE);
-  const before = await readText(path);
-  if (before !== null && before !== text && !(await exists(kept))) await writeDurably(kept, before);
-  await writeDurably(path, text);
+  const before = await readTextFileIfExists(path);
+  if (before !== null && before !== text && !(await exists(kept)))
+    await writeFileDurably(kept, before);
+  await writeFileDurably(path, text);
   await use();
   await rm(kept, { force: true });
 }
 
 /** Restores the last valid `pg_hba.conf`. Returns false if there is no saved copy. */
-export async function restoreHba(directory: string): Promise<boolean> {
-  const kept = await readText(join(directory, KEPT_HBA_FILE));
+export async function restorePreviousHbaFile(directory: string): Promise<boolean> {
+  const kept = await readTextFileIfExists(join(directory, KEPT_HBA_FILE));
   if (kept === null) return false;
-  await writeDurably(join(directory, HBA_FILE), kept);
+  await writeFileDurably(join(directory, HBA_FILE), kept);
   await rm(join(directory, KEPT_HBA_FILE));
   return true;
 }
 
 /** Saves the current settings as the fallback. Call after a successful start. */
 export async function saveFallbackSettings(directory: string): Promise<void> {
-  const text = await readText(join(directory, SETTINGS_FILE));
-  if (text !== null) await writeDurably(join(directory, KEPT_SETTINGS_FILE), text);
+  const text = await readTextFileIfExists(join(directory, SETTINGS_FILE));
+  if (text !== null) await writeFileDurably(join(directory, KEPT_SETTINGS_FILE), text);
 }
 
 /** Removes fallback settings that were copied from another server. */
@@ -110,12 +111,12 @@ export async function removeFallbackSettings(directory: string): Promise<void> {
  * Restores the settings of the last successful start. Returns the replaced text, or null if there
  * is no different version to restore.
  */
-export async function restoreSettings(directory: string): Promise<string | null> {
+export async function restoreFallbackSettings(directory: string): Promise<string | null> {
   const path = join(directory, SETTINGS_FILE);
-  const current = await readText(path);
-  const kept = await readText(join(directory, KEPT_SETTINGS_FILE));
+  const current = await readTextFileIfExists(path);
+  const kept = await readTextFileIfExists(join(directory, KEPT_SETTINGS_FILE));
   if (kept === null || current === kept) return null;
-  await writeDurably(path, kept);
+  await writeFileDurably(path, kept);
   return current;
 }
 
@@ -125,14 +126,14 @@ export async function raiseLimitsToMatchPrimary(
   primary: HotStandbyLimits,
 ): Promise<void> {
   const path = join(directory, SETTINGS_FILE);
-  const current = await readText(path);
+  const current = await readTextFileIfExists(path);
   if (current === null) return;
   const raised = raiseToPrimaryLimits(primary, current);
-  if (raised !== current) await writeDurably(path, raised);
+  if (raised !== current) await writeFileDurably(path, raised);
 }
 
 /** Whether the generated settings file exists. */
-export async function hasSettings(directory: string): Promise<boolean> {
+export async function hasSettingsFile(directory: string): Promise<boolean> {
   return await exists(join(directory, SETTINGS_FILE));
 }
 
@@ -142,8 +143,8 @@ export async function writeUpstreamConfig(
   machine: ServerEnvironment,
   options: { readonly copiesSlots?: boolean } = {},
 ): Promise<void> {
-  await writeDurably(
-    join(directory, UPSTREAM_FILE),
+  await writeFileDurably(
+    join(directory, UPSTREAM_CONFIG_FILE),
     renderUpstreamConfig(upstream, machine, options),
   );
 }
@@ -153,15 +154,15 @@ export async function readUpstreamConfig(
   directory: string,
   systemIdentifier: string,
 ): Promise<Upstream | null> {
-  const text = await readText(join(directory, UPSTREAM_FILE));
-  return text === null ? null : parseUpstream(text, systemIdentifier);
+  const text = await readTextFileIfExists(join(directory, UPSTREAM_CONFIG_FILE));
+  return text === null ? null : parseUpstreamConfig(text, systemIdentifier);
 }
 
 export async function writeSyncStandbyConfig(
   directory: string,
-  sync: SyncSet | null,
+  sync: SyncStandbySet | null,
 ): Promise<void> {
-  await writeDurably(join(directory, SYNC_FILE), renderSyncConfig(sync));
+  await writeFileDurably(join(directory, SYNC_REPLICATION_CONFIG_FILE), renderSyncConfig(sync));
 }
 
 /** Writes `synchronized_standby_slots`. Pass null if there are no logical subscribers. */
@@ -169,14 +170,14 @@ export async function writeSynchronizedSlots(
   directory: string,
   slots: readonly string[] | null,
 ): Promise<void> {
-  const path = join(directory, SUBSCRIBERS_FILE);
+  const path = join(directory, SLOT_SYNC_CONFIG_FILE);
   if (slots === null) await rm(path, { force: true });
-  else await writeDurably(path, renderSlotSyncConfig(slots));
+  else await writeFileDurably(path, renderSlotSyncConfig(slots));
 }
 
 /** Reads `synchronized_standby_slots` from the configuration file. */
 export async function readSynchronizedSlots(directory: string): Promise<readonly string[] | null> {
-  const text = await readText(join(directory, SUBSCRIBERS_FILE));
+  const text = await readTextFileIfExists(join(directory, SLOT_SYNC_CONFIG_FILE));
   return text === null ? null : parseSynchronizedStandbySlots(text);
 }
 
@@ -189,13 +190,13 @@ export async function writeRecoveryConfig(
   directory: string,
   role: RecoveryConfigOptions,
 ): Promise<void> {
-  await writeDurably(join(directory, RECOVERY_FILE), renderRecoveryConfig(role));
-  await writeDurably(join(directory, MAIN_CONFIG_FILE), renderMainConfig());
+  await writeFileDurably(join(directory, RECOVERY_CONFIG_FILE), renderRecoveryConfig(role));
+  await writeFileDurably(join(directory, MAIN_CONFIG_FILE), renderMainConfig());
 }
 
 /** Creates `standby.signal`, which makes PostgreSQL start as a standby. */
 export async function writeStandbySignal(directory: string): Promise<void> {
-  await writeDurably(join(directory, STANDBY_SIGNAL), '');
+  await writeFileDurably(join(directory, STANDBY_SIGNAL), '');
 }
 
 export async function hasStandbySignal(directory: string): Promise<boolean> {
@@ -207,7 +208,7 @@ export async function hasBackupLabel(directory: string): Promise<boolean> {
   return await exists(join(directory, 'backup_label'));
 }
 
-export async function hasData(directory: string): Promise<boolean> {
+export async function hasPostgresData(directory: string): Promise<boolean> {
   return await exists(join(directory, 'PG_VERSION'));
 }
 
@@ -221,5 +222,5 @@ export async function removeStalePidFile(directory: string): Promise<void> {
 }
 
 async function exists(path: string): Promise<boolean> {
-  return await access(path).then(() => true, fallbackIfMissing(false));
+  return await access(path).then(() => true, fallbackIfFileMissing(false));
 }

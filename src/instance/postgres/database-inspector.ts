@@ -3,10 +3,10 @@
  * start, because the image may have changed.
  */
 import { inspectDatabases } from '../../adapters/postgres/contents';
-import { type LocalAddress } from '../../adapters/postgres/local-connection';
+import { type LocalPostgresAddress } from '../../adapters/postgres/local-connection';
 import { type PostgresReport } from '../../core/protocol';
 import { type LocalState } from '../local-state';
-import { type Worker, type WorkerRun } from '../workers/worker';
+import { type Worker, type WorkerRunContext } from '../workers/worker';
 
 const POLL_MS = 1000;
 /**
@@ -28,7 +28,7 @@ const PAUSE_FACTOR = 10;
 export interface DatabaseInspectorOptions {
   readonly state: LocalState;
   readonly postgres: { readonly report: PostgresReport };
-  readonly address: LocalAddress;
+  readonly address: LocalPostgresAddress;
 }
 
 export class DatabaseInspector implements Worker {
@@ -56,7 +56,7 @@ export class DatabaseInspector implements Worker {
     return performance.now() >= this.#dueAtMs;
   }
 
-  async run({ progress }: WorkerRun): Promise<void> {
+  async run({ progress }: WorkerRunContext): Promise<void> {
     const { state, address } = this.#options;
     const [role, beganAtMs] = [this.#role, performance.now()];
     const contents = await inspectDatabases(address, progress);

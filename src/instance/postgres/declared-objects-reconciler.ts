@@ -6,12 +6,12 @@ import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { deriveRolePassword } from '../../adapters/keys';
 import { reconcileDeclaredObjects } from '../../adapters/postgres/declared-objects';
-import { ensureLogins } from '../../adapters/postgres/logins';
-import { readText } from '../../adapters/postgres/durable-files';
+import { ensureLoginRoles } from '../../adapters/postgres/logins';
+import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { type Log } from '../../adapters/log';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 import { type InstanceSettings } from '../../core/protocol';
-import { passwordFile } from '../../core/names';
+import { rolePasswordFileName } from '../../core/names';
 import { type RoleSpec } from '../../core/spec/spec';
 import { type ServerSecrets } from '../cluster-keys';
 import { type LocalState } from '../local-state';
@@ -87,7 +87,7 @@ export class DeclaredObjectsReconciler implements Worker {
       databases: databases.filter(({ name }) => name !== this.#options.loadingDatabase()),
       passwordOf,
     });
-    const changed = await ensureLogins(machine, logins, passwordOf);
+    const changed = await ensureLoginRoles(machine, logins, passwordOf);
     const problem = declared.problem ?? changed.problem;
     const passwordsChanged = [...declared.passwordsChanged, ...changed.passwordsChanged];
     if (done.length > 0) {
@@ -106,7 +106,8 @@ export class DeclaredObjectsReconciler implements Worker {
       roles
         .filter(({ passwordSecret }) => passwordSecret !== undefined)
         .map(async ({ name }) => {
-          const text = (await readText(join(secretsDirectory, passwordFile(name)))) ?? '';
+          const text =
+            (await readTextFileIfExists(join(secretsDirectory, rolePasswordFileName(name)))) ?? '';
           return [name, normalizePasswordSecret(text)] as const;
         }),
     );

@@ -4,7 +4,7 @@
  * reapplied. The standby then reports a pending restart.
  */
 import { type ServerEnvironment, limitsRequiredByPrimary } from '../../core/postgres/settings';
-import { loadPrimaryLimits } from './configuration';
+import { loadPrimaryParameterLimits } from './configuration';
 import { type LocalState } from '../local-state';
 import { type Worker } from '../workers/worker';
 
@@ -37,7 +37,7 @@ export class ParameterLimitsMonitor implements Worker {
 
   async #hasChanged(): Promise<boolean> {
     const { state, machine, directory, binDirectory } = this.#options;
-    const limits = await loadPrimaryLimits(directory, binDirectory);
+    const limits = await loadPrimaryParameterLimits(directory, binDirectory);
     const { heldBack, settingsApplied } = state.values;
     if (settingsApplied === null) return false;
     const names = Object.keys(limitsRequiredByPrimary(settingsApplied, machine, limits));

@@ -8,7 +8,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { readControlData } from '../../adapters/postgres/control-data';
 import { explainFailure, explainQueryFailure } from '../../adapters/postgres/failures';
 import { readLastCheckpoint } from '../../adapters/postgres/last-checkpoint';
-import { type LocalAddress, type LocalConnection } from '../../adapters/postgres/local-connection';
+import {
+  type LocalPostgresAddress,
+  type LocalConnection,
+} from '../../adapters/postgres/local-connection';
 import { type LogEntry } from '../../adapters/postgres/log-line';
 import { type InitialDatabase, type ServerDetails } from '../../adapters/postgres/observe';
 import { Postmaster, type PostmasterExit } from '../../adapters/postgres/postmaster';
@@ -21,7 +24,12 @@ import { type Log } from '../../adapters/log';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
 import { type ControlData, type PostgresReport, type Problem } from '../../core/protocol';
-import { hasData, hasStandbySignal, hasBackupLabel, removeStalePidFile } from './data-directory';
+import {
+  hasPostgresData,
+  hasStandbySignal,
+  hasBackupLabel,
+  removeStalePidFile,
+} from './data-directory';
 import { type PostgresMetricsRecorder } from '../instance-metrics';
 import { PostgresObserver } from './observer';
 import { RepeatedMessageFilter } from './repeated-messages';
@@ -40,14 +48,18 @@ import {
   type FencingDeadlines,
   type ShutdownTimeouts,
 } from './stopping';
-import { isStreamEnd, isStreamFailure, StreamingFailureTracker } from './stream-failures';
+import {
+  isStreamingEndMessage,
+  isStreamingFailureMessage,
+  StreamingFailureTracker,
+} from './stream-failures';
 import { SubscriptionErrorLog } from './subscription-errors';
 import { WarmStandbyObserver } from './warm-observer';
 
 export interface LocalPostgresOptions {
   readonly directory: string;
   readonly binDirectory: string;
-  readonly address: LocalAddress;
+  readonly address: LocalPostgresAddress;
   readonly startTimeoutMs: number;
   /** The LSN up to which the standby is known to have replayed archived WAL, or null if unknown. */
   readonly shippedLsn: () => Lsn | null;
@@ -227,7 +239,7 @@ export class LocalPostgres {
     try {
       const standbySignal = await hasStandbySignal(directory);
       this.#hasRun = !(await hasBackupLabel(directory));
-      const control = (await hasData(directory))
+      const control = (await hasPostgresData(directory))
         ? await readControlData(directory, binDirectory)
         : null;
       this.#stopped = { state: 'stopped', control, standbySignal };
@@ -270,7 +282,8 @@ export class LocalPostgres {
     this.#streamFailures.clear();
     const onLog = (entry: LogEntry): void => this.#handleLogEntry(entry);
     const onMessage = (entry: LogEntry): void => {
-      if (isStreamFailure(entry) || isStreamEnd(entry)) this.#observer.expectStreamEnd();
+      if (isStreamingFailureMessage(entry) || isStreamingEndMessage(entry))
+        this.#observer.expectStreamEnd();
     };
     const postmaster = new Postmaster({ directory, binDirectory, onLog, onMessage });
     this.#postmaster = postmaster;
@@ -554,7 +567,7 @@ export class LocalPostgres {
       const detail = this.#messages.takeCrash() ?? 'a server process crashed';
       this.#options.onInterruption?.('SessionsEnded', `terminated all sessions: ${detail}`);
     }
-    if (isStreamFailure(entry)) this.#streamFailures.add(message, nowMs);
+    if (isStreamingFailureMessage(entry)) this.#streamFailures.add(message, nowMs);
     if (this.#repeated.has(entry, nowMs)) return;
     this.#options.log.log(severity, message, { postgres: level, ...fields });
   }
@@ -571,6 +584,9 @@ async function aborted(signal: AbortSignal): Promise<void> {
  * Removes a stale socket lock file, whose PID may now belong to an unrelated process. This is safe
  * because no other server uses the socket directory.
  */
-async function removeLeftOverSocketLock({ socketDirectory, port }: LocalAddress): Promise<void> {
+async function removeLeftOverSocketLock({
+  socketDirectory,
+  port,
+}: LocalPostgresAddress): Promise<void> {
   await rm(join(socketDirectory, `.s.PGSQL.${port}.lock`), { force: true });
 }

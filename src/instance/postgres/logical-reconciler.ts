@@ -6,7 +6,7 @@
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { type Log } from '../../adapters/log';
-import { readText } from '../../adapters/postgres/durable-files';
+import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { ensurePublications } from '../../adapters/postgres/publications';
 import {
   ensureSubscriptions,
@@ -15,12 +15,15 @@ import {
 } from '../../adapters/postgres/subscriptions';
 import { subscriptionPasswordFile } from '../../core/names';
 import { type ServerEnvironment } from '../../core/postgres/settings';
-import { type LogicalReplicationReport, type LogicalSettings } from '../../core/protocol';
+import {
+  type LogicalReplicationReport,
+  type LogicalReplicationSettings,
+} from '../../core/protocol';
 import { type LocalState } from '../local-state';
 import { normalizePasswordSecret } from './declared-objects-reconciler';
 import { type LocalPostgres } from './local-postgres';
 import { type Worker } from '../workers/worker';
-import { LISTED_NAMES_MAX } from '../../core/postgres/contents';
+import { MAX_LISTED_NAMES } from '../../core/postgres/contents';
 
 const POLL_INTERVAL_MS = 500;
 const RECONCILE_INTERVAL_MS = 10_000;
@@ -99,13 +102,13 @@ export class LogicalReplicationReconciler implements Worker {
    * Returns true if no publications or subscriptions are declared and no problem remains. This is
    * the case in most clusters, which then need no polling until the spec changes.
    */
-  #hasNothingToReconcile({ publications, subscriptions }: LogicalSettings): boolean {
+  #hasNothingToReconcile({ publications, subscriptions }: LogicalReplicationSettings): boolean {
     const { logical } = this.#options.state.values;
     return publications.length + subscriptions.length === 0 && logical?.problem === null;
   }
 
   /** Writes the subscription passwords on a standby, because it may be promoted at any time. */
-  async #prepare(desired: LogicalSettings, systemIdentifier: string): Promise<void> {
+  async #prepare(desired: LogicalReplicationSettings, systemIdentifier: string): Promise<void> {
     const { cluster, machine, state } = this.#options;
     // Results from an earlier term as primary would be stale after the next promotion.
     if (state.values.logical !== null) state.set({ logical: null });
@@ -118,7 +121,10 @@ export class LogicalReplicationReconciler implements Worker {
   }
 
   /** Returns whether anything was changed. */
-  async #reconcile(desired: LogicalSettings, systemIdentifier: string): Promise<boolean> {
+  async #reconcile(
+    desired: LogicalReplicationSettings,
+    systemIdentifier: string,
+  ): Promise<boolean> {
     const { machine, state, postgres, log } = this.#options;
     // pg_restore creates publications last, and fails if they already exist.
     const published =
@@ -146,7 +152,7 @@ export class LogicalReplicationReconciler implements Worker {
     const [problem = null] = [...published.problems, ...subscribed.problems];
     const subscriptions = this.#hideTransientProblems(subscribed.subscriptions);
     const tables = published.withoutIdentity;
-    const withoutIdentity = { count: tables.length, names: tables.slice(0, LISTED_NAMES_MAX) };
+    const withoutIdentity = { count: tables.length, names: tables.slice(0, MAX_LISTED_NAMES) };
     state.set({ logical: { of: desired, problem, subscriptions, withoutIdentity } });
     return done.length > 0;
   }
@@ -170,13 +176,15 @@ export class LogicalReplicationReconciler implements Worker {
   }
 
   /** Passwords by secret name, omitting secrets that are not yet mounted. */
-  async #passwords({ subscriptions }: LogicalSettings): Promise<ReadonlyMap<string, string>> {
+  async #passwords({
+    subscriptions,
+  }: LogicalReplicationSettings): Promise<ReadonlyMap<string, string>> {
     const { secretsDirectory } = this.#options;
     const secrets = new Set(subscriptions.map(({ from }) => from.passwordSecret));
     const found = await Promise.all(
       [...secrets].map(async (secret) => {
         const path = join(secretsDirectory, subscriptionPasswordFile(secret));
-        return [secret, normalizePasswordSecret((await readText(path)) ?? '')] as const;
+        return [secret, normalizePasswordSecret((await readTextFileIfExists(path)) ?? '')] as const;
       }),
     );
     return new Map(found.filter(([, password]) => password !== ''));

@@ -1,5 +1,8 @@
 /** Polls the running server over a single connection. */
-import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
+import {
+  LocalConnection,
+  type LocalPostgresAddress,
+} from '../../adapters/postgres/local-connection';
 import {
   observeServerDetails,
   observeServer,
@@ -37,7 +40,7 @@ const STREAM_ENDS_MS = 500;
 const RELOAD_SETTLES_MS = 100;
 
 export interface PostgresObserverOptions {
-  readonly address: LocalAddress;
+  readonly address: LocalPostgresAddress;
   /** The data directory. */
   readonly directory: string;
   /**

@@ -2,27 +2,27 @@
 import { readControlData } from '../../adapters/postgres/control-data';
 import { explainFailure } from '../../adapters/postgres/failures';
 import {
-  cloneDirectory,
+  cloneDataDirectory,
   type NewDataDirectoryOptions,
 } from '../../adapters/postgres/new-data-directory';
 import { prepareUpstream, listUpstreamTablespaces } from '../../adapters/postgres/upstream-check';
 import { OperatingError } from '../../core/errors';
 import { renderSettings } from '../../core/postgres/settings';
 import {
-  loadPrimaryLimits,
+  loadPrimaryParameterLimits,
   renderAssignedHba,
   getAssignedSettings,
   validateAndWriteSettings,
 } from './configuration';
 import {
   removeFallbackSettings,
-  writeHba,
+  writeHbaFile,
   writeStandbySignal,
   writeUpstreamConfig,
 } from './data-directory';
 import { type ActionDependencies } from '../action-context';
 import { type DataDirectoryCommitter, type CloneRequest } from '../rejoin/reclone';
-import { createStagingDirectory, commitStagingDirectory, openVolume } from '../volume/volume';
+import { createStagingDirectory, commitStagingDirectory, openDataVolume } from '../volume/volume';
 
 export async function cloneFromUpstream(
   context: ActionDependencies<'environment' | 'machine' | 'postgres' | 'secrets' | 'state'>,
@@ -41,7 +41,7 @@ export async function cloneFromUpstream(
   const write = async (options: NewDataDirectoryOptions): Promise<void> => {
     const onProgress = (progress: string): void =>
       options.onProgress(because === '' ? progress : `${progress}: ${because}`);
-    await cloneDirectory(from, tablespaces, { ...options, onProgress });
+    await cloneDataDirectory(from, tablespaces, { ...options, onProgress });
     await writeUpstreamConfig(options.directory, from, machine);
     await writeStandbySignal(options.directory);
   };
@@ -74,14 +74,14 @@ export async function populateDataDirectory(
   try {
     const directory = await createStagingDirectory(dataVolume);
     await write({ directory, machine, binDirectory, signal, onProgress });
-    const limits = await loadPrimaryLimits(directory, binDirectory);
+    const limits = await loadPrimaryParameterLimits(directory, binDirectory);
     await validateAndWriteSettings(
       { environment },
       directory,
       renderSettings(settings, machine, limits),
     );
     await removeFallbackSettings(directory);
-    await writeHba(
+    await writeHbaFile(
       directory,
       await renderAssignedHba(context),
       async () => await Promise.resolve(),
@@ -90,7 +90,7 @@ export async function populateDataDirectory(
     signal.throwIfAborted();
     await commit(systemIdentifier);
     await postgres.inspect();
-    state.set({ volume: await openVolume(dataVolume, { cluster, server }) });
+    state.set({ volume: await openDataVolume(dataVolume, { cluster, server }) });
   } finally {
     state.set({ busy: null });
   }

@@ -3,7 +3,7 @@
  * second and logs the same error each time.
  */
 import { type LogEntry } from '../../adapters/postgres/log-line';
-import { isStreamFailure } from './stream-failures';
+import { isStreamingFailureMessage } from './stream-failures';
 
 const SILENCE_MS = 10_000;
 const KNOWN_MAX = 100;
@@ -22,7 +22,7 @@ export class RepeatedMessageFilter {
     const { level, message, fields } = entry;
     if (NOISE_PATTERN.test(message)) return true;
     const backend = fields['backend'] ?? '';
-    if (backend !== 'startup' && !isStreamFailure(entry)) return false;
+    if (backend !== 'startup' && !isStreamingFailureMessage(entry)) return false;
     const key = `${backend} ${level} ${message}`;
     const loggedAtMs = this.#loggedAtMs.get(key);
     if (loggedAtMs !== undefined && nowMs - loggedAtMs < SILENCE_MS) return true;

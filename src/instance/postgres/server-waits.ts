@@ -9,18 +9,18 @@ const POLL_MS = 2;
 /** Longer than `POLL_MS`, because polling competes with the promotion for CPU time. */
 const PROMOTED_POLL_MS = 8;
 /** The timeout is long because a promotion first replays all received WAL. */
-const PROMOTE_MAX_MS = 60_000;
+const PROMOTION_TIMEOUT_MS = 60_000;
 export const QUERY_TIMEOUT_MS = 5000;
-const SETTING_MAX_MS = 2000;
+const SETTING_RELOAD_TIMEOUT_MS = 2000;
 /** The walreceiver may be blocked on disk I/O or a DNS lookup. */
-const STREAM_END_MAX_MS = 5000;
+const WAL_RECEIVER_EXIT_TIMEOUT_MS = 5000;
 
 /** Waits until the server accepts writes. `check` may throw to abort the wait. */
 export async function waitForPromotion(
   connection: LocalConnection,
   check: () => void,
 ): Promise<void> {
-  const deadlineMs = performance.now() + PROMOTE_MAX_MS;
+  const deadlineMs = performance.now() + PROMOTION_TIMEOUT_MS;
   for (;;) {
     const [row] = await connection.query<{ is_standby: boolean }>(IS_STANDBY_SQL, {
       timeoutMs: QUERY_TIMEOUT_MS,
@@ -28,7 +28,7 @@ export async function waitForPromotion(
     check();
     if (row?.is_standby === false) return;
     if (performance.now() > deadlineMs) {
-      const message = `timed out after ${PROMOTE_MAX_MS / 1000} s waiting for the promotion to complete`;
+      const message = `timed out after ${PROMOTION_TIMEOUT_MS / 1000} s waiting for the promotion to complete`;
       throw new OperatingError('transient', 'PromotionSlow', message);
     }
     await sleep(PROMOTED_POLL_MS);
@@ -41,7 +41,7 @@ export async function waitForSetting(
   name: string,
   value: string,
 ): Promise<void> {
-  const deadlineMs = performance.now() + SETTING_MAX_MS;
+  const deadlineMs = performance.now() + SETTING_RELOAD_TIMEOUT_MS;
   for (;;) {
     const [row] = await connection.query<{ value: string }>(CURRENT_SETTING_SQL, {
       values: [name],
@@ -62,7 +62,7 @@ export async function waitForSetting(
  * on exit (walreceiver.c, `WalRcvDie`).
  */
 export async function terminateWalReceiver(directory: string, abort: AbortSignal): Promise<void> {
-  const deadlineMs = performance.now() + STREAM_END_MAX_MS;
+  const deadlineMs = performance.now() + WAL_RECEIVER_EXIT_TIMEOUT_MS;
   const signalled = new Set<number>();
   for (;;) {
     const receivers = findWalReceivers(directory);
@@ -70,7 +70,7 @@ export async function terminateWalReceiver(directory: string, abort: AbortSignal
     for (const pid of receivers) if (!signalled.has(pid)) terminate(pid);
     for (const pid of receivers) signalled.add(pid);
     if (performance.now() > deadlineMs) {
-      const message = `timed out after ${STREAM_END_MAX_MS / 1000} s waiting for the WAL receiver to exit`;
+      const message = `timed out after ${WAL_RECEIVER_EXIT_TIMEOUT_MS / 1000} s waiting for the WAL receiver to exit`;
       throw new OperatingError('transient', 'StreamGoesOn', message);
     }
     await sleep(POLL_MS, undefined, { signal: abort });

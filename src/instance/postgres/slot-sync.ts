@@ -8,7 +8,10 @@
  * The slot sync worker exits if it finds a conflicting slot, such as one left on a former primary.
  * The worker can be restarted after 10 s, but an idle postmaster takes up to a minute to do so.
  */
-import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
+import {
+  LocalConnection,
+  type LocalPostgresAddress,
+} from '../../adapters/postgres/local-connection';
 import { type ServerDetails, type RunningServerReport } from '../../adapters/postgres/observe';
 import { IS_STANDBY_SQL, LOG_STANDBY_SNAPSHOT_SQL } from '../../adapters/postgres/sql';
 
@@ -70,14 +73,14 @@ export class SlotSyncAccelerator {
  * Logs the running transactions to the WAL, blocking if WAL cannot be written. A failure is
  * harmless, because PostgreSQL also logs these snapshots periodically.
  */
-export const logStandbySnapshot = async (address: LocalAddress): Promise<void> =>
+export const logStandbySnapshot = async (address: LocalPostgresAddress): Promise<void> =>
   await queryOnce(address, LOG_STANDBY_SNAPSHOT_SQL);
 
-export const wakePostmaster = async (address: LocalAddress): Promise<void> =>
+export const wakePostmaster = async (address: LocalPostgresAddress): Promise<void> =>
   await queryOnce(address, IS_STANDBY_SQL);
 
 /** Runs a query on a separate connection. After a failure, the next observation retries it. */
-async function queryOnce(address: LocalAddress, text: string): Promise<void> {
+async function queryOnce(address: LocalPostgresAddress, text: string): Promise<void> {
   const connection = new LocalConnection(address);
   try {
     await connection.query(text, { timeoutMs: TIMEOUT_MS });

@@ -2,14 +2,14 @@
 import { join } from 'node:path';
 import { readControlFields } from '../../adapters/postgres/control-data';
 import { createTablespaceDirectories } from '../../adapters/postgres/tablespaces';
-import { writeDurably } from '../../adapters/postgres/durable-files';
+import { writeFileDurably } from '../../adapters/postgres/durable-files';
 import {
   fetchUpstreamHistoryFile,
   listUpstreamTablespaces,
 } from '../../adapters/postgres/upstream-check';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type Upstream } from '../../core/protocol';
-import { renderSyncNames } from '../../core/replication/sync';
+import { renderSynchronousStandbyNames } from '../../core/replication/sync';
 import { applyAssignedSettings, startWithPreviousSettings } from './configuration';
 import {
   saveFallbackSettings,
@@ -61,7 +61,7 @@ async function fetchTimelineHistory(
     const history = await fetchUpstreamHistoryFile(upstream, secrets.replication);
     if (history === null) return;
     const path = join(dataDirectory(environment.dataVolume), 'pg_wal', history.file);
-    await writeDurably(path, history.text);
+    await writeFileDurably(path, history.text);
   } catch (error) {
     log.info("Could not fetch the upstream's timeline history", { error: errorMessage(error) });
   }
@@ -149,7 +149,7 @@ export async function startPostgres(
   const sync = task?.kind === 'primary' || task?.kind === 'standby' ? task.sync : null;
   // Keep the existing `synchronous_standby_names` until the operator sends an assignment.
   if (task !== undefined) await writeSyncStandbyConfig(directory, sync);
-  const syncApplied = task === undefined ? null : renderSyncNames(sync);
+  const syncApplied = task === undefined ? null : renderSynchronousStandbyNames(sync);
   state.set({
     rolesEnsured: null,
     isPasswordChanged: null,

@@ -16,14 +16,14 @@ export function isStreaming({ receiver, upstreamLsn }: StandbyReport): boolean {
 const FORKED =
   /^(new timeline \d+ (forked off|is not a child of)|primary server contains no more WAL)/;
 
-export function isStreamFailure({ level, message, fields }: LogEntry): boolean {
+export function isStreamingFailureMessage({ level, message, fields }: LogEntry): boolean {
   const backend = fields['backend'];
   if (backend === 'startup') return FORKED.test(message);
   return backend === 'walreceiver' && (level !== 'LOG' || FORKED.test(message));
 }
 
 /** Whether the upstream ended the stream after sending all its WAL. */
-export const isStreamEnd = ({ message, fields }: LogEntry): boolean =>
+export const isStreamingEndMessage = ({ message, fields }: LogEntry): boolean =>
   fields['backend'] === 'walreceiver' && message.startsWith('replication terminated by primary');
 
 /**

@@ -3,8 +3,11 @@
  * expires after ten minutes, but established sessions continue.
  */
 import { deriveSuperuserPassword } from '../../adapters/keys';
-import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
-import { scramVerifier } from '../../adapters/postgres/scram';
+import {
+  LocalConnection,
+  type LocalPostgresAddress,
+} from '../../adapters/postgres/local-connection';
+import { buildScramVerifier } from '../../adapters/postgres/scram';
 import { type Log } from '../../adapters/log';
 import { OperatingError } from '../../core/errors';
 import { SUPERUSER_ROLE } from '../../core/names';
@@ -20,7 +23,7 @@ export interface SuperuserLoginRequest {
 }
 
 export interface SuperuserAccessOptions {
-  readonly address: LocalAddress;
+  readonly address: LocalPostgresAddress;
   readonly secrets: Pick<ServerSecrets, 'control'>;
   readonly log: Log;
 }
@@ -52,7 +55,7 @@ export class SuperuserAccess {
         throw new OperatingError('transient', 'NotPrimary', message);
       }
       const existingRoles = await query(`select from pg_roles where rolname = '${SUPERUSER_ROLE}'`);
-      const verifier = scramVerifier(deriveSuperuserPassword(secrets.control, id));
+      const verifier = buildScramVerifier(deriveSuperuserPassword(secrets.control, id));
       const [end] = (await query("select (now() + interval '10 min')::text as at")) as [
         { readonly at: string },
       ];

@@ -1,10 +1,10 @@
 /** Attaches a standby to its upstream and detaches it. */
 import { rm } from 'node:fs/promises';
-import { writeDurably } from '../../adapters/postgres/durable-files';
+import { writeFileDurably } from '../../adapters/postgres/durable-files';
 import { type Upstream } from '../../core/protocol';
 import { isSlotSyncEnabled } from '../../core/postgres/logical-slots';
 import {
-  streamPassfile,
+  streamingPassfilePath,
   userParameters,
   type ServerEnvironment,
 } from '../../core/postgres/settings';
@@ -30,7 +30,7 @@ export async function configureUpstream(
   }: ActionDependencies<'archive' | 'environment' | 'machine' | 'secrets' | 'state'>,
   upstream: Upstream,
 ): Promise<void> {
-  await writeDurably(streamPassfile(machine), formatPgpassEntry(secrets));
+  await writeFileDurably(streamingPassfilePath(machine), formatPgpassEntry(secrets));
   const copiesSlots = mayCopySlots(state, machine);
   await writeUpstreamConfig(dataDirectory(environment.dataVolume), upstream, machine, {
     copiesSlots,
@@ -57,7 +57,7 @@ export async function detachFromUpstream(
   _: unknown,
   signal: AbortSignal,
 ): Promise<void> {
-  await rm(streamPassfile(machine), { force: true });
+  await rm(streamingPassfilePath(machine), { force: true });
   archive.withhold(true);
   state.set({ upstream: null });
   const copiesSlots = mayCopySlots(state, machine);

@@ -5,26 +5,26 @@
  */
 import { join } from 'node:path';
 import { readControlFields } from '../../adapters/postgres/control-data';
-import { readText } from '../../adapters/postgres/durable-files';
+import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { readLastWalPage, type WalSegmentSlice } from '../../adapters/postgres/wal-pages';
 import { type Log } from '../../adapters/log';
 import { errorMessage } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { type StandbyReport } from '../../core/protocol';
-import { historyFile, parseTimelineHistory } from '../../core/replication/timelines';
+import { timelineHistoryFileName, parseTimelineHistory } from '../../core/replication/timelines';
 import { type ServerSecrets } from '../cluster-keys';
 import { type InstanceEnvironment } from '../environment';
 import { type LocalPostgres } from './local-postgres';
 import { type LocalState } from '../local-state';
 import {
   loadUpstreamContext,
-  findWalMismatchBefore,
+  findWalMismatchBeforeLsn,
   findWalMismatchInPage,
   type UpstreamContext,
-  type StandbyWal,
+  type StandbyWalState,
 } from '../rejoin/stray-wal';
 import { isStreaming } from './stream-failures';
-import { dataDirectory, markStrayWal, readVolumeMarkers } from '../volume/volume';
+import { dataDirectory, recordWalMismatchLsn, readVolumeMarkers } from '../volume/volume';
 import { type Worker } from '../workers/worker';
 
 export interface WalConsistencyMonitorOptions {
@@ -37,7 +37,7 @@ export interface WalConsistencyMonitorOptions {
 
 /** The last WAL page of a standby that started while its upstream was unreachable. */
 interface UnverifiedPage {
-  readonly own: StandbyWal;
+  readonly own: StandbyWalState;
   readonly page: WalSegmentSlice;
   /** The replay position reached before streaming began, or null if not yet observed. */
   readonly replayedLsn: Lsn | null;
@@ -64,7 +64,7 @@ export class WalConsistencyMonitor implements Worker {
   /**
    * Saves the last WAL page for comparison with the upstream, because streaming will overwrite it.
    */
-  async begin(own: StandbyWal | null): Promise<void> {
+  async begin(own: StandbyWalState | null): Promise<void> {
     const page = own === null ? null : await readLastWalPage(own.wal, own.timeline, null);
     this.#unverifiedPage =
       own === null || page === null
@@ -128,19 +128,21 @@ export class WalConsistencyMonitor implements Worker {
     const directory = dataDirectory(dataVolume);
     const path = join(directory, 'pg_wal');
     const { segmentBytes } = await readControlFields(directory, binDirectory);
-    const history = parseTimelineHistory((await readText(join(path, historyFile(timeline)))) ?? '');
+    const history = parseTimelineHistory(
+      (await readTextFileIfExists(join(path, timelineHistoryFileName(timeline)))) ?? '',
+    );
     const own = { wal: { path, segmentBytes: Number(segmentBytes) }, timeline, history };
     const upstreamContext = await loadUpstreamContext(upstream, secrets.replication);
     const strayLsn =
       (await this.#strayAtStart(upstreamContext)) ??
-      (await findWalMismatchBefore(replayedLsn, own, upstreamContext));
+      (await findWalMismatchBeforeLsn(replayedLsn, own, upstreamContext));
     // The server may have been stopped or promoted during the comparison.
     if (strayLsn === null || this.#options.postgres.report.state !== 'standby') return;
     log.warn('This standby has replayed WAL that its upstream never wrote', {
       upstream: upstream.server,
       strayLsn,
     });
-    await markStrayWal(dataVolume, strayLsn);
+    await recordWalMismatchLsn(dataVolume, strayLsn);
     state.set({ marks: await readVolumeMarkers(dataVolume) });
   }
 

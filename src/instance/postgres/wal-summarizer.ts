@@ -1,7 +1,7 @@
 /** Prevents the WAL summarizer from delaying a promotion or retaining WAL indefinitely. */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { readText, writeDurably } from '../../adapters/postgres/durable-files';
+import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { WAL_SUMMARIZER_STATE_SQL } from '../../adapters/postgres/sql';
 import { type Log } from '../../adapters/log';
 import { errorMessage } from '../../core/errors';
@@ -137,7 +137,7 @@ export class WalSummarizerController implements Worker {
     log.warn('WAL summarization is temporarily disabled; the next backup must be a full backup', {
       because,
     });
-    await writeDurably(join(directory, WAL_SUMMARY_CONFIG_FILE), renderWalSummaryConfig(true));
+    await writeFileDurably(join(directory, WAL_SUMMARY_CONFIG_FILE), renderWalSummaryConfig(true));
     await postgres.reload();
     await postgres.untilSetting('summarize_wal', 'off');
   }
@@ -146,8 +146,8 @@ export class WalSummarizerController implements Worker {
   async #enable(): Promise<void> {
     const { directory, log, postgres } = this.#options;
     const path = join(directory, WAL_SUMMARY_CONFIG_FILE);
-    if ((await readText(path)) === renderWalSummaryConfig(false)) return;
-    await writeDurably(path, renderWalSummaryConfig(false));
+    if ((await readTextFileIfExists(path)) === renderWalSummaryConfig(false)) return;
+    await writeFileDurably(path, renderWalSummaryConfig(false));
     await postgres.reload();
     log.info('WAL summarization re-enabled');
   }

@@ -2,13 +2,13 @@
 import { join } from 'node:path';
 import { readControlFields } from '../../adapters/postgres/control-data';
 import { summarizeDivergedWal, type WalSource } from '../../adapters/postgres/diverged-wal';
-import { readText } from '../../adapters/postgres/durable-files';
+import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { type WalDirectory } from '../../adapters/postgres/wal-pages';
 import { explainFailure } from '../../adapters/postgres/failures';
 import {
-  rangesAfterFork,
+  timelineRangesAfterFork,
   findForkPoint,
-  historyFile,
+  timelineHistoryFileName,
   parseTimelineHistory,
   type ForkPoint,
   type TimelineLineage,
@@ -24,13 +24,13 @@ import { type ControlData, type Upstream } from '../../core/protocol';
 import { type InstanceAction } from '../next-action/action';
 import { type ActionDependencies } from '../action-context';
 import { hasBackupLabel } from '../postgres/data-directory';
-import { dataDirectory, markStrayWal, readVolumeMarkers } from '../volume/volume';
+import { dataDirectory, recordWalMismatchLsn, readVolumeMarkers } from '../volume/volume';
 import { applyComparisonResult, getRejoinState, type UpstreamComparison } from './rejoin-method';
-import { findWalMismatchBefore, type UpstreamContext } from './stray-wal';
+import { findWalMismatchBeforeLsn, type UpstreamContext } from './stray-wal';
 import { recordNoDataLoss } from './lossless';
 
 /** The WAL of the stopped local server. */
-export interface LocalWal extends TimelineLineage, Pick<WalSource, 'walDirectory'> {
+export interface LocalWalState extends TimelineLineage, Pick<WalSource, 'walDirectory'> {
   readonly control: ControlData;
 }
 
@@ -45,7 +45,7 @@ export async function runUpstreamComparison(
   signal: AbortSignal,
 ): Promise<void> {
   const { state } = context;
-  const standing = await compareWithUpstream(context, upstream, suspicion, signal);
+  const standing = await compareWalWithUpstream(context, upstream, suspicion, signal);
   const before = getRejoinState(state.values.rejoin, upstream);
   state.set({ rejoin: applyComparisonResult({ ...before, suspicion }, standing) });
 }
@@ -54,7 +54,7 @@ export async function runUpstreamComparison(
  * Checks whether the local WAL has diverged from the upstream's. PostgreSQL is stopped first, so
  * that the WAL cannot advance. Throws if the upstream is unreachable or not yet primary.
  */
-export async function compareWithUpstream(
+export async function compareWalWithUpstream(
   context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'>,
   upstream: Upstream,
   suspicion: string | null,
@@ -66,11 +66,11 @@ export async function compareWithUpstream(
   const before = await queryUpstream();
   const isStopped = postgres.report.state === 'stopped';
   if (!isStopped) await postgres.stop(STOP_LIMITS);
-  const own = await readLocalWal(context);
+  const own = await readLocalWalState(context);
   const seen = isStopped ? before : await queryUpstream();
   const fork = findForkPoint(own, seen);
   if (fork === 'unrelated') throw noCommonTimelineError(upstream);
-  const strayLsn = await detectStrayWal(context, own, {
+  const strayLsn = await detectReplayedWalMismatch(context, own, {
     upstream,
     password: secrets.replication,
     seen,
@@ -91,9 +91,9 @@ export async function compareWithUpstream(
  * Finds and persists the LSN at which a stopped standby's replayed WAL starts to differ from the
  * upstream's. Returns null if the WAL matches or cannot be compared.
  */
-export async function detectStrayWal(
+export async function detectReplayedWalMismatch(
   context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'state'>,
-  { control, ...lineage }: LocalWal,
+  { control, ...lineage }: LocalWalState,
   upstreamContext: UpstreamContext,
 ): Promise<Lsn | null> {
   const { log, postgres, state } = context;
@@ -102,9 +102,9 @@ export async function detectStrayWal(
   if (await hasBackupLabel(dataDirectory(dataVolume))) return null;
   try {
     const own = { ...lineage, wal: await getWalDirectory(context) };
-    const strayLsn = await findWalMismatchBefore(control.endLsn, own, upstreamContext);
+    const strayLsn = await findWalMismatchBeforeLsn(control.endLsn, own, upstreamContext);
     if (strayLsn === null) return null;
-    await markStrayWal(dataVolume, strayLsn);
+    await recordWalMismatchLsn(dataVolume, strayLsn);
     state.set({ marks: await readVolumeMarkers(dataVolume) });
     return strayLsn;
   } catch (error) {
@@ -125,10 +125,10 @@ async function unlessAborted<T>(signal: AbortSignal, answer: Promise<T>): Promis
 }
 
 /** Reads a stopped server's timeline history and a lower bound for its final LSN. */
-export async function readLocalWal({
+export async function readLocalWalState({
   environment,
   postgres,
-}: ActionDependencies<'environment' | 'postgres'>): Promise<LocalWal> {
+}: ActionDependencies<'environment' | 'postgres'>): Promise<LocalWalState> {
   const walDirectory = join(dataDirectory(environment.dataVolume), 'pg_wal');
   const { report } = postgres;
   if (report.state !== 'stopped' || report.control === null) {
@@ -136,7 +136,8 @@ export async function readLocalWal({
     throw new OperatingError('stale', 'ControlDataUnreadable', message);
   }
   const { timeline } = report.control;
-  const text = (await readText(join(walDirectory, historyFile(timeline)))) ?? '';
+  const text =
+    (await readTextFileIfExists(join(walDirectory, timelineHistoryFileName(timeline)))) ?? '';
   return { timeline, history: parseTimelineHistory(text), walDirectory, control: report.control };
 }
 
@@ -155,7 +156,7 @@ export async function getWalDirectory({
 /** The parameters for reading this server's WAL with pg_waldump. */
 export async function createWalDumpSource(
   { environment }: ActionDependencies<'environment'>,
-  { walDirectory }: LocalWal,
+  { walDirectory }: LocalWalState,
   signal: AbortSignal,
 ): Promise<WalSource> {
   const { binDirectory, dataVolume } = environment;
@@ -169,7 +170,7 @@ export async function createWalDumpSource(
  */
 async function extendsPastFork(
   context: ActionDependencies<'environment'>,
-  own: LocalWal,
+  own: LocalWalState,
   fork: ForkPoint,
   signal: AbortSignal,
 ): Promise<boolean> {
@@ -177,7 +178,7 @@ async function extendsPastFork(
   if (timeline !== fork.timeline || compareLsn(control.endLsn, fork.endLsn) > 0) return true;
   if (control.clusterState === 'shut down') return false;
   const source = await createWalDumpSource(context, own, signal);
-  const { ends } = await summarizeDivergedWal(rangesAfterFork(own, fork), {
+  const { ends } = await summarizeDivergedWal(timelineRangesAfterFork(own, fork), {
     ...source,
     recordsMax: 1,
   });
@@ -189,7 +190,7 @@ async function extendsPastFork(
  * The user must then decide which copy to discard.
  */
 function assertNotAhead(
-  { control }: LocalWal,
+  { control }: LocalWalState,
   { lsn }: UpstreamTimelineInfo,
   { server }: Upstream,
 ): void {

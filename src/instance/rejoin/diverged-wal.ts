@@ -11,24 +11,32 @@ import { createReadStream, createWriteStream } from 'node:fs';
 import { copyFile, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { fallbackIfMissing } from '../../adapters/files/missing';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
 import {
   summarizeDivergedWal,
   type DivergedWalSummary,
   type WalSource,
 } from '../../adapters/postgres/diverged-wal';
-import { readText, syncDirectory, writeDurably } from '../../adapters/postgres/durable-files';
-import { listSegmentFiles, type SegmentPart } from '../../core/archive/wal-files';
-import { rangesAfterFork, historyFile, type ForkPoint } from '../../core/replication/timelines';
+import {
+  readTextFileIfExists,
+  syncDirectory,
+  writeFileDurably,
+} from '../../adapters/postgres/durable-files';
+import { listSegmentFiles, type SegmentFileUsage } from '../../core/archive/wal-files';
+import {
+  timelineRangesAfterFork,
+  timelineHistoryFileName,
+  type ForkPoint,
+} from '../../core/replication/timelines';
 import {
   unsupportedFormatReason,
   stripFormatVersion,
   withFormatVersion,
 } from '../../core/format-version';
 import { maxLsn, lagBytes } from '../../core/postgres/lsn';
-import { type Divergence } from '../../core/protocol';
+import { type WalDivergence } from '../../core/protocol';
 import { divergedWalDirectory } from '../volume/volume';
-import { type LocalWal } from './compare';
+import { type LocalWalState } from './compare';
 import { requireDataVolumeSpace } from './disk-space';
 
 const LOSS = 'loss.json';
@@ -36,7 +44,7 @@ const UNFINISHED = 'unfinished';
 
 export interface SaveDivergedWalOptions {
   readonly volume: string;
-  readonly own: LocalWal;
+  readonly own: LocalWalState;
   readonly fork: ForkPoint;
   readonly source: WalSource;
   /** The term in which the diverged WAL was written, as far as this server knows. */
@@ -49,16 +57,18 @@ export interface SaveDivergedWalOptions {
  * if it contains no committed or prepared transactions. WAL that has already been saved is not
  * copied again.
  */
-export async function saveDivergedWal(options: SaveDivergedWalOptions): Promise<Divergence | null> {
+export async function saveDivergedWal(
+  options: SaveDivergedWalOptions,
+): Promise<WalDivergence | null> {
   const { volume, own, fork, source, term, now } = options;
-  const summary = await summarizeDivergedWal(rangesAfterFork(own, fork), source);
+  const summary = await summarizeDivergedWal(timelineRangesAfterFork(own, fork), source);
   if (summary.isWhole && summary.commits + summary.prepared === 0) return null;
   const known = await readLatestDivergence(volume);
   if (known !== null && isSame(known, fork, summary)) return known;
   const toLsn =
     maxLsn([own.control.endLsn, ...summary.ends.map(({ endLsn }) => endLsn)]) ?? fork.endLsn;
   const name = `${stamp(now)}-tl${fork.timeline}-${fork.endLsn.replace('/', '-')}`;
-  const divergence: Divergence = {
+  const divergence: WalDivergence = {
     term,
     timeline: fork.timeline,
     fromLsn: fork.endLsn,
@@ -74,16 +84,16 @@ export async function saveDivergedWal(options: SaveDivergedWalOptions): Promise<
 }
 
 /** Reads the most recent `loss.json`, or returns null if there is none. */
-export async function readLatestDivergence(volume: string): Promise<Divergence | null> {
+export async function readLatestDivergence(volume: string): Promise<WalDivergence | null> {
   const folder = divergedWalDirectory(volume);
-  const names = await readdir(folder).catch(fallbackIfMissing([]));
+  const names = await readdir(folder).catch(fallbackIfFileMissing([]));
   const newest = names
     .filter((name) => name !== UNFINISHED)
     .toSorted()
     .at(-1);
-  const text = newest === undefined ? null : await readText(join(folder, newest, LOSS));
+  const text = newest === undefined ? null : await readTextFileIfExists(join(folder, newest, LOSS));
   if (text === null) return null;
-  const value = JSON.parse(text) as Divergence;
+  const value = JSON.parse(text) as WalDivergence;
   // The record is only informational, so a newer format is ignored rather than treated as an error.
   return unsupportedFormatReason(value) === null ? stripFormatVersion(value, LOSS) : null;
 }
@@ -91,7 +101,7 @@ export async function readLatestDivergence(volume: string): Promise<Divergence |
 async function writeFolder(
   { volume, own, source }: SaveDivergedWalOptions,
   { ends }: DivergedWalSummary,
-  { name, divergence }: { readonly name: string; readonly divergence: Divergence },
+  { name, divergence }: { readonly name: string; readonly divergence: WalDivergence },
 ): Promise<void> {
   const parts = ends.flatMap((end) => listSegmentFiles(end, source.segmentBytes));
   await requireDataVolumeSpace(volume, {
@@ -110,11 +120,11 @@ async function writeFolder(
     await copySegment(part, own.walDirectory, unfinished, source.segmentBytes);
   }
   if (own.history.length > 0) {
-    const history = historyFile(own.timeline);
+    const history = timelineHistoryFileName(own.timeline);
     await copyFile(join(own.walDirectory, history), join(unfinished, history));
     await syncFile(join(unfinished, history));
   }
-  await writeDurably(
+  await writeFileDurably(
     join(unfinished, LOSS),
     `${JSON.stringify(withFormatVersion(divergence), null, 2)}\n`,
   );
@@ -124,7 +134,7 @@ async function writeFolder(
 
 /** Copies only the used part of a segment. The rest of the file is sparse and reads as zeros. */
 async function copySegment(
-  { name, usedBytes }: SegmentPart,
+  { name, usedBytes }: SegmentFileUsage,
   from: string,
   to: string,
   segmentBytes: number,
@@ -148,7 +158,7 @@ async function syncFile(path: string, size?: number): Promise<void> {
 }
 
 const isSame = (
-  known: Divergence,
+  known: WalDivergence,
   { timeline, endLsn }: ForkPoint,
   { commits }: DivergedWalSummary,
 ): boolean =>

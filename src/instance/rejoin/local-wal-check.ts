@@ -6,7 +6,7 @@ import { type Upstream } from '../../core/protocol';
 import { hasBackupLabel, readUpstreamConfig } from '../postgres/data-directory';
 import { type ActionDependencies } from '../action-context';
 import { dataDirectory } from '../volume/volume';
-import { readLocalWal, detectStrayWal, getWalDirectory } from './compare';
+import { readLocalWalState, detectReplayedWalMismatch, getWalDirectory } from './compare';
 import { clearMismatchedWalTail, loadUpstreamContext, type UpstreamContext } from './stray-wal';
 
 /**
@@ -51,7 +51,7 @@ export async function verifyWalBeforeStandbyStart(
   if (upstreamContext instanceof Error) {
     const fields = { upstream: source.server, error: errorMessage(upstreamContext) };
     log.info('Could not query the upstream; postponing the WAL consistency check', fields);
-    const own = (await hasBackupLabel(directory)) ? null : await readLocalWal(context);
+    const own = (await hasBackupLabel(directory)) ? null : await readLocalWalState(context);
     await strays.begin(own === null ? null : { ...own, wal: await getWalDirectory(context) });
     return true;
   }
@@ -65,8 +65,8 @@ async function verifyAgainstUpstream(
 ): Promise<boolean> {
   const { log } = context;
   const { upstream } = upstreamContext;
-  const own = await readLocalWal(context);
-  const strayLsn = await detectStrayWal(context, own, upstreamContext);
+  const own = await readLocalWalState(context);
+  const strayLsn = await detectReplayedWalMismatch(context, own, upstreamContext);
   if (strayLsn !== null) {
     log.warn('This standby has replayed WAL that its upstream never wrote', {
       upstream: upstream.server,

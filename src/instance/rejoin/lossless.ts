@@ -4,13 +4,13 @@
  */
 import { type PostgresReport } from '../../core/protocol';
 import { type ActionDependencies } from '../action-context';
-import { markTermLossless, readVolumeMarkers, type VolumeMarkers } from '../volume/volume';
+import { recordNoDataLossForTerm, readVolumeMarkers, type VolumeMarkers } from '../volume/volume';
 
 /**
  * Returns the server's last term as primary if the data directory still contains all WAL written in
  * that term, otherwise null.
  */
-export function findVerifiablePrimaryTerm(
+export function findTermForDataLossCheck(
   postgres: PostgresReport,
   marks: VolumeMarkers,
 ): number | null {
@@ -28,8 +28,8 @@ export async function recordNoDataLoss({
   state,
 }: ActionDependencies<'environment' | 'postgres' | 'state'>): Promise<void> {
   const { dataVolume } = environment;
-  if (findVerifiablePrimaryTerm(postgres.report, await readVolumeMarkers(dataVolume)) !== null) {
-    await markTermLossless(dataVolume);
+  if (findTermForDataLossCheck(postgres.report, await readVolumeMarkers(dataVolume)) !== null) {
+    await recordNoDataLossForTerm(dataVolume);
   }
   state.set({ marks: await readVolumeMarkers(dataVolume) });
 }

@@ -1,7 +1,7 @@
 /** Saves and reports WAL that exists only on this server. */
 import { type ForkPoint } from '../../core/replication/timelines';
 import { type ActionDependencies } from '../action-context';
-import { readLocalWal, createWalDumpSource } from './compare';
+import { readLocalWalState, createWalDumpSource } from './compare';
 import { saveDivergedWal } from './diverged-wal';
 import { recordNoDataLoss } from './lossless';
 
@@ -12,7 +12,7 @@ export async function preserveDivergedWal(
   signal: AbortSignal,
 ): Promise<void> {
   const { environment, state } = context;
-  const own = await readLocalWal(context);
+  const own = await readLocalWalState(context);
   const divergence = await saveDivergedWal({
     volume: environment.dataVolume,
     own,

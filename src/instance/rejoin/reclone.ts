@@ -15,7 +15,7 @@ import {
   readVolumeMarkers,
   clearPrimaryTerm,
 } from '../volume/volume';
-import { compareWithUpstream } from './compare';
+import { compareWalWithUpstream } from './compare';
 import { type UpstreamComparison } from './rejoin-method';
 import { preserveDivergedWal } from './preserve-wal';
 import { requireDataVolumeSpace } from './disk-space';
@@ -35,7 +35,7 @@ const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };
 /** Allowance for data and WAL written during the clone. */
 const GROWTH = 1.1;
 
-export async function reclone(
+export async function recloneDataDirectory(
   context: ActionDependencies<'archive' | 'environment' | 'log' | 'postgres' | 'secrets' | 'state'>,
   { upstream, because, requestId }: Extract<InstanceAction, { kind: 'reclone' }>,
   signal: AbortSignal,
@@ -74,7 +74,7 @@ async function tryCompareWithUpstream(
   signal: AbortSignal,
 ): Promise<UpstreamComparison | null> {
   try {
-    return await compareWithUpstream(context, upstream, null, signal);
+    return await compareWalWithUpstream(context, upstream, null, signal);
   } catch (error) {
     if (requestId === undefined || signal.aborted) throw error;
     context.log.warn('Could not check for diverged WAL; continuing with the requested reclone', {

@@ -1,14 +1,14 @@
 /** Rewinds the data directory to the timeline fork with pg_rewind. */
 import { join } from 'node:path';
-import { writeDurably, readText } from '../../adapters/postgres/durable-files';
+import { writeFileDurably, readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import {
   recoverInSingleUserMode,
   RewindError,
-  rewindDirectory,
+  rewindDataDirectory,
 } from '../../adapters/postgres/rewind';
 import { createTablespaceDirectories } from '../../adapters/postgres/tablespaces';
 import {
-  awaitCheckpoint,
+  waitForUpstreamCheckpoint,
   findConnectableDatabase,
   queryUpstreamSize,
   listUpstreamTablespaces,
@@ -29,7 +29,7 @@ import {
   readVolumeMarkers,
   clearRewindMarker,
 } from '../volume/volume';
-import { compareWithUpstream } from './compare';
+import { compareWalWithUpstream } from './compare';
 import { preserveDivergedWal } from './preserve-wal';
 import { getRejoinState } from './rejoin-method';
 import { measureDirectorySize, requireDataVolumeSpace } from './disk-space';
@@ -46,7 +46,7 @@ const PERMANENT_FAILURE_CODES: readonly string[] = ['RewindFailed', 'RecoveryFai
  * Rewinds the data directory if it has diverged. Cancellation is ignored once the marker file is
  * written, because an interrupted rewind leaves the data directory unusable.
  */
-export async function rewind(
+export async function rewindToUpstream(
   context: ActionDependencies<
     'archive' | 'environment' | 'log' | 'machine' | 'postgres' | 'secrets' | 'state'
   >,
@@ -60,14 +60,14 @@ export async function rewind(
   try {
     // Repeat the divergence check, because the upstream may have been replaced while this action
     // was pending.
-    const standing = await compareWithUpstream(context, upstream, null, signal);
+    const standing = await compareWalWithUpstream(context, upstream, null, signal);
     state.set({ rejoin: { ...getRejoinState(state.values.rejoin, upstream), standing } });
     if (standing.kind !== 'diverged') return;
     await preserveDivergedWal(context, standing.fork, signal);
     await requireSpaceToRewind(context, upstream);
     await ensureCleanShutdown(context);
     if (machine.majorVersion < SEES_PROMOTION_SINCE) {
-      await awaitCheckpoint(upstream, secrets.replication);
+      await waitForUpstreamCheckpoint(upstream, secrets.replication);
     }
     // pg_rewind creates the tablespace symlinks, but not their target directories.
     const locations = await listUpstreamTablespaces(upstream, secrets.replication);
@@ -99,7 +99,7 @@ async function rewindMarked(
   const database = await findConnectableDatabase(upstream, secrets.replication);
   await writeRewindMarker(dataVolume, `to ${upstream.server}: ${because}`);
   try {
-    await rewindDirectory(upstream, {
+    await rewindDataDirectory(upstream, {
       directory,
       database,
       machine,
@@ -122,11 +122,11 @@ async function saveManagedFiles(directory: string): Promise<() => Promise<void>>
   const files = await Promise.all(
     MANAGED_CONFIG_FILES.map(async (name) => ({
       path: join(directory, name),
-      text: await readText(join(directory, name)),
+      text: await readTextFileIfExists(join(directory, name)),
     })),
   );
   return async () => {
-    for (const { path, text } of files) if (text !== null) await writeDurably(path, text);
+    for (const { path, text } of files) if (text !== null) await writeFileDurably(path, text);
   };
 }
 

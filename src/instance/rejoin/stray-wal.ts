@@ -3,7 +3,7 @@
  * identical bytes at each LSN, which cannot be verified by comparing LSNs alone.
  */
 import {
-  zeroRestOfPage,
+  zeroRestOfWalPage,
   readLastWalPage,
   type WalDirectory,
   type WalSegmentSlice,
@@ -14,7 +14,7 @@ import {
   type UpstreamTimelineInfo,
 } from '../../adapters/postgres/upstream-check';
 import { formatSegmentName } from '../../core/archive/wal-files';
-import { compareLsn, formatLsn, lsnBytes, type Lsn } from '../../core/postgres/lsn';
+import { compareLsn, formatLsn, lsnToBytes, type Lsn } from '../../core/postgres/lsn';
 import { type Upstream } from '../../core/protocol';
 import { findForkPoint, type TimelineLineage } from '../../core/replication/timelines';
 import { findWalDivergence, type UpstreamWalBytes } from '../../core/postgres/wal-page';
@@ -26,7 +26,7 @@ export interface UpstreamContext {
 }
 
 /** A standby's local WAL and timeline history. */
-export interface StandbyWal extends TimelineLineage {
+export interface StandbyWalState extends TimelineLineage {
   readonly wal: WalDirectory;
 }
 
@@ -34,9 +34,9 @@ export interface StandbyWal extends TimelineLineage {
  * Compares the WAL page replayed just before `lsn` with the upstream's copy, and returns the first
  * LSN that differs. Returns null if the pages match or the upstream has no WAL to compare.
  */
-export async function findWalMismatchBefore(
+export async function findWalMismatchBeforeLsn(
   lsn: Lsn,
-  own: StandbyWal,
+  own: StandbyWalState,
   upstreamContext: UpstreamContext,
 ): Promise<Lsn | null> {
   const page = await readLastWalPage(own.wal, own.timeline, lsn);
@@ -50,11 +50,11 @@ export async function findWalMismatchBefore(
 export async function findWalMismatchInPage(
   page: WalSegmentSlice,
   lsn: Lsn,
-  { wal, ...lineage }: StandbyWal,
+  { wal, ...lineage }: StandbyWalState,
   upstreamContext: UpstreamContext,
 ): Promise<Lsn | null> {
   const startLsn = positionOf(page, wal);
-  const length = Math.max(0, Number(lsnBytes(lsn) - lsnBytes(startLsn)));
+  const length = Math.max(0, Number(lsnToBytes(lsn) - lsnToBytes(startLsn)));
   const bytes = page.bytes.subarray(0, Math.min(length, page.bytes.length));
   const upstreamPage = await readUpstreamPage(page, { wal, ...lineage }, upstreamContext);
   const divergenceLsn =
@@ -75,7 +75,7 @@ export async function findWalMismatchInPage(
  */
 export async function clearMismatchedWalTail(
   replayedLsn: Lsn | null,
-  own: StandbyWal,
+  own: StandbyWalState,
   upstreamContext: UpstreamContext,
 ): Promise<Lsn | null> {
   const { wal, timeline } = own;
@@ -89,8 +89,8 @@ export async function clearMismatchedWalTail(
   const divergenceLsn = findWalDivergence({ startLsn, bytes: page.bytes }, upstreamPage);
   if (divergenceLsn === null) return null;
   if (replayedLsn !== null && compareLsn(divergenceLsn, replayedLsn) < 0) return null;
-  const offset = Number(lsnBytes(divergenceLsn) - lsnBytes(startLsn));
-  await zeroRestOfPage(wal, page.segment, page.offset + offset);
+  const offset = Number(lsnToBytes(divergenceLsn) - lsnToBytes(startLsn));
+  await zeroRestOfWalPage(wal, page.segment, page.offset + offset);
   return divergenceLsn;
 }
 
@@ -108,7 +108,7 @@ export async function loadUpstreamContext(
  */
 async function readUpstreamPage(
   page: WalSegmentSlice,
-  { wal, timeline, history }: StandbyWal,
+  { wal, timeline, history }: StandbyWalState,
   { upstream, password, seen }: UpstreamContext,
 ): Promise<UpstreamWalBytes | null> {
   const fork = findForkPoint({ timeline, history }, seen);

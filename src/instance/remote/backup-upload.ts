@@ -8,7 +8,7 @@ import { BACKUP_METADATA_FILE } from '../backup/catalogue';
 import { hasErrorCode } from './failures';
 import { MultipartUploader } from './item-writer';
 import { type OffSiteLocation } from './location';
-import { type TransferRun } from './pacing';
+import { type TransferRunContext } from './pacing';
 import { packBackupStream } from './packed-backup';
 
 export interface BackupUploaderOptions {
@@ -45,7 +45,7 @@ export class BackupUploader {
     return id === undefined ? [] : [`backup ${id} is damaged and was not uploaded`];
   }
 
-  async run(work: TransferRun): Promise<void> {
+  async run(work: TransferRunContext): Promise<void> {
     await this.#forgetRepaired();
     const failed = [...this.#failures.keys()];
     // Retry failed backups last, in case they hang again. Skip damaged backups until they are
@@ -70,7 +70,7 @@ export class BackupUploader {
     }
   }
 
-  async #upload(id: string, work: TransferRun): Promise<void> {
+  async #upload(id: string, work: TransferRunContext): Promise<void> {
     const { location, backups, log } = this.#options;
     const open = async (path: string): ReturnType<BackupManager['openFile']> =>
       await backups.openFile(id, path);

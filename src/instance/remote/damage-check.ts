@@ -3,11 +3,15 @@
  * a restore drill reported it. Suspect objects are downloaded and verified, so that a listing or
  * transfer error never causes an intact upload to be deleted.
  */
-import { hasWrongSize, partId } from '../../core/remote/damage';
+import { hasWrongPartSize, uploadPartId } from '../../core/remote/damage';
 import { BACKUPS_PREFIX } from '../../core/remote/items';
-import { type ListedPart, type UploadPart } from '../../core/remote/parts';
-import { type DrillDamagedParts } from '../../core/remote/report';
-import { markDamaged, type ItemUpload, type StoreIndex } from '../../core/remote/store-index';
+import { type ListedUploadPart, type UploadPart } from '../../core/remote/parts';
+import { type DrillDamageReport } from '../../core/remote/report';
+import {
+  markPartDamaged,
+  type ItemUpload,
+  type OffSiteStoreIndex,
+} from '../../core/remote/store-index';
 import { hasErrorCode, isUnreadableObjectError } from './failures';
 
 export class DamagedObjectDetector {
@@ -21,7 +25,7 @@ export class DamagedObjectDetector {
    * After each restore drill, objects already marked as damaged are rechecked, because a user may
    * have repaired them.
    */
-  constructor(newDrill: DrillDamagedParts | undefined) {
+  constructor(newDrill: DrillDamageReport | undefined) {
     this.#reported = newDrill === undefined ? null : new Set(newDrill.parts);
   }
 
@@ -29,12 +33,12 @@ export class DamagedObjectDetector {
    * Queues a part for verification if it may be damaged. `previous` is the state of its upload in
    * the previous listing.
    */
-  consider(part: ListedPart, previous: ItemUpload | undefined): void {
+  consider(part: ListedUploadPart, previous: ItemUpload | undefined): void {
     if (previous?.damagedPart === part.index) {
       (this.#reported === null ? this.#known : this.#suspects).push(part);
     } else if (
-      this.#reported?.has(partId(part)) === true ||
-      hasWrongSize(part, previous?.finalBytes ?? null)
+      this.#reported?.has(uploadPartId(part)) === true ||
+      hasWrongPartSize(part, previous?.finalBytes ?? null)
     ) {
       this.#suspects.push(part);
     } else if (isNewFinalBackupPart(part, previous)) {
@@ -43,10 +47,10 @@ export class DamagedObjectDetector {
   }
 
   async mark(
-    index: StoreIndex,
+    index: OffSiteStoreIndex,
     download: (part: UploadPart, run: ItemUpload) => Promise<unknown>,
   ): Promise<void> {
-    for (const part of this.#known) markDamaged(index.find(part.item, part.run), part.index);
+    for (const part of this.#known) markPartDamaged(index.find(part.item, part.run), part.index);
     for (const part of [...this.#suspects, ...this.#unverified]) {
       const run = index.find(part.item, part.run);
       if (run?.damagedPart !== null) continue;
@@ -55,7 +59,7 @@ export class DamagedObjectDetector {
       } catch (error) {
         if (this.#isOnlyKeyMissing(part, run, error)) continue;
         if (hasErrorCode(error, 'RemoteGone')) index.remove(part);
-        else if (isUnreadableObjectError(error)) markDamaged(run, part.index);
+        else if (isUnreadableObjectError(error)) markPartDamaged(run, part.index);
         else throw error;
       }
     }

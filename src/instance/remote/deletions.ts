@@ -6,15 +6,15 @@ import { errorMessage } from '../../core/errors';
 import { type ObsoleteUploads } from '../../core/remote/obsolete';
 import { hasErrorCode } from './failures';
 import { type StoreListingStats, type OffSiteLocation } from './location';
-import { type TransferRun } from './pacing';
+import { type TransferRunContext } from './pacing';
 
 /**
  * The number of rejected delete requests after which deletion is suspended. It resumes after the
  * next store listing, since some object locks may have expired by then.
  */
-const REFUSALS_MAX = 10;
+const MAX_DELETE_REFUSALS = 10;
 
-export class OffSiteDeleter {
+export class OffSiteObjectDeleter {
   readonly #location: OffSiteLocation;
   readonly #isPermitted: () => boolean;
   #refusal: { listing: StoreListingStats | null; count: number; message: string } | null = null;
@@ -30,7 +30,7 @@ export class OffSiteDeleter {
   }
 
   get isSuspended(): boolean {
-    return this.#refusals >= REFUSALS_MAX || !this.#isPermitted();
+    return this.#refusals >= MAX_DELETE_REFUSALS || !this.#isPermitted();
   }
 
   get #refusals(): number {
@@ -38,7 +38,7 @@ export class OffSiteDeleter {
   }
 
   /** Deletes obsolete uploads, and returns whether all of them were deleted. */
-  async remove({ runs, replacement }: ObsoleteUploads, work: TransferRun): Promise<boolean> {
+  async remove({ runs, replacement }: ObsoleteUploads, work: TransferRunContext): Promise<boolean> {
     if (runs.length === 0) return true;
     if (this.isSuspended) return false;
     const location = this.#location;

@@ -3,8 +3,8 @@
  * rate is fixed regardless of the size and number of dumps.
  */
 import { randomInt } from 'node:crypto';
-import { getUploadPart, isReadable, type ItemUpload } from '../../core/remote/store-index';
-import { type WorkerRun } from '../workers/worker';
+import { getUploadPart, isUploadReadable, type ItemUpload } from '../../core/remote/store-index';
+import { type WorkerRunContext } from '../workers/worker';
 import { type OffSiteLocation } from './location';
 
 /** One 4 MB part a minute is less than 6 GB a day. */
@@ -35,7 +35,7 @@ export class DumpScrubber {
   }
 
   /** Verifies one part of the dump that has waited longest. */
-  async run(work: WorkerRun): Promise<void> {
+  async run(work: WorkerRunContext): Promise<void> {
     const nowMs = performance.now();
     this.#checkedAtMs = nowMs;
     this.#refresh();
@@ -52,7 +52,7 @@ export class DumpScrubber {
 
   #refresh(): void {
     const { dumpItems, index } = this.#location;
-    const runs = dumpItems.flatMap((item) => index.runs(item)).filter(isReadable);
+    const runs = dumpItems.flatMap((item) => index.runs(item)).filter(isUploadReadable);
     this.#progress = new Map(
       runs.map((run) => {
         const key = `${run.item}/${run.id}`;

@@ -6,19 +6,19 @@
 import { type Log } from '../../adapters/log';
 import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { chooseDatabase, planDownload, type DownloadPlan } from '../../core/remote/choose';
-import { describeDamage } from '../../core/remote/damage';
-import { PART_BYTES, type UploadPart } from '../../core/remote/parts';
-import { skippedItems } from '../../core/remote/stored-database';
+import { chooseDatabaseToRestore, planDownload, type DownloadPlan } from '../../core/remote/choose';
+import { describeDamagedObjects } from '../../core/remote/damage';
+import { UPLOAD_PART_SIZE_BYTES, type UploadPart } from '../../core/remote/parts';
+import { listSkippedStoreItems } from '../../core/remote/stored-database';
 import { type BootstrapRestore } from '../../core/restore/bootstrap';
 import {
   downloadPlannedFiles,
   pruneDirectory,
   listStartedBackupDownloads,
-  type DownloadOptions,
+  type RestoreDownloadOptions,
 } from '../restore/download';
-import { restoreSourceError } from '../restore/source-archive';
-import { hasErrorCode, StoreReader } from '../restore/store-reader';
+import { createRestoreSourceError } from '../restore/source-archive';
+import { hasErrorCode, OffSiteStoreReader } from '../restore/store-reader';
 
 export interface ArchiveDownloadOptions {
   readonly remote: OffSiteRepository;
@@ -40,7 +40,7 @@ export interface DownloadedArchive extends Pick<DownloadPlan, 'end' | 'histories
  * The maximum number of times to list the store. A running cluster may delete objects after they
  * are listed but before they are downloaded.
  */
-const RELISTINGS_MAX = 10;
+const MAX_STORE_LISTINGS = 10;
 /**
  * If a download takes longer than this, one more pass fetches the WAL that was uploaded in the
  * meantime.
@@ -48,7 +48,7 @@ const RELISTINGS_MAX = 10;
 const LISTING_FRESH_MS = 5000;
 const LOGGED_MAX = 10;
 
-export async function fetchArchive(
+export async function downloadOffSiteArchive(
   order: BootstrapRestore,
   options: ArchiveDownloadOptions,
 ): Promise<DownloadedArchive> {
@@ -72,7 +72,7 @@ async function fetchWithRetries(
   const onParts = (done: number, total: number): void => {
     furthest = Math.max(furthest, done);
     const percent = Math.floor((100 * done) / total);
-    const megabytes = Math.ceil((total * PART_BYTES) / 1024 ** 2);
+    const megabytes = Math.ceil((total * UPLOAD_PART_SIZE_BYTES) / 1024 ** 2);
     options.onProgress(`downloading from the off-site store: ${percent}% of about ${megabytes} MB`);
   };
   for (let attempt = 1; ; attempt += 1) {
@@ -82,7 +82,7 @@ async function fetchWithRetries(
     } catch (error) {
       options.signal.throwIfAborted();
       const isTransient = error instanceof OperatingError && error.kind === 'transient';
-      const mayRelist = hasErrorCode(error, 'RemoteGone') && attempt < RELISTINGS_MAX;
+      const mayRelist = hasErrorCode(error, 'RemoteGone') && attempt < MAX_STORE_LISTINGS;
       if (!mayRelist && !(isTransient && furthest > before)) throw error;
       options.log.warn('Resuming the download after an error', { error: errorMessage(error) });
     }
@@ -92,11 +92,11 @@ async function fetchWithRetries(
 async function fetchOnce(
   order: BootstrapRestore,
   options: ArchiveDownloadOptions,
-  onProgress: DownloadOptions['onProgress'],
+  onProgress: RestoreDownloadOptions['onProgress'],
 ): Promise<DownloadedArchive> {
   const { remote, directory, signal, damaged = new Map<string, UploadPart>() } = options;
   const cluster = order.remoteOf ?? '';
-  const readers = await StoreReader.openAll({ remote, cluster, directory, signal });
+  const readers = await OffSiteStoreReader.openAll({ remote, cluster, directory, signal });
   const collect = (): void => {
     for (const [name, part] of readers.flatMap((each) => each.damagedObjects())) {
       damaged.set(name, part);
@@ -120,30 +120,30 @@ export function addDamageDetails(
   const names = [...damaged.keys()];
   if (!(error instanceof OperatingError) || names.length === 0) return error;
   if (names.some((name) => error.message.includes(name))) return error;
-  const message = `${describeDamage(names)}; ${error.message}`;
+  const message = `${describeDamagedObjects(names)}; ${error.message}`;
   return new OperatingError(error.kind, error.code, message, error);
 }
 
 async function fetchFrom(
-  readers: readonly StoreReader[],
+  readers: readonly OffSiteStoreReader[],
   order: BootstrapRestore,
   { directory, signal, log }: ArchiveDownloadOptions,
-  onProgress: DownloadOptions['onProgress'],
+  onProgress: RestoreDownloadOptions['onProgress'],
 ): Promise<Omit<DownloadedArchive, 'damaged'>> {
-  const reader = chooseDatabase(order.backup, readers);
-  if ('because' in reader) throw restoreSourceError(order, reader.code, reader.because);
+  const reader = chooseDatabaseToRestore(order.backup, readers);
+  if ('because' in reader) throw createRestoreSourceError(order, reader.code, reader.because);
   const { systemIdentifier, unreadable } = reader;
   await pruneDirectory(directory, (name) => name === systemIdentifier);
   await reader.readWalMetadata();
   for (;;) {
     await reader.readOpenSegments(order);
     const plan = planDownload(order, reader, await listStartedBackupDownloads(reader));
-    if ('because' in plan) throw restoreSourceError(order, plan.code, plan.because);
+    if ('because' in plan) throw createRestoreSourceError(order, plan.code, plan.because);
     const known = unreadable.size;
     await downloadPlannedFiles(reader, plan, { signal, onProgress });
     // An older backup, or another copy of a segment, may replace an unreadable item.
     if (unreadable.size > known) continue;
-    const skipped = readers.flatMap(skippedItems).map(({ problem }) => problem);
+    const skipped = readers.flatMap(listSkippedStoreItems).map(({ problem }) => problem);
     if (skipped.length > 0) {
       const fields = { count: skipped.length, problems: skipped.slice(-LOGGED_MAX) };
       log.warn('Skipped unreadable or incomplete items in the off-site store', fields);

@@ -3,13 +3,13 @@ import { splitIntoParts } from '../../adapters/remote/split-parts';
 import { OperatingError } from '../../core/errors';
 import { BACKUPS_PREFIX } from '../../core/remote/items';
 import { type UploadPart } from '../../core/remote/parts';
-import { hasPart, isComplete } from '../../core/remote/store-index';
+import { hasUploadPart, isUploadComplete } from '../../core/remote/store-index';
 import { hasErrorCode, isUnreadableObjectError } from './failures';
 import { type OffSiteLocation } from './location';
-import { type TransferRun } from './pacing';
+import { type TransferRunContext } from './pacing';
 
 /** Each part in flight holds about 8 MB: its content and the encrypted copy. */
-export const CONCURRENT_PARTS = 4;
+export const MAX_CONCURRENT_PART_UPLOADS = 4;
 
 interface Upload {
   readonly run: string;
@@ -31,7 +31,11 @@ export class MultipartUploader {
     this.#location = location;
   }
 
-  async write(item: string, chunks: AsyncIterable<Buffer>, work: TransferRun): Promise<void> {
+  async write(
+    item: string,
+    chunks: AsyncIterable<Buffer>,
+    work: TransferRunContext,
+  ): Promise<void> {
     const upload = this.#interrupted.get(item) ?? { run: this.#runFor(item), verified: new Set() };
     this.#interrupted.set(item, upload);
     const inFlight = new Set<Promise<void>>();
@@ -48,7 +52,7 @@ export class MultipartUploader {
           .catch((error: unknown) => void errors.push(error))
           .finally(() => inFlight.delete(sending));
         inFlight.add(sending);
-        if (inFlight.size >= CONCURRENT_PARTS) await Promise.race(inFlight);
+        if (inFlight.size >= MAX_CONCURRENT_PART_UPLOADS) await Promise.race(inFlight);
       }
     } catch (error) {
       errors.unshift(error);
@@ -70,7 +74,9 @@ export class MultipartUploader {
   #runFor(item: string): string {
     const { index, remote } = this.#location;
     const [longest] = (item.startsWith(BACKUPS_PREFIX) ? index.runs(item) : [])
-      .filter((run) => !isComplete(run) && run.damagedPart === null && !this.#rejected.has(run.id))
+      .filter(
+        (run) => !isUploadComplete(run) && run.damagedPart === null && !this.#rejected.has(run.id),
+      )
       .filter((run) => remote.keyOfRun(run.id) === 'current')
       .toSorted((a, b) => b.parts - a.parts);
     return longest?.id ?? remote.newRun();
@@ -80,12 +86,12 @@ export class MultipartUploader {
     part: UploadPart,
     bytes: Buffer,
     { verified }: Upload,
-    work: TransferRun,
+    work: TransferRunContext,
   ): Promise<void> {
     work.signal.throwIfAborted();
     const { index, remote, base } = this.#location;
     const run = index.find(part.item, part.run);
-    if (run === undefined || !hasPart(run, part.index)) {
+    if (run === undefined || !hasUploadPart(run, part.index)) {
       await this.#location.put(part, bytes, work);
     } else if (!verified.has(part.index)) {
       // Compare the stored part with the source. An earlier attempt may have uploaded damaged data,

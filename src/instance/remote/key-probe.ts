@@ -2,19 +2,19 @@
  * Determines the encryption key of uploads whose ID does not identify a configured key. Such
  * uploads were written by version 0.2.0, or with a key that has since been removed.
  */
-import { isMarker, OPEN_SEGMENT_PREFIX } from '../../core/remote/items';
+import { isMarkerObject, OPEN_SEGMENT_PREFIX } from '../../core/remote/items';
 import { type UploadPart } from '../../core/remote/parts';
 import {
-  isComplete,
+  isUploadComplete,
   getUploadPart,
-  type KeyState,
+  type EncryptionKeyState,
   type ItemUpload,
-  type StoreIndex,
+  type OffSiteStoreIndex,
 } from '../../core/remote/store-index';
-import { type WorkerRun } from '../workers/worker';
+import { type WorkerRunContext } from '../workers/worker';
 import { forEachWithYield } from './pacing';
 
-type Probe = (part: UploadPart) => Promise<KeyState>;
+type Probe = (part: UploadPart) => Promise<EncryptionKeyState>;
 
 /**
  * Segments are grouped by a name prefix of this length. A group covers sixteen WAL directories (64
@@ -23,15 +23,15 @@ type Probe = (part: UploadPart) => Promise<KeyState>;
 const GROUP_NAME_LENGTH = 15;
 
 export async function detectEncryptionKeys(
-  index: StoreIndex,
+  index: OffSiteStoreIndex,
   probe: Probe,
-  work: WorkerRun,
+  work: WorkerRunContext,
 ): Promise<void> {
   const groups = new Map<string, ItemUpload[]>();
   await forEachWithYield(index.entries(), work, (entry) => {
-    if (entry.startsWith(OPEN_SEGMENT_PREFIX) || isMarker(entry)) return;
+    if (entry.startsWith(OPEN_SEGMENT_PREFIX) || isMarkerObject(entry)) return;
     for (const run of index.runs(entry)) {
-      if (run.key !== null || !isComplete(run)) continue;
+      if (run.key !== null || !isUploadComplete(run)) continue;
       const isSampled = /^[0-9A-F]{24}$/.test(entry);
       const name = isSampled ? entry.slice(0, GROUP_NAME_LENGTH) : `${entry}/${run.id}`;
       const group = groups.get(name) ?? [];
@@ -69,7 +69,7 @@ async function bisect(runs: readonly ItemUpload[], probe: Probe): Promise<void> 
  * Version 0.2.0 could resume an upload after a key change, so the first and last parts may use
  * different keys.
  */
-async function keyOf(run: ItemUpload, probe: Probe): Promise<KeyState> {
+async function keyOf(run: ItemUpload, probe: Probe): Promise<EncryptionKeyState> {
   const first = await probe(getUploadPart(run, 0));
   if (run.parts === 1 || first === 'unreadable') return first;
   const last = await probe(getUploadPart(run, run.parts - 1));

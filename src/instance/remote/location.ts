@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { type CataloguedBackup } from '../../core/backup/backup';
-import { parseBackup } from '../../core/backup/backup-json';
-import { hasWrongSize } from '../../core/remote/damage';
+import { parseBackupMetadata } from '../../core/backup/backup-json';
+import { hasWrongPartSize } from '../../core/remote/damage';
 import {
   BACKUP_METADATA_PREFIX,
   BACKUPS_PREFIX,
@@ -16,21 +16,21 @@ import {
   WAL_PREFIX,
 } from '../../core/remote/items';
 import { type UploadPart } from '../../core/remote/parts';
-import { type DrillDamagedParts } from '../../core/remote/report';
+import { type DrillDamageReport } from '../../core/remote/report';
 import {
-  isComplete,
-  markDamaged,
+  isUploadComplete,
+  markPartDamaged,
   getUploadPart,
   listUploadParts,
-  StoreIndex,
-  type KeyState,
+  OffSiteStoreIndex,
+  type EncryptionKeyState,
   type ItemUpload,
 } from '../../core/remote/store-index';
-import { type WorkerRun } from '../workers/worker';
+import { type WorkerRunContext } from '../workers/worker';
 import { DamagedObjectDetector } from './damage-check';
 import { hasErrorCode, isUnreadableObjectError } from './failures';
 import { detectEncryptionKeys } from './key-probe';
-import { forEachWithYield, type TransferRun } from './pacing';
+import { forEachWithYield, type TransferRunContext } from './pacing';
 import { verifyDownloadedWalChecksum } from './wal-checksum';
 
 export interface OffSiteLocationOptions {
@@ -40,7 +40,7 @@ export interface OffSiteLocationOptions {
   readonly segmentBytes: number;
   readonly spoolDirectory: string;
   /** Awaited before each write. */
-  readonly throttle: (work: WorkerRun) => Promise<void>;
+  readonly throttle: (work: WorkerRunContext) => Promise<void>;
 }
 
 export interface StoreListingStats {
@@ -59,13 +59,13 @@ export class OffSiteLocation {
   readonly #spoolDirectory: string;
   readonly #throttle: OffSiteLocationOptions['throttle'];
   readonly #descriptions = new Map<string, CataloguedBackup>();
-  #index: StoreIndex;
+  #index: OffSiteStoreIndex;
   #listing: StoreListingStats | null = null;
   /**
    * Changes made while a listing is in progress. They are reapplied afterwards, because the listing
    * may have missed them.
    */
-  #journal: ((index: StoreIndex) => void)[] | null = null;
+  #journal: ((index: OffSiteStoreIndex) => void)[] | null = null;
 
   constructor({ remote, base, segmentBytes, spoolDirectory, throttle }: OffSiteLocationOptions) {
     this.remote = remote;
@@ -73,11 +73,11 @@ export class OffSiteLocation {
     this.segmentBytes = segmentBytes;
     this.#spoolDirectory = spoolDirectory;
     this.#throttle = throttle;
-    this.#index = new StoreIndex(segmentBytes);
+    this.#index = new OffSiteStoreIndex(segmentBytes);
   }
 
   /** The current index. Each listing replaces it with a new object. */
-  get index(): StoreIndex {
+  get index(): OffSiteStoreIndex {
     return this.#index;
   }
 
@@ -106,9 +106,9 @@ export class OffSiteLocation {
       .map(({ id }) => BACKUPS_PREFIX + id);
   }
 
-  async list(work: WorkerRun, drill?: DrillDamagedParts): Promise<void> {
+  async list(work: WorkerRunContext, drill?: DrillDamageReport): Promise<void> {
     const startedAtMs = performance.now();
-    const index = new StoreIndex(this.segmentBytes);
+    const index = new OffSiteStoreIndex(this.segmentBytes);
     const check = new DamagedObjectDetector(
       drill?.id === this.#listing?.checkedDrill ? undefined : drill,
     );
@@ -128,7 +128,8 @@ export class OffSiteLocation {
       await check.mark(index, async (part, run) => {
         work.progress();
         await this.remote.getPart(this.base, part, work.signal);
-        if (run.item.startsWith(WAL_PREFIX) && isComplete(run)) await this.#verifyWal(run, work);
+        if (run.item.startsWith(WAL_PREFIX) && isUploadComplete(run))
+          await this.#verifyWal(run, work);
       });
       await detectEncryptionKeys(index, async (part) => await this.#probe(part, work), work);
       await forEachWithYield(index.entries(), work, (entry) => index.summarize(entry));
@@ -150,11 +151,11 @@ export class OffSiteLocation {
   }
 
   /** Reads a backup's metadata from the store, unless it is already cached. */
-  async describe(id: string, work: WorkerRun, index = this.#index): Promise<void> {
+  async describe(id: string, work: WorkerRunContext, index = this.#index): Promise<void> {
     const run = index.readable(BACKUP_METADATA_PREFIX + id);
     if (run === undefined || this.#descriptions.has(id)) return;
     try {
-      const backup = parseBackup(await text(this.read(run, work)));
+      const backup = parseBackupMetadata(await text(this.read(run, work)));
       // Metadata that cannot be parsed is skipped here and reported by the retention worker.
       if (typeof backup !== 'string') this.#descriptions.set(id, { ...backup, verification: null });
       index.summarize(BACKUP_METADATA_PREFIX + id);
@@ -167,7 +168,7 @@ export class OffSiteLocation {
    * Yields the parts of an upload in order. An upload that cannot be decrypted is marked
    * unreadable.
    */
-  async *read(run: ItemUpload, { signal, progress }: WorkerRun): AsyncGenerator<Buffer> {
+  async *read(run: ItemUpload, { signal, progress }: WorkerRunContext): AsyncGenerator<Buffer> {
     // Read the part count once, so that a concurrent deletion causes an error instead of a
     // truncated result.
     const { parts } = run;
@@ -181,7 +182,7 @@ export class OffSiteLocation {
       if (isUnreadableObjectError(error)) {
         this.#change(run.item, (index) => {
           const failed = index.find(run.item, run.id) ?? run;
-          if (hasErrorCode(error, 'RemoteDamaged')) markDamaged(failed, at);
+          if (hasErrorCode(error, 'RemoteDamaged')) markPartDamaged(failed, at);
           else failed.key = 'unreadable';
         });
       }
@@ -190,7 +191,7 @@ export class OffSiteLocation {
   }
 
   /** Downloads a part of a readable upload, and updates the index if it is damaged or missing. */
-  async verifyPart(part: UploadPart, { signal }: WorkerRun): Promise<void> {
+  async verifyPart(part: UploadPart, { signal }: WorkerRunContext): Promise<void> {
     try {
       await this.remote.getPart(this.base, part, signal);
     } catch (error) {
@@ -198,13 +199,13 @@ export class OffSiteLocation {
         this.#change(part.item, (index) => index.remove(part));
       } else if (isUnreadableObjectError(error)) {
         this.#change(part.item, (index) =>
-          markDamaged(index.find(part.item, part.run), part.index),
+          markPartDamaged(index.find(part.item, part.run), part.index),
         );
       } else throw error;
     }
   }
 
-  async put(part: UploadPart, bytes: Buffer, work: TransferRun): Promise<void> {
+  async put(part: UploadPart, bytes: Buffer, work: TransferRunContext): Promise<void> {
     await this.#throttle(work);
     work.signal.throwIfAborted();
     await this.remote.putPart(this.base, part, bytes, work.signal);
@@ -218,7 +219,7 @@ export class OffSiteLocation {
    * Deletes an upload's parts in reverse order, so that a partially deleted upload never appears
    * complete.
    */
-  async remove(run: ItemUpload, work: TransferRun): Promise<void> {
+  async remove(run: ItemUpload, work: TransferRunContext): Promise<void> {
     for (const part of listUploadParts(run).toReversed()) {
       work.signal.throwIfAborted();
       await this.remote.removePart(this.base, part, work.signal);
@@ -232,13 +233,13 @@ export class OffSiteLocation {
    * Checks that the store lists every known part of an upload with a valid size. Missing parts are
    * removed from the index.
    */
-  async confirm(run: ItemUpload, { signal, progress }: WorkerRun): Promise<boolean> {
+  async confirm(run: ItemUpload, { signal, progress }: WorkerRunContext): Promise<boolean> {
     let isSuspect = false;
     const missing = new Map(listUploadParts(run).map((part) => [part.index, part]));
     for await (const parts of this.remote.parts(this.base, `${run.item}/${run.id}/`, signal)) {
       for (const part of parts) {
         missing.delete(part.index);
-        isSuspect ||= hasWrongSize(part, run.finalBytes);
+        isSuspect ||= hasWrongPartSize(part, run.finalBytes);
       }
       progress();
     }
@@ -246,8 +247,8 @@ export class OffSiteLocation {
     return missing.size === 0 && !isSuspect;
   }
 
-  #change(item: string, apply: (index: StoreIndex) => void): void {
-    const change = (index: StoreIndex): void => {
+  #change(item: string, apply: (index: OffSiteStoreIndex) => void): void {
+    const change = (index: OffSiteStoreIndex): void => {
       apply(index);
       index.summarize(indexKeyForItem(item));
     };
@@ -255,7 +256,7 @@ export class OffSiteLocation {
     this.#journal?.push(change);
   }
 
-  async #verifyWal(run: ItemUpload, work: WorkerRun): Promise<void> {
+  async #verifyWal(run: ItemUpload, work: WorkerRunContext): Promise<void> {
     const path = join(this.#spoolDirectory, `${run.id}.verify`);
     await mkdir(this.#spoolDirectory, { recursive: true, mode: 0o700 });
     try {
@@ -266,7 +267,10 @@ export class OffSiteLocation {
     }
   }
 
-  async #probe(part: UploadPart, { signal, progress }: WorkerRun): Promise<KeyState> {
+  async #probe(
+    part: UploadPart,
+    { signal, progress }: WorkerRunContext,
+  ): Promise<EncryptionKeyState> {
     progress();
     try {
       return await this.remote.keyOfPart(this.base, part, signal);

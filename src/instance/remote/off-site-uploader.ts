@@ -4,27 +4,27 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
-import { reportedWalEnd } from '../../core/archive/archive-lag';
+import { getReportedWalEndPosition } from '../../core/archive/archive-lag';
 import { type PostgresReport, type OffSiteReport } from '../../core/protocol';
 import { type UploadContext } from '../../core/remote/report';
-import { type RemoteSpec } from '../../core/remote/spec';
+import { type RemoteArchiveSpec } from '../../core/remote/spec';
 import { type RetentionContext } from '../retention/retention';
-import { type SupervisedWorker, type Supervisor } from '../workers/supervisor';
-import { type Worker, type WorkerRun } from '../workers/worker';
+import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
+import { type Worker, type WorkerRunContext } from '../workers/worker';
 import { OffSiteLocation } from './location';
-import { OffSiteSession, type ClusterFacts, type OffSiteSessionOptions } from './session';
+import { OffSiteSession, type OffSiteClusterContext, type OffSiteSessionOptions } from './session';
 
 export interface OffSiteUploaderOptions extends OffSiteSessionOptions {
   readonly cluster: string;
-  readonly supervisor: Pick<Supervisor, 'start'>;
-  readonly connect: (spec: RemoteSpec) => Promise<OffSiteRepository>;
+  readonly supervisor: Pick<WorkerSupervisor, 'start'>;
+  readonly connect: (spec: RemoteArchiveSpec) => Promise<OffSiteRepository>;
   /** The minimum interval between uploads of the open segment. */
   readonly openEveryMs?: number;
 }
 
 export interface UploadAssignment {
   /** Null if this server is not the uploader. */
-  readonly spec: RemoteSpec | null;
+  readonly spec: RemoteArchiveSpec | null;
   /** Undefined if the operator is older than 0.3.0. */
   readonly context: UploadContext | undefined;
   readonly guidance: RetentionContext;
@@ -43,7 +43,7 @@ const STALL_AFTER_MS = 5 * 60_000;
 export class OffSiteUploader {
   readonly #options: OffSiteUploaderOptions;
   readonly #workers: SupervisedWorker[] = [];
-  #order: { spec: RemoteSpec; facts: ClusterFacts } | null = null;
+  #order: { spec: RemoteArchiveSpec; facts: OffSiteClusterContext } | null = null;
   #target = '';
   #session: OffSiteSession | null = null;
   #openDueAtMs = 0;
@@ -90,7 +90,7 @@ export class OffSiteUploader {
   /** Applies the upload assignment from each heartbeat response. */
   follow({ spec, context, guidance, postgres }: UploadAssignment): void {
     const { clusterUid = null, primary = null, drill } = context ?? {};
-    const end = primary ?? reportedWalEnd(postgres);
+    const end = primary ?? getReportedWalEndPosition(postgres);
     const facts = { clusterUid, primary, drill, end, guidance, receivedAtMs: performance.now() };
     this.#order = spec === null ? null : { spec, facts };
     const target = JSON.stringify([spec, this.#options.archive.database?.systemIdentifier]);
@@ -130,14 +130,14 @@ export class OffSiteUploader {
     );
   }
 
-  async #list(work: WorkerRun): Promise<void> {
+  async #list(work: WorkerRunContext): Promise<void> {
     const session = this.#session ?? (await this.#connect(work));
     if (session === null) return;
     await session.location.list(work, this.#order?.facts.drill);
     if (!session.isOwner) this.#wakeAll();
   }
 
-  async #claim(work: WorkerRun): Promise<void> {
+  async #claim(work: WorkerRunContext): Promise<void> {
     const session = this.#session;
     if (session === null) return;
     const wasOwner = session.isOwner;
@@ -149,7 +149,7 @@ export class OffSiteUploader {
     for (const worker of this.#workers) worker.wake();
   }
 
-  async #connect({ signal }: WorkerRun): Promise<OffSiteSession | null> {
+  async #connect({ signal }: WorkerRunContext): Promise<OffSiteSession | null> {
     const { cluster, archive, connect } = this.#options;
     const order = this.#order;
     const stored = await archive.stored();
@@ -170,7 +170,7 @@ export class OffSiteUploader {
    * Waits until a switchover or failover has finished, so that uploads do not compete with
    * PostgreSQL for CPU.
    */
-  async #awaitRoleChange({ signal, progress }: WorkerRun): Promise<void> {
+  async #awaitRoleChange({ signal, progress }: WorkerRunContext): Promise<void> {
     while (this.#options.archive.isQuiet) {
       progress();
       await sleep(POLL_MS, undefined, { signal });

@@ -1,10 +1,10 @@
 /** Marks damaged uploads of the open segment as replaced. See core/remote/replacements.ts. */
-import { type WalEnd } from '../../core/archive/archive-lag';
-import { parseSegment } from '../../core/archive/wal-files';
-import { lsnBytes } from '../../core/postgres/lsn';
+import { type WalEndPosition } from '../../core/archive/archive-lag';
+import { parseWalSegmentName } from '../../core/archive/wal-files';
+import { lsnToBytes } from '../../core/postgres/lsn';
 import { OPEN_SEGMENT_PREFIX } from '../../core/remote/items';
-import { isUploadReplaced, replacementMarker } from '../../core/remote/replacements';
-import { type WorkerRun } from '../workers/worker';
+import { isUploadReplaced, formatReplacementMarker } from '../../core/remote/replacements';
+import { type WorkerRunContext } from '../workers/worker';
 import { type OffSiteLocation } from './location';
 import { type OpenSegmentUploader } from './open-upload';
 
@@ -15,18 +15,18 @@ export class OpenSegmentRepairer {
    * Maps each damaged upload's ID to the LSN that its replacement must reach: the primary's LSN
    * after the damage was detected.
    */
-  readonly #targets = new Map<string, WalEnd>();
+  readonly #targets = new Map<string, WalEndPosition>();
 
   constructor(location: OffSiteLocation, open: OpenSegmentUploader) {
     this.#location = location;
     this.#open = open;
   }
 
-  async run(primary: WalEnd | null, work: WorkerRun): Promise<void> {
+  async run(primary: WalEndPosition | null, work: WorkerRunContext): Promise<void> {
     const { index, remote, segmentBytes } = this.#location;
     const { own } = this.#open;
     if (own?.key !== 'current' || primary === null) return;
-    const segment = parseSegment(own.item.slice(OPEN_SEGMENT_PREFIX.length), segmentBytes);
+    const segment = parseWalSegmentName(own.item.slice(OPEN_SEGMENT_PREFIX.length), segmentBytes);
     if (segment?.timeline !== primary.timeline) return;
     const bytes = this.#open.bytesOf(own);
     const end = BigInt(segment.number) * BigInt(segmentBytes) + BigInt(bytes);
@@ -37,8 +37,8 @@ export class OpenSegmentRepairer {
     for (const run of damaged) {
       const target = this.#targets.get(run.id) ?? primary;
       this.#targets.set(run.id, target);
-      if (end < lsnBytes(target.lsn)) continue;
-      const item = replacementMarker(run, bytes);
+      if (end < lsnToBytes(target.lsn)) continue;
+      const item = formatReplacementMarker(run, bytes);
       const part = { item, run: remote.newRun(), index: 0, isLast: true };
       await this.#location.put(part, Buffer.alloc(0), work);
     }

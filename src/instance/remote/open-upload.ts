@@ -11,22 +11,26 @@ import { stat } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
-import { fallbackIfMissing } from '../../adapters/files/missing';
-import { formatSegmentName, parseSegment, parseWalFile } from '../../core/archive/wal-files';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import {
+  formatSegmentName,
+  parseWalSegmentName,
+  parseWalFileName,
+} from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
 import { OPEN_SEGMENT_PREFIX } from '../../core/remote/items';
 import { type UploadPart } from '../../core/remote/parts';
 import { type ItemUpload } from '../../core/remote/store-index';
-import { historyFile } from '../../core/replication/timelines';
+import { timelineHistoryFileName } from '../../core/replication/timelines';
 import { type Archive, type WalArchiveReader } from '../archive/archive';
-import { type WorkerRun } from '../workers/worker';
+import { type WorkerRunContext } from '../workers/worker';
 import { hasErrorCode, isUnreadableObjectError } from './failures';
 import { type OffSiteLocation } from './location';
 
 type OpenSegment = NonNullable<Archive['segmentInUse']>;
 
 /** After this many parts, the segment is uploaded again as a single part to keep restores fast. */
-const PARTS_MAX = 50;
+const MAX_PARTS = 50;
 
 const CONFIRM_EVERY_MS = 30_000;
 
@@ -71,12 +75,12 @@ export class OpenSegmentUploader {
   async run(
     segment: OpenSegment | null,
     archive: WalArchiveReader,
-    work: WorkerRun,
+    work: WorkerRunContext,
   ): Promise<boolean> {
     await this.#flush(work);
     if (segment === null || !this.#isNext(segment.name, archive)) return false;
     // The local copy is deleted once the complete segment has been archived.
-    const hasGrown = await this.#prepare(segment).catch(fallbackIfMissing(false));
+    const hasGrown = await this.#prepare(segment).catch(fallbackIfFileMissing(false));
     await this.#flush(work);
     return hasGrown;
   }
@@ -86,7 +90,7 @@ export class OpenSegmentUploader {
    * makes all later parts unusable. Missing parts are removed from the index, so the next pass
    * uploads the segment again.
    */
-  async confirmIfDue(work: WorkerRun): Promise<void> {
+  async confirmIfDue(work: WorkerRunContext): Promise<void> {
     const { own } = this;
     const nowMs = performance.now();
     if (own === undefined || nowMs - this.#confirmedAtMs < this.#confirmEveryMs) return;
@@ -98,7 +102,7 @@ export class OpenSegmentUploader {
    * Downloads the contents of an upload and records their length. Returns null if the upload is
    * unreadable or has been deleted.
    */
-  async download(run: ItemUpload, work: WorkerRun): Promise<Buffer | null> {
+  async download(run: ItemUpload, work: WorkerRunContext): Promise<Buffer | null> {
     const pieces: Buffer[] = [];
     try {
       for await (const part of this.#location.read(run, work)) pieces.push(await decompress(part));
@@ -116,7 +120,7 @@ export class OpenSegmentUploader {
   }
 
   /** Determines how much of the newest open WAL segment has already been uploaded. */
-  async measure(work: WorkerRun): Promise<void> {
+  async measure(work: WorkerRunContext): Promise<void> {
     const { index } = this.#location;
     for (const [id, { item }] of this.#ends) {
       const isNeeded = index.open.has(item) && index.find(item, id) !== undefined;
@@ -148,13 +152,13 @@ export class OpenSegmentUploader {
    */
   #isNext(name: string, { segmentBytes, locate, histories }: WalArchiveReader): boolean {
     const { index } = this.#location;
-    const segment = parseSegment(name, segmentBytes);
+    const segment = parseWalSegmentName(name, segmentBytes);
     if (segment === null || index.readable(name) !== undefined) return false;
     const previous = [segment, ...(histories()[segment.timeline] ?? []).slice(-1)].map(
       ({ timeline }) => formatSegmentName({ timeline, number: segment.number - 1 }, segmentBytes),
     );
-    return [...previous, historyFile(segment.timeline)].every((each) => {
-      const file = parseWalFile(each);
+    return [...previous, timelineHistoryFileName(segment.timeline)].every((each) => {
+      const file = parseWalFileName(each);
       return file === null || locate(file) === null || index.readable(each) !== undefined;
     });
   }
@@ -188,11 +192,11 @@ export class OpenSegmentUploader {
     if (offsets?.length !== own.parts || own.key === 'unreadable') return null;
     // Skip compaction if earlier uploads could not be deleted. Another copy would only increase the
     // download size for a restore.
-    const shouldCompact = own.parts >= PARTS_MAX && this.#location.index.runs(item).length <= 2;
+    const shouldCompact = own.parts >= MAX_PARTS && this.#location.index.runs(item).length <= 2;
     return shouldCompact ? null : { id: own.id, offsets };
   }
 
-  async #flush(work: WorkerRun): Promise<void> {
+  async #flush(work: WorkerRunContext): Promise<void> {
     if (this.#unconfirmed === null) return;
     await this.#location.put(this.#unconfirmed.part, this.#unconfirmed.content, work);
     this.#unconfirmed = null;

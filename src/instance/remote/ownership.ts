@@ -5,39 +5,39 @@
  * marker, or has established that the newest WAL in the store is part of its own history.
  */
 import { createHash } from 'node:crypto';
-import { type WalEnd } from '../../core/archive/archive-lag';
-import { intersectInventories } from '../../core/archive/inventory';
+import { type WalEndPosition } from '../../core/archive/archive-lag';
+import { intersectSegmentInventories } from '../../core/archive/inventory';
 import { truncateFileHash } from '../../core/archive/stored-files';
 import {
   formatSegmentName,
-  parseSegment,
-  parseWalFile,
-  segmentNumberAt,
-  segmentNumberBefore,
-  segmentStart,
-  type Segment,
+  parseWalSegmentName,
+  parseWalFileName,
+  segmentNumberAtLsn,
+  segmentNumberBeforeLsn,
+  segmentStartLsn,
+  type WalSegment,
 } from '../../core/archive/wal-files';
 import { segmentsInLineage } from '../../core/archive/lineage-segments';
 import { OperatingError } from '../../core/errors';
 import { lagBytes } from '../../core/postgres/lsn';
 import { OPEN_SEGMENT_PREFIX, OWNER_MARKER_PREFIX } from '../../core/remote/items';
-import { findLineage, type TimelineLineage } from '../../core/replication/timelines';
+import { findTimelineLineage, type TimelineLineage } from '../../core/replication/timelines';
 import { type WalArchiveReader } from '../archive/archive';
-import { type WorkerRun } from '../workers/worker';
+import { type WorkerRunContext } from '../workers/worker';
 import { type OffSiteLocation } from './location';
 import { type OpenSegmentUploader } from './open-upload';
 
-export interface WalHistoryCheck {
+export interface WalHistoryCheckInput {
   readonly location: OffSiteLocation;
   readonly open: Pick<OpenSegmentUploader, 'download'>;
   readonly archive: WalArchiveReader;
   /** The end of the cluster's WAL. */
-  readonly end: WalEnd;
+  readonly end: WalEndPosition;
   /**
    * Reads this cluster's copy of a complete or open segment. Returns null if there is no such copy.
    */
   readonly readSegment: (name: string) => Promise<Buffer | null>;
-  readonly work: WorkerRun;
+  readonly work: WorkerRunContext;
 }
 
 /**
@@ -47,14 +47,14 @@ export interface WalHistoryCheck {
 type Comparison = 'same' | 'different' | 'unknown';
 
 /** Throws unless the WAL in the store belongs to this cluster's history. */
-export async function assertSameWalHistory(check: WalHistoryCheck): Promise<void> {
+export async function assertSameWalHistory(check: WalHistoryCheckInput): Promise<void> {
   const { location, archive, end } = check;
   const { index, segmentBytes } = location;
   // Every restore starts a new timeline, so only the original cluster can be on timeline 1.
   const isOriginal = end.timeline === 1;
   requireSameTimelines(check);
   if (index.inventory.length + index.open.size + index.unreadable.size === 0) return;
-  const lineage = findLineage(end.timeline, archive.histories());
+  const lineage = findTimelineLineage(end.timeline, archive.histories());
   if (lineage === null) throw notArchived(`the history file for timeline ${end.timeline}`);
   const newest = newestSegment(location, lineage);
   const comparison = newest === undefined ? 'unknown' : await compare(newest, lineage, check);
@@ -74,9 +74,9 @@ export async function assertSameWalHistory(check: WalHistoryCheck): Promise<void
   }
 }
 
-function requireSameTimelines({ location, archive, end }: WalHistoryCheck): void {
+function requireSameTimelines({ location, archive, end }: WalHistoryCheckInput): void {
   for (const entry of location.index.metadata) {
-    const file = parseWalFile(entry);
+    const file = parseWalFileName(entry);
     if (file === null) continue;
     const own = archive.locate(file)?.stored.hash;
     const isForeign =
@@ -94,19 +94,22 @@ function requireSameTimelines({ location, archive, end }: WalHistoryCheck): void
 function newestSegment(
   { index, segmentBytes }: OffSiteLocation,
   lineage: TimelineLineage,
-): Segment | undefined {
-  const complete = intersectInventories(
+): WalSegment | undefined {
+  const complete = intersectSegmentInventories(
     segmentsInLineage(lineage, segmentBytes),
     index.inventory,
   ).map(({ timeline, to }) => ({ timeline, number: to }));
   const open = [...index.open]
-    .flatMap((entry) => parseSegment(entry.slice(OPEN_SEGMENT_PREFIX.length), segmentBytes) ?? [])
+    .flatMap(
+      (entry) => parseWalSegmentName(entry.slice(OPEN_SEGMENT_PREFIX.length), segmentBytes) ?? [],
+    )
     .filter(
       ({ timeline, number }) =>
         timeline === lineage.timeline ||
         lineage.history.some(
           (left) =>
-            left.timeline === timeline && number <= segmentNumberBefore(left.endLsn, segmentBytes),
+            left.timeline === timeline &&
+            number <= segmentNumberBeforeLsn(left.endLsn, segmentBytes),
         ),
     );
   return [...complete, ...open]
@@ -115,14 +118,14 @@ function newestSegment(
 }
 
 async function compare(
-  segment: Segment,
+  segment: WalSegment,
   lineage: TimelineLineage,
-  check: WalHistoryCheck,
+  check: WalHistoryCheckInput,
 ): Promise<Comparison> {
   const { location, end, readSegment } = check;
   const { index, segmentBytes } = location;
   const { number } = segment;
-  if (number > segmentNumberAt(end.lsn, segmentBytes)) return 'different';
+  if (number > segmentNumberAtLsn(end.lsn, segmentBytes)) return 'different';
   const name = formatSegmentName(segment, segmentBytes);
   // If the timeline switched within this segment, the new timeline's file contains the WAL that
   // precedes the switch.
@@ -130,7 +133,7 @@ async function compare(
     segmentsInLineage(lineage, segmentBytes).find(({ to }) => number <= to) ?? segment;
   const own = await readSegment(formatSegmentName({ timeline, number }, segmentBytes));
   if (own === null) {
-    if (number < segmentNumberBefore(end.lsn, segmentBytes)) return 'unknown';
+    if (number < segmentNumberBeforeLsn(end.lsn, segmentBytes)) return 'unknown';
     throw notArchived(`segment ${name}`);
   }
   if (index.readable(name) !== undefined) {
@@ -139,8 +142,10 @@ async function compare(
   }
   const left = lineage.history.find((each) => each.timeline === segment.timeline);
   const commonBytes =
-    left === undefined ? segmentBytes : lagBytes(left.endLsn, segmentStart(number, segmentBytes));
-  const writtenBytes = lagBytes(end.lsn, segmentStart(number, segmentBytes));
+    left === undefined
+      ? segmentBytes
+      : lagBytes(left.endLsn, segmentStartLsn(number, segmentBytes));
+  const writtenBytes = lagBytes(end.lsn, segmentStartLsn(number, segmentBytes));
   return await compareOpen(name, { own, commonBytes, writtenBytes }, check);
 }
 
@@ -155,7 +160,7 @@ interface OwnSegment {
 async function compareOpen(
   name: string,
   { own, commonBytes, writtenBytes }: OwnSegment,
-  { location, open, work }: WalHistoryCheck,
+  { location, open, work }: WalHistoryCheckInput,
 ): Promise<Comparison> {
   let result: Comparison = 'unknown';
   for (const run of location.index.runs(OPEN_SEGMENT_PREFIX + name)) {

@@ -1,6 +1,6 @@
 /** Lets long-running off-site tasks yield to the event loop and report their progress. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type WorkerRun } from '../workers/worker';
+import { type WorkerRunContext } from '../workers/worker';
 
 const BATCH = 500;
 
@@ -10,7 +10,7 @@ const BATCH = 500;
  */
 export async function yieldPeriodically(
   steps: number,
-  { signal, progress }: WorkerRun,
+  { signal, progress }: WorkerRunContext,
 ): Promise<void> {
   if (steps % BATCH !== 0) return;
   progress();
@@ -19,7 +19,7 @@ export async function yieldPeriodically(
 
 export async function forEachWithYield<T>(
   values: Iterable<T>,
-  work: WorkerRun,
+  work: WorkerRunContext,
   visit: (value: T) => void,
 ): Promise<void> {
   let steps = 0;
@@ -29,7 +29,7 @@ export async function forEachWithYield<T>(
   }
 }
 
-export interface TransferRun extends WorkerRun {
+export interface TransferRunContext extends WorkerRunContext {
   /** Called when the store has accepted a write. */
   readonly stored?: () => void;
 }
@@ -42,18 +42,18 @@ const SLICE_MS = 10_000;
  * failure would be reported until the whole transfer ended.
  */
 export class LongRunningTransfer {
-  readonly #task: (run: TransferRun) => Promise<void>;
+  readonly #task: (run: TransferRunContext) => Promise<void>;
   readonly #sliceMs: number;
   #abort = new AbortController();
   #state: 'idle' | 'running' | { readonly error: unknown } = 'idle';
   #slice: { progress: () => void; end: () => void; endsAtMs: number } | null = null;
 
-  constructor(task: (run: TransferRun) => Promise<void>, sliceMs = SLICE_MS) {
+  constructor(task: (run: TransferRunContext) => Promise<void>, sliceMs = SLICE_MS) {
     this.#task = task;
     this.#sliceMs = sliceMs;
   }
 
-  async run({ signal, progress }: WorkerRun): Promise<void> {
+  async run({ signal, progress }: WorkerRunContext): Promise<void> {
     if (this.#state === 'idle') void this.#start();
     if (this.#state === 'running') {
       const cancel = (): void => this.cancel();

@@ -11,9 +11,9 @@ import { extract, pack, type Headers, type Pack } from 'tar-stream';
 import { isSafeRelativePath } from '../../core/backup/names';
 import { type BackupFileEntry, type BackupFileList } from '../../core/backup/file-list';
 import { OperatingError } from '../../core/errors';
-import { type OpenedFile } from '../backup/copies';
+import { type OpenedBackupFile } from '../backup/copies';
 
-type Open = (path: string) => Promise<OpenedFile | null>;
+type Open = (path: string) => Promise<OpenedBackupFile | null>;
 
 /** Yields the tar stream. Throws if a file no longer matches its recorded size or checksum. */
 export async function* packBackupStream(list: BackupFileList, open: Open): AsyncGenerator<Buffer> {
@@ -83,7 +83,11 @@ async function fill(tar: Pack, { directories, files }: BackupFileList, open: Ope
   for (const file of files) await add(tar, file, await open(file.path));
 }
 
-async function add(tar: Pack, file: BackupFileEntry, opened: OpenedFile | null): Promise<void> {
+async function add(
+  tar: Pack,
+  file: BackupFileEntry,
+  opened: OpenedBackupFile | null,
+): Promise<void> {
   if (opened?.bytes !== file.bytes) {
     opened?.stream.destroy();
     throw damagedFileError(file);

@@ -5,12 +5,12 @@
 import { hasErrorCode, isUnreadableObjectError } from './failures';
 import { type MultipartUploader } from './item-writer';
 import { type OffSiteLocation } from './location';
-import { type TransferRun } from './pacing';
+import { type TransferRunContext } from './pacing';
 
 export async function reencryptWithCurrentKey(
   location: OffSiteLocation,
   writer: MultipartUploader,
-  work: TransferRun,
+  work: TransferRunContext,
 ): Promise<void> {
   const { metadata, oldKey } = location.index;
   // Start with the timeline history files, because every restore needs them and retention never

@@ -7,43 +7,43 @@ import { join } from 'node:path';
 import { type Log } from '../../adapters/log';
 import {
   selectBaseBackups,
-  lineageMismatchReason,
+  describeTimelineMismatch,
   type BaseBackup,
 } from '../../core/archive/backups';
-import { type WalEnd } from '../../core/archive/archive-lag';
-import { parseWalFile, segmentNumberAt } from '../../core/archive/wal-files';
+import { type WalEndPosition } from '../../core/archive/archive-lag';
+import { parseWalFileName, segmentNumberAtLsn } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
 import { type OffSiteReport } from '../../core/protocol';
 import {
   computeOffSiteCoverage,
-  damagedObjects,
+  findDamagedObjects,
   type OffSiteCoverage,
-  type StoreContents,
+  type OffSiteStoreContents,
 } from '../../core/remote/coverage';
-import { describeDamage } from '../../core/remote/damage';
+import { describeDamagedObjects } from '../../core/remote/damage';
 import { OPEN_SEGMENT_PREFIX, OWNER_MARKER_PREFIX } from '../../core/remote/items';
 import {
-  abandonedBackups,
+  findAbandonedBackupUploads,
   findSupersededOpenSegments,
   findSupersededUploads,
-  unusedMarkers,
+  findUnusedReplacementMarkers,
 } from '../../core/remote/obsolete';
-import { newestRecoverablePosition, addPositionSample } from '../../core/remote/positions';
-import { type DrillDamagedParts, type TimedPosition } from '../../core/remote/report';
-import { newestLineage } from '../../core/replication/timelines';
+import { newestRecoverablePosition, addWalPositionSample } from '../../core/remote/positions';
+import { type DrillDamageReport, type WalPositionAtTimestamp } from '../../core/remote/report';
+import { newestTimelineLineage } from '../../core/replication/timelines';
 import { type Archive, type WalArchiveReader } from '../archive/archive';
 import { type BackupManager } from '../backup/backups';
 import { type RetentionContext } from '../retention/retention';
-import { type WorkerRun } from '../workers/worker';
+import { type WorkerRunContext } from '../workers/worker';
 import { BackupUploader } from './backup-upload';
-import { OffSiteDeleter } from './deletions';
+import { OffSiteObjectDeleter } from './deletions';
 import { DumpScrubber } from './dump-scrub';
 import { MultipartUploader } from './item-writer';
 import { type StoreListingStats, type OffSiteLocation } from './location';
 import { OpenSegmentRepairer } from './open-repair';
 import { OpenSegmentUploader } from './open-upload';
 import { assertSameWalHistory } from './ownership';
-import { LongRunningTransfer, yieldPeriodically, type TransferRun } from './pacing';
+import { LongRunningTransfer, yieldPeriodically, type TransferRunContext } from './pacing';
 import { reencryptWithCurrentKey } from './reencryption';
 import { applyOffSiteRetention, listUnreadableBackups } from './store-retention';
 import { WalUploader } from './wal-upload';
@@ -63,13 +63,13 @@ export interface OffSiteSessionOptions {
 }
 
 /** The state of the cluster according to the last heartbeat response. */
-export interface ClusterFacts {
+export interface OffSiteClusterContext {
   /** Null if the operator is older than 0.3.0. */
   readonly clusterUid: string | null;
-  readonly primary: TimedPosition | null;
-  readonly drill: DrillDamagedParts | undefined;
+  readonly primary: WalPositionAtTimestamp | null;
+  readonly drill: DrillDamageReport | undefined;
   /** The end of the primary's WAL or, if that is unknown, the end of this server's WAL. */
-  readonly end: WalEnd | null;
+  readonly end: WalEndPosition | null;
   readonly guidance: RetentionContext;
   /** When the response was received, on the monotonic clock. */
   readonly receivedAtMs: number;
@@ -96,12 +96,12 @@ export class OffSiteSession {
   readonly #open: OpenSegmentUploader;
   readonly #openRepair: OpenSegmentRepairer;
   readonly #backups: BackupUploader;
-  readonly #cleanup: OffSiteDeleter;
-  readonly #expiry: OffSiteDeleter;
+  readonly #cleanup: OffSiteObjectDeleter;
+  readonly #expiry: OffSiteObjectDeleter;
   readonly #archive: WalArchiveReader;
-  #facts: ClusterFacts;
+  #facts: OffSiteClusterContext;
   #timeline: number | null = null;
-  #samples: readonly TimedPosition[] = [];
+  #samples: readonly WalPositionAtTimestamp[] = [];
   #isOwner = false;
   #retained: StoreListingStats | null = null;
   #cached: { inputs: readonly unknown[]; coverage: OffSiteCoverage } | null = null;
@@ -110,7 +110,7 @@ export class OffSiteSession {
     options: OffSiteSessionOptions,
     location: OffSiteLocation,
     archive: WalArchiveReader,
-    facts: ClusterFacts,
+    facts: OffSiteClusterContext,
   ) {
     this.#options = options;
     this.location = location;
@@ -127,8 +127,8 @@ export class OffSiteSession {
     this.#backups = new BackupUploader({ ...options, location, localIds: () => this.#localIds });
     const isPermitted = (): boolean =>
       performance.now() - this.#facts.receivedAtMs < DELETION_PERMIT_MS;
-    this.#cleanup = new OffSiteDeleter(location, isPermitted);
-    this.#expiry = new OffSiteDeleter(location, isPermitted);
+    this.#cleanup = new OffSiteObjectDeleter(location, isPermitted);
+    this.#expiry = new OffSiteObjectDeleter(location, isPermitted);
     const writer = new MultipartUploader(location);
     this.transfers = {
       backups: new LongRunningTransfer(async (work) => await this.#backups.run(work)),
@@ -157,11 +157,11 @@ export class OffSiteSession {
     );
   }
 
-  follow(facts: ClusterFacts): void {
+  follow(facts: OffSiteClusterContext): void {
     this.#facts = facts;
     this.#timeline = facts.end?.timeline ?? this.#timeline;
     if (facts.primary !== null) {
-      this.#samples = addPositionSample(this.#samples, facts.primary, this.#covered());
+      this.#samples = addWalPositionSample(this.#samples, facts.primary, this.#covered());
     }
   }
 
@@ -173,7 +173,7 @@ export class OffSiteSession {
    * Verifies that the location belongs to this cluster, and writes the ownership marker if it is
    * missing.
    */
-  async claim(work: WorkerRun): Promise<void> {
+  async claim(work: WorkerRunContext): Promise<void> {
     const { location } = this;
     const { clusterUid, end } = this.#facts;
     const owners = location.index.listIds(OWNER_MARKER_PREFIX);
@@ -202,7 +202,7 @@ export class OffSiteSession {
   }
 
   /** Returns whether new WAL was uploaded. */
-  async uploadOpenSegment(work: WorkerRun): Promise<boolean> {
+  async uploadOpenSegment(work: WorkerRunContext): Promise<boolean> {
     const archive = await this.#currentArchive();
     const hasGrown = await this.#open.run(this.#options.archive.segmentInUse, archive, work);
     await this.#openRepair.run(this.#facts.primary, work);
@@ -246,9 +246,9 @@ export class OffSiteSession {
     const warnings = [...this.#backups.warnings];
     const { unreadable } = this.location.index;
     const [example] = unreadable;
-    const damaged = damagedObjects(this.#contents());
+    const damaged = findDamagedObjects(this.#contents());
     if (damaged.length > 0 && this.#coverage()?.obstacle?.reason !== 'RemoteDamaged') {
-      warnings.push(describeDamage(damaged));
+      warnings.push(describeDamagedObjects(damaged));
     }
     if (example !== undefined && unreadable.size > damaged.length) {
       warnings.push(
@@ -272,7 +272,7 @@ export class OffSiteSession {
     return this.#options.listEveryMs * intervals;
   }
 
-  #contents(): StoreContents {
+  #contents(): OffSiteStoreContents {
     const { index, segmentBytes, backups } = this.location;
     return {
       index,
@@ -301,12 +301,12 @@ export class OffSiteSession {
     return this.#cached.coverage;
   }
 
-  #covered(): TimedPosition | null {
+  #covered(): WalPositionAtTimestamp | null {
     const coverage = this.#coverage();
     return coverage?.obstacle === null ? newestRecoverablePosition(this.#samples, coverage) : null;
   }
 
-  async #cleanUp(work: TransferRun): Promise<void> {
+  async #cleanUp(work: TransferRunContext): Promise<void> {
     await this.#open.measure(work);
     let visited = 0;
     for (const entry of this.location.index.redundant) {
@@ -320,14 +320,14 @@ export class OffSiteSession {
       await this.#cleanup.remove(obsolete, work);
       await yieldPeriodically(++visited, work);
     }
-    await this.#cleanup.remove(unusedMarkers(this.location.index), work);
+    await this.#cleanup.remove(findUnusedReplacementMarkers(this.location.index), work);
   }
 
   /**
    * Applies retention once after each listing, so that decisions are based on the store's actual
    * contents.
    */
-  async #retain(work: TransferRun): Promise<void> {
+  async #retain(work: TransferRunContext): Promise<void> {
     const { location } = this;
     const { listing } = location;
     const { guidance } = this.#facts;
@@ -344,7 +344,7 @@ export class OffSiteSession {
       log: this.#options.log,
       work,
     });
-    await deletions.remove(abandonedBackups(this.#contents(), this.#localIds), work);
+    await deletions.remove(findAbandonedBackupUploads(this.#contents(), this.#localIds), work);
     this.#retained = listing;
   }
 
@@ -359,11 +359,13 @@ export class OffSiteSession {
       .filter((backup) => this.#isOnCurrentLineage(backup))
       .toSorted((a, b) => a.stoppedAtMs - b.stoppedAtMs)
       .at(-1);
-    return segmentNumberAt(newest?.startLsn ?? '0/0', this.location.segmentBytes);
+    return segmentNumberAtLsn(newest?.startLsn ?? '0/0', this.location.segmentBytes);
   }
 
   #isOnCurrentLineage(backup: BaseBackup): boolean {
-    return lineageMismatchReason(backup, newestLineage(this.#archive.histories())) === null;
+    return (
+      describeTimelineMismatch(backup, newestTimelineLineage(this.#archive.histories())) === null
+    );
   }
 
   async #currentArchive(): Promise<WalArchiveReader> {
@@ -378,7 +380,7 @@ export class OffSiteSession {
 
   async #readSegment(name: string): Promise<Buffer | null> {
     const { archive, spoolDirectory } = this.#options;
-    const file = parseWalFile(name);
+    const file = parseWalFileName(name);
     if (file === null) return null;
     const isArchived = (await this.#currentArchive()).locate(file) !== null;
     const open = archive.segmentInUse;

@@ -1,13 +1,13 @@
 /** Applies the same retention rules to the off-site store as to the local archive. */
 import { type Log } from '../../adapters/log';
-import { parseSegment, parseWalFile } from '../../core/archive/wal-files';
+import { parseWalSegmentName, parseWalFileName } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
 import {
   BACKUP_METADATA_PREFIX,
   BACKUPS_PREFIX,
   OPEN_SEGMENT_PREFIX,
 } from '../../core/remote/items';
-import { isComplete } from '../../core/remote/store-index';
+import { isUploadComplete } from '../../core/remote/store-index';
 import { type WalRetentionDecision } from '../../core/retention/wal';
 import { type WalArchiveReader } from '../archive/archive';
 import {
@@ -16,24 +16,24 @@ import {
   type RetentionCatalogue,
   type WalRetentionPort,
 } from '../retention/retention';
-import { type OffSiteDeleter } from './deletions';
+import { type OffSiteObjectDeleter } from './deletions';
 import { type OffSiteLocation } from './location';
-import { forEachWithYield, type TransferRun } from './pacing';
+import { forEachWithYield, type TransferRunContext } from './pacing';
 
-export interface RetentionPass {
+export interface OffSiteRetentionContext {
   readonly location: OffSiteLocation;
-  readonly deletions: OffSiteDeleter;
+  readonly deletions: OffSiteObjectDeleter;
   readonly archive: WalArchiveReader;
   readonly localIds: readonly string[];
   readonly guidance: RetentionContext;
   readonly log: Log;
-  readonly work: TransferRun;
+  readonly work: TransferRunContext;
 }
 
 /**
  * Files that are still in the local archive are not deleted, because they would be uploaded again.
  */
-export async function applyOffSiteRetention(pass: RetentionPass): Promise<void> {
+export async function applyOffSiteRetention(pass: OffSiteRetentionContext): Promise<void> {
   const retention = new RetentionEnforcer({
     wal: createWalRetentionPort(pass),
     signal: pass.work.signal,
@@ -51,7 +51,7 @@ export function listUnreadableBackups({ index, backups }: OffSiteLocation): read
   const readable = new Set(backups.map(({ id }) => id));
   return index
     .listIds(BACKUPS_PREFIX)
-    .filter((id) => !readable.has(id) && index.runs(BACKUPS_PREFIX + id).some(isComplete));
+    .filter((id) => !readable.has(id) && index.runs(BACKUPS_PREFIX + id).some(isUploadComplete));
 }
 
 function createRetentionCatalogue({
@@ -60,7 +60,7 @@ function createRetentionCatalogue({
   archive,
   localIds,
   work,
-}: RetentionPass): RetentionCatalogue {
+}: OffSiteRetentionContext): RetentionCatalogue {
   const problem = 'the off-site copy cannot be decrypted or has invalid metadata';
   return {
     systemIdentifier: archive.systemIdentifier,
@@ -91,7 +91,7 @@ function createRetentionCatalogue({
   };
 }
 
-function createWalRetentionPort(pass: RetentionPass): WalRetentionPort {
+function createWalRetentionPort(pass: OffSiteRetentionContext): WalRetentionPort {
   const { systemIdentifier, segmentBytes, histories } = pass.archive;
   const { inventory } = pass.location.index;
   const contents = { systemIdentifier, segmentBytes, inventory, everywhere: inventory };
@@ -104,15 +104,15 @@ function createWalRetentionPort(pass: RetentionPass): WalRetentionPort {
 }
 
 async function discard(
-  { location, deletions, archive, work }: RetentionPass,
+  { location, deletions, archive, work }: OffSiteRetentionContext,
   verdicts: readonly WalRetentionDecision[],
 ): Promise<number> {
   const floors = new Map(verdicts.map(({ timeline, below }) => [timeline, below]));
   const expired: string[] = [];
   await forEachWithYield(location.index.entries(), work, (entry) => {
-    const file = parseWalFile(entry.replace(OPEN_SEGMENT_PREFIX, ''));
+    const file = parseWalFileName(entry.replace(OPEN_SEGMENT_PREFIX, ''));
     if (file === null || file.kind === 'history') return;
-    const segment = parseSegment(file.segment, archive.segmentBytes);
+    const segment = parseWalSegmentName(file.segment, archive.segmentBytes);
     const isExpired = segment !== null && segment.number < (floors.get(segment.timeline) ?? 0);
     if (isExpired && archive.locate(file) === null) expired.push(entry);
   });

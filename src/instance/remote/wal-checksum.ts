@@ -6,14 +6,15 @@ import { rm } from 'node:fs/promises';
 import { OperatingError } from '../../core/errors';
 import { parseWalItemName } from '../../core/remote/items';
 import { findWalFileDamage } from '../archive/checksum';
-import { availableCompressions } from '../archive/filters';
+import { listAvailableCompressionMethods } from '../archive/filters';
 
 /** Verifies a downloaded file. If the file is damaged, it is deleted and an error is thrown. */
 export async function verifyDownloadedWalChecksum(item: string, path: string): Promise<void> {
   const stored = parseWalItemName(item);
   // Skip the check if the decompressor is not installed, as may be the case when the CLI lists a
   // store.
-  if (stored === null || !(await availableCompressions()).includes(stored.compression)) return;
+  if (stored === null || !(await listAvailableCompressionMethods()).includes(stored.compression))
+    return;
   const damage = await findWalFileDamage(path, stored);
   if (damage === null) return;
   await rm(path);

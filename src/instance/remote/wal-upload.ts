@@ -1,21 +1,21 @@
 /** Uploads archived WAL files. Segments are sent in order, so an interruption leaves no gap. */
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { fallbackIfMissing } from '../../adapters/files/missing';
-import { type StoredFile } from '../../core/archive/stored-files';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
+import { type StoredWalFile } from '../../core/archive/stored-files';
 import {
   formatSegmentName,
   nextSegment,
-  parseSegment,
-  parseWalFile,
-  renderWalFile,
-  type Segment,
+  parseWalSegmentName,
+  parseWalFileName,
+  formatWalFileName,
+  type WalSegment,
 } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { walItemName } from '../../core/remote/items';
-import { isReadable } from '../../core/remote/store-index';
+import { isUploadReadable } from '../../core/remote/store-index';
 import { type WalArchiveReader } from '../archive/archive';
-import { type WorkerRun } from '../workers/worker';
+import { type WorkerRunContext } from '../workers/worker';
 import { hasErrorCode } from './failures';
 import { MultipartUploader } from './item-writer';
 import { type StoreListingStats, type OffSiteLocation } from './location';
@@ -29,7 +29,7 @@ export interface WalUploaderOptions {
 }
 
 interface LocalFile {
-  readonly stored: StoredFile;
+  readonly stored: StoredWalFile;
   readonly path: string;
 }
 
@@ -43,7 +43,7 @@ export class WalUploader {
   /** Both queues are consumed from the end. */
   #urgent: LocalFile[] = [];
   #backlog: LocalFile[] = [];
-  #newest: Segment | null = null;
+  #newest: WalSegment | null = null;
   #scan: { revision: string; listing: StoreListingStats | null; nextAtMs: number } | null = null;
   #waitingSinceMs: number | null = null;
 
@@ -62,7 +62,7 @@ export class WalUploader {
     return this.#waitingSinceMs;
   }
 
-  async run(work: WorkerRun): Promise<void> {
+  async run(work: WorkerRunContext): Promise<void> {
     const unreadable = new Map<string, { file: LocalFile; error: unknown }>();
     try {
       for (const endsAtMs = performance.now() + PASS_MS; performance.now() < endsAtMs;) {
@@ -84,10 +84,10 @@ export class WalUploader {
     if (first !== undefined) throw first.error;
   }
 
-  async #upload({ stored, path }: LocalFile, work: WorkerRun): Promise<void> {
+  async #upload({ stored, path }: LocalFile, work: WorkerRunContext): Promise<void> {
     if (this.#isStored(stored)) return;
     // Retention may have deleted the file. If it was needed, the status reports the gap.
-    const stats = await stat(path).catch(fallbackIfMissing(null));
+    const stats = await stat(path).catch(fallbackIfFileMissing(null));
     if (stats === null) return;
     this.#waitingSinceMs = stats.mtimeMs;
     const { verify } = await this.#options.archive();
@@ -99,12 +99,12 @@ export class WalUploader {
     await this.#writer.write(walItemName(stored), contentOf(path), work);
   }
 
-  #isStored({ file, hash }: StoredFile): boolean {
-    const runs = this.#options.location.index.runs(renderWalFile(file));
-    return runs.some((run) => isReadable(run) && run.item.includes(hash));
+  #isStored({ file, hash }: StoredWalFile): boolean {
+    const runs = this.#options.location.index.runs(formatWalFileName(file));
+    return runs.some((run) => isUploadReadable(run) && run.item.includes(hash));
   }
 
-  async #refresh(work: WorkerRun): Promise<void> {
+  async #refresh(work: WorkerRunContext): Promise<void> {
     const archive = await this.#options.archive();
     const scan = this.#scan;
     if (scan?.revision === archive.revision && scan.listing === this.#options.location.listing) {
@@ -116,7 +116,7 @@ export class WalUploader {
 
   async #scanAll(
     { revision, files, segmentBytes }: WalArchiveReader,
-    work: WorkerRun,
+    work: WorkerRunContext,
   ): Promise<void> {
     const startedAtMs = performance.now();
     const { listing } = this.#options.location;
@@ -130,13 +130,13 @@ export class WalUploader {
       if (file.kind === 'segment') newest = file.segment;
       if (this.#isStored(each.stored)) return;
       if (file.kind === 'history') histories.push(each);
-      else if ((parseSegment(file.segment, segmentBytes)?.number ?? 0) < firstUrgent) {
+      else if ((parseWalSegmentName(file.segment, segmentBytes)?.number ?? 0) < firstUrgent) {
         backlog.push(each);
       } else urgent.push(each);
     });
     this.#urgent = histories.concat(urgent).reverse();
     this.#backlog = backlog;
-    this.#newest = parseSegment(newest, segmentBytes);
+    this.#newest = parseWalSegmentName(newest, segmentBytes);
     const nextAtMs = startedAtMs + (performance.now() - startedAtMs) * SCAN_SHARE;
     this.#scan = { revision, listing, nextAtMs };
   }
@@ -145,7 +145,7 @@ export class WalUploader {
   #findSuccessors({ locate, segmentBytes }: WalArchiveReader): void {
     while (this.#newest !== null) {
       const next = nextSegment(this.#newest);
-      const file = parseWalFile(formatSegmentName(next, segmentBytes));
+      const file = parseWalFileName(formatSegmentName(next, segmentBytes));
       const found = file === null ? null : locate(file);
       if (found === null) return;
       this.#urgent.unshift(found);

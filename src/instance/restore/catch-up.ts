@@ -1,9 +1,9 @@
 /** Archiving and uploading are asynchronous, so a drill briefly waits for the primary's latest WAL. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type WalEnd } from '../../core/archive/archive-lag';
+import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { OperatingError } from '../../core/errors';
 import { type TimelineHistories } from '../../core/replication/timelines';
-import { findDrillShortfall } from '../../core/restore/drill-position';
+import { checkDrillReachedPrimaryLsn } from '../../core/restore/drill-position';
 
 const GRACE_MS = 60_000;
 const FIRST_DELAY_MS = 250;
@@ -32,10 +32,10 @@ export async function retryUntilCaughtUp<T>(
 }
 
 export function assertPrimaryPositionReached(
-  reached: WalEnd,
-  primary: WalEnd,
+  reached: WalEndPosition,
+  primary: WalEndPosition,
   histories: TimelineHistories,
 ): void {
-  const problem = findDrillShortfall(reached, primary, histories);
+  const problem = checkDrillReachedPrimaryLsn(reached, primary, histories);
   if (problem !== null) throw new OperatingError('refused', problem.reason, problem.message);
 }

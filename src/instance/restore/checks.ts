@@ -1,13 +1,16 @@
 /** Validates a restored copy by reading every table and running the user's queries. */
-import { type LocalAddress, LocalConnection } from '../../adapters/postgres/local-connection';
-import { runPostgresClient, type ClientOptions } from '../../adapters/postgres/clients';
+import {
+  type LocalPostgresAddress,
+  LocalConnection,
+} from '../../adapters/postgres/local-connection';
+import { runPostgresClient, type ClientProgramOptions } from '../../adapters/postgres/clients';
 import { runProgram } from '../../adapters/postgres/programs';
 import { errorMessage } from '../../core/errors';
-import { quoteName } from '../../adapters/postgres/sql';
+import { quotePgIdentifier } from '../../adapters/postgres/sql';
 import { LIST_DATABASES_SQL, HAS_AMCHECK_SQL, LIST_TABLES_SQL } from './recovery-sql';
 
 /** A user-defined query and its expected output. */
-export interface QueryCheck {
+export interface ValidationQueryCheck {
   readonly name: string;
   readonly database: string;
   /**
@@ -20,7 +23,7 @@ export interface QueryCheck {
   readonly expect: string;
 }
 
-export interface CheckResult {
+export interface RestoreCheckResult {
   readonly name: string;
   readonly isGood: boolean;
   /** A summary of what was checked, or the error. */
@@ -28,22 +31,22 @@ export interface CheckResult {
 }
 
 export interface ServerUnderTest {
-  readonly address: LocalAddress;
+  readonly address: LocalPostgresAddress;
   readonly binDirectory: string;
 }
 
 const STATEMENT_MAX_MS = 6 * 3_600_000;
 const QUERY_MAX_MS = 10 * 60_000;
-const PROBLEMS_SHOWN_MAX = 5;
+const MAX_PROBLEMS_SHOWN = 5;
 
 /**
  * Checks all tables and indexes with pg_amcheck. Installing the amcheck extension is safe, because
  * the copy is disposable. If pg_amcheck is unavailable, every table is read in full instead.
  */
-export async function checkTables(
+export async function checkTableIntegrity(
   server: ServerUnderTest,
   signal: AbortSignal,
-): Promise<readonly CheckResult[]> {
+): Promise<readonly RestoreCheckResult[]> {
   const databases = await queryDatabase<{ database: string }>(
     server,
     'postgres',
@@ -57,7 +60,7 @@ export async function checkTables(
   if (amcheck?.is_available === true && (await hasProgram(server, 'pg_amcheck', signal))) {
     return [await runAmcheck(server, databases.length, signal)];
   }
-  const results: CheckResult[] = [];
+  const results: RestoreCheckResult[] = [];
   for (const { database } of databases) {
     signal.throwIfAborted();
     results.push(await readTables(server, database, signal));
@@ -69,11 +72,11 @@ export async function checkTables(
  * Runs the query in psql as the given role, with read access to all data. A space is prepended,
  * because psql treats a leading backslash as a meta-command, which could run arbitrary programs.
  */
-export async function checkQuery(
+export async function runValidationQuery(
   server: ServerUnderTest,
-  { name, database, role, query, expect }: QueryCheck,
+  { name, database, role, query, expect }: ValidationQueryCheck,
   signal: AbortSignal,
-): Promise<CheckResult> {
+): Promise<RestoreCheckResult> {
   const connection = `dbname=${quoted(database)} user=${quoted(role)}`;
   const text = ` ${query}`;
   const options = ['-X', '-A', '-t', '-q', '-v', 'ON_ERROR_STOP=1', '-d', connection, '-c', text];
@@ -94,7 +97,7 @@ export async function checkQuery(
 
 /** Grants the role read access to all data. Only the temporary copy is affected. */
 async function grantReadAccess(server: ServerUnderTest, role: string): Promise<void> {
-  const name = quoteName(role);
+  const name = quotePgIdentifier(role);
   await queryDatabase(server, 'postgres', `grant pg_read_all_data to ${name}`);
   // A login event trigger could reject the connection. The setting does not exist before PostgreSQL
   // 17.
@@ -107,7 +110,7 @@ async function runAmcheck(
   server: ServerUnderTest,
   databases: number,
   signal: AbortSignal,
-): Promise<CheckResult> {
+): Promise<RestoreCheckResult> {
   const name = 'table and index integrity check (pg_amcheck)';
   try {
     await run(server, 'pg_amcheck', ['--all', '--install-missing'], { signal });
@@ -123,7 +126,7 @@ async function readTables(
   server: ServerUnderTest,
   database: string,
   signal: AbortSignal,
-): Promise<CheckResult> {
+): Promise<RestoreCheckResult> {
   const name = `full scan of all tables in database ${database}`;
   const problems: string[] = [];
   const connection = new LocalConnection({ ...server.address, database });
@@ -176,7 +179,7 @@ async function run(
   { address, binDirectory }: ServerUnderTest,
   name: string,
   programArguments: readonly string[],
-  options: Pick<ClientOptions, 'signal' | 'settings' | 'kind'>,
+  options: Pick<ClientProgramOptions, 'signal' | 'settings' | 'kind'>,
 ): Promise<string> {
   const { socketDirectory, port } = address;
   const connectionArguments = ['-h', socketDirectory, '-p', String(port), '-U', 'postgres', '-w'];
@@ -194,7 +197,7 @@ const short = (text: string): string =>
   JSON.stringify(text.length > 200 ? `${text.slice(0, 200)}…` : text);
 
 const summary = (problems: readonly string[]): string =>
-  problems.slice(0, PROBLEMS_SHOWN_MAX).join('; ') +
-  (problems.length > PROBLEMS_SHOWN_MAX
-    ? `; and ${problems.length - PROBLEMS_SHOWN_MAX} more`
+  problems.slice(0, MAX_PROBLEMS_SHOWN).join('; ') +
+  (problems.length > MAX_PROBLEMS_SHOWN
+    ? `; and ${problems.length - MAX_PROBLEMS_SHOWN} more`
     : '');

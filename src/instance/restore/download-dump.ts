@@ -5,7 +5,7 @@ import { resolve } from 'node:path';
 import { parseBackupRemarks } from '../../core/backup/remarks';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { unpackBackupStream } from '../remote/packed-backup';
-import { StoreReader, type StoreLocation } from './store-reader';
+import { OffSiteStoreReader, type StoreLocation } from './store-reader';
 
 /** Creates `destination` only when the download is complete. Returns the dump's remarks. */
 export async function downloadDump(
@@ -18,7 +18,7 @@ export async function downloadDump(
   };
   if (existsSync(destination)) refuse('DestinationUnusable', `${destination} already exists`);
   const reader =
-    (await StoreReader.openAll(location)).find(({ backups }) =>
+    (await OffSiteStoreReader.openAll(location)).find(({ backups }) =>
       backups.some((each) => each.id === id && each.method === 'dump'),
     ) ??
     refuse(

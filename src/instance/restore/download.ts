@@ -5,16 +5,16 @@
  */
 import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { fallbackIfMissing } from '../../adapters/files/missing';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
 import { syncDirectory as syncPath } from '../../adapters/postgres/durable-files';
 import { type DownloadPlan } from '../../core/remote/choose';
-import { PART_BYTES, type UploadPart } from '../../core/remote/parts';
+import { UPLOAD_PART_SIZE_BYTES, type UploadPart } from '../../core/remote/parts';
 import { requireDiskSpace } from '../backup/disk-space';
 import { unpackBackupStream } from '../remote/packed-backup';
 import { forEachConcurrently } from './concurrently';
-import { listItemParts, writeAtomically, type StoreReader } from './store-reader';
+import { listUploadParts, writeAtomically, type OffSiteStoreReader } from './store-reader';
 
-export interface DownloadOptions {
+export interface RestoreDownloadOptions {
   readonly signal: AbortSignal;
   /**
    * Called after each download with the number of completed and total parts, including parts from
@@ -24,11 +24,11 @@ export interface DownloadOptions {
 }
 
 const listDirectory = async (folder: string): Promise<readonly string[]> =>
-  await readdir(folder).catch(fallbackIfMissing([]));
+  await readdir(folder).catch(fallbackIfFileMissing([]));
 
 export const listStartedBackupDownloads = async ({
   folder,
-}: StoreReader): Promise<readonly string[]> => [
+}: OffSiteStoreReader): Promise<readonly string[]> => [
   ...(await listDirectory(join(folder, 'backups'))),
   ...(await listDirectory(join(folder, 'parts'))),
 ];
@@ -50,9 +50,9 @@ export async function pruneDirectory(
  * `reader.unreadable`.
  */
 export async function downloadPlannedFiles(
-  reader: StoreReader,
+  reader: OffSiteStoreReader,
   plan: DownloadPlan,
-  { signal, onProgress }: DownloadOptions,
+  { signal, onProgress }: RestoreDownloadOptions,
 ): Promise<void> {
   const { folder, items } = reader;
   const count = (ids: readonly string[], segments: readonly string[]): number =>
@@ -71,7 +71,7 @@ export async function downloadPlannedFiles(
   await requireDiskSpace(folder, {
     what: 'could not download the backup and WAL',
     where: 'the archive volume',
-    bytes: (total - done) * PART_BYTES,
+    bytes: (total - done) * UPLOAD_PART_SIZE_BYTES,
     advice: 'Enlarge the volume, or specify a different `backup`',
   });
   const advance = (parts: number): void => {
@@ -105,7 +105,7 @@ async function missingSegments(folder: string, wanted: readonly string[]): Promi
 }
 
 async function downloadBackup(
-  reader: StoreReader,
+  reader: OffSiteStoreReader,
   id: string,
   signal: AbortSignal,
   onPart: () => void,
@@ -114,7 +114,7 @@ async function downloadBackup(
   const spool = join(reader.folder, 'parts', id);
   const pathOf = ({ run, index }: UploadPart): string => join(spool, `${run}-${index}`);
   await reader.withRun(item, async (run) => {
-    const parts = listItemParts(item, run);
+    const parts = listUploadParts(item, run);
     const present = new Set(await listDirectory(spool));
     await forEachConcurrently(parts, async (part) => {
       if (present.has(basename(pathOf(part)))) return;

@@ -5,13 +5,17 @@
  */
 import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readText, syncDirectory, writeDurably } from '../../adapters/postgres/durable-files';
+import {
+  readTextFileIfExists,
+  syncDirectory,
+  writeFileDurably,
+} from '../../adapters/postgres/durable-files';
 import {
   moveTablespacesIntoDataDirectory,
-  linkedTablespaces,
+  listLinkedTablespaces,
   moveTablespacesToLocations,
 } from '../../adapters/postgres/tablespaces';
-import { parseWalFile } from '../../core/archive/wal-files';
+import { parseWalFileName } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
 import { stripFormatVersion, withFormatVersion } from '../../core/format-version';
 import {
@@ -22,19 +26,19 @@ import {
   type RestoreStep,
 } from '../../core/restore/in-place';
 import { extractLimitSettings } from '../../core/restore/in-place-settings';
-import { withLatestTarget } from '../../core/restore/target';
-import { RESTORE_FILE } from '../../core/postgres/settings';
+import { withLatestRecoveryTarget } from '../../core/restore/target';
+import { RESTORE_CONFIG_FILE } from '../../core/postgres/settings';
 
 const RECOVERY_SIGNAL = 'recovery.signal';
 /** Guards against an endless loop. The longest valid sequence has eight steps. */
-const STEPS_MAX = 20;
+const MAX_RESTORE_STEPS = 20;
 
 /**
  * Reads the restore journal. Returns null if no restore is in progress and no original data
  * directory is being kept for rollback.
  */
 export async function readRestoreState(volume: string): Promise<RestoreJournal | null> {
-  const text = await readText(join(volume, RESTORE_FILE_NAMES.note));
+  const text = await readTextFileIfExists(join(volume, RESTORE_FILE_NAMES.note));
   if (text === null) return null;
   return stripFormatVersion(
     JSON.parse(text) as RestoreJournal,
@@ -44,14 +48,14 @@ export async function readRestoreState(volume: string): Promise<RestoreJournal |
 
 /** Completes interrupted steps. Call before any other use of the volume. */
 export async function resumeInterruptedRestore(volume: string): Promise<RestoreJournal | null> {
-  for (let steps = 0; steps < STEPS_MAX; steps += 1) {
+  for (let steps = 0; steps < MAX_RESTORE_STEPS; steps += 1) {
     const journal = await readRestoreState(volume);
     const step = nextRestoreStep(await readdir(volume), journal?.phase ?? null);
     if (step === null) return journal;
     await executeStep(volume, step, journal);
   }
   throw new Error(
-    `the in-place restore did not finish its file operations within ${STEPS_MAX} steps`,
+    `the in-place restore did not finish its file operations within ${MAX_RESTORE_STEPS} steps`,
   );
 }
 
@@ -76,10 +80,13 @@ export async function restoreInPlace(
  * Changes the recovery target to the end of WAL. Used when the original target turns out to be
  * later than the last WAL record.
  */
-export async function retargetToEndOfWal(volume: string, journal: RestoreJournal): Promise<void> {
+export async function setRecoveryTargetToEndOfWal(
+  volume: string,
+  journal: RestoreJournal,
+): Promise<void> {
   await writeJournal(volume, {
     ...journal,
-    target: withLatestTarget(journal.target),
+    target: withLatestRecoveryTarget(journal.target),
     isBehindAll: false,
   });
 }
@@ -97,8 +104,8 @@ export async function acceptRestore(volume: string): Promise<void> {
 /** Configures targeted recovery for the next start (manual: "Recovery Target"). */
 export async function prepareRecovery(dataDirectory: string, settings: string): Promise<void> {
   await rm(join(dataDirectory, 'standby.signal'), { force: true });
-  await writeDurably(join(dataDirectory, RESTORE_FILE), settings);
-  await writeDurably(join(dataDirectory, RECOVERY_SIGNAL), '');
+  await writeFileDurably(join(dataDirectory, RESTORE_CONFIG_FILE), settings);
+  await writeFileDurably(join(dataDirectory, RECOVERY_SIGNAL), '');
 }
 
 /**
@@ -106,18 +113,18 @@ export async function prepareRecovery(dataDirectory: string, settings: string): 
  * transactions, the parameter limits needed to recover them are kept.
  */
 export async function clearRecoveryTarget(dataDirectory: string): Promise<void> {
-  const path = join(dataDirectory, RESTORE_FILE);
-  const text = await readText(path);
+  const path = join(dataDirectory, RESTORE_CONFIG_FILE);
+  const text = await readTextFileIfExists(path);
   if (text === null) return;
   const prepared = await readdir(join(dataDirectory, 'pg_twophase'));
   const limitSettings = prepared.length === 0 ? '' : extractLimitSettings(text);
   if (limitSettings === '') await rm(path, { force: true });
-  else await writeDurably(path, limitSettings);
+  else await writeFileDurably(path, limitSettings);
   await syncDirectory(dataDirectory);
 }
 
 /** A file in `pg_wal` that has not been archived yet. */
-export interface UnarchivedWal {
+export interface UnarchivedWalFile {
   /** The name under which to archive the file. An incomplete segment gets the suffix `.partial`. */
   readonly name: string;
   readonly path: string;
@@ -127,10 +134,12 @@ export interface UnarchivedWal {
  * Lists the unarchived WAL, oldest first. It must be archived before the directory is set aside, or
  * later restores could not replay past it.
  */
-export async function listUnarchivedWal(dataDirectory: string): Promise<readonly UnarchivedWal[]> {
+export async function listUnarchivedWal(
+  dataDirectory: string,
+): Promise<readonly UnarchivedWalFile[]> {
   const wal = join(dataDirectory, 'pg_wal');
   const [statuses, files] = [await readdir(join(wal, 'archive_status')), await readdir(wal)];
-  const isSegment = (name: string): boolean => parseWalFile(name)?.kind === 'segment';
+  const isSegment = (name: string): boolean => parseWalFileName(name)?.kind === 'segment';
   const ready = statuses
     .filter((name) => name.endsWith('.ready'))
     .map((name) => name.slice(0, -'.ready'.length))
@@ -189,14 +198,14 @@ async function executeStep(
  * the original data aside, because the original then shares its tablespaces with the restored copy.
  */
 async function gatherOwnTablespaces(volume: string): Promise<void> {
-  const shared = await linkedTablespaces(join(volume, RESTORE_FILE_NAMES.before));
+  const shared = await listLinkedTablespaces(join(volume, RESTORE_FILE_NAMES.before));
   if (shared.length === 0) {
     await moveTablespacesIntoDataDirectory(join(volume, RESTORE_FILE_NAMES.data));
   }
 }
 
 async function writeJournal(volume: string, journal: RestoreJournal): Promise<void> {
-  await writeDurably(
+  await writeFileDurably(
     join(volume, RESTORE_FILE_NAMES.note),
     `${JSON.stringify(withFormatVersion(journal), null, 2)}\n`,
   );

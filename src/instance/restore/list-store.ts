@@ -4,32 +4,36 @@
  */
 import { rm } from 'node:fs/promises';
 import { planDownload } from '../../core/remote/choose';
-import { LATEST_RESTORE_REQUEST, storeListing, type StoreListing } from '../../core/remote/listing';
+import {
+  RESTORE_TO_LATEST_REQUEST,
+  buildStoreListing,
+  type StoreListing,
+} from '../../core/remote/listing';
 import { isItemAvailable } from '../../core/remote/stored-database';
 import { forEachConcurrently } from './concurrently';
-import { listItemParts, StoreReader, type StoreLocation } from './store-reader';
+import { listUploadParts, OffSiteStoreReader, type StoreLocation } from './store-reader';
 
-export async function listStore(
+export async function listOffSiteStoreContents(
   location: StoreLocation,
   shouldVerify: boolean,
 ): Promise<StoreListing> {
-  const readers = await StoreReader.openAll(location);
+  const readers = await OffSiteStoreReader.openAll(location);
   for (const reader of readers) {
     await reader.readWalMetadata();
     await probe(reader, shouldVerify);
     if (shouldVerify) await verifyDumps(reader);
   }
-  return storeListing(location.cluster, readers, shouldVerify);
+  return buildStoreListing(location.cluster, readers, shouldVerify);
 }
 
 /** Dumps are checked separately, because no restore plan includes them. */
-async function verifyDumps(reader: StoreReader): Promise<void> {
+async function verifyDumps(reader: OffSiteStoreReader): Promise<void> {
   for (const { id, method } of reader.backups) {
     const item = `backups/${id}`;
     if (method !== 'dump' || !isItemAvailable(reader, item)) continue;
     await reader.withRun(item, async (run) => {
       await forEachConcurrently(
-        listItemParts(item, run),
+        listUploadParts(item, run),
         async (part) => await reader.readPart(part),
       );
     });
@@ -40,7 +44,7 @@ async function verifyDumps(reader: StoreReader): Promise<void> {
  * Checks that the objects needed for a restore can be decrypted. Without `shouldVerify`, reads only
  * a sample, which is enough to detect a missing encryption key.
  */
-async function probe(reader: StoreReader, shouldVerify: boolean): Promise<void> {
+async function probe(reader: OffSiteStoreReader, shouldVerify: boolean): Promise<void> {
   const probed = new Set<string>();
   const read = async (item: string): Promise<void> => {
     if (probed.has(item)) return;
@@ -50,14 +54,14 @@ async function probe(reader: StoreReader, shouldVerify: boolean): Promise<void> 
         await rm(await reader.readSegment(item, run));
         return;
       }
-      const parts = listItemParts(item, run).slice(0, shouldVerify ? undefined : 1);
+      const parts = listUploadParts(item, run).slice(0, shouldVerify ? undefined : 1);
       await forEachConcurrently(parts, async (part) => await reader.readPart(part));
     });
   };
   for (let known = -1; known < reader.unreadable.size;) {
-    await reader.readOpenSegments(LATEST_RESTORE_REQUEST);
+    await reader.readOpenSegments(RESTORE_TO_LATEST_REQUEST);
     known = reader.unreadable.size;
-    const plan = planDownload(LATEST_RESTORE_REQUEST, reader);
+    const plan = planDownload(RESTORE_TO_LATEST_REQUEST, reader);
     if ('because' in plan) return;
     const { backups, segments } = plan;
     for (const id of backups) await read(`backups/${id}`);

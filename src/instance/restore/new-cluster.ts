@@ -10,26 +10,26 @@ import { type NewDataDirectoryOptions } from '../../adapters/postgres/new-data-d
 import { runProgram } from '../../adapters/postgres/programs';
 import { openOffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { type Log } from '../../adapters/log';
-import { SEGMENT_BYTES_DEFAULT } from '../../core/archive/wal-files';
-import { describeSource, type BootstrapRestore } from '../../core/restore/bootstrap';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/archive/wal-files';
+import { describeRestoreSource, type BootstrapRestore } from '../../core/restore/bootstrap';
 import { type RecoveryResult } from '../../core/restore/recovery';
 import {
-  RECOVERY_FILE,
-  RESTORE_FILE,
+  RECOVERY_CONFIG_FILE,
+  RESTORE_CONFIG_FILE,
   WAL_SUMMARY_CONFIG_FILE,
-  SYNC_FILE,
-  UPSTREAM_FILE,
+  SYNC_REPLICATION_CONFIG_FILE,
+  UPSTREAM_CONFIG_FILE,
   userParameters,
 } from '../../core/postgres/settings';
 import { BACKUP_MANIFEST_FILE } from '../backup/catalogue';
 import { unpackBackupChain } from '../backup/unpack';
 import { compareWithManifest } from '../backup/verify';
 import { type ActionContext } from '../action-context';
-import { fetchArchive, addDamageDetails } from '../remote/fetch-archive';
+import { downloadOffSiteArchive, addDamageDetails } from '../remote/fetch-archive';
 import { spoolDirectoryPath } from '../volume/volume';
 import { TablespaceWalRewriter } from './tablespace-wal-rewriter';
 import { planRestore, type RestorePlan } from './plan';
-import { restoreSourceError, SourceArchive } from './source-archive';
+import { createRestoreSourceError, SourceArchive } from './source-archive';
 import { ScratchServer, type RecoveryRequest, type RecoveryProgress } from './scratch-server';
 import { withWalReader } from './wal-records';
 
@@ -48,11 +48,11 @@ interface NewClusterOptions extends NewDataDirectoryOptions {
  * recovery.
  */
 const STALE_FILES: readonly string[] = [
-  UPSTREAM_FILE,
-  SYNC_FILE,
+  UPSTREAM_CONFIG_FILE,
+  SYNC_REPLICATION_CONFIG_FILE,
   WAL_SUMMARY_CONFIG_FILE,
-  RECOVERY_FILE,
-  RESTORE_FILE,
+  RECOVERY_CONFIG_FILE,
+  RESTORE_CONFIG_FILE,
   BACKUP_MANIFEST_FILE,
   'backup_label.old',
   'tablespace_map.old',
@@ -81,11 +81,16 @@ export function createRestoreInitializer(
     } else {
       const { remote: spec } = state.values.assignment?.settings.archive ?? {};
       if (spec === undefined) {
-        throw restoreSourceError(order, 'RemoteMissing', 'spec.archive.remote is not set');
+        throw createRestoreSourceError(order, 'RemoteMissing', 'spec.archive.remote is not set');
       }
       const { secretsDirectory, remoteVolume: volume } = environment;
       const remote = await openOffSiteRepository({ spec, secretsDirectory, volume });
-      const { end, damaged } = await fetchArchive(order, { ...options, remote, directory, log });
+      const { end, damaged } = await downloadOffSiteArchive(order, {
+        ...options,
+        remote,
+        directory,
+        log,
+      });
       // Pin the timeline. Only some backups were downloaded, so `current` could resolve differently
       // in the downloaded archive.
       const target = { ...order.target, timeline: end.timeline };
@@ -106,7 +111,7 @@ async function restoreDirectory(
   options: NewClusterOptions,
 ): Promise<void> {
   const { directory, spoolDirectory, binDirectory, signal, log } = options;
-  options.onProgress(`scanning ${describeSource(order)} for backups and WAL`);
+  options.onProgress(`scanning ${describeRestoreSource(order)} for backups and WAL`);
   const archive = await SourceArchive.find(order, {
     directory: options.source,
     spoolDirectory: join(spoolDirectory, 'wal'),
@@ -118,7 +123,10 @@ async function restoreDirectory(
     { archive, scratch, binDirectory },
     async (records) => await planRestore(order, { archive, catalogue, records }),
   );
-  log.info("Restoring from another cluster's archive", { source: describeSource(order), ...plan });
+  log.info("Restoring from another cluster's archive", {
+    source: describeRestoreSource(order),
+    ...plan,
+  });
   try {
     const recovery = await tryEachBackup(plan, { archive, order, options });
     log.info('Restore completed', { ...recovery.restoredTo, words: recovery.message });
@@ -143,7 +151,7 @@ async function tryEachBackup(plan: RestorePlan, attempt: Attempt): Promise<Recov
     if (problem === null) return recovery;
     const isLast = index === plan.backups.length - 1;
     if (isLast || problem.reason !== 'TargetNotReached') {
-      throw restoreSourceError(attempt.order, problem.reason, problem.message);
+      throw createRestoreSourceError(attempt.order, problem.reason, problem.message);
     }
     attempt.options.log.info('Retrying the restore with an older backup', {
       backup,
@@ -198,19 +206,19 @@ async function unpack(id: string, { archive, order, options }: Attempt): Promise
     const version = chain.at(-1)?.backup.postgresVersion ?? '';
     if (parseInt(version, 10) !== machine.majorVersion) {
       const because = `backup ${id} was taken with PostgreSQL ${version}, but this image contains PostgreSQL ${machine.majorVersion}. A physical backup can be restored only with the same major version. Use a matching image, or load a dump instead`;
-      throw restoreSourceError(order, 'VersionDiffers', because);
+      throw createRestoreSourceError(order, 'VersionDiffers', because);
     }
     await unpackBackupChain(chain, directory, { binDirectory, signal, scratch, onProgress });
     onProgress(`verifying backup ${id} against its manifest`);
     const damage = await compareWithManifest(directory, { binDirectory, signal });
     if (damage !== null) {
       const because = `backup ${id} is damaged: ${damage}. Specify a different backup in spec.bootstrap.restore.backup`;
-      throw restoreSourceError(order, 'BackupDamaged', because);
+      throw createRestoreSourceError(order, 'BackupDamaged', because);
     }
     const { segmentBytes } = await readControlFields(directory, binDirectory);
-    if (Number(segmentBytes) === SEGMENT_BYTES_DEFAULT) return;
+    if (Number(segmentBytes) === DEFAULT_WAL_SEGMENT_BYTES) return;
     const because = `the backup uses a WAL segment size of ${segmentBytes} bytes, but only 16 MB segments are supported`;
-    throw restoreSourceError(order, 'SegmentSizeUnknown', because);
+    throw createRestoreSourceError(order, 'SegmentSizeUnknown', because);
   } finally {
     release();
     await rm(scratch, { recursive: true, force: true });

@@ -9,16 +9,16 @@ import {
   type OffSiteRepositoryOptions,
 } from '../../adapters/remote/off-site-repository';
 import { type Log } from '../../adapters/log';
-import { type WalEnd } from '../../core/archive/archive-lag';
+import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { OperatingError } from '../../core/errors';
 import { type UploadPart } from '../../core/remote/parts';
-import { type RemoteSpec } from '../../core/remote/spec';
+import { type RemoteArchiveSpec } from '../../core/remote/spec';
 import { type ScratchRestoreInstruction } from '../../core/restore/scratch-restore';
 import { type Archive } from '../archive/archive';
-import { fetchArchive, addDamageDetails } from '../remote/fetch-archive';
+import { downloadOffSiteArchive, addDamageDetails } from '../remote/fetch-archive';
 import { assertPrimaryPositionReached, retryUntilCaughtUp } from './catch-up';
 import { scratchRootDirectory } from './scratch-copy';
-import { restoreSourceError, SourceArchive } from './source-archive';
+import { createRestoreSourceError, SourceArchive } from './source-archive';
 
 export interface OffSiteSourceOptions extends Omit<OffSiteRepositoryOptions, 'spec'> {
   readonly cluster: string;
@@ -30,9 +30,9 @@ export interface OffSiteSourceOptions extends Omit<OffSiteRepositoryOptions, 'sp
 
 interface DownloadContext {
   /** Undefined if the spec no longer has an off-site destination. */
-  readonly spec: RemoteSpec | undefined;
+  readonly spec: RemoteArchiveSpec | undefined;
   /** The position that the download must reach; null if there is no such requirement. */
-  readonly primary: WalEnd | null;
+  readonly primary: WalEndPosition | null;
   /** An output map that collects damaged objects by name. */
   readonly damaged: Map<string, UploadPart>;
   readonly signal: AbortSignal;
@@ -57,7 +57,7 @@ export async function withOffSiteSource<T>(
   try {
     const remote = await openOffSiteRepository({ ...repositoryOptions, spec });
     await retryUntilCaughtUp(async () => {
-      const fetched = await fetchArchive(order, {
+      const fetched = await downloadOffSiteArchive(order, {
         remote,
         directory,
         signal,
@@ -67,7 +67,7 @@ export async function withOffSiteSource<T>(
       });
       if (fetched.systemIdentifier !== archive.database?.systemIdentifier) {
         const because = `the only usable backups belong to an earlier cluster with the same name (system identifier ${fetched.systemIdentifier}). Take a backup and wait until it is uploaded`;
-        throw restoreSourceError(order, 'SourceEmpty', because);
+        throw createRestoreSourceError(order, 'SourceEmpty', because);
       }
       if (primary !== null) assertPrimaryPositionReached(fetched.end, primary, fetched.histories);
     }, signal);

@@ -10,7 +10,7 @@ import {
   type RestoreRequest,
 } from '../../core/archive/choose-backup';
 import { segmentsStartingAt, type SegmentInventory } from '../../core/archive/inventory';
-import { segmentNumberAt } from '../../core/archive/wal-files';
+import { segmentNumberAtLsn } from '../../core/archive/wal-files';
 import { OperatingError } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import {
@@ -21,8 +21,8 @@ import {
 } from '../../core/restore/later-wal';
 import { describeDamagedWal } from '../../core/restore/lost-wal';
 import { replayRange } from '../../core/restore/replay-range';
-import { describeTarget, type RestoreTarget } from '../../core/restore/target';
-import { type RecoveryWal } from '../archive/recovery-source';
+import { describeRecoveryTarget, type RestoreTarget } from '../../core/restore/target';
+import { type RecoveryWalMetadata } from '../archive/recovery-source';
 import { type BackupCatalogue } from '../backup/catalogue';
 import { resolveRecoveryTarget } from './resolve-target';
 import { type WalReader } from './wal-records';
@@ -34,12 +34,12 @@ export interface RestorePlan {
    */
   readonly backups: readonly string[];
   /**
-   * The effective recovery target, with its timeline resolved to a number (see `newestLineage`). It
+   * The effective recovery target, with its timeline resolved to a number (see `newestTimelineLineage`). It
    * may differ from the requested target.
    */
   readonly target: RestoreTarget & { readonly timeline: number };
   /** The WAL that recovery may read. */
-  readonly wal: RecoveryWal;
+  readonly wal: RecoveryWalMetadata;
   /** The end of the available WAL. Recovery stops earlier if it encounters a gap. */
   readonly walEndsAtLsn: Lsn | null;
   /** The end of the WAL in a partially archived open segment. See `ReplayRange`. */
@@ -93,7 +93,7 @@ export async function planRestore(
     // found new damage.
     const damaged = archive.damaged?.() ?? [];
     const starts = restorable.backups.map(({ startLsn }) =>
-      segmentNumberAt(startLsn, restorable.segmentBytes),
+      segmentNumberAtLsn(startLsn, restorable.segmentBytes),
     );
     const note = describeDamagedWal(
       segmentsStartingAt(damaged, Math.min(...starts)),
@@ -141,7 +141,7 @@ function requireAllWal(
 ): void {
   const because = incompleteRestoreReason(request, choice, restorable);
   if (because === null) return;
-  const message = `could not restore to ${describeTarget(request.target)}: ${because}`;
+  const message = `could not restore to ${describeRecoveryTarget(request.target)}: ${because}`;
   throw new OperatingError('refused', 'WalMissing', message);
 }
 
@@ -171,4 +171,8 @@ const unreachable = (
   because: string,
   code = 'TargetUnreachable',
 ): OperatingError =>
-  new OperatingError('refused', code, `could not restore to ${describeTarget(target)}: ${because}`);
+  new OperatingError(
+    'refused',
+    code,
+    `could not restore to ${describeRecoveryTarget(target)}: ${because}`,
+  );

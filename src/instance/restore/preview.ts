@@ -3,7 +3,7 @@ import { type ScratchRestoreOutcome } from '../../core/restore/scratch-restore';
 import { type ScratchCopy } from './scratch-copy';
 import { ScratchServer, type RecoveryRequest, type ScratchServerAccess } from './scratch-server';
 
-export interface PreviewOptions {
+export interface RestorePreviewOptions {
   readonly copy: ScratchCopy;
   /** The ID of the backup to restore. */
   readonly backup: string;
@@ -18,8 +18,8 @@ export interface PreviewOptions {
  * Runs the preview until `signal` is aborted. Returns earlier if the target is unreachable or the
  * preview's server exits. Always removes the copy.
  */
-export async function runPreview(
-  options: PreviewOptions,
+export async function runRestorePreview(
+  options: RestorePreviewOptions,
   signal: AbortSignal,
 ): Promise<ScratchRestoreOutcome> {
   const { copy, backup, access, say, onReady } = options;

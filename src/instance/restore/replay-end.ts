@@ -3,9 +3,9 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readControlFields } from '../../adapters/postgres/control-data';
 import { segmentsStartingAt } from '../../core/archive/inventory';
-import { segmentNumberBefore } from '../../core/archive/wal-files';
-import { historyFile, parseTimelineHistory } from '../../core/replication/timelines';
-import { formatAcceptLossHint } from '../../core/restore/later-wal';
+import { segmentNumberBeforeLsn } from '../../core/archive/wal-files';
+import { timelineHistoryFileName, parseTimelineHistory } from '../../core/replication/timelines';
+import { formatAcceptDataLossHint } from '../../core/restore/later-wal';
 import { describeDamagedWal } from '../../core/restore/lost-wal';
 import { type RestoreProgress } from '../../core/restore/task';
 import { type Archive } from '../archive/archive';
@@ -30,7 +30,10 @@ export async function detectIncompleteReplay(
   const journal = await readRestoreState(volume);
   if (journal?.target.point.kind !== 'latest' || journal.walEndsAtLsn === null) return null;
   const directory = dataDirectory(volume);
-  const history = await readFile(join(directory, 'pg_wal', historyFile(timeline ?? 0)), 'utf8');
+  const history = await readFile(
+    join(directory, 'pg_wal', timelineHistoryFileName(timeline ?? 0)),
+    'utf8',
+  );
   const end = parseTimelineHistory(history).at(-1);
   if (end === undefined)
     throw new Error(
@@ -38,12 +41,14 @@ export async function detectIncompleteReplay(
     );
   if (end.endLsn === journal.walEndsAtLsn) return null;
   const bytes = Number((await readControlFields(directory, binDirectory)).segmentBytes);
-  if (segmentNumberBefore(end.endLsn, bytes) >= segmentNumberBefore(journal.walEndsAtLsn, bytes)) {
+  if (
+    segmentNumberBeforeLsn(end.endLsn, bytes) >= segmentNumberBeforeLsn(journal.walEndsAtLsn, bytes)
+  ) {
     return null;
   }
-  const damaged = segmentsStartingAt(archive.damaged(), segmentNumberBefore(end.endLsn, bytes));
+  const damaged = segmentsStartingAt(archive.damaged(), segmentNumberBeforeLsn(end.endLsn, bytes));
   const remark =
     `could not replay all WAL: replay ended at ${end.endLsn}, but the archive extends to ` +
-    `${journal.walEndsAtLsn}${describeDamagedWal(damaged, bytes)}. ${formatAcceptLossHint({ timeline: end.timeline, lsn: end.endLsn })}`;
+    `${journal.walEndsAtLsn}${describeDamagedWal(damaged, bytes)}. ${formatAcceptDataLossHint({ timeline: end.timeline, lsn: end.endLsn })}`;
   return { state: 'ended', remark };
 }

@@ -2,8 +2,8 @@
 import { type BackupChoice, type RestoreRequest } from '../../core/archive/choose-backup';
 import { type BaseBackup } from '../../core/archive/backups';
 import { describeSegmentRange } from '../../core/archive/inventory';
-import { segmentNumberBefore } from '../../core/archive/wal-files';
-import { describeTarget, type RestoreTarget } from '../../core/restore/target';
+import { segmentNumberBeforeLsn } from '../../core/archive/wal-files';
+import { describeRecoveryTarget, type RestoreTarget } from '../../core/restore/target';
 import { type RecoveryStopPoint } from '../../core/restore/stop-point';
 import {
   findUncommittedDestructiveOperation,
@@ -13,7 +13,7 @@ import {
 } from './stop-search';
 import { type WalReader } from './wal-records';
 
-export type TargetResolution =
+export type RecoveryTargetResolution =
   | {
       readonly kind: 'placed';
       readonly request: RestoreRequest;
@@ -37,7 +37,7 @@ interface ResolutionContext {
 export async function resolveRecoveryTarget(
   request: RestoreRequest,
   context: ResolutionContext,
-): Promise<TargetResolution> {
+): Promise<RecoveryTargetResolution> {
   const { target } = request;
   const { completeUntilMs: nowMs, choice, records } = context;
   if (target.point.kind === 'latest' || target.point.kind === 'immediate') {
@@ -45,7 +45,7 @@ export async function resolveRecoveryTarget(
   }
   if (target.point.kind === 'time' && nowMs !== null && Date.parse(target.point.time) > nowMs) {
     const now = new Date(nowMs).toISOString();
-    const because = `${describeTarget(target)} is in the future (the current server time is ${now})`;
+    const because = `${describeRecoveryTarget(target)} is in the future (the current server time is ${now})`;
     return { kind: 'refused', because };
   }
   // The LSN of a transaction or named restore point is unknown, and may precede the newest backup.
@@ -69,14 +69,14 @@ function buildSearchRange(
 ): WalSearchRange {
   const endLsn = next?.stopLsn ?? choice.reach.untilLsn;
   const { segments } = choice;
-  return { fromLsn, last: segmentNumberBefore(endLsn, segmentBytes), segments, segmentBytes };
+  return { fromLsn, last: segmentNumberBeforeLsn(endLsn, segmentBytes), segments, segmentBytes };
 }
 
 function justBefore(
   { what, beforeLsn, commits }: UncommittedDestructiveOperation,
   request: RestoreRequest,
   stop: RecoveryStopPoint,
-): TargetResolution {
+): RecoveryTargetResolution {
   const target: RestoreTarget = {
     ...request.target,
     point: { kind: 'lsn', lsn: beforeLsn },
@@ -98,11 +98,11 @@ function justBefore(
 function resolveTargetPastEnd(
   request: RestoreRequest,
   context: ResolutionContext,
-): TargetResolution {
+): RecoveryTargetResolution {
   const { target } = request;
   const { choice, segmentBytes, completeUntilMs } = context;
   const { untilLsn, hole } = choice.reach;
-  const targetDescription = describeTarget(target);
+  const targetDescription = describeRecoveryTarget(target);
   if (target.point.kind === 'xid' || target.point.kind === 'name') {
     const what = target.point.kind === 'xid' ? 'completed' : 'created';
     const because = `${targetDescription} was not found in the WAL: it was not ${what} between the oldest backup and ${untilLsn}`;

@@ -4,13 +4,17 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { readControlData, readPrimaryLimits } from '../../adapters/postgres/control-data';
-import { writeDurably } from '../../adapters/postgres/durable-files';
-import { formatSegmentName, parseWalFile, segmentNumberAt } from '../../core/archive/wal-files';
+import { readControlData, readPrimaryLimitSettings } from '../../adapters/postgres/control-data';
+import { writeFileDurably } from '../../adapters/postgres/durable-files';
+import {
+  formatSegmentName,
+  parseWalFileName,
+  segmentNumberAtLsn,
+} from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { renderRestoreConfig } from '../../core/restore/in-place-settings';
 import { type RestoreTarget } from '../../core/restore/target';
-import { RESTORE_FILE, UPSTREAM_FILE } from '../../core/postgres/settings';
+import { RESTORE_CONFIG_FILE, UPSTREAM_CONFIG_FILE } from '../../core/postgres/settings';
 import { getAssignedSettings } from '../postgres/configuration';
 import { writeSyncStandbyConfig } from '../postgres/data-directory';
 import { type InstanceAction } from '../next-action/action';
@@ -28,7 +32,7 @@ import {
   rollBackRestore,
   prepareRecovery,
   readRestoreState,
-  retargetToEndOfWal,
+  setRecoveryTargetToEndOfWal,
   restoreInPlace,
   listUnarchivedWal,
 } from './in-place';
@@ -72,7 +76,7 @@ export async function restoreDataDirectory(
       await configure(directory);
       await writeSyncStandbyConfig(directory, null);
       // Clear any upstream that the backup was configured with.
-      await writeDurably(join(directory, UPSTREAM_FILE), '');
+      await writeFileDurably(join(directory, UPSTREAM_CONFIG_FILE), '');
       const settings = await settingsOfCopy(context, directory, target);
       await prepareRecovery(directory, settings);
       signal.throwIfAborted();
@@ -99,7 +103,7 @@ async function settingsOfCopy(
   directory: string,
   target: RestoreTarget,
 ): Promise<string> {
-  const limits = await readPrimaryLimits(directory, environment.binDirectory);
+  const limits = await readPrimaryLimitSettings(directory, environment.binDirectory);
   return renderRestoreConfig({
     target,
     machine,
@@ -138,8 +142,8 @@ export async function startRestoredServer(
     // The replayed WAL may have raised limits such as `max_connections` above their values in the
     // backup. Update the settings so that recovery can resume.
     const directory = dataDirectory(environment.dataVolume);
-    await writeDurably(
-      join(directory, RESTORE_FILE),
+    await writeFileDurably(
+      join(directory, RESTORE_CONFIG_FILE),
       await settingsOfCopy(context, directory, journal.target),
     );
   }
@@ -157,7 +161,7 @@ export async function startRestoredServer(
   }
   if (TARGET_NOT_REACHED.test(postgres.exitLogMessages)) {
     if (journal?.isBehindAll === true) {
-      await retargetToEndOfWal(environment.dataVolume, journal);
+      await setRecoveryTargetToEndOfWal(environment.dataVolume, journal);
       await startRestoredServer(context, { id }, signal, start);
       return;
     }
@@ -180,11 +184,11 @@ export async function prepareRestoredPrimary({
   const segmentBytes = archive.database?.segmentBytes ?? 0;
   // The files after the open segment are recycled segments.
   const inUse = formatSegmentName(
-    { timeline, number: segmentNumberAt(checkpointLsn, segmentBytes) },
+    { timeline, number: segmentNumberAtLsn(checkpointLsn, segmentBytes) },
     segmentBytes,
   );
   for (const name of (await readdir(join(directory, 'pg_wal'))).toSorted()) {
-    const file = parseWalFile(name);
+    const file = parseWalFileName(name);
     const isNew = file?.kind === 'segment' && file.timeline === timeline && name < inUse;
     if (file?.kind === 'history' || isNew) await archive.put(file, join(directory, 'pg_wal', name));
   }
@@ -211,7 +215,7 @@ async function archiveRemainingWal({
   archive,
 }: ActionDependencies<'archive' | 'environment'>): Promise<void> {
   for (const { name, path } of await listUnarchivedWal(dataDirectory(environment.dataVolume))) {
-    const file = parseWalFile(name);
+    const file = parseWalFileName(name);
     if (file === null) continue;
     await archive.put(file, path).catch((error: unknown) => {
       const message =

@@ -9,19 +9,24 @@ import {
   type RecoveryProblem,
   type RecoveredPosition,
 } from '../../core/restore/recovery';
-import { ZERO_DURATIONS, type RestoreDurations } from '../../core/restore/scratch-restore';
-import { describeTarget } from '../../core/restore/target';
+import { ZERO_RESTORE_DURATIONS, type RestoreDurations } from '../../core/restore/scratch-restore';
+import { describeRecoveryTarget } from '../../core/restore/target';
 import { measureDirectorySize } from '../rejoin/disk-space';
-import { checkQuery, checkTables, type CheckResult, type QueryCheck } from './checks';
+import {
+  runValidationQuery,
+  checkTableIntegrity,
+  type RestoreCheckResult,
+  type ValidationQueryCheck,
+} from './checks';
 import { ScratchServer, type RecoveryRequest, type ScratchServerOptions } from './scratch-server';
 
 export interface DrillRequest extends RecoveryRequest {
   /** The ID of the backup to restore. */
   readonly backup: string;
-  readonly queries: readonly QueryCheck[];
+  readonly queries: readonly ValidationQueryCheck[];
 }
 
-export interface DrillOptions extends ScratchServerOptions {
+export interface RestoreDrillOptions extends ScratchServerOptions {
   /** Unpacks the backup into `dataDirectory`, ready for recovery. No fsync is required. */
   readonly materialise: (dataDirectory: string, signal: AbortSignal) => Promise<void>;
 }
@@ -37,7 +42,7 @@ export interface DrillReport {
   /** Size of the data directory before replay. */
   readonly bytes: number;
   readonly durations: RestoreDurations;
-  readonly checks: readonly CheckResult[];
+  readonly checks: readonly RestoreCheckResult[];
   /** Null if the drill succeeded. */
   readonly problem: RecoveryProblem | null;
 }
@@ -46,9 +51,9 @@ export interface DrillReport {
  * Runs a restore drill and then removes the temporary copy, whatever the outcome. Throws if the
  * drill is aborted.
  */
-export async function runDrill(
+export async function runRestoreDrill(
   order: DrillRequest,
-  options: DrillOptions,
+  options: RestoreDrillOptions,
   signal: AbortSignal,
 ): Promise<DrillReport> {
   const scratchServer = new ScratchServer(options);
@@ -74,10 +79,10 @@ class Drill {
     this.#report = {
       startedAt: new Date().toISOString(),
       backup: order.backup,
-      target: describeTarget(order.target),
+      target: describeRecoveryTarget(order.target),
       restoredTo: null,
       bytes: 0,
-      durations: ZERO_DURATIONS,
+      durations: ZERO_RESTORE_DURATIONS,
       checks: [],
       problem: null,
     };
@@ -94,7 +99,7 @@ class Drill {
 
   async run(
     scratchServer: ScratchServer,
-    options: DrillOptions,
+    options: RestoreDrillOptions,
     signal: AbortSignal,
   ): Promise<void> {
     const { dataDirectory } = options.scratch;
@@ -108,9 +113,9 @@ class Drill {
     if (!isRunning(recovery)) return;
     const server = { address: scratchServer.address, binDirectory: options.binDirectory };
     await this.#timed('checkMs', async () => {
-      for (const result of await checkTables(server, signal)) this.#recordCheck(result);
+      for (const result of await checkTableIntegrity(server, signal)) this.#recordCheck(result);
       for (const query of this.#order.queries) {
-        this.#recordCheck(await checkQuery(server, query, signal));
+        this.#recordCheck(await runValidationQuery(server, query, signal));
       }
     });
   }
@@ -120,7 +125,7 @@ class Drill {
     return { ...this.#order, target: { ...this.#order.target, action: 'promote' } };
   }
 
-  #recordCheck(result: CheckResult): void {
+  #recordCheck(result: RestoreCheckResult): void {
     this.#report = { ...this.#report, checks: [...this.#report.checks, result] };
     const { name, detail, isGood } = result;
     if (!isGood) this.fail({ reason: 'CheckFailed', message: `${name} failed: ${detail}` });

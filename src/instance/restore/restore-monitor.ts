@@ -5,11 +5,11 @@
 import { join } from 'node:path';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { rejectExternalTablespaces } from '../../adapters/postgres/tablespaces';
-import { describeDamage } from '../../core/backup/damage';
+import { describeCorruptBackup } from '../../core/backup/damage';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type PostgresReport, type Report } from '../../core/protocol';
 import { RESTORE_FILE_NAMES } from '../../core/restore/in-place';
-import { describeTarget } from '../../core/restore/target';
+import { describeRecoveryTarget } from '../../core/restore/target';
 import {
   type InPlaceRestoreRequest,
   type RestoreProgress,
@@ -20,7 +20,7 @@ import { type BackupManager } from '../backup/backups';
 import { requireDiskSpace } from '../backup/disk-space';
 import { estimateBackupChainBytes } from '../backup/unpack';
 import { planRestore, type RestorePlan } from './plan';
-import { type WalSwitcher } from './wal-switcher';
+import { type WalSegmentSwitcher } from './wal-switcher';
 import { detectIncompleteReplay } from './replay-end';
 import { withWalReader } from './wal-records';
 import { readRestoreState } from './in-place';
@@ -32,7 +32,7 @@ export interface RestoreMonitorOptions {
   /** A scratch directory for WAL segments fetched while searching for the recovery target. */
   readonly scratch: string;
   readonly binDirectory: string;
-  readonly present: Pick<WalSwitcher, 'archive'>;
+  readonly present: Pick<WalSegmentSwitcher, 'archive'>;
   readonly backups: Pick<BackupManager, 'catalogue' | 'runWorkersOnce' | 'ensureIntact'>;
   /** The data volume. */
   readonly volume: string;
@@ -130,7 +130,7 @@ export class RestoreMonitor implements Worker {
     if (!(error instanceof OperatingError) || error.code !== 'TargetUnreachable') return error;
     const catalogue = await this.#options.backups.catalogue();
     const { backups } = await catalogue.list();
-    const damage = describeDamage(backups.filter(({ method }) => method !== 'dump'));
+    const damage = describeCorruptBackup(backups.filter(({ method }) => method !== 'dump'));
     if (damage === null) return error;
     // The cached plan may name the damaged backup.
     this.#cachedPlan = null;
@@ -143,7 +143,7 @@ export class RestoreMonitor implements Worker {
     for (const name of [RESTORE_FILE_NAMES.data, RESTORE_FILE_NAMES.before]) {
       await rejectExternalTablespaces(
         join(volume, name),
-        `could not restore to ${describeTarget(target)}`,
+        `could not restore to ${describeRecoveryTarget(target)}`,
       );
     }
     const catalogue = await backups.catalogue();

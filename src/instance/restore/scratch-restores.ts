@@ -2,16 +2,16 @@
  * Runs the assigned restore drill or preview on a temporary copy, at a lower priority than the
  * server. A drill or preview that is interrupted by a restart starts over.
  */
-import { type WalEnd } from '../../core/archive/archive-lag';
+import { type WalEndPosition } from '../../core/archive/archive-lag';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type InstanceSettings, type Report } from '../../core/protocol';
-import { damageReport } from '../../core/remote/damage';
+import { buildDamageReport } from '../../core/remote/damage';
 import { type UploadPart } from '../../core/remote/parts';
-import { findDrillShortfall } from '../../core/restore/drill-position';
+import { checkDrillReachedPrimaryLsn } from '../../core/restore/drill-position';
 import { type RecoveryProblem } from '../../core/restore/recovery';
 import {
   DRILL_RECOVERY_TARGET,
-  ZERO_DURATIONS,
+  ZERO_RESTORE_DURATIONS,
   formatRestoreOutcome,
   type ScratchRestoreInstruction,
   type ScratchRestoreOutcome,
@@ -28,10 +28,10 @@ import {
   type ScratchCopy,
   type ScratchCopyEnvironment,
 } from './scratch-copy';
-import { runDrill } from './restore-drill';
+import { runRestoreDrill } from './restore-drill';
 import { planRestore, type RestorePlan } from './plan';
-import { type WalSwitcher } from './wal-switcher';
-import { runPreview } from './preview';
+import { type WalSegmentSwitcher } from './wal-switcher';
+import { runRestorePreview } from './preview';
 import { withOffSiteSource, type OffSiteSourceOptions } from './off-site-source';
 import { clearScratchDirectories } from './scratch';
 import { type RecoveryRequest } from './scratch-server';
@@ -74,7 +74,7 @@ const TRUE = 't';
 export class ScratchRestoreRunner {
   readonly #options: ScratchRestoreRunnerOptions;
   #active: ActiveRestore | null = null;
-  #walSwitcher: WalSwitcher | null = null;
+  #walSwitcher: WalSegmentSwitcher | null = null;
   #work: ScratchRestoreProgress | null = null;
   /** Serializes the restores, because they share one scratch directory. */
   #last: Promise<void>;
@@ -96,7 +96,7 @@ export class ScratchRestoreRunner {
    * Sets the WAL switcher, which ensures that previews and drills include all transactions
    * committed before they started.
    */
-  setWalSwitcher(walSwitcher: WalSwitcher): void {
+  setWalSwitcher(walSwitcher: WalSegmentSwitcher): void {
     this.#walSwitcher = walSwitcher;
   }
 
@@ -141,12 +141,12 @@ export class ScratchRestoreRunner {
     const outcome = await this.#runRestore(active).catch(
       (error: unknown): ScratchRestoreOutcome => {
         const problem = problemOf(abort.signal.aborted ? abort.signal.reason : error);
-        return { backup: null, restoredTo: null, durations: ZERO_DURATIONS, problem };
+        return { backup: null, restoredTo: null, durations: ZERO_RESTORE_DURATIONS, problem };
       },
     );
     const words = outcome.problem?.message ?? `completed ${formatRestoreOutcome(outcome)}`;
     log.info('Restore drill or preview finished', { id, kind, words });
-    const damage = active.damaged.size === 0 ? {} : { damage: damageReport(active.damaged) };
+    const damage = active.damaged.size === 0 ? {} : { damage: buildDamageReport(active.damaged) };
     this.#setStatus(order, { state: 'ended', words, outcome: { ...outcome, ...damage } });
     if (this.#active === active) this.#active = null;
   }
@@ -184,7 +184,7 @@ export class ScratchRestoreRunner {
   }
 
   /** The position that a drill must reach; null for a preview. */
-  async #primaryPosition({ order, abort }: ActiveRestore): Promise<WalEnd | null> {
+  async #primaryPosition({ order, abort }: ActiveRestore): Promise<WalEndPosition | null> {
     if (order.kind !== 'drill') return null;
     const walSwitcher = this.#walSwitcher;
     if (walSwitcher === null) {
@@ -196,7 +196,7 @@ export class ScratchRestoreRunner {
   async #plan(
     { order, abort }: ActiveRestore,
     source: Source,
-    primary: WalEnd | null,
+    primary: WalEndPosition | null,
   ): Promise<RestorePlan> {
     if (primary !== null) {
       this.#progressReporter(order)(`waiting for WAL up to ${primary.lsn} to be archived`);
@@ -222,7 +222,7 @@ export class ScratchRestoreRunner {
   async #tryEachBackup(
     active: ActiveRestore,
     source: Source,
-    primary: WalEnd | null,
+    primary: WalEndPosition | null,
   ): Promise<ScratchRestoreOutcome> {
     const { archive, catalogue } = source;
     const { order, abort } = active;
@@ -270,12 +270,12 @@ export class ScratchRestoreRunner {
   async #drill(
     { order, settings, abort }: ActiveRestore,
     { plan, backup, copy }: Attempt,
-    primary: WalEnd,
+    primary: WalEndPosition,
   ): Promise<ScratchRestoreOutcome> {
     const { signal } = abort;
     const { timeline } = plan.target;
     const query = { name: 'the validation query in the cluster file', database: settings.database };
-    const { restoredTo, durations, problem } = await runDrill(
+    const { restoredTo, durations, problem } = await runRestoreDrill(
       {
         ...this.#recoveryOf(order, { plan, copy }),
         target: { ...DRILL_RECOVERY_TARGET, timeline },
@@ -292,7 +292,7 @@ export class ScratchRestoreRunner {
       signal,
     );
     const end = { timeline, lsn: restoredTo?.lsn ?? '0/0' };
-    const shortfall = findDrillShortfall(end, primary, plan.wal.histories);
+    const shortfall = checkDrillReachedPrimaryLsn(end, primary, plan.wal.histories);
     return { backup, restoredTo, durations, problem: problem ?? shortfall };
   }
 
@@ -311,7 +311,7 @@ export class ScratchRestoreRunner {
         this.#setStatus(order, { state: 'ready', words, outcome });
       },
     };
-    return await runPreview(preview, abort.signal);
+    return await runRestorePreview(preview, abort.signal);
   }
 
   #recoveryOf(

@@ -6,11 +6,14 @@
 import { chmod, mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fallbackIfMissing } from '../../adapters/files/missing';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
 import { parseControlData, readControlFields } from '../../adapters/postgres/control-data';
-import { readText, writeDurably } from '../../adapters/postgres/durable-files';
+import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
 import { explainFailure } from '../../adapters/postgres/failures';
-import { LocalConnection, type LocalAddress } from '../../adapters/postgres/local-connection';
+import {
+  LocalConnection,
+  type LocalPostgresAddress,
+} from '../../adapters/postgres/local-connection';
 import { type LogEntry } from '../../adapters/postgres/log-line';
 import { Postmaster } from '../../adapters/postgres/postmaster';
 import { runProgram } from '../../adapters/postgres/programs';
@@ -26,16 +29,16 @@ import {
 } from '../../core/restore/recovery';
 import {
   EMPTY_RECOVERY_LOG,
-  readRecoveryLog,
+  applyRecoveryLogEntry,
   type RecoveryLog,
 } from '../../core/restore/recovery-log';
-import { withLatestTarget, type RestoreTarget } from '../../core/restore/target';
+import { withLatestRecoveryTarget, type RestoreTarget } from '../../core/restore/target';
 import {
-  parseMinimumSettings,
-  mergeMinimumSettings,
+  parseMinimumRecoverySettings,
+  mergeMinimumRecoverySettings,
   renderScratchServerHba,
   renderScratchServerSettings,
-  type MinimumSettings,
+  type MinimumRecoverySettings,
 } from '../../core/restore/scratch-settings';
 import { MAIN_CONFIG_FILE, HBA_FILE } from '../../core/postgres/settings';
 import { startWatchdog, type Watchdog } from '../lease/watchdog';
@@ -97,14 +100,14 @@ const STOP_MAX_MS = 3000;
  * The timeout is long because the shutdown checkpoint must write all buffers that replay has
  * dirtied.
  */
-const ORDERLY_STOP_MAX_MS = 10 * 60_000;
+const CLEAN_SHUTDOWN_TIMEOUT_MS = 10 * 60_000;
 /** How long to wait for log lines that are still in transit or buffered pending a DETAIL line. */
 const LOG_SETTLES_MS = 50;
 /**
  * The maximum number of starts. Recovery must restart whenever the WAL raises one of five
  * parameters, such as `max_connections`, and each parameter may have been raised more than once.
  */
-const STARTS_MAX = 20;
+const MAX_STARTS = 20;
 const NOTHING_REPLAYED: RecoveredPosition = { lsn: null, at: null, timeline: null };
 /** Files that would change the startup mode or that belong to the original server. */
 const STALE_FILES: readonly string[] = ['standby.signal', 'postmaster.pid', 'postmaster.opts'];
@@ -115,7 +118,7 @@ export class ScratchServer {
   /**
    * The address for client programs such as psql. The instance manager itself uses `connection`.
    */
-  readonly address: LocalAddress;
+  readonly address: LocalPostgresAddress;
   readonly connection: LocalConnection;
   readonly #options: ScratchServerOptions;
   readonly #watchdog: Watchdog;
@@ -143,7 +146,7 @@ export class ScratchServer {
     let order = request;
     const { dataDirectory } = this.#options.scratch;
     await assertNoExternalPaths(dataDirectory);
-    const label = (await readText(join(dataDirectory, 'backup_label'))) ?? '';
+    const label = (await readTextFileIfExists(join(dataDirectory, 'backup_label'))) ?? '';
     const refused = rejectTargetBeforeBackup(order.target, label);
     if (refused !== null) return refused;
     const control = await this.#readControl();
@@ -155,11 +158,12 @@ export class ScratchServer {
       const isTooLow = recovery.problem?.reason === 'ParameterTooLow';
       const isMissed = recovery.problem?.reason === 'TargetNotReached';
       const isAtEnd = isMissed && order.isBehindAll === true;
-      if (!(isTooLow || isAtEnd) || starts === STARTS_MAX) return recovery;
-      if (isAtEnd) order = { ...order, target: withLatestTarget(order.target), isBehindAll: false };
+      if (!(isTooLow || isAtEnd) || starts === MAX_STARTS) return recovery;
+      if (isAtEnd)
+        order = { ...order, target: withLatestRecoveryTarget(order.target), isBehindAll: false };
       // The original server raised these parameters after the backup was taken. Restart with the
       // higher values to resume replay.
-      minimums = mergeMinimumSettings(minimums, observation.log.tooLow);
+      minimums = mergeMinimumRecoverySettings(minimums, observation.log.tooLow);
       await this.stop();
     }
   }
@@ -192,7 +196,7 @@ export class ScratchServer {
     const { scratch, socketDirectory, binDirectory } = this.#options;
     this.connection.close();
     this.#postmaster?.signal('SIGINT');
-    await this.#postmaster?.exitsWithin(ORDERLY_STOP_MAX_MS);
+    await this.#postmaster?.exitsWithin(CLEAN_SHUTDOWN_TIMEOUT_MS);
     await this.stop();
     this.#watchdog.close();
     await rm(socketDirectory, { recursive: true, force: true });
@@ -212,7 +216,7 @@ export class ScratchServer {
   }
 
   async #readControl(): Promise<{
-    readonly minimums: MinimumSettings;
+    readonly minimums: MinimumRecoverySettings;
     readonly segmentBytes: number;
   }> {
     const { scratch, binDirectory } = this.#options;
@@ -220,10 +224,10 @@ export class ScratchServer {
       binDirectory,
     });
     const { segmentBytes } = parseControlData(text);
-    return { minimums: parseMinimumSettings(text), segmentBytes: Number(segmentBytes) };
+    return { minimums: parseMinimumRecoverySettings(text), segmentBytes: Number(segmentBytes) };
   }
 
-  async #prepare(order: RecoveryRequest, minimums: MinimumSettings): Promise<void> {
+  async #prepare(order: RecoveryRequest, minimums: MinimumRecoverySettings): Promise<void> {
     const { scratch, access } = this.#options;
     const { dataDirectory } = scratch;
     const { socketDirectory, port } = this.address;
@@ -242,10 +246,13 @@ export class ScratchServer {
     await chmod(dataDirectory, 0o700);
     for (const name of STALE_FILES) await rm(join(dataDirectory, name), { force: true });
     await emptyDirectory(join(dataDirectory, 'pg_replslot'));
-    await writeDurably(join(dataDirectory, MAIN_CONFIG_FILE), settings);
-    await writeDurably(join(dataDirectory, AUTO_FILE), '');
-    await writeDurably(join(dataDirectory, HBA_FILE), renderScratchServerHba(access?.hba ?? []));
-    await writeDurably(join(dataDirectory, 'recovery.signal'), '');
+    await writeFileDurably(join(dataDirectory, MAIN_CONFIG_FILE), settings);
+    await writeFileDurably(join(dataDirectory, AUTO_FILE), '');
+    await writeFileDurably(
+      join(dataDirectory, HBA_FILE),
+      renderScratchServerHba(access?.hba ?? []),
+    );
+    await writeFileDurably(join(dataDirectory, 'recovery.signal'), '');
   }
 
   async #run(
@@ -312,7 +319,7 @@ export class ScratchServer {
 
   #read(entry: LogEntry, order: RecoveryRequest): void {
     const before = this.#log.progressLsn;
-    this.#log = readRecoveryLog(this.#log, entry);
+    this.#log = applyRecoveryLogEntry(this.#log, entry);
     const { progressLsn } = this.#log;
     if (progressLsn !== before) this.#reportProgress(order, progressLsn, null);
     const { log } = this.#options;
@@ -344,7 +351,7 @@ export class ScratchServer {
 }
 
 async function emptyDirectory(path: string): Promise<void> {
-  for (const name of await readdir(path).catch(fallbackIfMissing([]))) {
+  for (const name of await readdir(path).catch(fallbackIfFileMissing([]))) {
     await rm(join(path, name), { recursive: true });
   }
 }

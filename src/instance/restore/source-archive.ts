@@ -4,26 +4,26 @@
  */
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fallbackIfMissing } from '../../adapters/files/missing';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
 import { type Log } from '../../adapters/log';
 import { selectBaseBackups } from '../../core/archive/backups';
 import {
   containsSegment,
-  buildInventory,
+  createSegmentInventory,
   type SegmentInventory,
 } from '../../core/archive/inventory';
-import { parseStoredFile, renderStoredFile } from '../../core/archive/stored-files';
+import { parseStoredWalFileName, formatStoredWalFileName } from '../../core/archive/stored-files';
 import {
-  parseSegment,
-  renderWalFile,
-  SEGMENT_BYTES_DEFAULT,
-  segmentStart,
-  type Segment,
+  parseWalSegmentName,
+  formatWalFileName,
+  DEFAULT_WAL_SEGMENT_BYTES,
+  segmentStartLsn,
+  type WalSegment,
   type WalFile,
 } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { formatLsn, lsnBytes, type Lsn } from '../../core/postgres/lsn';
-import { describeSource, type BootstrapRestore } from '../../core/restore/bootstrap';
+import { formatLsn, lsnToBytes, type Lsn } from '../../core/postgres/lsn';
+import { describeRestoreSource, type BootstrapRestore } from '../../core/restore/bootstrap';
 import {
   walEvidenceFromFile,
   withBackupTimelines,
@@ -84,13 +84,13 @@ export class SourceArchive {
   ): Promise<SourceArchive> {
     const names = await readdir(options.directory).catch((error: unknown) => {
       if (getErrno(error) !== 'ENOENT') {
-        throw restoreSourceError(order, 'SourceUnreadable', errorMessage(error));
+        throw createRestoreSourceError(order, 'SourceUnreadable', errorMessage(error));
       }
       return [];
     });
     const identifiers = names.filter((name) => SYSTEM_IDENTIFIER.test(name));
     if (identifiers.length === 0) {
-      throw restoreSourceError(order, 'SourceEmpty', NO_ARCHIVE_MESSAGE);
+      throw createRestoreSourceError(order, 'SourceEmpty', NO_ARCHIVE_MESSAGE);
     }
     const found: string[] = [];
     const newest: string[] = [];
@@ -104,10 +104,11 @@ export class SourceArchive {
       broken.push(...listing.broken);
     }
     const [only, ...others] = found;
-    if (only === undefined) throw restoreSourceError(order, 'NoBackup', noBackup(order, broken));
+    if (only === undefined)
+      throw createRestoreSourceError(order, 'NoBackup', noBackup(order, broken));
     if (others.length === 0) return new SourceArchive(only, options);
     const choice = `the archive contains backups from ${found.length} different clusters (system identifiers ${found.join(', ')}). Specify a backup in spec.bootstrap.restore.backup. Latest backup per cluster: ${newest.join(', ')}`;
-    throw restoreSourceError(order, 'SourceAmbiguous', choice);
+    throw createRestoreSourceError(order, 'SourceAmbiguous', choice);
   }
 
   private constructor(systemIdentifier: string, options: SourceArchiveOptions) {
@@ -117,12 +118,12 @@ export class SourceArchive {
     this.#store = new ArchiveStore({
       volume: directory,
       systemIdentifier,
-      segmentBytes: SEGMENT_BYTES_DEFAULT,
+      segmentBytes: DEFAULT_WAL_SEGMENT_BYTES,
       compression: 'none',
       isReadOnly: true,
       mayDiffer: () => true,
       onCorrupt: (stored, because) => {
-        const file = renderStoredFile(stored);
+        const file = formatStoredWalFileName(stored);
         log.error("Found a corrupt file in the source cluster's archive", { file, because });
       },
     });
@@ -130,22 +131,22 @@ export class SourceArchive {
 
   /** Lists the available WAL. */
   async contents(): Promise<Omit<ArchiveWithWalEvidence, 'backups'>> {
-    const segmentBytes = SEGMENT_BYTES_DEFAULT;
+    const segmentBytes = DEFAULT_WAL_SEGMENT_BYTES;
     await this.#store.open();
     // Look for signs of newer WAL first, because reading the timeline history files removes any
     // corrupt ones from the file list.
     const evidence = await this.#evidence();
     await this.#readHistories();
     const segments = [...this.#store.files()].flatMap(
-      ({ file }) => parseSegment(renderWalFile(file), segmentBytes) ?? [],
+      ({ file }) => parseWalSegmentName(formatWalFileName(file), segmentBytes) ?? [],
     );
     this.#partialSegments = await listPartialSegments(this.#store);
     const ends = this.#partialSegments.flatMap(({ file, bytes, atMs }) => {
-      const segment = parseSegment(file.segment, segmentBytes);
+      const segment = parseWalSegmentName(file.segment, segmentBytes);
       return segment === null ? [] : [{ segment, lsn: positionIn(segment, bytes), atMs }];
     });
-    const whole = buildInventory(segments);
-    const inventory = buildInventory([...segments, ...ends.map(({ segment }) => segment)]);
+    const whole = createSegmentInventory(segments);
+    const inventory = createSegmentInventory([...segments, ...ends.map(({ segment }) => segment)]);
     const begun = ends.map(({ segment: { timeline }, lsn, atMs }) => ({ timeline, lsn, atMs }));
     const milestones = [
       ...(await readSegmentTimestamps(this.#store, whole, segmentBytes)),
@@ -158,19 +159,23 @@ export class SourceArchive {
 
   async #evidence(): Promise<readonly WalEvidence[]> {
     const corrupt = await readdir(join(this.#store.directory, 'corrupt')).catch(
-      fallbackIfMissing([]),
+      fallbackIfFileMissing([]),
     );
     return [
       ...corrupt
-        .flatMap((name) => parseStoredFile(name)?.file ?? [])
+        .flatMap((name) => parseStoredWalFileName(name)?.file ?? [])
         .filter((file) => !this.#store.has(file))
         .map((file) =>
-          walEvidenceFromFile(file, `${renderWalFile(file)} is corrupt`, SEGMENT_BYTES_DEFAULT),
+          walEvidenceFromFile(
+            file,
+            `${formatWalFileName(file)} is corrupt`,
+            DEFAULT_WAL_SEGMENT_BYTES,
+          ),
         ),
       ...[...this.#store.files()]
         .filter(({ file }) => file.kind !== 'segment')
         .map(({ file }) =>
-          walEvidenceFromFile(file, `the archive contains ${renderWalFile(file)}`, 0),
+          walEvidenceFromFile(file, `the archive contains ${formatWalFileName(file)}`, 0),
         ),
     ];
   }
@@ -184,10 +189,10 @@ export class SourceArchive {
   async bring(file: WalFile, path: string): Promise<boolean> {
     if (await this.#store.get(file, path)) return true;
     const begun = this.#partialSegments.find(
-      (each) => renderWalFile(each.file) === renderWalFile(file),
+      (each) => formatWalFileName(each.file) === formatWalFileName(file),
     );
     if (begun === undefined) return false;
-    await padPartialSegment(begun, path, SEGMENT_BYTES_DEFAULT);
+    await padPartialSegment(begun, path, DEFAULT_WAL_SEGMENT_BYTES);
     return true;
   }
 
@@ -213,7 +218,7 @@ export class SourceArchive {
     const restorer = new WalRestorer({
       store: this.#readable,
       spoolDirectory: this.#spoolDirectory,
-      segmentBytes: SEGMENT_BYTES_DEFAULT,
+      segmentBytes: DEFAULT_WAL_SEGMENT_BYTES,
       belongs: (file) => isOnRecoveryPath(file, (segment) => containsSegment(segments, segment)),
       mayAskPeers: () => false,
       fetchFromPeer: async () => await Promise.resolve('absent'),
@@ -245,7 +250,7 @@ export class SourceArchive {
     await mkdir(this.#spoolDirectory, { recursive: true, mode: 0o700 });
     for (const { file } of this.#store.files()) {
       if (file.kind !== 'history' || file.timeline in this.#histories) continue;
-      const path = join(this.#spoolDirectory, `${renderWalFile(file)}.read`);
+      const path = join(this.#spoolDirectory, `${formatWalFileName(file)}.read`);
       if (!(await this.#store.get(file, path))) continue;
       const history = parseTimelineHistory(await readFile(path, 'utf8'));
       this.#histories = { ...this.#histories, [file.timeline]: history };
@@ -253,15 +258,15 @@ export class SourceArchive {
   }
 }
 
-type Segments = (segment: NonNullable<ReturnType<typeof parseSegment>>) => boolean;
+type Segments = (segment: NonNullable<ReturnType<typeof parseWalSegmentName>>) => boolean;
 
 function isOnRecoveryPath(file: WalFile, holds: Segments): boolean {
-  const segment = parseSegment(renderWalFile(file), SEGMENT_BYTES_DEFAULT);
+  const segment = parseWalSegmentName(formatWalFileName(file), DEFAULT_WAL_SEGMENT_BYTES);
   return segment === null || holds(segment);
 }
 
-const positionIn = ({ number }: Segment, bytes: number): Lsn =>
-  formatLsn(lsnBytes(segmentStart(number, SEGMENT_BYTES_DEFAULT)) + BigInt(bytes));
+const positionIn = ({ number }: WalSegment, bytes: number): Lsn =>
+  formatLsn(lsnToBytes(segmentStartLsn(number, DEFAULT_WAL_SEGMENT_BYTES)) + BigInt(bytes));
 
 const catalogueOf = (
   systemIdentifier: string,
@@ -282,11 +287,12 @@ function noBackup({ backup }: BootstrapRestore, broken: readonly BrokenBackup[])
     : `the archive contains no usable base backup with ID ${backup}${problems}`;
 }
 
-export function restoreSourceError(
+export function createRestoreSourceError(
   order: BootstrapRestore,
   code: string,
   because: string,
 ): OperatingError {
-  const place = order.remoteOf === undefined ? `volume ${order.volume}` : describeSource(order);
+  const place =
+    order.remoteOf === undefined ? `volume ${order.volume}` : describeRestoreSource(order);
   return new OperatingError('refused', code, `could not restore from ${place}: ${because}`);
 }

@@ -3,7 +3,7 @@
  * it possible to detect a target that does not exist, follows the last commit, or falls in the
  * middle of a destructive operation.
  */
-import { segmentNumberAt, segmentStart } from '../../core/archive/wal-files';
+import { segmentNumberAtLsn, segmentStartLsn } from '../../core/archive/wal-files';
 import { compareLsn, type Lsn } from '../../core/postgres/lsn';
 import { type RestoreTarget } from '../../core/restore/target';
 import {
@@ -13,7 +13,7 @@ import {
 } from '../../core/restore/wal-events';
 import {
   countCommitsBetween,
-  checkStopPoint,
+  checkRecoveryStopPoint,
   type RecoveryStopPoint,
 } from '../../core/restore/stop-point';
 import { type WalReader, type WalRecoveryPath } from './wal-records';
@@ -39,7 +39,7 @@ const BATCH_SEGMENTS = 8;
  * The number of segments to search backward. A destructive operation takes about as long as one
  * checkpoint, and the server is assumed to write at most this many segments in that time.
  */
-const LOOKBACK_SEGMENTS_MAX = 256;
+const MAX_LOOKBACK_SEGMENTS = 256;
 
 /** Returns null if the WAL contains no stopping point for the target. */
 export async function findRecoveryStopPoint(
@@ -84,13 +84,13 @@ export async function findUncommittedDestructiveOperation(
 ): Promise<UncommittedDestructiveOperation | null> {
   let marks: readonly WalEvent[] = [];
   let found: Omit<UncommittedDestructiveOperation, 'commits'> | null = null;
-  const last = segmentNumberAt(stop.lsn, recoveryPath.segmentBytes);
-  for (let to = last; to >= 0 && to > last - LOOKBACK_SEGMENTS_MAX; to -= BATCH_SEGMENTS) {
+  const last = segmentNumberAtLsn(stop.lsn, recoveryPath.segmentBytes);
+  for (let to = last; to >= 0 && to > last - MAX_LOOKBACK_SEGMENTS; to -= BATCH_SEGMENTS) {
     const from = Math.max(0, to - BATCH_SEGMENTS + 1);
     const more = await records.marks(recoveryPath, { from, to }, RELEVANT_RESOURCE_MANAGERS);
     marks = [...more, ...marks];
     for (;;) {
-      const verdict = checkStopPoint(marks, stopBefore(found) ?? stop);
+      const verdict = checkRecoveryStopPoint(marks, stopBefore(found) ?? stop);
       if (verdict.kind === 'half done') {
         // Keep searching, because the earlier stopping point may fall inside another destructive
         // operation.
@@ -129,7 +129,7 @@ async function findTime(
   range: WalSearchRange,
   isMet: (mark: WalEvent) => boolean,
 ): Promise<RecoveryStopPoint | null> {
-  const first = segmentNumberAt(range.fromLsn, range.segmentBytes);
+  const first = segmentNumberAtLsn(range.fromLsn, range.segmentBytes);
   let [low, high] = [first, range.last + 1];
   while (high - low > 1) {
     const middle = Math.floor((low + high) / 2);
@@ -167,9 +167,9 @@ async function firstFrom(
   from: Lsn,
 ): Promise<Lsn | null> {
   const { segmentBytes } = recoveryPath;
-  const first = segmentNumberAt(from, segmentBytes);
+  const first = segmentNumberAtLsn(from, segmentBytes);
   for (let number = first; number <= last; number += 1) {
-    const start = number === first ? from : segmentStart(number, segmentBytes);
+    const start = number === first ? from : segmentStartLsn(number, segmentBytes);
     const lsn = await records.firstFrom(recoveryPath, start);
     if (lsn !== null) return lsn;
   }
@@ -188,7 +188,7 @@ async function findMark(
   { managers, isMet, isIncluded }: SearchCriteria,
 ): Promise<RecoveryStopPoint | null> {
   const { fromLsn, segmentBytes, last } = range;
-  const first = range.first ?? segmentNumberAt(fromLsn, segmentBytes);
+  const first = range.first ?? segmentNumberAtLsn(fromLsn, segmentBytes);
   for (let from = first; from <= last; from += BATCH_SEGMENTS) {
     const to = Math.min(from + BATCH_SEGMENTS - 1, last);
     const marks = await records.marks(range, { from, to }, managers);

@@ -10,12 +10,12 @@ import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
 import { type OffSiteRepository } from '../../adapters/remote/off-site-repository';
 import { type RestoreRequest } from '../../core/archive/choose-backup';
-import { SEGMENT_BYTES_DEFAULT } from '../../core/archive/wal-files';
+import { DEFAULT_WAL_SEGMENT_BYTES } from '../../core/archive/wal-files';
 import { type Backup } from '../../core/backup/backup';
-import { parseBackup } from '../../core/backup/backup-json';
+import { parseBackupMetadata } from '../../core/backup/backup-json';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { chooseOpenSegments } from '../../core/remote/choose';
-import { ItemCollector } from '../../core/remote/item-collector';
+import { StoredItemCollector } from '../../core/remote/item-collector';
 import {
   formatPartName,
   type StoredItems,
@@ -24,9 +24,9 @@ import {
 } from '../../core/remote/parts';
 import { isUploadReplaced } from '../../core/remote/replacements';
 import {
-  backupIds,
+  listStoredBackupIds,
   isItemAvailable,
-  walItems,
+  iterateWalItems,
   type StoredDatabase,
   type WalItem,
 } from '../../core/remote/stored-database';
@@ -54,10 +54,10 @@ const isUnreadable = (error: unknown): boolean =>
 const damaged = (item: string, cause: string): OperatingError =>
   new OperatingError('refused', 'RemoteDamaged', `${item} is damaged: ${cause}`);
 
-export const listItemParts = (item: string, { run, parts }: Run): readonly UploadPart[] =>
+export const listUploadParts = (item: string, { run, parts }: Run): readonly UploadPart[] =>
   Array.from({ length: parts }, (_, index) => ({ item, run, index, isLast: index === parts - 1 }));
 
-export class StoreReader implements StoredDatabase {
+export class OffSiteStoreReader implements StoredDatabase {
   readonly systemIdentifier: string;
   readonly folder: string;
   readonly backups: Backup[] = [];
@@ -74,9 +74,9 @@ export class StoreReader implements StoredDatabase {
    * Opens a reader for each system identifier stored under the cluster's name, and loads the backup
    * metadata.
    */
-  static async openAll(location: StoreLocation): Promise<readonly StoreReader[]> {
+  static async openAll(location: StoreLocation): Promise<readonly OffSiteStoreReader[]> {
     const identifiers = await location.remote.databases(location.cluster, location.signal);
-    const readers = identifiers.toSorted().map((each) => new StoreReader(location, each));
+    const readers = identifiers.toSorted().map((each) => new OffSiteStoreReader(location, each));
     for (const reader of readers) await reader.#list();
     return readers;
   }
@@ -96,7 +96,7 @@ export class StoreReader implements StoredDatabase {
     const histories = join(this.folder, 'wal', 'histories');
     await rm(histories, { recursive: true, force: true });
     await mkdir(histories, { recursive: true, mode: 0o700 });
-    const wanted = walItems(
+    const wanted = iterateWalItems(
       this.items,
       ({ item, file }) => file.kind === 'history' || !isItemAvailable(this, item),
     );
@@ -166,7 +166,7 @@ export class StoreReader implements StoredDatabase {
   }
 
   async *read(item: string, run: Run): AsyncGenerator<Buffer> {
-    for (const part of listItemParts(item, run)) yield await this.readPart(part);
+    for (const part of listUploadParts(item, run)) yield await this.readPart(part);
   }
 
   /** Downloads and verifies a segment, and returns its path. */
@@ -180,15 +180,15 @@ export class StoreReader implements StoredDatabase {
 
   async #list(): Promise<void> {
     const { remote, signal } = this.#location;
-    const collector = new ItemCollector();
+    const collector = new StoredItemCollector();
     for await (const page of remote.parts(this.#base, '', signal)) {
       for (const part of page) collector.add(part);
     }
     this.items = collector.finish();
-    await forEachConcurrently(backupIds(this.items), async (id) => {
+    await forEachConcurrently(listStoredBackupIds(this.items), async (id) => {
       const item = `about/${id}`;
       await this.withRun(item, async (run) => {
-        const backup = parseBackup(await text(this.read(item, run)));
+        const backup = parseBackupMetadata(await text(this.read(item, run)));
         if (typeof backup === 'string') throw damaged(item, backup);
         if (backup.id !== id) {
           throw damaged(item, `the metadata describes a different backup (${backup.id})`);
@@ -208,7 +208,7 @@ export class StoreReader implements StoredDatabase {
         path,
         stored,
         destination,
-        segmentBytes: SEGMENT_BYTES_DEFAULT,
+        segmentBytes: DEFAULT_WAL_SEGMENT_BYTES,
       });
       if (corruption !== null) throw damaged(stored.item, corruption);
       const history = parseTimelineHistory(await readFile(destination, 'utf8'));

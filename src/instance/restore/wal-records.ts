@@ -9,15 +9,15 @@ import { dumpWal } from '../../adapters/postgres/waldump';
 import { type SegmentInventory, type SegmentRange } from '../../core/archive/inventory';
 import {
   formatSegmentName,
-  parseWalFile,
-  segmentNumberAt,
-  segmentEnd,
-  segmentStart,
+  parseWalFileName,
+  segmentNumberAtLsn,
+  segmentEndLsn,
+  segmentStartLsn,
   type WalFile,
 } from '../../core/archive/wal-files';
-import { compareLsn, formatLsn, lsnBytes, type Lsn } from '../../core/postgres/lsn';
+import { compareLsn, formatLsn, lsnToBytes, type Lsn } from '../../core/postgres/lsn';
 import {
-  parseRecordLsn,
+  parseWalRecordLsn,
   parseWalEvent,
   type WalResourceManager,
   type WalEvent,
@@ -40,7 +40,7 @@ export interface WalRecoveryPath {
 export type WalReader = Pick<WalRecordReader, 'marks' | 'firstFrom'>;
 
 /** Size of the segment cache. A search reads the same segments repeatedly. */
-const CACHED_SEGMENTS_MAX = 12;
+const MAX_CACHED_SEGMENTS = 12;
 /** How far to read into the next segment, because a record can span the boundary. */
 const BEYOND_BYTES = 1024n ** 2n;
 /**
@@ -92,14 +92,14 @@ export class WalRecordReader {
     const marks: WalEvent[] = [];
     const first = firstSegmentAfterGap(recoveryPath, { from, to });
     if (first > to) return marks;
-    const endLsn = segmentEnd(to, recoveryPath.segmentBytes);
+    const endLsn = segmentEndLsn(to, recoveryPath.segmentBytes);
     const options = [
-      `--end=${formatLsn(lsnBytes(endLsn) + BEYOND_BYTES)}`,
+      `--end=${formatLsn(lsnToBytes(endLsn) + BEYOND_BYTES)}`,
       ...managers.map((name) => `--rmgr=${name}`),
     ];
     await this.#read(
       recoveryPath,
-      { from: first, to, startLsn: segmentStart(first, recoveryPath.segmentBytes) },
+      { from: first, to, startLsn: segmentStartLsn(first, recoveryPath.segmentBytes) },
       options,
       (line) => {
         const mark = parseWalEvent(line);
@@ -112,10 +112,10 @@ export class WalRecordReader {
   /** The LSN of the first record at or after `lsn`, or null if there is none. */
   async firstFrom(recoveryPath: WalRecoveryPath, lsn: Lsn): Promise<Lsn | null> {
     let found: Lsn | null = null;
-    const segment = segmentNumberAt(lsn, recoveryPath.segmentBytes);
+    const segment = segmentNumberAtLsn(lsn, recoveryPath.segmentBytes);
     const range = { from: segment, to: segment, startLsn: lsn };
     await this.#read(recoveryPath, range, ['--limit=1'], (line) => {
-      found ??= parseRecordLsn(line);
+      found ??= parseWalRecordLsn(line);
     });
     return found;
   }
@@ -151,12 +151,12 @@ export class WalRecordReader {
     const path = this.#pathOf(number, segmentBytes);
     if (!this.#cachedSegments.includes(number)) {
       const name = formatSegmentName({ timeline: range.timeline, number }, segmentBytes);
-      const file = parseWalFile(name);
+      const file = parseWalFileName(name);
       if (file === null || !(await this.#options.bring(file, path))) return;
     }
     const held = [...this.#cachedSegments.filter((each) => each !== number), number];
-    this.#cachedSegments = held.slice(-CACHED_SEGMENTS_MAX);
-    for (const old of held.slice(0, -CACHED_SEGMENTS_MAX)) {
+    this.#cachedSegments = held.slice(-MAX_CACHED_SEGMENTS);
+    for (const old of held.slice(0, -MAX_CACHED_SEGMENTS)) {
       await rm(this.#pathOf(old, segmentBytes), { force: true });
     }
   }

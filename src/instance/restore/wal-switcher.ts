@@ -6,13 +6,17 @@ import { type Log } from '../../adapters/log';
 import { type LocalConnection } from '../../adapters/postgres/local-connection';
 import { SWITCH_WAL_SQL, type WalSwitchRow } from '../../adapters/postgres/sql';
 import { switchUpstreamWal } from '../../adapters/postgres/upstream-check';
-import { type WalEnd } from '../../core/archive/archive-lag';
-import { parseSegment, SEGMENT_BYTES_DEFAULT, segmentEnd } from '../../core/archive/wal-files';
+import { type WalEndPosition } from '../../core/archive/archive-lag';
+import {
+  parseWalSegmentName,
+  DEFAULT_WAL_SEGMENT_BYTES,
+  segmentEndLsn,
+} from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type PostgresReport, type Upstream } from '../../core/protocol';
 import { type Archive } from '../archive/archive';
 
-export interface WalSwitcherOptions {
+export interface WalSegmentSwitcherOptions {
   readonly archive: Pick<Archive, 'untilArchived' | 'database'>;
   readonly postgres: { readonly connection: LocalConnection; readonly report: PostgresReport };
   /** This standby's upstream, or null if unknown. */
@@ -24,12 +28,12 @@ export interface WalSwitcherOptions {
 
 const QUERY_MAX_MS = 2000;
 /** How long to wait for a completed WAL segment to be archived. */
-const ARCHIVED_MAX_MS = 20_000;
+const ARCHIVE_WAIT_TIMEOUT_MS = 20_000;
 
-export class WalSwitcher {
-  readonly #options: WalSwitcherOptions;
+export class WalSegmentSwitcher {
+  readonly #options: WalSegmentSwitcherOptions;
 
-  constructor(options: WalSwitcherOptions) {
+  constructor(options: WalSegmentSwitcherOptions) {
     this.#options = options;
   }
 
@@ -44,7 +48,7 @@ export class WalSwitcher {
       const closed = await this.#closeSegment();
       if (closed === null) return null;
       const { file, atMs } = closed;
-      if (await archive.untilArchived(file, ARCHIVED_MAX_MS)) return atMs;
+      if (await archive.untilArchived(file, ARCHIVE_WAIT_TIMEOUT_MS)) return atMs;
       log.warn('Timed out waiting for the latest WAL segment to be archived', { file });
     } catch (error) {
       log.warn('Could not switch to a new WAL segment', { error: errorMessage(error) });
@@ -56,12 +60,12 @@ export class WalSwitcher {
    * Forces a WAL switch on the primary, and returns a WAL position that covers all transactions
    * committed so far.
    */
-  async position(): Promise<WalEnd> {
-    const segmentBytes = this.#options.archive.database?.segmentBytes ?? SEGMENT_BYTES_DEFAULT;
+  async position(): Promise<WalEndPosition> {
+    const segmentBytes = this.#options.archive.database?.segmentBytes ?? DEFAULT_WAL_SEGMENT_BYTES;
     try {
-      const segment = parseSegment((await this.#closeSegment())?.file ?? '', segmentBytes);
+      const segment = parseWalSegmentName((await this.#closeSegment())?.file ?? '', segmentBytes);
       if (segment === null) throw new Error('this server is not connected to a primary');
-      return { timeline: segment.timeline, lsn: segmentEnd(segment.number, segmentBytes) };
+      return { timeline: segment.timeline, lsn: segmentEndLsn(segment.number, segmentBytes) };
     } catch (error) {
       const message = `could not get the primary's WAL position: ${errorMessage(error)}. Retry the restore drill when the primary is running`;
       throw new OperatingError('transient', 'PositionUnknown', message, error);

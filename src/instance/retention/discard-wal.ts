@@ -1,5 +1,5 @@
 /** Deletes archived WAL that is no longer needed by any backup. */
-import { parseSegment, type WalFile } from '../../core/archive/wal-files';
+import { parseWalSegmentName, type WalFile } from '../../core/archive/wal-files';
 import { type WalRetentionDecision } from '../../core/retention/wal';
 import { type ArchiveStore } from '../archive/archive-store';
 
@@ -22,7 +22,7 @@ export async function discardWal(
   const floors = new Map(verdicts.map(({ timeline, below }) => [timeline, below]));
   const isBelow = (file: WalFile): boolean => {
     if (file.kind === 'history') return false;
-    const segment = parseSegment(file.segment, segmentBytes);
+    const segment = parseWalSegmentName(file.segment, segmentBytes);
     return segment !== null && segment.number < (floors.get(segment.timeline) ?? 0);
   };
   let count = 0;

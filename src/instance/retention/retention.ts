@@ -18,9 +18,9 @@ import { summarizeBackup, type BackupSummary } from '../../core/backup/task';
 import { OperatingError } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { type RetentionSpec } from '../../core/spec/spec';
-import { newestLineage, type TimelineHistories } from '../../core/replication/timelines';
+import { newestTimelineLineage, type TimelineHistories } from '../../core/replication/timelines';
 import { type BackupCatalogue, type BackupListing } from '../backup/catalogue';
-import { type WorkerRun } from '../workers/worker';
+import { type WorkerRunContext } from '../workers/worker';
 
 /** The latest policy from the leading operator, with PostgreSQL's state. */
 export interface RetentionContext {
@@ -90,7 +90,10 @@ export interface RetentionOptions {
    * Before expired backups are deleted, the backups that replace them must be verified. This
    * callback verifies the next one, and returns false if none remain.
    */
-  readonly checkNextSuccessor?: (expired: readonly string[], run: WorkerRun) => Promise<boolean>;
+  readonly checkNextSuccessor?: (
+    expired: readonly string[],
+    run: WorkerRunContext,
+  ) => Promise<boolean>;
   readonly wal: WalRetentionPort;
   readonly signal: AbortSignal;
   readonly log: Pick<Log, 'info' | 'warn'>;
@@ -139,7 +142,7 @@ export class RetentionEnforcer {
   async apply(
     catalogue: RetentionCatalogue,
     offered: readonly BackupSummary[],
-    run: WorkerRun = { signal: this.#options.signal, progress: () => undefined },
+    run: WorkerRunContext = { signal: this.#options.signal, progress: () => undefined },
   ): Promise<RetentionResult> {
     const { here, listing, wanted, doomed } = await this.#evaluate(catalogue, offered);
     const obstacle = this.#logSuspension(this.#findSuspensionReason(here, listing));
@@ -216,7 +219,7 @@ export class RetentionEnforcer {
     if (timeline === null) {
       return 'this server is neither the primary nor replicating from the primary';
     }
-    const newest = newestLineage(histories).timeline;
+    const newest = newestTimelineLineage(histories).timeline;
     return newest === timeline
       ? null
       : `PostgreSQL is on timeline ${timeline}, but the latest timeline in the archive is ${newest}`;
@@ -226,7 +229,7 @@ export class RetentionEnforcer {
   async #remove(
     catalogue: RetentionCatalogue,
     doomed: readonly BackupRetentionDecision[],
-    { signal, progress }: WorkerRun,
+    { signal, progress }: WorkerRunContext,
   ): Promise<void> {
     const { log } = this.#options;
     for (const { id, because } of doomed.toSorted((a, b) => (a.id < b.id ? 1 : -1))) {
@@ -249,7 +252,7 @@ export class RetentionEnforcer {
     catalogue: RetentionCatalogue,
     here: LocalWalInventory,
     mayDelete: boolean,
-    { signal, progress }: WorkerRun,
+    { signal, progress }: WorkerRunContext,
   ): Promise<void> {
     const { wal, log } = this.#options;
     const { backups, broken } = await catalogue.list();

@@ -4,9 +4,9 @@
  */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readText } from '../../adapters/postgres/durable-files';
+import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
 import { OperatingError } from '../../core/errors';
-import { type SharedStorageReport, type Task } from '../../core/protocol';
+import { type SharedStorageReport, type AssignedTask } from '../../core/protocol';
 import { supportsReflinks } from '../backup/copy-files';
 import {
   type InstanceComponent,
@@ -15,7 +15,7 @@ import {
 } from '../instance-component';
 import { dataDirectory, spoolDirectoryPath } from '../volume/volume';
 import { measureDataDirectorySize } from './copy-idle-directory';
-import { type SupervisedWorker, type Supervisor } from '../workers/supervisor';
+import { type SupervisedWorker, type WorkerSupervisor } from '../workers/supervisor';
 
 const CHECK_INTERVAL_MS = 5000;
 /** The size is measured infrequently, because that is slow when there are many files. */
@@ -24,7 +24,7 @@ const MEASURE_EVERY_MS = 10 * 60_000;
 export interface SharedStorageMonitorOptions {
   readonly sharedFolder: string;
   readonly dataVolume: string;
-  readonly supervisor: Supervisor;
+  readonly supervisor: WorkerSupervisor;
   readonly onChange: () => void;
 }
 
@@ -82,7 +82,7 @@ export class SharedStorageMonitor implements InstanceComponent {
     const { sharedFolder, dataVolume } = this.#options;
     const volume = join(sharedFolder, holder);
     const tag = join(volume, 'pgswarm.json');
-    const text = await readText(tag);
+    const text = await readTextFileIfExists(tag);
     if (text === null) return NOTHING;
     const { volumeId } = JSON.parse(text) as { readonly volumeId: string };
     const isMeasured = performance.now() - this.#measuredMs < MEASURE_EVERY_MS;
@@ -107,4 +107,4 @@ export class SharedStorageMonitor implements InstanceComponent {
 
 const NOTHING: SharedStorageReport = { volumeId: null, canClone: false, bytes: 0 };
 
-const holderIn = (task: Task): string | null => (task.kind === 'idle' ? task.holder : null);
+const holderIn = (task: AssignedTask): string | null => (task.kind === 'idle' ? task.holder : null);

@@ -11,7 +11,12 @@ import { writeStandbySignal, writeUpstreamConfig } from '../postgres/data-direct
 import { createVolumeCommitter, populateDataDirectory } from '../postgres/populate';
 import { type InstanceAction } from '../next-action/action';
 import { type ActionDependencies } from '../action-context';
-import { dataDirectory, discardData, openVolume, readVolumeMarkers } from '../volume/volume';
+import {
+  dataDirectory,
+  discardDataDirectory,
+  openDataVolume,
+  readVolumeMarkers,
+} from '../volume/volume';
 import { copyIdleDataDirectory } from './copy-idle-directory';
 
 /**
@@ -58,11 +63,11 @@ export async function discardOutdatedData({
   log,
 }: ActionDependencies<'environment' | 'log' | 'postgres' | 'state'>): Promise<void> {
   const { dataVolume } = environment;
-  await discardData(dataVolume);
+  await discardDataDirectory(dataVolume);
   log.info('Removed the outdated data directory because another server has taken over');
   await postgres.inspect();
   state.set({
-    volume: await openVolume(dataVolume, environment),
+    volume: await openDataVolume(dataVolume, environment),
     marks: await readVolumeMarkers(dataVolume),
   });
 }

@@ -2,7 +2,7 @@
 import { type StatsFs } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { writeDurably } from '../../adapters/postgres/durable-files';
+import { writeFileDurably } from '../../adapters/postgres/durable-files';
 import { type Log } from '../../adapters/log';
 import { freeSpaceThresholds, classifyVolumeSpace, type VolumeSpace } from '../../core/disk-space';
 import { errorMessage } from '../../core/errors';
@@ -139,7 +139,7 @@ export class DiskSpaceMonitor implements Worker {
     const isFull = this.#space?.stage === 'full';
     if (isFull === this.#isReadOnly) return false;
     const directory = dataDirectory(this.#options.volume);
-    const isNew = await writeDurably(
+    const isNew = await writeFileDurably(
       join(directory, READ_ONLY_CONFIG_FILE),
       renderReadOnlyConfig(isFull),
     );

@@ -10,9 +10,14 @@ import { type InstanceEnvironment } from '../environment';
 import { type PersistedVolumeState } from '../local-state';
 import { readLatestDivergence } from '../rejoin/diverged-wal';
 import { type Worker } from '../workers/worker';
-import { EMPTY_VOLUME_MARKERS, openVolume, readVolumeMarkers, readVolume } from './volume';
+import {
+  EMPTY_VOLUME_MARKERS,
+  openDataVolume,
+  readVolumeMarkers,
+  readVolumeStatus,
+} from './volume';
 
-export interface VolumeAtStartup {
+export interface InitialVolumeState {
   readonly volume: VolumeReport;
   /** The state that earlier runs of the instance manager persisted on the volume. */
   readonly remembered: PersistedVolumeState;
@@ -29,14 +34,14 @@ const NOTHING: PersistedVolumeState = { marks: EMPTY_VOLUME_MARKERS, divergence:
 export const isVolumeRejected = ({ kind }: VolumeReport): boolean =>
   kind === 'foreign' || kind === 'unusable';
 
-export async function examineVolume(
+export async function inspectDataVolume(
   environment: InstanceEnvironment,
   log: Log,
-): Promise<VolumeAtStartup> {
+): Promise<InitialVolumeState> {
   const { volumeProblem, dataVolume } = environment;
   const volume: VolumeReport =
     volumeProblem === null
-      ? await openVolume(dataVolume, environment)
+      ? await openDataVolume(dataVolume, environment)
       : { kind: 'unusable', detail: volumeProblem };
   if (isVolumeRejected(volume)) return { volume, remembered: NOTHING };
   const divergence = await readLatestDivergence(dataVolume).catch((error: unknown) => {
@@ -81,7 +86,7 @@ export function createVolumeCheckWorker(
         return;
       }
       await access(dataVolume, constants.W_OK);
-      if (isVolumeRejected(await readVolume(dataVolume, environment))) return;
+      if (isVolumeRejected(await readVolumeStatus(dataVolume, environment))) return;
       await readVolumeMarkers(dataVolume);
       log.info('The data volume is now available; exiting so that a new container can lock it');
       exit();

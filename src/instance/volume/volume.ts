@@ -27,12 +27,16 @@
  * volume is left untouched.
  *
  * A reclone populates `pgdata.new` next to `pgdata`, and commits by renaming it to `pgdata.next`.
- * After a crash, `openVolume` completes the remaining steps: rename pgdata to pgdata.old, remove
+ * After a crash, `openDataVolume` completes the remaining steps: rename pgdata to pgdata.old, remove
  * the markers, and rename pgdata.next to pgdata.
  */
 import { mkdir, readdir, rename, rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readText, syncDirectory, writeDurably } from '../../adapters/postgres/durable-files';
+import {
+  readTextFileIfExists,
+  syncDirectory,
+  writeFileDurably,
+} from '../../adapters/postgres/durable-files';
 import {
   moveTablespacesIntoDataDirectory,
   moveTablespacesToLocations,
@@ -140,8 +144,8 @@ export const dataDirectory = (volume: string): string => join(volume, DATA);
  * Completes or rolls back interrupted operations, and reports the contents. Requires the volume
  * lock.
  */
-export async function openVolume(volume: string, owner: VolumeOwner): Promise<VolumeReport> {
-  const report = await readVolume(volume, owner);
+export async function openDataVolume(volume: string, owner: VolumeOwner): Promise<VolumeReport> {
+  const report = await readVolumeStatus(volume, owner);
   try {
     const names = await readdir(volume);
     if (report.kind === 'empty' && names.includes(UNFINISHED)) await clearUnfinished(volume);
@@ -156,13 +160,13 @@ export async function openVolume(volume: string, owner: VolumeOwner): Promise<Vo
 }
 
 /** Classifies the volume without modifying it. An interrupted initialization counts as empty. */
-export async function readVolume(volume: string, owner: VolumeOwner): Promise<VolumeReport> {
+export async function readVolumeStatus(volume: string, owner: VolumeOwner): Promise<VolumeReport> {
   try {
     const names = await readdir(volume);
     const note = await readRestoreState(volume);
     const isBetween = note !== null && isDirectorySwapPhase(note.phase);
     if (names.includes(DATA) || names.includes(NEXT) || isBetween) {
-      return classifyByTag(await readText(join(volume, TAG)), owner);
+      return classifyByTag(await readTextFileIfExists(join(volume, TAG)), owner);
     }
     const foreign = names.filter((name) => !KNOWN.includes(name));
     if (foreign.length > 0) {
@@ -195,7 +199,7 @@ export async function createStagingDirectory(volume: string): Promise<string> {
  */
 export async function commitStagingDirectory(volume: string, tag: VolumeTag): Promise<void> {
   await syncDirectory(join(volume, UNFINISHED));
-  await writeDurably(join(volume, TAG), `${JSON.stringify(withFormatVersion(tag), null, 2)}\n`);
+  await writeFileDurably(join(volume, TAG), `${JSON.stringify(withFormatVersion(tag), null, 2)}\n`);
   await clearRewindMarker(volume);
   await remove(volume, STRAY);
   await clearPrimaryTerm(volume);
@@ -205,9 +209,11 @@ export async function commitStagingDirectory(volume: string, tag: VolumeTag): Pr
 
 export async function readVolumeMarkers(volume: string): Promise<VolumeMarkers> {
   const names = await readdir(volume);
-  const term = Number((await readText(join(volume, TERM))) ?? NaN);
-  const strayLsn = (await readText(join(volume, STRAY)))?.trim();
-  const reclonedFor = (await readText(join(volume, DATA, RECLONE_REQUEST_FILE)))?.trim();
+  const term = Number((await readTextFileIfExists(join(volume, TERM))) ?? NaN);
+  const strayLsn = (await readTextFileIfExists(join(volume, STRAY)))?.trim();
+  const reclonedFor = (
+    await readTextFileIfExists(join(volume, DATA, RECLONE_REQUEST_FILE))
+  )?.trim();
   const losslessTerm = await readLosslessTerm(volume);
   return {
     ...(losslessTerm === null ? {} : { losslessTerm }),
@@ -226,7 +232,7 @@ export async function readVolumeMarkers(volume: string): Promise<VolumeMarkers> 
  */
 export async function recordPrimaryTerm(volume: string, term: number): Promise<void> {
   await remove(volume, STRAY);
-  await writeDurably(join(volume, TERM), `${term}\n`);
+  await writeFileDurably(join(volume, TERM), `${term}\n`);
 }
 
 /**
@@ -239,13 +245,14 @@ export async function clearPrimaryTerm(volume: string): Promise<void> {
 }
 
 /** Records that the new primary has all commits from this server's last term as primary. */
-export async function markTermLossless(volume: string): Promise<void> {
+export async function recordNoDataLossForTerm(volume: string): Promise<void> {
   const { primaryTerm } = await readVolumeMarkers(volume);
-  if (primaryTerm !== null) await writeDurably(join(volume, TERM), `${LOSSLESS}${primaryTerm}\n`);
+  if (primaryTerm !== null)
+    await writeFileDurably(join(volume, TERM), `${LOSSLESS}${primaryTerm}\n`);
 }
 
 async function readLosslessTerm(volume: string): Promise<number | null> {
-  const text = (await readText(join(volume, TERM))) ?? '';
+  const text = (await readTextFileIfExists(join(volume, TERM))) ?? '';
   return text.startsWith(LOSSLESS) ? Number(text.slice(LOSSLESS.length)) : null;
 }
 
@@ -253,8 +260,8 @@ async function readLosslessTerm(volume: string): Promise<number | null> {
  * Persists the LSN of a WAL mismatch, so that the server is not mistaken for a healthy standby
  * after a restart.
  */
-export async function markStrayWal(volume: string, strayLsn: Lsn): Promise<void> {
-  await writeDurably(join(volume, STRAY), `${strayLsn}\n`);
+export async function recordWalMismatchLsn(volume: string, strayLsn: Lsn): Promise<void> {
+  await writeFileDurably(join(volume, STRAY), `${strayLsn}\n`);
 }
 
 /**
@@ -262,7 +269,7 @@ export async function markStrayWal(volume: string, strayLsn: Lsn): Promise<void>
  * leaves a data directory that must not be started.
  */
 export async function writeRewindMarker(volume: string, because: string): Promise<void> {
-  await writeDurably(join(volume, REWINDING), `${because}\n`);
+  await writeFileDurably(join(volume, REWINDING), `${because}\n`);
 }
 
 export async function clearRewindMarker(volume: string): Promise<void> {
@@ -277,7 +284,7 @@ export async function commitReclone(volume: string, requestId: string | null): P
   const note = join(volume, UNFINISHED, RECLONE_REQUEST_FILE);
   // The clone may have inherited this file from its source.
   if (requestId === null) await rm(note, { force: true });
-  else await writeDurably(note, `${requestId}\n`);
+  else await writeFileDurably(note, `${requestId}\n`);
   await syncDirectory(join(volume, UNFINISHED));
   await renameDurably(volume, UNFINISHED, NEXT);
   await swapIn(volume);
@@ -285,9 +292,9 @@ export async function commitReclone(volume: string, requestId: string | null): P
 }
 
 /** Deletes the local data after another server has taken over. PostgreSQL must be stopped. */
-export async function discardData(volume: string): Promise<void> {
+export async function discardDataDirectory(volume: string): Promise<void> {
   for (const name of [UNFINISHED, OLD, ...NOTES]) await remove(volume, name);
-  // After this rename, a crash looks like an interrupted initialization, which `openVolume` cleans
+  // After this rename, a crash looks like an interrupted initialization, which `openDataVolume` cleans
   // up.
   await renameDurably(volume, DATA, UNFINISHED);
   await clearUnfinished(volume);
@@ -380,7 +387,7 @@ function parseTag(value: unknown): VolumeTag | null {
   return { cluster, server, systemIdentifier, volumeId };
 }
 
-const NAMES_SHOWN_MAX = 5;
+const MAX_NAMES_SHOWN = 5;
 const list = (names: readonly string[]): string =>
-  names.toSorted().slice(0, NAMES_SHOWN_MAX).join(', ') +
-  (names.length > NAMES_SHOWN_MAX ? ` and ${String(names.length - NAMES_SHOWN_MAX)} more` : '');
+  names.toSorted().slice(0, MAX_NAMES_SHOWN).join(', ') +
+  (names.length > MAX_NAMES_SHOWN ? ` and ${String(names.length - MAX_NAMES_SHOWN)} more` : '');

@@ -58,7 +58,7 @@ export class SupervisedWorker {
   }
 }
 
-export class Supervisor {
+export class WorkerSupervisor {
   readonly #log: Log;
   readonly #workers: SupervisedWorker[] = [];
 

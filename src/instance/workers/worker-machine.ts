@@ -6,7 +6,7 @@ import { assign, fromPromise, setup } from 'xstate';
 import { type Log } from '../../adapters/log';
 import { backoffMs } from '../../core/backoff';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { WORKER_FAILED, WORKER_STALLED } from '../../core/workers';
+import { WORKER_FAILED_CODE, WORKER_STALLED_CODE } from '../../core/workers';
 import { type Worker } from './worker';
 
 const STALL_AFTER_MS = 120_000;
@@ -56,7 +56,7 @@ const untilStallMs = ({ worker, attempt }: WorkerContext): number =>
 /** Records a failure. Consecutive failures are logged only when the reason changes. */
 function failed(context: WorkerContext, error: unknown, atMs = performance.now()): Failure {
   const { worker, log, failure } = context;
-  const reason = error instanceof OperatingError ? error.code : WORKER_FAILED;
+  const reason = error instanceof OperatingError ? error.code : WORKER_FAILED_CODE;
   const message = errorMessage(error).slice(0, MESSAGE_MAX_LENGTH);
   const level = failure?.reason === reason ? 'debug' : 'warn';
   log.log(level, 'Background task failed; retrying', {
@@ -108,7 +108,7 @@ export const workerMachine = setup({
     recordStall: assign({
       failure: ({ context }) => {
         const message = `timed out after ${stallLimitMs(context.worker) / 1000} s without progress`;
-        const error = new OperatingError('transient', WORKER_STALLED, message);
+        const error = new OperatingError('transient', WORKER_STALLED_CODE, message);
         return failed(context, error, context.attempt.progressAtMs);
       },
     }),

@@ -20,10 +20,10 @@ export interface Worker {
    */
   isDue?(): boolean;
   /** Runs one iteration of the task, and throws if any part of it fails. */
-  run(run: WorkerRun): Promise<void>;
+  run(run: WorkerRunContext): Promise<void>;
 }
 
-export interface WorkerRun {
+export interface WorkerRunContext {
   /** Aborted when the run stalls, or when the worker is restarted or stopped. */
   readonly signal: AbortSignal;
   /** Restarts the stall timeout. It is cheap enough to call for every chunk of a transfer. */

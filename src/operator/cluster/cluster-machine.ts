@@ -8,13 +8,13 @@ import { assign, fromPromise, setup } from 'xstate';
 import { type ErrorKind } from '../../core/errors';
 
 /** The operations of the loop, implemented by the cluster's controller. */
-export interface ClusterLoop {
+export interface ClusterReconcileLoop {
   /** Refreshes the observed cluster state. */
-  observe(): Promise<LoopStepResult>;
+  observe(): Promise<ReconcileStepResult>;
   /** Evaluates the rules against the observation and returns whether there are steps to apply. */
   decide(): { readonly hasSteps: boolean };
   /** Applies the decision's steps in order. */
-  apply(): Promise<LoopStepResult>;
+  apply(): Promise<ReconcileStepResult>;
   /** Records a failure for the status and classifies it. `inARow` counts consecutive failures. */
   failed(error: unknown, inARow: number): ErrorKind;
 }
@@ -23,7 +23,7 @@ export interface ClusterLoop {
  * Promise actors return an explicit value, so that an accidental `undefined` is not mistaken for a
  * result.
  */
-export type LoopStepResult = 'done';
+export type ReconcileStepResult = 'done';
 
 /** Interval between iterations when no event arrives. */
 const IDLE_INTERVAL_MS = 2_000;
@@ -49,7 +49,7 @@ type Events = { readonly type: 'LOOK' };
  * Runs `decide` and catches exceptions. An uncaught one would crash this operator and then each
  * successor, leaving all clusters unmanaged.
  */
-function tryDecide(loop: ClusterLoop, failures: number): Partial<Context> {
+function tryDecide(loop: ClusterReconcileLoop, failures: number): Partial<Context> {
   try {
     return { hasSteps: loop.decide().hasSteps, isUndecided: false };
   } catch (error) {
@@ -58,12 +58,12 @@ function tryDecide(loop: ClusterLoop, failures: number): Partial<Context> {
   }
 }
 
-export function clusterMachine(loop: ClusterLoop) {
+export function createClusterStateMachine(loop: ClusterReconcileLoop) {
   return setup({
     types: { context: {} as Context, events: {} as Events },
     actors: {
-      observe: fromPromise<LoopStepResult>(() => loop.observe()),
-      apply: fromPromise<LoopStepResult>(() => loop.apply()),
+      observe: fromPromise<ReconcileStepResult>(() => loop.observe()),
+      apply: fromPromise<ReconcileStepResult>(() => loop.apply()),
     },
     guards: {
       isUndecided: ({ context }) => context.isUndecided,

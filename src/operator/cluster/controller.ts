@@ -19,24 +19,24 @@ import { isReplicatingAsDeclared } from '../../core/servers/following';
 import { type ClusterSnapshot, type ClusterView } from '../../core/situation';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
-import { buildClusterStatus, type SourceProblem, type Status } from '../../core/status';
+import { buildClusterStatus, type GitSourceProblem, type ClusterStatus } from '../../core/status';
 import { describeStep, type Step } from '../../core/steps';
 import { recordLeaderTakeover } from '../../core/transitions/roles';
 import { type WatchRequest } from '../../adapters/control/server';
 import { type Log } from '../../adapters/log';
 import { ClusterHistory } from './history';
 import {
-  clusterMachine,
+  createClusterStateMachine,
   MAX_CONSECUTIVE_STALE_ERRORS,
-  type ClusterLoop,
-  type LoopStepResult,
+  type ClusterReconcileLoop,
+  type ReconcileStepResult,
 } from './cluster-machine';
-import { ClusterMemory } from './memory';
+import { ClusterObservationTracker } from './memory';
 import { ClusterRecords } from './records';
 import { HeartbeatHandler } from './heartbeat-handler';
-import { type Journal } from '../journal';
-import { instrumentLoop } from '../instrumentation';
-import { type OperatorMeter } from '../operator-metrics';
+import { type EventJournal } from '../journal';
+import { instrumentReconcileLoop } from '../instrumentation';
+import { type OperatorMetricsRecorder } from '../operator-metrics';
 import { DecisionRecorder } from './recorder';
 import { PrimaryExitPoller } from './primary-exit-poller';
 import { SwarmView } from './swarm-view';
@@ -73,25 +73,25 @@ export interface ControllerPorts {
    */
   readonly leadingLeftMs: () => number;
   /** Long-term event history. If absent, only the events in the state record are kept. */
-  readonly journal?: Journal;
+  readonly journal?: EventJournal;
   /** Called when the cluster's records have been deleted. */
   readonly onForgotten: (cluster: string) => void;
   /** If absent, no metrics are collected. */
-  readonly meter?: Pick<OperatorMeter, 'round' | 'decided'>;
+  readonly meter?: Pick<OperatorMetricsRecorder, 'round' | 'decided'>;
 }
 
-export class ClusterController implements ClusterLoop {
+export class ClusterController implements ClusterReconcileLoop {
   readonly cluster: string;
   readonly #ports: ControllerPorts;
   readonly #leadership: { readonly epoch: number; readonly areLeasesOver: boolean };
-  readonly #memory: ClusterMemory;
+  readonly #memory: ClusterObservationTracker;
   readonly #recorder = new DecisionRecorder();
   readonly #records: ClusterRecords;
   readonly #swarm: SwarmView;
   readonly #exitPoller: PrimaryExitPoller;
   readonly #instances: HeartbeatHandler;
   readonly #history: ClusterHistory;
-  readonly #actor: Actor<ReturnType<typeof clusterMachine>>;
+  readonly #actor: Actor<ReturnType<typeof createClusterStateMachine>>;
   /** True once the previous leader's writes are fenced off. Only then may leases be granted. */
   #hasTakenOver = false;
   #decision: Decision | null = null;
@@ -115,7 +115,7 @@ export class ClusterController implements ClusterLoop {
     this.#history = new ClusterHistory(cluster, ports.journal ?? null);
     const { clock, swarm, store, log } = ports;
     const reconcileAgain = (): void => this.reconcile('reports');
-    this.#memory = new ClusterMemory({
+    this.#memory = new ClusterObservationTracker({
       ...ports,
       leaderEpoch: leadership.epoch,
       fingerprints: (uid) => ports.fingerprints(cluster, uid),
@@ -163,8 +163,9 @@ export class ClusterController implements ClusterLoop {
       },
       onEnded: () => this.reconcile('swarm'),
     });
-    const loop = ports.meter === undefined ? this : instrumentLoop(this, clock, ports.meter);
-    this.#actor = createActor(clusterMachine(loop));
+    const loop =
+      ports.meter === undefined ? this : instrumentReconcileLoop(this, clock, ports.meter);
+    this.#actor = createActor(createClusterStateMachine(loop));
   }
 
   /** Fences off the previous leader's writes by recording the new epoch, then starts the loop. */
@@ -285,12 +286,12 @@ export class ClusterController implements ClusterLoop {
   }
 
   /** Records a problem with the Git source. Passing null clears the problem. */
-  setSourceProblem(source: SourceProblem | null): void {
+  setSourceProblem(source: GitSourceProblem | null): void {
     this.#problems = { ...this.#problems, source };
   }
 
   /** Returns null until the cluster's records have been loaded. */
-  status(): Status | null {
+  status(): ClusterStatus | null {
     const view = this.#memory.view();
     if (view === null) return null;
     this.#track(view);
@@ -324,7 +325,7 @@ export class ClusterController implements ClusterLoop {
 
   // ── the loop ─────────────────────────────────────────────────────────────────────────────
 
-  async observe(): Promise<LoopStepResult> {
+  async observe(): Promise<ReconcileStepResult> {
     await this.#reload();
     this.#history.recordEvents(this.#records.state, this.#records.spec?.value ?? null);
     // Reload periodically: the CLI also writes records, and Docker events can be missed.
@@ -358,7 +359,7 @@ export class ClusterController implements ClusterLoop {
     return { hasSteps: decision.steps.length > 0 };
   }
 
-  async apply(): Promise<LoopStepResult> {
+  async apply(): Promise<ReconcileStepResult> {
     const { clock, log } = this.#ports;
     const before = this.#memory.view();
     const beganMs = clock.monotonicMs();

@@ -8,15 +8,15 @@ import { assignedLeaseContract } from '../../core/failover/contract';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type Clock } from '../../core/ports';
 import { type Assignment, type HeartbeatResponse, type Report } from '../../core/protocol';
-import { uploadContext } from '../../core/remote/uploader';
+import { buildUploadContext } from '../../core/remote/uploader';
 import { type ClusterView } from '../../core/situation';
-import { type PendingMemoryUpdate, type ClusterMemory } from './memory';
+import { type PendingObservationUpdate, type ClusterObservationTracker } from './memory';
 import { findReportError } from './usable-report';
 import { AssignmentWatchers } from './watchers';
 
 export interface HeartbeatHandlerPorts {
   readonly cluster: string;
-  readonly memory: ClusterMemory;
+  readonly memory: ClusterObservationTracker;
   readonly clock: Clock;
   readonly log: Log;
   /**
@@ -89,7 +89,7 @@ export class HeartbeatHandler {
     const archivePauseMs = archivePauseRemainingMs(state.archivePauses, server, situation.now);
     const now = clock.now().toISOString();
     const atMs = clock.monotonicMs();
-    const offSite = assignment.copiesOffSite === true ? { offSite: uploadContext(view) } : {};
+    const offSite = assignment.copiesOffSite === true ? { offSite: buildUploadContext(view) } : {};
     const positions = collectFlushLsns(view);
     return { assignment, leaseMs, positions, archivePauseMs, now, atMs, ...offSite };
   }
@@ -111,7 +111,7 @@ export class HeartbeatHandler {
     return isNews ? 'news' : 'same';
   }
 
-  #prepareUpdate(report: Report): PendingMemoryUpdate {
+  #prepareUpdate(report: Report): PendingObservationUpdate {
     try {
       return this.#ports.memory.after({ kind: 'report', report });
     } catch (error) {

@@ -5,15 +5,15 @@ import { type ClusterView } from '../../core/situation';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { describeStep } from '../../core/steps';
-import { type Journal } from '../journal';
+import { type EventJournal } from '../journal';
 
 export class ClusterHistory {
   readonly #cluster: string;
-  readonly #journal: Pick<Journal, 'add'> | null;
+  readonly #journal: Pick<EventJournal, 'add'> | null;
   #events: ClusterState['events'] = [];
   #generation: number | null = null;
 
-  constructor(cluster: string, journal: Pick<Journal, 'add'> | null) {
+  constructor(cluster: string, journal: Pick<EventJournal, 'add'> | null) {
     this.#cluster = cluster;
     this.#journal = journal;
   }

@@ -3,19 +3,19 @@
  * core functions are pure, so this class supplies the clock.
  */
 import {
-  emptyMemory,
+  createEmptyClusterMemory,
   lastLeaseExpiryMs,
   buildObservation,
   applyMemoryEvent,
   type ClusterMemoryState,
 } from '../../core/memory/memory';
-import { type MemoryEvent } from '../../core/memory/events';
+import { type ClusterMemoryEvent } from '../../core/memory/events';
 import { type Observation } from '../../core/observation';
 import { type Clock } from '../../core/ports';
 import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../core/situation';
 import { type DecisionRecorder } from './recorder';
 
-export interface ClusterMemoryPorts {
+export interface ClusterObservationTrackerPorts {
   readonly clock: Clock;
   readonly newUid: () => string;
   /** The server image to use if the spec does not specify an image. */
@@ -31,36 +31,36 @@ export interface ClusterMemoryPorts {
 }
 
 /** An event and the in-memory state that would result from it. `take` commits the update. */
-export interface PendingMemoryUpdate {
-  readonly event: MemoryEvent;
+export interface PendingObservationUpdate {
+  readonly event: ClusterMemoryEvent;
   readonly atMs: number;
   readonly memory: ClusterMemoryState;
 }
 
-export class ClusterMemory {
-  readonly #ports: ClusterMemoryPorts;
+export class ClusterObservationTracker {
+  readonly #ports: ClusterObservationTrackerPorts;
   #memory: ClusterMemoryState;
   #leaseTimer: NodeJS.Timeout | null = null;
 
-  constructor(ports: ClusterMemoryPorts) {
+  constructor(ports: ClusterObservationTrackerPorts) {
     this.#ports = ports;
-    this.#memory = emptyMemory(ports.clock.monotonicMs());
+    this.#memory = createEmptyClusterMemory(ports.clock.monotonicMs());
   }
 
   get now(): ClusterMemoryState {
     return this.#memory;
   }
 
-  note(event: MemoryEvent): void {
+  note(event: ClusterMemoryEvent): void {
     this.take(this.after(event));
   }
 
-  after(event: MemoryEvent): PendingMemoryUpdate {
+  after(event: ClusterMemoryEvent): PendingObservationUpdate {
     const atMs = this.#ports.clock.monotonicMs();
     return { event, atMs, memory: applyMemoryEvent(this.#memory, event, atMs) };
   }
 
-  take({ event, atMs, memory }: PendingMemoryUpdate): void {
+  take({ event, atMs, memory }: PendingObservationUpdate): void {
     const before = this.#memory;
     this.#ports.recorder.recordEvent(before, event, atMs);
     this.#memory = memory;

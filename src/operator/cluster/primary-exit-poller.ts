@@ -6,7 +6,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Clock } from '../../core/ports';
-import { ignoreAbort } from '../../adapters/abort';
+import { ignoreAbortError } from '../../adapters/abort';
 
 const POLL_DURATION_MS = 6_000;
 /** Poll rapidly at first, because any delay in detection adds to the write downtime. */
@@ -59,7 +59,9 @@ export class PrimaryExitPoller {
       // A failed query is not evidence that the container has exited.
       const isEnded = await hasEnded(server).catch(() => false);
       if (isEnded && shouldPoll()) onEnded();
-      await sleep(isEnded ? POLL_AFTER_EXIT_MS : pollMs, undefined, { signal }).catch(ignoreAbort);
+      await sleep(isEnded ? POLL_AFTER_EXIT_MS : pollMs, undefined, { signal }).catch(
+        ignoreAbortError,
+      );
     }
   }
 }

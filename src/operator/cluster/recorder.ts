@@ -6,27 +6,27 @@
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { type Decision } from '../../core/decide';
-import { type MemoryEvent } from '../../core/memory/events';
+import { type ClusterMemoryEvent } from '../../core/memory/events';
 import { type ClusterMemoryState } from '../../core/memory/memory';
-import { type Recording } from '../../core/memory/recording';
+import { type DecisionRecording } from '../../core/memory/recording';
 import { type ClusterSnapshot } from '../../core/situation';
 
 /** Limits the size of a recording if the cluster takes a long time to settle. */
-const ENTRIES_MAX = 1000;
+const MAX_ENTRIES = 1000;
 const RECORDINGS_MAX = 60;
 
-const pack = async (recording: Recording): Promise<Buffer> =>
+const pack = async (recording: DecisionRecording): Promise<Buffer> =>
   await promisify(gzip)(JSON.stringify(recording));
 
 export class DecisionRecorder {
   #from: ClusterMemoryState | null = null;
-  #entries: Recording['entries'][number][] = [];
+  #entries: DecisionRecording['entries'][number][] = [];
   #rule = '';
   #hasChanged = false;
   #packed: readonly Promise<Buffer>[] = [];
 
   /** Records an event. `before` is the in-memory state before the event. */
-  recordEvent(before: ClusterMemoryState, event: MemoryEvent, atMs: number): void {
+  recordEvent(before: ClusterMemoryState, event: ClusterMemoryEvent, atMs: number): void {
     this.#from ??= before;
     this.#entries.push({ atMs, event });
   }
@@ -43,7 +43,7 @@ export class DecisionRecorder {
     const isUnchanged = steps.length === 0 && rule === this.#rule;
     this.#rule = rule;
     this.#hasChanged ||= !isUnchanged;
-    if (isUnchanged || this.#entries.length >= ENTRIES_MAX) this.#startRecording(memory);
+    if (isUnchanged || this.#entries.length >= MAX_ENTRIES) this.#startRecording(memory);
   }
 
   /** Returns the recordings as gzipped JSON, oldest first. */
@@ -52,7 +52,7 @@ export class DecisionRecorder {
     return this.#from === null ? packed : [...packed, await pack(this.#recording(this.#from))];
   }
 
-  #recording(from: ClusterMemoryState): Recording {
+  #recording(from: ClusterMemoryState): DecisionRecording {
     return { format: 1, from, entries: this.#entries };
   }
 

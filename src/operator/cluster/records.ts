@@ -14,7 +14,7 @@ import { type ClusterState } from '../../core/state';
  * The timeout for store calls, which can hang during a Raft election. Another operator may take
  * over in the meantime.
  */
-const CALL_MAX_MS = 4_000;
+const STORE_CALL_TIMEOUT_MS = 4_000;
 
 export interface ClusterRecordsPorts {
   readonly cluster: string;
@@ -136,7 +136,7 @@ export class ClusterRecords {
 }
 
 const withStoreTimeout = async <T>(answer: Promise<T>): Promise<T> =>
-  await awaitWithTimeout(CALL_MAX_MS, answer, () => {
-    const message = `the request to the Swarm store timed out after ${CALL_MAX_MS / 1000} s`;
+  await awaitWithTimeout(STORE_CALL_TIMEOUT_MS, answer, () => {
+    const message = `the request to the Swarm store timed out after ${STORE_CALL_TIMEOUT_MS / 1000} s`;
     return new OperatingError('transient', 'StoreTimeout', message);
   });

@@ -8,9 +8,9 @@ import { createHash } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorMessage } from '../../core/errors';
-import { type Finding, formatFindings } from '../../core/spec/findings';
+import { type ValidationFinding, formatFindings } from '../../core/spec/findings';
 import { type Spec } from '../../core/spec/spec';
-import { readFileStamp } from '../../adapters/files/stamp';
+import { readFileChangeToken } from '../../adapters/files/stamp';
 import { type Log } from '../../adapters/log';
 
 /** Polling is needed because editors replace files and network file systems send no events. */
@@ -26,7 +26,7 @@ export interface SpecDirectoryPorts {
   /** Reads and validates one file, including checks against the other clusters. */
   readonly validate: (
     path: string,
-  ) => Promise<{ spec: Spec | null; document: unknown; findings: readonly Finding[] }>;
+  ) => Promise<{ spec: Spec | null; document: unknown; findings: readonly ValidationFinding[] }>;
   /** Returns the digests of the files previously applied to this cluster. */
   readonly appliedDigests: (cluster: string) => Promise<readonly string[]>;
   readonly accept: (file: ValidClusterFile) => Promise<void>;
@@ -95,7 +95,7 @@ export class SpecDirectoryWatcher {
   }
 
   async #checkFile(path: string): Promise<'moving' | 'seen'> {
-    const stamp = await readFileStamp(path);
+    const stamp = await readFileChangeToken(path);
     const before = this.#processedFiles.get(path);
     if (stamp === null || before?.stamp === stamp) return 'seen';
     if (this.#unsettled.get(path) !== stamp) {
@@ -107,7 +107,7 @@ export class SpecDirectoryWatcher {
       .digest('hex');
     const { spec, document, findings } = await this.#ports.validate(path);
     // The file was read twice. If it changed in between, the digest may not match the spec.
-    if ((await readFileStamp(path)) !== stamp) return 'moving';
+    if ((await readFileChangeToken(path)) !== stamp) return 'moving';
     if (before?.digest !== digest) await this.#submit({ path, digest, spec, document }, findings);
     this.#processedFiles.set(path, { stamp, digest });
     this.#unsettled.delete(path);
@@ -116,7 +116,7 @@ export class SpecDirectoryWatcher {
 
   async #submit(
     file: Omit<ValidClusterFile, 'spec'> & { readonly spec: Spec | null },
-    findings: readonly Finding[],
+    findings: readonly ValidationFinding[],
   ): Promise<void> {
     const { path, digest, spec, document } = file;
     if (spec === null) {

@@ -1,7 +1,7 @@
 /** Stores valid specs from the watched directory and reports invalid files. */
 import { validateDocument, readDocument } from '../../adapters/files/documents';
 import { type Log } from '../../adapters/log';
-import { NO_CLUSTER, specRecordName } from '../../core/names';
+import { NO_CLUSTER_LABEL_VALUE, specRecordName } from '../../core/names';
 import { type SpecAllowlists } from '../../core/spec/allowlists';
 import { type SpecRecord } from '../../core/spec/spec';
 import { acceptSpec, listExistingClusters } from '../accept-spec';
@@ -29,7 +29,7 @@ export function watchSpecDirectory(
     validate: async (path) => {
       const { document, findings } = readDocument(path);
       if (findings.length > 0) return { spec: null, document, findings };
-      const context = { ...(await swarm.observe(NO_CLUSTER)), allowed };
+      const context = { ...(await swarm.observe(NO_CLUSTER_LABEL_VALUE)), allowed };
       return validateDocument(document, await listExistingClusters(store), context);
     },
     appliedDigests: async (cluster) =>

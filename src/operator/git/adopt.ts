@@ -10,7 +10,7 @@ import { planPrimaryAdoption, type PrimaryAdoption } from '../../core/git/adopt'
 import { describeCommit } from '../../core/git/source';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
-import { type SourceProblem } from '../../core/status';
+import { type GitSourceProblem } from '../../core/status';
 import { type GitSyncResult } from './sync';
 
 export interface PrimaryAdoptionPorts {
@@ -22,7 +22,7 @@ export interface PrimaryAdoptionPorts {
 export interface PrimaryAdoptionResult {
   /** True if this operator or another writer advanced the branch, so it must be fetched again. */
   readonly isMoved: boolean;
-  readonly troubles: ReadonlyMap<string, SourceProblem>;
+  readonly troubles: ReadonlyMap<string, GitSourceProblem>;
 }
 
 /**
@@ -34,7 +34,7 @@ export async function adoptCurrentPrimaries(
   { commit, fates, files, records }: GitSyncResult,
   signal: AbortSignal,
 ): Promise<PrimaryAdoptionResult> {
-  const troubles = new Map<string, SourceProblem>();
+  const troubles = new Map<string, GitSourceProblem>();
   for (const record of records) {
     const { cluster } = record.spec;
     const isSettled = fates.some(

@@ -7,10 +7,10 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type Log } from '../../adapters/log';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { shortCommitId } from '../../core/git/source';
-import { type SourceProblem } from '../../core/status';
+import { type GitSourceProblem } from '../../core/status';
 import { type PrimaryAdoptionResult } from './adopt';
 import { type FileSyncOutcome, type GitSyncResult } from './sync';
-import { ignoreAbort } from '../../adapters/abort';
+import { ignoreAbortError } from '../../adapters/abort';
 
 export interface GitPollerPorts {
   readonly log: Log;
@@ -18,7 +18,7 @@ export interface GitPollerPorts {
   readonly look: (signal: AbortSignal) => Promise<GitSyncResult>;
   readonly adopt: (round: GitSyncResult, signal: AbortSignal) => Promise<PrimaryAdoptionResult>;
   /** Reports a problem with the repository, which affects all clusters defined in it. */
-  readonly troubled: (problem: SourceProblem) => void;
+  readonly troubled: (problem: GitSourceProblem) => void;
   /** Reports the per-cluster results of a successful poll. */
   readonly seen: (round: GitSyncResult, adopted: PrimaryAdoptionResult) => void;
   /** Publishes the sync result for a commit. Called only when the commit or the result changes. */
@@ -33,7 +33,7 @@ export const pollDelayMs = (pollMs: number, failures: number): number =>
 /** Rate limit for polls triggered by webhooks, because a captured webhook can be replayed. */
 const MIN_POLL_INTERVAL_MS = 500;
 /** Maximum number of consecutive immediate retries after concurrent changes. */
-const RACES_MAX = 5;
+const MAX_CONFLICT_RETRIES = 5;
 
 export class GitPoller {
   readonly #ports: GitPollerPorts;
@@ -75,7 +75,7 @@ export class GitPoller {
       const outcome = await this.#pollOnce(signal);
       failures = outcome === 'failed' ? failures + 1 : 0;
       races = outcome === 'moved' ? races + 1 : 0;
-      if (races > 0 && races <= RACES_MAX) continue;
+      if (races > 0 && races <= MAX_CONFLICT_RETRIES) continue;
       await this.#waitForNextPoll(pollDelayMs(this.#ports.pollMs, failures), signal);
       await sleep(startedMs + MIN_POLL_INTERVAL_MS - performance.now(), signal);
     }
@@ -145,5 +145,5 @@ export class GitPoller {
 
 /** Sleeps for `ms`, or until `signal` is aborted. */
 async function sleep(ms: number, signal: AbortSignal): Promise<void> {
-  if (ms > 0) await pause(ms, undefined, { signal }).catch(ignoreAbort);
+  if (ms > 0) await pause(ms, undefined, { signal }).catch(ignoreAbortError);
 }

@@ -8,12 +8,12 @@ import { type Log } from '../../adapters/log';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { shortCommitId, type AppliedGitRevision } from '../../core/git/source';
 import { type GitSettings, type GitSettingsResult } from '../../core/git/settings';
-import { NO_CLUSTER, specRecordName, stateRecordName } from '../../core/names';
+import { NO_CLUSTER_LABEL_VALUE, specRecordName, stateRecordName } from '../../core/names';
 import { type Clock, type Store, type Swarm } from '../../core/ports';
 import { type SpecAllowlists } from '../../core/spec/allowlists';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
-import { type SourceProblem } from '../../core/status';
+import { type GitSourceProblem } from '../../core/status';
 import { acceptSpec, listExistingClusters } from '../accept-spec';
 import { adoptCurrentPrimaries, type PrimaryAdoptionResult } from './adopt';
 import { GitPoller } from './poller';
@@ -100,7 +100,7 @@ function syncPorts(
     records: () => specRecords(store),
     validate: async (document) =>
       validateDocument(document, await listExistingClusters(store), {
-        ...(await swarm.observe(NO_CLUSTER)),
+        ...(await swarm.observe(NO_CLUSTER_LABEL_VALUE)),
         allowed,
       }),
     accept: async (offer) => acceptSpec(store, { ...offer, digest: null, now: now() }),
@@ -146,7 +146,7 @@ async function markDeleted(
  */
 function reportSourceProblem(
   { operator }: GitSourceDependencies,
-  sourceProblem: SourceProblem,
+  sourceProblem: GitSourceProblem,
 ): void {
   const all = operator.clusters();
   const followed = all.filter((cluster) => operator.specRecord(cluster)?.followed !== undefined);

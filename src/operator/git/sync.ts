@@ -10,7 +10,7 @@ import {
 import { type GitRepository } from '../../adapters/git/repository';
 import { type ValidationResult } from '../../adapters/files/documents';
 import { OperatingError } from '../../core/errors';
-import { errorAt, formatFindings } from '../../core/spec/findings';
+import { createFieldError, formatFindings } from '../../core/spec/findings';
 import {
   chooseGitSyncAction,
   type BranchHead,
@@ -20,7 +20,7 @@ import {
 import { type Commit, type AppliedGitRevision } from '../../core/git/source';
 import { type GitSettings } from '../../core/git/settings';
 import { type SpecRecord } from '../../core/spec/spec';
-import { type SourceProblem } from '../../core/status';
+import { type GitSourceProblem } from '../../core/status';
 import { type SpecSubmission, type AcceptSpecResult } from '../accept-spec';
 
 /** The result of syncing one cluster file. */
@@ -37,7 +37,7 @@ export interface FileSyncOutcome {
    * A problem with the Git source to report in the cluster's status, or null. It is reported
    * separately from a rejected spec.
    */
-  readonly trouble: SourceProblem | null;
+  readonly trouble: GitSourceProblem | null;
 }
 
 export interface GitSyncResult {
@@ -198,7 +198,7 @@ async function refuse(
     ? await ports.repository.lastChange(head.commit.id, path, signal)
     : head.commit;
   const message = `${path}, ${describe(commit)}: ${because}`;
-  await ports.note(cluster, 'git-refused', `refused: ${message.slice(0, NOTE_MAX)}`);
+  await ports.note(cluster, 'git-refused', `refused: ${message.slice(0, MAX_NOTE_LENGTH)}`);
   return fileOutcome(context, path, { outcome: 'refused', message });
 }
 
@@ -206,7 +206,7 @@ async function refuse(
  * The maximum length of an event message, because the state record must hold up to 100 events. The
  * full message is available in the cluster's conditions.
  */
-const NOTE_MAX = 1_000;
+const MAX_NOTE_LENGTH = 1_000;
 
 /** Example: `commit 1a2b3c4 by Jane, 2026-01-01T00:00:00.000Z: Move the primary`. */
 const describe = ({ id, author, at, subject }: Commit): string =>
@@ -223,7 +223,7 @@ const fileOutcome = (
 
 /** Rejects an invalid cluster file that cannot be attributed to any cluster. */
 function rejectUnnamedFile({ path, findings, document }: ParsedGitFile): FileSyncOutcome {
-  const unnamed = errorAt(
+  const unnamed = createFieldError(
     `${path}: metadata.name`,
     'the cluster file does not specify a cluster name',
     'set metadata.name',
@@ -236,7 +236,7 @@ function rejectUnnamedFile({ path, findings, document }: ParsedGitFile): FileSyn
 }
 
 /** The maximum number of rejected files to list in a condition message. */
-const LISTED_FILES_MAX = 10;
+const MAX_LISTED_FILES = 10;
 
 /**
  * Summarizes rejected files that do not belong to any existing cluster. The summary appears in
@@ -245,13 +245,13 @@ const LISTED_FILES_MAX = 10;
 export function summarizeUnmatchedFiles(
   fates: readonly FileSyncOutcome[],
   clusters: readonly string[],
-): SourceProblem | null {
+): GitSourceProblem | null {
   const unmatched = fates.filter(
     ({ cluster, outcome }) => outcome === 'refused' && !clusters.includes(cluster ?? ''),
   );
   if (unmatched.length === 0) return null;
   const messages = unmatched
-    .slice(0, LISTED_FILES_MAX)
+    .slice(0, MAX_LISTED_FILES)
     .map((fileOutcome) => fileOutcome.message ?? '');
   const rest = unmatched.length - messages.length;
   const message = [...messages, ...(rest > 0 ? [`and ${rest} more files`] : [])].join('\n');

@@ -1,6 +1,6 @@
 /** Receives push webhooks on every manager and forwards them to the leading operator. */
 import { createLeaderDispatcher, type LocalServerPorts } from '../../adapters/control/local-server';
-import { readSecret } from '../../adapters/git/repository';
+import { readGitSecretFile } from '../../adapters/git/repository';
 import { createWebhookServer } from '../../adapters/git/webhook';
 import { errorMessage } from '../../core/errors';
 import { type GitSettingsResult } from '../../core/git/settings';
@@ -13,7 +13,7 @@ export function serveWebhook(git: GitSettingsResult, ports: LocalServerPorts): (
   const { port, secretFile } = webhook;
   const { log } = ports;
   const server = createWebhookServer({
-    secret: () => readSecret(secretFile),
+    secret: () => readGitSecretFile(secretFile),
     pushed: () => createLeaderDispatcher(ports)(GIT_PUSH_NOTIFICATION),
     refused: (because, from) => log.warn('Rejected a webhook request', { because, from }),
     log,

@@ -3,9 +3,9 @@
  * primary and a standby on separate nodes, with leases and archives.
  */
 import {
-  controlKey,
+  decodeControlKey,
   deriveSecrets,
-  fingerprints,
+  computeSecretFingerprints,
   type ClusterSecrets,
 } from '../../../src/adapters/keys';
 import { type ObservedNode, type ObservedSwarm } from '../../../src/core/observation';
@@ -65,7 +65,7 @@ export const nodes = (): readonly ObservedNode[] => empty().observation.swarm?.n
 
 function pairOf(text: string, name: string, index: number): Pair {
   const secrets = deriveSecrets(ROOT_KEY, name, UID);
-  const marks = fingerprints(secrets);
+  const marks = computeSecretFingerprints(secrets);
   const subnet = `10.${100 + Math.floor(index / 256)}.${index % 256}.0/24`;
   const replacements: readonly [string, string][] = [
     [TEMPLATE.name, name],
@@ -77,7 +77,7 @@ function pairOf(text: string, name: string, index: number): Pair {
   ];
   const own = replacements.reduce((all, [from, to]) => all.replaceAll(from, to), text);
   const pair = JSON.parse(own) as ReturnType<typeof template>;
-  return { ...pair, name, key: controlKey(secrets), fingerprints: marks };
+  return { ...pair, name, key: decodeControlKey(secrets), fingerprints: marks };
 }
 
 function template(): Pick<Pair, 'record' | 'state' | 'swarm' | 'reports'> {

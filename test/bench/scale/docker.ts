@@ -6,7 +6,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { text } from 'node:stream/consumers';
 import {
   CLUSTER_LABEL,
-  PAYLOAD_LABEL,
+  RECORD_PAYLOAD_LABEL,
   specRecordName,
   stateRecordName,
 } from '../../../src/core/names';
@@ -41,8 +41,8 @@ export class DockerStandIn {
   constructor(pairs: readonly Pair[]) {
     this.#parts = pairs.map((pair) => ({ name: pair.name, lists: listsOf(pair) }));
     for (const { name, record, state } of pairs) {
-      this.#write(specRecordName(name), { [PAYLOAD_LABEL]: JSON.stringify(record) });
-      this.#write(stateRecordName(name), { [PAYLOAD_LABEL]: JSON.stringify(state) });
+      this.#write(specRecordName(name), { [RECORD_PAYLOAD_LABEL]: JSON.stringify(record) });
+      this.#write(stateRecordName(name), { [RECORD_PAYLOAD_LABEL]: JSON.stringify(state) });
     }
     this.#server = createServer((request, response) => void this.#serve(request, response));
   }

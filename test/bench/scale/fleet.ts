@@ -7,7 +7,7 @@ import { Socket, type TcpSocketConnectOpts } from 'node:net';
 import { createLogger } from 'winston';
 import { ControlClient, type ControlResponse } from '../../../src/adapters/control/client';
 import { OPERATOR_PORT } from '../../../src/core/names';
-import { HEARTBEAT_MS, type Report } from '../../../src/core/protocol';
+import { HEARTBEAT_INTERVAL_MS, type Report } from '../../../src/core/protocol';
 import { HeartbeatSender } from '../../../src/instance/lease/heartbeats';
 import { pairs, type Pair } from './clusters';
 
@@ -68,7 +68,7 @@ function run(count: number): void {
   servers.forEach(({ pair, report }, index) =>
     setTimeout(
       () => void ADDRESS.run(addressOf(index), () => server(pair, report, onContact).run()),
-      (index * HEARTBEAT_MS) / servers.length,
+      (index * HEARTBEAT_INTERVAL_MS) / servers.length,
     ),
   );
   process.once('disconnect', () => process.exit());

@@ -2,7 +2,10 @@
 import { writeFileSync } from 'node:fs';
 import { format, resolveConfig } from 'prettier';
 import { specRecordName, stateRecordName } from '../../../src/core/names';
-import { ZERO_DURATIONS, DRILL_RECOVERY_TARGET } from '../../../src/core/restore/scratch-restore';
+import {
+  ZERO_RESTORE_DURATIONS,
+  DRILL_RECOVERY_TARGET,
+} from '../../../src/core/restore/scratch-restore';
 import { type Spec } from '../../../src/core/spec/spec';
 import { type ClusterState } from '../../../src/core/state';
 import { running } from '../../support/cli-ports';
@@ -45,7 +48,7 @@ const STATES: Readonly<Record<string, Partial<ClusterState>>> = {
       at,
       backup: '20260101T000100Z',
       restoredTo: null,
-      durations: ZERO_DURATIONS,
+      durations: ZERO_RESTORE_DURATIONS,
       problem: null,
     },
     lastChange: {

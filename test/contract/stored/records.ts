@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Docker } from '../../../src/adapters/swarm/docker';
-import { createStore } from '../../../src/adapters/swarm/store';
+import { createSwarmStore } from '../../../src/adapters/swarm/store';
 import { type Store } from '../../../src/core/ports';
 import { type ClusterSnapshot } from '../../../src/core/situation';
 import { recordFolder } from '../recorded';
@@ -35,5 +35,5 @@ export function storeOn(configs: Configs): Store {
       return Promise.resolve({ ID: body.Name });
     },
   };
-  return createStore(docker as unknown as Docker);
+  return createSwarmStore(docker as unknown as Docker);
 }

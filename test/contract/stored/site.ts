@@ -5,7 +5,7 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:f
 import { readdir } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type InstanceSettings, type Task } from '../../../src/core/protocol';
+import { type InstanceSettings, type AssignedTask } from '../../../src/core/protocol';
 import { FakeLeader } from '../../integration/support/fake-leader';
 import { findBinDirectory, InstanceProcess } from '../../integration/support/instance-process';
 import { eventually } from '../../support/eventually';
@@ -16,7 +16,7 @@ const FOLDERS = ['off-site', 'archive', 'shared'];
 const KEY = Buffer.alloc(32, 'fixture');
 
 export const BACKUP_ID = '20261121T010000Z';
-export const PRIMARY: Task = {
+export const PRIMARY: AssignedTask = {
   kind: 'primary',
   slots: [],
   checkpointFor: null,

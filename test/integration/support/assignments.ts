@@ -1,5 +1,5 @@
 /** Default settings and tasks for test assignments. */
-import { type InstanceSettings, type Task } from '../../../src/core/protocol';
+import { type InstanceSettings, type AssignedTask } from '../../../src/core/protocol';
 
 /** Returns settings for a small server that accepts password logins from localhost. */
 export const settingsWith = (changes: Partial<InstanceSettings> = {}): InstanceSettings => ({
@@ -13,7 +13,7 @@ export const settingsWith = (changes: Partial<InstanceSettings> = {}): InstanceS
   ...changes,
 });
 
-type PrimaryTask = Extract<Task, { kind: 'primary' }>;
+type PrimaryTask = Extract<AssignedTask, { kind: 'primary' }>;
 
 /** Returns a primary task without a lease or synchronous standbys. */
 export const primaryWith = (changes: Partial<PrimaryTask> = {}): PrimaryTask => ({

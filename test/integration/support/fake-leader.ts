@@ -16,7 +16,7 @@ import {
   type HeartbeatResponse,
   type InstanceSettings,
   type Report,
-  type Task,
+  type AssignedTask,
 } from '../../../src/core/protocol';
 
 export interface TimedReport {
@@ -58,7 +58,7 @@ export class FakeLeader {
     this.#term += 1;
   }
 
-  assign(server: string, task: Task, options: Partial<Assignment> = {}): void {
+  assign(server: string, task: AssignedTask, options: Partial<Assignment> = {}): void {
     const assignment: Assignment = {
       cluster: this.#cluster,
       server,

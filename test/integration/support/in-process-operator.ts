@@ -5,14 +5,14 @@ import { type AddressInfo } from 'node:net';
 import { createLogger } from 'winston';
 import { type ApiRoute } from '../../../src/adapters/control/routes';
 import { createControlServer } from '../../../src/adapters/control/server';
-import { majorVersion } from '../../../src/adapters/postgres/new-data-directory';
+import { detectPostgresMajorVersion } from '../../../src/adapters/postgres/new-data-directory';
 import { simulateStep } from '../../../src/core/model';
 import { specRecordName } from '../../../src/core/names';
 import { type Clock, type Swarm } from '../../../src/core/ports';
 import { type NotLeaderResponse } from '../../../src/core/protocol';
 import { type ClusterSnapshot } from '../../../src/core/situation';
 import { type PostgresVersion } from '../../../src/core/spec/spec';
-import { cliRoutes } from '../../../src/operator/cli-routes';
+import { createCliRoutes } from '../../../src/operator/cli-routes';
 import { Keyring } from '../../../src/operator/keyring';
 import { LeaderElection } from '../../../src/operator/leadership';
 import { instrumentStore } from '../../../src/operator/instrumentation';
@@ -40,7 +40,7 @@ export async function startInProcessOperator(
   key: Buffer,
 ): Promise<InProcessOperator> {
   const { record } = wanted;
-  const version = (await majorVersion(findBinDirectory() ?? '')) as PostgresVersion;
+  const version = (await detectPostgresMajorVersion(findBinDirectory() ?? '')) as PostgresVersion;
   const postgres = { ...record.spec.postgres, version };
   const declared = { ...wanted, record: { ...record, spec: { ...record.spec, postgres } } };
   const memory = new MemoryStore();
@@ -61,7 +61,7 @@ export async function startInProcessOperator(
     meter: metrics,
     fingerprints: () => ({ control: 'c0', replication: 'r0', owner: 'o0', endpoint: 'e0' }),
   });
-  const routes = cliRoutes(operator, new Keyring({ store, clock }), null);
+  const routes = createCliRoutes(operator, new Keyring({ store, clock }), null);
   const notLeader = (): NotLeaderResponse | null =>
     leadership.isLeading() ? null : { notLeader: true, leader: null };
   const control = createControlServer({

@@ -8,7 +8,7 @@ import { slotName } from '../../../src/core/names';
 import {
   type InstanceSettings,
   type Report,
-  type Task,
+  type AssignedTask,
   type Upstream,
 } from '../../../src/core/protocol';
 import { eventually } from '../../support/eventually';
@@ -125,19 +125,19 @@ export class Pair {
 
   /** Reassigns the current roles with additional task fields. */
   tell(
-    primary: Partial<Extract<Task, { kind: 'primary' }>> = {},
-    standby: Partial<Extract<Task, { kind: 'standby' }>> = {},
+    primary: Partial<Extract<AssignedTask, { kind: 'primary' }>> = {},
+    standby: Partial<Extract<AssignedTask, { kind: 'standby' }>> = {},
   ): void {
     this.leader.assign(this.primaryName, { ...this.#primaryTask(), ...primary });
     this.leader.assign(this.standbyName, { ...this.#standbyTask(), ...standby });
   }
 
-  #primaryTask(): Extract<Task, { kind: 'primary' }> {
+  #primaryTask(): Extract<AssignedTask, { kind: 'primary' }> {
     const slots = [slotName(this.standbyName)];
     return primaryWith({ slots, ...this.#awaiting(slots) });
   }
 
-  #standbyTask(): Extract<Task, { kind: 'standby' }> {
+  #standbyTask(): Extract<AssignedTask, { kind: 'standby' }> {
     const slots = [slotName(this.#primary)];
     const upstream = this.#upstream();
     const rest = { sync: null, restartFor: null, ...this.#awaiting(slots) };

@@ -5,7 +5,7 @@
 import { cp } from 'node:fs/promises';
 import { createLog } from '../../../src/adapters/log';
 import { errorMessage, OperatingError } from '../../../src/core/errors';
-import { runDrill } from '../../../src/instance/restore/restore-drill';
+import { runRestoreDrill } from '../../../src/instance/restore/restore-drill';
 import {
   clearScratchDirectories,
   createScratchDirectory,
@@ -40,7 +40,7 @@ async function obey(call: Call): Promise<unknown> {
         ...(await optionsOf(call.copy)),
         materialise: async (path: string) => await materialise(backup, path),
       };
-      return await runDrill({ ...call.order, backup: 'b1' }, options, calling.signal);
+      return await runRestoreDrill({ ...call.order, backup: 'b1' }, options, calling.signal);
     }
     case 'query':
       return await throwaway?.connection.query(call.text, { timeoutMs: 10_000 });

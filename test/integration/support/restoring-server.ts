@@ -9,7 +9,7 @@ import {
   type RestoreFeasibility,
   type InPlaceRestoreRequest,
 } from '../../../src/core/restore/task';
-import { parseTarget, type TargetDocument } from '../../../src/core/restore/target';
+import { parseRecoveryTarget, type RecoveryTargetDocument } from '../../../src/core/restore/target';
 import { FakeLeader } from './fake-leader';
 import { InstanceProcess } from './instance-process';
 import { isPrimary } from './reports';
@@ -96,8 +96,8 @@ export class RestoringServer {
     return id;
   }
 
-  wish(document: TargetDocument): InPlaceRestoreRequest {
-    const parsed = parseTarget({ ...document, action: 'promote' });
+  wish(document: RecoveryTargetDocument): InPlaceRestoreRequest {
+    const parsed = parseRecoveryTarget({ ...document, action: 'promote' });
     if (parsed.kind === 'findings') throw new Error(JSON.stringify(parsed.findings));
     const { target } = parsed;
     return { id: `r${this.#next()}`, target, backup: null, by: 'ann', at: now() };

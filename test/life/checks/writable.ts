@@ -4,7 +4,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { errorMessage } from '../../../src/core/errors';
-import { type Status } from '../../../src/core/status';
+import { type ClusterStatus } from '../../../src/core/status';
 import { Difference } from '../life';
 import { type Place } from '../place/place';
 
@@ -12,7 +12,7 @@ const PROBE_EVERY_MS = 1000;
 /** The status follows heartbeats, so it may be wrong for this many consecutive probes. */
 const FAILURES_MAX = 15;
 
-export const claimsWritable = ({ conditions }: Status): boolean =>
+export const claimsWritable = ({ conditions }: ClusterStatus): boolean =>
   conditions.some(({ type, status }) => type === 'Ready' && status === 'True');
 
 export class WritableWatch {

@@ -17,10 +17,10 @@ import { Client, DatabaseError } from 'pg';
 import { runCli } from '../../../src/cli/main';
 import { type CliPorts } from '../../../src/cli/ports';
 import { errorMessage } from '../../../src/core/errors';
-import { LEADER_RECORD } from '../../../src/core/names';
+import { LEADER_RECORD_NAME } from '../../../src/core/names';
 import { type StoredRecord } from '../../../src/core/ports';
 import { type Report } from '../../../src/core/protocol';
-import { type Status } from '../../../src/core/status';
+import { type ClusterStatus } from '../../../src/core/status';
 import { recordingOutput } from '../../support/cli-ports';
 import { Bucket, type Objects } from './bucket';
 import { Network } from './network';
@@ -181,7 +181,7 @@ export class Place {
     return await this.type('apply', '-f', file, ...options);
   }
 
-  status(): Status | null {
+  status(): ClusterStatus | null {
     try {
       return this.#local.operator.controller(CLUSTER).status();
     } catch {
@@ -359,7 +359,7 @@ function movePorts(volumes: string, by: number): void {
   }
 }
 
-const isOfCluster = ({ name }: StoredRecord<unknown>): boolean => name !== LEADER_RECORD;
+const isOfCluster = ({ name }: StoredRecord<unknown>): boolean => name !== LEADER_RECORD_NAME;
 
 const ownPorts = (block: PortBlock): ServerPorts => ({
   ...{ postgres: block.next(), http: block.next(), peers: block.next(), preview: block.next() },

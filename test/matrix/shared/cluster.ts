@@ -8,7 +8,7 @@ import { type Attempt } from '../../support/writes';
 
 const SERVERS = ['pg1', 'pg2', 'pg3'];
 const FIRST_PORT = 5460;
-const FIRST_SUBNET = 230;
+const FIRST_CANDIDATE_SUBNET = 230;
 /** The clients are throttled so that they do not starve the servers of CPU. */
 const PACE = { intervalMs: 50, retryMs: 100 };
 const UNTIL_STOPPED_MS = 2 ** 31 - 1;
@@ -40,7 +40,7 @@ kind: PostgresCluster
 metadata: { name: ${this.name} }
 spec:
   postgres: { version: 17, parameters: { shared_buffers: 32MB } }
-  network: { subnet: 10.0.${FIRST_SUBNET + this.#number}.0/24 }
+  network: { subnet: 10.0.${FIRST_CANDIDATE_SUBNET + this.#number}.0/24 }
   sharedStorage: { path: ${SHARED} }
   primary: pg1
   servers:

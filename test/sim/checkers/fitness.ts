@@ -2,7 +2,7 @@
  * S5: a server is never promoted with a different system identifier, a diverged timeline or an
  * unknown position, and a standby never streams from a different timeline history.
  */
-import { isDelayed } from '../../../src/core/replication/delayed';
+import { hasDelayedReplay } from '../../../src/core/replication/delayed';
 import { type WorldEvent } from '../world/journal';
 import { contains, positionText, type Branch, type Position } from '../world/wal';
 import { type Checker, type Truth } from './checker';
@@ -68,7 +68,9 @@ function unfitlyNamed({
     if (postgres?.state !== 'standby') {
       return `${decision.rule} chose ${primary}, which is ${postgres?.state ?? 'unknown'}`;
     }
-    if (situation.record.spec.servers.some((each) => each.name === primary && isDelayed(each))) {
+    if (
+      situation.record.spec.servers.some((each) => each.name === primary && hasDelayedReplay(each))
+    ) {
       return `${decision.rule} chose ${primary}, which is a delayed standby`;
     }
   }

@@ -6,7 +6,11 @@ import { ControlClient } from '../../../src/adapters/control/client';
 import { PeerClient } from '../../../src/adapters/control/peer-client';
 import { type Log } from '../../../src/adapters/log';
 import { PEER_PORT } from '../../../src/core/names';
-import { type Divergence, type PromiseRequest, type VolumeTag } from '../../../src/core/protocol';
+import {
+  type WalDivergence,
+  type PromiseRequest,
+  type VolumeTag,
+} from '../../../src/core/protocol';
 import { Instance } from '../../../src/instance/instance';
 import { type InstanceComponent } from '../../../src/instance/instance-component';
 import { type LocalState } from '../../../src/instance/local-state';
@@ -25,7 +29,7 @@ export interface Volume {
   readonly postgres: Postgres;
   tag: VolumeTag | null;
   marks: VolumeMarkers;
-  divergence: Divergence | null;
+  divergence: WalDivergence | null;
   /** The previous data directory, kept until the new copy is streaming. */
   oldCopy: Data | null;
 }

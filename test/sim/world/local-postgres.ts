@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { OperatingError } from '../../../src/core/errors';
 import { type PostgresReport, type Problem } from '../../../src/core/protocol';
 import { streamingSource } from '../../../src/core/postgres/settings';
-import { renderSyncNames } from '../../../src/core/replication/sync';
+import { renderSynchronousStandbyNames } from '../../../src/core/replication/sync';
 import { type ServerDetails } from '../../../src/adapters/postgres/observe';
 import {
   type FencingDeadlines,
@@ -303,7 +303,7 @@ export class SimLocalPostgres implements PostgresPort {
       replayedLsn: lsnText(flushed.lsn),
     }));
     if (this.#model.role === 'primary') {
-      const syncNames = renderSyncNames(this.#model.syncNames);
+      const syncNames = renderSynchronousStandbyNames(this.#model.syncNames);
       return { state: 'primary', ...both, lsn, standbys, syncNames, isSyncInForce };
     }
     const upstreamLsn = receiver?.upstreamEnd == null ? null : lsnText(receiver.upstreamEnd.lsn);

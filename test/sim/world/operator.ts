@@ -1,11 +1,11 @@
 /** Runs the production operator against the simulated Raft store and Swarm. */
-import { HEARTBEAT_PATH } from '../../../src/adapters/control/server';
+import { HEARTBEAT_API_PATH } from '../../../src/adapters/control/server';
 import { type SignedResponse } from '../../../src/adapters/control/signed-client';
 import { elapsedMs } from '../../../src/adapters/clock';
 import { type Log } from '../../../src/adapters/log';
 import { OPERATOR_PORT } from '../../../src/core/names';
 import { type Clock, type Store, type Swarm } from '../../../src/core/ports';
-import { WATCH_TIMEOUT_MS, type Report } from '../../../src/core/protocol';
+import { ASSIGNMENT_POLL_TIMEOUT_MS, type Report } from '../../../src/core/protocol';
 import { LeaderElection } from '../../../src/operator/leadership';
 import { Operator } from '../../../src/operator/operator';
 import { type SimProcess } from '../kernel/process';
@@ -68,7 +68,7 @@ export function startOperator(options: OperatorOptions): RunningOperator {
       process,
       channel: 'control',
       answer: ({ path, body }, gone) =>
-        path === HEARTBEAT_PATH ? beat(operator, body) : watch(running, body, gone),
+        path === HEARTBEAT_API_PATH ? beat(operator, body) : watch(running, body, gone),
     },
   );
   leadership.start();
@@ -104,7 +104,7 @@ async function watch(
   const { cluster, server, digest, bootId } = JSON.parse(body) as Record<string, string>;
   const ended = new AbortController();
   const late = new DOMException('the watch timed out', 'TimeoutError');
-  const timer = setTimeout(() => ended.abort(late), WATCH_TIMEOUT_MS);
+  const timer = setTimeout(() => ended.abort(late), ASSIGNMENT_POLL_TIMEOUT_MS);
   const request = { server: server ?? '', digest: digest ?? '', bootId: bootId ?? '' };
   const signal = AbortSignal.any([gone, ended.signal]);
   const news = await operator.waitForChange(cluster ?? '', request, signal);

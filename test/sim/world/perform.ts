@@ -4,7 +4,7 @@ import { OperatingError } from '../../../src/core/errors';
 import { findForkPoint } from '../../../src/core/replication/timelines';
 import { compareLsn } from '../../../src/core/postgres/lsn';
 import { type Upstream } from '../../../src/core/protocol';
-import { renderSyncNames } from '../../../src/core/replication/sync';
+import { renderSynchronousStandbyNames } from '../../../src/core/replication/sync';
 import { type LocalState } from '../../../src/instance/local-state';
 import { type InstanceAction } from '../../../src/instance/next-action/action';
 import { PERMANENT_STREAMING_FAILURES } from '../../../src/instance/next-action/standby-actions';
@@ -19,7 +19,7 @@ import { type Volume } from './container';
 import { type SimLocalPostgres } from './local-postgres';
 import { type Data, type Postgres, type PostgresWorld } from './postgres';
 import { commonAncestor, lineageOf, lsnText } from './wal';
-import { findVerifiablePrimaryTerm } from '../../../src/instance/rejoin/lossless';
+import { findTermForDataLossCheck } from '../../../src/instance/rejoin/lossless';
 
 export interface Performer {
   readonly world: PostgresWorld;
@@ -141,7 +141,7 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     await takes(performer, 2, 10);
     if (model.data !== null) model.data.sync = sync;
     await postgres.reload();
-    state.set({ syncApplied: renderSyncNames(sync) });
+    state.set({ syncApplied: renderSynchronousStandbyNames(sync) });
     await postgres.look();
   },
   'set-awaited': notSubscribed,
@@ -176,7 +176,7 @@ async function start(performer: Performer, _: unknown, signal: AbortSignal): Pro
   const task = assignment?.task;
   const sync = task?.kind === 'primary' || task?.kind === 'standby' ? task.sync : null;
   if (task !== undefined && model.data !== null) model.data.sync = sync;
-  const syncApplied = task === undefined ? null : renderSyncNames(sync);
+  const syncApplied = task === undefined ? null : renderSynchronousStandbyNames(sync);
   state.set({
     rolesEnsured: null,
     settingsApplied: null,
@@ -349,7 +349,7 @@ async function standingTo(
 }
 
 function noteLossless({ postgres, state, volume }: Performer): void {
-  const losslessTerm = findVerifiablePrimaryTerm(postgres.report, volume.marks);
+  const losslessTerm = findTermForDataLossCheck(postgres.report, volume.marks);
   if (losslessTerm !== null) mark(volume, state, { losslessTerm, primaryTerm: null });
 }
 

@@ -2,7 +2,7 @@
  * Models one server's PostgreSQL data and processes. Clients write continuously to any writable
  * server, and every acknowledgement is reported to the checkers.
  */
-import { type SyncSet, type Upstream } from '../../../src/core/protocol';
+import { type SyncStandbySet, type Upstream } from '../../../src/core/protocol';
 import { type Network } from '../kernel/network';
 import { type SimProcess } from '../kernel/process';
 import { type Random } from '../kernel/random';
@@ -28,7 +28,7 @@ export interface Data {
   /** Whether `standby.signal` exists. */
   isStandby: boolean;
   upstream: Upstream | null;
-  sync: SyncSet | null;
+  sync: SyncStandbySet | null;
   /** The parameters in the configuration file. */
   parameters?: Readonly<Record<string, string>>;
   readonly slots: Set<string>;
@@ -69,9 +69,9 @@ interface Run {
   isOrphaned: boolean;
   /** The replay position within local WAL; null once all local WAL has been replayed. */
   readLsn: number | null;
-  sync: SyncSet | null;
+  sync: SyncStandbySet | null;
   /** The previous set, which some processes still use; undefined once all have reloaded. */
-  formerSync: SyncSet | null | undefined;
+  formerSync: SyncStandbySet | null | undefined;
   /** Commits that wait for a standby. */
   readonly waiting: Position[];
   readonly senders: Map<string, Sender>;
@@ -152,7 +152,7 @@ export class Postgres {
     return [...(this.#run?.senders.values() ?? [])];
   }
 
-  get syncNames(): SyncSet | null {
+  get syncNames(): SyncStandbySet | null {
     return this.#run?.sync ?? null;
   }
 
