@@ -191,9 +191,12 @@ describe('off-site uploads', () => {
       const id = server.backUp(2, randomBytes(100), 'dump');
       await server.until(({ backups }) => backups === 2);
       server.stop();
+      // Copy the store, so that requests still in flight from the stopped uploader are not counted.
+      const { objects } = store;
+      store = new MemoryObjects();
+      for (const [key, bytes] of objects) store.objects.set(key, bytes);
       const name = damage(new RegExp(`backups/${id}`), () => randomBytes(4096));
       store.refuse('put');
-      store.requests.length = 0;
       server.start(store, [KEY]);
       const report = await server.untilListed();
       expect(report.backups).to.equal(1);
