@@ -230,6 +230,9 @@ function renderArchiveLag(behindMs) {
   );
 }
 
+/** The operator never grants a longer lease, regardless of `failover.ttl`. */
+const MAX_OPERATOR_LEASE_MS = 6000;
+
 /**
  * Renders the remaining lease time as a bar that shrinks until the next renewal.
  * @param {Lease} lease
@@ -240,7 +243,7 @@ function renderLease({ ttlMs, leftMs }) {
     leftMs === null ? 'not granted' : `${(left / 1000).toFixed(1)} s of ${ttlMs / 1000} s`;
   return h(
     'p',
-    { class: `lease ${left < ttlMs / 3 ? 'short' : ''}` },
+    { class: `lease ${left < Math.min(ttlMs, MAX_OPERATOR_LEASE_MS) / 3 ? 'short' : ''}` },
     h('span', {}, 'lease'),
     h('span', {
       class: 'bar',
