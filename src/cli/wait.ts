@@ -51,8 +51,9 @@ export async function waitForCluster(
     // operator may simply not have read the request yet.
     if (poll.known?.status.decision.rule !== 'steady') show(poll.sentence);
     const refused = poll.known === null ? null : goal.refused(poll.known);
-    if (refused !== null)
+    if (refused !== null) {
       throw createCommandError(refused.reason, `${goal.cluster}: ${refused.message}`);
+    }
     if (ports.clock.monotonicMs() - startedMs >= goal.seconds * 1000) {
       const text = `Timed out after ${goal.seconds} s waiting for ${goal.missed}: ${poll.sentence}`;
       throw createCommandError('NotReachedInTime', text);

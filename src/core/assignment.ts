@@ -255,8 +255,9 @@ const isFinalRollCall = ({ change }: ClusterState): boolean =>
 
 function reportEveryMs({ change }: ClusterState, server: string): number {
   if (change?.phase === 'electing') return ELECTING_REPORT_INTERVAL_MS;
-  if (change === null || (server !== change.from && server !== change.to))
+  if (change === null || (server !== change.from && server !== change.to)) {
     return HEARTBEAT_INTERVAL_MS;
+  }
   if (change.phase === 'checkpointing') return CHECKPOINTING_REPORT_INTERVAL_MS;
   return server === change.to ? STOPPING_REPORT_INTERVAL_MS : HEARTBEAT_INTERVAL_MS;
 }

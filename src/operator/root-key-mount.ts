@@ -24,8 +24,9 @@ export async function keepRootKeyMounted(ports: RootKeyMountPorts): Promise<void
   while (isLeading()) {
     try {
       const isNew = (await mount()) === 'mounted';
-      if (isNew)
+      if (isNew) {
         log.info('Mounted the root key; Swarm will restart the operators to apply the change');
+      }
     } catch (error) {
       log.warn('Could not mount the root key; retrying', { error: errorMessage(error) });
     }

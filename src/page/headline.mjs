@@ -1,7 +1,7 @@
 /**
  * Renders the top of a cluster's page: its name, phase and key facts, and the operator's activity.
  * @typedef {import('../core/overview').ClusterDetail} ClusterDetail
- * @typedef {import('../core/status').Phase} Phase
+ * @typedef {import('../core/status').ClusterPhase} Phase
  * @typedef {import('./dom.mjs').Icon} Icon
  */
 import { listFailedConditions } from './conditions.mjs';

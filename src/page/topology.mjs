@@ -2,7 +2,7 @@
  * Renders the primary, the standbys and the replication links between them.
  * @typedef {import('../core/overview').ClusterDetail} ClusterDetail
  * @typedef {import('../core/status').ServerStatus} ServerStatus
- * @typedef {import('../core/status').Lease} Lease
+ * @typedef {import('../core/status').PrimaryLeaseStatus} Lease
  * @typedef {import('../core/disk-space').VolumeSpace} VolumeSpace
  * @typedef {import('./dom.mjs').Child} Child
  */

@@ -123,8 +123,9 @@ describe('the point at which two servers diverged', () => {
   for (const { name, own, upstream, fork, beyond } of rows) {
     it(name, () => {
       expect(findForkPoint(own, upstream)).to.deep.equal(fork);
-      if (typeof fork === 'object')
+      if (typeof fork === 'object') {
         expect(timelineRangesAfterFork(own, fork)).to.deep.equal(beyond);
+      }
     });
   }
 });

@@ -493,8 +493,9 @@ describe('the transition protocol', () => {
       told: (_, target) => target,
       next: (sync, target, seen) => {
         const isBehind = !isSameSyncSet(target, sync.wanted);
-        if (isBehind && seen.syncNames !== renderSynchronousStandbyNames(target))
+        if (isBehind && seen.syncNames !== renderSynchronousStandbyNames(target)) {
           return { kind: 'await-reload' };
+        }
         return nextSyncStep(sync, target, {
           ...seen,
           syncNames: isBehind ? renderSynchronousStandbyNames(sync.wanted) : seen.syncNames,

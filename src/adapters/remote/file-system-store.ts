@@ -189,8 +189,9 @@ const NOT_PRUNABLE = ['ENOTEMPTY', 'EEXIST', 'EBUSY', 'ENOTDIR', 'EACCES', 'EPER
 const errorCode = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? '';
 
 function diagnose(code: string): readonly [reason: string, hint: string] {
-  if (['ENOSPC', 'EDQUOT'].includes(code))
+  if (['ENOSPC', 'EDQUOT'].includes(code)) {
     return ['RemoteFull', 'Free up disk space on the volume'];
+  }
   if (['EACCES', 'EPERM'].includes(code)) {
     return ['RemoteDenied', 'Check that UID 999 has read and write access to the volume'];
   }
@@ -248,7 +249,8 @@ async function publish(temporary: string, path: string): Promise<void> {
   } catch (error) {
     if (errorCode(error) === 'EEXIST') return;
     if (!['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'].includes(errorCode(error))) throw error;
-    if ((await stat(path).catch(fallbackIfFileMissing(null))) === null)
+    if ((await stat(path).catch(fallbackIfFileMissing(null))) === null) {
       await rename(temporary, path);
+    }
   }
 }

@@ -177,8 +177,9 @@ function printResult(
   const { cluster } = proposal.record.spec;
   output.print(`${output.paint('strong', cluster)} ${outcome} (generation ${generation})`);
   for (const line of formatSpecChanges(proposal.changes, output.paint)) output.print(line);
-  for (const line of formatSpecChangeConsequences(proposal.consequences, output.paint))
+  for (const line of formatSpecChangeConsequences(proposal.consequences, output.paint)) {
     output.print(line);
+  }
   // Print the estimates only when a cluster is created. For an existing cluster, the user can see
   // them with `pgswarm plan`.
   if (outcome !== 'created') return;

@@ -27,8 +27,9 @@ export async function runFence(
   requireServer(spec, server);
   const state = (await readState(store, cluster))?.value ?? null;
   const warning = state === null ? null : fencingWarning(state, spec, server);
-  if (warning !== null && options.yes !== true)
+  if (warning !== null && options.yes !== true) {
     await requireConfirmation(ports, { warning, word: server });
+  }
   const { before, after } = await submitRequest(ports, cluster, {
     verb: 'fence',
     message: `${ports.user} fenced ${server}`,

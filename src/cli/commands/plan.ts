@@ -115,8 +115,9 @@ function printPlan(ports: CliPorts, proposal: SpecProposal, plan: Reconciliation
   const { output } = ports;
   output.print(headline(output, proposal));
   for (const line of formatSpecChanges(proposal.changes, output.paint)) output.print(line);
-  for (const line of formatSpecChangeConsequences(proposal.consequences, output.paint))
+  for (const line of formatSpecChangeConsequences(proposal.consequences, output.paint)) {
     output.print(line);
+  }
   output.print('');
   for (const line of stepLines(ports, plan.lines)) output.print(line);
   if (plan.lines.length === 0 && isSteady(plan)) {

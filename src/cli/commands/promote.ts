@@ -49,9 +49,9 @@ export async function run(
   assertCanPromote(loaded.view, server);
   if (loaded.view.state.primary === server) return withdrawPendingRequest(ports, loaded, server);
   const warning = promotionWarning(loaded.view, server, options);
-  if (warning !== null && options.yes !== true)
+  if (warning !== null && options.yes !== true) {
     await requireConfirmation(ports, { warning, word: server });
-  else if (warning !== null) ports.output.note(warning);
+  } else if (warning !== null) ports.output.note(warning);
   for (const sentence of describeObjectsLostInSwitchover(loaded.view, server)) {
     ports.output.note(wrapText(sentence, 0));
   }

@@ -27,8 +27,9 @@ export async function run(
     else if (ports.output.isTerminal) ports.output.redraw(text);
     else if (text !== shown) ports.output.print(text);
     shown = text;
-    if (options.watch !== true || !(await ports.clock.pause(WATCH_INTERVAL_MS)))
+    if (options.watch !== true || !(await ports.clock.pause(WATCH_INTERVAL_MS))) {
       return EXIT_SUCCESS;
+    }
   }
 }
 

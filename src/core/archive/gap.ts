@@ -61,8 +61,9 @@ export function findArchiveGap(archive: ArchiveGapCheckInput): ArchiveGap | null
     ({ timeline }) =>
       timeline > oldest.timeline && timeline in histories && !archive.hasHistory(timeline),
   );
-  if (history !== undefined)
+  if (history !== undefined) {
     return { file: timelineHistoryFileName(history.timeline), segmentsBefore: 0 };
+  }
   const first = segmentNumberBeforeLsn(oldest.stopLsn, segmentBytes);
   const needed = segmentsStartingAt(segmentsInLineage(lineage, segmentBytes), first);
   const last = intersectSegmentInventories(needed, archive.known).at(-1);

@@ -118,8 +118,9 @@ function describeGaps({ gaps, hole }: RecoveryWindow, segmentBytes: number): str
     ({ fromLsn, toLsn, hole: range }) =>
       `cannot recover to a point between ${fromLsn} and ${toLsn} (${missing(range)})`,
   );
-  if (hole !== null)
+  if (hole !== null) {
     descriptions.push(`cannot recover beyond a gap in the archived WAL (${missing(hole)})`);
+  }
   if (descriptions.length === 0) return null;
   const recent = descriptions.slice(-MAX_GAPS_DESCRIBED).join('; ');
   return descriptions.length > MAX_GAPS_DESCRIBED

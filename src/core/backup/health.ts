@@ -24,8 +24,9 @@ export function findBackupProblem(
     return { reason: 'BackupFailed', message };
   }
   const [first] = dueAt.toSorted();
-  if (first === undefined || Date.parse(now) - Date.parse(first) < SCHEDULE_OVERDUE_THRESHOLD_MS)
+  if (first === undefined || Date.parse(now) - Date.parse(first) < SCHEDULE_OVERDUE_THRESHOLD_MS) {
     return null;
+  }
   return { reason: 'BackupOverdue', message: `the backup scheduled for ${first} is overdue` };
 }
 

@@ -15,7 +15,7 @@ import {
   type Verdict,
 } from './verdict';
 
-export const checkClusterReady: ConditionCheck = (view, context) => {
+export const checkReady: ConditionCheck = (view, context) => {
   const { change } = view.state;
   if (change?.phase === 'electing') {
     return failedVerdict('Electing', `a failover from ${change.from} is in progress`);
@@ -83,7 +83,7 @@ export const checkSynchronousReplication: ConditionCheck = ({ spec, state, prima
     : passedVerdict(`every acknowledged commit is replicated to ${describeSyncSet(guaranteed)}`);
 };
 
-export const checkPrimaryMatchesSpec: ConditionCheck = ({ spec, state }, { objection }) => {
+export const checkPrimaryAsDeclared: ConditionCheck = ({ spec, state }, { objection }) => {
   const found = objection('PrimaryAsDeclared');
   // Report the switchover first: CLI commands stop waiting when they see `PrimaryDiverged`, which
   // this switchover may be about to resolve.

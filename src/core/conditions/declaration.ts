@@ -26,7 +26,7 @@ const findMissingNames = (wanted: NamedObjects, existing: NamedObjects): readonl
 const failIfMissing = (reason: string, names: readonly string[]): Verdict | null =>
   names.length === 0 ? null : failedVerdict(reason, `missing Swarm objects: ${names.join(', ')}`);
 
-export const checkSwarmObjectsReady: ConditionCheck = ({ swarm, desired, spec }) => {
+export const checkObjectsReady: ConditionCheck = ({ swarm, desired, spec }) => {
   if (swarm === null || desired === null) return SWARM_STATE_UNKNOWN_VERDICT;
   return (
     failIfMissing('ObjectsMissing', [
@@ -76,7 +76,7 @@ export const checkDatabasesReady: ConditionCheck = ({ spec, primary }) => {
   );
 };
 
-export const checkServersUpToDate: ConditionCheck = (view) => {
+export const checkUpToDate: ConditionCheck = (view) => {
   const [drift] = findServiceDrifts(view);
   if (drift !== undefined) {
     return failedVerdict(

@@ -118,8 +118,9 @@ function withoutBaseBackup({ spec, state }: ClusterView): Verdict {
   const schedules = spec.backup.schedules.filter(
     ({ suspend, method }) => !suspend && method !== 'dump',
   );
-  if (schedules.length === 0)
+  if (schedules.length === 0) {
     return notConfiguredVerdict('no base backup exists, and none is scheduled');
+  }
   const hasRun = schedules.some(({ name }) => state.schedules[name]?.last != null);
   return hasRun && state.lastBackup !== null
     ? unknownVerdict(

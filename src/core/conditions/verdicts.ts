@@ -4,8 +4,8 @@ import { errorMessage } from '../errors';
 import { type ConditionType } from '../rules/rule';
 import { type ClusterView } from '../situation';
 import {
-  checkPrimaryMatchesSpec,
-  checkClusterReady,
+  checkPrimaryAsDeclared,
+  checkReady,
   checkServersReady,
   checkSynchronousReplication,
 } from './availability';
@@ -13,10 +13,10 @@ import { checkCertificateValid } from './certificate';
 import {
   checkDatabasesReady,
   checkEndpointReady,
-  checkSwarmObjectsReady,
+  checkObjectsReady,
   checkGitSync,
   checkSpecValid,
-  checkServersUpToDate,
+  checkUpToDate,
 } from './declaration';
 import {
   checkBackupRecent,
@@ -55,8 +55,8 @@ const CREATING = failedVerdict('Creating', 'the cluster is being created');
 const NO_DATA = inactiveVerdict('NoDataYet', 'the cluster has no data yet');
 
 const DEFINITIONS: Readonly<Record<ConditionType, Definition>> = {
-  Ready: { check: checkClusterReady, whileCreating: CREATING },
-  ObjectsReady: { check: checkSwarmObjectsReady },
+  Ready: { check: checkReady, whileCreating: CREATING },
+  ObjectsReady: { check: checkObjectsReady },
   ServersReady: { check: checkServersReady, whileCreating: CREATING },
   Synchronous: { check: checkSynchronousReplication, whileCreating: NO_DATA },
   DatabasesReady: { check: checkDatabasesReady, whileCreating: NO_DATA },
@@ -74,9 +74,9 @@ const DEFINITIONS: Readonly<Record<ConditionType, Definition>> = {
   DataVolume: { check: checkDataVolume, whileCreating: NO_DATA, isPrecaution: true },
   ArchiveVolume: { check: checkArchiveVolume, whileCreating: NO_DATA, isPrecaution: true },
   Collations: { check: checkCollations, whileCreating: NO_DATA, isPrecaution: true },
-  UpToDate: { check: checkServersUpToDate, whileCreating: NO_DATA },
+  UpToDate: { check: checkUpToDate, whileCreating: NO_DATA },
   PrimaryAsDeclared: {
-    check: checkPrimaryMatchesSpec,
+    check: checkPrimaryAsDeclared,
     whileCreating: NO_DATA,
     overridesRules: true,
   },

@@ -192,8 +192,9 @@ function detectUnusablePrimary(
 ): PrimaryFailure | null {
   const { state } = view;
   if (report === null || asPrimary !== null || isPlannedDowntime(state, report)) return null;
-  if (!hasPrimaryTask(state, report) || evaluateFailoverCandidates(view).fit.length === 0)
+  if (!hasPrimaryTask(state, report) || evaluateFailoverCandidates(view).fit.length === 0) {
     return null;
+  }
   const { postgres, problem } = report;
   if (postgres.state === 'starting') {
     const reason = detectSlowRecovery(view, postgres.recoveryBytes ?? 0);

@@ -105,8 +105,9 @@ function image(chosen: ResolvedImage | undefined): ServiceSpecEdit {
   return (spec) => {
     const { ContainerSpec: container, Placement: placement } = spec.TaskTemplate;
     // If no registry responds, keep the digest previously resolved for the same name.
-    if (pinned === null && stripImageDigest(container.Image) === withDefaultImageTag(name))
+    if (pinned === null && stripImageDigest(container.Image) === withDefaultImageTag(name)) {
       return spec;
+    }
     const { Platforms: _, ...rest } = placement ?? {};
     const platforms = pinned?.platforms ?? [];
     const template = {

@@ -80,8 +80,9 @@ function checkLine(at: string, line: string): ValidationFinding[] {
     return [createFieldError(at, message, 'write each rule as a separate list item')];
   }
   const tokens = tokenize(line);
-  if (tokens === null)
+  if (tokens === null) {
     return [createFieldError(at, 'unterminated quoted string', 'add the closing double quote')];
+  }
   return checkTokens(at, tokens);
 }
 
@@ -193,8 +194,9 @@ function checkMethod(at: string, type: string, rest: readonly string[]): Validat
     return [createFieldError(at, 'the authentication method is missing', FORMAT_HINT)];
   }
   const weakness = Object.hasOwn(WEAK, method) ? WEAK[method] : undefined;
-  if (weakness !== undefined)
+  if (weakness !== undefined) {
     return [createFieldError(at, `${method} authentication ${weakness}`, SCRAM)];
+  }
   if (!STRONG.includes(method)) {
     return [
       createFieldError(at, `invalid authentication method ${quoteForMessage(method)}`, SCRAM),

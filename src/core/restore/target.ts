@@ -165,8 +165,9 @@ type PointName = (typeof POINTS)[number];
 
 function checkNumber(specified: readonly PointName[], at: string): ValidationFinding[] {
   if (specified.length === 1) return [];
-  if (specified.length === 0)
+  if (specified.length === 0) {
     return [createFieldError(at, 'no recovery target is specified', CHOICE)];
+  }
   const message = `${specified.length} recovery targets are specified: ${specified.join(', ')}`;
   return [createFieldError(at, message, 'specify exactly one recovery target')];
 }
@@ -273,8 +274,9 @@ function parseXid(specified: string | number, at: string): RestorePoint | Valida
   // because PostgreSQL would read the number as octal.
   const isNumber = /^\d{1,20}$/.test(text) && BigInt(text) <= MAX_XID;
   const xid = isNumber ? BigInt(text) % EPOCH : 0n;
-  if (xid < MIN_XID)
+  if (xid < MIN_XID) {
     return createFieldError(at, `invalid transaction ID ${quoteForMessage(text)}`, hint);
+  }
   return { kind: 'xid', xid: String(xid) };
 }
 

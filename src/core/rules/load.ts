@@ -47,8 +47,9 @@ export const dumpLoadRules: readonly Rule[] = [
     about: 'A dump is being loaded, or will be loaded once a primary is available.',
     when: ({ state }) => state.load,
     because: ({ request, begun }, { primary }) => {
-      if (begun === null)
+      if (begun === null) {
         return `waiting for a primary to become available before loading ${describeDumpLoad(request)}`;
+      }
       const work = primary?.report?.load ?? null;
       const progress = work?.id === request.at ? work.words : 'not started yet';
       return `${begun.server} is loading ${describeDumpLoad(request)}: ${progress}`;

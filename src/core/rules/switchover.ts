@@ -201,8 +201,9 @@ function obstacleBeforeStop(found: ActiveRoleChange, view: ClusterView): string 
       ? `${change.to} did not catch up with ${change.from} within five minutes`
       : 'the CHECKPOINT took more than five minutes';
   }
-  if (phaseAgeMs <= view.spec.switchover.timeoutMs || !hasReportGracePeriodElapsed(view))
+  if (phaseAgeMs <= view.spec.switchover.timeoutMs || !hasReportGracePeriodElapsed(view)) {
     return null;
+  }
   if (to === null) return 'the switchover target is no longer in the spec';
   return findSwitchoverObstacle(view, to)?.because ?? null;
 }

@@ -46,8 +46,9 @@ function memoryOf(
 ): { readonly bytes?: number; readonly findings: readonly ValidationFinding[] } {
   if (text === undefined) return { findings: [] };
   const parsed = parseSize(text);
-  if (parsed.kind === 'problem')
+  if (parsed.kind === 'problem') {
     return { findings: [createFieldError(at, parsed.message, parsed.hint)] };
+  }
   if (parsed.value >= MEMORY_MIN) return { bytes: parsed.value, findings: [] };
   const message = 'this is not enough memory to run PostgreSQL';
   return { findings: [createFieldError(at, message, 'use 256MB or more')] };

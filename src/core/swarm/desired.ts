@@ -333,8 +333,9 @@ function dataMount(
   { name }: ServerSpec,
   labels: Readonly<Record<string, string>>,
 ): unknown {
-  if (sharedStorage === undefined)
+  if (sharedStorage === undefined) {
     return volume(dataVolumeName(cluster, name), DATA_MOUNT_PATH, labels);
+  }
   if ('path' in sharedStorage) {
     return { Type: 'bind', Source: sharedStorage.path, Target: SHARED_STORAGE_MOUNT_PATH };
   }

@@ -58,10 +58,11 @@ export function recordFirstPrimary(
 ): ClusterState {
   const { tags, timeline, contract, kind, at } = begun;
   const tag = tags.find(({ server }) => server === primary);
-  if (tag === undefined)
+  if (tag === undefined) {
     throw new Error(
       `could not record ${primary} as the initial primary: its data volume has no identity tag`,
     );
+  }
   return {
     ...state,
     term: state.term + 1,

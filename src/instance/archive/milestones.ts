@@ -18,8 +18,9 @@ export async function readSegmentTimestamps(
     for (const number of new Set([from, to])) {
       const segment = formatSegmentName({ timeline, number }, segmentBytes);
       const atMs = await store.storedAtMs({ kind: 'segment', timeline, segment });
-      if (atMs !== null)
+      if (atMs !== null) {
         milestones.push({ timeline, lsn: segmentEndLsn(number, segmentBytes), atMs });
+      }
     }
   }
   return milestones;

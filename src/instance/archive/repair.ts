@@ -73,8 +73,9 @@ export class ArchiveRepairer {
     const unavailable: string[] = [];
     for (const file of missing) {
       // Skip segments that this server may be about to archive itself.
-      if (file.kind !== 'history' && !this.#previouslyMissing.has(formatWalFileName(file)))
+      if (file.kind !== 'history' && !this.#previouslyMissing.has(formatWalFileName(file))) {
         continue;
+      }
       if (signal.aborted || performance.now() > untilMs) break;
       if ((await store.space()).freeBytes < FREE_BYTES_MIN) break;
       const answer = await this.#fetchFile(file, target, createTimeoutSignal(FETCH_MAX_MS, signal));

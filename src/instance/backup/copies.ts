@@ -270,8 +270,9 @@ export class BackupCopier {
     const list = await parseFileList(
       await this.#download(BACKUP_FILE_LIST_FILENAME, directory, signed, options),
     );
-    if (typeof list === 'string')
+    if (typeof list === 'string') {
       throw damagedCopyError(`${BACKUP_FILE_LIST_FILENAME} is invalid: ${list}`);
+    }
     return list;
   }
 

@@ -56,8 +56,9 @@ export async function verifyBackup(
   const lease = await catalogue.lease(id);
   try {
     const [stored] = lease.chain;
-    if (stored === undefined)
+    if (stored === undefined) {
       throw new Error('could not verify the backup: the backup chain is empty');
+    }
     const damage = await findDamage(stored, options);
     const found = damage === null ? await findProblem(stored, options) : { problem: damage };
     const verification = { at: new Date().toISOString(), ...found };

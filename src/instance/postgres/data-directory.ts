@@ -80,8 +80,9 @@ export async function writeHbaFile(
   const path = join(directory, HBA_FILE);
   const kept = join(directory, KEPT_HBA_FILE);
   const before = await readTextFileIfExists(path);
-  if (before !== null && before !== text && !(await exists(kept)))
+  if (before !== null && before !== text && !(await exists(kept))) {
     await writeFileDurably(kept, before);
+  }
   await writeFileDurably(path, text);
   await use();
   await rm(kept, { force: true });

@@ -282,8 +282,9 @@ export class LocalPostgres {
     this.#streamFailures.clear();
     const onLog = (entry: LogEntry): void => this.#handleLogEntry(entry);
     const onMessage = (entry: LogEntry): void => {
-      if (isStreamingFailureMessage(entry) || isStreamingEndMessage(entry))
+      if (isStreamingFailureMessage(entry) || isStreamingEndMessage(entry)) {
         this.#observer.expectStreamEnd();
+      }
     };
     const postmaster = new Postmaster({ directory, binDirectory, onLog, onMessage });
     this.#postmaster = postmaster;

@@ -128,8 +128,9 @@ export class OffSiteLocation {
       await check.mark(index, async (part, run) => {
         work.progress();
         await this.remote.getPart(this.base, part, work.signal);
-        if (run.item.startsWith(WAL_PREFIX) && isUploadComplete(run))
+        if (run.item.startsWith(WAL_PREFIX) && isUploadComplete(run)) {
           await this.#verifyWal(run, work);
+        }
       });
       await detectEncryptionKeys(index, async (part) => await this.#probe(part, work), work);
       await forEachWithYield(index.entries(), work, (entry) => index.summarize(entry));

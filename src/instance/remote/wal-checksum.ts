@@ -13,8 +13,9 @@ export async function verifyDownloadedWalChecksum(item: string, path: string): P
   const stored = parseWalItemName(item);
   // Skip the check if the decompressor is not installed, as may be the case when the CLI lists a
   // store.
-  if (stored === null || !(await listAvailableCompressionMethods()).includes(stored.compression))
+  if (stored === null || !(await listAvailableCompressionMethods()).includes(stored.compression)) {
     return;
+  }
   const damage = await findWalFileDamage(path, stored);
   if (damage === null) return;
   await rm(path);

@@ -35,10 +35,11 @@ export async function detectIncompleteReplay(
     'utf8',
   );
   const end = parseTimelineHistory(history).at(-1);
-  if (end === undefined)
+  if (end === undefined) {
     throw new Error(
       'could not determine where WAL replay ended: the timeline history file is empty',
     );
+  }
   if (end.endLsn === journal.walEndsAtLsn) return null;
   const bytes = Number((await readControlFields(directory, binDirectory)).segmentBytes);
   if (

@@ -159,8 +159,9 @@ export class ScratchServer {
       const isMissed = recovery.problem?.reason === 'TargetNotReached';
       const isAtEnd = isMissed && order.isBehindAll === true;
       if (!(isTooLow || isAtEnd) || starts === MAX_STARTS) return recovery;
-      if (isAtEnd)
+      if (isAtEnd) {
         order = { ...order, target: withLatestRecoveryTarget(order.target), isBehindAll: false };
+      }
       // The original server raised these parameters after the backup was taken. Restart with the
       // higher values to resume replay.
       minimums = mergeMinimumRecoverySettings(minimums, observation.log.tooLow);

@@ -104,8 +104,9 @@ export class SourceArchive {
       broken.push(...listing.broken);
     }
     const [only, ...others] = found;
-    if (only === undefined)
+    if (only === undefined) {
       throw createRestoreSourceError(order, 'NoBackup', noBackup(order, broken));
+    }
     if (others.length === 0) return new SourceArchive(only, options);
     const choice = `the archive contains backups from ${found.length} different clusters (system identifiers ${found.join(', ')}). Specify a backup in spec.bootstrap.restore.backup. Latest backup per cluster: ${newest.join(', ')}`;
     throw createRestoreSourceError(order, 'SourceAmbiguous', choice);

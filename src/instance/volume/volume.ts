@@ -247,8 +247,9 @@ export async function clearPrimaryTerm(volume: string): Promise<void> {
 /** Records that the new primary has all commits from this server's last term as primary. */
 export async function recordNoDataLossForTerm(volume: string): Promise<void> {
   const { primaryTerm } = await readVolumeMarkers(volume);
-  if (primaryTerm !== null)
+  if (primaryTerm !== null) {
     await writeFileDurably(join(volume, TERM), `${LOSSLESS}${primaryTerm}\n`);
+  }
 }
 
 async function readLosslessTerm(volume: string): Promise<number | null> {
