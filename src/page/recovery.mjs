@@ -149,11 +149,9 @@ function renderWindowBar({ name, archive }, at) {
 }
 
 /**
- * Falls back to the time when the last segment was archived if its end time is unknown.
  * @param {ServerStatus['archive']} archive
  */
-const findLatestRecoveryTime = (archive) =>
-  archive?.recoveryWindow?.points?.latest.at ?? archive?.lastArchivedAt ?? null;
+const findLatestRecoveryTime = (archive) => archive?.recoveryWindow?.points?.latest.at ?? null;
 
 /** @param {string} at ISO 8601 */
 const formatDateTime = (at) => `${formatDate(at)} ${formatTime(at)}`;

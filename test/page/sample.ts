@@ -45,7 +45,7 @@ const archive = (nowMs: number, oldestMs: number): ArchiveStatus => ({
     timeline: 3,
     points: {
       earliest: { lsn: '0/2C000120', at: ago(nowMs, oldestMs) },
-      latest: { lsn: '1/A4000000', at: null },
+      latest: { lsn: '1/A4000000', at: ago(nowMs, 34_000) },
     },
     because: null,
     isDisturbed: false,

@@ -294,6 +294,10 @@ describe('a restore from an archive with an open segment', () => {
       at,
     });
     expect(
+      extendRecoveryWindowToOpenSegment(report, { ...copied, lsn: '0/180' }, holding())?.points
+        ?.latest,
+    ).to.deep.equal({ lsn: '0/200', at });
+    expect(
       extendRecoveryWindowToOpenSegment({ ...report, isDisturbed: true }, copied, holding())?.points
         ?.latest.lsn,
     ).to.equal('0/200');

@@ -114,14 +114,14 @@ describe('the reported recovery window', () => {
     });
   }
 
-  it('reports the start time, and the end time only if known', () => {
+  it('reports the start time, but does not take the end time from a backup', () => {
     const at = new Date(MORNING_MS + 2.5 * 3_600_000).toISOString();
     const ends = ({ points }: RecoveryWindowReport): unknown => [
       points?.earliest.at,
       points?.latest.at,
     ];
     expect(ends(report(archive([1, 0, 9]), [own('a', 2)]))).to.deep.equal([at, null]);
-    expect(ends(report(archive(), [own('a', 2)]))).to.deep.equal([at, at]);
+    expect(ends(report(archive(), [own('a', 2)]))).to.deep.equal([at, null]);
   });
 
   it('prefers the newest timeline, then no gaps, then the highest LSN', () => {

@@ -81,16 +81,28 @@ describe('open segment archiving', () => {
     missing: (path: string) => rmSync(path),
     overwritten: (path: string) => writeFileSync(path, Buffer.alloc(0x100)),
   })) {
-    it(`withdraws a copy that is ${kind} while PostgreSQL is stopped`, async () => {
+    it(`repairs a copy that is ${kind} while PostgreSQL is stopped`, async () => {
+      const end = { timeline: 1, lsn: '0/500100' };
+      await following.follow(end);
+      const { path, name } = following.segment!;
+      damage(path);
+      clock.tick(86_400_000);
+      await following.follow(null);
+      expect(readFileSync(path)).to.deep.equal(Buffer.alloc(0x100, name));
+      expect(following.archived).to.include(end);
+    });
+
+    it(`withdraws and reports a copy that is ${kind} and cannot be repaired`, async () => {
       const end = { timeline: 1, lsn: '0/500100' };
       await following.follow(end);
       await following.follow(null);
       expect(following.copied).to.include(end);
       damage(following.segment!.path);
+      writeFileSync(join(root, 'pg_wal', following.segment!.name), Buffer.alloc(segmentBytes, 1));
       following.reset();
       clock.tick(86_400_000);
-      await following.follow(null);
-      expect(following.copied).to.equal(null);
+      expect(await following.follow(null).catch(errorMessage)).to.include('could not repair');
+      expect([following.copied, following.archived]).to.deep.equal([null, null]);
       await following.follow(end);
       expect(following.copied).to.include(end);
     });

@@ -56,14 +56,12 @@ export function buildRecoveryWindowReport(
   const { segmentBytes } = contents;
   const gaps = window.gaps.filter((gap) => !isOpenSegmentGap(gap, segmentBytes));
   const because = describeGaps({ ...window, gaps }, segmentBytes);
-  // The latest recovery point has a known timestamp only if it coincides with the end of a backup.
-  // Otherwise, the caller must use the timestamp of the last segment file.
-  const last = backups.find(({ backup }) => backup.stopLsn === latestLsn)?.backup;
   return {
     timeline,
     points: {
       earliest: { lsn: earliest.lsn, at: timeText(earliest.atMs) },
-      latest: { lsn: latestLsn, at: last === undefined ? null : timeText(last.stoppedAtMs) },
+      // A backup or WAL file can be written long after its last commit, so its time is not used.
+      latest: { lsn: latestLsn, at: null },
     },
     because,
     // Ignore a gap at the end of the window, because the missing WAL may still be archived. Such a
@@ -80,17 +78,21 @@ export interface ArchivedSegmentLookup {
 /**
  * Extends the recovery window to include the archived part of the open segment. The report may
  * predate that segment, so the window is extended only if all intervening segments are in the
- * archive.
+ * archive. If the window already includes the `copied` position, only its time is taken.
  */
 export function extendRecoveryWindowToOpenSegment(
   report: RecoveryWindowReport | null,
   copied: (WalEndPosition & { readonly at: string }) | null,
   { segmentBytes, has }: ArchivedSegmentLookup,
 ): RecoveryWindowReport | null {
-  if (report?.points == null || copied === null || report.isDisturbed) return report;
+  if (report?.points == null || copied === null) return report;
   const { timeline, lsn, at } = copied;
   const isFurther = compareLsn(lsn, report.points.latest.lsn) > 0;
-  if (timeline !== report.timeline || !isFurther) return report;
+  if (timeline !== report.timeline) return report;
+  if (!isFurther) {
+    return { ...report, points: { ...report.points, latest: { ...report.points.latest, at } } };
+  }
+  if (report.isDisturbed) return report;
   const current = segmentNumberBeforeLsn(lsn, segmentBytes);
   const first = segmentNumberAtLsn(report.points.latest.lsn, segmentBytes);
   for (let number = first; number < current; number += 1) {

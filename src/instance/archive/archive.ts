@@ -468,7 +468,7 @@ export class Archive implements WalRetentionPort {
       waiting: waiting ?? 0,
       pausedLeftMs: pausedForMs === null ? null : Math.round(pausedForMs),
       room: this.#space,
-      window: extendRecoveryWindowToOpenSegment(this.#window, following.copied, {
+      window: extendRecoveryWindowToOpenSegment(this.#window, following.archived, {
         segmentBytes: database.segmentBytes,
         has: (file) => store.has(file),
       }),
@@ -673,7 +673,7 @@ export class Archive implements WalRetentionPort {
     await parts.store.open();
     this.#space = this.#measureSpace(await parts.store.space());
     await this.#histories.read(parts.store);
-    this.#window = await this.#computeRecoveryWindow(parts);
+    this.#window = this.#computeRecoveryWindow(parts);
     this.#trackGap(parts);
   }
 
@@ -724,14 +724,14 @@ export class Archive implements WalRetentionPort {
    * Computes the recovery window. Runs during maintenance, which scans the archive anyway, rather
    * than for every report.
    */
-  async #computeRecoveryWindow(parts: ArchiveComponents): Promise<RecoveryWindowReport> {
+  #computeRecoveryWindow(parts: ArchiveComponents): RecoveryWindowReport {
     const { segmentBytes } = parts.database;
     const contents = {
       segmentBytes,
       inventory: this.#inventory(parts),
       backups: this.#options.backups(),
     };
-    return await computeArchiveRecoveryWindow(parts.store, contents, this.#histories.all);
+    return computeArchiveRecoveryWindow(contents, this.#histories.all);
   }
 
   /**

@@ -14,7 +14,7 @@ import {
   segmentNumberBeforeLsn,
 } from '../../core/archive/wal-files';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { maxLsn, type Lsn } from '../../core/postgres/lsn';
+import { maxLsn, compareLsn, type Lsn } from '../../core/postgres/lsn';
 import { type ArchiveStore } from './archive-store';
 import { type Archiver, type ArchivingFailure } from './archiver';
 import { type TimelineHistoryCache } from './histories';
@@ -43,6 +43,7 @@ export class OpenSegmentArchiver {
   #failure: ArchivingFailure | null = null;
   #observed: TimestampedWalPosition | null = null;
   #copied: TimestampedWalPosition | null = null;
+  #archived: TimestampedWalPosition | null = null;
 
   constructor(options: OpenSegmentArchiverOptions) {
     this.#options = options;
@@ -59,6 +60,11 @@ export class OpenSegmentArchiver {
     return this.#segment.end === null ? null : this.#copied;
   }
 
+  /** The last observed position that is in the archive, in either an open or a complete segment. */
+  get archived(): TimestampedWalPosition | null {
+    return this.#archived !== null && this.#contains(this.#archived) ? this.#archived : null;
+  }
+
   get failure(): ArchivingFailure | null {
     return this.#failure;
   }
@@ -73,6 +79,10 @@ export class OpenSegmentArchiver {
     const archivedLsn = this.#observed === null ? null : this.#archivedLsn(this.#observed);
     this.#unarchived = updateUnarchivedWalSamples(this.#unarchived, { end, archivedLsn, nowMs });
     return Math.round(archiveLagMs(this.#unarchived, nowMs));
+  }
+
+  #contains(position: WalEndPosition): boolean {
+    return compareLsn(this.#archivedLsn(position) ?? '0/0', position.lsn) >= 0;
   }
 
   #observe(end: WalEndPosition): void {
@@ -97,7 +107,8 @@ export class OpenSegmentArchiver {
     const { archiver } = this.#options;
     const isPaused = archiver.state.pausedForMs !== null;
     if (archiver.isQuiet) return;
-    if (end === null || isPaused) await this.#segment.verify();
+    if (isPaused) await this.#segment.verify();
+    else if (end === null) await this.#segment.repair();
     else await this.#copy(end, this.#observed);
   }
 
@@ -109,6 +120,7 @@ export class OpenSegmentArchiver {
       if (this.#segment.end?.lsn === end.lsn) this.#copied = observed;
       // Do not wait for PostgreSQL's archiver, which sleeps for up to a minute after a failure.
       else await this.#options.archiver.goAhead();
+      if (this.#contains(end)) this.#archived = observed;
       this.#failure = null;
     } catch (error) {
       const before = this.#failure;

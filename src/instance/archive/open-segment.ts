@@ -66,8 +66,8 @@ export const openSegmentDirectory = (archive: string): string => join(archive, O
 export class OpenSegmentCopier {
   readonly #options: OpenSegmentCopierOptions;
   #copy: Copy | null = null;
-  /** The copy that `#end` describes. Unlike `#copy`, it survives a reset or a failed write. */
-  #lastCopy: Copy | null = null;
+  /** The last successful copy. Unlike `#copy`, it survives a reset or a failed write. */
+  #lastCopy: (Copy & { readonly end: WalEndPosition }) | null = null;
   #end: WalEndPosition | null = null;
   #verifiedAtMs = performance.now();
 
@@ -117,7 +117,7 @@ export class OpenSegmentCopier {
       throw explainVolumeError(error, { attempted, archive: store.directory });
     }
     this.#end = end;
-    this.#lastCopy = this.#copy;
+    this.#lastCopy = { ...this.#copy, end };
   }
 
   /** Checks the copy without writing to it, and forgets its position if it is missing or damaged. */
@@ -130,8 +130,22 @@ export class OpenSegmentCopier {
     try {
       isIntact = await this.#isIntact(copy);
     } finally {
-      if (!isIntact) [this.#copy, this.#lastCopy, this.#end] = [null, null, null];
+      if (!isIntact) [this.#copy, this.#end] = [null, null];
     }
+  }
+
+  /**
+   * Verifies the copy while the server receives no WAL, and rewrites a damaged copy from `pg_wal`.
+   * Throws if `pg_wal` no longer has the same contents.
+   */
+  async repair(): Promise<void> {
+    await this.verify();
+    const copy = this.#lastCopy;
+    if (copy === null || this.#end !== null) return;
+    const { name, timeline, bytes, checksum, end } = copy;
+    if (this.#options.store.has({ kind: 'segment', timeline, segment: name })) return;
+    this.#lastCopy = { ...copy, ...(await this.#begin(name, bytes, checksum)) };
+    this.#end = end;
   }
 
   /**
@@ -162,7 +176,7 @@ export class OpenSegmentCopier {
     return known !== null && known.size > bytes;
   }
 
-  async #begin(name: string, bytes: number): Promise<Fingerprint> {
+  async #begin(name: string, bytes: number, expectedChecksum?: number): Promise<Fingerprint> {
     const folder = openSegmentDirectory(this.#options.store.directory);
     // Do not create parent directories, because an archive directory that has disappeared must not
     // be recreated.
@@ -172,6 +186,10 @@ export class OpenSegmentCopier {
     const temporary = join(folder, `${name}${NEW}`);
     await rm(temporary, { force: true });
     const fingerprint = await this.#copyInto(temporary, 'wx', { name, from: 0, to: bytes });
+    if (expectedChecksum !== undefined && fingerprint.checksum !== expectedChecksum) {
+      const message = `could not repair the archived copy of open WAL segment ${name}: the file in pg_wal has changed. Do not restore from this archive until the server is streaming again`;
+      throw new OperatingError('transient', 'WalFileUnreadable', message);
+    }
     await rename(temporary, join(folder, name));
     await syncDirectory(folder);
     await syncDirectory(this.#options.store.directory);
