@@ -21,7 +21,7 @@ const GONE: VolumeProblem = {
   code: ARCHIVE_MISSING_CODE,
   words:
     'the archive directory no longer exists. The volume may have been unmounted or emptied. ' +
-    `Remount or restore the volume, or restart the server to create a new archive. ${RETRY_NOTE}`,
+    `Remount or restore the volume, or replace the container with docker service update --force to create a new archive. ${RETRY_NOTE}`,
 };
 const DENIED: VolumeProblem = {
   kind: 'refused',
