@@ -39,11 +39,8 @@ const ALL: readonly (readonly [name: string, options: readonly string[], turn?: 
 ];
 const LIVES = ALL.filter(([, , turn]) => turn === undefined || isNow(turn));
 
-/** Returns a function that runs `begin` on the first call and caches the promise. */
-function once<T>(begin: () => Promise<T>): () => Promise<T> {
-  let begun: Promise<T> | undefined;
-  return () => (begun ??= begin());
-}
+/** More concurrent clusters than this starve each other on two CPUs and fail over spontaneously. */
+const CONCURRENT_LIVES = 3;
 
 describe('cluster lifecycle', function () {
   this.timeout(900_000);
@@ -53,15 +50,20 @@ describe('cluster lifecycle', function () {
     const { stdout } = await run.catch((error: unknown) => error as { readonly stdout: string });
     return stdout;
   };
-  /** The first run creates the template cluster. The others then run concurrently. */
-  const first = once(() => live(LIVES[0]![1]));
-  const others = LIVES.slice(1).map(([, options]) => once(async () => await live(options)));
+  const outcomes: Promise<string>[] = [];
+
+  before(() => {
+    for (const [index, [, options]] of LIVES.entries()) {
+      // The first run creates the template cluster, so all others wait for it.
+      const predecessor = outcomes[Math.max(0, index - CONCURRENT_LIVES)];
+      outcomes.push(Promise.resolve(predecessor).then(async () => await live(options)));
+    }
+  });
 
   for (const [index, [name]] of LIVES.entries()) {
     it(`${name}: every server has exactly the expected data`, async () => {
-      const outcome = await first();
-      const outcomes = index === 0 ? [] : others.map((begin) => begin());
-      expect(await (outcomes[index - 1] ?? outcome)).to.match(/: 0 with a difference\n$/);
+      const outcome = await outcomes[index];
+      expect(outcome, outcome).to.match(/: 0 with a difference\n$/);
     });
   }
 });
