@@ -112,7 +112,7 @@ function ownCertificate(address: string): OwnCertificate {
       [
         ...['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'],
         ...['-subj', '/CN=orders', '-addext', `subjectAltName=IP:${address}`],
-        ...['-keyout', key, '-out', certificate, '-days', '2'],
+        ...['-keyout', key, '-out', certificate, '-days', '90'],
       ],
       { stdio: 'ignore' },
     );

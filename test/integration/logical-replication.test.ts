@@ -258,7 +258,7 @@ describe('declared publications and subscriptions', function () {
     publisher.sql("alter role copy password 'another'");
     const [problem] = (await subscribe()).problems;
     expect(problem).to.match(
-      /^could not drop subscription sales, .*password authentication failed/s,
+      /^could not drop subscription sales: .*password authentication failed/s,
     );
     expect(problem).to.include('DROP SUBSCRIPTION').and.not.to.include('a:b');
     publisher.sql(`alter role copy password '${PASSWORD.replaceAll("'", "''")}'`);

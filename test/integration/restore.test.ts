@@ -405,7 +405,7 @@ describe('recovery on a temporary server', () => {
         reason: 'TargetNotReached',
         says: () => [
           'ended before the recovery target (2100-01-01T00:00:00Z) was reached',
-          'or use "latest"',
+          'or the target "latest"',
         ],
       },
       {
