@@ -352,7 +352,9 @@ function filesIn(directory: string): readonly SeenFile[] {
     .filter((path) => !path.includes('/open'))
     .toSorted()
     .map((path) => {
-      const { size, mtimeMs } = statSync(join(directory, path));
+      const stats = statSync(join(directory, path));
+      // The running source server changes directory attributes when it creates temporary files.
+      const { size, mtimeMs } = stats.isDirectory() ? { size: 0, mtimeMs: 0 } : stats;
       return { path, size, mtimeMs };
     });
 }
