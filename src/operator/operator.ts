@@ -9,7 +9,11 @@ import { buildClusterSummary, type Overview } from '../core/overview';
 import { type ObservedNode } from '../core/observation';
 import { hasClusterPrefix, type KeyFingerprints } from '../core/names';
 import {
+  attemptsAfterElection,
   findBetterLeaderNode,
+  isHandoverDue,
+  QUIET_PERIOD_MS,
+  type HandoverAttempts,
   trackTopologyStability,
   type TopologyStability,
 } from '../core/failover/placement';
@@ -23,12 +27,6 @@ import { ClusterController, type ControllerPorts } from './cluster/controller';
 const LIST_EVERY_MS = 10_000;
 /** Maximum number of clusters taken over concurrently. */
 const TAKEOVER_CONCURRENCY = 8;
-/**
- * How long the clusters must be stable before a leadership handover. The delay doubles after each
- * attempt, because a handover may not succeed.
- */
-const SETTLED_AFTER_MS = 30_000;
-const SETTLED_AFTER_MAX_MS = 60 * 60_000;
 
 export interface OperatorPorts extends Omit<
   ControllerPorts,
@@ -40,7 +38,7 @@ export interface OperatorPorts extends Omit<
     leaderAddress(): string | null;
     handOver(node: string, isStillFit: () => boolean): void;
   };
-  /** If absent, the Swarm leadership is never moved. */
+  /** Transfers Swarm leadership away from primaries. Omit it to disable such transfers. */
   readonly swarmLead?: Pick<SwarmLeaderMover, 'consider'>;
   /** Host name of the operator's node. */
   readonly node: string;
@@ -69,7 +67,7 @@ export class Operator {
    */
   #storedClusters: Set<string> | null = null;
   #stablePeriod: TopologyStability | null = null;
-  #settledAfterMs = SETTLED_AFTER_MS;
+  #handoverAttempts: HandoverAttempts | null = null;
   #listTimer: NodeJS.Timeout | null = null;
 
   constructor(ports: OperatorPorts) {
@@ -84,6 +82,10 @@ export class Operator {
     this.#epoch = epoch;
     this.#areLeasesOver = areLeasesOver;
     this.#stablePeriod = null;
+    this.#handoverAttempts = attemptsAfterElection(
+      this.#handoverAttempts,
+      this.#ports.clock.monotonicMs(),
+    );
     this.#storedClusters = null;
     await this.#list();
   }
@@ -246,24 +248,28 @@ export class Operator {
   #considerHandover(): void {
     const { clock, node, leadership } = this.#ports;
     const nowMs = clock.monotonicMs();
-    const now = trackTopologyStability(this.#stablePeriod, this.#formation(), nowMs);
+    const now = trackTopologyStability(this.#stablePeriod, this.#topology(), nowMs);
     this.#stablePeriod = now;
     const controllers = [...this.#controllers.values()];
-    const primaryNodes = new Set(controllers.flatMap(({ primaryNode }) => primaryNode ?? []));
-    const better = findBetterLeaderNode(node, this.#nodes(), primaryNodes);
-    const isQuiet = now !== null && nowMs - now.sinceMs >= SETTLED_AFTER_MS;
-    void this.#ports.swarmLead?.consider(this.#nodes(), primaryNodes, isQuiet && better === null);
-    if (now === null || nowMs - now.sinceMs < this.#settledAfterMs || better === null) return;
-    // Back off, because leadership can return here if no operator runs on the target node.
-    this.#settledAfterMs = Math.min(2 * this.#settledAfterMs, SETTLED_AFTER_MAX_MS);
-    leadership.handOver(better, () => this.#formation() === now.formation);
+    const primaryNodes = controllers.flatMap(({ primaryNode }) => primaryNode ?? []);
+    const failures = this.#handoverAttempts?.count ?? 0;
+    const better = findBetterLeaderNode(node, this.#nodes(), primaryNodes, failures);
+    const isQuiet = now !== null && nowMs - now.sinceMs >= QUIET_PERIOD_MS;
+    void this.#ports.swarmLead?.consider(
+      this.#nodes(),
+      new Set(primaryNodes),
+      isQuiet && better === null,
+    );
+    if (!isQuiet || better === null || !isHandoverDue(this.#handoverAttempts, nowMs)) return;
+    this.#handoverAttempts = { count: failures + 1, lastMs: nowMs };
+    leadership.handOver(better, () => this.#topology() === now.topology);
   }
 
-  #formation(): string | null {
-    const formations = [...this.#controllers.values()].map(({ formation }) => formation);
-    if (formations.includes(null)) return null;
+  #topology(): string | null {
+    const topologies = [...this.#controllers.values()].map(({ topologyKey }) => topologyKey);
+    if (topologies.includes(null)) return null;
     const nodes = this.#nodes().map(({ hostname, state }) => `${hostname} ${state}`);
-    return [...formations, ...nodes.toSorted()].join('; ');
+    return [...topologies, ...nodes.toSorted()].join('; ');
   }
 
   #nodes(): readonly ObservedNode[] {

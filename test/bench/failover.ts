@@ -38,6 +38,7 @@ const mainCells = [
   'manager-kill',
   'manager-freeze',
   'node-kill',
+  'node-kill-operator-moved',
   'node-cut',
   'node-freeze',
   'node-kill-swarm-leader',

@@ -23,6 +23,8 @@ export async function arrange(cluster: MatrixCluster, cell: Cell): Promise<Scene
     if (problem === null) {
       await waitUntilFailoverReady(cluster);
       if (cell.leaders?.swarm === 'moved') await leadMoved(cluster);
+      if (cell.leaders?.operator === 'moved')
+        await waitForOperatorHandover(cluster, status.primary);
       return captureScene(cluster, await cluster.settled());
     }
   }
@@ -79,6 +81,16 @@ async function leadMoved({ deployment }: MatrixCluster): Promise<void> {
     const areComplete = managers.every((each) => each === 'Leader' || each === 'Reachable');
     return areComplete && (await swarmLeader(lab)) !== before ? true : undefined;
   });
+}
+
+async function waitForOperatorHandover(
+  { deployment, places }: MatrixCluster,
+  primary: string | null,
+): Promise<void> {
+  const node = places.find(({ server }) => server === primary)?.node;
+  await waitFor("operator leadership to leave the primary's node", leaderMaxMs, async () =>
+    (await deployment.leaderNode()) === node ? undefined : true,
+  );
 }
 
 /** Demotes the Swarm leader temporarily to force a leadership transfer. */

@@ -33,7 +33,7 @@ export interface Cell {
 export interface Leaders {
   /** `moved` means that the operators have moved the leader off the primary's node. */
   readonly swarm?: 'here' | 'elsewhere' | 'moved';
-  readonly operator?: 'here' | 'elsewhere';
+  readonly operator?: 'here' | 'elsewhere' | 'moved';
 }
 
 export const backTargetMs = 15_000;
@@ -135,6 +135,16 @@ const nodes: readonly Cell[] = [
     backTargetMs: afterReturnMs,
     gapTargetMs: null,
     leaders: { swarm: 'elsewhere', operator: 'here' },
+  },
+  {
+    name: 'node-kill-operator-moved',
+    title: 'node killed after its operator transferred the leadership',
+    fault: faults.killNode,
+    until: 'moved',
+    primary: 'moves',
+    backTargetMs: afterReturnMs,
+    gapTargetMs: leaseGapMs,
+    leaders: { swarm: 'elsewhere', operator: 'moved' },
   },
   {
     name: 'node-freeze',

@@ -1,7 +1,14 @@
 import { expect } from 'chai';
 import { type ObservedNode } from '../../src/core/observation';
-import { findBetterLeaderNode, trackTopologyStability } from '../../src/core/failover/placement';
-import { empty } from '../support/world';
+import {
+  attemptsAfterElection,
+  findBetterLeaderNode,
+  isHandoverDue,
+  topologyKey,
+  trackTopologyStability,
+} from '../../src/core/failover/placement';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { empty, running, spec, withReport, withState } from '../support/world';
 
 const nodes = empty().observation.swarm!.nodes;
 const without = (hostname: string, change: Partial<ObservedNode>): readonly ObservedNode[] =>
@@ -18,6 +25,11 @@ const rows: readonly {
   { name: 'two nodes run primaries', primaries: ['id-n1', 'id-n2'], better: 'n3' },
   { name: 'its node runs no primary', primaries: ['id-n2'], better: null },
   { name: 'all nodes run primaries', primaries: ['id-n1', 'id-n2', 'id-n3'], better: null },
+  {
+    name: 'another node runs fewer primaries',
+    primaries: ['id-n1', 'id-n1', 'id-n2', 'id-n2', 'id-n3'],
+    better: 'n3',
+  },
   {
     name: 'the free node is drained',
     nodes: without('n3', { availability: 'drain' }),
@@ -48,12 +60,39 @@ const rows: readonly {
 describe('the leading operator', () => {
   for (const { name, own = 'n1', nodes: seen = nodes, primaries, better } of rows) {
     it(`${better === null ? 'stays' : `moves to ${better}`} when ${name}`, () => {
-      expect(findBetterLeaderNode(own, seen, new Set(primaries))).to.equal(better);
+      expect(findBetterLeaderNode(own, seen, primaries)).to.equal(better);
     });
   }
 });
 
+describe('a leadership transfer', () => {
+  const attempts = { count: 3, lastMs: 0 };
+
+  it('is retried with backoff and a different target after a failure', () => {
+    const failed = attemptsAfterElection(attempts, 2500);
+    expect([isHandoverDue(failed, 239_000), isHandoverDue(failed, 240_000)]).to.deep.equal([
+      false,
+      true,
+    ]);
+    const targets = [0, 1, 2].map((count) => findBetterLeaderNode('n1', nodes, ['id-n1'], count));
+    expect(targets).to.deep.equal(['n2', 'n3', 'n2']);
+  });
+
+  it('is not delayed by earlier successful transfers', () => {
+    expect(isHandoverDue(attemptsAfterElection(attempts, 45_000), 75_000)).to.equal(true);
+  });
+});
+
 describe('topology stability', () => {
+  it('ignores a failed standby once the lease no longer depends on it', () => {
+    const keyOf = (snapshot: ClusterSnapshot): string | null =>
+      topologyKey(buildClusterView(snapshot, snapshot.state!));
+    const pair = running({ failover: { ...spec().failover, mode: 'automatic' } });
+    const failed = withReport(pair, 'pg2', null);
+    const removed = withState(failed, { contract: { ...failed.state!.contract!, peers: [] } });
+    expect([pair, failed, removed].map(keyOf)).to.deep.equal(['pg1 pg2', null, 'pg1']);
+  });
+
   /** A node that has just returned may have a standby that is still starting. */
   it('resets when a server or node joins or leaves, and during a role change', () => {
     let seen = trackTopologyStability(null, 'pg1 pg2', 0);

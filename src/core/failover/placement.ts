@@ -3,42 +3,92 @@
  * could not begin until another operator had taken over as leader.
  */
 import { type ObservedNode } from '../observation';
+import { isReplicatingAsDeclared } from '../servers/following';
+import { type ClusterView } from '../situation';
+
+/** How long the topology must be unchanged before leadership is transferred. */
+export const QUIET_PERIOD_MS = 30_000;
+const MAX_RETRY_DELAY_MS = 60 * 60_000;
+
+/**
+ * Returns a key that changes whenever the cluster's replication topology changes. Returns null if
+ * the cluster needs an operator leader right now: during a role change or an outage, or while a
+ * standby that should extend the primary's lease is disconnected. A standby that stays down does
+ * not prevent a transfer, because it would otherwise slow down the failovers of all other clusters.
+ */
+export function topologyKey(view: ClusterView): string | null {
+  const { primary, state, servers } = view;
+  if (state.change !== null) return null;
+  if (primary === null || state.fenced.includes(primary.name)) return 'no primary';
+  if (primary.asPrimary === null) return null;
+  const replicating = servers
+    .filter((server) => server !== primary && isReplicatingAsDeclared(server, view))
+    .map(({ name }) => name);
+  const peers = state.contract?.peers ?? [];
+  if (peers.some((name) => !replicating.includes(name))) return null;
+  return [primary.name, ...replicating].join(' ');
+}
+
+/** This operator's consecutive attempts to transfer leadership, and the time of the last one. */
+export interface HandoverAttempts {
+  readonly count: number;
+  readonly lastMs: number;
+}
+
+/**
+ * Updates the attempts when this operator becomes the leader. If leadership returns immediately,
+ * the transfer has failed, for example because no operator runs on the target node. Otherwise, it
+ * succeeded and the backoff is reset.
+ */
+export const attemptsAfterElection = (
+  attempts: HandoverAttempts | null,
+  nowMs: number,
+): HandoverAttempts | null =>
+  attempts !== null && nowMs - attempts.lastMs < QUIET_PERIOD_MS ? attempts : null;
+
+/** Failed transfers are retried with exponential backoff. */
+export const isHandoverDue = (attempts: HandoverAttempts | null, nowMs: number): boolean =>
+  attempts === null ||
+  nowMs - attempts.lastMs >= Math.min(QUIET_PERIOD_MS * 2 ** attempts.count, MAX_RETRY_DELAY_MS);
 
 /** The current topology and the time when it last changed. */
 export interface TopologyStability {
-  readonly formation: string;
+  readonly topology: string;
   readonly sinceMs: number;
 }
 
 /**
- * Records when the topology last changed. `formation` is a key that identifies the replication
+ * Records when the topology last changed. `topology` is a key that identifies the replication
  * topology and the nodes, or null while a change is in progress.
  */
 export function trackTopologyStability(
   before: TopologyStability | null,
-  formation: string | null,
+  topology: string | null,
   nowMs: number,
 ): TopologyStability | null {
-  if (formation === null) return null;
-  return before?.formation === formation ? before : { formation, sinceMs: nowMs };
+  if (topology === null) return null;
+  return before?.topology === topology ? before : { topology, sinceMs: nowMs };
 }
 
 /**
- * Returns the host name of the manager whose operator should take over as leader. Returns null if
- * the current node hosts no primary or no other manager is suitable. `primaryNodes` contains the
- * IDs of all nodes that host a primary.
+ * Returns the host name of the manager whose operator should become the leader, or null if no
+ * available manager hosts fewer primaries than the current one. `primaryNodes` contains the node ID
+ * of each primary. After a failed attempt, the next best manager is chosen.
  */
 export function findBetterLeaderNode(
   ownHostname: string,
   nodes: readonly ObservedNode[],
-  primaryNodes: ReadonlySet<string>,
+  primaryNodes: readonly string[],
+  failedAttempts = 0,
 ): string | null {
   const [here, twin] = nodes.filter(({ hostname }) => hostname === ownHostname);
   // If two nodes share the host name, the operator cannot tell which one it runs on.
-  if (here === undefined || twin !== undefined || !primaryNodes.has(here.id)) return null;
-  const free = nodes.filter(
-    ({ id, isManager, state, availability }) =>
-      isManager && state === 'ready' && availability === 'active' && !primaryNodes.has(id),
-  );
-  return free.map(({ hostname }) => hostname).toSorted()[0] ?? null;
+  if (here === undefined || twin !== undefined) return null;
+  const primariesOn = ({ id }: ObservedNode): number =>
+    primaryNodes.filter((each) => each === id).length;
+  const better = nodes
+    .filter((node) => node.isManager && node.state === 'ready' && node.availability === 'active')
+    .filter((node) => primariesOn(node) < primariesOn(here))
+    .toSorted((a, b) => primariesOn(a) - primariesOn(b) || a.hostname.localeCompare(b.hostname));
+  return better.length === 0 ? null : (better[failedAttempts % better.length]?.hostname ?? null);
 }

@@ -15,7 +15,7 @@ import { type Observation } from '../../core/observation';
 import { buildClusterDetail, type ClusterDetail } from '../../core/overview';
 import { type Clock, type Store, type StoredRecord, type Swarm } from '../../core/ports';
 import { type HeartbeatResponse, type Report } from '../../core/protocol';
-import { isReplicatingAsDeclared } from '../../core/servers/following';
+import { topologyKey } from '../../core/failover/placement';
 import { type ClusterSnapshot, type ClusterView } from '../../core/situation';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
@@ -208,20 +208,9 @@ export class ClusterController implements ClusterReconcileLoop {
     return this.#records.state?.uid ?? null;
   }
 
-  /**
-   * The names of the primary and its standbys, joined into a string that callers compare to detect
-   * topology changes. The value is null if no primary is running, a switchover or failover is in
-   * progress, or an unfenced standby is not replicating.
-   */
-  get formation(): string | null {
+  get topologyKey(): string | null {
     const view = this.#memory.view();
-    if (view?.primary?.asPrimary == null || view.state.change !== null) return null;
-    const { primary, state, servers } = view;
-    const others = servers.filter(
-      ({ name }) => name !== primary.name && !state.fenced.includes(name),
-    );
-    if (!others.every((server) => isReplicatingAsDeclared(server, view))) return null;
-    return [primary, ...others].map(({ name }) => name).join(' ');
+    return view === null ? null : topologyKey(view);
   }
 
   /** ID of the primary's node, or null if there is no primary. */
