@@ -54,12 +54,15 @@ const STOPPING_REPORT_INTERVAL_MS = 100;
 const CHECKPOINTING_REPORT_INTERVAL_MS = 250;
 const ELECTING_REPORT_INTERVAL_MS = 250;
 
-/**
- * Whether servers should switch to the new key during a key rotation. A server that does not have
- * the new key keeps using its current key.
- */
-const usesNextKey = ({ state, situation: { fingerprints } }: ClusterView): boolean =>
-  state.key !== undefined && (fingerprints?.next === undefined || fingerprints.next === state.key);
+/** Tells the servers which key to use during a key rotation. */
+function buildKeySettings({
+  state: { key },
+  situation: { fingerprints },
+}: ClusterView): Pick<Assignment['settings'], 'activeKey' | 'usesNextKey'> {
+  if (key === undefined) return {};
+  const isNext = fingerprints?.next === undefined || fingerprints.next === key;
+  return { activeKey: key, ...(isNext ? { usesNextKey: true } : {}) };
+}
 
 /** Builds the complete assignment for a server. */
 export function buildAssignment(view: ClusterView, server: ServerView): Assignment {
@@ -74,7 +77,7 @@ export function buildAssignment(view: ClusterView, server: ServerView): Assignme
       ...buildInstanceSettings(spec, server.name === state.primary ? undefined : server.spec.late),
       ...(state.logins === undefined ? {} : { logins: state.logins }),
       ...buildLogicalSettings(spec, server),
-      ...(usesNextKey(view) ? { usesNextKey: true as const } : {}),
+      ...buildKeySettings(view),
       ...(runsRestoredCopy(state, server.name) ? { isIsolated: true } : {}),
     },
     generation: view.generation,

@@ -828,6 +828,11 @@ export interface InstanceSettings {
    * them.
    */
   readonly usesNextKey?: true;
+  /**
+   * The fingerprint of the control key to use during a key rotation. It takes precedence over
+   * `usesNextKey`, which is ambiguous if a server still has the keys of the previous rotation.
+   */
+  readonly activeKey?: string;
   /** If absent, TLS is optional. */
   readonly isTlsRequired?: true;
   /** Absent if clients connect directly. */

@@ -5,8 +5,10 @@
 import { readFile } from 'node:fs/promises';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fingerprint } from '../adapters/keys';
 import { OperatingError } from '../core/errors';
 import { REPLICATION_ROLE } from '../core/names';
+import { type Assignment } from '../core/protocol';
 
 export interface ServerSecrets {
   readonly control: Buffer;
@@ -17,6 +19,7 @@ export interface ServerSecrets {
 export class ClusterKeys implements ServerSecrets {
   readonly #current: ServerSecrets;
   readonly #next: ServerSecrets | null;
+  readonly #nextFingerprint: string | null;
   #isNextInUse = false;
   /** The password files to update during a key rotation. */
   readonly #passfiles: string[] = [];
@@ -24,6 +27,7 @@ export class ClusterKeys implements ServerSecrets {
   constructor(present: ServerSecrets, next: ServerSecrets | null) {
     this.#current = present;
     this.#next = next;
+    this.#nextFingerprint = next === null ? null : fingerprint(next.control.toString('hex'));
   }
 
   get control(): Buffer {
@@ -56,7 +60,10 @@ export class ClusterKeys implements ServerSecrets {
     this.#passfiles.push(...passfiles);
   }
 
-  use(isNext: boolean): void {
+  /** Selects the keys that the operator has assigned. Older operators send only `usesNextKey`. */
+  use({ activeKey, usesNextKey }: Pick<Assignment['settings'], 'activeKey' | 'usesNextKey'>): void {
+    const isNext =
+      activeKey === undefined ? usesNextKey === true : activeKey === this.#nextFingerprint;
     if (isNext === this.#isNextInUse) return;
     this.#isNextInUse = isNext;
     for (const path of this.#passfiles) rewrite(path, formatPgpassEntry(this));

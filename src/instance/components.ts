@@ -52,7 +52,7 @@ export const createInstanceComponents = (
     },
     {
       report: () => ({}),
-      follow: ({ assignment: { settings } }) => components.keys.use(settings.usesNextKey === true),
+      follow: ({ assignment: { settings } }) => components.keys.use(settings),
     },
     {
       report: () => certificate.report(),

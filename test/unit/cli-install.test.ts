@@ -10,8 +10,10 @@ import { type SwarmAccess } from '../../src/cli/ports';
 import { version } from '../../src/adapters/version';
 import { formatLocalImageName } from '../../src/core/swarm/image-name';
 import { type ServiceSpec } from '../../src/core/installation/service-spec';
+import { type ClusterSnapshot } from '../../src/core/situation';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { DockerService } from '../support/docker-service';
+import { running, withState } from '../support/world';
 
 const REGISTRY = 'registry.example.com/pgswarm';
 const ROOT_KEY = 'pgswarm.root-key';
@@ -36,9 +38,13 @@ describe('pgswarm install and upgrade', () => {
   });
 
   /** Runs a command and returns its exit code, a colon and its output. */
-  const pgswarm = async (line: string, isPrivate = true): Promise<string> => {
+  const pgswarm = async (
+    line: string,
+    isPrivate = true,
+    cluster: ClusterSnapshot | null = null,
+  ): Promise<string> => {
     const output = recordingOutput();
-    const ports = portsOf(await world(null), output);
+    const ports = portsOf(await world(cluster), output);
     const connection = new Docker({ address: docker.address, certificates: null });
     const installation = new InstallationClient(connection, isPrivate);
     const connect = (): SwarmAccess => ({
@@ -59,6 +65,15 @@ describe('pgswarm install and upgrade', () => {
     ]);
     const { Secrets: secrets } = docker.spec!.TaskTemplate.ContainerSpec;
     expect(secrets?.map((each) => each.SecretName)).to.deep.equal([ROOT_KEY]);
+  });
+
+  it('refuses a root key rotation while servers still have the key from the last one', async () => {
+    await pgswarm('install');
+    const before = calls();
+    expect(await pgswarm('root-key --rotate', true, withState(running(), { key: 'c2' }))).to.match(
+      /^1: .*some servers of orders still have the previous key/,
+    );
+    expect(calls()).to.deep.equal(before);
   });
 
   it('lets the operators create the root key if the Docker connection is insecure', async () => {

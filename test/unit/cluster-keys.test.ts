@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { deriveSecrets, serializeNextSecrets } from '../../src/adapters/keys';
+import { deriveSecrets, fingerprint, serializeNextSecrets } from '../../src/adapters/keys';
 import { readClusterKeys } from '../../src/instance/cluster-keys';
 
 describe('cluster keys', () => {
@@ -21,7 +21,16 @@ describe('cluster keys', () => {
   it('use the current set if no next set is mounted', async () => {
     const keys = await readClusterKeys(folder);
     expect(keys.controls).to.deep.equal([bytes(present)]);
-    keys.use(true);
+    keys.use({ usesNextKey: true });
+    expect(keys.replication).to.equal(present.replication);
+  });
+
+  it('select the assigned key by fingerprint, whichever set contains it', async () => {
+    writeFileSync(join(folder, 'next'), serializeNextSecrets(next));
+    const keys = await readClusterKeys(folder);
+    keys.use({ activeKey: fingerprint(next.control) });
+    expect(keys.replication).to.equal(next.replication);
+    keys.use({ activeKey: fingerprint(present.control), usesNextKey: true });
     expect(keys.replication).to.equal(present.replication);
   });
 
@@ -33,7 +42,7 @@ describe('cluster keys', () => {
     keys.registerPasswordFiles(passfile, without);
     expect(keys.controls).to.deep.equal([bytes(next), bytes(present)]);
     expect(keys.control).to.deep.equal(bytes(present));
-    keys.use(true);
+    keys.use({ usesNextKey: true });
     expect([keys.control, keys.replication, keys.owner]).to.deep.equal([
       ...[bytes(next), next.replication, next.owner],
     ]);

@@ -105,6 +105,12 @@ describe('a root key rotation', () => {
     expect(end.state?.key).to.equal(undefined);
   });
 
+  it('keeps the active key if another rotation starts before the servers are updated', () => {
+    const overlapping = withKeys(both.end, { ...NEW, next: 'c3' });
+    const view = buildClusterView(overlapping, overlapping.state!);
+    expect(findAssignment(view, 'pg1')?.settings.activeKey).to.equal('c2');
+  });
+
   it('changes nothing if the operator has only the old key', () => {
     const decision = decide(withKeys(both.end, OLD));
     expect(decision.rule).to.equal('keys-unknown');
