@@ -960,3 +960,18 @@ describe('failover', () => {
     );
   });
 });
+
+describe('a promotion with --primary-is-dead after the loss of two synchronous servers', () => {
+  it('asks for --accept-data-loss instead of the option that was already given', () => {
+    const { findings } = decide(
+      withState(withReport(lost, 'pg3', null), {
+        sync: synchronous.state!.sync,
+        request: request({ primaryIsDead: true }),
+      }),
+    );
+    const advice = findings.flatMap(({ because }) => /pgswarm promote.*/.exec(because) ?? []);
+    expect(advice).to.deep.equal([
+      'pgswarm promote orders pg2 --primary-is-dead --accept-data-loss',
+    ]);
+  });
+});

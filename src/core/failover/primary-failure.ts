@@ -177,6 +177,7 @@ export function describeUnconfirmedPeers(view: ClusterView): string | null {
     return null;
   }
   if (nowMs - situation.observation.leadingSinceMs < LEADER_DISCOVERY_TIMEOUT_MS) return null;
+  if (state.request?.primaryIsDead === true) return null;
   if (state.fenced.includes(primary.name) || isRuledOut(view)) return null;
   return currentFencingQuorum(view).missing || null;
 }

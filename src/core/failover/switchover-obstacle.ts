@@ -1,4 +1,5 @@
 /** The preconditions of a switchover. */
+import { evaluateFailoverCandidates } from './candidates';
 import { describeSplitBrainRisk } from './fencing-quorum';
 import { delayedStandbyPromotionHint, delayedStandbyReason } from '../replication/delayed';
 import { lagBytes } from '../postgres/lsn';
@@ -28,12 +29,7 @@ export function findSwitchoverObstacle(
   const limit = view.spec.switchover.lagBytesMax;
   if (primary === null) return { reason: 'NoPrimary', because: 'the cluster has no primary yet' };
   if (primary.asPrimary === null) {
-    const missing = describeUnconfirmedPeers(view);
-    const because =
-      missing === null
-        ? `the primary ${primary.name} is not responding or not accepting writes, so a switchover could lose unreplicated commits`
-        : describeSplitBrainRisk(view, missing);
-    return { reason: 'PrimaryUnknown', because };
+    return { reason: 'PrimaryUnknown', because: describeUnavailablePrimary(view, primary, target) };
   }
   const late = delayedStandbyReason(target.spec);
   if (late !== null) {
@@ -64,6 +60,33 @@ export function findSwitchoverObstacle(
     transientObstacle(view, target) ??
     lagObstacle(primary.asPrimary, target.asStandby, { limit, name: target.name })
   );
+}
+
+/** Explains why `target` does not replace an unavailable primary, and which option would allow it. */
+function describeUnavailablePrimary(
+  view: ClusterView,
+  primary: ServerView,
+  target: ServerView,
+): string {
+  const { request, cluster } = view.state;
+  const rejection = evaluateFailoverCandidates(view).rejected.find(
+    ({ server }) => server === target.name,
+  );
+  if (request?.primaryIsDead === true && rejection !== undefined) {
+    const forced = {
+      ...view,
+      state: { ...view.state, request: { ...request, acceptsLoss: true } },
+    };
+    const hint =
+      evaluateFailoverCandidates(forced).fit.length === 0
+        ? ''
+        : `. To accept possible data loss, run: pgswarm promote ${cluster} ${target.name} --primary-is-dead --accept-data-loss`;
+    return `${target.name} cannot be promoted safely: ${rejection.because}${hint}`;
+  }
+  const missing = describeUnconfirmedPeers(view);
+  return missing === null
+    ? `the primary ${primary.name} is not responding or not accepting writes, so a switchover could lose unreplicated commits`
+    : describeSplitBrainRisk(view, missing);
 }
 
 function obstacleOnSharedStorage(view: ClusterView, target: ServerView): SwitchoverObstacle | null {
