@@ -4,6 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 bash test/object-stores.sh
+bash test/empty-disk.sh > /dev/null
 # The tests mostly wait, so four files can share two CPUs. The slowest files start first: the two
 # that wait longest, then the rest by size.
 waiting=$(ls test/integration/{restore-idle,contents}.test.ts)
