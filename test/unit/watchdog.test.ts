@@ -1,14 +1,15 @@
 /**
  * Tests the watchdog with dummy processes that run in the data directory in place of PostgreSQL.
  */
-import { spawn, type ChildProcess } from 'node:child_process';
+import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { createLogger } from 'winston';
 import { totalSuspendedMs } from '../../src/adapters/clock';
+import { Postmaster } from '../../src/adapters/postgres/postmaster';
 import { startWatchdog, type Watchdog } from '../../src/instance/lease/watchdog';
 import { LOADER } from '../support/loader';
 
@@ -50,7 +51,7 @@ describe('watchdog', () => {
     watchdog.close();
     expect(watchdog.isAlive).to.equal(false);
     for (const child of started.splice(0)) child.kill('SIGKILL');
-    rmSync(directory, { recursive: true });
+    rmSync(directory, { recursive: true, force: true });
   });
 
   it('kills only processes in the data directory, at the most recent deadline', async () => {
@@ -60,6 +61,37 @@ describe('watchdog', () => {
     watchdog.hold(deadlineMs);
     expect(await killed(inside)).to.be.at.least(deadlineMs);
     expect(elsewhere.signalCode).to.equal(null);
+  });
+
+  it('kills while a read of postmaster.pid would block', async () => {
+    execFileSync('mkfifo', [join(directory, 'postmaster.pid')]);
+    const child = start(directory);
+    watchdog.hold(0);
+    await killed(child);
+  });
+
+  it('kills if the data directory can no longer be resolved', async () => {
+    const child = start(directory);
+    rmdirSync(directory);
+    watchdog.hold(0);
+    await killed(child);
+  });
+
+  it('kills a postmaster that was started through a symbolic link that is now gone', async () => {
+    const target = join(directory, 'real data');
+    const link = join(directory, 'link');
+    watchdog.close();
+    watchdog = startWatchdog({ directory: link, log, onEnd: () => undefined });
+    mkdirSync(target);
+    symlinkSync(target, link);
+    const script = '#!/bin/sh\necho started\nexec sleep 60\n';
+    writeFileSync(join(directory, 'postgres'), script, { mode: 0o700 });
+    const onLog = (): void => {
+      rmSync(link);
+      watchdog.hold(0);
+    };
+    const postmaster = new Postmaster({ directory: link, binDirectory: directory, onLog });
+    expect(await postmaster.exited).to.deep.equal({ code: null, signal: 'SIGKILL' });
   });
 
   it('cancels the deadline on release', async () => {

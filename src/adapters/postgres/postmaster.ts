@@ -2,14 +2,16 @@
  * Runs the postmaster as a direct child process. pg_ctl is avoided because it polls only every 100
  * ms. For the signals, see "Shutting Down the Server" in the manual.
  */
-import { spawn, type ChildProcess } from 'node:child_process';
+import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type LogEntry } from './log-line';
 import { LogReader } from './log-reader';
 import { killServerProcesses } from './processes';
 import { lowPriorityCommand, programEnvironment, programPath } from './programs';
+import { recordResolvedPath } from './resolved-paths';
 
 export interface PostmasterOptions {
   readonly directory: string;
@@ -39,8 +41,16 @@ const STATUS_LINE = 8;
  */
 const CONSISTENT = /^consistent recovery state reached/;
 
+/**
+ * Enters the data directory, prints its resolved path, and waits for a line of input before it
+ * executes PostgreSQL. Fencing can therefore find the postmaster from its first instruction, and
+ * PostgreSQL does not start if the instance manager has died in the meantime. The `cwd` option of
+ * `spawn` is not suitable, because it blocks the calling thread while the volume hangs.
+ */
+const LAUNCH_SCRIPT = 'cd -P "$1" && shift && pwd -P && read -r _ && exec "$@" < /dev/null >&2';
+
 export class Postmaster {
-  readonly #child: ChildProcess;
+  readonly #child: ChildProcessWithoutNullStreams;
   readonly #directory: string;
   /** Resolves when the postmaster and all its child processes have exited. */
   readonly exited: Promise<PostmasterExit>;
@@ -51,22 +61,25 @@ export class Postmaster {
     const { directory, binDirectory, isNice = false } = options;
     this.#directory = directory;
     const path = programPath(binDirectory, 'postgres');
-    const [program, ...rest] = isNice ? lowPriorityCommand(path) : [path];
-    this.#child = spawn(program, [...rest, '-D', directory], {
-      // pgswarm identifies the server's processes by their working directory. Set it at spawn time
-      // so that the postmaster can be found before it calls chdir().
-      cwd: directory,
+    const command = [...(isNice ? lowPriorityCommand(path) : [path]), '-D', directory];
+    this.#child = spawn('/bin/sh', ['-c', LAUNCH_SCRIPT, 'sh', directory, ...command], {
       // Ctrl-C must reach only the instance manager, which then shuts down PostgreSQL.
       detached: true,
-      stdio: ['ignore', 'pipe', 'pipe'],
+      stdio: ['pipe', 'pipe', 'pipe'],
       env: programEnvironment(),
     });
     const reader = new LogReader(options.onLog, (entry) => {
       if (CONSISTENT.test(entry.message)) this.#isConsistent = true;
       options.onMessage?.(entry);
     });
-    if (this.#child.stdout !== null) reader.follow(this.#child.stdout);
-    if (this.#child.stderr !== null) reader.follow(this.#child.stderr);
+    const { stdin, stdout, stderr } = this.#child;
+    // A broken pipe means that the process has exited, which `exited` reports.
+    stdin.on('error', () => undefined);
+    createInterface(stdout).once('line', (resolvedPath) => {
+      recordResolvedPath(directory, resolvedPath);
+      stdin.end('\n');
+    });
+    reader.follow(stderr);
     this.exited = this.#watchExit(reader);
   }
 
@@ -116,6 +129,7 @@ export class Postmaster {
 
   /** Kills all server processes. No commit can be acknowledged after this resolves. */
   async kill(): Promise<void> {
+    this.signal('SIGKILL');
     await killServerProcesses(this.#directory);
     await this.exited;
   }

@@ -4,10 +4,18 @@
  * session (miscinit.c, `InitPostmasterChild`). Instead, the processes and their children are
  * identified by their working directory, which is the data directory (postmaster.c,
  * `ChangeToDataDir`).
+ *
+ * Fencing must work while the data volume hangs or returns errors. The scan therefore reads only
+ * symbolic links in `/proc`, which the kernel answers from memory. It avoids `cmdline` and `stat`,
+ * which wait for locks that a process can hold during I/O. The scan is synchronous, because a hung
+ * volume can occupy all of Node's I/O threads.
  */
-import { readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { readdirSync, readlinkSync } from 'node:fs';
+import { readFile, realpath } from 'node:fs/promises';
+import { basename } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fallbackIfFileMissing } from '../files/missing';
+import { getResolvedPath, recordResolvedPath } from './resolved-paths';
 
 const ROUND_MS = 2;
 /**
@@ -16,28 +24,38 @@ const ROUND_MS = 2;
  */
 const ROUND_MAX_MS = 500;
 const ROUND_GROWTH = 1.1;
-/**
- * The index of the terminal field in `/proc/<pid>/stat`. Fields are counted from the end of the
- * command name, because the name may contain spaces. The order is: state, parent, group, session,
- * terminal.
- */
-const TERMINAL_FIELD = 4;
-const NO_TERMINAL = '0';
+const TERMINAL = /^\/dev\/(pts\/|tty|console)/;
+const STANDARD_STREAMS = [0, 1, 2];
 
 /** The process title, with an optional `cluster_name` prefix (ps_status.c). */
 const WALRECEIVER = /^postgres: (\S+: )?walreceiver\b/;
 
 /** Returns the PIDs of all PostgreSQL processes running in the given data directory. */
 export function findServerProcesses(dataDirectory: string): readonly number[] {
-  const path = realPath(dataDirectory);
-  return path === null ? [] : [...scanProcesses(path)];
+  return [...scanProcesses(getResolvedPath(dataDirectory))];
 }
 
-/** Returns the PIDs of WAL receivers. PostgreSQL runs at most one at a time. */
-export function findWalReceivers(dataDirectory: string): readonly number[] {
-  return findServerProcesses(dataDirectory).filter((pid) =>
-    WALRECEIVER.test(tryReadFile(`/proc/${String(pid)}/cmdline`) ?? ''),
-  );
+/**
+ * Returns the PIDs of WAL receivers. PostgreSQL runs at most one at a time. Reading a process title
+ * can block while that process waits for the disk, so fencing must not use this function.
+ */
+export async function findWalReceivers(dataDirectory: string): Promise<readonly number[]> {
+  const receivers: number[] = [];
+  for (const pid of findServerProcesses(dataDirectory)) {
+    if (WALRECEIVER.test(await readProcessTitle(pid))) receivers.push(pid);
+  }
+  return receivers;
+}
+
+/** Returns an empty string if the process has exited. */
+async function readProcessTitle(pid: number): Promise<string> {
+  try {
+    return await readFile(`/proc/${String(pid)}/cmdline`, 'utf8');
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === 'ENOENT' || code === 'ESRCH') return '';
+    throw error;
+  }
 }
 
 /**
@@ -52,14 +70,12 @@ function* scanProcesses(path: string): Generator<number> {
 }
 
 /**
- * Kills all processes and resolves when none remain. The postmaster is killed first so that it
- * cannot fork more. The scan repeats to catch processes that were just forked. The first scan
- * completes synchronously, before the promise is returned.
+ * Kills all processes and resolves when none remain, without accessing the volume. The scan repeats
+ * to catch processes that were just forked. The first scan completes synchronously, before the
+ * promise is returned.
  */
 export async function killServerProcesses(dataDirectory: string): Promise<void> {
-  const path = realPath(dataDirectory);
-  if (path === null) return;
-  killPostmaster(path);
+  const path = getResolvedPath(dataDirectory);
   // No timeout: a surviving process could acknowledge commits, so the server must not be reported
   // as stopped.
   for (let roundMs = ROUND_MS; ; roundMs = Math.min(roundMs * ROUND_GROWTH, ROUND_MAX_MS)) {
@@ -74,12 +90,13 @@ export async function killServerProcesses(dataDirectory: string): Promise<void> 
 }
 
 /**
- * Kills the process named in the lock file. The PID may have been reused, so first check that it
- * belongs to this server.
+ * Kills processes that an earlier instance manager or a user may have started. This function
+ * resolves the path on the volume, so fencing must not use it.
  */
-function killPostmaster(path: string): void {
-  const pid = Number.parseInt(tryReadFile(join(path, 'postmaster.pid')) ?? '', 10);
-  if (pid > 0 && pid !== process.pid && isServerProcess(pid, path)) kill(pid);
+export async function killLeftoverProcesses(dataDirectory: string): Promise<void> {
+  const path = await realpath(dataDirectory).catch(fallbackIfFileMissing(null));
+  if (path !== null) recordResolvedPath(dataDirectory, path);
+  await killServerProcesses(dataDirectory);
 }
 
 /**
@@ -88,19 +105,15 @@ function killPostmaster(path: string): void {
  */
 function isServerProcess(pid: number, path: string): boolean {
   const entry = `/proc/${String(pid)}`;
-  if (tryReadLink(`${entry}/cwd`) !== path) return false;
-  return !hasTerminal(entry) || isPostgres(entry);
+  const directory = tryReadLink(`${entry}/cwd`);
+  // The kernel also adds this suffix if a network file system reports the directory as stale.
+  if (directory !== path && directory !== `${path} (deleted)`) return false;
+  return isPostgres(entry) || !hasTerminal(entry);
 }
 
-/**
- * Whether the process has a controlling terminal. PostgreSQL processes started by pgswarm never
- * have one.
- */
+/** Whether a standard stream is a terminal. This is never true if pgswarm started the process. */
 function hasTerminal(entry: string): boolean {
-  const stat = tryReadFile(`${entry}/stat`);
-  if (stat === null) return false;
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  return fields[TERMINAL_FIELD] !== NO_TERMINAL;
+  return STANDARD_STREAMS.some((fd) => TERMINAL.test(tryReadLink(`${entry}/fd/${fd}`) ?? ''));
 }
 
 /**
@@ -111,26 +124,10 @@ function isPostgres(entry: string): boolean {
   return basename(tryReadLink(`${entry}/exe`) ?? '').startsWith('postgres');
 }
 
-function realPath(path: string): string | null {
-  try {
-    return realpathSync(path);
-  } catch {
-    return null;
-  }
-}
-
 /** Returns null if the process has exited, is a zombie, or belongs to a different user. */
 function tryReadLink(link: string): string | null {
   try {
     return readlinkSync(link);
-  } catch {
-    return null;
-  }
-}
-
-function tryReadFile(path: string): string | null {
-  try {
-    return readFileSync(path, 'utf8');
   } catch {
     return null;
   }

@@ -3,7 +3,7 @@ import { errorMessage, OperatingError } from '../../core/errors';
 import { renderClientToolConninfo, type ServerEnvironment } from '../../core/postgres/settings';
 import { type Upstream } from '../../core/protocol';
 import { explainFailure } from './failures';
-import { killServerProcesses } from './processes';
+import { killLeftoverProcesses } from './processes';
 import { runProgram } from './programs';
 import { UPSTREAM_APPLICATION_NAME } from './upstream-sql';
 
@@ -53,7 +53,7 @@ export async function recoverInSingleUserMode(
   directory: string,
   binDirectory: string,
 ): Promise<void> {
-  await killServerProcesses(directory);
+  await killLeftoverProcesses(directory);
   try {
     await runProgram(
       'postgres',

@@ -1,13 +1,14 @@
 /**
  * The watchdog process. It kills all PostgreSQL processes when its deadline passes or the instance
  * manager exits. It depends only on the pipe from the manager and does almost nothing else, so that
- * it stays small and meets its deadline.
+ * it stays small and meets its deadline. It never accesses the data volume.
  *
  * Its arguments are the data directory and the manager's PID. It reads one command per line:
  *
  *   hold <ns> <ms>   kill at <ns> on CLOCK_MONOTONIC, which all local processes share; total
  *                    suspend time in excess of <ms> makes the deadline that much earlier
  *   release          clear the deadline
+ *   directory <path> use this resolved, URL-encoded path as the data directory
  *   here             the manager is alive
  *   close            exit without killing PostgreSQL
  *
@@ -33,7 +34,7 @@ const HUNG_TURN_MS = 100;
 const MAX_POLL_INTERVAL_MS = 50;
 
 class WatchdogProcess {
-  readonly #directory: string;
+  #directory: string;
   readonly #managerPid: number;
   #deadlineNs: bigint | null = null;
   /** The host's cumulative suspend time at the moment the deadline was set. */
@@ -51,6 +52,7 @@ class WatchdogProcess {
     const [word, value, suspended] = order.split(' ');
     if (word === 'close') process.exit(0);
     if (word === 'release') this.#deadlineNs = null;
+    if (word === 'directory' && value !== undefined) this.#directory = decodeURIComponent(value);
     if (word === 'hold' && value !== undefined) {
       this.#deadlineNs = BigInt(value);
       this.#suspendedMs = suspended === undefined ? totalSuspendedMs() : Number(suspended);

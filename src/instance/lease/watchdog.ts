@@ -8,6 +8,7 @@ import { createInterface } from 'node:readline';
 import { type Readable, type Writable } from 'node:stream';
 import { elapsedMs, totalSuspendedMs } from '../../adapters/clock';
 import { type Log } from '../../adapters/log';
+import { getResolvedPath, onResolvedPathChange } from '../../adapters/postgres/resolved-paths';
 
 export interface Watchdog {
   /**
@@ -65,6 +66,7 @@ const NS_PER_MS = 1_000_000;
 
 class SupervisedWatchdog implements Watchdog {
   readonly #options: WatchdogOptions;
+  readonly #unsubscribe: () => void;
   #child: Child | null = null;
   #isReady = false;
   #isClosed = false;
@@ -75,6 +77,10 @@ class SupervisedWatchdog implements Watchdog {
 
   constructor(options: WatchdogOptions) {
     this.#options = options;
+    this.#unsubscribe = onResolvedPathChange((directory) => {
+      if (directory !== options.directory) return;
+      this.#child?.stdin.write(`directory ${encodeURIComponent(getResolvedPath(directory))}\n`);
+    });
     this.#start();
   }
 
@@ -95,6 +101,7 @@ class SupervisedWatchdog implements Watchdog {
   close(): void {
     this.#isClosed = true;
     this.#isReady = false;
+    this.#unsubscribe();
     clearTimeout(this.#retry);
     this.#child?.stdin.end('close\n');
   }
@@ -110,7 +117,7 @@ class SupervisedWatchdog implements Watchdog {
   }
 
   #start(): void {
-    const { directory } = this.#options;
+    const directory = getResolvedPath(this.#options.directory);
     const programArguments = [...NODE_OPTIONS, ...LOADER, PROGRAM, directory, String(process.pid)];
     const child = spawn(process.execPath, programArguments, {
       cwd: __dirname,

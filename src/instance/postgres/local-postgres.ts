@@ -15,7 +15,7 @@ import {
 import { type LogEntry } from '../../adapters/postgres/log-line';
 import { type InitialDatabase, type ServerDetails } from '../../adapters/postgres/observe';
 import { Postmaster, type PostmasterExit } from '../../adapters/postgres/postmaster';
-import { killServerProcesses } from '../../adapters/postgres/processes';
+import { killLeftoverProcesses, killServerProcesses } from '../../adapters/postgres/processes';
 import { disconnectSubscribers } from '../../adapters/postgres/slots';
 import { PROMOTE_SQL } from '../../adapters/postgres/sql';
 import { createTablespaceDirectories } from '../../adapters/postgres/tablespaces';
@@ -266,7 +266,7 @@ export class LocalPostgres {
     const delayMs = hasOtherSettings ? 0 : restartDelayMs(this.#crashes);
     await sleep(delayMs, undefined, { signal: abort });
     await this.#createMissingTablespaceDirectories();
-    await killServerProcesses(directory);
+    await killLeftoverProcesses(directory);
     await removeStalePidFile(directory);
     await removeLeftOverSocketLock(address);
     const isStandby = await hasStandbySignal(directory);

@@ -65,7 +65,7 @@ export async function terminateWalReceiver(directory: string, abort: AbortSignal
   const deadlineMs = performance.now() + WAL_RECEIVER_EXIT_TIMEOUT_MS;
   const signalled = new Set<number>();
   for (;;) {
-    const receivers = findWalReceivers(directory);
+    const receivers = await findWalReceivers(directory);
     if (receivers.length === 0) return;
     for (const pid of receivers) if (!signalled.has(pid)) terminate(pid);
     for (const pid of receivers) signalled.add(pid);

@@ -6,7 +6,7 @@ import { lstat, mkdir, readdir, realpath, rm } from 'node:fs/promises';
 import { join, sep } from 'node:path';
 import { fallbackIfFileMissing } from '../../adapters/files/missing';
 import { readTextFileIfExists } from '../../adapters/postgres/durable-files';
-import { killServerProcesses } from '../../adapters/postgres/processes';
+import { killLeftoverProcesses } from '../../adapters/postgres/processes';
 import { OperatingError } from '../../core/errors';
 
 const DATA = 'pgdata';
@@ -33,7 +33,7 @@ export async function removeScratchDirectory({
   folder,
   dataDirectory,
 }: ScratchDirectory): Promise<void> {
-  await killServerProcesses(dataDirectory);
+  await killLeftoverProcesses(dataDirectory);
   await rm(folder, { recursive: true, force: true });
 }
 

@@ -3,10 +3,10 @@
  * are compared before and after, and the copy is repeated if they changed. GNU tools are used for
  * speed, because there are thousands of files and clients are waiting.
  */
-import { existsSync } from 'node:fs';
-import { readdir, rm } from 'node:fs/promises';
+import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
 import { runProgram } from '../../adapters/postgres/programs';
 import { OperatingError } from '../../core/errors';
 
@@ -34,7 +34,7 @@ export async function copyIdleDataDirectory({
   signal,
   onProgress,
 }: IdleDirectoryCopyOptions): Promise<void> {
-  if (!existsSync(from)) {
+  if ((await stat(from).catch(fallbackIfFileMissing(null))) === null) {
     const text = `could not copy the data directory: ${from} does not exist. Check that the shared storage is mounted on this node.`;
     throw new OperatingError('transient', 'SharedDataMissing', text);
   }
