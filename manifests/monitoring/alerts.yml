@@ -175,10 +175,18 @@ groups:
           summary: '{{ $labels.cluster }}: no restore drill has run in the last 35 days'
           runbook_url: docs/runbooks/RestoreDrill.md
 
+      - alert: PgswarmDataDiskFault
+        expr: min by (cluster, server) (pgswarm_server_data_disk_healthy) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.cluster }}: the data disk of {{ $labels.server }} hangs or returns I/O errors'
+          runbook_url: docs/runbooks/DataDisk.md
+
       - alert: PgswarmDataVolumeFilling
         expr: |
           min by (cluster) (pgswarm_cluster_condition{type="DataVolume"}) == 0
-          unless on (cluster) pgswarm_cluster_condition_info{type="DataVolume", reason="ServerUnavailable"}
+          unless on (cluster) pgswarm_cluster_condition_info{type="DataVolume", reason=~"ServerUnavailable|DiskStalled|DiskFailing"}
           or min by (cluster) (pgswarm_server_volume_full_in_seconds{volume="data"}) < 4 * 3600
         for: 5m
         labels: { severity: critical }

@@ -27,6 +27,7 @@ import { maintenanceRules } from './rules/maintenance';
 import { swarmObjectRules } from './rules/objects';
 import { promotionRules, promotionWaitRules } from './rules/promotion';
 import { backupScheduleRules } from './rules/schedules';
+import { diskHealthRules } from './rules/disk-health';
 import { diskSpaceRules } from './rules/disk-space';
 import { safetyRules } from './rules/safety';
 import { serverRules } from './rules/servers';
@@ -59,6 +60,7 @@ export const RULES: readonly Rule[] = [
   ...bootstrapRules,
   ...configurationRules,
   ...maintenanceRules,
+  ...diskHealthRules,
   ...serverRules,
   ...certificateRules,
   ...databaseRules,

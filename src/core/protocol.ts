@@ -29,6 +29,7 @@ import type {
 import type { RestoreProgress, RestoreFeasibility, InPlaceRestoreRequest } from './restore/task';
 import type { TimelineHistoryEntry } from './replication/timelines';
 import { type WorkerReport } from './workers';
+import { type DiskHealth } from './servers/disk-health';
 
 /**
  * The protocol version, incremented for every task or order that earlier instance managers do not
@@ -205,6 +206,8 @@ export interface Report {
   readonly workers?: readonly WorkerReport[];
   /** Disk space on the data volume, reported even if PostgreSQL is stopped; null until measured. */
   readonly dataVolume: VolumeSpace | null;
+  /** Whether the data disk completes writes. Absent if unknown, and in versions before 0.3.0. */
+  readonly dataDisk?: DiskHealth;
   /** The status of off-site uploads. Reported only by the server that performs them. */
   readonly remote?: OffSiteReport;
   /** Null until there is something to archive. */
@@ -443,8 +446,11 @@ export type PostgresReport =
       /** Whether `standby.signal` exists, so that PostgreSQL would start as a standby. */
       readonly standbySignal: boolean;
     }
-  /** `unknown` means that PostgreSQL is running but not responding. */
-  | { readonly state: 'stopping' | 'unknown' }
+  /**
+   * `unknown` means that PostgreSQL is running but not responding. With `hasExited`, it means that
+   * all processes have exited but the control data could not be read.
+   */
+  | { readonly state: 'stopping' | 'unknown'; readonly hasExited?: true }
   | {
       readonly state: 'starting';
       /**

@@ -52,6 +52,7 @@ import { findSubscriptionDataLoss, type Subscription } from './replication/lost-
 import { buildReplicationStatus, type ReplicationStatus } from './replication/replication-status';
 import { describeSyncSet } from './replication/sync';
 import { findUnsynchronizedSlots, type UnsynchronizedSlot } from './replication/subscribers';
+import { findDiskFault, type DiskHealth } from './servers/disk-health';
 
 export type { BackupStatus, ScheduleStatus } from './backup/status';
 export type { Condition } from './conditions/tracking';
@@ -204,6 +205,8 @@ export interface ServerStatus {
   readonly connections: ClientConnectionCounts | null;
   /** Disk space on the data volume; null if unknown. */
   readonly dataVolume: VolumeSpace | null;
+  /** Whether the data disk completes writes; absent if unknown. */
+  readonly dataDisk?: DiskHealth;
   /** The status of the WAL archive; null if unknown. */
   readonly archive: ArchiveStatus | null;
   /**
@@ -301,7 +304,7 @@ function phaseOf(view: ClusterView, conditions: readonly Condition[]): ClusterPh
   if (view.state.systemIdentifier === null) return 'Creating';
   const { change, paused } = view.state;
   if (change !== null) return change.kind === 'failover' ? 'Failover' : 'Switchover';
-  if (view.primary?.asPrimary == null) return 'Unavailable';
+  if (view.primary?.asPrimary == null || findDiskFault(view.primary) !== null) return 'Unavailable';
   if (paused !== null) return 'Paused';
   return conditions.every(({ status }) => status === 'True') ? 'Ready' : 'Degraded';
 }
@@ -345,13 +348,13 @@ function endpointsOf({ spec: { endpoint, servers }, swarm }: ClusterView): reado
 
 function serverStatus(view: ClusterView, server: ServerView): ServerStatus {
   const follows = buildUpstreamStatus(view, server);
-  const { workers, certificateExpiresAt } = server.report ?? {};
+  const { workers, certificateExpiresAt, dataDisk } = server.report ?? {};
   return {
     name: server.name,
     node: server.nodeName,
     address: addressOf(view, server),
     role: isIdleOnSharedStorage(server, view) ? 'standby' : roleOf(server),
-    state: stateOf(view, server),
+    state: diskFaultState(server) ?? stateOf(view, server),
     known: server.report !== null,
     streaming: isReceivingPrimaryData(server, view),
     ...(follows === null ? {} : { follows }),
@@ -360,6 +363,7 @@ function serverStatus(view: ClusterView, server: ServerView): ServerStatus {
     ...replicationOf(view, server),
     connections: (server.asPrimary ?? server.asStandby)?.connections ?? null,
     dataVolume: dataVolumeForDisplay(server.report),
+    ...(dataDisk === undefined ? {} : { dataDisk }),
     archive: archiveStatusForDisplay(server.report, view.situation.now),
     ...(workers === undefined ? {} : { workers }),
     ...(certificateExpiresAt === undefined ? {} : { certificateExpiresAt }),
@@ -406,6 +410,11 @@ function replicationOf(
     ...(replication === null ? {} : { replication }),
     ...(heldBy === undefined ? {} : { replayHeldBy: heldBy }),
   };
+}
+
+function diskFaultState(server: ServerView): string | null {
+  const fault = findDiskFault(server);
+  return fault === null ? null : `data disk ${fault.state}`;
 }
 
 function stateOf(view: ClusterView, server: ServerView): string {

@@ -20,11 +20,13 @@ import { type RestoreMonitor } from './restore/restore-monitor';
 import { type SharedStorageMonitor } from './shared-storage/shared-storage-monitor';
 import { type DiskSpaceMonitor } from './volume/disk-space-monitor';
 import { type WorkerSupervisor } from './workers/supervisor';
+import { type DiskHealthMonitor } from './volume/disk-health-monitor';
 
 export interface BackgroundComponents {
   readonly supervisor: WorkerSupervisor;
   readonly keys: ClusterKeys;
   readonly diskSpace: DiskSpaceMonitor;
+  readonly diskHealth: DiskHealthMonitor;
   readonly archive: Archive;
   readonly backups: BackupManager;
   readonly remote: OffSiteUploader;
@@ -63,6 +65,7 @@ export const createInstanceComponents = (
     { report: () => ({ workers: components.supervisor.report() }) },
     { report: () => ({}), follow: () => endpoints.changed() },
     { report: () => ({ dataVolume: diskSpace.report() }) },
+    components.diskHealth,
     {
       report: () => ({ archive: archive.report() }),
       follow: ({ assignment, archivePauseMs, postgres }) => {

@@ -20,6 +20,7 @@ export interface AssignmentUpdate {
 export type ComponentReportFields = Pick<
   Report,
   | 'dataVolume'
+  | 'dataDisk'
   | 'archive'
   | 'remote'
   | 'backup'

@@ -48,8 +48,11 @@ import { SuperuserAccess } from './postgres/superuser-access';
 import { allowSuperuserLogins } from './postgres/configuration';
 import { WalSummarizerController } from './postgres/wal-summarizer';
 import { inspectDataVolume, isVolumeRejected, createVolumeCheckWorker } from './volume/startup';
-import { dataDirectory, spoolDirectoryPath } from './volume/volume';
+import { dataDirectory, probeFilePath, spoolDirectoryPath } from './volume/volume';
 import { WorkerSupervisor } from './workers/supervisor';
+import { isDiskHung } from '../core/servers/disk-health';
+import { createWriteProbe } from '../adapters/write-probe';
+import { DiskHealthMonitor } from './volume/disk-health-monitor';
 
 /** Runs until SIGTERM or SIGINT, waits for PostgreSQL to stop, and returns the exit code. */
 export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number> {
@@ -239,6 +242,13 @@ function assemble(
   const { certificate, endpoints, ownAddress, supervisor } = dependencies;
   const directory = dataDirectory(environment.dataVolume);
   const { binDirectory, startTimeoutMs } = environment;
+  const diskHealth: DiskHealthMonitor = new DiskHealthMonitor({
+    probe: createWriteProbe(probeFilePath(environment.dataVolume)),
+    postgres: () => postgres.report,
+    log,
+    onChange,
+  });
+  if (!isVolumeRejected(state.values.volume)) supervisor.start(diskHealth);
   const postgres = new LocalPostgres({
     directory,
     binDirectory,
@@ -250,6 +260,7 @@ function assemble(
     meter: metrics,
     log,
     onInterruption: (reason, message) => state.interrupted(reason, message),
+    isDiskHung: () => isDiskHung(diskHealth.report().dataDisk),
     whileHeld: async (stop) => await endpoints.hold(stop),
     onChange: () => {
       archive.stopping(postgres.report.state === 'stopping');
@@ -332,6 +343,7 @@ function assemble(
       supervisor,
       keys: secrets,
       diskSpace: room,
+      diskHealth,
       archive,
       backups,
       remote: dependencies.remote,
@@ -346,11 +358,14 @@ function assemble(
       log,
       onEnd: onChange,
       onReady: onChange,
-      onKill: () =>
+      onKill: () => {
+        // The processes were killed in time, but cannot exit until the disk returns.
+        if (isDiskHung(diskHealth.report().dataDisk)) return;
         state.interrupted(
           'ManagerHung',
           'was killed by the watchdog: the instance manager failed to stop PostgreSQL before the lease expired',
-        ),
+        );
+      },
     }),
     perform: async (action, signal) =>
       await performAction(

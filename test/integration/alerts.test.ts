@@ -119,6 +119,13 @@ const rows: readonly Row[] = [
     world: { ...cluster('primary_up', '0x40'), ...cluster('phase', '1x40', ', phase="Creating"') },
     at: '5m',
   },
+  {
+    alert: 'PgswarmDataDiskFault',
+    says: 'orders: the data disk of pg2 hangs or returns I/O errors',
+    world: server('data_disk_healthy', '0x40'),
+    ...PG2,
+  },
+  { alert: 'PgswarmDataDiskFault', says: null, world: server('data_disk_healthy', '1x6 0 0 1x40') },
   ...ofCondition(
     'PgswarmNotRedundant',
     'ServersReady',

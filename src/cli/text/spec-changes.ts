@@ -9,6 +9,7 @@ import {
   type NodeSelector,
   type Spec,
 } from '../../core/spec/spec';
+import { DEFAULT_DISK_TIMEOUT_MS } from '../../core/servers/disk-health';
 
 export interface SpecChange extends SpecDifference {
   /** For a PostgreSQL parameter, how the change takes effect. */
@@ -202,6 +203,7 @@ function failoverFields(failover: Spec['failover']): Field[] {
     [`${at}.ttl`, formatDuration(failover.ttlMs)],
     [`${at}.maxLag`, formatSize(failover.lagBytesMax)],
     [`${at}.delay`, formatDuration(failover.delayMs)],
+    [`${at}.diskTimeout`, formatDuration(failover.diskTimeoutMs ?? DEFAULT_DISK_TIMEOUT_MS)],
     ...Object.entries(failover.priorities).map(([name, priority]): Field => [
       `${at}.priorities.${name}`,
       String(priority),

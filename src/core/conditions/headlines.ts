@@ -138,6 +138,8 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
     subject: 'the data volumes',
     fallback: 'data volume needs attention',
     reasons: {
+      DiskFailing: 'data disk is returning I/O errors',
+      DiskStalled: 'data disk is not completing writes',
       FillingUp: 'data volume is filling up',
       RoomShort: 'data volume is almost full',
       RoomGone: 'data volume is full',

@@ -21,6 +21,7 @@ import { type ClusterState } from '../state';
 import { mayBeBehindSubscribers, countMissingFailoverSlots } from '../replication/subscribers';
 import { checkFailoverQuorum } from '../replication/sync';
 import { failoverPriority } from './priority';
+import { describeDiskFault } from '../servers/disk-health';
 
 export interface FailoverCandidate {
   readonly server: ServerView;
@@ -183,7 +184,7 @@ function checkAvailability(server: ServerView, view: ClusterView): PromotionBloc
     ? checkDelayedStandby(server, view)
     : checkPeerEligibility(name, view);
   if (blocker !== null) return persistentBlocker(blocker);
-  const because = findDataVolumeProblem(server, view);
+  const because = findDataVolumeProblem(server, view) ?? describeDiskFault(server);
   return because === null ? null : persistentBlocker(because);
 }
 

@@ -12,6 +12,8 @@ import { type ClusterState, type RoleChange } from '../state';
 import { nextServerToRestart } from '../restarts/order';
 import { isTaskTerminated } from '../swarm/tasks';
 import { LEADER_DISCOVERY_TIMEOUT_MS } from './timing';
+import { describeDiskFault, findDiskFault } from '../servers/disk-health';
+import { findDiskFailoverObstacle } from './disk-failure';
 
 /**
  * A primary that keeps reporting but cannot accept writes is replaced after this long, provided
@@ -92,7 +94,28 @@ export function detectPrimaryFailure(view: ClusterView): PrimaryFailure | null {
   if (takeoverFailure !== null) return takeoverFailure;
   if (spec.failover.mode === 'manual') return null;
   const reason = detectUnreachablePrimary(view, primary);
-  return reason === null ? detectUnusablePrimary(view, primary) : { reason };
+  return reason === null ? detectBrokenPrimary(view, primary) : { reason };
+}
+
+/** Detects a primary that still reports but cannot commit. */
+function detectBrokenPrimary(view: ClusterView, primary: ServerView): PrimaryFailure | null {
+  const fault = findDiskFault(primary);
+  if (fault !== null && findDiskFailoverObstacle(view, fault) === null) {
+    const reason = describeDiskFault(primary) ?? '';
+    // A primary whose stall ends during the failover may keep its role if it has the most WAL.
+    return fault.state === 'failing' ? { reason, cause: 'unusable' } : { reason };
+  }
+  return isWaitingForDisk(primary) ? null : detectUnusablePrimary(view, primary);
+}
+
+/**
+ * Whether a current or recent stall explains why PostgreSQL does not respond. In that case,
+ * `failover.diskTimeout` applies instead of the shorter timeout for an unresponsive server.
+ */
+function isWaitingForDisk({ report }: ServerView): boolean {
+  if (report?.postgres.state !== 'unknown' || report.postgres.hasExited === true) return false;
+  const disk = report.dataDisk;
+  return disk?.state === 'stalled' || (disk?.state === 'ok' && disk.stateAgeMs < UNUSABLE_MAX_MS);
 }
 
 /**

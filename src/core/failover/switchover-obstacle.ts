@@ -16,6 +16,7 @@ import {
 } from '../shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../situation';
 import { describeUnconfirmedPeers } from './primary-failure';
+import { describeDiskFault } from '../servers/disk-health';
 
 /**
  * Explains why a switchover to `target` is not currently possible, or returns null if it is
@@ -57,6 +58,7 @@ export function findSwitchoverObstacle(
     return { reason: 'TargetNotStreaming', because: whyNotStreaming(target, primary, stream) };
   }
   return (
+    diskObstacle(target) ??
     transientObstacle(view, target) ??
     lagObstacle(primary.asPrimary, target.asStandby, { limit, name: target.name })
   );
@@ -94,7 +96,12 @@ function obstacleOnSharedStorage(view: ClusterView, target: ServerView): Switcho
   if (because !== null) return { reason: 'TargetNotReady', because };
   const copyObstacle = describeSlowDataCopy(target);
   if (copyObstacle !== null) return { reason: 'CopyTooLong', because: copyObstacle };
-  return transientObstacle(view, target);
+  return diskObstacle(target) ?? transientObstacle(view, target);
+}
+
+function diskObstacle(target: ServerView): SwitchoverObstacle | null {
+  const because = describeDiskFault(target);
+  return because === null ? null : { reason: 'TargetDiskFault', because };
 }
 
 function whyNotStreaming(

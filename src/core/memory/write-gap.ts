@@ -105,9 +105,13 @@ function resetForTerm(gap: WriteDowntime, term: number): WriteDowntime {
   };
 }
 
+/** A primary with a stalled disk keeps running, but has not committed since the stall began. */
+const stalledMs = (disk: Report['dataDisk']): number =>
+  disk?.state === 'stalled' ? disk.stateAgeMs : 0;
+
 function trackPrimaryReport(
   gap: WriteDowntime,
-  { server, postgres, obeys, bootId }: Report,
+  { server, postgres, obeys, bootId, dataDisk }: Report,
   state: ClusterState,
   nowMs: number,
 ): WriteDowntime {
@@ -118,6 +122,6 @@ function trackPrimaryReport(
   return {
     ...gap,
     obeying: obeys.task === 'primary' ? { bootId, sinceMs, lastMs: nowMs } : null,
-    acceptedAtMs: postgres.state === 'primary' ? nowMs : gap.acceptedAtMs,
+    acceptedAtMs: postgres.state === 'primary' ? nowMs - stalledMs(dataDisk) : gap.acceptedAtMs,
   };
 }

@@ -192,7 +192,8 @@ export function collectClusterSamples(status: ClusterStatus): readonly ClusterSa
     ...buildMetricSamples(
       { cluster },
       {
-        pgswarm_cluster_primary_up: servers.some((server) => isPrimary(server, status)),
+        pgswarm_cluster_primary_up:
+          status.phase !== 'Unavailable' && servers.some((server) => isPrimary(server, status)),
         pgswarm_cluster_paused: status.paused,
         pgswarm_cluster_upgrade_available: status.upgrade !== undefined,
         pgswarm_cluster_generation: status.generation,

@@ -52,6 +52,10 @@ export const serverMetricFamilies = {
     ...LABELS,
     'volume',
   ),
+  pgswarm_server_data_disk_healthy: gauge(
+    '1 if the data disk responds, 0 if it hangs or returns I/O errors; absent if unknown.',
+    ...LABELS,
+  ),
   pgswarm_server_archive_behind_seconds: gauge(
     "Age of the server's oldest unarchived WAL.",
     ...LABELS,
@@ -133,9 +137,10 @@ export function collectServerSamples(
 
 const managerSamples = (
   labels: Readonly<Record<string, string>>,
-  { certificateExpiresAt, workers = [] }: ServerStatus,
+  { certificateExpiresAt, dataDisk, workers = [] }: ServerStatus,
 ): readonly ServerSample[] => [
   ...buildMetricSamples(labels, {
+    pgswarm_server_data_disk_healthy: dataDisk === undefined ? null : dataDisk.state === 'ok',
     pgswarm_server_certificate_expiry_timestamp_seconds: toUnixSeconds(
       certificateExpiresAt ?? null,
     ),

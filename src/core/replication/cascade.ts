@@ -31,6 +31,7 @@ import {
   type UpstreamChoice,
   type ReplicationTree,
 } from './tree';
+import { describeDiskFault, hasLastingDiskFault } from '../servers/disk-health';
 
 /** How long a standby must stream without interruption before it is used as an upstream. */
 export const UPSTREAM_STABILIZATION_MS = 20_000;
@@ -231,10 +232,14 @@ function checkUpstreamHealth(
     return `${name} has replayed WAL that diverges from its upstream's WAL`;
   }
   return (
+    checkUpstreamDisk(server) ??
     checkUpstreamPosition(view, server, isCurrentUpstream) ??
     checkUpstreamStreaming(view, server, isCurrentUpstream)
   );
 }
+
+const checkUpstreamDisk = (server: ServerView): string | null =>
+  hasLastingDiskFault(server) ? describeDiskFault(server) : null;
 
 function checkUpstreamPosition(
   { primary, state }: ClusterView,

@@ -6,6 +6,7 @@ import { type PrimaryReport } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
 import { type SyncReplicationState } from '../state';
 import { initialSyncSet, initialSyncState, type SyncCandidate } from './sync';
+import { hasLastingDiskFault } from '../servers/disk-health';
 
 /**
  * A standby may become synchronous once its lag is below this value. It can then catch up in well
@@ -24,7 +25,7 @@ export function syncStateForNewPrimary(view: ClusterView, primary: string): Sync
   const returning = change?.kind === 'switchover' ? change.from : null;
   const standbys = eligibleSyncStandbys(view, primary).map((server) => ({
     ...toSyncCandidate(server, view, null),
-    isRunning: server.asStandby !== null || server.name === returning,
+    isRunning: isWorkingStandby(server) || server.name === returning,
   }));
   return initialSyncState(initialSyncSet(view.spec.replication.synchronous, standbys));
 }
@@ -52,7 +53,7 @@ export function toSyncCandidate(
 ): SyncCandidate {
   const { name } = server;
   const row = primary?.standbys.find((standby) => standby.server === name) ?? null;
-  const isStreaming = row?.state === 'streaming';
+  const isStreaming = row?.state === 'streaming' && !hasLastingDiskFault(server);
   return {
     name,
     priority: failoverPriority(name, view),
@@ -61,9 +62,13 @@ export function toSyncCandidate(
       primary !== null &&
       row?.flushedLsn != null &&
       lagBytes(primary.lsn, row.flushedLsn) < SYNC_CANDIDATE_MAX_LAG_BYTES,
-    isRunning: server.asStandby !== null,
+    isRunning: isWorkingStandby(server),
   };
 }
+
+/** A standby without a working disk can neither confirm commits nor answer a roll call. */
+const isWorkingStandby = (server: ServerView): boolean =>
+  server.asStandby !== null && !hasLastingDiskFault(server);
 
 const isInWanted = (name: string, { state }: ClusterView): boolean =>
   state.sync.wanted?.names.includes(name) ?? false;

@@ -94,6 +94,7 @@ function electCandidate(found: Election, view: ClusterView): FailoverCandidate |
  * and could resume as primary; otherwise null.
  */
 function returnedPrimaryLsn({ from, change }: Election): Lsn | null {
+  if (from?.report?.dataDisk?.state === 'stalled') return null;
   const control = findConfirmedShutdownReport(from, change)?.control;
   return from?.report?.problem === null && control != null ? control.endLsn : null;
 }

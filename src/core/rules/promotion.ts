@@ -55,6 +55,9 @@ export function findConfirmedShutdownReport(
 ): StoppedReport | null {
   const report = from?.report;
   if (report?.obeys?.task !== 'stop' || report.obeys.rollCall !== change.id) return null;
+  if (change.phase === 'electing' && 'hasExited' in report.postgres) {
+    return { state: 'stopped', control: null, standbySignal: false };
+  }
   if (report.postgres.state !== 'stopped') return null;
   // A server that was running on a restored copy also counts as stopped, but the copy's final LSN
   // must be ignored.

@@ -15,6 +15,7 @@ import { buildStateUpdateSteps, rule, type RaisedCondition, type Rule } from './
 import { describeUnresponsiveServer } from '../servers/unresponsive';
 import { findDataVolumeProblem, dataVolumeFreeBytes, isDataVolumeFull } from '../servers/volume';
 import { isReplicatingAsDeclared } from '../servers/following';
+import { describeDiskFault } from '../servers/disk-health';
 
 const notReady = (reason: string): RaisedCondition => ({ type: 'ServersReady', reason });
 
@@ -95,7 +96,7 @@ export const serverRules: readonly Rule[] = [
         !isReplicatingAsDeclared(server, view);
       return view.servers.find(isUnhealthy) ?? null;
     },
-    because: (server, view) => describeStandbyProblem(server, view),
+    because: (server, view) => describeDiskFault(server) ?? describeStandbyProblem(server, view),
     condition: ({ report }) => notReady(report?.problem?.reason ?? 'StandbyNotStreaming'),
   }),
   rule<readonly string[]>({

@@ -17,6 +17,7 @@ import {
 import { setSyncState } from '../transitions/roles';
 import { buildStateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
 import { eligibleSyncStandbys, toSyncCandidate } from '../replication/sync-candidates';
+import { findDiskFault } from '../servers/disk-health';
 
 const notSynchronous = (reason: string): RaisedCondition => ({ type: 'Synchronous', reason });
 
@@ -33,7 +34,8 @@ function reportOf({ state, primary }: ClusterView): PrimaryReport | null {
 /** Returns null if there is no usable report from the primary. */
 function stepOf(view: ClusterView): SyncStep | null {
   const report = reportOf(view);
-  if (report === null) return null;
+  // A primary cannot apply a change without its disk, and a failover needs the current guarantee.
+  if (report === null || findDiskFault(view.primary)?.state === 'stalled') return null;
   const { sync, primary } = view.state;
   // Exclude standbys that are about to switch to cascading replication, because they will stop
   // acknowledging commits. They keep streaming from the primary until they have been removed from

@@ -3,6 +3,7 @@ import type { SpecDraft } from './draft';
 import { createFieldError, type ValidationFinding } from './findings';
 import { checkLeaseTtl } from '../failover/lease';
 import { formatDuration, parseDuration, parseSize, type ParsedQuantity } from './quantities';
+import { MIN_DISK_TIMEOUT_MS } from '../servers/disk-health';
 
 const HOUR_MS = 3_600_000;
 
@@ -31,6 +32,14 @@ const DELAY: Range = {
   tooLong:
     'the failover delay is too long; to require a manual failover instead, set `mode: manual`',
   usual: '0s',
+};
+
+const DISK_TIMEOUT: Range = {
+  minMs: MIN_DISK_TIMEOUT_MS,
+  maxMs: HOUR_MS,
+  tooShort: 'the disk timeout is so short that a slow disk or a snapshot could cause a failover',
+  tooLong: 'the disk timeout is too long; to disable it, set `diskTimeout: 0s`',
+  usual: '15s',
 };
 
 /** The minimum prevents failback before the former primary is stable. */
@@ -105,6 +114,11 @@ export function checkSpecValueRanges({
     ...checkQuantity('spec.failover.maxLag', failover?.maxLag, parseSize),
     ...checkDuration('spec.failover.ttl', failover?.ttl, checkLeaseTtl),
     ...checkDuration('spec.failover.delay', failover?.delay, within(DELAY)),
+    ...checkDuration(
+      'spec.failover.diskTimeout',
+      failover?.diskTimeout,
+      unlessZero(within(DISK_TIMEOUT)),
+    ),
     ...checkDuration(
       'spec.failover.failbackAfter',
       failover?.failbackAfter,

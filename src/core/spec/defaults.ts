@@ -21,11 +21,18 @@ import type {
   Spec,
   UpdateSpec,
 } from './spec';
+import { DEFAULT_DISK_TIMEOUT_MS } from '../servers/disk-health';
 
 /** A parameter value as written in `spec.postgres.parameters`. */
 export type ParameterValue = string | number | boolean;
 
 type BackupDocument = NonNullable<PostgresCluster['spec']['backup']>;
+
+/** Omits the default, so that an unchanged file still matches a spec stored by an earlier version. */
+function diskTimeoutOf(text: string): Pick<Spec['failover'], 'diskTimeoutMs'> {
+  const diskTimeoutMs = valueOf(parseDuration(text));
+  return diskTimeoutMs === DEFAULT_DISK_TIMEOUT_MS ? {} : { diskTimeoutMs };
+}
 
 /** Builds a spec by applying defaults to a document. `subnet` is the default subnet. */
 export function applySpecDefaults(
@@ -75,6 +82,7 @@ export function applySpecDefaults(
       ttlMs: valueOf(parseDuration(failover.ttl)),
       lagBytesMax: valueOf(parseSize(failover.maxLag)),
       delayMs: valueOf(parseDuration(failover.delay)),
+      ...diskTimeoutOf(failover.diskTimeout),
       priorities: sortedByName(failover.priorities),
       failback: failover.failback,
       failbackAfterMs: valueOf(parseDuration(failover.failbackAfter)),

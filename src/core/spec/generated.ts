@@ -432,6 +432,10 @@ export interface PostgresCluster {
        */
       delay?: string;
       /**
+       * How long the primary's data disk may complete no writes before a failover starts. Choose a value longer than any snapshot freeze or storage path failover. `0s` disables failover for a hung disk, but not for a disk that returns I/O errors.
+       */
+      diskTimeout?: string;
+      /**
        * Failover priority of each server. If several candidates are equally up to date, the one with the highest priority is promoted. A server with priority 0 is never promoted. The default priority is 100.
        */
       priorities?: {
@@ -790,6 +794,7 @@ export const DEFAULTS = {
     ttl: '5s',
     maxLag: '16MB',
     delay: '0s',
+    diskTimeout: '15s',
     priorities: {},
     failback: 'hold',
     failbackAfter: '5m',

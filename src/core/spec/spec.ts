@@ -39,6 +39,8 @@ export interface Spec {
     readonly lagBytesMax: number;
     /** How long to postpone failover after the primary is known to have failed. */
     readonly delayMs: number;
+    /** How long the primary's disk may hang; 0 means indefinitely. Absent for the default. */
+    readonly diskTimeoutMs?: number;
     /**
      * Failover priorities by server name. The higher priority wins between otherwise equal
      * candidates, and a server with priority 0 is never promoted automatically.

@@ -75,6 +75,8 @@ export interface LocalPostgresOptions {
    * sentence whose subject is PostgreSQL.
    */
   readonly onInterruption?: (reason: 'Crashed' | 'SessionsEnded', message: string) => void;
+  /** Whether the data disk has hung for so long that a clean shutdown cannot be expected. */
+  readonly isDiskHung?: () => boolean;
   /** Pauses a primary's clients and then runs `stop`. If absent, clients are not paused. */
   readonly whileHeld?: (stop: () => Promise<void>) => Promise<void>;
   /** Called whenever any observable property may have changed. */
@@ -142,7 +144,7 @@ export class LocalPostgres {
   get report(): PostgresReport {
     switch (this.#phase) {
       case 'stopped':
-        return this.#stopped ?? { state: 'unknown' };
+        return this.#stopped ?? { state: 'unknown', hasExited: true };
       case 'starting':
         return { state: 'starting', recoveryBytes: this.#recoveryBytes };
       case 'stopping':
@@ -351,6 +353,13 @@ export class LocalPostgres {
       throw new OperatingError('transient', 'ControlDataUnreadable', message);
     }
     this.#isStopWanted = true;
+    if (this.#mayWrite && this.#options.isDiskHung?.() === true) {
+      // On any other signal, the postmaster would block on postmaster.pid and keep its port open.
+      this.#options.log.error('The data disk is hung; killing all PostgreSQL processes');
+      this.#enter('stopping');
+      await Promise.all([postmaster.kill(), this.#ended]);
+      return;
+    }
     const { report } = this;
     if (report.state === 'primary') await this.#disconnectSubscribers();
     this.#enter('stopping');
@@ -433,7 +442,10 @@ export class LocalPostgres {
 
   async #fence(postmaster: Postmaster, times: FencingDeadlines): Promise<void> {
     this.#isStopWanted = true;
-    const isGone = fencePostmaster(postmaster, times, this.#options.log);
+    const isGone =
+      this.#options.isDiskHung?.() === true
+        ? postmaster.kill()
+        : fencePostmaster(postmaster, times, this.#options.log);
     if (this.#phase !== 'stopping') this.#enter('stopping');
     await isGone;
   }

@@ -135,6 +135,8 @@ export const EMPTY_VOLUME_MARKERS: VolumeMarkers = {
   restored: null,
 };
 
+/** The write probe reuses the lock file, because earlier versions reject unknown files. */
+export const probeFilePath = (volume: string): string => join(volume, '.lock');
 export const reserveFilePath = (volume: string): string => join(volume, RESERVE);
 export const spoolDirectoryPath = (volume: string): string => join(volume, SPOOL);
 export const divergedWalDirectory = (volume: string): string => join(volume, DIVERGED);

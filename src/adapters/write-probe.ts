@@ -1,0 +1,58 @@
+/**
+ * Tests a disk by overwriting and flushing one block. The calls run on a dedicated thread, because
+ * a different hung volume can exhaust libuv's thread pool and make this disk appear to hang.
+ */
+import { once } from 'node:events';
+import { Worker } from 'node:worker_threads';
+
+/** The file is never truncated, so the probe needs no new disk space on most file systems. */
+const THREAD_SOURCE = `
+  const fs = require('node:fs');
+  const { errno } = require('node:os').constants;
+  const { parentPort, workerData: path } = require('node:worker_threads');
+  const block = Buffer.alloc(4096);
+  let count = 0;
+  parentPort.on('message', () => {
+    try {
+      const file = fs.openSync(path, fs.constants.O_WRONLY | fs.constants.O_CREAT, 0o600);
+      try {
+        // Some file systems skip a write that changes nothing.
+        block.write(String(++count));
+        fs.writeSync(file, block, 0, block.length, 0);
+        fs.fdatasyncSync(file);
+      } finally {
+        fs.closeSync(file);
+      }
+      parentPort.postMessage(null);
+    } catch (error) {
+      // libuv has no names for some errors, such as ESTALE and EDQUOT.
+      const code = Object.keys(errno).find((name) => errno[name] === -error.errno) ?? error.code;
+      parentPort.postMessage({ code, message: error.message.replace(error.code, code) });
+    }
+  });`;
+
+export interface ProbeError {
+  readonly code: string;
+  readonly message: string;
+}
+
+/** Resolves to null on success. Calls must not overlap. */
+export type WriteProbe = () => Promise<ProbeError | null>;
+
+export function createWriteProbe(path: string): WriteProbe {
+  let thread: Worker | null = null;
+  return async () => {
+    thread ??= new Worker(THREAD_SOURCE, { eval: true, workerData: path, execArgv: [] });
+    try {
+      const response = once(thread, 'message');
+      thread.unref();
+      thread.postMessage(null);
+      const [error] = (await response) as [ProbeError | null];
+      return error;
+    } catch (error) {
+      // The thread has exited, so the next call starts a new one.
+      thread = null;
+      throw error;
+    }
+  };
+}
