@@ -159,8 +159,10 @@ export class LeaseKeeper {
   #watch(contract: LeaseContract): void {
     const { watchdog } = this.#ports;
     const { killAtMs } = this.#times(contract);
-    watchdog.hold(killAtMs + WATCHDOG_DELAY_MS);
     const nowMs = elapsedMs();
+    // Killed processes cannot exit while their disk hangs. Setting the expired deadline again would
+    // make the watchdog fire continuously.
+    if (!this.#isFencing || nowMs < killAtMs) watchdog.hold(killAtMs + WATCHDOG_DELAY_MS);
     this.#watchdogLostAtMs = watchdog.isAlive ? null : (this.#watchdogLostAtMs ?? nowMs);
     const graceEndsAtMs =
       this.#watchdogLostAtMs === null ? Infinity : this.#watchdogLostAtMs + WATCHDOG_GRACE_MS;
