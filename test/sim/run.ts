@@ -43,6 +43,8 @@ export interface RunOptions {
   readonly storage?: 'some' | 'all';
   /** The length of the fault injection period. The default is 40 s. */
   readonly faultsMs?: number;
+  /** Runs once the cluster has started, before any random faults. */
+  readonly prelude?: (world: World) => Promise<void>;
   /** Restricts checking to this invariant. */
   readonly invariant?: string;
 }
@@ -122,8 +124,9 @@ export async function runSeed(seed: number, options: RunOptions): Promise<Outcom
   await waitForConvergence(world, SETTLE_MAX_MS, (what) =>
     fail('L1', `the cluster did not start: ${what}`),
   );
+  await options.prelude?.(world);
   const faultsMs = options.faultsMs ?? SAFETY_MS;
-  const planned = planFaults(random, faultsMs, options.faults ?? null);
+  const planned = faultsMs === 0 ? [] : planFaults(random, faultsMs, options.faults ?? null);
   if (options.faults === undefined) scheduleDelayedStandby(world, random.fork('late'));
   await injectFaults(world, random, { planned, forMs: faultsMs });
   if (options.invariant === undefined || options.invariant === 'L1') {

@@ -201,7 +201,14 @@ export class Container {
     return {
       postgres,
       watchdog: this.#watchdog,
-      others: [sharedData(model, world, state)],
+      others: [
+        sharedData(model, world, state),
+        model.disk.createMonitor({
+          postgres: () => postgres.report,
+          log: this.#options.log,
+          onChange,
+        }),
+      ],
       perform: (action, signal) => perform(performer, action, signal),
     };
   }

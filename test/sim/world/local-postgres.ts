@@ -39,6 +39,7 @@ export class SimLocalPostgres implements PostgresPort {
   #stopped: Stopped | null = { state: 'stopped', control: null, standbySignal: false };
   #observed: Running | null = null;
   #rare: ServerDetails | null = null;
+  #hasReadFailed = false;
   #isStopping = false;
   #ended: Promise<void> | null = null;
   #mayWrite = false;
@@ -61,7 +62,7 @@ export class SimLocalPostgres implements PostgresPort {
   }
 
   get report(): PostgresReport {
-    if (this.#ended === null) return this.#stopped ?? { state: 'unknown' };
+    if (this.#ended === null) return this.#stopped ?? { state: 'unknown', hasExited: true };
     if (this.#isStopping) return { state: 'stopping' };
     if (this.#model.phase === 'starting') return { state: 'starting', recoveryBytes: null };
     return this.#observed ?? { state: 'unknown' };
@@ -92,6 +93,10 @@ export class SimLocalPostgres implements PostgresPort {
     return { reason: isDiverged ? 'TimelineDiverged' : 'UpstreamUnreachable', message: failure };
   }
 
+  get isUnreadable(): boolean {
+    return this.#ended === null && this.#hasReadFailed;
+  }
+
   readonly isSecluded = false;
 
   readonly hasRun = true;
@@ -108,6 +113,8 @@ export class SimLocalPostgres implements PostgresPort {
   async inspect(): Promise<void> {
     this.#stopped = null;
     await pause(INSPECT_MS);
+    this.#hasReadFailed = this.#model.disk.state === 'failing';
+    if (this.#hasReadFailed) return;
     const standbySignal = this.#model.data?.isStandby ?? false;
     this.#stopped = { state: 'stopped', control: this.#control, standbySignal };
     this.#onChange();
@@ -263,7 +270,7 @@ export class SimLocalPostgres implements PostgresPort {
   #look(): void {
     const { data, process } = this.#model;
     const isThere = data !== null && process !== null && this.#model.phase === 'running';
-    this.#observed = isThere ? this.#running() : null;
+    this.#observed = isThere && this.#model.disk.state !== 'hung' ? this.#running() : null;
     const isStreaming = this.#model.receiver?.isStreaming === true;
     if (isStreaming) this.#notStreamingSinceMs = null;
     else this.#notStreamingSinceMs ??= performance.now();

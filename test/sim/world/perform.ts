@@ -166,6 +166,10 @@ export async function perform(
   action: InstanceAction,
   signal: AbortSignal,
 ): Promise<void> {
+  if (performer.model.disk.state !== 'ok' && action.kind !== 'stop') {
+    const error = await performer.model.disk.write();
+    if (error !== null) throw new Error(error.message);
+  }
   // The compiler cannot see that the entry and the action are of the same kind.
   await (PERFORM[action.kind] as Perform<InstanceAction['kind']>)(performer, action, signal);
 }

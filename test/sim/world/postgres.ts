@@ -17,6 +17,7 @@ import {
   streamRefusal,
   type Position,
 } from './wal';
+import { SimDisk } from './disk';
 
 /** The data directory. */
 export interface Data {
@@ -119,6 +120,7 @@ export class Postgres {
   readonly server: string;
   readonly host: string;
   readonly temper: ServerBehavior = { ...HEALTHY_BEHAVIOR };
+  readonly disk = new SimDisk();
   readonly #world: PostgresWorld;
   data: Data | null = null;
   /** The ID assigned when the volume was populated. */
@@ -308,6 +310,8 @@ export class Postgres {
   stopFast(): void {
     const run = this.#run;
     if (run === null || this.temper.isStuck || run.phase === 'stopping') return;
+    if (this.disk.state === 'failing') this.kill('PANIC: Input/output error');
+    if (this.disk.state !== 'ok') return;
     const wasRunning = run.phase === 'running';
     this.#stopWriting(run);
     run.phase = 'stopping';
@@ -342,7 +346,7 @@ export class Postgres {
   /** Simulates SIGQUIT: backends exit immediately, and the next start requires crash recovery. */
   quit(): void {
     const run = this.#run;
-    if (run === null || this.temper.isStuck) return;
+    if (run === null || this.temper.isStuck || this.disk.isBlocked) return;
     this.#endWithin(run, QUIT_MS, 'SIGQUIT');
   }
 
@@ -368,7 +372,11 @@ export class Postgres {
 
   #endWithin(run: Run, { min, max }: typeof KILL_MS, because: string): void {
     run.process.after(this.#world.random.between(min, max), () => {
-      if (run === this.#run) this.#exit(because);
+      // A process that is blocked on the disk runs no more code, but cannot exit yet.
+      if (this.disk.isBlocked) this.#stopWriting(run);
+      this.disk.whenUnblocked(run.process, () => {
+        if (run === this.#run) this.#exit(because);
+      });
     });
   }
 
@@ -404,7 +412,7 @@ export class Postgres {
   #writeLater(run: Run): void {
     run.process.after(this.#world.random.between(WRITE_MS.min, WRITE_MS.max), () => {
       if (run !== this.#run || !this.isWritable || this.data === null) return;
-      if (!this.temper.isDiskFull) this.#write(run, this.data);
+      if (!this.temper.isDiskFull && this.disk.state === 'ok') this.#write(run, this.data);
       this.#writeLater(run);
     });
   }

@@ -155,9 +155,13 @@ export class Sender {
     this.#message(this.upstream, this.#downstream, this.#downstreamProcess, () => {
       this.#receiver.upstreamEnd = target;
       this.#downstreamProcess.after(this.#downstream.temper.flushMs, () => {
-        if (!this.#isOpen) return;
-        this.#downstream.receive(target);
-        this.#confirm(target);
+        const { disk } = this.#downstream;
+        disk.whenUnblocked(this.#downstreamProcess, () => {
+          if (disk.state === 'failing') this.close();
+          if (!this.#isOpen) return;
+          this.#downstream.receive(target);
+          this.#confirm(target);
+        });
       });
     });
   }
