@@ -23,6 +23,7 @@ import {
   recordNoDataLossForTerm,
 } from '../../src/instance/volume/volume';
 import { addTablespace, tablespaceOf } from '../support/fake-tablespace';
+import { FileSteps } from '../support/file-steps';
 
 /** Use tmpfs if available, because syncing is slow and these tests do not simulate power loss. */
 const MEMORY = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
@@ -41,6 +42,16 @@ describe('a data volume', () => {
   afterEach(async () => {
     sandbox.restore();
     await rm(volume, { recursive: true });
+  });
+
+  it('stays empty if a second attempt to initialize it is interrupted', async () => {
+    await mkdir(join(volume, 'pgdata.new/base'), { recursive: true });
+    await writeFile(join(volume, 'pgswarm.json'), tagText());
+    const steps = new FileSteps({ step: 1, moment: 'after' });
+    void createStagingDirectory(volume);
+    await steps.reached;
+    await steps.restore();
+    expect(await openDataVolume(volume, OWNER)).to.deep.equal({ kind: 'empty' });
   });
 
   interface Row {
@@ -314,6 +325,17 @@ describe('a data volume', () => {
     expect(await copyIn('pgdata.old')).to.equal('first');
     await removeOldDataDirectory(volume, new AbortController().signal);
     expect(await readdir(volume)).to.deep.equal(['pgdata', 'tablespaces']);
+  });
+
+  it('keeps the current data instead of a partly deleted old copy at a reclone', async () => {
+    await place('pgdata', 'second');
+    await place('pgdata.old', 'first');
+    const { signal } = new AbortController();
+    createSandbox().stub(signal, 'throwIfAborted').onThirdCall().throws();
+    expect(await removeOldDataDirectory(volume, signal).catch(() => 'aborted')).to.equal('aborted');
+    await place('pgdata.new', 'third');
+    await commitReclone(volume, null);
+    expect([await copyIn('pgdata.old'), await copyIn('pgdata')]).to.deep.equal(['second', 'third']);
   });
 
   it('remembers the last term as primary', async () => {

@@ -1,13 +1,17 @@
 /** Crash-safe file writes that never leave a partial file under the final name. */
-import { open, readFile, rename } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { mkdir, open, readdir, readFile, rename, unlink } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { fallbackIfFileMissing } from '../files/missing';
+
+/** Files that may be visible under their final name although their directory is not synced yet. */
+const unsyncedPaths = new Set<string>();
 
 /**
  * Writes and syncs a temporary file, renames it atomically (rename(2)), and syncs the directory to
  * make the rename durable. Returns false without writing if the file already has this content.
  */
 export async function writeFileDurably(path: string, text: string, mode = 0o600): Promise<boolean> {
-  if ((await readTextFileIfExists(path)) === text) return false;
+  if ((await readTextFileIfExists(path)) === text && !unsyncedPaths.has(path)) return false;
   const temporary = `${path}.new`;
   const file = await open(temporary, 'w', mode);
   try {
@@ -16,18 +20,49 @@ export async function writeFileDurably(path: string, text: string, mode = 0o600)
   } finally {
     await file.close();
   }
+  unsyncedPaths.add(path);
   await rename(temporary, path);
   await syncDirectory(dirname(path));
+  unsyncedPaths.delete(path);
   return true;
+}
+
+/** Deletes a file, if it exists, so that it cannot reappear after a power loss. */
+export async function removeFileDurably(path: string): Promise<void> {
+  const wasRemoved = await unlink(path).then(() => true, fallbackIfFileMissing(false));
+  if (wasRemoved) await syncDirectory(dirname(path));
+}
+
+/** Creates a directory and its missing parents, and syncs each new entry. `path` is absolute. */
+export async function createDirectoryDurably(path: string): Promise<void> {
+  const first = await mkdir(path, { recursive: true, mode: 0o700 });
+  if (first === undefined) return;
+  for (let created = path; created.length >= first.length; created = dirname(created)) {
+    await syncDirectory(dirname(created));
+  }
+}
+
+/** Syncs a directory and everything in it. Symbolic links are not followed. */
+export async function syncTree(path: string): Promise<void> {
+  for (const entry of await readdir(path, { withFileTypes: true })) {
+    if (entry.isDirectory()) await syncTree(join(path, entry.name));
+    else if (entry.isFile()) await syncFile(join(path, entry.name));
+  }
+  await syncDirectory(path);
 }
 
 /** Makes the creation, renaming or removal of directory entries durable (fsync(2)). */
 export async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, 'r');
+  await syncFile(path);
+}
+
+/** Makes a file's content durable, but not its directory entry. */
+export async function syncFile(path: string): Promise<void> {
+  const file = await open(path, 'r');
   try {
-    await directory.sync();
+    await file.sync();
   } finally {
-    await directory.close();
+    await file.close();
   }
 }
 

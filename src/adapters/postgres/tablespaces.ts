@@ -8,10 +8,15 @@
  * symlinks, plus a file recording the original locations. PostgreSQL runs with either layout. Files
  * are moved by renaming, and a move interrupted by a crash can be completed in either direction.
  */
-import { lstat, mkdir, readdir, readlink, rename, rm, rmdir, symlink } from 'node:fs/promises';
+import { lstat, readdir, readlink, rename, rm, rmdir, symlink } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
 import { fallbackIfFileMissing } from '../files/missing';
-import { readTextFileIfExists, syncDirectory, writeFileDurably } from './durable-files';
+import {
+  createDirectoryDurably,
+  readTextFileIfExists,
+  syncDirectory,
+  writeFileDurably,
+} from './durable-files';
 import { errorMessage, OperatingError } from '../../core/errors';
 
 const LINKS = 'pg_tblspc';
@@ -113,8 +118,9 @@ export function buildTablespaceMappings(
         places.map(({ oid, location }) => ({ oid, location })),
       );
       for (const { oid, from } of places) await moveIn(dataDirectory, oid, from);
-      await rm(incoming, { recursive: true, force: true });
       await syncDirectory(join(dataDirectory, LINKS));
+      await rm(incoming, { recursive: true, force: true });
+      await syncDirectory(dataDirectory);
     },
   };
 }
@@ -134,7 +140,7 @@ export async function createTablespaceDirectories(
   const volume = dirname(dataDirectory);
   const missing: string[] = [];
   for (const location of locations) {
-    if (isPathInVolume(volume, location)) await mkdir(location, { recursive: true, mode: 0o700 });
+    if (isPathInVolume(volume, location)) await createDirectoryDurably(location);
     else if ((await entryKind(location)) === null) missing.push(location);
   }
   return missing;
@@ -209,7 +215,7 @@ async function moveIn(dataDirectory: string, oid: string, from: string): Promise
   const isHalfOut = (await entryKind(link)) !== null;
   const isHalfIn = (await entryKind(files)) !== null;
   if (!isHalfOut && !isHalfIn && kind !== 'link') return;
-  await mkdir(files, { recursive: true, mode: 0o700 });
+  await createDirectoryDurably(files);
   await moveFiles(from, files);
   if (kind === 'directory') {
     await moveFiles(own, files);
@@ -228,7 +234,9 @@ async function moveOut(dataDirectory: string, { oid, location }: Tablespace): Pr
   // The tablespace was dropped or is already at its location.
   if (!isHalfIn && !isHalfOut && kind !== 'directory') return;
   if (!isHalfOut && kind !== 'link') await symlink(location, link);
-  await mkdir(location, { recursive: true, mode: 0o700 });
+  // The new link marks the move as in progress, so it must be durable before any file is moved.
+  await syncDirectory(dirname(link));
+  await createDirectoryDurably(location);
   for (const from of [...(isHalfIn ? [files] : []), ...(kind === 'directory' ? [own] : [])]) {
     await moveFiles(from, location);
     await rmdir(from);

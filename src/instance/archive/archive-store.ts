@@ -13,7 +13,7 @@
 import { mkdir, open, readdir, rename, rm, stat, statfs, type FileHandle } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fallbackIfFileMissing } from '../../adapters/files/missing';
-import { syncDirectory } from '../../adapters/postgres/durable-files';
+import { syncDirectory, syncFile } from '../../adapters/postgres/durable-files';
 import {
   walSubdirectory,
   truncateFileHash,
@@ -325,7 +325,9 @@ export class ArchiveStore {
       return false;
     }
     if (!(await this.#verify(same))) return false;
-    // The process that stored the file may have been killed before it synced the directory.
+    // A user may have copied the file here, or the process that stored it may have been killed
+    // before it synced the directory.
+    await syncFile(this.#pathOf(same));
     await syncDirectory(dirname(this.#pathOf(same)));
     return true;
   }

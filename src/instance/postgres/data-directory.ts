@@ -2,7 +2,11 @@
 import { access, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fallbackIfFileMissing } from '../../adapters/files/missing';
-import { readTextFileIfExists, writeFileDurably } from '../../adapters/postgres/durable-files';
+import {
+  readTextFileIfExists,
+  removeFileDurably,
+  writeFileDurably,
+} from '../../adapters/postgres/durable-files';
 import { type HotStandbyLimits } from '../../core/postgres/limits';
 import { type SyncStandbySet, type Upstream } from '../../core/protocol';
 import {
@@ -85,7 +89,7 @@ export async function writeHbaFile(
   }
   await writeFileDurably(path, text);
   await use();
-  await rm(kept, { force: true });
+  await removeFileDurably(kept);
 }
 
 /** Restores the last valid `pg_hba.conf`. Returns false if there is no saved copy. */
@@ -93,7 +97,7 @@ export async function restorePreviousHbaFile(directory: string): Promise<boolean
   const kept = await readTextFileIfExists(join(directory, KEPT_HBA_FILE));
   if (kept === null) return false;
   await writeFileDurably(join(directory, HBA_FILE), kept);
-  await rm(join(directory, KEPT_HBA_FILE));
+  await removeFileDurably(join(directory, KEPT_HBA_FILE));
   return true;
 }
 
@@ -172,7 +176,7 @@ export async function writeSynchronizedSlots(
   slots: readonly string[] | null,
 ): Promise<void> {
   const path = join(directory, SLOT_SYNC_CONFIG_FILE);
-  if (slots === null) await rm(path, { force: true });
+  if (slots === null) await removeFileDurably(path);
   else await writeFileDurably(path, renderSlotSyncConfig(slots));
 }
 

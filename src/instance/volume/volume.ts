@@ -30,9 +30,11 @@
  * After a crash, `openDataVolume` completes the remaining steps: rename pgdata to pgdata.old, remove
  * the markers, and rename pgdata.next to pgdata.
  */
-import { mkdir, readdir, rename, rm, rmdir } from 'node:fs/promises';
+import { readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { fallbackIfFileMissing } from '../../adapters/files/missing';
 import {
+  createDirectoryDurably,
   readTextFileIfExists,
   syncDirectory,
   writeFileDurably,
@@ -52,6 +54,8 @@ const DATA = 'pgdata';
 const UNFINISHED = 'pgdata.new';
 const NEXT = 'pgdata.next';
 const OLD = 'pgdata.old';
+/** Marks `pgdata.old` as incomplete while it is being deleted. The marker is deleted last. */
+const DELETING = 'pgswarm-deleting';
 const TAG = 'pgswarm.json';
 const REWINDING = 'rewinding';
 const STRAY = 'stray';
@@ -150,6 +154,9 @@ export async function openDataVolume(volume: string, owner: VolumeOwner): Promis
   const report = await readVolumeStatus(volume, owner);
   try {
     const names = await readdir(volume);
+    // The previous process may have been killed between a rename and its fsync.
+    if (report.kind === 'tagged') await syncDirectory(volume);
+    if (report.kind === 'tagged' && names.includes(DATA)) await syncDirectory(join(volume, DATA));
     if (report.kind === 'empty' && names.includes(UNFINISHED)) await clearUnfinished(volume);
     if (report.kind === 'tagged' && names.includes(NEXT)) await swapIn(volume);
     if (report.kind === 'tagged') await resumeInterruptedRestore(volume);
@@ -190,8 +197,9 @@ export async function readVolumeStatus(volume: string, owner: VolumeOwner): Prom
 /** Creates an empty staging directory. Any previous one is disposable and is deleted. */
 export async function createStagingDirectory(volume: string): Promise<string> {
   const path = join(volume, UNFINISHED);
-  await rm(path, { recursive: true, force: true });
-  await mkdir(path, { mode: 0o700 });
+  // An existing directory is only emptied, because a tag without it would indicate lost data.
+  await createDirectoryDurably(path);
+  for (const name of await readdir(path)) await rm(join(path, name), { recursive: true });
   return path;
 }
 
@@ -313,12 +321,20 @@ export async function removeStagingDirectory(volume: string): Promise<void> {
  * that the deletion can be aborted.
  */
 export async function removeOldDataDirectory(volume: string, signal: AbortSignal): Promise<void> {
-  await removeTree(join(volume, OLD), signal);
+  signal.throwIfAborted();
+  const old = join(volume, OLD);
+  await createDirectoryDurably(join(old, DELETING)).catch((error: unknown) => {
+    // A full volume must not prevent the deletion.
+    if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error;
+  });
+  await removeTree(old, signal);
   await syncDirectory(volume);
 }
 
 /** Installs `pgdata.next`. Safe to repeat after a crash at any step. */
 async function swapIn(volume: string): Promise<void> {
+  const old = await readdir(join(volume, OLD)).catch(fallbackIfFileMissing(null));
+  if (old?.includes(DELETING) === true) await removeTree(join(volume, OLD));
   const names = await readdir(volume);
   if (names.includes(DATA)) {
     await moveTablespacesIntoDataDirectory(join(volume, DATA));
@@ -342,13 +358,14 @@ async function remove(volume: string, name: string): Promise<void> {
   await syncDirectory(volume);
 }
 
-async function removeTree(path: string, signal: AbortSignal): Promise<void> {
+async function removeTree(path: string, signal?: AbortSignal): Promise<void> {
   for (const entry of await readdir(path, { withFileTypes: true })) {
-    signal.throwIfAborted();
+    signal?.throwIfAborted();
+    if (entry.name === DELETING) continue;
     if (entry.isDirectory()) await removeTree(join(path, entry.name), signal);
     else await rm(join(path, entry.name));
   }
-  await rmdir(path);
+  await rm(path, { recursive: true });
 }
 
 async function clearUnfinished(volume: string): Promise<void> {
