@@ -1,11 +1,21 @@
 /** Tests downloading and listing a directory store with various kinds of damage. */
 import { createHash, randomBytes } from 'node:crypto';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  promises as files,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import { expect } from 'chai';
+import { stub } from 'sinon';
 import { pack } from 'tar-stream';
 import { createLogger } from 'winston';
 import { FileSystemStore } from '../../src/adapters/remote/file-system-store';
@@ -19,8 +29,11 @@ import { timelineHistoryFileName } from '../../src/core/replication/timelines';
 import { buildBootstrapRestore } from '../../src/core/restore/bootstrap';
 import { checkDrillReachedPrimaryLsn } from '../../src/core/restore/drill-position';
 import { downloadOffSiteArchive } from '../../src/instance/remote/fetch-archive';
+import { pruneDirectory } from '../../src/instance/restore/download';
+import { downloadDump } from '../../src/instance/restore/download-dump';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import { failureOf } from '../support/failure';
+import { FileSteps } from '../support/file-steps';
 import { HOUR_MS, timelineEnd, MORNING_MS, position } from './archive-world';
 
 const [KEY, OTHER_KEY] = [randomBytes(32), randomBytes(32)];
@@ -140,6 +153,31 @@ describe('reading an off-site store', () => {
   });
 
   afterEach(() => rmSync(root, { recursive: true }));
+
+  it('downloads a backup again if a crash interrupted its deletion', async () => {
+    await fetch();
+    const backups = join(root, 'fetched/7/backups');
+    const remove = stub(files, 'rm').callsFake((path) => {
+      const file = join(String(path), 'data');
+      if (!existsSync(file)) return Promise.resolve();
+      rmSync(file);
+      return Promise.reject(new OperatingError('transient', 'Crash', 'crash'));
+    });
+    await failureOf(pruneDirectory(backups, () => false)).finally(() => remove.restore());
+    expect(await fetch()).to.equal('b2 to 0/4000000 on 1');
+  });
+
+  it('syncs a downloaded dump before and after giving it its name', async () => {
+    await backup(1, 3, { isDump: true });
+    const remote = new OffSiteRepository(store, [KEY]);
+    const location = { remote, cluster: 'a', directory: join(root, 'fetched'), signal };
+    const recorder = new FileSteps();
+    await downloadDump(location, 'b3', join(root, 'dump')).finally(() => recorder.restore());
+    const steps = recorder.steps
+      .filter(({ name }) => name === 'sync' || name === 'rename')
+      .map(({ name, path }) => `${name} ${path.replace(root, '.').replace(/\.partial-\w+/, '')}`);
+    expect(steps).to.deep.equal(['sync ./dump/data', 'sync ./dump', 'rename ./dump', 'sync .']);
+  });
 
   type Case = readonly [title: string, uploads: () => Promise<void>[], expected: string];
   const key = OTHER_KEY;

@@ -1,7 +1,8 @@
 /** Downloads and decrypts an off-site dump, for use with pg_restore. */
 import { existsSync } from 'node:fs';
 import { mkdtemp, rename, rm } from 'node:fs/promises';
-import { resolve } from 'node:path';
+import { dirname, resolve } from 'node:path';
+import { syncDirectory, syncTree } from '../../adapters/postgres/durable-files';
 import { parseBackupRemarks } from '../../core/backup/remarks';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { unpackBackupStream } from '../remote/packed-backup';
@@ -32,7 +33,9 @@ export async function downloadDump(
     );
     try {
       await unpackBackupStream(reader.read(item, run), partial);
+      await syncTree(partial);
       await rename(partial, destination);
+      await syncDirectory(dirname(partial));
     } finally {
       await rm(partial, { recursive: true, force: true, maxRetries: 3 });
     }

@@ -3,10 +3,15 @@
  * backup are collected in `parts/<id>/` and deleted one by one as they are unpacked, so that the
  * backup is never stored twice.
  */
-import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
+import { randomUUID } from 'node:crypto';
+import { readdir, readFile, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { fallbackIfFileMissing } from '../../adapters/files/missing';
-import { syncDirectory as syncPath } from '../../adapters/postgres/durable-files';
+import {
+  createDirectoryDurably,
+  syncDirectory,
+  syncFile,
+} from '../../adapters/postgres/durable-files';
 import { type DownloadPlan } from '../../core/remote/choose';
 import { UPLOAD_PART_SIZE_BYTES, type UploadPart } from '../../core/remote/parts';
 import { requireDiskSpace } from '../backup/disk-space';
@@ -33,16 +38,29 @@ export const listStartedBackupDownloads = async ({
   ...(await listDirectory(join(folder, 'parts'))),
 ];
 
-/** Removes the entries for which `isWanted` returns false, and returns the remaining names. */
+/**
+ * Removes the entries for which `isWanted` returns false, and returns the remaining names. Entries
+ * are renamed first, so that a partly deleted backup is never mistaken for a complete download.
+ */
 export async function pruneDirectory(
   folder: string,
   isWanted: (name: string) => boolean,
 ): Promise<readonly string[]> {
   const names = await listDirectory(folder);
-  for (const name of names) {
-    if (!isWanted(name)) await rm(join(folder, name), { recursive: true, force: true });
-  }
+  const unwanted = names.filter((name) => !isWanted(name));
+  if (unwanted.length === 0) return names;
+  const removed = join(folder, `removed-${randomUUID()}`);
+  const pathOf = (index: number): string => `${removed}-${index}`;
+  for (const [index, name] of unwanted.entries()) await rename(join(folder, name), pathOf(index));
+  await syncDirectory(folder);
+  for (const index of unwanted.keys()) await rm(pathOf(index), { recursive: true, force: true });
   return names.filter(isWanted);
+}
+
+/** Deletes a downloaded archive. The next download removes anything that a crash leaves behind. */
+export async function removeDownload(directory: string): Promise<void> {
+  await pruneDirectory(directory, () => false);
+  await rm(directory, { recursive: true, force: true });
 }
 
 /**
@@ -125,9 +143,10 @@ async function downloadBackup(
     await rm(unpacking, { recursive: true, force: true });
     await unpackBackupStream(consume(parts.map(pathOf), signal), unpacking);
     const names = ['.', ...(await readdir(unpacking, { recursive: true }))];
-    await forEachConcurrently(names, async (name) => await syncPath(join(unpacking, name)));
-    await mkdir(dirname(target), { recursive: true, mode: 0o700 });
+    await forEachConcurrently(names, async (name) => await syncFile(join(unpacking, name)));
+    await createDirectoryDurably(dirname(target));
     await rename(unpacking, target);
+    await syncDirectory(dirname(target));
   });
   await rm(spool, { recursive: true, force: true });
 }

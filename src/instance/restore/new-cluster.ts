@@ -27,6 +27,7 @@ import { compareWithManifest } from '../backup/verify';
 import { type ActionContext } from '../action-context';
 import { downloadOffSiteArchive, addDamageDetails } from '../remote/fetch-archive';
 import { spoolDirectoryPath } from '../volume/volume';
+import { removeDownload } from './download';
 import { TablespaceWalRewriter } from './tablespace-wal-rewriter';
 import { planRestore, type RestorePlan } from './plan';
 import { createRestoreSourceError, SourceArchive } from './source-archive';
@@ -101,7 +102,7 @@ export function createRestoreInitializer(
       );
     }
     // After a failure the download is kept for the next attempt.
-    await rm(directory, { recursive: true, force: true });
+    await removeDownload(directory);
   };
 }
 
