@@ -1,5 +1,6 @@
 /** A lab is a real Docker Swarm on the local machine that supports fault injection. */
 import { ensureBaseImage } from './base-image';
+import { LabDisks } from './disks';
 import { docker, tryDocker, type Docker } from './docker';
 import { ensureDaemon, findDaemon, stopPrivateDaemon } from './host-docker';
 import { buildNodeImage, buildProductImage, productImage } from './images';
@@ -56,12 +57,14 @@ const nodesMax = 9;
 
 export class Lab {
   readonly name: string;
+  readonly disks: LabDisks;
   readonly #daemon: Docker;
   #nodes: readonly LabNode[] = [];
 
   private constructor(name: string, daemon: Docker) {
     this.name = name;
     this.#daemon = daemon;
+    this.disks = new LabDisks(daemon, name);
   }
 
   /** Opens the named lab even if it is not running. Starts a Docker daemon if necessary. */
@@ -105,7 +108,9 @@ export class Lab {
 
   /** Removes the lab, and stops the private daemon if no other lab remains. */
   async down(): Promise<void> {
+    await this.disks.thaw();
     await step(`removing the lab ${this.name}`, () => removeAll(this.#daemon, this.name));
+    await this.disks.release();
     this.#nodes = [];
     if ((await listLabs(this.#daemon)).length === 0) await stopPrivateDaemon();
   }
@@ -121,8 +126,25 @@ export class Lab {
     });
   }
 
-  /** Kills the node to simulate a power failure. Its data is preserved. */
+  /** Creates a Docker volume on its own disk, so that disk faults can be injected into it. */
+  async addDisk(ref: NodeRef, volume: string): Promise<void> {
+    await this.disks.add(this.#node(ref).name, volume);
+  }
+
+  /** Kills the nodes at the same time, and discards the unsynced writes on their disks. */
+  async powerOff(refs: readonly NodeRef[]): Promise<void> {
+    await this.#look();
+    const nodes = [...new Set(refs.map((ref) => this.#node(ref)))];
+    // Suspend the nodes first, so that no process can react to the I/O errors.
+    const running = nodes.filter(({ state }) => state === 'running');
+    await Promise.all(running.map(({ name }) => this.freeze(name)));
+    await Promise.all(nodes.map(({ name }) => this.disks.discardUnsyncedWrites(name)));
+    await Promise.all(nodes.map(({ name }) => this.kill(name)));
+  }
+
+  /** Kills the node. Its data is preserved, including unsynced writes. */
   async kill(ref: NodeRef): Promise<void> {
+    await this.disks.thaw(this.#node(ref).name);
     await docker(this.#daemon, ['kill', this.#node(ref).container]);
   }
 
@@ -131,6 +153,7 @@ export class Lab {
     const node = this.#node(ref);
     await plug(this.#daemon, this.#port(node));
     await docker(this.#daemon, ['start', node.container]);
+    await this.disks.createDeviceFiles(node.name);
     await waitForDaemon(node);
   }
 
@@ -168,6 +191,7 @@ export class Lab {
 
   /** Suspends all of the node's processes, including its containers. */
   async freeze(ref: NodeRef): Promise<void> {
+    await this.disks.thaw(this.#node(ref).name);
     await docker(this.#daemon, ['pause', this.#node(ref).container]);
   }
 
@@ -184,6 +208,7 @@ export class Lab {
       if (node.state === 'exited' || node.state === 'created') await this.start(node.name);
     }
     for (const node of this.#nodes) await this.heal(node.name);
+    for (const { volume } of await this.disks.list()) await this.disks.repair(volume);
     await this.#insist(() => waitUntilReady(this.#nodes));
   }
 

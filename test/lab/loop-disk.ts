@@ -40,13 +40,24 @@ export class LoopDisk {
     await mkdir(dirname(image), { recursive: true });
     await writeFile(image, '', { flag: 'wx', mode: 0o600 });
     await run(['cp', '--sparse=always', empty, image]);
-    return new LoopDisk(image, await run(['losetup', '--find', '--show', image]));
+    return await LoopDisk.attach(image);
+  }
+
+  /** Attaches an existing image to a loop device, unless it is already attached. */
+  static async attach(image: string): Promise<LoopDisk> {
+    const attached = await LoopDisk.find(image);
+    return attached ?? new LoopDisk(image, await run(['losetup', '--find', '--show', image]));
   }
 
   /** Returns null if the image is not attached to a loop device. */
   static async find(image: string): Promise<LoopDisk | null> {
     const device = await run(['losetup', '--noheadings', '-O', 'NAME', '--associated', image]);
     return device === '' ? null : new LoopDisk(image, device);
+  }
+
+  /** Returns the major and minor numbers as arguments for mknod. */
+  deviceNumbers(): Promise<string> {
+    return run(['stat', '--format=0x%t 0x%T', this.device]);
   }
 
   async mount(path: string): Promise<void> {

@@ -1,6 +1,7 @@
 /** `npm run lab -- …`: the lab's command-line interface. */
 import { Command, Option } from 'commander';
 import Table from 'cli-table3';
+import { LabDisks } from './disks';
 import { showDocker } from './docker';
 import { ensureDaemon } from './host-docker';
 import { hasImage } from './base-image';
@@ -54,12 +55,18 @@ command('up', 'create or start the lab, and load the product image into its node
 
 command('down', 'remove the lab with its data').action(async (options: Named) => {
   const lab = await Lab.find(options.name);
-  if (lab === null) note('nothing to remove: no Docker daemon is running');
-  else await lab.down();
+  if (lab === null) {
+    await new LabDisks({ host: null }, options.name).release();
+    note('no nodes to remove: no Docker daemon is running');
+  } else await lab.down();
 });
 
 command('status', 'show the status of each node').action(async (options: Named) => {
-  print(await (await existing(options)).status());
+  const lab = await existing(options);
+  print(await lab.status());
+  for (const { node, volume } of await lab.disks.list()) {
+    process.stdout.write(`disk on ${node}: ${volume}\n`);
+  }
 });
 
 command('env', 'print the DOCKER_HOST of a reachable manager').action(async (options: Named) => {
@@ -99,7 +106,7 @@ program
   });
 
 const simple = {
-  kill: 'kill a node to simulate a power failure',
+  kill: 'kill a node, preserving its unsynced writes',
   start: 'start a killed node',
   heal: 'reconnect a partitioned node',
   freeze: 'suspend all processes of a node',
@@ -119,7 +126,34 @@ command('cut <node>', 'cut a node off from all others, or from one of them')
     await (await existing(options)).cut(node, options);
   });
 
-command('repair', 'thaw, start and heal every node').action(async (options: Named) => {
+command('power-off <nodes...>', 'kill nodes and discard the unsynced writes on their disks').action(
+  async (nodes: string[], options: Named) => {
+    await (await existing(options)).powerOff(nodes);
+  },
+);
+
+command('add-disk <node> <volume>', 'create a Docker volume on its own disk').action(
+  async (node: string, volume: string, options: Named) => {
+    await (await existing(options)).addDisk(node, volume);
+  },
+);
+
+const diskCommands = {
+  hang: "block all writes to a volume's disk",
+  fail: "make a volume's disk return I/O errors",
+  repair: 'thaw a hung disk, or remount a failed disk by killing its container',
+  remove: 'delete an unused volume and its disk',
+} as const;
+
+for (const verb of Object.keys(diskCommands) as (keyof typeof diskCommands)[]) {
+  command(`${verb}-disk <volume>`, diskCommands[verb]).action(
+    async (volume: string, options: Named) => {
+      await (await existing(options)).disks[verb](volume);
+    },
+  );
+}
+
+command('repair', 'repair every node, link and disk').action(async (options: Named) => {
   await (await existing(options)).repair();
 });
 
