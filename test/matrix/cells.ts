@@ -1,5 +1,6 @@
 /** Defines the fault matrix: each fault, its duration and the expected outcome. */
 import { type Shape } from './cluster';
+import * as diskFaults from './disk-faults';
 import * as faults from './faults';
 import { type Fault } from './faults';
 import { killedWhilePromoting, killedWhileStopping, laggingStandby } from './compound-faults';
@@ -283,6 +284,120 @@ const disks: readonly Cell[] = [
   },
 ];
 
+/** Recovery can include a container restart, crash recovery and a reclone. */
+const onLoopDisks = {
+  needs: { servers: 3, sync: 'required', hasLoopDisks: true },
+  backTargetMs: afterReturnMs,
+} as const;
+/** This is longer than it takes to replace a primary with a hung data disk. */
+const longHangMs = 35_000;
+
+const brokenDisks: readonly Cell[] = [
+  {
+    name: 'data-hang',
+    title: 'data disk hangs',
+    fault: diskFaults.hangData,
+    until: 'moved',
+    primary: 'moves',
+    gapTargetMs: 30_000,
+    ...onLoopDisks,
+  },
+  {
+    name: 'data-fail',
+    title: 'data disk returns I/O errors',
+    fault: diskFaults.failData,
+    until: 'moved',
+    primary: 'moves',
+    gapTargetMs: 5000,
+    ...onLoopDisks,
+  },
+  {
+    name: 'data-snapshot',
+    title: 'data disk frozen for 5 s, as for a snapshot',
+    fault: diskFaults.hangData,
+    until: 5000,
+    primary: 'stays',
+    gapTargetMs: null,
+    ...onLoopDisks,
+  },
+  {
+    name: 'archive-hang',
+    title: 'archive disk hangs',
+    fault: diskFaults.hangArchive,
+    until: longHangMs,
+    primary: 'stays',
+    gapTargetMs: 500,
+    ...onLoopDisks,
+  },
+  {
+    name: 'archive-fail',
+    title: 'archive disk returns I/O errors',
+    fault: diskFaults.failArchive,
+    until: 15_000,
+    primary: 'either',
+    gapTargetMs: 500,
+    ...onLoopDisks,
+  },
+  {
+    name: 'standby-hang',
+    title: "standby's data disk hangs",
+    fault: diskFaults.hangStandby,
+    until: longHangMs,
+    primary: 'stays',
+    gapTargetMs: 500,
+    ...onLoopDisks,
+  },
+];
+
+const powerLosses: readonly Cell[] = [
+  {
+    name: 'power-backup',
+    title: 'standby loses power during a backup',
+    fault: diskFaults.powerLossDuringBackup,
+    until: 'written',
+    primary: 'stays',
+    gapTargetMs: null,
+    ...onLoopDisks,
+  },
+  {
+    name: 'power-clone',
+    title: 'standby loses power during a clone',
+    fault: diskFaults.powerLossDuringClone,
+    until: 'written',
+    primary: 'stays',
+    gapTargetMs: null,
+    ...onLoopDisks,
+  },
+  {
+    name: 'power-rewind',
+    title: 'old primary loses power during pg_rewind',
+    fault: diskFaults.powerLossDuringRewind,
+    until: 'moved',
+    primary: 'moves',
+    gapTargetMs: null,
+    ...onLoopDisks,
+  },
+  {
+    name: 'power-restore',
+    title: 'primary loses power during an in-place restore',
+    fault: diskFaults.powerLossDuringRestore,
+    until: 0,
+    primary: 'stays',
+    gapTargetMs: null,
+    ...onLoopDisks,
+  },
+  {
+    name: 'power-all',
+    title: 'all nodes lose power',
+    fault: diskFaults.powerOffAllNodes,
+    until: 0,
+    primary: 'either',
+    gapTargetMs: null,
+    ...onLoopDisks,
+    backTargetMs: 2 * afterReturnMs,
+  },
+];
+
 const compound: readonly Cell[] = [
   {
     name: 'standby-lagging',
@@ -326,6 +441,8 @@ export const CELLS: readonly Cell[] = [
   ...networkCells,
   ...control,
   ...disks,
+  ...brokenDisks,
+  ...powerLosses,
   ...compound,
 ];
 

@@ -1,10 +1,12 @@
 /** The cluster under test in the fault matrix. */
+import { archiveVolumeName, dataVolumeName } from '../../src/core/names';
 import { type ClusterStatus } from '../../src/core/status';
 import { type Client } from 'pg';
 import { pause } from '../lab/shell';
 import { type Deployment } from '../e2e/deployment';
 import { parseLibpqUri } from '../support/libpq-uri';
 import { raceForSession } from '../support/race';
+import { CREATE_SAMPLE_TABLE } from './rows';
 
 /** The cluster configuration for a cell. */
 export interface Shape {
@@ -13,13 +15,16 @@ export interface Shape {
   readonly sync: 'none' | 'preferred' | 'required';
   /** The size limit for the first server's data volume. */
   readonly smallVolumeMb?: number;
+  /** Whether every volume has its own disk, which can hang, fail or lose power. */
+  readonly hasLoopDisks?: true;
 }
 
-export const shapeName = ({ servers, sync, smallVolumeMb }: Shape): string =>
+export const shapeName = ({ servers, sync, smallVolumeMb, hasLoopDisks }: Shape): string =>
   [
     `${servers} servers`,
     sync === 'none' ? 'asynchronous' : `synchronous, ${sync}`,
     ...(smallVolumeMb === undefined ? [] : [`${smallVolumeMb} MB for pg1`]),
+    ...(hasLoopDisks === true ? ['loop disks'] : []),
   ].join(', ');
 
 export const CLUSTER = 'matrix';
@@ -52,6 +57,7 @@ export class MatrixCluster {
   static async create(deployment: Deployment, shape: Shape): Promise<MatrixCluster> {
     await MatrixCluster.remove(deployment);
     if (shape.smallVolumeMb !== undefined) await limitVolumes(deployment, shape.smallVolumeMb);
+    if (shape.hasLoopDisks === true) await addDisks(deployment, shape);
     const file = deployment.file(`${CLUSTER}.yaml`, specOf(shape));
     await deployment.mustPgswarm('apply', '-f', file);
     // Do not wait for Ready, because small volumes always cause a disk space warning.
@@ -62,12 +68,14 @@ export class MatrixCluster {
     );
     // The client needs this role to read `pg_stat_replication`.
     await deployment.asSuperuser(CLUSTER, 'pg1', 'grant pg_monitor to app');
+    if (shape.hasLoopDisks === true) await deployment.sql(CLUSTER, CREATE_SAMPLE_TABLE);
     const uri = (await deployment.mustPgswarm('connect', CLUSTER, '--with-password')).trim();
     return new MatrixCluster(deployment, shape, uri);
   }
 
   /** Removes the cluster with its data, if there is one. */
   static async remove(deployment: Deployment): Promise<void> {
+    await deployment.lab.disks.thaw();
     if ((await deployment.clusters()).includes(CLUSTER)) {
       await deployment.mustPgswarm('delete', CLUSTER, '--volumes', '--yes');
     }
@@ -222,7 +230,17 @@ async function limitVolumes({ lab }: Deployment, sizeMb: number): Promise<void> 
   if (code !== 0) throw new Error(`could not create the small volumes on n1: ${stderr}`);
 }
 
-/** Unmounts the small volumes, if they exist. */
+async function addDisks({ lab }: Deployment, shape: Shape): Promise<void> {
+  for (const { server, node } of placesOf(shape)) {
+    await lab.addDisk(node, dataVolumeName(CLUSTER, server));
+    await lab.addDisk(node, archiveVolumeName(CLUSTER, server));
+  }
+}
+
+/** Unmounts the small volumes and deletes the loop disks, if they exist. */
 async function releaseVolumes({ lab }: Deployment): Promise<void> {
   await lab.exec('n1', ['umount', smallVolume, smallArchive]);
+  for (const { volume } of await lab.disks.list()) {
+    if (volume.startsWith(`pgswarm.${CLUSTER}.`)) await lab.disks.remove(volume);
+  }
 }

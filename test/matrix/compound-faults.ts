@@ -56,8 +56,8 @@ export const killedWhilePromoting: Fault = async (scene) => {
   return null;
 };
 
-function targetOf({ standbys }: Scene): Actor {
+export function targetOf({ standbys }: Scene): Actor {
   const [target] = standbys;
-  if (target === undefined) throw new Error('a switchover needs a standby');
+  if (target === undefined) throw new Error('this fault needs a standby');
   return target;
 }

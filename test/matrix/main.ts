@@ -85,7 +85,9 @@ async function main(options: Options): Promise<void> {
 function chosen({ cells, random, seed }: Options): readonly Cell[] {
   const named = cells === undefined ? CELLS : cellsNamed(cells.split(','));
   // Exclude cells that need a separate cluster, because they would interrupt the sequence.
-  const usable = named.filter(({ needs }) => needs?.smallVolumeMb === undefined);
+  const usable = named.filter(
+    ({ needs }) => needs?.smallVolumeMb === undefined && needs?.hasLoopDisks !== true,
+  );
   return random === undefined ? named : randomCells(usable, random, seed);
 }
 

@@ -2,7 +2,8 @@
  * Runs one repetition of a cell: arranges the cluster, injects the fault and evaluates the result.
  */
 import { type ClusterState } from '../../src/core/state';
-import { stateRecordName } from '../../src/core/names';
+import { errorMessage } from '../../src/core/errors';
+import { serviceName, stateRecordName } from '../../src/core/names';
 import { productImage } from '../lab/images';
 import { pause } from '../lab/shell';
 import { WritingClient, type ClientProgramOptions } from '../support/client';
@@ -13,6 +14,7 @@ import { CLUSTER, type MatrixCluster } from './cluster';
 import { type Mark } from './evidence';
 import { heldUpMs } from './docker-stalls';
 import { type Result } from './result';
+import { assertSameRows } from './rows';
 
 export interface Repetition {
   readonly number: number;
@@ -52,6 +54,12 @@ export async function runCell(
     const course = await breakAndHeal(scene, cell, client);
     await client.stop();
     const judgement = await client.judge();
+    if (cluster.shape.hasLoopDisks === true) {
+      const services = cluster.places.map(({ server }) => serviceName(CLUSTER, server));
+      await assertSameRows(cluster.deployment, services, table).catch((error: unknown) =>
+        course.problems.push(errorMessage(error)),
+      );
+    }
     const { primary, losses } = await stateOf(cluster);
     const way = recoveryPeriod(course);
     const loss = losses.find((each) => each.server === old.server && each.term === term);
