@@ -43,7 +43,7 @@ export interface WalSource {
   readonly walDirectory: string;
   readonly segmentBytes: number;
   readonly binDirectory: string;
-  readonly signal: AbortSignal;
+  readonly signal?: AbortSignal;
   /**
    * The maximum number of records to read from each WAL range. Use 1 to test whether a range
    * contains any records.
@@ -96,6 +96,20 @@ export async function summarizeDivergedWal(
     });
   }
   return summary;
+}
+
+/** Runs pg_waldump on a range. Nothing is read if the range's first segment is missing. */
+export async function dumpTimelineRange(
+  range: TimelineRange,
+  source: WalSource,
+  onLine: (line: string) => void,
+): Promise<void> {
+  const numbers = await writtenSegments(range, source);
+  const last = numbers.at(-1);
+  if (last === undefined || numbers[0] !== segmentNumberAtLsn(range.fromLsn, source.segmentBytes)) {
+    return;
+  }
+  await dumpWal(waldumpArguments(range, last, source), source, onLine);
 }
 
 /** Adds one line of pg_waldump output to the summary. */

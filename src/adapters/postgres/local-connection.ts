@@ -10,6 +10,8 @@ export interface LocalPostgresAddress {
   readonly port: number;
   /** Defaults to `postgres`, or to a different database if `postgres` is unavailable. */
   readonly database?: string;
+  /** Connects to a WAL sender, which also accepts replication commands. */
+  readonly isReplication?: boolean;
 }
 
 const CONNECT_MAX_MS = 60_000;
@@ -102,6 +104,7 @@ export class LocalConnection {
       application_name: 'pgswarm',
       connectionTimeoutMillis: Math.min(timeoutMs, CONNECT_MAX_MS),
       options,
+      ...(this.#address.isReplication === true ? { replication: 'database' } : {}),
       stream: () => socket,
       types: COLUMN_TYPE_PARSERS,
     });

@@ -19,6 +19,7 @@ import { killLeftoverProcesses, killServerProcesses } from '../../adapters/postg
 import { disconnectSubscribers } from '../../adapters/postgres/slots';
 import { PROMOTE_SQL } from '../../adapters/postgres/sql';
 import { createTablespaceDirectories } from '../../adapters/postgres/tablespaces';
+import { readStandbyControlData } from '../../adapters/postgres/standby-timeline';
 import { measureWalAfterLsn } from '../../adapters/postgres/wal-end';
 import { type Log } from '../../adapters/log';
 import { errorMessage, OperatingError } from '../../core/errors';
@@ -241,8 +242,9 @@ export class LocalPostgres {
     try {
       const standbySignal = await hasStandbySignal(directory);
       this.#hasRun = !(await hasBackupLabel(directory));
+      const read = standbySignal && this.#hasRun ? readStandbyControlData : readControlData;
       const control = (await hasPostgresData(directory))
-        ? await readControlData(directory, binDirectory)
+        ? await read(directory, binDirectory)
         : null;
       this.#stopped = { state: 'stopped', control, standbySignal };
     } catch (error) {

@@ -10,10 +10,12 @@ import {
   type ServerDetails,
   type RunningServerReport,
 } from '../../adapters/postgres/observe';
+import { queryReplayTimeline } from '../../adapters/postgres/standby-timeline';
 import { type Log } from '../../adapters/log';
 import { errorMessage } from '../../core/errors';
 import { maxLsn, type Lsn } from '../../core/postgres/lsn';
 import { type PrimaryReport, type StandbyReport } from '../../core/protocol';
+import { ReplayTimeline } from './replay-timeline';
 import { wakePostmaster, logStandbySnapshot, SlotSyncAccelerator } from './slot-sync';
 
 const OBSERVE_EVERY_MS = 1000;
@@ -58,6 +60,10 @@ export class PostgresObserver {
   readonly #onChange: () => void;
   readonly #provision: () => InitialDatabase | null;
   readonly #slotCopies: SlotSyncAccelerator;
+  readonly #replayTimeline: ReplayTimeline;
+  /** Samples are numbered, so that a slow poll cannot overwrite the result of a later one. */
+  #samples = 0;
+  #publishedSample = 0;
   #running: RunningServerReport | null = null;
   #details: ServerDetails | null = null;
   #detailsDueAtMs = 0;
@@ -91,6 +97,10 @@ export class PostgresObserver {
       logSnapshot: async () => await logStandbySnapshot(options.address),
       connect: async () => await wakePostmaster(options.address),
     });
+    this.#replayTimeline = new ReplayTimeline(
+      async () => await queryReplayTimeline(options.address),
+      options.log,
+    );
     this.#directory = options.directory;
     this.#log = options.log;
     this.#onChange = options.onChange;
@@ -129,6 +139,7 @@ export class PostgresObserver {
     this.#lastNotified = '';
     this.#detailsDueAtMs = 0;
     this.#timeline = 0;
+    this.#replayTimeline.reset();
     this.#receivedLsn = null;
     this.#upstreamLsn = null;
     await this.observe();
@@ -139,6 +150,7 @@ export class PostgresObserver {
     this.#run.abort();
     this.#wake();
     this.connection.close();
+    this.#publishedSample = this.#samples;
     this.#queryFailure = null;
     this.#running = null;
     this.#details = null;
@@ -149,9 +161,7 @@ export class PostgresObserver {
       const rare = performance.now() >= this.#detailsDueAtMs ? await this.#observeDetails() : null;
       const running = await observeServer(this.connection, this.#details?.pendingRestart ?? []);
       if (rare !== null) this.#slotCopies.accelerate(running, rare);
-      // PostgreSQL loses the received timeline when the walreceiver exits, e.g. if the upstream
-      // dies.
-      this.#timeline = Math.max(this.#timeline, running.timeline);
+      if (!(await this.#trackTimeline(running))) return;
       const { freeBytes, connections } = this.#details ?? {};
       const observed = {
         ...running,
@@ -179,6 +189,21 @@ export class PostgresObserver {
       this.#detailsDueAtMs = 0;
     }
     this.#onChange();
+  }
+
+  /** Returns false if the sample became outdated while its timeline was being determined. */
+  async #trackTimeline(running: RunningServerReport): Promise<boolean> {
+    this.#samples += 1;
+    const sample = this.#samples;
+    const timeline = await this.#replayTimeline.resolve(running);
+    if (sample <= this.#publishedSample) return false;
+    this.#publishedSample = sample;
+    if (timeline > this.#timeline) {
+      this.#timeline = timeline;
+      // The previous primary may have written WAL beyond the fork, which is not replication lag.
+      if (running.state === 'standby' && running.upstreamLsn !== null) this.#upstreamLsn = null;
+    }
+    return true;
   }
 
   async #observeDetails(): Promise<ServerDetails> {

@@ -3,7 +3,7 @@
  * its archive requests. Both give a lower bound on the replay position.
  */
 import { statfs } from 'node:fs/promises';
-import { readControlData } from '../../adapters/postgres/control-data';
+import { readStandbyControlData } from '../../adapters/postgres/standby-timeline';
 import { type Log } from '../../adapters/log';
 import { errorMessage } from '../../core/errors';
 import { maxLsn, type Lsn } from '../../core/postgres/lsn';
@@ -50,7 +50,10 @@ export class WarmStandbyObserver {
   async observe(): Promise<void> {
     const { directory, binDirectory, shippedLsn, log, onChange } = this.#options;
     try {
-      const { systemIdentifier, timeline, endLsn } = await readControlData(directory, binDirectory);
+      const { systemIdentifier, timeline, endLsn } = await readStandbyControlData(
+        directory,
+        binDirectory,
+      );
       const { bavail, bsize } = await statfs(directory);
       if (this.#timer === null) return;
       this.#report = {

@@ -1,0 +1,49 @@
+/** Tracks the timeline of a running standby that has no WAL receiver to report it. */
+import { type Log } from '../../adapters/log';
+import { type RunningServerReport } from '../../adapters/postgres/observe';
+import { errorMessage } from '../../core/errors';
+import { type Lsn } from '../../core/postgres/lsn';
+
+export class ReplayTimeline {
+  readonly #query: () => Promise<number>;
+  readonly #log: Pick<Log, 'warn'>;
+  /** The last result. The timeline cannot change unless replay advances. */
+  #known: { readonly replayedLsn: Lsn; readonly timeline: number } | null = null;
+  #lastError: string | null = null;
+
+  constructor(query: () => Promise<number>, log: Pick<Log, 'warn'>) {
+    this.#query = query;
+    this.#log = log;
+  }
+
+  /** Discards the last result. Call it whenever PostgreSQL starts. */
+  reset(): void {
+    this.#known = null;
+  }
+
+  /**
+   * Returns the server's timeline. If the query fails, the result is the control file's timeline,
+   * which is a lower bound, and the next call retries.
+   */
+  async resolve(running: RunningServerReport): Promise<number> {
+    if (running.state !== 'standby' || running.receiver !== null) return running.timeline;
+    const { replayedLsn } = running;
+    try {
+      if (this.#known?.replayedLsn !== replayedLsn) {
+        this.#known = { replayedLsn, timeline: await this.#query() };
+      }
+      this.#lastError = null;
+      return Math.max(running.timeline, this.#known.timeline);
+    } catch (cause) {
+      const error = errorMessage(cause);
+      if (error !== this.#lastError) {
+        this.#log.warn(
+          'Could not query the replay timeline; the reported timeline may be outdated',
+          { error },
+        );
+      }
+      this.#lastError = error;
+      return running.timeline;
+    }
+  }
+}

@@ -1,0 +1,164 @@
+/**
+ * A standby's control file keeps the previous timeline until the next restartpoint. The reported
+ * timeline must not depend on it, nor on history files that the standby has merely fetched.
+ */
+import { randomBytes } from 'node:crypto';
+import { chmodSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { readControlData } from '../../src/adapters/postgres/control-data';
+import { readStandbyControlData } from '../../src/adapters/postgres/standby-timeline';
+import { slotName } from '../../src/core/names';
+import { type AssignedTask, type Report, type Upstream } from '../../src/core/protocol';
+import { eventually } from '../support/eventually';
+import { primaryWith, settingsWith } from './support/assignments';
+import { FakeLeader } from './support/fake-leader';
+import { findBinDirectory, InstanceProcess, runAs } from './support/instance-process';
+import { isPrimary, isStreaming } from './support/reports';
+
+const CLUSTER = 'orders';
+const NAMES = ['pg1', 'pg2', 'pg3'] as const;
+const PATIENCE_MS = 100_000;
+type Name = (typeof NAMES)[number];
+
+describe("a crashed standby's timeline", () => {
+  const binDirectory = findBinDirectory() ?? '';
+  let root = '';
+  let systemIdentifier = '';
+  let leader: FakeLeader;
+  let servers: Record<Name, InstanceProcess>;
+
+  const directoryOf = (name: Name): string => join(servers[name].volume, 'pgdata');
+  const upstreamOf = (name: Name, server: Name): Upstream => ({
+    server,
+    host: '127.0.0.1',
+    port: servers[server].port,
+    slot: slotName(name),
+    systemIdentifier,
+  });
+  const standbyTask = (name: Name, server: Name): AssignedTask => ({
+    kind: 'standby',
+    upstream: upstreamOf(name, server),
+    slots: [],
+    sync: null,
+    restartFor: null,
+  });
+  const until = async (name: Name, matches: (report: Report) => boolean): Promise<Report> =>
+    (await leader.until(name, matches, PATIENCE_MS)).report;
+  const expectRows = async (name: Name, rows: number): Promise<unknown> =>
+    await eventually(async () =>
+      expect(await servers[name].sql('select count(*) from numbers')).to.equal(`${rows}`),
+    );
+  const insert = async (name: Name): Promise<string> =>
+    await servers[name].sql('insert into numbers select generate_series(1, 100)');
+
+  async function promote(name: Name): Promise<void> {
+    leader.nextTerm();
+    leader.assign(
+      name,
+      primaryWith({ slots: NAMES.filter((each) => each !== name).map(slotName) }),
+    );
+    await until(name, isPrimary);
+  }
+
+  async function follow(name: Name, primary: Name): Promise<void> {
+    leader.assign(name, standbyTask(name, primary));
+    await until(name, isStreaming);
+  }
+
+  /** Starts a crashed standby, and returns its timeline before and after PostgreSQL starts. */
+  async function restart(name: Name): Promise<{ stopped: unknown; running: unknown }> {
+    const before = leader.last(name)?.bootId;
+    const stopped = (await readStandbyControlData(directoryOf(name), binDirectory)).timeline;
+    await servers[name].start();
+    const { postgres } = await until(
+      name,
+      (report) =>
+        report.bootId !== before &&
+        report.postgres.state === 'standby' &&
+        report.postgres.receivedLsn !== null,
+    );
+    return { stopped, running: postgres.state === 'standby' ? postgres.timeline : null };
+  }
+
+  before(async function () {
+    if (binDirectory === '' || runAs() === null) {
+      console.log('    skipped: needs PostgreSQL under /usr/lib/postgresql and the user postgres');
+      this.skip();
+    }
+    root = mkdtempSync(join(tmpdir(), 'pgswarm-timeline-'));
+    chmodSync(root, 0o755);
+    leader = new FakeLeader(CLUSTER, randomBytes(32), settingsWith());
+    const leaderPort = await leader.listen();
+    const create = (server: Name): InstanceProcess =>
+      new InstanceProcess({
+        root,
+        cluster: CLUSTER,
+        server,
+        key: leader.key,
+        leaderPort,
+        binDirectory,
+      });
+    servers = { pg1: create('pg1'), pg2: create('pg2'), pg3: create('pg3') };
+    await Promise.all(NAMES.map(async (name) => await servers[name].start()));
+    leader.assign('pg1', { kind: 'initialise', volumeId: 'pg1' });
+    const { volume } = await until('pg1', (report) => report.volume.kind === 'tagged');
+    if (volume.kind === 'tagged') ({ systemIdentifier } = volume.tag);
+    await promote('pg1');
+    await servers.pg1.sql('create table numbers (n int)');
+    for (const name of ['pg2', 'pg3'] as const) {
+      leader.assign(name, { kind: 'clone', volumeId: name, from: upstreamOf(name, 'pg1') });
+      await until(name, (report) => report.volume.kind === 'tagged');
+      await follow(name, 'pg1');
+    }
+    await insert('pg1');
+    await expectRows('pg3', 100);
+    await servers.pg3.die();
+    await leader.stopFor('pg2', 'pg1', PATIENCE_MS);
+    await promote('pg2');
+    await follow('pg1', 'pg2');
+    await insert('pg2');
+    await expectRows('pg1', 200);
+    await servers.pg1.die();
+    await servers.pg2.die();
+  });
+
+  after(async () => {
+    if (root === '') return;
+    for (const name of NAMES) await servers[name].die();
+    leader.close();
+    rmSync(root, { recursive: true, force: true });
+  });
+
+  it('is the old one if the standby has only the history file of the new one', async () => {
+    const file = 'pg_wal/00000002.history';
+    servers.pg3.place(`pgdata/${file}`, readFileSync(join(directoryOf('pg2'), file), 'utf8'));
+    leader.assign('pg3', standbyTask('pg3', 'pg2'));
+    expect(await restart('pg3')).to.deep.equal({ stopped: 1, running: 1 });
+    await expectRows('pg3', 100);
+  });
+
+  it('is the new one if the standby has its WAL, although the control file is outdated', async () => {
+    expect(await restart('pg1')).to.deep.equal({ stopped: 2, running: 2 });
+    await expectRows('pg1', 200);
+    expect(await readControlData(directoryOf('pg1'), binDirectory)).to.include({ timeline: 1 });
+  });
+
+  it('is reported while PostgreSQL is stopped', async () => {
+    const stopped = until('pg1', ({ postgres }) => postgres.state === 'stopped');
+    process.kill(servers.pg1.postmasterPid, 'SIGKILL');
+    expect((await stopped).postgres).to.have.nested.property('control.timeline', 2);
+  });
+
+  it('lets the standby count its lost commits and rejoin if that timeline is abandoned', async () => {
+    await servers.pg1.die();
+    await promote('pg3');
+    await servers.pg3.sql('insert into numbers values (0)');
+    leader.assign('pg1', standbyTask('pg1', 'pg3'));
+    await servers.pg1.start();
+    const { divergence } = await until('pg1', isStreaming);
+    await expectRows('pg1', 101);
+    expect(divergence?.transactions).to.be.at.least(1);
+  });
+});
