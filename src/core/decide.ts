@@ -18,6 +18,7 @@ import { leaseContractRules } from './rules/contract';
 import { certificateRules } from './rules/certificates';
 import { databaseRules } from './rules/databases';
 import { deletionRules } from './rules/deletion';
+import { eligibilityRules } from './rules/eligibility';
 import { endpointRules } from './rules/endpoints';
 import { failoverRules } from './rules/failover';
 import { keyRotationRules } from './rules/keys';
@@ -50,6 +51,7 @@ export const RULES: readonly Rule[] = [
   ...promotionRules,
   ...failoverRules,
   ...promotionWaitRules,
+  ...eligibilityRules,
   ...switchoverRules,
   ...leaseContractRules,
   ...synchronousReplicationRules,

@@ -4,6 +4,7 @@
  */
 import type { UpstreamConnections } from './memory/upstream-connections';
 import type { Report } from './protocol';
+import type { PrimaryPosition } from './state';
 
 /** Times are in milliseconds on the observer's monotonic clock. */
 export interface Observation {
@@ -19,6 +20,8 @@ export interface Observation {
    * time at which the new primary became writable is used as the end.
    */
   readonly writeGapMs: number | null;
+  /** The primary's highest LSN that this operator has observed; absent if there is none. */
+  readonly primaryPosition?: PrimaryPosition;
   /** The leases that this term's primary may hold. Expired leases may be omitted. */
   readonly grants: readonly LeaseGrant[];
   /**
@@ -79,6 +82,11 @@ export interface LeaseGrant {
    * reported its exit. The container is then treated as running.
    */
   readonly isConnected?: true;
+  /**
+   * Set if the container had been unreachable for longer than a lease when Swarm reported its exit.
+   * Its peers may have extended the lease during that time.
+   */
+  readonly isExitLate?: true;
 }
 
 export interface ReceivedReport {

@@ -52,6 +52,10 @@ export interface ClusterState {
    */
   readonly contract: LeaseContract | null;
   readonly sync: SyncReplicationState;
+  /** The primary's position when a standby was last seen to exceed `failover.maxLag`. */
+  readonly primaryPosition?: PrimaryPosition & { readonly at: string };
+  /** The standbys' slots that logical subscribers are certain to wait for in the given term. */
+  readonly subscribersAwait?: { readonly term: number; readonly slots: readonly string[] };
   /**
    * The servers' image, unless the spec sets one. It changes on request or during the spec's update
    * window. Absent in records from earlier versions, in which case the servers keep their current
@@ -136,6 +140,12 @@ export interface ClusterState {
   readonly events: readonly ClusterEvent[];
   /** For each server, the ID of the last PostgreSQL interruption that was recorded in `events`. */
   readonly interruptions?: Readonly<Record<string, string>>;
+}
+
+/** An LSN that the primary of `term` has reached. It has no meaning in any other term. */
+export interface PrimaryPosition {
+  readonly term: number;
+  readonly lsn: Lsn;
 }
 
 export interface RegisteredVolume {

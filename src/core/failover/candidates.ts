@@ -20,6 +20,7 @@ import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState } from '../state';
 import { mayBeBehindSubscribers, countMissingFailoverSlots } from '../replication/subscribers';
 import { checkFailoverQuorum } from '../replication/sync';
+import { observedPrimaryLsn, storedPrimaryLsn } from './primary-position';
 import { failoverPriority } from './priority';
 import { describeDiskFault } from '../servers/disk-health';
 
@@ -113,7 +114,7 @@ const byRank =
 
 /**
  * Returns the highest LSN that the primary is known to have written, based on its reports in this
- * term and those of its standbys.
+ * term, those of its standbys, and the state record.
  */
 export function lastKnownPrimaryLsn(view: ClusterView): Lsn | null {
   const { state, primary } = view;
@@ -123,7 +124,14 @@ export function lastKnownPrimaryLsn(view: ClusterView): Lsn | null {
   const isOwn = last?.obeys?.term === state.term && last.restored === null;
   const reportedLsn = isOwn ? reportedEndLsn(last.postgres) : null;
   const upstreamLsns = view.servers.map(({ asStandby }) => asStandby?.upstreamLsn ?? null);
-  return maxLsn([state.change?.knownLsn ?? null, reportedLsn, ...upstreamLsns]);
+  const lsn = maxLsn([
+    state.change?.knownLsn,
+    reportedLsn,
+    observedPrimaryLsn(view),
+    ...upstreamLsns,
+  ]);
+  // The stored position can be arbitrarily old, so it cannot replace an unknown position.
+  return lsn === null ? null : maxLsn([lsn, storedPrimaryLsn(view)]);
 }
 
 function reportedEndLsn(postgres: NonNullable<ServerView['report']>['postgres']): Lsn | null {
@@ -263,8 +271,11 @@ function checkStandbyData(
     );
   }
   if (state.request?.acceptsLoss === true) return null;
+  // A restarted standby may still reach the primary's timeline by replaying its local WAL.
+  const isFinal = asStandby.receivedLsn !== null;
   const because =
-    checkStrayWal(report?.strayLsn) ?? checkTimeline(asStandby.timeline, state.timeline);
+    checkStrayWal(report?.strayLsn) ??
+    (isFinal ? checkTimeline(asStandby.timeline, state.timeline) : null);
   return because === null ? null : persistentBlocker(because);
 }
 

@@ -3,6 +3,7 @@
  * or not reporting.
  */
 import { evaluateFailoverCandidates } from './candidates';
+import { skippablePeerCount } from './contract';
 import { isFencingQuorumReachable, currentFencingQuorum } from './fencing-quorum';
 import { type Report } from '../protocol';
 import { isRestoring } from '../restore/task';
@@ -52,10 +53,14 @@ export function haveActiveLeaseHoldersExited(view: ClusterView): boolean {
 
 /**
  * Whether every container that held a lease in this term has exited, including those whose lease
- * has expired. If so, the primary has stopped even if its peers extended its lease.
+ * has expired. If so, the primary has stopped even if its peers extended its lease. A late exit
+ * does not count if the primary may skip a peer, because an unreachable peer may have any number of
+ * later commits, or may still be extending the lease.
  */
 export function haveAllLeaseHoldersExited(view: ClusterView): boolean {
   const { grants } = view.situation.observation;
+  const maySkip = skippablePeerCount(view.state.contract) > 0;
+  if (maySkip && grants.some(({ isExitLate }) => isExitLate === true)) return false;
   const isGone = ({ taskId, isConnected }: LeaseGrant): boolean =>
     isConnected !== true && isTaskTerminated(view.swarm, taskId);
   return grants.length > 0 && grants.every(isGone) && !hasDirectStandby(view);

@@ -67,6 +67,17 @@ export function mayContainerBeRunning(
   return !hasHungUp && nowMs - Math.max(ending.endedAtMs, reportedAtMs) < SILENT_MS;
 }
 
+/** Whether the container had been unreachable for more than a lease when its exit was reported. */
+export function isExitLate(
+  endings: ContainerExits,
+  { taskId, endsAtMs }: { readonly taskId: string; readonly endsAtMs: number },
+  observed: ReportsAndSwarm,
+  ttlMs: number,
+): boolean {
+  const endedAtMs = endings[taskId]?.endedAtMs ?? -Infinity;
+  return endedAtMs > Math.max(endsAtMs, lastReportAtMs(taskId, observed) + ttlMs);
+}
+
 const findTaskReport = (
   taskId: string,
   { reports }: ReportsAndSwarm,

@@ -11,13 +11,14 @@ import {
 } from '../observation';
 import { type Report } from '../protocol';
 import { type SpecRecord } from '../spec/spec';
-import { type ClusterState } from '../state';
+import { type ClusterState, type PrimaryPosition } from '../state';
 import {
   updateArchiveReplayTargets,
   NO_ARCHIVE_REPLAY_TARGETS,
   type ArchiveReplayTargets,
 } from './archive-goals';
 import {
+  isExitLate,
   recordContainerExit,
   mayContainerBeRunning,
   type InstanceConnections,
@@ -26,6 +27,7 @@ import {
 import { type ClusterMemoryEvent } from './events';
 import { updateUpstreamConnections, type UpstreamConnections } from './upstream-connections';
 import { recordLeaseGrant, assumeOutstandingLease, type Leases } from './leases';
+import { advancePrimaryPosition } from './primary-position';
 import {
   NO_REPORTS,
   recordServerReport,
@@ -57,6 +59,8 @@ export interface ClusterMemoryState {
   readonly phase: { readonly id: string; readonly sinceMs: number } | null;
   readonly swarm: ObservedSwarm | null;
   readonly reports: TrackedReports;
+  /** Absent in decision recordings made by earlier versions. */
+  readonly primaryPosition?: PrimaryPosition | null;
   readonly gap: WriteDowntime;
   readonly streams: StreamingStartTimes;
   /**
@@ -148,6 +152,7 @@ function applyReport(
   return {
     ...memory,
     reports,
+    primaryPosition: advancePrimaryPosition(memory.primaryPosition ?? null, report, memory.state),
     gap: updateWriteDowntime(
       memory.gap,
       report,
@@ -211,6 +216,7 @@ export function buildObservation(memory: ClusterMemoryState, nowMs: number): Obs
     phaseSinceMs: memory.phase?.sinceMs ?? null,
     writeGapMs: gap.answeredMs ?? gap.measuredMs,
     grants: currentGrants(withContainerExits(memory, nowMs), nowMs),
+    ...(memory.primaryPosition == null ? {} : { primaryPosition: memory.primaryPosition }),
     acceptedAtMs: gap.acceptedAtMs,
     obeyingSinceMs: gap.obeying?.sinceMs ?? null,
     streamingSinceMs: memory.streams,
@@ -236,7 +242,10 @@ const currentGrants = (memory: ClusterMemoryState, nowMs: number): readonly Leas
       memory.contacts,
       nowMs,
     );
-    return isAlive ? { ...grant, isConnected: true } : grant;
+    if (isAlive) return { ...grant, isConnected: true };
+    const ttlMs = memory.state?.contract?.ttlMs ?? 0;
+    const isLate = isExitLate(memory.endings, { ...grant, taskId }, reportsAndSwarm(memory), ttlMs);
+    return isLate ? { ...grant, isExitLate: true } : grant;
   });
 
 /** Returns the time by which all granted leases will have expired. */

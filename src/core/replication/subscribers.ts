@@ -12,7 +12,9 @@
  * subscriber can be ahead of the new primary.
  *
  * An asynchronous failover may promote a slightly lagging standby (`failover.maxLag`). If there are
- * subscribers, that standby must be in the list, unless the user accepts data loss.
+ * subscribers, that standby must be in the list, unless the user accepts data loss. The list is
+ * stored in the state record for the next operator leader. The stored list is a subset of the
+ * primary's: a standby is removed from the record first, and added to it last.
  *
  * A switchover target has all WAL, so no subscriber can be ahead of it.
  */
@@ -61,7 +63,40 @@ export function synchronizedStandbySlots(
   if (!isSubscribed || hasDelayedReplay(server.spec) || !supportsLogicalSlots(server)) return {};
   if (!hasSlotSync(view)) return { subscribersAwait: null };
   const awaited = standbysAwaited(view, server).map(({ name }) => slotName(name));
-  return { subscribersAwait: awaited.filter((name) => slots.includes(name)) };
+  // The record is not updated during a pause, so waiting for it would block the subscribers.
+  const isBound = server.name === view.state.primary && view.state.paused === null;
+  const stored = (isBound ? storedAwaitedSlots(view) : null) ?? [];
+  return {
+    subscribersAwait: slots.filter((name) => awaited.includes(name) || stored.includes(name)),
+  };
+}
+
+const storedAwaitedSlots = ({
+  state: { subscribersAwait, term },
+}: ClusterView): readonly string[] | null =>
+  subscribersAwait?.term === term ? subscribersAwait.slots : null;
+
+/** Returns the new list for the state record, or null if the record needs no change. */
+export function findAwaitedSlotsToStore(
+  view: ClusterView,
+): { readonly slots: readonly string[] | null } | null {
+  const { primary, state } = view;
+  if (primary?.asPrimary == null || primary.report?.obeys?.term !== state.term) return null;
+  const stored = storedAwaitedSlots(view);
+  const reported = primary.report.subscribersAwait;
+  if (reported === undefined) return stored === null ? null : { slots: null };
+  const { standbys } = primary.asPrimary;
+  // Subscribers may be ahead of a standby that was removed, until that standby has caught up.
+  const isCurrent = ({ name }: ServerView): boolean =>
+    stored === null ||
+    stored.includes(slotName(name)) ||
+    standbys.some((row) => row.server === name && row.state === 'streaming');
+  const slots = standbysAwaited(view, primary)
+    .filter(isCurrent)
+    .map(({ name }) => slotName(name))
+    .filter((name) => reported.includes(name))
+    .toSorted();
+  return slots.join() === stored?.join() ? null : { slots };
 }
 
 function standbysAwaited(view: ClusterView, primary: ServerView): readonly ServerView[] {
@@ -93,13 +128,13 @@ function standbysAwaited(view: ClusterView, primary: ServerView): readonly Serve
   return others.filter((each) => directStandbys.includes(each) || wanted.names.includes(each.name));
 }
 
-/** Whether subscribers may have changes that `server` lacks, based on the primary's last report. */
+/** Whether subscribers may have changes that `server` lacks. */
 export function mayBeBehindSubscribers(view: ClusterView, server: string): boolean {
-  const awaited = view.primary?.lastReport?.subscribersAwait;
+  const lists = [view.primary?.lastReport?.subscribersAwait, storedAwaitedSlots(view)];
   // If the user has set this parameter, pgswarm does not manage it.
   const isUserManaged =
     userParameters(view.spec.postgres)['synchronized_standby_slots'] !== undefined;
-  return awaited !== undefined && !isUserManaged && !awaited.includes(slotName(server));
+  return !isUserManaged && lists.some((slots) => slots?.includes(slotName(server)) === false);
 }
 
 /**

@@ -424,7 +424,7 @@ export interface PostgresCluster {
        */
       ttl?: string;
       /**
-       * Maximum known replication lag of a failover candidate. WAL that the primary wrote after its last heartbeat (at most one second's worth) is not counted. With synchronous replication, the candidate must have every acknowledged commit.
+       * Maximum known replication lag of a failover candidate. WAL that the primary wrote after its last known position is not counted. That position normally comes from the last heartbeat, but can be about 30 seconds older if the operator leader also fails. With synchronous replication, the candidate must have every acknowledged commit.
        */
       maxLag?: string;
       /**

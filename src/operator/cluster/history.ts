@@ -1,6 +1,7 @@
 /** Writes the leading operator's decisions and the state record's events to the journal. */
 import { type Decision } from '../../core/decide';
 import { describeServerStates, describeSpecSource, type HistoryEntry } from '../../core/history';
+import { STORE_POSITION_RULE } from '../../core/failover/primary-position';
 import { type ClusterView } from '../../core/situation';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
@@ -35,6 +36,8 @@ export class ClusterHistory {
 
   /** Adds a decision to the journal after its steps have been applied. */
   recordDecision({ rule, because, steps }: Decision, view: ClusterView, durationMs: number): void {
+    // This rule repeats for as long as a standby is down, and would flood the history.
+    if (rule === STORE_POSITION_RULE) return;
     const { record, now } = view.situation;
     const known = new Set(view.state.events);
     const events = steps.flatMap((step) =>

@@ -1,0 +1,59 @@
+/**
+ * Decides when to store the primary's WAL position, so that the next operator leader can enforce
+ * `failover.maxLag`. Storing a position instead of a list of lagging standbys means that a standby
+ * becomes eligible as soon as it catches up, without another write.
+ */
+import { compareLsn, lagBytes, maxLsn, type Lsn } from '../postgres/lsn';
+import { hasDelayedReplay } from '../replication/delayed';
+import { usesSharedStorage } from '../shared-storage/shared-storage';
+import { hasReportGracePeriodElapsed, type ClusterView, type ServerView } from '../situation';
+
+/** The minimum interval between writes. The manual derives the data loss bound from it. */
+const POSITION_WRITE_INTERVAL_MS = 30_000;
+/** The ID of the rule that stores the position. */
+export const STORE_POSITION_RULE = 'primary-position-store';
+
+/** The primary's highest LSN that this operator leader has observed in the current term. */
+export function observedPrimaryLsn({ situation, state }: ClusterView): Lsn | null {
+  const position = situation.observation.primaryPosition;
+  return position?.term === state.term ? position.lsn : null;
+}
+
+/** The primary's LSN in the state record, if it was stored in the current term. */
+export const storedPrimaryLsn = ({ state: { primaryPosition, term } }: ClusterView): Lsn | null =>
+  primaryPosition?.term === term ? primaryPosition.lsn : null;
+
+/** Returns the LSN to store now, or null. Nothing is stored while all standbys keep up. */
+export function findPrimaryLsnToStore(view: ClusterView): Lsn | null {
+  const lsn = observedPrimaryLsn(view);
+  if (lsn === null || view.state.sync.guaranteed !== null || usesSharedStorage(view)) return null;
+  const isNeeded =
+    isWriteDue(lsn, view) && view.servers.some((server) => mayExceedMaxLag(server, lsn, view));
+  return isNeeded ? lsn : null;
+}
+
+function isWriteDue(lsn: Lsn, { state, situation }: ClusterView): boolean {
+  const stored = state.primaryPosition;
+  if (stored?.term !== state.term) return true;
+  // A negative age means that the clock was set back, or that another manager's clock is ahead.
+  const ageMs = Date.parse(situation.now) - Date.parse(stored.at);
+  return (ageMs < 0 || ageMs >= POSITION_WRITE_INTERVAL_MS) && compareLsn(lsn, stored.lsn) > 0;
+}
+
+function mayExceedMaxLag(server: ServerView, lsn: Lsn, view: ClusterView): boolean {
+  const { state, spec } = view;
+  if (server.name === state.primary || state.volumes[server.name] === undefined) return false;
+  if (hasDelayedReplay(server.spec)) return false;
+  // Prefer the primary's view of the standby, because it samples both positions at the same time.
+  const primary = view.primary?.asPrimary;
+  const row = primary?.standbys.find((each) => each.server === server.name);
+  const standbyLsn = maxLsn([row?.flushedLsn, lastReportedLsn(server)]);
+  if (standbyLsn === null) return hasReportGracePeriodElapsed(view);
+  return lagBytes(primary?.lsn ?? lsn, standbyLsn) > spec.failover.lagBytesMax;
+}
+
+function lastReportedLsn({ lastReport }: ServerView): Lsn | null {
+  const postgres = lastReport?.postgres;
+  if (postgres?.state === 'standby') return maxLsn([postgres.receivedLsn, postgres.replayedLsn]);
+  return postgres?.state === 'stopped' ? (postgres.control?.endLsn ?? null) : null;
+}

@@ -1,0 +1,32 @@
+/**
+ * Tracks the highest LSN that the primary has reached in the current term. The latest report is not
+ * sufficient, because a crashed primary reports only its last checkpoint.
+ */
+import { compareLsn, type Lsn } from '../postgres/lsn';
+import { type Report } from '../protocol';
+import { type ClusterState, type PrimaryPosition } from '../state';
+
+export function advancePrimaryPosition(
+  before: PrimaryPosition | null,
+  report: Report,
+  state: ClusterState | null,
+): PrimaryPosition | null {
+  const lsn = state === null ? null : provenLsn(report, state);
+  if (state === null || lsn === null) return before;
+  const isKnown = before?.term === state.term && compareLsn(before.lsn, lsn) >= 0;
+  return isKnown ? before : { term: state.term, lsn };
+}
+
+/** An LSN that the current primary must have written, according to this report. */
+function provenLsn(
+  { server, obeys, restored, strayLsn, postgres }: Report,
+  state: ClusterState,
+): Lsn | null {
+  if (obeys?.term !== state.term || restored !== null || strayLsn !== undefined) return null;
+  if (postgres.state === 'primary') return server === state.primary ? postgres.lsn : null;
+  // During a role change, the recorded timeline may still be that of the previous primary.
+  if (postgres.state !== 'standby' || state.change !== null) return null;
+  const isFollowing =
+    postgres.receiver?.status === 'streaming' && postgres.timeline === state.timeline;
+  return isFollowing ? postgres.receivedLsn : null;
+}

@@ -1,0 +1,48 @@
+/**
+ * Rules that store what the next operator leader needs in order to reject a lagging standby, in
+ * case the primary never reports to it. They add no events to the state record, because these would
+ * displace more important ones.
+ */
+import { findPrimaryLsnToStore, STORE_POSITION_RULE } from '../failover/primary-position';
+import { type Lsn } from '../postgres/lsn';
+import { findAwaitedSlotsToStore } from '../replication/subscribers';
+import { type ClusterView } from '../situation';
+import { recordAwaitedSlots, recordPrimaryPosition } from '../transitions/eligibility';
+import { rule, type Rule } from './rule';
+
+/** The primary still accepts writes during the first phase of a switchover. */
+const canStore = ({ state: { paused, change } }: ClusterView): boolean =>
+  paused === null && (change === null || change.phase === 'checkpointing');
+
+export const eligibilityRules: readonly Rule[] = [
+  rule<Lsn>({
+    id: STORE_POSITION_RULE,
+    section: 'failover',
+    about:
+      "Stores the primary's WAL position, at most every 30 seconds, while a standby's lag is unknown or exceeds `failover.maxLag`.",
+    when: (view) => (canStore(view) ? findPrimaryLsnToStore(view) : null),
+    because: () => "a standby's lag is unknown or exceeds failover.maxLag",
+    steps: (lsn, { state, situation }) => [
+      {
+        kind: 'record',
+        next: recordPrimaryPosition(state, lsn, situation.now),
+        summary: `store the primary's WAL position ${lsn}`,
+      },
+    ],
+  }),
+  rule<{ slots: readonly string[] | null }>({
+    id: 'subscriber-standbys-store',
+    section: 'failover',
+    about:
+      'Stores which standbys logical subscribers wait for. A standby is removed before the subscribers stop waiting for it, and added after they have started.',
+    when: (view) => (canStore(view) ? findAwaitedSlotsToStore(view) : null),
+    because: () => 'the standbys that logical subscribers wait for have changed',
+    steps: ({ slots }, { state }) => [
+      {
+        kind: 'record',
+        next: recordAwaitedSlots(state, slots),
+        summary: `store the standby slots that subscribers wait for (${(slots ?? []).join(', ') || 'none'})`,
+      },
+    ],
+  }),
+];

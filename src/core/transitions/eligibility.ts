@@ -1,0 +1,17 @@
+/** Transitions that store the facts from which failover eligibility is determined. */
+import { type Lsn } from '../postgres/lsn';
+import { type ClusterState } from '../state';
+
+export const recordPrimaryPosition = (state: ClusterState, lsn: Lsn, at: string): ClusterState => ({
+  ...state,
+  primaryPosition: { term: state.term, lsn, at },
+});
+
+/** Records the slots that subscribers wait for. Null means that there are no failover slots. */
+export function recordAwaitedSlots(
+  state: ClusterState,
+  slots: readonly string[] | null,
+): ClusterState {
+  const { subscribersAwait: _, ...rest } = state;
+  return slots === null ? rest : { ...rest, subscribersAwait: { term: state.term, slots } };
+}

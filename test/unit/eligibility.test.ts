@@ -1,0 +1,213 @@
+/** Checks the facts that determine failover eligibility, and how often they are stored. */
+import { expect } from 'chai';
+import { findAssignment } from '../../src/core/assignment';
+import { decide } from '../../src/core/decide';
+import { evaluateFailoverCandidates } from '../../src/core/failover/candidates';
+import { isExitLate } from '../../src/core/memory/container-exits';
+import { advancePrimaryPosition } from '../../src/core/memory/primary-position';
+import { formatLsn, type Lsn } from '../../src/core/postgres/lsn';
+import { type PrimaryReport, type Report, type StandbyReport } from '../../src/core/protocol';
+import { buildClusterView, type ClusterSnapshot, type ClusterView } from '../../src/core/situation';
+import { ReplayTimeline } from '../../src/instance/postgres/replay-timeline';
+import { type Log } from '../../src/adapters/log';
+import { afterRecord, running, spec, stoppedReport, withReport, withState } from '../support/world';
+
+const pair = running({
+  failover: { ...spec().failover, mode: 'automatic' },
+  postgres: { ...spec().postgres, parameters: { wal_level: 'logical' } },
+});
+const { term } = pair.state!;
+const reportOf = (server: string): Report => pair.observation.reports[server]!.report;
+const PRIMARY = reportOf('pg1').postgres as PrimaryReport;
+const STANDBY = reportOf('pg2').postgres as StandbyReport;
+
+const mb = (count: number): Lsn => formatLsn(BigInt(count) * 1024n ** 2n);
+const timeAt = (second: number): string =>
+  new Date(Date.parse(pair.now) + second * 1000).toISOString();
+const viewOf = (snapshot: ClusterSnapshot): ClusterView =>
+  buildClusterView(snapshot, snapshot.state!);
+const standbyAt = (lsn: Lsn): StandbyReport => ({
+  ...STANDBY,
+  receivedLsn: lsn,
+  replayedLsn: lsn,
+  upstreamLsn: lsn,
+});
+
+/** Why an operator leader that has never heard from the primary rejects pg2; null if it does not. */
+function rejection(snapshot: ClusterSnapshot, postgres: StandbyReport): string | null {
+  const view = viewOf(withReport(withReport(snapshot, 'pg1', null), 'pg2', { postgres }));
+  return evaluateFailoverCandidates(view).rejected[0]?.because ?? null;
+}
+
+describe("the primary's stored position", () => {
+  /** Returns the times of the writes during 100 s. The standby's own report is one second old. */
+  function writeTimes(
+    primaryMb: (second: number) => number,
+    standbyMb: (second: number) => number,
+  ): number[] {
+    const times: number[] = [];
+    let snapshot = pair;
+    for (let second = 1; second <= 100; second += 1) {
+      const lsn = mb(primaryMb(second));
+      const standbys = PRIMARY.standbys.map((row) => ({
+        ...row,
+        flushedLsn: mb(standbyMb(second)),
+      }));
+      snapshot = withReport(snapshot, 'pg1', { postgres: { ...PRIMARY, lsn, standbys } });
+      snapshot = withReport(snapshot, 'pg2', { postgres: standbyAt(mb(standbyMb(second - 1))) });
+      const observation = { ...snapshot.observation, primaryPosition: { term, lsn } };
+      snapshot = { ...snapshot, observation, now: timeAt(second) };
+      const [step] = decide(snapshot).steps;
+      if (step?.kind !== 'record') continue;
+      expect(step.next).to.deep.equal({
+        ...pair.state,
+        primaryPosition: { term, lsn, at: snapshot.now },
+      });
+      snapshot = { ...snapshot, state: step.next };
+      times.push(second);
+    }
+    return times;
+  }
+  const busy = (second: number): number => 1000 + 500 * second;
+  const stored = withState(pair, { primaryPosition: { term, lsn: mb(200), at: pair.now } });
+
+  it('is not written while the standby keeps up with 500 MB/s', () => {
+    expect(writeTimes(busy, (second) => busy(second) - 16)).to.deep.equal([]);
+  });
+
+  it('is written when the lag exceeds maxLag, and then every 30 s', () => {
+    expect(
+      writeTimes(
+        (second) => 100 + second,
+        () => 100,
+      ),
+    ).to.deep.equal([17, 47, 77]);
+    expect(writeTimes(busy, (second) => busy(second) - 100 * (second % 2))).to.deep.equal([
+      1, 31, 61, 91,
+    ]);
+  });
+
+  it('is written once if the primary is idle', () => {
+    expect(
+      writeTimes(
+        () => 200,
+        () => 100,
+      ),
+    ).to.deep.equal([1]);
+  });
+
+  it('rejects a standby only until it is within maxLag', () => {
+    expect(rejection(stored, standbyAt(mb(183)))).to.include('exceeds failover.maxLag');
+    expect(rejection(stored, standbyAt(mb(184)))).to.equal(null);
+  });
+
+  it('is ignored in a later term', () => {
+    expect(rejection(withState(stored, { term: term + 1 }), standbyAt(mb(100)))).to.equal(null);
+  });
+
+  it('does not replace an unknown position', () => {
+    expect(rejection(stored, { ...standbyAt(mb(300)), upstreamLsn: null })).to.include('unknown');
+  });
+});
+
+describe("the primary's observed position", () => {
+  const after = (server: string, postgres: Report['postgres'], knownTerm = term): unknown =>
+    advancePrimaryPosition(
+      { term: knownTerm, lsn: mb(200) },
+      { ...reportOf(server), postgres },
+      pair.state,
+    )?.lsn;
+
+  it('decreases only in a new term', () => {
+    expect(after('pg1', stoppedReport('in production', mb(100)))).to.equal(mb(200));
+    expect(after('pg1', { ...PRIMARY, lsn: mb(100) })).to.equal(mb(200));
+    expect(after('pg1', { ...PRIMARY, lsn: mb(100) }, term - 1)).to.equal(mb(100));
+  });
+
+  it("advances with a standby that streams on the primary's timeline", () => {
+    expect(after('pg2', standbyAt(mb(300)))).to.equal(mb(300));
+    expect(after('pg2', { ...standbyAt(mb(300)), timeline: 7 })).to.equal(mb(200));
+    expect(after('pg2', { ...standbyAt(mb(300)), receiver: null })).to.equal(mb(200));
+  });
+});
+
+describe('the stored standbys that subscribers wait for', () => {
+  const slots = ['pgswarm_pg2'];
+  const logicalSlots = [
+    { name: 'feed', failover: true, synced: false, usable: true, active: true, confirmedLsn: null },
+  ];
+  const subscribed = withReport({ ...pair, now: timeAt(60) }, 'pg1', {
+    logicalSlots,
+    subscribersAwait: slots,
+  });
+  const disconnected = withReport(
+    withState(subscribed, { subscribersAwait: { term, slots } }),
+    'pg1',
+    { postgres: { ...PRIMARY, standbys: [] } },
+  );
+  const excluded = withState(subscribed, { subscribersAwait: { term, slots: [] } });
+  const taskIn = (snapshot: ClusterSnapshot): unknown =>
+    findAssignment(viewOf(snapshot), 'pg1')?.task;
+
+  it('lose a standby before the subscribers stop waiting for it', () => {
+    expect(taskIn(disconnected)).to.deep.include({ subscribersAwait: slots });
+    const recorded = afterRecord(disconnected);
+    expect(taskIn(recorded)).to.deep.include({ subscribersAwait: [] });
+    expect(rejection(recorded, STANDBY)).to.include('logical subscribers');
+  });
+
+  it('gain a standby after the primary has confirmed it', () => {
+    expect(decide(withReport(excluded, 'pg1', { subscribersAwait: [] })).steps).to.deep.equal([]);
+    expect(rejection(afterRecord(excluded), STANDBY)).to.equal(null);
+  });
+
+  it('are removed with the last failover slot', () => {
+    expect(afterRecord({ ...pair, state: excluded.state }).state).not.to.have.property(
+      'subscribersAwait',
+    );
+  });
+
+  it('do not block the subscribers of a paused cluster', () => {
+    const paused = withState(disconnected, { paused: { since: pair.now, by: 'test' } });
+    expect(taskIn(paused)).to.deep.include({ subscribersAwait: [] });
+  });
+});
+
+describe('a container exit', () => {
+  it('is late if Swarm reports it more than one lease after the last heartbeat', () => {
+    const reports = { pg1: { report: { ...reportOf('pg1'), taskId: 'a' }, seenAtMs: 1000 } };
+    const isLateAt = (endedAtMs: number): boolean =>
+      isExitLate(
+        { a: { endedAtMs, isMistaken: false } },
+        { taskId: 'a', endsAtMs: 4000 },
+        { reports, swarm: null },
+        5000,
+      );
+    expect([6000, 6001].map(isLateAt)).to.deep.equal([false, true]);
+  });
+});
+
+describe("a restarted standby's timeline", () => {
+  it('is not final until the standby has replayed its local WAL', () => {
+    const promoted = withState(pair, { timeline: 2 });
+    expect(rejection(promoted, { ...STANDBY, receivedLsn: null })).to.include(
+      'replaying local WAL',
+    );
+    expect(rejection(promoted, STANDBY)).to.include('is on timeline 1');
+  });
+
+  it('is queried again only after a failure or when replay advances', async () => {
+    const answers = [null, null, 2, 3];
+    const warnings: string[] = [];
+    const query = async (): Promise<number> =>
+      answers.shift() ?? (await Promise.reject(new Error('too many WAL senders')));
+    const log = { warn: (message: string) => warnings.push(message) } as unknown as Log;
+    const tracker = new ReplayTimeline(query, log);
+    const timelines = [];
+    for (const position of [1, 1, 1, 1, 2]) {
+      timelines.push(await tracker.resolve({ ...standbyAt(mb(position)), receiver: null }));
+    }
+    expect(timelines).to.deep.equal([1, 1, 2, 2, 3]);
+    expect(warnings).to.have.length(1);
+  });
+});
