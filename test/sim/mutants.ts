@@ -54,7 +54,7 @@ export interface Mutant {
 type Undo = () => void;
 
 /** Puts `members` into a module or a prototype, until the returned function is called. */
-function replaced<Target extends object>(
+export function replaced<Target extends object>(
   target: Target,
   members: Partial<Record<keyof Target, unknown>>,
 ): () => void {

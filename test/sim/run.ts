@@ -10,11 +10,13 @@ import { Durability } from './checkers/durability';
 import { Fitness } from './checkers/fitness';
 import { Freshness } from './checkers/freshness';
 import { LastCopy } from './checkers/last-copy';
+import { MaxLag } from './checkers/max-lag';
 import { Paused } from './checkers/pause';
 import { missing } from './checkers/recovery';
 import { SharedData } from './checkers/shared-data';
 import { SinglePrimary } from './checkers/single-primary';
 import { Steadiness } from './checkers/steadiness';
+import { Subscribers } from './checkers/subscribers';
 import { Terms } from './checkers/terms';
 import {
   setDelayedStandby,
@@ -71,6 +73,9 @@ const LIVENESS_MAX_MS = 120_000;
 const TREE_MAX_MS = 300_000;
 const LOOK_MS = 500;
 const LATE_SHARE = 0.4;
+/** About three seconds of simulated writes. No run writes enough to exceed the default limit. */
+export const SMALL_MAX_LAG_BYTES = 4096;
+const SMALL_MAX_LAG_SHARE = 0.3;
 const SHARED_SHARE = 0.15;
 /** The replication topologies to choose from. Most have no cascading standbys. */
 const TREES: readonly Readonly<Record<string, Pick<ServerSpec, 'upstream'>>>[] = [
@@ -141,7 +146,7 @@ export async function runSeed(seed: number, options: RunOptions): Promise<Outcom
   return { violation, events, simulatedMs, faults };
 }
 
-const checkersOf = (world: World, isOnlyBusy: boolean): readonly Checker[] => [
+export const checkersOf = (world: World, isOnlyBusy: boolean): readonly Checker[] => [
   ...(isOnlyBusy ? [new Steadiness(world)] : []),
   new SinglePrimary(world),
   new Terms(),
@@ -149,6 +154,8 @@ const checkersOf = (world: World, isOnlyBusy: boolean): readonly Checker[] => [
   new LastCopy(world),
   new ReportedLoss(),
   new Fitness(world),
+  new MaxLag(world),
+  new Subscribers(world),
   new Paused(),
   new Freshness(),
   ...(world.spec.sharedStorage === undefined ? [] : [new SharedData(world)]),
@@ -217,6 +224,8 @@ function specFor(random: Random, options: RunOptions): Spec {
   const upstreams = count < 3 ? {} : random.fork('tree').pick(TREES);
   const isChosen = random.fork('storage').chance(SHARED_SHARE);
   const isShared = storage === 'all' || (storage === 'some' && isChosen);
+  const hasSmallMaxLag =
+    options.faults === undefined && random.fork('lag').chance(SMALL_MAX_LAG_SHARE);
   const spec: Spec = {
     cluster: 'orders',
     image: null,
@@ -234,7 +243,7 @@ function specFor(random: Random, options: RunOptions): Spec {
     failover: {
       mode: 'automatic',
       ttlMs,
-      lagBytesMax: 16 * 1024 ** 2,
+      lagBytesMax: hasSmallMaxLag ? SMALL_MAX_LAG_BYTES : 16 * 1024 ** 2,
       delayMs: 0,
       priorities: {},
       failback: 'hold',

@@ -208,6 +208,10 @@ export class Container {
           log: this.#options.log,
           onChange,
         }),
+        {
+          report: () =>
+            model.logicalSlots.length === 0 ? {} : { logicalSlots: model.logicalSlots },
+        },
       ],
       perform: (action, signal) => perform(performer, action, signal),
     };

@@ -12,6 +12,7 @@ import {
 import { type PostgresPort } from '../../../src/instance/ports';
 import { slotName } from '../../../src/core/names';
 import { type SimProcess } from '../kernel/process';
+import { controlDataOf, replayTimeline } from './control-data';
 import { type Postgres } from './postgres';
 import { lsnText } from './wal';
 
@@ -238,14 +239,7 @@ export class SimLocalPostgres implements PostgresPort {
 
   get #control(): Stopped['control'] {
     const { data } = this.#model;
-    if (data === null) return null;
-    return {
-      systemIdentifier: data.end.branch.systemIdentifier,
-      timeline: data.end.branch.timeline,
-      clusterState: data.clusterState,
-      checkpointLsn: lsnText(data.checkpointLsn),
-      endLsn: lsnText(data.end.lsn),
-    };
+    return data === null ? null : controlDataOf(data);
   }
 
   #begin(): void {
@@ -283,7 +277,7 @@ export class SimLocalPostgres implements PostgresPort {
         restartLsn: null,
         keepsRows: false,
       })),
-      logicalSlots: [],
+      logicalSlots: this.#model.logicalSlots,
     };
     if (this.#observed?.state === 'primary') this.#mayWrite = true;
     this.#onChange();
@@ -297,10 +291,16 @@ export class SimLocalPostgres implements PostgresPort {
     return Object.keys({ ...told, ...startedWith }).filter(isNew);
   }
 
+  get #timeline(): number {
+    const { data, end, role, receiver, readLsn } = this.#model;
+    const isCurrent = data === null || role === 'primary' || receiver?.isStreaming === true;
+    return isCurrent ? end.branch.timeline : replayTimeline(data, readLsn);
+  }
+
   #running(): Running {
     const { end, receiver, senders, isSyncInForce } = this.#model;
-    const { systemIdentifier, timeline } = end.branch;
-    const both = { systemIdentifier, timeline, pendingRestart: this.#pending() };
+    const { systemIdentifier } = end.branch;
+    const both = { systemIdentifier, timeline: this.#timeline, pendingRestart: this.#pending() };
     const lsn = lsnText(end.lsn);
     const standbys = senders.map(({ name, sent, flushed }) => ({
       server: name,

@@ -48,7 +48,7 @@ const notSimulated = async (): Promise<void> => {
 };
 
 const notSubscribed = async (): Promise<void> => {
-  await Promise.reject(new Error('there are no logical subscribers in the simulation'));
+  await Promise.reject(new Error('slot synchronization is not simulated'));
 };
 
 const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
@@ -144,7 +144,11 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     state.set({ syncApplied: renderSynchronousStandbyNames(sync) });
     await postgres.look();
   },
-  'set-awaited': notSubscribed,
+  'set-awaited': async ({ model, postgres, state }, { slots }) => {
+    await postgres.reload();
+    model.awaitedSlots = slots;
+    state.set({ awaited: slots });
+  },
   'drop-outdated-slots': notSubscribed,
   restart: async ({ postgres, state }, { requestId }) => {
     await postgres.stop(STOP_LIMITS);

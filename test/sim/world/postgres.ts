@@ -2,6 +2,7 @@
  * Models one server's PostgreSQL data and processes. Clients write continuously to any writable
  * server, and every acknowledgement is reported to the checkers.
  */
+import { type LogicalSlotReport } from '../../../src/core/postgres/logical-slots';
 import { type SyncStandbySet, type Upstream } from '../../../src/core/protocol';
 import { type Network } from '../kernel/network';
 import { type SimProcess } from '../kernel/process';
@@ -123,6 +124,9 @@ export class Postgres {
   readonly disk = new SimDisk();
   readonly #world: PostgresWorld;
   data: Data | null = null;
+  logicalSlots: readonly LogicalSlotReport[] = [];
+  /** The value of `synchronized_standby_slots`. */
+  awaitedSlots: readonly string[] | null = null;
   /** The ID assigned when the volume was populated. */
   volumeId: string | null = null;
   #run: Run | null = null;
