@@ -113,4 +113,6 @@ export interface Credentials {
   readonly password: string;
   /** True if a user has set a password that pgswarm does not know. Older operators omit this. */
   readonly isChanged?: boolean;
+  /** True if the primary has not yet confirmed whether `password` is valid. */
+  readonly isUnverified?: boolean;
 }

@@ -44,6 +44,8 @@ import {
 import { findPrimaryMissingFromSpec, type ServerView, type ClusterView } from './situation';
 import { type DelayedStandbySpec, type ServerSpec, type Spec } from './spec/spec';
 import { type ClusterState } from './state';
+import { lacksRecoverySource } from './recovery/identity';
+import { buildPasswordSettings } from './recovery/passwords';
 
 /**
  * The report interval while the old primary is stopping. The switchover target already reports
@@ -75,7 +77,7 @@ export function buildAssignment(view: ClusterView, server: ServerView): Assignme
     task: taskFor(view, server),
     settings: {
       ...buildInstanceSettings(spec, server.name === state.primary ? undefined : server.spec.late),
-      ...(state.logins === undefined ? {} : { logins: state.logins }),
+      ...buildPasswordSettings(state),
       ...buildLogicalSettings(spec, server),
       ...buildKeySettings(view),
       ...(runsRestoredCopy(state, server.name) ? { isIsolated: true } : {}),
@@ -301,6 +303,7 @@ const runsRestoredCopy = (state: ClusterState, server: string): boolean =>
 /** During bootstrap, one server initialises its volume while the others wait. */
 function bootstrapTask({ state, spec }: ClusterView, { name, volume }: ServerView): AssignedTask {
   if (state.initialising !== name) return wait('the cluster has no primary yet');
+  if (lacksRecoverySource(spec, state)) return wait('the cluster file names no backup to restore');
   return volume?.kind === 'empty'
     ? { kind: 'initialise', volumeId: volumeIdForTerm(state, name), ...spec.bootstrap }
     : wait('the server is initialized and is about to become the first primary');

@@ -37,6 +37,7 @@ import { imageRules } from './rules/image';
 import { drillScheduleRules } from './rules/drill-schedule';
 import { scratchRestoreRules } from './rules/scratch-restores';
 import { switchoverRequestRules } from './rules/request';
+import { recoveryRules } from './rules/recovery';
 import { restoreRules } from './rules/restore';
 import { switchoverRules } from './rules/switchover';
 import { synchronousReplicationRules } from './rules/synchronous';
@@ -58,6 +59,7 @@ export const RULES: readonly Rule[] = [
   ...dataLossRules,
   ...imageRules,
   ...swarmObjectRules,
+  ...recoveryRules,
   ...keyRotationRules,
   ...bootstrapRules,
   ...configurationRules,

@@ -146,6 +146,8 @@ export interface Report {
   readonly reclonedFor?: string;
   /** Primary only: whether a user has changed the owner's password; absent until checked. */
   readonly isPasswordChanged?: boolean;
+  /** Primary only: the password rotations in the data, while `inheritedPasswords` is pending. */
+  readonly loginsInData?: LoginRotations;
   /**
    * The status of the declared roles and databases, reported only by the primary. Absent if none
    * are declared. Older versions omit this field.
@@ -829,6 +831,8 @@ export interface InstanceSettings {
   readonly logical?: LogicalReplicationSettings;
   /** Roles whose password was changed by `pgswarm password`; absent if none. */
   readonly logins?: LoginRotations;
+  /** If present, existing passwords are kept. While pending, `logins` must not be applied. */
+  readonly inheritedPasswords?: 'pending' | 'recorded';
   /**
    * Tells the server to use the new keys during a key rotation. Set once every server has received
    * them.

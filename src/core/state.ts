@@ -7,6 +7,7 @@ import type { DrillFinding } from './remote/drill-finding';
 import type { ScratchRestoreResult, ScratchRestoreTask } from './restore/scratch-restore';
 import type { RestoreResult, RestoreTask } from './restore/task';
 import type { LeaseContract, WalDivergence, SyncStandbySet } from './protocol';
+import { type ClusterIdentity } from './recovery/identity';
 
 /**
  * The cluster's state record. It holds everything that must survive an operator restart and cannot
@@ -20,6 +21,10 @@ export interface ClusterState {
    * keys and passwords.
    */
   readonly uid: string;
+  /** A unique ID for this record, present only if `uid` was reused from an earlier cluster. */
+  readonly incarnation?: string;
+  /** The identity of that earlier cluster. Removed when the first primary is chosen. */
+  readonly predecessor?: ClusterIdentity;
   /**
    * Increases whenever a new operator becomes the leader, so that writes from the previous leader
    * fail.
@@ -78,6 +83,11 @@ export interface ClusterState {
    * has been rotated.
    */
   readonly logins?: LoginRotations;
+  /**
+   * Present if the cluster keeps the passwords in its existing data. The value is `pending` until
+   * the rotations in that data have been merged into `logins`.
+   */
+  readonly inheritedPasswords?: 'pending' | 'recorded';
   /**
    * The fingerprint of the new control key during a root key rotation. Absent if no rotation is in
    * progress or the next keys are not in use yet.

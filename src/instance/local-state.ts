@@ -76,6 +76,8 @@ interface LocalStateValues {
   readonly rolesEnsured: InstanceSettings | null;
   /** Whether a user changed the owner's password. Null until this primary has checked. */
   readonly isPasswordChanged: boolean | null;
+  /** The password rotations in the data. Null unless the operator is waiting for them. */
+  readonly loginsInData: NonNullable<Report['loginsInData']> | null;
   /** Networks from which a superuser may log in. Empty until a user requests access. */
   readonly superusersFrom: readonly string[];
   /**
@@ -192,6 +194,7 @@ export class LocalState {
       refused: null,
       rolesEnsured: null,
       isPasswordChanged: null,
+      loginsInData: null,
       superusersFrom: [],
       declared: null,
       logical: null,
@@ -327,6 +330,11 @@ export class LocalState {
     return { logical: { ...found, isDone, problem } };
   }
 
+  #logins(): Pick<Report, 'loginsInData'> {
+    const { loginsInData, rolesEnsured } = this.#values;
+    return loginsInData === null || rolesEnsured === null ? {} : { loginsInData };
+  }
+
   #declared(): { readonly declared?: DeclaredObjectsReport } {
     const { declared, assignment } = this.#values;
     const { roles, databases, logins } = assignment?.settings ?? {};
@@ -407,7 +415,9 @@ export class LocalState {
       isLeaving,
       restartedFor,
       ...(isPasswordChanged === null ? {} : { isPasswordChanged }),
-      ...(postgres.state === 'primary' ? { ...this.#declared(), ...this.#logical() } : {}),
+      ...(postgres.state === 'primary'
+        ? { ...this.#logins(), ...this.#declared(), ...this.#logical() }
+        : {}),
       divergence,
       ...(losslessTerm === undefined ? {} : { losslessTerm }),
       ...this.#options.parts().reduce((all, part) => ({ ...all, ...part.report() }), IDLE),

@@ -20,6 +20,8 @@ export interface DatabaseCredentials {
   readonly password: string;
   /** True if `password` is not valid, for example because a user has set a different one. */
   readonly isChanged: boolean;
+  /** True if the primary has not yet confirmed whether `password` is valid. */
+  readonly isUnverified?: boolean;
 }
 
 /** `page` is null if the web page is disabled. */
@@ -133,6 +135,7 @@ function roleCredentials(
       declared.password === 'none' ||
       declared.passwordSecret !== undefined ||
       passwordsChanged.includes(role),
+    isUnverified: operator.controller(cluster).isPasswordUnverified(role),
   };
 }
 
@@ -184,11 +187,15 @@ function credentials(operator: Operator, keyring: Keyring, cluster: string): Dat
   const { owner, database } = spec.value.spec.postgres;
   const controller = operator.controller(cluster);
   const login = controller.login(owner);
-  if (login === undefined) return { owner, database, password: secrets.owner, isChanged };
+  const isUnverified = controller.isPasswordUnverified(owner);
+  if (login === undefined) {
+    return { owner, database, password: secrets.owner, isChanged, isUnverified };
+  }
   return {
     owner: loginName(owner, login),
     database,
     password: deriveRolePassword(decodeControlKey(secrets), owner, login.number),
     isChanged: controller.passwordsChanged.includes(owner),
+    isUnverified,
   };
 }

@@ -140,6 +140,7 @@ const OPERATOR = {
     uid: 'uid',
     login: () => undefined,
     isPasswordChanged: false,
+    isPasswordUnverified: () => false,
   }),
 } as unknown as Operator;
 const KEYRING = {

@@ -612,6 +612,21 @@ const CASES: readonly Case[] = [
     situation: withSpec(withState(heard, { initialising: 'pg9' }), { primary: 'pg2' }),
     rule: 'initialise',
   },
+  {
+    name: 'empty volumes of a cluster from a recovery file',
+    situation: withState(heard, {
+      predecessor: { uid: 'lost', systemIdentifier: '7', recovery: { formerBootstrap: null } },
+    }),
+    rule: 'recovery-data-missing',
+  },
+  {
+    name: 'the primary has reported the logins in adopted data',
+    situation: withReport(withState(running(), { inheritedPasswords: 'pending' }), 'pg1', {
+      workers: [],
+      loginsInData: {},
+    }),
+    rule: 'passwords-inherit',
+  },
   { name: 'initdb done', situation: onTheWay('initialised'), rule: 'initialised' },
   {
     name: 'a foreign volume before the first primary',

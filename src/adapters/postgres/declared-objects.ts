@@ -25,6 +25,8 @@ export interface DeclaredDatabaseObjects {
   readonly databases: readonly DatabaseSpec[];
   /** Returns the password that pgswarm assigns to a role. */
   readonly passwordOf: (role: string) => string;
+  /** Keeps an existing password even if it was generated with other keys. */
+  readonly keepsPasswords?: boolean;
 }
 
 export interface ObjectReconciliationResult {
@@ -41,6 +43,9 @@ export interface ObjectReconciliationResult {
 
 /** Role setting that stores a digest of the password verifier set by pgswarm. */
 const VERIFIER_SETTING = 'pgswarm.verifier';
+const SOURCE_SETTING = 'pgswarm.password_source';
+/** Marks a role whose password has come from a secret, and is therefore not an inherited one. */
+const SECRET_MARKER = `${SOURCE_SETTING}=secret`;
 const DIGEST_DIGITS = 32;
 
 interface RoleRow extends ObservedRole {
@@ -49,7 +54,7 @@ interface RoleRow extends ObservedRole {
 
 export async function reconcileDeclaredObjects(
   address: LocalPostgresAddress,
-  { roles, databases, passwordOf }: DeclaredDatabaseObjects,
+  { roles, databases, passwordOf, keepsPasswords = false }: DeclaredDatabaseObjects,
 ): Promise<ObjectReconciliationResult> {
   const connection = new LocalConnection(address);
   const changes = new StatementRunner(connection);
@@ -67,7 +72,9 @@ export async function reconcileDeclaredObjects(
       const isSetByUser = await ensurePassword(changes, observed, {
         kind: role.password,
         password: passwordOf(role.name),
+        isKept: keepsPasswords && isInherited(role, observed),
       });
+      if (keepsPasswords) await changes.runEach(markSecretStatements(role, observed));
       if (isSetByUser) passwordsChanged.push(role.name);
     }
     const observedDatabases = await queryRows<ObservedDatabase>(connection, LIST_DATABASES_SQL);
@@ -85,6 +92,20 @@ export async function reconcileDeclaredObjects(
   }
   const [problem = null] = changes.problems;
   return { problem, passwordsChanged, done: changes.done };
+}
+
+const isInherited = ({ passwordSecret }: RoleSpec, { verifier, settings }: RoleRow): boolean =>
+  passwordSecret === undefined && verifier !== null && !settings.includes(SECRET_MARKER);
+
+/** The marker ensures that removing `passwordSecret` from the spec revokes that password. */
+function markSecretStatements(
+  { name, passwordSecret }: RoleSpec,
+  { settings }: RoleRow,
+): readonly string[] {
+  const hasSecret = passwordSecret !== undefined;
+  if (hasSecret === settings.includes(SECRET_MARKER)) return [];
+  const change = hasSecret ? `set ${SECRET_MARKER}` : `reset ${SOURCE_SETTING}`;
+  return [`alter role ${quotePgIdentifier(name)} ${change}`];
 }
 
 const found = <Seen extends { readonly name: string }>(
@@ -126,13 +147,17 @@ function isOurs(verifier: string | null, password: string): boolean {
 
 /**
  * Sets the role's password. If a user has changed or removed the password, leaves it unchanged and
- * returns true. A password that pgswarm derived from other keys is replaced; this happens, for
- * example, when the data was restored from a different cluster.
+ * returns true. A password that pgswarm derived from other keys is replaced unless `isKept` is set;
+ * this happens, for example, when the data was restored from a different cluster.
  */
 async function ensurePassword(
   changes: StatementRunner,
   { name, verifier: present, settings }: RoleRow,
-  { kind, password }: { readonly kind: RoleSpec['password']; readonly password: string },
+  {
+    kind,
+    password,
+    isKept,
+  }: { readonly kind: RoleSpec['password']; readonly password: string; readonly isKept: boolean },
 ): Promise<boolean> {
   if (kind === 'none') return false;
   if (isOurs(present, password)) return false;
@@ -142,7 +167,7 @@ async function ensurePassword(
   const isSetByUser =
     recordedDigest !== LOGIN_DISABLED_MARKER &&
     (present === null ? recordedDigest !== undefined : digest(present) !== recordedDigest);
-  if (isSetByUser) return true;
+  if (isSetByUser || isKept) return true;
   const verifier = buildScramVerifier(password);
   const role = quotePgIdentifier(name);
   await changes.runInTransaction(

@@ -1,6 +1,13 @@
 /** Sets the passwords of the logins managed by `pgswarm password`. Runs on the primary. */
-import { planLoginChange, loginName, type LoginRotations } from '../../core/postgres/logins';
-import { type ObservedRole } from '../../core/postgres/declared';
+import {
+  findRotationsInData,
+  planMarkerCleanup,
+  type RoleWithVerifier,
+  planLoginChange,
+  loginName,
+  type LoginRotations,
+} from '../../core/postgres/logins';
+import { type InstanceSettings } from '../../core/protocol';
 import { errorMessage } from '../../core/errors';
 import { LocalConnection, type LocalPostgresAddress } from './local-connection';
 import { verifierMatchesPassword, buildScramVerifier } from './scram';
@@ -8,14 +15,23 @@ import { LIST_ROLES_SQL } from './sql';
 
 export interface EnsureLoginRolesResult {
   readonly problem: string | null;
-  /** Roles whose login password differs from the one pgswarm set. */
+  /** Roles whose login password is not confirmed to be the generated one. */
   readonly passwordsChanged: readonly string[];
 }
 
 const TIMEOUT_MS = 30_000;
 
-interface RoleRow extends ObservedRole {
-  readonly verifier: string | null;
+/** Removes outdated markers. Returns the rotations in the data if the operator is waiting for them. */
+export async function reconcileRotationMarkers(
+  connection: LocalConnection,
+  { logins = {}, inheritedPasswords }: Pick<InstanceSettings, 'logins' | 'inheritedPasswords'>,
+): Promise<LoginRotations | null> {
+  const roles = await connection.query<RoleWithVerifier>(LIST_ROLES_SQL, { timeoutMs: TIMEOUT_MS });
+  const isInheriting = inheritedPasswords === 'pending';
+  for (const statement of planMarkerCleanup(roles, { logins, isInheriting })) {
+    await connection.query(statement, { timeoutMs: TIMEOUT_MS });
+  }
+  return isInheriting ? findRotationsInData(roles) : null;
 }
 
 export async function ensureLoginRoles(
@@ -26,11 +42,11 @@ export async function ensureLoginRoles(
   const connection = new LocalConnection(address);
   const ask = async <Row extends object>(text: string): Promise<readonly Row[]> =>
     await connection.query<Row>(text, { timeoutMs: TIMEOUT_MS });
-  const passwordsChanged: string[] = [];
+  const unconfirmed = new Set(Object.keys(logins));
   let problem: string | null = null;
   try {
     for (const [role, login] of Object.entries(logins)) {
-      const seen = await ask<RoleRow>(LIST_ROLES_SQL);
+      const seen = await ask<RoleWithVerifier>(LIST_ROLES_SQL);
       const password = passwordOf(role, login.number);
       const change = planLoginChange(role, login, {
         seen,
@@ -41,10 +57,11 @@ export async function ensureLoginRoles(
         await ask('begin');
         for (const statement of change.statements) await ask(statement);
         await ask('commit');
-      } else if (change.problem === null) {
-        const { verifier = null } = seen.find(({ name }) => name === loginName(role, login)) ?? {};
-        if (!verifierMatchesPassword(verifier, password)) passwordsChanged.push(role);
       }
+      const after =
+        change.statements.length > 0 ? await ask<RoleWithVerifier>(LIST_ROLES_SQL) : seen;
+      const { verifier = null } = after.find(({ name }) => name === loginName(role, login)) ?? {};
+      if (verifierMatchesPassword(verifier, password)) unconfirmed.delete(role);
     }
   } catch (error) {
     // Closing the connection rolls back any open transaction.
@@ -52,5 +69,5 @@ export async function ensureLoginRoles(
   } finally {
     connection.close();
   }
-  return { problem, passwordsChanged };
+  return { problem, passwordsChanged: [...unconfirmed] };
 }

@@ -33,6 +33,8 @@ export interface DesiredRoles {
      */
     readonly owner: string | null;
   };
+  /** Keeps an existing password even if it was generated with other keys. */
+  readonly keepsPasswords?: boolean;
   /** The login roles used by endpoints. If omitted, existing endpoint roles are left unchanged. */
   readonly endpoints?: readonly EndpointLogin[];
   /** Whether a dump is being loaded into the database, in which case pg_restore must create it. */
@@ -75,7 +77,7 @@ const REPLICATION_SETTINGS: Readonly<Record<string, string>> = {
 /** Creates or corrects the roles and the database. Writes nothing if they are already correct. */
 export async function ensureRoles(
   connection: LocalConnection,
-  { owner, database, passwords, endpoints, isLoading }: DesiredRoles,
+  { owner, database, passwords, endpoints, isLoading, keepsPasswords }: DesiredRoles,
 ): Promise<EnsureRolesResult> {
   const replication = await find(connection, REPLICATION_ROLE);
   const isOurs = verifierMatchesPassword(replication?.rolpassword ?? null, passwords.replication);
@@ -85,7 +87,12 @@ export async function ensureRoles(
   const verifier =
     passwords.owner === null
       ? null
-      : await ensureOwner(connection, { owner, password: passwords.owner, given });
+      : await ensureOwner(connection, {
+          owner,
+          password: passwords.owner,
+          given,
+          isKept: keepsPasswords === true,
+        });
   await ensureReplicationRole(connection, replication, isOurs ? null : passwords.replication);
   await ensureSettings(connection, replication, {
     ...REPLICATION_SETTINGS,
@@ -117,6 +124,7 @@ interface DesiredOwner {
    * set the owner's password.
    */
   readonly given: string | null;
+  readonly isKept: boolean;
 }
 
 /**
@@ -125,16 +133,12 @@ interface DesiredOwner {
  */
 async function ensureOwner(
   connection: LocalConnection,
-  { owner, password, given }: DesiredOwner,
+  { owner, password, given, isKept }: DesiredOwner,
 ): Promise<string | null> {
   const role = await find(connection, owner);
   const present = role?.rolpassword ?? null;
   if (verifierMatchesPassword(present, password)) return present;
-  const isSetByUser =
-    given !== null &&
-    given !== LOGIN_DISABLED_MARKER &&
-    (present === null || digest(present) !== given);
-  if (role !== undefined && isSetByUser) return null;
+  if (role !== undefined && (isKept || isSetByUser(present, given))) return null;
   const verifier = buildScramVerifier(password);
   const verb = role === undefined ? 'create' : 'alter';
   // Grant LOGIN only during initial setup, to avoid overriding a user who revokes it later.
@@ -142,6 +146,11 @@ async function ensureOwner(
   await run(connection, `${verb} role ${quotePgIdentifier(owner)}${login} password '${verifier}'`);
   return verifier;
 }
+
+const isSetByUser = (present: string | null, given: string | null): boolean =>
+  given !== null &&
+  given !== LOGIN_DISABLED_MARKER &&
+  (present === null || digest(present) !== given);
 
 /**
  * Creates or updates the replication role. The password is left unchanged if `newPassword` is null.

@@ -1,4 +1,5 @@
 /** `pgswarm connect`: prints connection settings that let clients find the primary. */
+import { OperatingError } from '../../core/errors';
 import { applicationNetworkName, endpointAlias, POSTGRES_PORT } from '../../core/names';
 import { loginName } from '../../core/postgres/logins';
 import { hasDelayedReplay } from '../../core/replication/delayed';
@@ -47,10 +48,10 @@ export async function run(
     return EXIT_SUCCESS;
   }
   const { view, status } = await loadCluster(ports, cluster);
-  const { owner, database } = await resolveLogin(ports, view, options);
+  const { owner, database, password } = await resolveLogin(ports, view, options);
   if (options.secret !== undefined) {
-    const { secret: name, role, as } = options;
-    return await storeUriInSecret(ports, view.spec, { name, role, as, owner, database });
+    const { secret: name, role } = options;
+    return await storeUriInSecret(ports, view.spec, { name, role, owner, database, password });
   }
   const endpoints =
     options.direct === true ? [] : listEndpointAddresses(view, status, options.role);
@@ -60,8 +61,6 @@ export async function run(
     const sentence = `Could not determine an address for ${cluster}: none of its nodes was found in the Swarm. See: pgswarm why ${cluster}`;
     throw createCommandError('NoAddress', sentence);
   }
-  const password =
-    options.withPassword === true ? await fetchPassword(ports, cluster, options.as) : null;
   const { role, format = 'uri' } = options;
   const [endpoint, ...others] = endpoints;
   const parts = { owner, password, database, role };
@@ -76,10 +75,14 @@ export async function run(
   return EXIT_SUCCESS;
 }
 
-interface UriSecretOptions extends Pick<Credentials, 'owner' | 'database'> {
+interface Login extends Pick<Credentials, 'owner' | 'database'> {
+  /** Null unless the password was requested. */
+  readonly password: string | null;
+}
+
+interface UriSecretOptions extends Login {
   readonly name: string;
   readonly role: SessionAccessMode;
-  readonly as: string | undefined;
 }
 
 /**
@@ -89,7 +92,7 @@ interface UriSecretOptions extends Pick<Credentials, 'owner' | 'database'> {
 async function storeUriInSecret(
   ports: CliPorts,
   { cluster, endpoint }: Spec,
-  { name, role, as, owner, database }: UriSecretOptions,
+  { name, role, owner, database, password }: UriSecretOptions,
 ): Promise<ExitCode> {
   const port = role === 'rw' ? endpoint?.port : endpoint?.readOnlyPort;
   if (port == null) {
@@ -97,7 +100,6 @@ async function storeUriInSecret(
     const sentence = `Could not create the secret: ${cluster} has no endpoint port for this connection type, and Swarm services must connect through an endpoint. Add \`spec.${field}\` to the cluster file.`;
     throw createCommandError('NoEndpoint', sentence);
   }
-  const password = await fetchPassword(ports, cluster, as);
   const hosts = [`${endpointAlias(cluster, role)}:${POSTGRES_PORT}`];
   await ports.connect().createSecret(name, buildBaseUri({ owner, password, database, hosts }));
   ports.output.print(
@@ -137,31 +139,40 @@ function listEndpointAddresses(
   return [...new Set(addresses)];
 }
 
+/** The login name and the password come from one response, because a rotation changes both. */
 async function resolveLogin(
   ports: CliPorts,
-  { spec: { cluster, postgres }, state }: ClusterView,
-  { as, database }: ConnectOptions,
-): Promise<Pick<Credentials, 'owner' | 'database'>> {
+  { spec, state }: ClusterView,
+  { as, database, withPassword, secret }: ConnectOptions,
+): Promise<Login> {
+  if (withPassword === true || secret !== undefined) {
+    const valid = await fetchValidCredentials(ports, spec, as);
+    return { ...valid, database: database ?? valid.database };
+  }
   const { operator } = ports.connect();
+  const { cluster, postgres } = spec;
   const { owner } = postgres;
   const defaults =
     as === undefined
       ? { ...postgres, owner: loginName(owner, state.logins?.[owner]) }
       : await queryLeaderWithRetry(ports, async () => await operator.credentials(cluster, as));
-  return { owner: defaults.owner, database: database ?? defaults.database };
+  return { owner: defaults.owner, database: database ?? defaults.database, password: null };
 }
 
-async function fetchPassword(
+async function fetchValidCredentials(
   ports: CliPorts,
-  cluster: string,
+  { cluster, postgres }: Spec,
   role: string | undefined,
-): Promise<string> {
+): Promise<Credentials> {
   const { operator } = ports.connect();
-  const { owner, password, isChanged } = await queryLeaderWithRetry(ports, () =>
-    operator.credentials(cluster, role),
-  );
-  if (isChanged !== true) return password;
-  const sentence = `pgswarm does not know the password for ${owner} because it was set with ALTER ROLE or comes from a Docker secret. Omit --with-password to print the URI without a password.`;
+  const credentials = await queryLeaderWithRetry(ports, async () => {
+    const response = await operator.credentials(cluster, role);
+    if (response.isUnverified !== true) return response;
+    const sentence = `Could not verify the password for ${response.owner}: no running primary has checked it yet. See: pgswarm status ${cluster}`;
+    throw new OperatingError('transient', 'NoCredentials', sentence);
+  });
+  if (credentials.isChanged !== true) return credentials;
+  const sentence = `pgswarm does not know the password for ${credentials.owner} because it was set with ALTER ROLE, comes from a Docker secret, or was generated with keys that are no longer available. Omit --with-password to print the URI without a password. To generate a new password, run: pgswarm password ${cluster} ${role ?? postgres.owner} --rotate`;
   throw createCommandError('PasswordChanged', sentence);
 }
 

@@ -10,6 +10,8 @@ import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest } from '../submit-request';
 import { recordPasswordRotation, revokePreviousPassword } from '../../core/transitions/credentials';
+import { OperatingError } from '../../core/errors';
+import { queryLeaderWithRetry } from '../operator/leader';
 
 export interface PasswordOptions {
   readonly rotate?: boolean;
@@ -25,7 +27,7 @@ export async function run(
   role: string,
   { rotate = false, finish = false }: PasswordOptions,
 ): Promise<ExitCode> {
-  const known = await loadCluster(ports, cluster);
+  const known = await queryLeaderWithRetry(ports, () => loadWithLogins(ports, cluster));
   requireRole(known, role);
   const login = known.view.state.logins?.[role];
   if (!rotate && !finish) {
@@ -47,6 +49,13 @@ export async function run(
       : `The previous password for role ${role} has been revoked. Existing sessions are not affected.`,
   );
   return EXIT_SUCCESS;
+}
+
+async function loadWithLogins(ports: CliPorts, cluster: string): Promise<LoadedCluster> {
+  const loaded = await loadCluster(ports, cluster);
+  if (loaded.view.state.inheritedPasswords !== 'pending') return loaded;
+  const sentence = `The primary has not yet reported the logins in the existing data. See: pgswarm status ${cluster}`;
+  throw new OperatingError('transient', 'NoCredentials', sentence);
 }
 
 function describeRotation(cluster: string, role: string, login: LoginRotation | undefined): string {

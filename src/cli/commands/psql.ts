@@ -59,6 +59,11 @@ export async function run(
   );
   // If pgswarm does not know the password, psql prompts for it.
   const isKnown = credentials.isChanged !== true;
+  if (!isKnown) {
+    ports.output.note(
+      `pgswarm does not know the password for ${credentials.owner}. Enter it when prompted, or run: pgswarm psql ${cluster} --superuser`,
+    );
+  }
   const passFile = isKnown
     ? await writePasswordFile(ports, credentials)
     : NONEXISTENT_PASSWORD_FILE;

@@ -204,3 +204,57 @@ function splitSetting(setting: string): readonly [string, string] {
   const end = setting.indexOf('=');
   return [setting.slice(0, end), setting.slice(end + 1)];
 }
+
+export interface RoleWithVerifier extends ObservedRole {
+  readonly verifier: string | null;
+}
+
+/** Returns each rotated role with its second login. Unlike a setting, membership needs a grant. */
+function findLoginPairs(
+  roles: readonly RoleWithVerifier[],
+): readonly (readonly [RoleWithVerifier, RoleWithVerifier])[] {
+  const byName = new Map(roles.map((role) => [role.name, role]));
+  return roles.flatMap((base) => {
+    const second = byName.get(nameOf(base.name, 1));
+    if (second === undefined || isForeign(second, base.name)) return [];
+    return second.memberOf.includes(base.name) ? [[base, second] as const] : [];
+  });
+}
+
+/** Reconstructs the state of each role's password rotation from the markers on its logins. */
+export function findRotationsInData(roles: readonly RoleWithVerifier[]): LoginRotations {
+  const numberOf = (login: ObservedRole, parity: number): number => {
+    const number = Number(valueOf(login, ROTATION_NUMBER_SETTING));
+    return Number.isSafeInteger(number) && number % 2 === parity ? number : 0;
+  };
+  return Object.fromEntries(
+    findLoginPairs(roles).flatMap(([base, second]) => {
+      const number = Math.max(numberOf(base, 0), numberOf(second, 1));
+      const former = number % 2 === 0 ? second : base;
+      return number === 0
+        ? []
+        : [[base.name, { number, isOverlapping: former.verifier !== null }] as const];
+    }),
+  );
+}
+
+/**
+ * Removes markers that would make a later rotation or revocation appear to be complete. A copy of
+ * another cluster contains the markers of that cluster's rotations. In inherited data, an earlier
+ * version may have set a password on a login that is marked as disabled.
+ */
+export function planMarkerCleanup(
+  roles: readonly RoleWithVerifier[],
+  { logins, isInheriting }: { readonly logins: LoginRotations; readonly isInheriting: boolean },
+): readonly string[] {
+  return findLoginPairs(roles).flatMap((pair) =>
+    pair
+      .filter((login) => {
+        const marker = valueOf(login, ROTATION_NUMBER_SETTING);
+        return isInheriting
+          ? marker === LOGIN_DISABLED_MARKER && login.verifier !== null
+          : marker !== undefined && !Object.hasOwn(logins, pair[0].name);
+      })
+      .map(({ name }) => buildResetRoleSettingStatement(name, ROTATION_NUMBER_SETTING)),
+  );
+}

@@ -6,6 +6,7 @@ import { hasDelayedReplay } from '../replication/delayed';
 import { isStreaming, type ServerView, type ClusterView } from '../situation';
 import { WAL_POSITION_MAX_AGE_MS } from './positions';
 import { type UploadContext } from './report';
+import { restoresOwnOffSiteCopy } from '../recovery/identity';
 
 /** Changing the uploader requires a full listing of the store, so brief failures are tolerated. */
 const HANDOVER_AFTER_MS = 30_000;
@@ -19,6 +20,8 @@ function hasBrokenArchive({ report }: ServerView): boolean {
 export function chooseOffSiteUploader(view: ClusterView): string | null {
   const { spec, servers, state } = view;
   if (spec.archive.remote === undefined || state.systemIdentifier === null) return null;
+  // The restore source stays unchanged, because the original cluster may still be using it.
+  if (restoresOwnOffSiteCopy(spec)) return null;
   const standbys = servers.filter(
     (each) => !hasDelayedReplay(each.spec) && isStreaming(each, view),
   );
@@ -37,7 +40,8 @@ export function buildUploadContext({
   situation,
   nowMs,
 }: ClusterView): UploadContext {
-  const { uid: clusterUid, offSiteFinding: finding } = state;
+  // A reused UID must not inherit the ownership marker, because the WAL histories may differ.
+  const { incarnation: clusterUid = state.uid, offSiteFinding: finding } = state;
   const drill =
     finding === undefined ? {} : { drill: { id: finding.id, parts: finding.damage?.parts ?? [] } };
   if (primary?.asPrimary == null || primary.lastSeenMs === null) {

@@ -122,10 +122,10 @@ interface NewCluster {
 }
 
 function checkSelfReference(
-  { from, volume }: SourceDraft,
+  { from, volume, remote }: SourceDraft,
   { cluster, own }: NewCluster,
 ): ValidationFinding[] {
-  const isOwnName = from !== undefined && from === cluster;
+  const isOwnName = remote !== true && from !== undefined && from === cluster;
   const isOwnVolume = volume !== undefined && own.includes(volume);
   if (!isOwnName && !isOwnVolume) return [];
   const message = `a cluster cannot be bootstrapped from its own archive (${quoteForMessage((isOwnName ? from : volume) ?? '')})`;

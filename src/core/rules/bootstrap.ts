@@ -6,6 +6,7 @@ import { highestReceivedLsn } from '../failover/candidates';
 import { initialLeaseContract } from '../failover/contract';
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { MIN_PROTOCOL_FOR_RESTORE_ROLLBACK, type Report, type VolumeTag } from '../protocol';
+import { withInheritedPasswords } from '../recovery/passwords';
 import { describeBootstrapRestore, type BootstrapRestore } from '../restore/bootstrap';
 import {
   serverBeingInitialized,
@@ -153,13 +154,14 @@ function stateWithFirstPrimary(
   // With shared storage, only the primary's directory holds current data. The other directories are
   // outdated.
   const tags = begun.tags.filter((tag) => !usesSharedStorage(view) || tag.server === server.name);
-  return recordFirstPrimary(view.state, server.name, {
+  const first = recordFirstPrimary(view.state, server.name, {
     ...begun,
     tags,
     timeline: begun.kind === 'initialised' ? (positionOf(server)?.timeline ?? null) : null,
     contract: initialLeaseContract(view, server.name),
     at: view.situation.now,
   });
+  return withInheritedPasswords(first, view.spec);
 }
 
 const findUnusableVolume = (view: ClusterView): ServerView | null =>

@@ -22,8 +22,10 @@ export const sharedDataOwner = ({ volumes }: ClusterState): string | null =>
  * Derives a volume ID from the cluster, server and term. The ID is unique because a server
  * initializes its volume at most once per term.
  */
-export const volumeIdForTerm = ({ uid, term }: ClusterState, server: string): string =>
-  `${uid.slice(0, 8)}-${server}-${String(term)}`;
+export const volumeIdForTerm = (
+  { uid, incarnation = uid, term }: ClusterState,
+  server: string,
+): string => `${incarnation.slice(0, 8)}-${server}-${String(term)}`;
 
 /**
  * Whether the primary has copied the data into its own directory, but the state record is not yet

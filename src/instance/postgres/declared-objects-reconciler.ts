@@ -67,6 +67,8 @@ export class DeclaredObjectsReconciler implements Worker {
 
   async run(): Promise<void> {
     const settings = this.#options.state.values.assignment?.settings;
+    // The recorded rotations may be older than the data, and would restore revoked passwords.
+    if (settings?.inheritedPasswords === 'pending') return;
     if (settings !== undefined) await this.#reconcile(settings);
     this.#dueAtMs = performance.now() + RECONCILE_INTERVAL_MS;
   }
@@ -86,6 +88,7 @@ export class DeclaredObjectsReconciler implements Worker {
       roles: roles.map((role) => (shouldSkipPassword(role) ? { ...role, password: 'none' } : role)),
       databases: databases.filter(({ name }) => name !== this.#options.loadingDatabase()),
       passwordOf,
+      keepsPasswords: settings.inheritedPasswords !== undefined,
     });
     const changed = await ensureLoginRoles(machine, logins, passwordOf);
     const problem = declared.problem ?? changed.problem;

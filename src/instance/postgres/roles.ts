@@ -3,6 +3,7 @@
  */
 import { deriveEndpointKey, deriveEndpointLogin } from '../../adapters/keys';
 import { LocalConnection } from '../../adapters/postgres/local-connection';
+import { reconcileRotationMarkers } from '../../adapters/postgres/logins';
 import { ensureRoles } from '../../adapters/postgres/roles';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 import { getAssignedSettings } from './configuration';
@@ -39,9 +40,15 @@ export async function reconcileRoles(dependencies: RoleDependencies): Promise<vo
     const isChanged = Object.hasOwn(settings.logins ?? {}, owner);
     const passwords = { replication, owner: isChanged ? null : secrets.owner };
     const isLoading = (): boolean => loadingDatabase?.() === database;
-    const desired = { owner, database, passwords, endpoints, isLoading };
+    const keepsPasswords = settings.inheritedPasswords !== undefined;
+    const desired = { owner, database, passwords, endpoints, isLoading, keepsPasswords };
     const result = await ensureRoles(connection, desired);
-    state.set({ rolesEnsured: settings, isPasswordChanged: result.isPasswordChanged });
+    const loginsInData = await reconcileRotationMarkers(connection, settings);
+    state.set({
+      rolesEnsured: settings,
+      loginsInData,
+      isPasswordChanged: result.isPasswordChanged,
+    });
   } finally {
     connection.close();
   }

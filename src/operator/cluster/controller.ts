@@ -3,6 +3,7 @@
  * is kept in the store.
  */
 import { type LoginRotation } from '../../core/postgres/logins';
+import { isPasswordUnverified } from '../../core/recovery/passwords';
 import { createActor, type Actor } from 'xstate';
 import { decide, type Decision } from '../../core/decide';
 import { OperatingError, errorMessage, type ErrorKind } from '../../core/errors';
@@ -226,6 +227,11 @@ export class ClusterController implements ClusterReconcileLoop {
   /** The declared database roles whose passwords differ from those that pgswarm generated. */
   get passwordsChanged(): readonly string[] {
     return this.#memory.view()?.primary?.report?.declared?.passwordsChanged ?? [];
+  }
+
+  isPasswordUnverified(role: string): boolean {
+    const view = this.#memory.view();
+    return view === null || isPasswordUnverified(view, role);
   }
 
   /** Returns a role's password rotation state, or undefined if it was never rotated. */

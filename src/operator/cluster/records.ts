@@ -9,6 +9,13 @@ import { CLUSTER_LABEL, specRecordName, stateRecordName } from '../../core/names
 import { type Store, type StoredRecord } from '../../core/ports';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
+import {
+  clusterIdentity,
+  discardsIdentity,
+  identityRecordName,
+  withIdentity,
+  type ClusterIdentity,
+} from '../../core/recovery/identity';
 
 /**
  * The timeout for store calls, which can hang during a Raft election. Another operator may take
@@ -101,15 +108,31 @@ export class ClusterRecords {
 
   async remove(): Promise<void> {
     const { store } = this.#ports;
+    await withStoreTimeout(this.#updateIdentity());
     if (this.#state !== null) await store.remove(this.#state);
     if (this.#spec !== null) await store.remove(this.#spec);
   }
 
+  /** Stores or discards the identity. This must precede the removal of the state record. */
+  async #updateIdentity(): Promise<void> {
+    const { store, cluster } = this.#ports;
+    const { spec, state } = this;
+    const name = identityRecordName(cluster);
+    const stored = await store.read<ClusterIdentity>(name);
+    if (spec !== null && discardsIdentity(spec.value, state)) {
+      if (stored !== null) await store.remove(stored);
+    } else if (state?.systemIdentifier != null) {
+      const identity = clusterIdentity(state);
+      await (stored === null ? store.create(name, identity) : store.update(stored, identity));
+    }
+  }
+
   async #put(next: ClusterState): Promise<StoredRecord<ClusterState>> {
     const { store, cluster } = this.#ports;
-    return this.#state === null
-      ? await store.create(stateRecordName(cluster), next, { [CLUSTER_LABEL]: cluster })
-      : await store.update(this.#state, next);
+    if (this.#state !== null) return await store.update(this.#state, next);
+    const identity = await store.read<ClusterIdentity>(identityRecordName(cluster));
+    const first = identity === null ? next : withIdentity(next, identity.value);
+    return await store.create(stateRecordName(cluster), first, { [CLUSTER_LABEL]: cluster });
   }
 
   async #read(): Promise<void> {

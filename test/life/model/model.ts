@@ -20,8 +20,8 @@ export interface Prepared {
 export const FEED = 'feed';
 
 export interface Model extends Held {
-  /** The owner's password; absent if never rotated. Deleting the cluster does not preserve it. */
-  readonly login?: LoginRotation | 'unknown';
+  /** The owner's password; absent if never rotated. */
+  readonly login?: LoginRotation;
   /** The rows of `feed` on the publisher. They reach the cluster asynchronously. */
   readonly published: TableContents['rows'];
   /** The last number used to generate a unique name. */

@@ -18,7 +18,7 @@ import { runCli } from '../../../src/cli/main';
 import { type CliPorts } from '../../../src/cli/ports';
 import { errorMessage } from '../../../src/core/errors';
 import { LEADER_RECORD_NAME } from '../../../src/core/names';
-import { type StoredRecord } from '../../../src/core/ports';
+import { type Store, type StoredRecord } from '../../../src/core/ports';
 import { type Report } from '../../../src/core/protocol';
 import { type ClusterStatus } from '../../../src/core/status';
 import { recordingOutput } from '../../support/cli-ports';
@@ -227,6 +227,10 @@ export class Place {
     const port = String(portsOf(this.#ports, server).postgres);
     const at = ['-h', '/run/pgswarm', '-p', port];
     return await this.swarm.container(server).run('timeout', '60', name, ...at, ...options);
+  }
+
+  get store(): Store {
+    return this.#local.store;
   }
 
   /** Connects over TCP, as an application does. */

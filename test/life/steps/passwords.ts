@@ -1,4 +1,7 @@
 /** Rotation of the owner's password. */
+import { expect } from 'chai';
+import { stateRecordName } from '../../../src/core/names';
+import { type ClusterState } from '../../../src/core/state';
 import { deriveRolePassword } from '../../../src/adapters/keys';
 import { loginName } from '../../../src/core/postgres/logins';
 import { eventually } from '../../support/eventually';
@@ -13,7 +16,6 @@ const OWNER = 'app';
 /** Starts a rotation, finishes one, or does both. */
 async function password(life: Life, random: Random): Promise<void> {
   const { login = { number: 0, isOverlapping: false } } = life.model;
-  if (login === 'unknown') return;
   const number = login.isOverlapping ? login.number : login.number + 1;
   if (!login.isOverlapping) {
     await life.type('password', CLUSTER, OWNER, '--rotate');
@@ -31,13 +33,27 @@ async function password(life: Life, random: Random): Promise<void> {
 /** The current password works and the last revoked one does not, even after a failover or a restore. */
 export async function checkPasswords(life: Life): Promise<void> {
   const { login } = life.model;
-  if (login === undefined || login === 'unknown') return;
+  if (login === undefined) return;
   const revoked = login.number - (login.isOverlapping ? 2 : 1);
   // A restore brings back old passwords until the primary has reconciled the roles.
   await eventually(async () => {
     await expectLogin(life, login.number, true);
     if (revoked >= 0) await expectLogin(life, revoked, false);
   });
+}
+
+/** A recreated cluster records the same rotation as before, and accepts the same passwords. */
+export async function checkInheritedPasswords(life: Life): Promise<void> {
+  const { login } = life.model;
+  await eventually(async () => {
+    const state = (await life.place.store.read<ClusterState>(stateRecordName(CLUSTER)))?.value;
+    expect(state?.inheritedPasswords).to.equal('recorded');
+    expect(state?.logins?.[OWNER]).to.deep.equal(login);
+  });
+  const { number = 0, isOverlapping = false } = login ?? {};
+  await expectLogin(life, number, true);
+  if (number > 0) await expectLogin(life, number - 1, isOverlapping);
+  if (number > 1) await expectLogin(life, 0, false);
 }
 
 async function expectLogin(life: Life, number: number, isValid: boolean): Promise<void> {
@@ -51,7 +67,7 @@ async function expectLogin(life: Life, number: number, isValid: boolean): Promis
 
 export const PASSWORDS: Readonly<Record<string, Verb>> = {
   password: {
-    weight: (model) => (model.login === 'unknown' ? 0 : ordinarily(2)(model)),
+    weight: ordinarily(2),
     act: password,
   },
 };

@@ -5,6 +5,8 @@ import { WAIT, type Life, type Wanted } from '../life';
 import { CLUSTER, SERVERS } from '../place/place';
 import { ordinarily, type Verb } from './verb';
 import { WRITING } from './writes';
+import { identityRecordName } from '../../../src/core/recovery/identity';
+import { checkInheritedPasswords } from './passwords';
 
 const anyServer = (life: Life, random: Random): string => random.pick(life.wanted.servers);
 
@@ -135,14 +137,18 @@ export async function rollOut(life: Life, changes: Partial<Wanted>): Promise<voi
 }
 
 /** Deletes the cluster but not its volumes, and applies the same file again. */
-async function recreate(life: Life): Promise<void> {
+async function recreate(life: Life, random: Random): Promise<void> {
   const { place, primary, wanted } = life;
   const containers = wanted.servers.map((server) => place.swarm.container(server));
   await place.sessions.close();
   await life.type('delete', CLUSTER, '--yes');
   await Promise.all(containers.map(({ ended }) => ended));
-  life.model = { ...life.model, login: 'unknown' };
+  // Without the identity record, as in a new Swarm, only the data shows the password rotations.
+  const identity = await place.store.read(identityRecordName(CLUSTER));
+  if (identity === null) throw new Error('the deletion did not store the identity');
+  if (random.chance(0.5)) await place.store.remove(identity);
   await life.apply({ primary });
+  await checkInheritedPasswords(life);
 }
 
 export const SERVING: Readonly<Record<string, Verb>> = {

@@ -1,0 +1,69 @@
+/**
+ * A cluster that continues with existing data keeps the passwords in that data, even if they were
+ * derived from a key that is lost. A copy of a different cluster receives new passwords instead.
+ */
+import { type LoginRotation, type LoginRotations } from '../postgres/logins';
+import { type ClusterView } from '../situation';
+import { type Spec } from '../spec/spec';
+import { type ClusterState } from '../state';
+import { restoresOwnOffSiteCopy } from './identity';
+import { type InstanceSettings } from '../protocol';
+
+const restoresOwnData = (spec: Spec, { predecessor }: ClusterState): boolean =>
+  restoresOwnOffSiteCopy(spec) || predecessor?.recovery !== undefined;
+
+/** Decides whether to keep the existing passwords. `first` is the state with the first primary. */
+export function withInheritedPasswords(first: ClusterState, spec: Spec): ClusterState {
+  const { predecessor, ...state } = first;
+  if (state.lastChange?.kind !== 'adopted' && !restoresOwnData(spec, first)) return state;
+  const logins =
+    predecessor?.systemIdentifier === state.systemIdentifier ? predecessor.logins : undefined;
+  return { ...state, inheritedPasswords: 'pending', ...(logins === undefined ? {} : { logins }) };
+}
+
+/** Merges the rotations found in the data with the recorded ones. Either may be out of date. */
+export function recordInheritedLogins(state: ClusterState, found: LoginRotations): ClusterState {
+  const logins = new Map(Object.entries(state.logins ?? {}));
+  for (const [role, login] of Object.entries(found)) {
+    logins.set(role, laterRotation(logins.get(role) ?? login, login));
+  }
+  return {
+    ...state,
+    inheritedPasswords: 'recorded',
+    ...(logins.size === 0 ? {} : { logins: Object.fromEntries(logins) }),
+  };
+}
+
+function laterRotation(a: LoginRotation, b: LoginRotation): LoginRotation {
+  if (a.number !== b.number) return a.number > b.number ? a : b;
+  return a.isOverlapping ? b : a;
+}
+
+/** Whether the role may have a password other than the generated one, unknown to the operator. */
+export function isPasswordUnverified(view: ClusterView, role: string): boolean {
+  const { spec, state, primary } = view;
+  if (state.systemIdentifier === null) {
+    return state.initialising === null || restoresOwnData(spec, state);
+  }
+  if (state.inheritedPasswords === 'pending') return true;
+  const isInherited = state.inheritedPasswords !== undefined;
+  if (primary?.asPrimary == null) return isInherited;
+  return (isInherited || isRotated(state, role)) && !hasPrimaryChecked(view, role);
+}
+
+const isRotated = ({ logins = {} }: ClusterState, role: string): boolean =>
+  Object.hasOwn(logins, role);
+
+function hasPrimaryChecked({ spec, state, primary }: ClusterView, role: string): boolean {
+  const { declared, isPasswordChanged } = primary?.report ?? {};
+  if (isRotated(state, role)) return declared?.loginsDone === JSON.stringify(state.logins);
+  return role === spec.postgres.owner ? isPasswordChanged !== undefined : declared?.isDone === true;
+}
+
+export const buildPasswordSettings = ({
+  logins,
+  inheritedPasswords,
+}: ClusterState): Pick<InstanceSettings, 'logins' | 'inheritedPasswords'> => ({
+  ...(logins === undefined ? {} : { logins }),
+  ...(inheritedPasswords === undefined ? {} : { inheritedPasswords }),
+});

@@ -1,0 +1,41 @@
+/** Rules for a cluster that continues a deleted or lost cluster. */
+import { type LoginRotations } from '../postgres/logins';
+import { lacksRecoverySource } from '../recovery/identity';
+import { recordInheritedLogins } from '../recovery/passwords';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
+
+export const recoveryRules: readonly Rule[] = [
+  rule<true>({
+    id: 'recovery-data-missing',
+    section: 'bootstrap',
+    about:
+      'A cluster from a recovery file has only empty volumes and no backup to restore. It is never initialized as an empty cluster.',
+    when: ({ spec, state, servers }) =>
+      state.systemIdentifier === null &&
+      lacksRecoverySource(spec, state) &&
+      servers.every(({ volume }) => volume?.kind === 'empty')
+        ? true
+        : null,
+    because: (_, { spec: { cluster } }) =>
+      `could not recover ${cluster}: all data volumes are empty. Place the servers on the nodes that hold the data, or restore the off-site copy with the cluster file from: pgswarm recovery-file extract FILE --to DIR --from-off-site`,
+    condition: { type: 'Ready', reason: 'RecoveryDataMissing' },
+    blocks: true,
+  }),
+  rule<LoginRotations>({
+    id: 'passwords-inherit',
+    section: 'bootstrap',
+    about: 'Records the password rotations that the primary found in the existing data.',
+    when: ({ state, primary }) => {
+      if (state.inheritedPasswords !== 'pending' || primary?.asPrimary == null) return null;
+      const { loginsInData, workers } = primary.report ?? {};
+      // Servers before version 0.3.0 do not report rotations.
+      return loginsInData ?? (workers === undefined ? {} : null);
+    },
+    because: () => 'the primary has started with existing database roles',
+    steps: (found, { state }) =>
+      buildStateUpdateSteps(recordInheritedLogins(state, found), {
+        summary: 'record the existing logins',
+        message: 'recorded the logins of the existing database roles',
+      }),
+  }),
+];
