@@ -13,7 +13,9 @@ import { lazyCommands } from './lazy';
 import { type CliPorts } from './ports';
 import { type ImageOptions } from './commands/image';
 import { type RootKeyOptions } from './commands/root-key';
-import { type InstallOptions, type UpgradeOptions } from './commands/install';
+import { type UpgradeOptions } from './commands/install';
+import { type RecoveryFileOptions } from './commands/recovery-file';
+import { type RecoveryInstallOptions } from './recovery-file/install';
 
 type ExitCodeHandler = (code: ExitCode) => void;
 
@@ -49,11 +51,8 @@ export const createInstallationCommands = (
         setExitCode(await lazyCommands.image().IMAGE_SUBCOMMANDS[action](ports, name, options));
       },
     ),
-  addInstallOptions(createCommandWithHelp('install'))
-    .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 300)
-    .action(async (options: InstallOptions) => {
-      setExitCode(await lazyCommands.install().runInstall(ports, options));
-    }),
+  createInstallCommand(ports, setExitCode),
+  createRecoveryFileCommand(ports, setExitCode),
   createCommandWithHelp('root-key')
     .addOption(
       new Option('--rotate', 'create a new root key; the previous key remains valid').conflicts(
@@ -77,6 +76,51 @@ export const createInstallationCommands = (
       setExitCode(await done);
     }),
 ];
+
+const createInstallCommand = (ports: CliPorts, setExitCode: ExitCodeHandler): Command =>
+  addKeyAccessOptions(
+    addInstallOptions(createCommandWithHelp('install')).option(
+      '--recovery-file <FILE>',
+      'restore the keys, cluster identities and options in this recovery file',
+    ),
+  )
+    .option('--wait <SECONDS>', 'how long to wait', parseSecondsOption, 300)
+    .action(async (options: RecoveryInstallOptions) => {
+      const isRecovery = (options.recoveryFile ?? options.passphraseFile) !== undefined;
+      const done = isRecovery
+        ? lazyCommands.recoveryInstall().run(ports, options)
+        : lazyCommands.install().runInstall(ports, options);
+      setExitCode(await done);
+    });
+
+const createRecoveryFileCommand = (ports: CliPorts, setExitCode: ExitCodeHandler): Command =>
+  addKeyAccessOptions(createCommandWithHelp('recovery-file'))
+    .addArgument(
+      new Argument('<ACTION>', 'export, show or extract').choices(['export', 'show', 'extract']),
+    )
+    .argument('<FILE>', 'the recovery file')
+    .option(
+      '--include-secret <NAME=FILE>',
+      'export: include your copy of a Docker secret; can be repeated',
+      (value: string, earlier: readonly string[] | undefined) => [...(earlier ?? []), value],
+    )
+    .option('--to <DIR>', 'extract: directory for the cluster files; default: the current one')
+    .option('--from-off-site', 'extract: write cluster files that restore the off-site copies')
+    .action(
+      async (action: 'export' | 'show' | 'extract', file: string, options: RecoveryFileOptions) => {
+        setExitCode(
+          await lazyCommands.recoveryFile().RECOVERY_FILE_SUBCOMMANDS[action](ports, file, options),
+        );
+      },
+    );
+
+const addKeyAccessOptions = (command: Command): Command =>
+  command
+    .option('--passphrase-file <FILE>', 'read the passphrase from this file instead of prompting')
+    .option(
+      '--allow-insecure-connection',
+      'transfer the root key even if the Docker connection is not encrypted',
+    );
 
 /** Adds the installation options. An omitted option keeps its current value. */
 const addInstallOptions = (install: Command): Command =>

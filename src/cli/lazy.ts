@@ -38,6 +38,8 @@ import type * as Validate from './commands/validate';
 import type * as Why from './commands/why';
 import type * as Access from './operator/swarm-access';
 import { type SwarmAccess } from './ports';
+import type * as RecoveryFile from './commands/recovery-file';
+import type * as RecoveryInstall from './recovery-file/install';
 
 export const lazyCommands = {
   apply: (): typeof Apply => require('./commands/apply') as typeof Apply,
@@ -63,6 +65,10 @@ export const lazyCommands = {
   promote: (): typeof Promote => require('./commands/promote') as typeof Promote,
   psql: (): typeof Psql => require('./commands/psql') as typeof Psql,
   reclone: (): typeof Reclone => require('./commands/reclone') as typeof Reclone,
+  recoveryFile: (): typeof RecoveryFile =>
+    require('./commands/recovery-file') as typeof RecoveryFile,
+  recoveryInstall: (): typeof RecoveryInstall =>
+    require('./recovery-file/install') as typeof RecoveryInstall,
   report: (): typeof Report => require('./commands/report') as typeof Report,
   restart: (): typeof Restart => require('./commands/restart') as typeof Restart,
   restore: (): typeof Restore => require('./commands/restore') as typeof Restore,

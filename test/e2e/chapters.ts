@@ -137,7 +137,12 @@ export const DOCUMENTED_COMMANDS: Readonly<Record<string, readonly string[]>> = 
     'pgswarm restore orders --accept',
   ],
   deletion: [
+    'pgswarm recovery-file export site.recovery',
+    'pgswarm recovery-file show site.recovery',
+    'pgswarm recovery-file extract site.recovery --to clusters',
     'pgswarm delete orders',
+    'pgswarm install --recovery-file site.recovery',
+    'pgswarm apply -f clusters/orders.yaml --wait',
     'pgswarm apply -f examples/pair.yaml --wait',
     'pgswarm delete orders --volumes --yes',
     'pgswarm init orders > orders.yaml',
@@ -152,7 +157,7 @@ const ROWS_AFTER: Readonly<Record<string, string>> = {
 };
 /** These commands need a registry, a bucket, an external repository or SSH access to the nodes. */
 const NEEDS_EXTERNAL_RESOURCES =
-  /^pgswarm image |registry\.example\.com|git\.example\.com|--watch \/etc|DOCKER_HOST=ssh|--key-file/;
+  /^pgswarm image |registry\.example\.com|git\.example\.com|--watch \/etc|DOCKER_HOST=ssh|--key-file|--include-secret|--from-off-site/;
 
 export const listDocumentedCommandsExcept = (tutorial: string): readonly string[] =>
   PAGES.filter((page) => page !== tutorial)

@@ -59,6 +59,10 @@ export class Terminal {
       .replace(/\S*(restored|b)\.yaml/, this.#restored)
       .replace(/--time \S+/, `--time ${this.known.moment}`)
       .replace(/--xid \S+/, `--xid ${this.known.xid}`)
+      .replace(
+        'site.recovery',
+        '$& --allow-insecure-connection --passphrase-file <(echo a test passphrase)',
+      )
       .replace('20261121T050000Z', this.known.dump)
       .replace('/tmp/orders.tar.gz', 'orders.tar.gz')
       .replace(/^(pgswarm completion .*) > .*/, '$1');

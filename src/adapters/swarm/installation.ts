@@ -20,7 +20,7 @@ import {
 import { type RegistrySecret } from '../registry-secrets';
 import { requireSwarmManager, type Docker } from './docker';
 import { hasErrorCode } from './errors';
-import { ensureRootKey } from './root-key';
+import { ensureRootKey, findRootKeyFingerprint, importRootKey } from './root-key';
 
 /** Timeout for registry queries, which go through the manager. */
 const REGISTRY_TIMEOUT_MS = 15_000;
@@ -72,6 +72,29 @@ export class InstallationClient {
     return await ensureRootKey(this.#docker);
   }
 
+  isConnectionPrivate(): boolean {
+    return this.#isPrivate;
+  }
+
+  async rootKeyFingerprint(): Promise<string | null> {
+    return await findRootKeyFingerprint(this.#docker);
+  }
+
+  async importRootKey(key: string): Promise<void> {
+    await importRootKey(this.#docker, key);
+  }
+
+  /** Creates a secret from Base64 data. */
+  async importSecret(name: string, data: string): Promise<void> {
+    await this.#docker.post('/secrets/create', { body: { Name: name, Data: data } });
+  }
+
+  /** Returns the MTU of the control network, or null if none was specified. */
+  async networkMtu(): Promise<number | null> {
+    const mtu = (await this.#findNetwork())?.Options?.[NETWORK_MTU_OPTION];
+    return mtu === undefined ? null : Number(mtu);
+  }
+
   /** Returns the images used by the services of all clusters. */
   async serverImages(): Promise<readonly string[]> {
     const query = { filters: { label: [CLUSTER_LABEL] } };
@@ -106,10 +129,7 @@ export class InstallationClient {
    * Creates the control network. Throws if it exists with a different MTU, which cannot be changed.
    */
   async ensureNetwork(mtu?: number): Promise<void> {
-    const query = { filters: { name: [CONTROL_NETWORK], scope: ['swarm'] } };
-    const found = (await this.#docker.get('/networks', { query })) as readonly NetworkResponse[];
-    // Docker's name filter also matches substrings.
-    const network = found.find(({ Name: name }) => name === CONTROL_NETWORK);
+    const network = await this.#findNetwork();
     if (network !== undefined) {
       requireSameMtu(mtu, network.Options?.[NETWORK_MTU_OPTION] ?? '1500');
       return;
@@ -119,6 +139,13 @@ export class InstallationClient {
     } catch (error) {
       if (!hasErrorCode(error, 'AlreadyExists')) throw error;
     }
+  }
+
+  async #findNetwork(): Promise<NetworkResponse | undefined> {
+    const query = { filters: { name: [CONTROL_NETWORK], scope: ['swarm'] } };
+    const found = (await this.#docker.get('/networks', { query })) as readonly NetworkResponse[];
+    // Docker's name filter also matches substrings.
+    return found.find(({ Name: name }) => name === CONTROL_NETWORK);
   }
 
   async create(spec: ServiceSpec, registryAuth: string | null): Promise<void> {

@@ -152,6 +152,14 @@ export async function ensureNextRootKey(docker: Docker): Promise<string> {
   throw new OperatingError('transient', 'KeyNotSettled', text);
 }
 
+/** Stores a key from a recovery file. Throws if the Swarm already has a root key. */
+export const importRootKey = async (docker: Docker, key: string): Promise<string> =>
+  await createSecret(docker, ROOT_KEY_SECRET, key);
+
+/** Returns null if there is no root key, or if an older version stored it without a fingerprint. */
+export const findRootKeyFingerprint = async (docker: Docker): Promise<string | null> =>
+  (await findSecret(docker, ROOT_KEY_SECRET))?.mark ?? null;
+
 async function ensureSecret(docker: Docker, name: string): Promise<string> {
   const existing = await findSecret(docker, name);
   if (existing !== null) return existing.id;

@@ -246,7 +246,7 @@ async function isOutdated(ports: CliPorts, spec: ServiceSpec): Promise<boolean> 
  * Throws if a local-only image (one with no registry in its name) is missing on this manager,
  * because the manager would be unable to pull it.
  */
-async function requireBuilt({ connect, signal }: CliPorts, image: string): Promise<void> {
+export async function requireBuilt({ connect, signal }: CliPorts, image: string): Promise<void> {
   if (!isLocalImage(image) || (await connect().images(signal).find(image)) !== null) return;
   const text = `Image ${image} was not found on this manager. Build it (pgswarm image build) and copy it to the other nodes (pgswarm image load), or specify a different image with --image.`;
   throw createCommandError('ImageMissing', text);

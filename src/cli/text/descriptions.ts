@@ -229,6 +229,15 @@ export const COMMAND_DESCRIPTIONS = {
       'pgswarm install --no-page --metrics-port off',
     ],
   },
+  'recovery-file': {
+    does: 'Exports an encrypted file with the root key, cluster identities, cluster files and installation options. With this file, pgswarm install --recovery-file prepares a new Swarm in which passwords and CAs are unchanged. The show and extract actions do not need a Swarm.',
+    summary: 'export or read a disaster recovery file',
+    examples: [
+      'pgswarm recovery-file export site.recovery',
+      'pgswarm recovery-file show site.recovery',
+      'pgswarm recovery-file extract site.recovery --to clusters',
+    ],
+  },
   'root-key': {
     does: 'Rotates the root key, from which all keys and passwords are derived. The old and new root keys are both valid until you finish the rotation, so that no client is locked out. Every server is restarted twice, with the primary last.',
     summary: 'rotate the root key',

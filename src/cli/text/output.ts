@@ -1,5 +1,6 @@
 /** All CLI output: text, tables, colour, JSON and prompts. */
 import { createInterface } from 'node:readline/promises';
+import { Writable } from 'node:stream';
 import { styleText } from 'node:util';
 import Table from 'cli-table3';
 import { dump } from 'js-yaml';
@@ -17,7 +18,10 @@ export interface CliOutput {
   /** Clears the screen and prints `text`. Use only on a terminal. */
   readonly redraw: (text: string) => void;
   /** Prompts the user. Returns null if standard input is not a terminal. */
-  readonly ask: (question: string) => Promise<string | null>;
+  readonly ask: (
+    question: string,
+    options?: { readonly isSecret: boolean },
+  ) => Promise<string | null>;
   readonly paint: TextStyler;
 }
 
@@ -55,7 +59,8 @@ export function createStandardOutput(environment = process.env): CliOutput {
     print: (text) => void stdout.write(`${isTerminal ? escapeControlCharacters(text) : text}\n`),
     note: (text) => void stderr.write(`${stderr.isTTY ? escapeControlCharacters(text) : text}\n`),
     redraw: (text) => void stdout.write(`${CLEAR_SCREEN}${escapeControlCharacters(text)}\n`),
-    ask: (question) => (stdin.isTTY ? askTerminal(question) : Promise.resolve(null)),
+    ask: (question, options) =>
+      stdin.isTTY ? askTerminal(question, options?.isSecret === true) : Promise.resolve(null),
     paint: isColoured ? colourTextStyler : plainTextStyler,
   };
 }
@@ -72,8 +77,13 @@ export const escapeControlCharacters = (text: string): string =>
   );
 
 /** Prompts the user on the terminal. Returns an empty string on Ctrl-C or Ctrl-D. */
-async function askTerminal(question: string): Promise<string> {
-  const prompt = createInterface({ input: process.stdin, output: process.stderr });
+async function askTerminal(question: string, isSecret: boolean): Promise<string> {
+  // In terminal mode, readline echoes the input itself. Discarding its output hides the input.
+  const echo = isSecret
+    ? { output: new Writable({ write: (_chunk, _encoding, done) => done() }), terminal: true }
+    : { output: process.stderr };
+  const prompt = createInterface({ input: process.stdin, ...echo });
+  if (isSecret) process.stderr.write(question);
   const abortController = new AbortController();
   for (const event of ['SIGINT', 'close']) prompt.once(event, () => abortController.abort());
   try {
@@ -83,6 +93,7 @@ async function askTerminal(question: string): Promise<string> {
     return '';
   } finally {
     prompt.close();
+    if (isSecret) process.stderr.write('\n');
   }
 }
 

@@ -6,6 +6,7 @@ import {
   leaveServiceUnchanged,
   withMountedSecret,
   getEnvPort,
+  readEnvOptions,
   setEnvVariable,
   getEnvVariable,
   withContainerSpec,
@@ -30,7 +31,7 @@ export interface GitInstallationOptions {
 export type SecretIdsByName = Readonly<Record<string, string>>;
 
 /** Maps each `_FILE` environment variable to the secret that provides the file. */
-const GIT_SECRETS = {
+export const GIT_SECRETS = {
   PGSWARM_GIT_TOKEN_FILE: 'pgswarm-git-token',
   PGSWARM_GIT_SSH_KEY_FILE: 'pgswarm-git-key',
   PGSWARM_GIT_KNOWN_HOSTS_FILE: 'pgswarm-git-known-hosts',
@@ -60,6 +61,20 @@ export function buildGitServiceEdits(
     webhook(choices.gitWebhook, secrets),
     ...status(choices.gitStatus, secrets),
   ];
+}
+
+/** Returns the options that reproduce the service's Git configuration. */
+export function readGitOptions(spec: ServiceSpec): GitInstallationOptions {
+  const options = readEnvOptions(spec, {
+    git: GIT_REPOSITORY_VARIABLE,
+    gitBranch: 'PGSWARM_GIT_BRANCH',
+    gitPath: 'PGSWARM_GIT_PATH',
+    gitPoll: 'PGSWARM_GIT_POLL',
+    gitStatus: STATUS,
+  });
+  if (options.git === undefined) return {};
+  if (getEnvVariable(spec, WEBHOOK_SECRET_FILE_VARIABLE) === null) return options;
+  return { ...options, gitWebhook: getEnvPort(spec, WEBHOOK_PORT_VARIABLE) ?? true };
 }
 
 /**

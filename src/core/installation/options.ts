@@ -8,6 +8,7 @@ import { METRICS_PORT, OPERATOR_PORT, WEB_PAGE_PORT } from '../names';
 import { IMAGE_LABEL } from './initial-service';
 import {
   buildGitServiceEdits,
+  readGitOptions,
   validateGitOptions,
   WEBHOOK_PORT_VARIABLE,
   WEBHOOK_SECRET_FILE_VARIABLE,
@@ -20,6 +21,7 @@ import { listRegistryLogins } from './registries';
 import {
   leaveServiceUnchanged,
   getEnvPort,
+  readEnvOptions,
   setEnvVariable,
   getEnvVariable,
   withContainerSpec,
@@ -35,6 +37,8 @@ import {
 export interface InstallationOptions extends GitInstallationOptions {
   readonly image?: ResolvedImage;
   readonly page?: number | boolean;
+  /** A new value revokes all links to the web UI. */
+  readonly pageSalt?: string;
   readonly watch?: string | false;
   readonly metricsPort?: string;
   /**
@@ -84,6 +88,7 @@ export function applyInstallationOptions(
   const changes = [
     image(choices.image),
     page(choices.page),
+    setEnvVariable(SALT, choices.pageSalt),
     ...buildGitServiceEdits(choices, secrets),
     watch(choices.watch),
     setEnvVariable(METRICS, choices.metricsPort),
@@ -188,6 +193,24 @@ function portProblem(spec: ServiceSpec): string | null {
 }
 
 // ── summary ──────────────────────────────────────────────────────────────────────────────────
+
+/** Returns the options that reproduce the service's configuration, except for the image. */
+export function readInstallationOptions(spec: ServiceSpec): Omit<InstallationOptions, 'image'> {
+  const port = getEnvPort(spec, PAGE);
+  return {
+    ...readGitOptions(spec),
+    ...readEnvOptions(spec, {
+      watch: WATCH,
+      metricsPort: METRICS,
+      logLevel: LOG_LEVEL,
+      allowImages: IMAGES,
+      allowSources: SOURCES,
+      allowSecrets: SECRETS,
+    }),
+    ...(port === null ? {} : { page: port }),
+    ...(getEnvVariable(spec, MOVE_LEAD) === 'on' ? { moveSwarmLead: true } : {}),
+  };
+}
 
 /** Summarizes the current options as label and value pairs. */
 export function summarizeInstallationOptions(

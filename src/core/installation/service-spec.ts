@@ -93,6 +93,17 @@ export const getServiceEnvironment = (spec: ServiceSpec): readonly (readonly [st
 export const getEnvVariable = (spec: ServiceSpec, name: string): string | null =>
   getServiceEnvironment(spec).find(([each]) => each === name)?.[1] ?? null;
 
+/** Reads the variable of each option. Options whose variable is unset or empty are omitted. */
+export const readEnvOptions = <Option extends string>(
+  spec: ServiceSpec,
+  variables: Readonly<Record<Option, string>>,
+): Partial<Record<Option, string>> =>
+  Object.fromEntries(
+    Object.entries<string>(variables)
+      .map(([option, name]) => [option, getEnvVariable(spec, name) ?? ''] as const)
+      .filter(([, value]) => value !== ''),
+  ) as Partial<Record<Option, string>>;
+
 export function getEnvPort(spec: ServiceSpec, name: string): number | null {
   const port = Number(getEnvVariable(spec, name) ?? '');
   return port > 0 ? port : null;

@@ -1,0 +1,140 @@
+/** Collects the contents of a recovery file from a running installation. */
+import { fingerprint } from '../../adapters/keys';
+import { GIT_SECRETS } from '../../core/installation/git';
+import { readInstallationOptions } from '../../core/installation/options';
+import { getEnvVariable, type ServiceSpec } from '../../core/installation/service-spec';
+import { NEXT_ROOT_KEY_SECRET, specRecordName, stateRecordName } from '../../core/names';
+import { type Store } from '../../core/ports';
+import {
+  listRequiredSecrets,
+  type RecoveryContents,
+  type SavedCluster,
+} from '../../core/recovery/contents';
+import {
+  clusterIdentity,
+  identityRecordName,
+  type ClusterIdentity,
+} from '../../core/recovery/identity';
+import { type PostgresCluster } from '../../core/spec/generated';
+import { type SpecRecord } from '../../core/spec/spec';
+import { type ClusterState } from '../../core/state';
+import { stripImageDigest } from '../../core/swarm/image-name';
+import { createCommandError } from '../exit';
+import { type CliPorts } from '../ports';
+import { readOperatorFile, readOperatorRootKey } from './key-access';
+import { readLocalFile } from './local-files';
+
+/** Each entry of `included` has the form NAME=FILE. */
+export async function collectRecoveryContents(
+  ports: CliPorts,
+  included: readonly string[],
+): Promise<RecoveryContents> {
+  const access = ports.connect();
+  const installation = access.installation();
+  const service = await installation.service();
+  if (service === null) {
+    throw createCommandError('NotInstalled', 'pgswarm is not installed in this Swarm.');
+  }
+  const { spec } = service;
+  const rootKey = await readOperatorRootKey(ports);
+  const clusters = await collectClusters(access.store);
+  // Check for a rotation last, to detect one that started while the records were being read.
+  const names = Object.keys(await installation.secrets());
+  const stored = await installation.rootKeyFingerprint();
+  if (
+    names.includes(NEXT_ROOT_KEY_SECRET) ||
+    (stored !== null && stored !== fingerprint(rootKey))
+  ) {
+    const sentence =
+      'Could not export a recovery file: a root key rotation is in progress. Keep your previous file. Export a new one when the operators have restarted after: pgswarm root-key --finish';
+    throw createCommandError('KeyNotSettled', sentence);
+  }
+  const mtu = await installation.networkMtu();
+  return {
+    exportedAt: ports.now().toISOString(),
+    exportedBy: ports.user,
+    rootKey,
+    installation: {
+      ...readInstallationOptions(spec),
+      image: stripImageDigest(spec.TaskTemplate.ContainerSpec.Image),
+      ...(mtu === null ? {} : { mtu }),
+    },
+    clusters,
+    secrets: { ...(await readGitSecrets(ports, spec)), ...(await readIncluded(included, names)) },
+  };
+}
+
+async function collectClusters(store: Store): Promise<readonly SavedCluster[]> {
+  const names = (await store.list()).flatMap(
+    ({ name }) => /^pgswarm\.([^.]+)\.(?:spec|identity)$/.exec(name)?.[1] ?? [],
+  );
+  const clusters: SavedCluster[] = [];
+  for (const name of new Set(names)) clusters.push(await collectCluster(store, name));
+  return clusters;
+}
+
+async function collectCluster(store: Store, name: string): Promise<SavedCluster> {
+  const record = await store.read<SpecRecord>(specRecordName(name));
+  const state = await store.read<ClusterState>(stateRecordName(name));
+  const identity =
+    state === null
+      ? (await store.read<ClusterIdentity>(identityRecordName(name)))?.value
+      : clusterIdentity(state.value);
+  if (identity === undefined) {
+    throw createCommandError(
+      'NoCredentials',
+      `Could not export ${name}: the cluster is being created or deleted. Try again in a minute.`,
+    );
+  }
+  const primary = state?.value.primary ?? null;
+  if (record === null) return { name, identity, primary, document: null, requiredSecrets: [] };
+  const { spec, document } = record.value;
+  return {
+    name,
+    identity: { recovery: { formerBootstrap: spec.bootstrap ?? null }, ...identity },
+    primary,
+    document: document as PostgresCluster,
+    requiredSecrets: listRequiredSecrets(spec),
+  };
+}
+
+/** The secrets are saved under their default names, which `pgswarm install` mounts. */
+async function readGitSecrets(
+  ports: CliPorts,
+  spec: ServiceSpec,
+): Promise<RecoveryContents['secrets']> {
+  const secrets: Record<string, string> = {};
+  for (const [variable, name] of Object.entries(GIT_SECRETS)) {
+    const path = getEnvVariable(spec, variable) ?? '';
+    if (path !== '') secrets[name] = (await readOperatorFile(ports, path)).toString('base64');
+  }
+  return secrets;
+}
+
+/** Docker rejects secrets that are empty or reach this size. */
+const SECRET_BYTES_LIMIT = 500 * 1024;
+
+async function readIncluded(
+  included: readonly string[],
+  existing: readonly string[],
+): Promise<RecoveryContents['secrets']> {
+  const secrets: Record<string, string> = {};
+  for (const entry of included) {
+    const [, name = '', path = ''] = /^([^=]+)=(.+)$/.exec(entry) ?? [];
+    if (!existing.includes(name) || name.startsWith('pgswarm.')) {
+      throw createCommandError(
+        'SecretMissing',
+        `Could not include ${entry}: expected NAME=FILE, where NAME is a Docker secret that you created. See: docker secret ls`,
+      );
+    }
+    const data = await readLocalFile(path);
+    if (data.length === 0 || data.length >= SECRET_BYTES_LIMIT) {
+      throw createCommandError(
+        'SecretMissing',
+        `Could not include ${name}: ${path} is empty or too large for a Docker secret.`,
+      );
+    }
+    secrets[name] = data.toString('base64');
+  }
+  return secrets;
+}

@@ -1,0 +1,125 @@
+/**
+ * `pgswarm install --recovery-file`. Every step can be repeated. The identities are stored first and
+ * the operators start last, so that an operator never mistakes a lost cluster for a new one.
+ */
+import { randomUUID } from 'node:crypto';
+import { fingerprint } from '../../adapters/keys';
+import { version } from '../../adapters/version';
+import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET, stateRecordName } from '../../core/names';
+import {
+  describeMissingSecrets,
+  type RecoveryContents,
+  type SavedCluster,
+} from '../../core/recovery/contents';
+import { identityRecordName, type ClusterIdentity } from '../../core/recovery/identity';
+import { type ClusterState } from '../../core/state';
+import { imageForVersion } from '../../core/swarm/image-name';
+import { requireBuilt, runInstall, type InstallOptions } from '../commands/install';
+import { createCommandError, type ExitCode } from '../exit';
+import { type CliPorts } from '../ports';
+import { readOperatorRootKey, requirePrivateConnection, type KeyAccessOptions } from './key-access';
+import { openRecoveryFile } from './local-files';
+
+export interface RecoveryInstallOptions extends InstallOptions, KeyAccessOptions {
+  readonly recoveryFile?: string;
+}
+
+export async function run(
+  ports: CliPorts,
+  { recoveryFile, passphraseFile, allowInsecureConnection, ...options }: RecoveryInstallOptions,
+): Promise<ExitCode> {
+  if (recoveryFile === undefined) {
+    throw createCommandError('ChoiceRefused', '--passphrase-file requires --recovery-file.');
+  }
+  const contents = await openRecoveryFile(ports, recoveryFile, passphraseFile);
+  requirePrivateConnection(ports, allowInsecureConnection);
+  const installation = ports.connect().installation();
+  const isInstalled = (await installation.service()) !== null;
+  const existing = Object.keys(await installation.secrets());
+  const hasKey =
+    isInstalled || existing.includes(ROOT_KEY_SECRET) || existing.includes(NEXT_ROOT_KEY_SECRET);
+  if (hasKey) await requireSameRootKey(ports, contents.rootKey, isInstalled);
+  const chosen = isInstalled ? options : await withSavedOptions(ports, contents, options);
+
+  for (const cluster of contents.clusters) await importIdentity(ports, cluster, hasKey);
+  if (!hasKey) await installation.importRootKey(contents.rootKey);
+  for (const [name, data] of Object.entries(contents.secrets)) {
+    if (existing.includes(name)) ports.output.note(`Keeping the existing Docker secret ${name}.`);
+    else await installation.importSecret(name, data);
+  }
+  const code = await runInstall(ports, chosen);
+  printNextSteps(ports, contents, { recoveryFile, existing });
+  return code;
+}
+
+async function requireSameRootKey(
+  ports: CliPorts,
+  rootKey: string,
+  isInstalled: boolean,
+): Promise<void> {
+  const stored =
+    (await ports.connect().installation().rootKeyFingerprint()) ??
+    (isInstalled ? fingerprint(await readOperatorRootKey(ports)) : null);
+  if (stored === fingerprint(rootKey)) return;
+  const which = stored === null ? 'a root key that cannot be identified' : 'a different root key';
+  const sentence = `Could not install the recovery file: this Swarm already has ${which}. No changes were made. If no cluster needs that key, remove the operators (docker stack rm pgswarm) and the key (docker secret rm ${ROOT_KEY_SECRET}), and retry. Otherwise, use a different Swarm.`;
+  throw createCommandError('RootKeyDiffers', sentence);
+}
+
+/** Options on the command line override the saved ones. */
+async function withSavedOptions(
+  ports: CliPorts,
+  { installation }: RecoveryContents,
+  options: InstallOptions,
+): Promise<InstallOptions> {
+  // The saved version may be older than the data, or may not support cluster identities.
+  const image = imageForVersion(installation.image, version());
+  if (options.image === undefined) await requireBuilt(ports, image);
+  const saved = Object.entries(installation).filter(
+    ([name]) => options.git !== false || !name.startsWith('git'),
+  );
+  // With the old root key and salt, revoked links to the web UI would become valid again.
+  return { ...Object.fromEntries(saved), image, pageSalt: randomUUID(), ...options };
+}
+
+async function importIdentity(
+  { connect, output }: CliPorts,
+  { name, identity }: SavedCluster,
+  hasKey: boolean,
+): Promise<void> {
+  const { store } = connect();
+  const state = await store.read<ClusterState>(stateRecordName(name));
+  if (state !== null) {
+    const difference = state.value.uid === identity.uid ? '' : ' with a different identity';
+    output.note(`Skipping ${name}: the cluster already exists${difference}.`);
+    return;
+  }
+  const stored = await store.read<ClusterIdentity>(identityRecordName(name));
+  // An identity that `pgswarm delete` stored under this root key is newer than the file.
+  const newest =
+    hasKey && stored !== null && stored.value.recovery === undefined ? stored.value : identity;
+  const value = { ...newest, recovery: identity.recovery ?? { formerBootstrap: null } };
+  await (stored === null
+    ? store.create(identityRecordName(name), value)
+    : store.update(stored, value));
+}
+
+function printNextSteps(
+  { output }: CliPorts,
+  { clusters, secrets, exportedAt }: RecoveryContents,
+  {
+    recoveryFile,
+    existing,
+  }: { readonly recoveryFile: string; readonly existing: readonly string[] },
+): void {
+  output.print(`Installed the recovery file that was exported at ${exportedAt}.`);
+  const missing = describeMissingSecrets(clusters, [...existing, ...Object.keys(secrets)]);
+  if (missing.length > 0) {
+    output.print(
+      ['Create these missing Docker secrets before you continue:', ...missing].join('\n  '),
+    );
+  }
+  output.print(
+    `To start the clusters, apply your current cluster files. To get the saved ones, run: pgswarm recovery-file extract ${recoveryFile} --to DIR`,
+  );
+}

@@ -1,0 +1,79 @@
+/** Reads the user's files and passphrase. A passphrase is never accepted as an argument. */
+import { open, readFile, rm } from 'node:fs/promises';
+import { decryptRecoveryFile, parseRecoveryFile } from '../../adapters/files/recovery-file';
+import { errorMessage } from '../../core/errors';
+import { type RecoveryContents } from '../../core/recovery/contents';
+import { createCommandError } from '../exit';
+import { type CliPorts } from '../ports';
+
+const MIN_PASSPHRASE_LENGTH = 12;
+
+export async function readLocalFile(path: string): Promise<Buffer> {
+  try {
+    return await readFile(path);
+  } catch (error) {
+    throw createCommandError('NotAFile', `Could not read ${path}: ${errorMessage(error)}`);
+  }
+}
+
+/** Creates a file that only its owner can read. An existing file is never replaced. */
+export async function createLocalFile(path: string, text: string): Promise<void> {
+  try {
+    const file = await open(path, 'wx', 0o600);
+    try {
+      await file.writeFile(text);
+      await file.sync();
+    } catch (error) {
+      await rm(path);
+      throw error;
+    } finally {
+      await file.close();
+    }
+  } catch (error) {
+    throw createCommandError(
+      'FileNotCreated',
+      `Could not create ${path}: ${errorMessage(error)}. Specify a different path.`,
+    );
+  }
+}
+
+export async function openRecoveryFile(
+  ports: CliPorts,
+  path: string,
+  passphraseFile: string | undefined,
+): Promise<RecoveryContents> {
+  const encrypted = parseRecoveryFile((await readLocalFile(path)).toString());
+  return decryptRecoveryFile(encrypted, await readPassphrase(ports, passphraseFile));
+}
+
+export async function readNewPassphrase(
+  ports: CliPorts,
+  file: string | undefined,
+): Promise<string> {
+  const passphrase = await readPassphrase(ports, file);
+  if (passphrase.length < MIN_PASSPHRASE_LENGTH) {
+    throw createCommandError(
+      'PassphraseRefused',
+      `The passphrase must have at least ${MIN_PASSPHRASE_LENGTH} characters.`,
+    );
+  }
+  if (file === undefined && (await prompt(ports, 'Repeat the passphrase: ')) !== passphrase) {
+    throw createCommandError('PassphraseRefused', 'The passphrases do not match.');
+  }
+  return passphrase;
+}
+
+const readPassphrase = async (ports: CliPorts, file: string | undefined): Promise<string> =>
+  file === undefined
+    ? await prompt(ports, 'Passphrase: ')
+    : (await readLocalFile(file)).toString().replace(/[\r\n]+$/, '');
+
+async function prompt({ output }: CliPorts, question: string): Promise<string> {
+  const answer = await output.ask(question, { isSecret: true });
+  if (answer === '') throw createCommandError('NotConfirmed', 'Cancelled. No changes were made.');
+  if (answer !== null) return answer;
+  throw createCommandError(
+    'PassphraseRefused',
+    'Cannot ask for the passphrase without a terminal. Use --passphrase-file.',
+  );
+}

@@ -1,0 +1,86 @@
+/** The decrypted contents of a recovery file. This is a storage format: only add optional fields. */
+import { type InstallationOptions } from '../installation/options';
+import { type PostgresCluster } from '../spec/generated';
+import { type Spec } from '../spec/spec';
+import { type ClusterIdentity } from './identity';
+
+export interface RecoveryContents {
+  /** The time of the export, in ISO 8601. */
+  readonly exportedAt: string;
+  readonly exportedBy: string;
+  /** The root key, as 64 hexadecimal digits. */
+  readonly rootKey: string;
+  /** The options for `pgswarm install`. */
+  readonly installation: Omit<InstallationOptions, 'image'> & {
+    readonly image: string;
+    readonly mtu?: number;
+  };
+  readonly clusters: readonly SavedCluster[];
+  /** The included Docker secrets by name, in Base64. */
+  readonly secrets: Readonly<Record<string, string>>;
+}
+
+export interface SavedCluster {
+  readonly name: string;
+  readonly identity: ClusterIdentity;
+  /** The cluster file, or null if the Swarm had only the cluster's identity. */
+  readonly document: PostgresCluster | null;
+  /** The primary at the time of the export. */
+  readonly primary: string | null;
+  readonly requiredSecrets: readonly RequiredSecret[];
+}
+
+export interface RequiredSecret {
+  readonly name: string;
+  readonly purpose: string;
+}
+
+/** Lists the user-created Docker secrets that a spec refers to. */
+export const listRequiredSecrets = ({
+  archive,
+  tls,
+  roles = [],
+  subscriptions = [],
+}: Spec): readonly RequiredSecret[] =>
+  [
+    { name: archive.remote?.secret, purpose: 'off-site encryption key and credentials' },
+    { name: tls?.secret, purpose: 'TLS certificate' },
+    ...roles.map((role) => ({
+      name: role.passwordSecret,
+      purpose: `password for role ${role.name}`,
+    })),
+    ...subscriptions.map(({ name, from }) => ({
+      name: from.passwordSecret,
+      purpose: `password for subscription ${name}`,
+    })),
+  ].flatMap(({ name, purpose }) => (name === undefined ? [] : [{ name, purpose }]));
+
+/** Describes each required secret that is not among the available ones. */
+export const describeMissingSecrets = (
+  clusters: readonly SavedCluster[],
+  available: readonly string[],
+): readonly string[] =>
+  clusters.flatMap((cluster) =>
+    cluster.requiredSecrets
+      .filter(({ name }) => !available.includes(name))
+      .map(({ name, purpose }) => `${name} (${cluster.name}: ${purpose})`),
+  );
+
+/**
+ * Returns the cluster file for a recovery, or null if the cluster cannot be recovered from that
+ * source. The original `bootstrap` is dropped, because it would restore the cluster's initial data.
+ */
+export function buildRecoveryDocument(
+  { name, document, primary }: SavedCluster,
+  source: 'volumes' | 'off-site',
+): PostgresCluster | null {
+  if (document === null) return null;
+  const { bootstrap: _, ...spec } = document.spec;
+  if (source === 'volumes') {
+    const server = spec.servers.find((each) => each.name === primary);
+    return { ...document, spec: server === undefined ? spec : { ...spec, primary: server.name } };
+  }
+  if (spec.archive?.remote === undefined) return null;
+  const restore = { remote: true, from: name, target: { latest: true } } as const;
+  return { ...document, spec: { ...spec, bootstrap: { restore } } };
+}

@@ -1,0 +1,184 @@
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { decryptRecoveryFile, parseRecoveryFile } from '../../src/adapters/files/recovery-file';
+import { Docker } from '../../src/adapters/swarm/docker';
+import { InstallationClient } from '../../src/adapters/swarm/installation';
+import { validateClusterFile } from '../../src/cli/documents';
+import { runCli } from '../../src/cli/main';
+import { type SwarmAccess } from '../../src/cli/ports';
+import { readInstallationOptions } from '../../src/core/installation/options';
+import { getEnvVariable } from '../../src/core/installation/service-spec';
+import { NEXT_ROOT_KEY_SECRET, ROOT_KEY_SECRET } from '../../src/core/names';
+import { applySpecDefaults } from '../../src/core/spec/defaults';
+import { createInitialClusterState } from '../../src/core/state';
+import { portsOf, recordingOutput } from '../support/cli-ports';
+import { DockerService } from '../support/docker-service';
+import { document } from '../support/documents';
+import { MemoryStore } from '../support/memory-store';
+import { empty } from '../support/world';
+
+/** Format version 1. Never regenerate this file: every later release must be able to read it. */
+const FIXTURE = join(__dirname, '../contract/stored/version-1.recovery');
+const PASSPHRASE = 'correct horse battery';
+const ROOT_KEY = '0123456789abcdef'.repeat(4);
+const IDENTITY = {
+  uid: 'lost',
+  systemIdentifier: '7',
+  logins: { app: { number: 1, isOverlapping: false } },
+};
+const GIT = 'https://git.example.com/fleet.git';
+
+describe('the recovery file', function () {
+  this.timeout(60_000);
+  const config = process.env['DOCKER_CONFIG'];
+  let docker: DockerService;
+  let store: MemoryStore;
+  let directory: string;
+
+  beforeEach(async () => {
+    process.env['DOCKER_CONFIG'] = '/nowhere';
+    [docker, store] = [new DockerService(), new MemoryStore()];
+    directory = mkdtempSync(join(tmpdir(), 'pgswarm-recovery-'));
+    await docker.start();
+  });
+  afterEach(() => {
+    docker.stop();
+    rmSync(directory, { recursive: true });
+    if (config === undefined) delete process.env['DOCKER_CONFIG'];
+    else process.env['DOCKER_CONFIG'] = config;
+  });
+
+  const secret = (name: string): string => atob(docker.made.get(name)!.Data);
+  const client = (isPrivate = true) =>
+    new InstallationClient(new Docker({ address: docker.address, certificates: null }), isPrivate);
+
+  async function pgswarm(
+    line: string,
+    answer: string | null = PASSPHRASE,
+    isPrivate = true,
+  ): Promise<string> {
+    const output = recordingOutput(answer);
+    const ports = portsOf({ store, situation: null, images: { 'pgswarm:test': [] } }, output);
+    const connect = (): SwarmAccess => ({
+      ...ports.connect(),
+      installation: () => client(isPrivate),
+      execute: ({ command, streams }) => {
+        streams.stdout.write(secret(command.at(-1)!.replace('/run/secrets/', '')));
+        return Promise.resolve(0);
+      },
+    });
+    const words = line
+      .split(' ')
+      .map((word) => word.replace('DIR', directory).replace('FIXTURE', FIXTURE));
+    return `${await runCli(words, { ...ports, connect })}: ${output.text()}`;
+  }
+
+  async function createSite(): Promise<void> {
+    await client().importRootKey(ROOT_KEY);
+    await client().importSecret('pgswarm-git-token', btoa('token'));
+    await client().importSecret('keys', btoa('off-site key'));
+    writeFileSync(join(directory, 'keys'), 'off-site key');
+    await pgswarm(`install --image pgswarm:test --page 8080 --git ${GIT} --allow-images a/*`);
+    const file = document({
+      archive: { remote: { secret: 'keys', volume: 'nfs' } },
+      tls: { secret: 'certificate' },
+      bootstrap: { restore: { remote: true, from: 'ancestor', target: { latest: true } } },
+    });
+    await store.create('pgswarm.orders.spec', {
+      ...empty().record,
+      spec: applySpecDefaults(file, '10.0.200.0/24'),
+      document: file,
+    });
+    await store.create('pgswarm.orders.state', {
+      ...createInitialClusterState('orders', '', 1),
+      ...IDENTITY,
+      primary: 'pg2',
+    });
+  }
+
+  it('is exported with the same contents as the fixture, and lists missing secrets', async () => {
+    await createSite();
+    const text = await pgswarm('recovery-file export DIR/site --include-secret keys=DIR/keys');
+    expect(text).to.match(
+      /^0: [^]*not in the file:\n {2}certificate \(orders: TLS certificate\)\nStore/,
+    );
+    const path = join(directory, 'site');
+    const [exported, stored] = [path, FIXTURE].map((each) =>
+      decryptRecoveryFile(parseRecoveryFile(readFileSync(each, 'utf8')), PASSPHRASE),
+    );
+    expect(exported).to.deep.equal(stored);
+    expect(statSync(path).mode & 0o777).to.equal(0o600);
+  });
+
+  it('is not exported with unsafe arguments or during a root key rotation', async () => {
+    await createSite();
+    const line = 'recovery-file export DIR/site';
+    expect(await pgswarm(line, 'short')).to.match(/^1: .*at least 12/);
+    expect(await pgswarm(line, null)).to.match(/^1: .*--passphrase-file/);
+    expect(await pgswarm(line, PASSPHRASE, false)).to.match(/^1: .*not encrypted/);
+    expect(await pgswarm(`${line} --include-secret typo=DIR/keys`)).to.match(/^1: .*NAME=FILE/);
+    expect(await pgswarm('recovery-file export DIR/keys')).to.match(/^1: .*already exists/);
+    docker.secrets[NEXT_ROOT_KEY_SECRET] = 'next';
+    expect(await pgswarm(line)).to.match(/^1: .*rotation is in progress/);
+    expect(existsSync(join(directory, 'site'))).to.equal(false);
+  });
+
+  it('is installed although every step is interrupted', async () => {
+    writeFileSync(join(directory, 'passphrase'), `${PASSPHRASE}\r\n`);
+    const line = 'install --recovery-file FIXTURE --passphrase-file DIR/passphrase --page 9090';
+    for (const changes of [0, 1, 1, 2]) {
+      docker.changesLeft = changes;
+      expect(await pgswarm(line, null)).to.not.match(/^0: /);
+    }
+    docker.changesLeft = Infinity;
+    expect(await pgswarm(line, null)).to.match(/^0: [^]*missing Docker secrets.*\n {2}certificate/);
+    expect(await pgswarm(line, null)).to.match(/^0: [^]*No changes were made/);
+    expect([ROOT_KEY_SECRET, 'keys', 'pgswarm-git-token'].map(secret)).to.deep.equal([
+      ROOT_KEY,
+      'off-site key',
+      'token',
+    ]);
+    expect(readInstallationOptions(docker.spec!)).to.include({
+      page: 9090,
+      git: GIT,
+      allowImages: 'a/*',
+    });
+    expect(getEnvVariable(docker.spec!, 'PGSWARM_PAGE_SALT')).to.have.length(36);
+    const records = await store.list();
+    expect(records.map(({ name }) => name)).to.deep.equal(['pgswarm.orders.identity']);
+    expect(records[0]!.value).to.deep.include(IDENTITY).and.have.property('recovery');
+  });
+
+  it('changes nothing if the passphrase, the file or the root key is wrong', async () => {
+    const line = 'install --recovery-file FIXTURE';
+    expect(await pgswarm(line, 'wrong')).to.match(/^1: .*passphrase is incorrect/);
+    const text = readFileSync(FIXTURE, 'utf8');
+    for (const damaged of [
+      '',
+      'null',
+      text.slice(0, 500),
+      `${text.slice(0, 500)}_${text.slice(501)}`,
+    ]) {
+      writeFileSync(join(directory, 'bad'), damaged);
+      expect(await pgswarm('install --recovery-file DIR/bad')).to.match(/^1: .*is damaged/);
+    }
+    expect(() => parseRecoveryFile(text.replace(': 1,', ': 2,'))).to.throw(/newer version/);
+    await client().importRootKey('f'.repeat(64));
+    expect(await pgswarm(line)).to.match(/^1: .*a different root key/);
+    expect(docker.requests).to.have.length(1);
+    expect(await store.list()).to.deep.equal([]);
+  });
+
+  it('provides valid cluster files for the volumes and for the off-site copy', async () => {
+    await pgswarm('recovery-file extract FIXTURE --to DIR/volumes');
+    await pgswarm('recovery-file extract FIXTURE --to DIR/bucket --from-off-site');
+    const [volumes, bucket] = ['volumes', 'bucket'].map(
+      (each) => validateClusterFile(join(directory, each, 'orders.yaml'), []).spec,
+    );
+    expect(volumes).to.include({ primary: 'pg2' }).and.not.have.property('bootstrap');
+    expect(bucket?.bootstrap?.restore.remoteOf).to.equal('orders');
+    expect(await pgswarm('validate -f DIR/bucket/orders.yaml')).to.match(/^0: /);
+  });
+});
