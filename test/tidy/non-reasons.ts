@@ -29,7 +29,7 @@ export const NON_REASONS: readonly string[] = [
   'DestinationUnusable',
   'DockerConfigBroken CredentialHelperFailed DockerAddressUnknown DockerContextMissing',
   'GenerationChanged PageOff UnknownRole OwnCertificate NoCredentials HistoryUnreadable',
-  'TakingOver UnknownCluster NoSuperuserLogin PreviewEnded',
+  'TakingOver UnknownCluster NoSuperuserLogin PreviewEnded RecoveryFileDamaged WrongPassphrase',
   // Startup errors, and errors that are only logged or quoted in a message.
   'RootKeyUnreadable RootKeyBroken NotInService KeyNotSettled EnvironmentIncomplete UsageError',
   'MetricsPort PagePort NoControlAddress ImageUnknown StatusNotTaken StatusHeader',

@@ -90,8 +90,9 @@ async function runExtract(
     output.note(`Skipping ${cluster.name}: it has no ${missing}.`);
     return [];
   });
-  if (files.length === 0)
+  if (files.length === 0) {
     throw createCommandError('FileNotCreated', 'There are no cluster files to extract.');
+  }
   await mkdir(to, { recursive: true }).catch((error: unknown) => {
     throw createCommandError('FileNotCreated', `Could not create ${to}: ${errorMessage(error)}`);
   });
