@@ -30,6 +30,7 @@ export const generateDocuments = (): readonly GeneratedDocument[] => [
 
 const SECTIONS: Readonly<Record<RuleSection, string>> = {
   deletion: 'These rules delete a cluster. No other rules act during a deletion.',
+  rollback: 'These rules protect the data after the state record or a volume was rolled back.',
   safety: 'These rules check the preconditions for all other actions.',
   failover: 'These rules detect a failed primary and choose its replacement.',
   switchover: 'These rules complete or abort a change of primary before other work continues.',

@@ -27,6 +27,7 @@ import type * as Promote from './commands/promote';
 import type * as Psql from './commands/psql';
 import type * as Reclone from './commands/reclone';
 import type * as Report from './commands/report';
+import type * as Resolve from './commands/resolve';
 import type * as Restart from './commands/restart';
 import type * as Restore from './commands/restore';
 import type * as Simulate from './commands/simulate';
@@ -70,6 +71,7 @@ export const lazyCommands = {
   recoveryInstall: (): typeof RecoveryInstall =>
     require('./recovery-file/install') as typeof RecoveryInstall,
   report: (): typeof Report => require('./commands/report') as typeof Report,
+  resolve: (): typeof Resolve => require('./commands/resolve') as typeof Resolve,
   restart: (): typeof Restart => require('./commands/restart') as typeof Restart,
   restore: (): typeof Restore => require('./commands/restore') as typeof Restore,
   simulate: (): typeof Simulate => require('./commands/simulate') as typeof Simulate,

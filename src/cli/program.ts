@@ -34,6 +34,7 @@ import { type StatusOptions } from './commands/status';
 import { type WhyCommandOptions } from './commands/why';
 import { createArchiveCommands, createRestoreCommands } from './recovery-commands';
 import { addVerboseOption, hasVerboseOption } from './verbose';
+import { createResolveCommand } from './resolve-command';
 
 type ExitCodeHandler = (code: ExitCode) => void;
 
@@ -291,6 +292,7 @@ function maintenanceCommands(ports: CliPorts, setExitCode: ExitCodeHandler): Com
       .action(async (cluster: string, server: string | undefined, options: RestartOptions) => {
         setExitCode(await lazyCommands.restart().run(ports, cluster, server, options));
       }),
+    createResolveCommand(ports, setExitCode),
     createCommandWithHelp('reclone')
       .argument('<CLUSTER>', 'name of the cluster')
       .argument('<SERVER>', 'standby to reclone')

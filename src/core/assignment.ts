@@ -46,6 +46,7 @@ import { type DelayedStandbySpec, type ServerSpec, type Spec } from './spec/spec
 import { type ClusterState } from './state';
 import { lacksRecoverySource } from './recovery/identity';
 import { buildPasswordSettings } from './recovery/passwords';
+import { withRollbackProtection } from './rollback/assignment';
 
 /**
  * The report interval while the old primary is stopping. The switchover target already reports
@@ -68,6 +69,10 @@ function buildKeySettings({
 
 /** Builds the complete assignment for a server. */
 export function buildAssignment(view: ClusterView, server: ServerView): Assignment {
+  return withRollbackProtection(assignmentFromRecord(view, server), view, server);
+}
+
+function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment {
   const { spec, state } = view;
   return {
     cluster: spec.cluster,

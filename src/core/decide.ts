@@ -42,10 +42,12 @@ import { restoreRules } from './rules/restore';
 import { switchoverRules } from './rules/switchover';
 import { synchronousReplicationRules } from './rules/synchronous';
 import { appendClusterEvent } from './transitions/roles';
+import { rollbackRules, RULES_DURING_ROLLBACK } from './rules/rollback';
 
 /** All rules, in evaluation order. */
 export const RULES: readonly Rule[] = [
   ...deletionRules,
+  ...rollbackRules,
   ...safetyRules,
   ...restoreRules,
   ...sharedStorageRules,
@@ -133,21 +135,29 @@ const removeRecordsSteps = (view: ClusterView): readonly Step[] => [
 function decideOn(view: ClusterView): Decision {
   const { paused } = view.state;
   const decision = evaluate(view);
-  if (paused === null) return decision;
+  if (paused === null || decision.steps.length > 0) return decision;
   const pendingSuffix = decision.rule === 'steady' ? '' : `; pending: ${decision.because}`;
   const because = `reconciliation was paused by ${paused.by} at ${paused.since}${pendingSuffix}`;
   return { ...decision, rule: 'paused', because };
 }
 
-/** For a paused cluster, reports findings but returns no steps. */
+const isRollbackRule = (id: string): boolean => rollbackRules.some((rule) => rule.id === id);
+
+function applicableRules({ situation, state }: ClusterView): readonly Rule[] {
+  if (situation.record.deletion !== null) return deletionRules;
+  if (state.rollback === undefined) return RULES;
+  return RULES.filter(({ id }) => isRollbackRule(id) || RULES_DURING_ROLLBACK.includes(id));
+}
+
+/** For a paused cluster, reports findings but returns steps only to handle a rollback. */
 function evaluate(view: ClusterView): Decision {
-  const rules = view.situation.record.deletion === null ? RULES : deletionRules;
+  const rules = applicableRules(view);
   const findings: RuleFinding[] = [];
   for (const { id, evaluate } of rules) {
     const outcome = evaluate(view);
     if (outcome === null) continue;
     const { because, steps, condition, blocks } = outcome;
-    if (steps.length > 0 && view.state.paused === null) {
+    if (steps.length > 0 && (view.state.paused === null || isRollbackRule(id))) {
       return { rule: id, because, steps, findings };
     }
     findings.push({ rule: id, because, condition });
@@ -171,7 +181,7 @@ export function collectRuleFindings(
   const isDeleting = view.situation.record.deletion !== null;
   const wasReached = (id: string): boolean =>
     decision?.findings.some(({ rule }) => rule === id) === true;
-  return (isDeleting ? deletionRules : RULES).flatMap((rule) => {
+  return applicableRules(view).flatMap((rule) => {
     // Deletion and failover rules assume that the preceding rules did not match. A finding such as
     // "no server can take over" is therefore valid only if `decide` reached that rule.
     const isOrdered = isDeleting || failoverRules.includes(rule);

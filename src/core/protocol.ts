@@ -30,6 +30,8 @@ import type { RestoreProgress, RestoreFeasibility, InPlaceRestoreRequest } from 
 import type { TimelineHistoryEntry } from './replication/timelines';
 import { type WorkerReport } from './workers';
 import { type DiskHealth } from './servers/disk-health';
+import { type RelayedMarks, type VolumeLedger } from './rollback/ledger';
+import { type RecordLineage } from './rollback/lineage';
 
 /**
  * The protocol version, incremented for every task or order that earlier instance managers do not
@@ -179,6 +181,10 @@ export interface Report {
    */
   readonly follows?: string;
   readonly volume: VolumeReport;
+  /** Absent before 0.3.0, and until the volume has been used under a 0.3.0 operator. */
+  readonly ledger?: VolumeLedger;
+  /** The term in which this primary found that its volume had been rolled back. */
+  readonly rolledBackInTerm?: number;
   readonly postgres: PostgresReport;
   /** The assigned settings that are not in effect; absent in earlier versions. */
   readonly settings?: SettingsReport;
@@ -582,6 +588,12 @@ export interface Assignment {
   /** An instance ignores an assignment whose epoch or term is older than the last it accepted. */
   readonly leaderEpoch: number;
   readonly term: number;
+  /** An instance ignores the assignment if its volume proves that this lineage is outdated. */
+  readonly lineage?: RecordLineage;
+  /** For a standby, the primary's timeline if known. Later timelines must not be followed. */
+  readonly primaryTimeline?: number;
+  /** The requested reclone follows `pgswarm resolve`, so the archive must be set aside too. */
+  readonly isDataDiscarded?: true;
   readonly task: AssignedTask;
   readonly settings: InstanceSettings;
   /** The spec generation from which the settings were derived. Older operators omit this field. */
@@ -673,6 +685,8 @@ export type AssignedTask =
        * directory, and any other restore is rolled back.
        */
       readonly accepted?: string;
+      /** After a rollback, the server must start a timeline above this one. */
+      readonly forkAbove?: number;
     }
   /** Run as a standby of the upstream. */
   | {
@@ -731,7 +745,12 @@ export type AssignedTask =
    */
   | { readonly kind: 'take-over'; readonly from: string; readonly volumeId: string }
   /** Shut down cleanly, stay stopped, and report the end of WAL. */
-  | { readonly kind: 'stop'; readonly because: string };
+  | {
+      readonly kind: 'stop';
+      readonly because: string;
+      /** The whole cluster is stopped after a rollback. */
+      readonly isHeld?: true;
+    };
 
 /** The conditions under which a primary may accept writes. */
 export interface LeaseContract {
@@ -765,6 +784,8 @@ export interface HeartbeatResponse {
    * lease is granted.
    */
   readonly leaseMs: number | null;
+  /** Used to detect a rollback of the primary's volume; absent before 0.3.0. */
+  readonly marks?: RelayedMarks;
   /** The last reported flush LSN of each server, used to advance slots. */
   readonly positions: Readonly<Record<string, Lsn>>;
   /** How long archiving must stay paused; null if it is not paused. */

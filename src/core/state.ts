@@ -8,6 +8,8 @@ import type { ScratchRestoreResult, ScratchRestoreTask } from './restore/scratch
 import type { RestoreResult, RestoreTask } from './restore/task';
 import type { LeaseContract, WalDivergence, SyncStandbySet } from './protocol';
 import { type ClusterIdentity } from './recovery/identity';
+import { type Rollback } from './rollback/evidence';
+import { type StoredLineage } from './rollback/lineage';
 
 /**
  * The cluster's state record. It holds everything that must survive an operator restart and cannot
@@ -32,6 +34,10 @@ export interface ClusterState {
   readonly leaderEpoch: number;
   /** Incremented at every change of primary; 0 until the first primary is chosen. */
   readonly term: number;
+  /** Allows servers to detect a rollback of this record. Read it with `lineageOfRecord`. */
+  readonly lineage?: StoredLineage;
+  /** Set from the detection of a rollback until the chosen primary accepts writes. */
+  readonly rollback?: Rollback;
   /** The only server that is allowed to accept writes in the current term. */
   readonly primary: string | null;
   /**
@@ -223,6 +229,8 @@ export interface RollingRestart {
 export interface RecloneRequest {
   readonly id: string;
   readonly by: string;
+  /** The data was discarded with `pgswarm resolve`, so PostgreSQL must not start on it. */
+  readonly isRequired?: true;
 }
 
 /**

@@ -21,6 +21,7 @@ import { type SharedStorageMonitor } from './shared-storage/shared-storage-monit
 import { type DiskSpaceMonitor } from './volume/disk-space-monitor';
 import { type WorkerSupervisor } from './workers/supervisor';
 import { type DiskHealthMonitor } from './volume/disk-health-monitor';
+import { isForkAssigned } from './rollback/timeline-fork';
 
 export interface BackgroundComponents {
   readonly supervisor: WorkerSupervisor;
@@ -71,6 +72,10 @@ export const createInstanceComponents = (
       follow: ({ assignment, archivePauseMs, postgres }) => {
         archive.setPeers(assignment.others);
         archive.pause(archivePauseMs);
+        // The server that was chosen after a rollback must replay only its own WAL.
+        archive.limitTimeline(
+          isForkAssigned(assignment) ? 0 : (assignment.primaryTimeline ?? null),
+        );
         deferArchiveWork(archive, assignment, postgres);
       },
     },
@@ -78,7 +83,7 @@ export const createInstanceComponents = (
       report: () => backups.report(),
       follow: ({ assignment, leaderMs, postgres }) => {
         const { others, settings, backup, load } = assignment;
-        backups.setPeers(others);
+        backups.setPeers(isForkAssigned(assignment) ? [] : others);
         backups.setRetentionContext({ ...buildRetentionContext(settings, postgres), leaderMs });
         backups.applyOrder(backup);
         backups.load(load ?? null);

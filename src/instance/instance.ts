@@ -30,6 +30,7 @@ import {
 } from './lease/assignment-validation';
 import { type InstanceOptions, type InstanceRuntime } from './ports';
 import { LeaseKeeper } from './lease/lease-keeper';
+import { LedgerKeeper } from './rollback/ledger-keeper';
 
 /**
  * Time reserved for escalating a shutdown before the grace period ends and Docker sends SIGKILL.
@@ -77,6 +78,7 @@ export class Instance {
   readonly #runtime: InstanceRuntime;
   readonly #lease: LeaseKeeper;
   readonly #heartbeats: HeartbeatSender;
+  readonly #ledger: LedgerKeeper;
   readonly #lifecycle;
   readonly #bootedAtMs = performance.now();
   #promisedUntilMs: number | null = null;
@@ -115,11 +117,17 @@ export class Instance {
       onChange: () => this.#changed(),
       onFence: (reason, message) => this.#state.interrupted(reason, message),
     });
+    this.#ledger = new LedgerKeeper({
+      storage: options.ledger,
+      bootId: identity.bootId,
+      log,
+      onChange: () => this.#reconcile(),
+    });
     this.#heartbeats = new HeartbeatSender({
       identity,
       control,
       log,
-      report: () => this.#state.report(postgres.announced),
+      report: () => ({ ...this.#state.report(postgres.announced), ...this.#ledger.report() }),
       accept: (answer, sentAtMs) => this.#accept(answer, sentAtMs),
     });
     this.#lifecycle = createActor(lifecycleMachine, { input: this.#createLifecyclePorts() });
@@ -226,7 +234,8 @@ export class Instance {
     const assignment = replaceUnknownTask(received.assignment);
     const answer = { ...received, assignment };
     const before = this.#state.values.assignment;
-    const because = assignmentRejectionReason(assignment, before, identity);
+    const because =
+      assignmentRejectionReason(assignment, before, identity) ?? this.#ledger.check(answer);
     if (because !== null) {
       log.warn('Ignored an assignment from the operator', { because });
       return assignment.reportEveryMs;
@@ -260,6 +269,7 @@ export class Instance {
     this.#state.assign(assignment, answer.positions);
     const leaderMs = now === undefined ? null : Date.parse(now);
     const { report } = postgres;
+    this.#ledger.accept(answer, report, this.#state.values.volume.kind === 'tagged');
     for (const part of others) {
       part.follow?.({ assignment, archivePauseMs, leaderMs, offSite, postgres: report });
     }
@@ -365,7 +375,8 @@ export class Instance {
 
   #createLifecyclePorts(): LifecyclePorts {
     return {
-      decide: (heldBack) => chooseNextAction(this.#facts(), heldBack),
+      decide: (heldBack) =>
+        chooseNextAction(this.#facts(), [...heldBack, ...this.#ledger.blockedActions]),
       isSuperseded: (action) => {
         const task = this.#state.values.assignment?.task;
         return task !== undefined && isActionSuperseded(action, task);
@@ -406,6 +417,7 @@ export class Instance {
     const preemptionReason = PREEMPTING_ACTIONS[action.kind];
     if (preemptionReason !== undefined) this.#preemptBackgroundWork(preemptionReason);
     try {
+      if (action.kind === 'discard-data') await this.#ledger.forget();
       await this.#runtime.perform(action, signal);
       log.info('Action completed', { ...fields, durationMs: durationMs() });
     } catch (error) {
@@ -440,6 +452,12 @@ export class Instance {
  */
 function isSameWork(a: Assignment, b: Assignment): boolean {
   const workOf = (assignment: Assignment): string =>
-    JSON.stringify({ ...assignment, reportEveryMs: 0, generation: 0 });
+    JSON.stringify({
+      ...assignment,
+      reportEveryMs: 0,
+      generation: 0,
+      lineage: null,
+      primaryTimeline: 0,
+    });
   return workOf(a) === workOf(b);
 }

@@ -106,6 +106,8 @@ interface LocalStateValues {
   /** ID of a restore that reached the end of WAL before its recovery target. */
   readonly missed: string | null;
   readonly isLeaving: boolean;
+  /** The archive has been opened for the peers after a rollback. */
+  readonly isArchiveShared: boolean;
   readonly divergence: WalDivergence | null;
   readonly busy: string | null;
   readonly problem: Problem | null;
@@ -205,6 +207,7 @@ export class LocalState {
       awaited: null,
       missed: null,
       isLeaving: false,
+      isArchiveShared: false,
       divergence: options.remembered?.divergence ?? null,
       busy: null,
       problem: null,
@@ -292,6 +295,7 @@ export class LocalState {
       isSecluded: observation.isSecluded ?? false,
       isUnreadable: observation.isUnreadable ?? false,
       missed: this.#values.missed,
+      isArchiveShared: this.#values.isArchiveShared,
       ...permissions,
       syncApplied: this.#values.syncApplied,
       restartedFor: this.#values.restartedFor,

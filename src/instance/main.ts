@@ -53,6 +53,7 @@ import { WorkerSupervisor } from './workers/supervisor';
 import { isDiskHung } from '../core/servers/disk-health';
 import { createWriteProbe } from '../adapters/write-probe';
 import { DiskHealthMonitor } from './volume/disk-health-monitor';
+import { openLedgerFile } from './rollback/ledger-file';
 
 /** Runs until SIGTERM or SIGINT, waits for PostgreSQL to stop, and returns the exit code. */
 export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number> {
@@ -82,6 +83,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
     taskId: environment.taskId,
     volume,
     remembered,
+    ledger: await openLedgerFile(environment.dataVolume, volume),
     stopGraceMs: environment.stopGraceMs,
     control: metrics.timed(
       new ControlClient({ cluster, key: keys.controls, operators, operatorPort }),

@@ -22,6 +22,7 @@ import {
   writeRecoveryConfig,
   writeSynchronizedSlots,
   writeSyncStandbyConfig,
+  writeUpstreamConfig,
 } from './postgres/data-directory';
 import {
   cloneFromUpstream,
@@ -48,6 +49,8 @@ import { discardOutdatedData, takeOverSharedData } from './shared-storage/take-o
 import { openArchive, startPostgres, startStandby } from './postgres/starting';
 import { configureUpstream, detachFromUpstream } from './postgres/upstream';
 import { dataDirectory, recordPrimaryTerm, readVolumeMarkers } from './volume/volume';
+import { collectTimelineHistories, isForkAssigned, shareArchive } from './rollback/timeline-fork';
+import { setAsideDiscardedArchive } from './rollback/discarded-archive';
 
 /** Timeouts for escalating a shutdown. A switchover is abandoned long before they expire. */
 const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };
@@ -76,13 +79,15 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   'discard-data': discardOutdatedData,
   compare: runUpstreamComparison,
   rewind: rewindToUpstream,
-  reclone: async (context, action, signal) =>
+  reclone: async (context, action, signal) => {
+await setAsideDiscardedArchive(context);
     await recloneDataDirectory(
       context,
       action,
       signal,
       async (copying) => await cloneFromUpstream(context, copying, signal),
-    ),
+    );
+},
   settle: completeRejoin,
   'start-primary': async (context, _, signal) => {
     if (context.state.values.marks.restored !== null) {
@@ -91,8 +96,18 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
     } else await clearRecoveryTarget(dataDirectory(context.environment.dataVolume));
     await startPostgres(context, signal);
   },
-  'start-standby': startStandby,
-  promote: async ({ environment, postgres, archive, summaries, state }) => {
+  'start-standby': async (context, action, signal) => {
+    const { environment, machine, state } = context;
+    if (isForkAssigned(state.values.assignment)) {
+      await writeUpstreamConfig(dataDirectory(environment.dataVolume), null, machine);
+    }
+    await startStandby(context, action, signal);
+  },
+  'share-archive': shareArchive,
+  promote: async ({ environment, postgres, archive, summaries, state, log }, _, signal) => {
+    if (isForkAssigned(state.values.assignment)) {
+      await collectTimelineHistories({ archive, log }, signal);
+    }
     await archive.whilePromoting(
       async () => await summaries.whilePromoting(async () => await postgres.promote()),
     );

@@ -7,6 +7,7 @@ import { type InstanceIdentity, type LocalState, type PersistedVolumeState } fro
 import { type InstanceComponent } from './instance-component';
 import { type Watchdog } from './lease/watchdog';
 import { type InstanceAction } from './next-action/action';
+import { type LedgerStorage } from './rollback/ledger-keeper';
 
 /** The subset of `LocalPostgres` needed to observe, stop and fence the server. */
 export type PostgresPort = Pick<
@@ -60,6 +61,8 @@ export interface InstanceOptions {
   readonly taskId: string | null;
   readonly volume: VolumeReport;
   readonly remembered?: PersistedVolumeState;
+  /** If absent, the ledger is kept only in memory. */
+  readonly ledger?: LedgerStorage;
   readonly stopGraceMs: number;
   readonly control: ControlClientPort;
   readonly peers: PeersPort;

@@ -54,7 +54,7 @@ export class LeaderElection {
   /** Null if the record must be read again. */
   #observed: ObservedRecord | null = null;
   #leadership: LeadershipPeriod | null = null;
-  /** The highest epoch in any leader record that this operator read or wrote. */
+  /** The highest epoch in any leader record or report that this operator has seen. */
   #lastEpoch = 0;
   /** The time by which all leases granted by the previous leader will have expired. */
   #leasesEndMs = 0;
@@ -86,6 +86,17 @@ export class LeaderElection {
   leftMs(): number {
     if (this.#leadership === null) return 0;
     return Math.max(0, remainingLeadershipMs(this.#leadership, this.#nowMs(), this.#timing));
+  }
+
+  /**
+   * Notes the epoch that a server last accepted. After a rollback of the store, it can exceed the
+   * leader's epoch, and the server would ignore every assignment. The leader then steps down, and
+   * takes over again with a higher epoch unless another operator really is the leader.
+   */
+  noteEpoch(epoch: number): void {
+    if (this.#leadership === null || epoch <= this.#leadership.epoch) return;
+    this.#lastEpoch = Math.max(this.#lastEpoch, epoch);
+    this.#lose(`A server has already seen leader epoch ${epoch}.`);
   }
 
   /** Returns the last known `host:port` of the leader, or null if there is none. */

@@ -36,6 +36,7 @@ export interface OperatorPorts extends Omit<
     isLeading(): boolean;
     leftMs(): number;
     leaderAddress(): string | null;
+    noteEpoch?(epoch: number): void;
     handOver(node: string, isStillFit: () => boolean): void;
   };
   /** Transfers Swarm leadership away from primaries. Omit it to disable such transfers. */
@@ -130,6 +131,7 @@ export class Operator {
   }
 
   report(report: Report): HeartbeatResponse | NotLeaderResponse {
+    this.#ports.leadership.noteEpoch?.(report.obeys?.leaderEpoch ?? 0);
     const answer = this.#isLeading() ? this.#controllers.get(report.cluster)?.report(report) : null;
     return answer ?? { notLeader: true, leader: this.#ports.leadership.leaderAddress() };
   }

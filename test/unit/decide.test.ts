@@ -1477,6 +1477,7 @@ const CASES: readonly Case[] = [
 
 /** Rule sections that are tested in separate files. */
 const ELSEWHERE: readonly RuleSection[] = [
+  'rollback',
   'failover',
   'contract',
   'synchronous',

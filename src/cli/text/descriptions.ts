@@ -202,6 +202,11 @@ export const COMMAND_DESCRIPTIONS = {
     summary: 'restart PostgreSQL',
     examples: ['pgswarm restart orders', 'pgswarm restart orders pg2'],
   },
+  resolve: {
+    does: "Resumes a cluster that was stopped because its state in Swarm or its primary's volume was rolled back. Without --keep, lists the data on each server and changes nothing.",
+    summary: 'choose which data to keep after a rollback',
+    examples: ['pgswarm resolve orders', 'pgswarm resolve orders --keep pg2 --accept-data-loss'],
+  },
   reclone: {
     does: 'Rebuilds a standby from the primary. Its data volume must be empty unless you specify --replace-data. The old data is kept until the standby is streaming again, so the volume needs space for both copies.',
     summary: 'rebuild a standby from the primary',

@@ -31,6 +31,8 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
       RestoreUndecided: 'restore is waiting to be accepted or undone',
       Restoring: 'restore is in progress',
       SecondPrimary: 'a second server is accepting writes',
+      StaleRecord: 'cluster state is older than the data',
+      PrimaryRolledBack: "primary's data volume was rolled back",
       Stopping: 'primary is stopping for a switchover',
       VolumeForeign: 'data volume contains unexpected files',
       VolumeUnusable: 'data volume cannot be used',

@@ -179,15 +179,15 @@ export const highestLeaderEpoch = (records: readonly unknown[]): number =>
   );
 
 /**
- * Builds the record that an operator writes to become leader. `lastEpoch` is used only if no record
- * exists.
+ * Builds the record that an operator writes to become leader. `lastEpoch` matters only if the record
+ * was removed or rolled back.
  */
 export function claimLeaderRecord(
   record: LeaderRecord | null,
   { holder, address }: OperatorIdentity,
   lastEpoch = 0,
 ): LeaderRecord {
-  const epoch = (record?.epoch ?? lastEpoch) + 1;
+  const epoch = Math.max(record?.epoch ?? 0, lastEpoch) + 1;
   return { holder, address, counter: 0, epoch, released: false, handedTo: null };
 }
 

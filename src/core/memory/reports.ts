@@ -61,6 +61,7 @@ const VOLATILE_FIELDS: readonly string[] = [
   'waiting',
   'window',
   'remote',
+  'tick',
   'writeDelayMs',
   'flushDelayMs',
   'replayDelayMs',

@@ -4,7 +4,6 @@
  */
 import { highestReceivedLsn } from '../failover/candidates';
 import { initialLeaseContract } from '../failover/contract';
-import { compareLsn, type Lsn } from '../postgres/lsn';
 import { MIN_PROTOCOL_FOR_RESTORE_ROLLBACK, type Report, type VolumeTag } from '../protocol';
 import { withInheritedPasswords } from '../recovery/passwords';
 import { describeBootstrapRestore, type BootstrapRestore } from '../restore/bootstrap';
@@ -19,47 +18,12 @@ import { type ClusterState } from '../state';
 import { beginInitialization, recordFirstPrimary } from '../transitions/roles';
 import { buildStateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
+import { dataPositionOf, describeDataPosition, isAhead } from '../servers/data-position';
+import { inheritLineage } from '../rollback/adoption';
 
 const notReady = (reason: string): RaisedCondition => ({ type: 'Ready', reason });
 
 const isNew = ({ state }: ClusterView): boolean => state.systemIdentifier === null;
-
-/**
- * A server's last WAL position before a primary is chosen. Positions are compared by timeline, then
- * by LSN.
- */
-interface Position {
-  readonly timeline: number;
-  readonly lsn: Lsn;
-  /**
-   * Whether the server was the primary and did not shut down cleanly. If so, its WAL may extend
-   * past `lsn`, and no standby on this timeline can be ahead of it.
-   */
-  readonly isOpen: boolean;
-}
-
-function positionOf({ report }: ServerView): Position | null {
-  const postgres = report?.postgres;
-  if (postgres?.state === 'stopped' && postgres.control !== null) {
-    const { timeline, endLsn, clusterState } = postgres.control;
-    const isOpen = !postgres.standbySignal && !clusterState.startsWith('shut down');
-    return { timeline, lsn: endLsn, isOpen };
-  }
-  if (postgres?.state === 'standby') {
-    const { timeline, replayedLsn, receivedLsn } = postgres;
-    return { timeline, lsn: furthest(replayedLsn, receivedLsn), isOpen: false };
-  }
-  return postgres?.state === 'primary'
-    ? { timeline: postgres.timeline, lsn: postgres.lsn, isOpen: false }
-    : null;
-}
-
-const furthest = (a: Lsn, b: Lsn | null): Lsn => (b !== null && compareLsn(b, a) > 0 ? b : a);
-
-function isAhead(a: Position, b: Position): boolean {
-  if (a.timeline !== b.timeline) return a.timeline > b.timeline;
-  return !b.isOpen && (a.isOpen || compareLsn(a.lsn, b.lsn) > 0);
-}
 
 /**
  * The data volumes that already hold data when a cluster is created. Determined only after all
@@ -126,24 +90,21 @@ function checkNewestData(view: ClusterView, tags: readonly VolumeTag[]): string 
   const { primary } = view.spec;
   const declared = view.servers.find(({ name }) => name === primary);
   const own =
-    declared === undefined || serverVolumeTag(declared) === null ? null : positionOf(declared);
+    declared === undefined || serverVolumeTag(declared) === null ? null : dataPositionOf(declared);
   if (own === null) {
     const other = tags.find(({ server }) => server !== primary)?.server ?? '';
     return `the declared primary ${primary} has no data, but ${other} does; declare ${other} as primary`;
   }
   for (const server of view.servers) {
     if (server === declared || serverVolumeTag(server) === null) continue;
-    const position = positionOf(server);
+    const position = dataPositionOf(server);
     if (position === null) return `the WAL position of ${server.name} is not yet known`;
     if (isAhead(position, own)) {
-      return `${server.name} ${position.isOpen ? 'was the primary and did not shut down cleanly, so it may have' : 'has'} newer data (${describe(position)}) than the declared primary ${primary} (${describe(own)}); declare ${server.name} as primary, and switch back once both servers are running`;
+      return `${server.name} ${position.isOpen ? 'was the primary and did not shut down cleanly, so it may have' : 'has'} newer data (${describeDataPosition(position)}) than the declared primary ${primary} (${describeDataPosition(own)}); declare ${server.name} as primary, and switch back once both servers are running`;
     }
   }
   return null;
 }
-
-const describe = ({ timeline, lsn, isOpen }: Position): string =>
-  `timeline ${timeline}, ${lsn}${isOpen ? ' or later' : ''}`;
 
 /** Returns the updated cluster state with `server` as the first primary. */
 function stateWithFirstPrimary(
@@ -157,7 +118,7 @@ function stateWithFirstPrimary(
   const first = recordFirstPrimary(view.state, server.name, {
     ...begun,
     tags,
-    timeline: begun.kind === 'initialised' ? (positionOf(server)?.timeline ?? null) : null,
+    timeline: begun.kind === 'initialised' ? (dataPositionOf(server)?.timeline ?? null) : null,
     contract: initialLeaseContract(view, server.name),
     at: view.situation.now,
   });
@@ -239,7 +200,8 @@ export const bootstrapRules: readonly Rule[] = [
       const { primary } = view.spec;
       const server = view.servers.find(({ name }) => name === primary);
       if (server === undefined) throw new Error(`server ${primary} is not in the spec`);
-      return buildStateUpdateSteps(stateWithFirstPrimary(view, server, { kind: 'adopted', tags }), {
+      const adopted = stateWithFirstPrimary(view, server, { kind: 'adopted', tags });
+      return buildStateUpdateSteps(inheritLineage(adopted, view, server), {
         summary: `start ${primary} as primary with its existing data`,
         message: `starting ${primary} as primary with its existing data`,
       });

@@ -8,9 +8,11 @@ import { type ClusterState } from '../state';
 import { type WriteStateRecordStep, type Step } from '../steps';
 import { describeServerStates, describeSpecSource } from '../history';
 import { appendClusterEvent } from '../transitions/roles';
+import { advanceLineage } from '../rollback/lineage';
 
 export type RuleSection =
   | 'deletion'
+  | 'rollback'
   | 'safety'
   | 'failover'
   | 'switchover'
@@ -150,5 +152,6 @@ function recordStep(
     // events.
     ...(next.change === view.state.change ? {} : { evidence: describeServerStates(view) }),
   };
-  return { kind: 'record', summary, next: appendClusterEvent(next, event) };
+  const advanced = advanceLineage(view.state, next, now);
+  return { kind: 'record', summary, next: appendClusterEvent(advanced, event) };
 }

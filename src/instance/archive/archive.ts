@@ -381,6 +381,7 @@ export class Archive implements WalRetentionPort {
     const parts = this.#components;
     if (parts === null) return;
     parts.following.reset();
+    await this.#histories.publish();
     const prepared = (async (): Promise<void> => {
       await parts.restorer.open();
       await parts.store.open();
@@ -412,7 +413,7 @@ export class Archive implements WalRetentionPort {
   async whilePromoting(promote: () => Promise<void>): Promise<void> {
     this.withhold(true, 'promoting');
     try {
-      await promote();
+      await this.#histories.whileUnlimited(promote);
     } finally {
       // Clear all reasons for withholding WAL: none applies to a primary, and `pg_rewind` may need
       // archived WAL later.
@@ -436,6 +437,11 @@ export class Archive implements WalRetentionPort {
   /** Sets the target timeline for replay. Null selects the latest timeline. */
   replayTo(target: ReplayTarget | null): void {
     this.#histories.replayTo(target);
+  }
+
+  /** Hides all timelines above `limit` from PostgreSQL. Null removes the limit. */
+  limitTimeline(limit: number | null): void {
+    this.#histories.limitTimeline(limit);
   }
 
   /** Archives a file that PostgreSQL does not pass to `archive_command`. */
@@ -612,7 +618,7 @@ export class Archive implements WalRetentionPort {
       store,
       spoolDirectory,
       segmentBytes,
-      belongs: (file) => this.#histories.belongs(file, segmentBytes),
+      belongs: (file) => this.#histories.mayReplay(file, segmentBytes),
       mayAskPeers: () => !this.#isStopping,
       fetchFromPeer: this.#createPeerFetcher(database),
     });

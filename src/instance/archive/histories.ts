@@ -18,6 +18,7 @@ import {
   findTimelineLineage,
   newestTimelineLineage,
   parseTimelineHistory,
+  timelineHistoryFileName,
   type TimelineHistories,
 } from '../../core/replication/timelines';
 import { type ArchiveStore } from './archive-store';
@@ -46,6 +47,12 @@ export class TimelineHistoryCache {
   /** The store revision that was last scanned. */
   #scannedRevision: string | null = null;
   #target: ReplayTarget | null = null;
+  /** The contents of the known history files, keyed by timeline. */
+  readonly #texts = new Map<number, string>();
+  /** The timelines whose history files PostgreSQL can read. */
+  readonly #published = new Set<number>();
+  #limit: number | null = null;
+  #isUnlimited = false;
   #learning: Promise<void> = Promise.resolve();
   #joined: { readonly parts: readonly TimelineHistories[]; readonly all: TimelineHistories } = {
     parts: [],
@@ -73,12 +80,60 @@ export class TimelineHistoryCache {
   /** Clears the cached histories. Must be called when the database system changes. */
   forget(): void {
     this.#own = {};
+    this.#texts.clear();
     this.#scannedRevision = null;
   }
 
   /** Sets the target timeline for replay. Null selects the latest timeline. */
   replayTo(target: ReplayTarget | null): void {
     this.#target = target;
+  }
+
+  /**
+   * Hides the timelines above `limit`. PostgreSQL follows the highest timeline that has a history
+   * file, even if the primary is on a different one.
+   */
+  limitTimeline(limit: number | null): void {
+    if (limit === this.#limit) return;
+    this.#limit = limit;
+    this.publish().catch((error: unknown) => {
+      this.#options.log.warn('Could not update the timeline history files for PostgreSQL', {
+        error: errorMessage(error),
+      });
+    });
+  }
+
+  /** Lifts the limit for a promotion, so that PostgreSQL picks an unused timeline ID. */
+  async whileUnlimited(promote: () => Promise<void>): Promise<void> {
+    this.#isUnlimited = true;
+    try {
+      await this.publish();
+      await promote();
+    } finally {
+      this.#isUnlimited = false;
+    }
+  }
+
+  /** Updates the history files that PostgreSQL can read to match the limit. */
+  async publish(): Promise<void> {
+    await this.#serialize(async () => {
+      for (const [timeline, text] of this.#texts) {
+        if (this.#isVisible(timeline) !== this.#published.has(timeline)) {
+          await this.#publishFile(timeline, text);
+        }
+      }
+    });
+  }
+
+  /** Whether a file may be served to the local PostgreSQL server. */
+  mayReplay(file: WalFile, segmentBytes: number): boolean {
+    if (this.#limit === null) return this.belongs(file, segmentBytes);
+    if (file.timeline > this.#limit) return false;
+    const segment = parseWalSegmentName(formatWalFileName(file), segmentBytes);
+    const lineage = findTimelineLineage(this.#limit, this.all);
+    return segment === null || lineage === null
+      ? this.belongs(file, segmentBytes)
+      : isSegmentInLineage(segment, lineage, segmentBytes);
   }
 
   belongs(file: WalFile, segmentBytes: number): boolean {
@@ -132,7 +187,29 @@ export class TimelineHistoryCache {
   async load(file: WalFile, path: string): Promise<void> {
     if (file.kind !== 'history') return;
     const text = await readFile(path, 'utf8');
-    const learning = this.#learning.then(async () => await this.#add(file, text));
+    await this.#serialize(async () => await this.#add(file, text));
+  }
+
+  #isVisible(timeline: number): boolean {
+    return this.#isUnlimited || timeline <= (this.#limit ?? Infinity);
+  }
+
+  async #publishFile(timeline: number, text: string): Promise<void> {
+    const path = join(
+      timelineHistoryDirectory(this.#options.socket),
+      timelineHistoryFileName(timeline),
+    );
+    if (this.#isVisible(timeline)) {
+      await writeFileDurably(path, text);
+      this.#published.add(timeline);
+    } else {
+      await rm(path, { force: true });
+      this.#published.delete(timeline);
+    }
+  }
+
+  async #serialize(update: () => Promise<void>): Promise<void> {
+    const learning = this.#learning.then(update);
     this.#learning = learning.catch(() => undefined);
     await learning;
   }
@@ -143,10 +220,8 @@ export class TimelineHistoryCache {
    */
   async #add(file: WalFile & { readonly kind: 'history' }, text: string): Promise<void> {
     const history = parseTimelineHistory(text);
-    await writeFileDurably(
-      join(timelineHistoryDirectory(this.#options.socket), formatWalFileName(file)),
-      text,
-    );
+    await this.#publishFile(file.timeline, text);
+    this.#texts.set(file.timeline, text);
     this.#own = { ...this.#own, [file.timeline]: history };
   }
 }

@@ -191,6 +191,12 @@ export class BackupManager {
   use(systemIdentifier: string): void {
     if (this.#systemIdentifier === systemIdentifier) return;
     this.#systemIdentifier = systemIdentifier;
+    this.reopen();
+  }
+
+  /** Reads the backups again after the archive directory has been replaced. */
+  reopen(): void {
+    this.#opening = null;
     this.#listed = [];
     for (const { supervised } of Object.values(this.#workers)) supervised.restart();
   }

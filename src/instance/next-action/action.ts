@@ -47,6 +47,8 @@ export type InstanceAction =
   | { readonly kind: 'inspect' }
   | { readonly kind: 'note-term'; readonly term: number }
   | { readonly kind: 'stop' }
+  /** Offer the archive to the peers while PostgreSQL is stopped after a rollback. */
+  | { readonly kind: 'share-archive' }
   /**
    * Replicate from `upstream`. If set, `misledBy` is an address at which the upstream was
    * unreachable.

@@ -79,6 +79,8 @@ export interface LocalServerFacts extends LeasePermissions {
   readonly isOutOfReach: boolean;
   /** An upstream address that turned out to be unreachable. */
   readonly misledBy: string | null;
+  /** The archive has been opened for the peers after a rollback. */
+  readonly isArchiveShared?: boolean;
 }
 
 export const isPostgresRunning = ({ state }: PostgresReport): boolean =>

@@ -113,8 +113,18 @@ function planActions(facts: LocalServerFacts): readonly InstanceAction[] {
       return isDone ? [] : planIdleActions(facts, true);
     }
     case 'stop':
-      return isPostgresRunning(facts.postgres) ? [{ kind: 'stop' }] : [];
+      return planStopActions(facts, task.isHeld === true);
   }
+}
+
+function planStopActions(
+  { postgres, volume, isArchiveShared }: LocalServerFacts,
+  isHeld: boolean,
+): readonly InstanceAction[] {
+  if (isPostgresRunning(postgres)) return [{ kind: 'stop' }];
+  return isHeld && volume.kind === 'tagged' && isArchiveShared !== true
+    ? [{ kind: 'share-archive' }]
+    : [];
 }
 
 /** With shared storage, a server is idle while another server owns the data. */

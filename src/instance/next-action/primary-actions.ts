@@ -1,5 +1,5 @@
 /** Chooses the actions that start and maintain a primary. */
-import { type AssignedTask } from '../../core/protocol';
+import { type AssignedTask, type PostgresReport } from '../../core/protocol';
 import { type InstanceAction } from './action';
 import { isPostgresRunning, type LocalServerFacts } from './facts';
 import {
@@ -16,6 +16,12 @@ import {
   planUnresponsiveServerActions,
 } from './maintenance-actions';
 
+/** Only a promotion starts a new timeline, so a primary that needs one starts as a standby. */
+const needsPromotion = (
+  { standbySignal, control }: Extract<PostgresReport, { state: 'stopped' }>,
+  forkAbove = 0,
+): boolean => standbySignal || (control !== null && control.timeline <= forkAbove);
+
 export function planPrimaryActions(
   facts: LocalServerFacts,
   task: Extract<AssignedTask, { kind: 'primary' }>,
@@ -24,7 +30,8 @@ export function planPrimaryActions(
   if (facts.isSecluded && isPostgresRunning(postgres)) return [{ kind: 'stop' }];
   switch (postgres.state) {
     case 'stopped':
-      if (postgres.standbySignal) return [{ kind: 'start-standby', upstream: null }];
+      if (needsPromotion(postgres, task.forkAbove))
+        return [{ kind: 'start-standby', upstream: null }];
       return facts.mayBegin ? [{ kind: 'start-primary' }] : [];
     case 'standby':
       // A warm standby accepts no connections, so it can be neither promoted nor observed. Restart

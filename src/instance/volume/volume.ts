@@ -141,6 +141,7 @@ export const EMPTY_VOLUME_MARKERS: VolumeMarkers = {
 
 /** The write probe reuses the lock file, because earlier versions reject unknown files. */
 export const probeFilePath = (volume: string): string => join(volume, '.lock');
+export const volumeTagPath = (volume: string): string => join(volume, TAG);
 export const reserveFilePath = (volume: string): string => join(volume, RESERVE);
 export const spoolDirectoryPath = (volume: string): string => join(volume, SPOOL);
 export const divergedWalDirectory = (volume: string): string => join(volume, DIVERGED);

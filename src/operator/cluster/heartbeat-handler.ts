@@ -13,6 +13,7 @@ import { type ClusterView } from '../../core/situation';
 import { type PendingObservationUpdate, type ClusterObservationTracker } from './memory';
 import { findReportError } from './usable-report';
 import { AssignmentWatchers } from './watchers';
+import { relayMarks } from '../../core/rollback/ledger';
 
 export interface HeartbeatHandlerPorts {
   readonly cluster: string;
@@ -91,7 +92,8 @@ export class HeartbeatHandler {
     const atMs = clock.monotonicMs();
     const offSite = assignment.copiesOffSite === true ? { offSite: buildUploadContext(view) } : {};
     const positions = collectFlushLsns(view);
-    return { assignment, leaseMs, positions, archivePauseMs, now, atMs, ...offSite };
+    const marks = relayMarks(view, server);
+    return { assignment, leaseMs, positions, marks, archivePauseMs, now, atMs, ...offSite };
   }
 
   /**

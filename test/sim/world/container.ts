@@ -2,6 +2,7 @@
  * Simulates a container with the production instance manager, its watchdog and PostgreSQL. All
  * processes exit when the instance manager does.
  */
+import { setTimeout as pause } from 'node:timers/promises';
 import { ControlClient } from '../../../src/adapters/control/client';
 import { PeerClient } from '../../../src/adapters/control/peer-client';
 import { type Log } from '../../../src/adapters/log';
@@ -23,12 +24,14 @@ import { SimWatchdog } from './watchdog';
 import { SimLocalPostgres } from './local-postgres';
 import { perform } from './perform';
 import { type Data, type Postgres, type PostgresWorld } from './postgres';
+import { type VolumeLedger } from '../../../src/core/rollback/ledger';
 
 /** The state that survives the container. */
 export interface Volume {
   readonly postgres: Postgres;
   tag: VolumeTag | null;
   marks: VolumeMarkers;
+  ledger: VolumeLedger | null;
   divergence: WalDivergence | null;
   /** The previous data directory, kept until the new copy is streaming. */
   oldCopy: Data | null;
@@ -55,6 +58,7 @@ export interface ContainerOptions {
 
 /** The time needed to start Node.js and inspect the volume. */
 const BOOT_MS = { min: 200, max: 700 };
+const LEDGER_WRITE_MS = 3;
 const STOP_GRACE_MS = 60_000;
 /** The time between the exit of PID 1 and the termination of all other processes. */
 const KERNEL_MS = { min: 0, max: 30 };
@@ -162,6 +166,13 @@ export class Container {
       taskId,
       volume: volume.tag === null ? { kind: 'empty' } : { kind: 'tagged', tag: volume.tag },
       remembered: { marks: volume.marks, divergence: volume.divergence },
+      ledger: {
+        initial: volume.ledger,
+        write: async (ledger) => {
+          await pause(LEDGER_WRITE_MS);
+          volume.ledger = ledger;
+        },
+      },
       stopGraceMs: STOP_GRACE_MS,
       control: this.#observed(control),
       peers,

@@ -67,6 +67,10 @@ export class SimNode {
     return this.#volume?.postgres ?? null;
   }
 
+  get volume(): Volume | null {
+    return this.#volume;
+  }
+
   get operator(): RunningOperator | null {
     return this.#operator?.process.isAlive === true ? this.#operator : null;
   }
@@ -218,6 +222,7 @@ export class SimNode {
     this.#volume ??= {
       postgres: new Postgres(service.server, this.name, this.#world.postgresWorld(service.server)),
       tag: null,
+      ledger: null,
       marks: EMPTY_VOLUME_MARKERS,
       divergence: null,
       oldCopy: null,

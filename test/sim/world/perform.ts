@@ -68,6 +68,7 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     world.happen({ kind: 'discarded', server: model.server, had: model.end, has: null });
     model.data = null;
     volume.tag = null;
+    volume.ledger = null;
     await postgres.inspect();
     state.set({ volume: { kind: 'empty' } });
   },
@@ -95,9 +96,17 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     volume.marks = marks;
     mark(volume, state, { primaryTerm: term });
   },
+  'share-archive': async ({ state }) => {
+    await pause(NOTE_MS);
+    state.set({ isArchiveShared: true });
+  },
   'start-primary': start,
   'start-standby': startStandby,
-  promote: async ({ postgres }) => await postgres.promote(),
+  promote: async ({ model, postgres, state }) => {
+    const task = state.values.assignment?.task;
+    model.highestArchivedTimeline = task?.kind === 'primary' ? (task.forkAbove ?? 0) : 0;
+    await postgres.promote();
+  },
   stop: async ({ postgres }) => await postgres.stop(STOP_LIMITS),
   inspect: async ({ postgres }) => await postgres.inspect(),
   follow: async ({ model, postgres, state }, { upstream }) => {
@@ -277,17 +286,19 @@ async function takeOver(
 
 async function reclone(
   performer: Performer,
-  { upstream }: Extract<InstanceAction, { kind: 'reclone' }>,
+  { upstream, requestId }: Extract<InstanceAction, { kind: 'reclone' }>,
   signal: AbortSignal,
 ): Promise<void> {
   const { model, postgres, state, volume } = performer;
-  if (!volume.marks.isHalfRewound) await standingTo(performer, upstream, signal);
+  if (requestId !== undefined) await postgres.stop(STOP_LIMITS);
+  else if (!volume.marks.isHalfRewound) await standingTo(performer, upstream, signal);
   if (volume.oldCopy !== null && model.data?.isStandby === false) {
     throw new OperatingError('refused', 'OldCopyInTheWay', 'an old copy already exists');
   }
   const copy = await copyOf(performer, upstream, signal);
   volume.oldCopy ??= model.data;
   model.data = copy;
+  if (requestId !== undefined) mark(volume, state, { reclonedFor: requestId });
   mark(volume, state, { hasOldCopy: true, isHalfRewound: false, primaryTerm: null });
   await postgres.inspect();
   state.set({ rejoin: null, upstream });

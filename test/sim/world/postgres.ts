@@ -112,6 +112,8 @@ const SHUTDOWN_WAIT_MS = 3_000;
 const SHUTDOWN_POLL_MS = 10;
 
 export class Postgres {
+  /** A promotion picks a timeline above this one. */
+  highestArchivedTimeline = 0;
   /** The parameters in effect since the last start. All simulated parameters require a restart. */
   startedWith: Readonly<Record<string, string>> = {};
   /** Notifies the instance manager when streaming stops. */
@@ -295,7 +297,11 @@ export class Postgres {
       const { data } = this;
       if (run !== this.#run || run.phase !== 'running' || data === null) return;
       this.#world.happen({ kind: 'promoted', server: this.server, from: data.end });
-      const next = branchAt(data.end);
+      const branch = branchAt(data.end);
+      const next = {
+        ...branch,
+        timeline: Math.max(branch.timeline, this.highestArchivedTimeline + 1),
+      };
       data.end = after({ branch: next, lsn: data.end.lsn });
       data.isStandby = false;
       data.clusterState = 'in production';

@@ -1,0 +1,127 @@
+/** `pgswarm resolve`: chooses which data to keep after a rollback has stopped the cluster. */
+import { describeServerData, findNewestServer } from '../../core/rollback/evidence';
+import {
+  findResolutionObstacle,
+  listDataLossRisks,
+  listServersToReclone,
+  resolveRollback,
+} from '../../core/rollback/resolution';
+import { type ClusterView, type ServerView } from '../../core/situation';
+import { withdrawResolution } from '../../core/transitions/rollback';
+import { loadCluster } from '../cluster';
+import { requireConfirmation } from '../confirm';
+import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
+import { type CliPorts } from '../ports';
+import { requireServer } from '../servers';
+import { submitRequest } from '../submit-request';
+import { waitForCluster } from '../wait';
+
+export interface ResolveOptions {
+  readonly keep?: string;
+  readonly acceptDataLoss?: boolean;
+  readonly cancel?: boolean;
+  readonly yes?: boolean;
+  readonly wait: number;
+}
+
+export async function run(
+  ports: CliPorts,
+  cluster: string,
+  options: ResolveOptions,
+): Promise<ExitCode> {
+  const { view, silence } = await loadCluster(ports, cluster);
+  const { rollback, primary } = view.state;
+  if (options.keep !== undefined) requireServer(view.spec, options.keep);
+  if (silence !== null) {
+    throw createCommandError('CannotResolve', `Could not examine the servers: ${silence}`);
+  }
+  const kept = view.servers.find(({ name }) => name === options.keep);
+  if (rollback === undefined) {
+    const text = `No rollback has been detected in ${cluster}.`;
+    if (kept !== undefined) throw createCommandError('CannotResolve', text);
+    ports.output.print(text);
+  } else if (options.cancel === true) {
+    const message = `${ports.user} withdrew the choice of ${primary ?? ''} as primary`;
+    await submitRequest(ports, cluster, { verb: 'resolve', message, grant: withdrawResolution });
+    ports.output.print(`All servers of ${cluster} stay stopped until you choose a server to keep.`);
+  } else if (rollback.forkAbove !== undefined) {
+    const text = `${primary ?? ''} is already being promoted. To choose again, run: pgswarm resolve ${cluster} --cancel`;
+    throw createCommandError('CannotResolve', text);
+  } else if (kept === undefined) printChoices(ports, view, rollback.evidence);
+  else {
+    await obtainConsent(ports, view, kept, options);
+    await keep(ports, view, kept, options);
+  }
+  return EXIT_SUCCESS;
+}
+
+function printChoices({ output }: CliPorts, view: ClusterView, evidence: string): void {
+  const newest = findNewestServer(view);
+  output.print(`Writes are stopped because ${evidence}.`);
+  for (const server of view.servers) {
+    const suffix = server === newest ? ' (newest data)' : '';
+    output.print(`  ${server.name}: ${describeServerData(server, view)}${suffix}`);
+  }
+  const command = `pgswarm resolve ${view.spec.cluster} --keep ${newest?.name ?? 'SERVER'}`;
+  output.print(`To continue, run: ${command}`);
+}
+
+async function obtainConsent(
+  ports: CliPorts,
+  view: ClusterView,
+  kept: ServerView,
+  { acceptDataLoss, yes }: ResolveOptions,
+): Promise<void> {
+  const obstacle = findResolutionObstacle(view, kept);
+  if (obstacle !== null) {
+    const text = `Could not keep the data on ${kept.name}: ${obstacle}. To list the servers, run: pgswarm resolve ${view.spec.cluster}`;
+    throw createCommandError('CannotResolve', text);
+  }
+  const risks = listDataLossRisks(view, kept);
+  const loss = `Keeping ${kept.name} may discard committed transactions: ${risks.join('; ')}.`;
+  if (risks.length > 0 && acceptDataLoss !== true) {
+    throw createCommandError('CannotResolve', `${loss} To continue, add --accept-data-loss.`);
+  }
+  const recloned = listServersToReclone(view, kept);
+  const isAnySilent = view.servers.some(({ report }) => report === null);
+  const warning = [
+    `${kept.name} will become the primary.`,
+    ...(recloned.length === 0 ? [] : [`${recloned.join(' and ')} will be recloned.`]),
+    ...(risks.length === 0 ? [] : [loss]),
+    ...(isAnySilent ? ['Make sure that the servers that are not responding are shut down.'] : []),
+  ].join(' ');
+  if (yes === true) ports.output.note(warning);
+  else await requireConfirmation(ports, { warning, word: kept.name });
+}
+
+async function keep(
+  ports: CliPorts,
+  view: ClusterView,
+  kept: ServerView,
+  { wait, acceptDataLoss }: ResolveOptions,
+): Promise<void> {
+  const { cluster } = view.spec;
+  await submitRequest(ports, cluster, {
+    verb: 'resolve',
+    message: `${ports.user} chose to keep the data on ${kept.name}${acceptDataLoss === true ? ' and accepted data loss' : ''}`,
+    grant: (state) => {
+      if (state.term === view.state.term)
+        return resolveRollback({ ...view, state }, kept, ports.user);
+      throw createCommandError('CannotResolve', 'Another user has already chosen a server.');
+    },
+  });
+  await waitForCluster(ports, {
+    cluster,
+    seconds: wait,
+    missed: `${kept.name} to become the primary`,
+    isReached: (known) => known.view.state.rollback === undefined,
+    refused: (known) => {
+      const { rollback } = known.view.state;
+      const isHeld = rollback !== undefined && rollback.forkAbove === undefined;
+      return isHeld ? { reason: rollback.reason, message: rollback.evidence } : null;
+    },
+  });
+  ports.output.print(
+    `${kept.name} is the primary, and the standbys are rejoining. The spec may also have been rolled back, so apply your current cluster file.`,
+  );
+}

@@ -1,0 +1,37 @@
+/** Carries the evidence on existing volumes over to a newly created state record. */
+import { type ClusterView, type ServerView } from '../situation';
+import { type ClusterState } from '../state';
+import { detectRollback, nextTerm, primaryRollback, storedLineage } from './evidence';
+import { isMarkForgotten } from './ledger';
+import { appendTerm, areRelated, judgeRecord } from './lineage';
+
+/**
+ * Continues the lineage and term count of the volumes in the `adopted` state. If the volumes
+ * contradict each other, no server starts until a user has chosen which data to keep.
+ */
+export function inheritLineage(
+  adopted: ClusterState,
+  view: ClusterView,
+  primary: ServerView,
+): ClusterState {
+  const [first, ...rest] = [primary, ...view.servers].flatMap((each) => storedLineage(each) ?? []);
+  if (first === undefined) return adopted;
+  const { recordId: _, ...base } = rest.reduce(
+    (best, each) => (areRelated(each, best) && judgeRecord(each, best) === 'current' ? each : best),
+    first,
+  );
+  const term = nextTerm(view);
+  const terms = appendTerm(base.terms, { term, primary: primary.name }, { at: view.situation.now });
+  const state = { ...adopted, term, lineage: { ...base, terms } };
+  const rollback =
+    detectRollback({ ...view, state }) ??
+    (hasForgottenMark(primary, view) ? primaryRollback(primary) : null);
+  return rollback === null ? state : { ...state, rollback };
+}
+
+function hasForgottenMark(primary: ServerView, { servers }: ClusterView): boolean {
+  const written = primary.lastReport?.ledger?.written ?? [];
+  return servers
+    .flatMap(({ lastReport }) => lastReport?.ledger?.witnessed ?? [])
+    .some((mark) => mark.term === written.at(-1)?.term && isMarkForgotten(written, mark));
+}

@@ -1,0 +1,92 @@
+/** Compares the servers' reports with the state record to find evidence of a rollback. */
+import { dataPositionOf, describeDataPosition, isAhead } from '../servers/data-position';
+import { serverVolumeTag, type ClusterView, type ServerView } from '../situation';
+import {
+  judgeRecord,
+  latestTerm,
+  lineageOfRecord,
+  type RecordLineage,
+  type RecordVerdict,
+} from './lineage';
+
+/** A proven rollback. All servers stay stopped until a user chooses which data to keep. */
+export interface Rollback {
+  readonly reason: 'StaleRecord' | 'PrimaryRolledBack';
+  /** The proof, as a clause. */
+  readonly evidence: string;
+  /**
+   * Set once a user has chosen the primary. It must start a timeline above this one before the
+   * other servers may start.
+   */
+  readonly forkAbove?: number;
+}
+
+/** The highest term that a server is known to have seen. */
+function highestKnownTerm({ lastReport }: ServerView): number {
+  const lineage = lastReport?.ledger?.lineage;
+  const stored = lineage === undefined ? 0 : latestTerm(lineage).term;
+  return Math.max(stored, lastReport?.obeys?.term ?? 0);
+}
+
+/** Evidence does not expire, so the last report is used regardless of its age. */
+export function verdictOf({ lastReport }: ServerView, { state }: ClusterView): RecordVerdict {
+  if (lastReport?.volume.kind !== 'tagged') return 'current';
+  if (lastReport.volume.tag.systemIdentifier !== state.systemIdentifier) return 'current';
+  if ((lastReport.obeys?.term ?? 0) > state.term) return 'stale';
+  const { ledger } = lastReport;
+  return ledger === undefined ? 'current' : judgeRecord(lineageOfRecord(state), ledger.lineage);
+}
+
+export function detectRollback(view: ClusterView): Rollback | null {
+  const { servers, state, primary } = view;
+  const witness = servers.find((server) => verdictOf(server, view) === 'stale');
+  if (witness !== undefined) {
+    const evidence = `the cluster state in Swarm (term ${state.term}) is stale: it lacks changes that ${witness.name} saw in term ${highestKnownTerm(witness)}`;
+    return { reason: 'StaleRecord', evidence };
+  }
+  return primary?.lastReport?.rolledBackInTerm === state.term ? primaryRollback(primary) : null;
+}
+
+export function primaryRollback(primary: ServerView): Rollback {
+  const evidence = `the data volume of the primary ${primary.name} was rolled back to an earlier state`;
+  return { reason: 'PrimaryRolledBack', evidence };
+}
+
+export const hasClusterData = (server: ServerView, { state }: ClusterView): boolean =>
+  serverVolumeTag(server)?.systemIdentifier === state.systemIdentifier;
+
+/**
+ * Returns the reachable server with the most data from before the rollback, or null if there is
+ * none. Servers that continued from the rolled-back state are ignored, because their terms,
+ * timelines and LSNs may have overtaken the others.
+ */
+export function findNewestServer(view: ClusterView): ServerView | null {
+  const isWitness = (server: ServerView): boolean =>
+    view.state.rollback?.reason === 'PrimaryRolledBack'
+      ? server !== view.primary
+      : verdictOf(server, view) === 'stale';
+  const [first, ...rest] = view.servers.flatMap((server) => {
+    const position = dataPositionOf(server);
+    const isEligible = position !== null && hasClusterData(server, view) && isWitness(server);
+    return isEligible ? [{ server, position }] : [];
+  });
+  if (first === undefined) return null;
+  return rest.reduce((best, each) => (isAhead(each.position, best.position) ? each : best), first)
+    .server;
+}
+
+export function describeServerData(server: ServerView, view: ClusterView): string {
+  if (server.report === null) return 'not responding';
+  if (!hasClusterData(server, view)) return 'no usable data';
+  const position = dataPositionOf(server);
+  if (position === null) return 'WAL position not yet known';
+  const role = position.wasPrimary ? 'primary' : 'standby';
+  return `last ran as ${role}, ${describeDataPosition(position)}`;
+}
+
+export const storedLineage = ({ lastReport }: ServerView): RecordLineage | undefined =>
+  lastReport?.ledger?.lineage;
+
+/** The first term that no server has seen. */
+export const nextTerm = ({ state, servers }: ClusterView): number =>
+  Math.max(state.term, ...servers.map(highestKnownTerm)) + 1;

@@ -1,0 +1,127 @@
+/** Decides how a cluster continues after a rollback, based on the server that the user keeps. */
+import { initialLeaseContract } from '../failover/contract';
+import { syncStateForNewPrimary } from '../replication/sync-candidates';
+import { dataPositionOf } from '../servers/data-position';
+import { usesSharedStorage } from '../shared-storage/shared-storage';
+import { serverVolumeTag, type ClusterView, type ServerView } from '../situation';
+import { type ClusterState } from '../state';
+import { cancelPendingWork } from '../transitions/rollback';
+import { findNewestServer, hasClusterData, nextTerm, storedLineage } from './evidence';
+import {
+  appendTerm,
+  containsTerm,
+  latestTerm,
+  lineageOfRecord,
+  type StoredLineage,
+} from './lineage';
+
+const MAX_DISCARDED_TERMS = 48;
+
+/** Returns why the server cannot become the primary now, or null if it can. */
+export function findResolutionObstacle(view: ClusterView, kept: ServerView): string | null {
+  const { name, report } = kept;
+  if (report === null) return `${name} is not responding`;
+  if (!hasClusterData(kept, view)) return `${name} has no usable data`;
+  if (report.postgres.state !== 'stopped') return `PostgreSQL on ${name} has not stopped yet`;
+  const active = view.servers.find(
+    (each) =>
+      each.report !== null &&
+      (each.report.obeys?.task !== 'stop' ||
+        !['stopped', 'unknown'].includes(each.report.postgres.state)),
+  );
+  return active === undefined ? null : `PostgreSQL on ${active.name} has not stopped yet`;
+}
+
+/** Lists the reasons why keeping this server may discard acknowledged commits. */
+export function listDataLossRisks(view: ClusterView, kept: ServerView): readonly string[] {
+  const newest = findNewestServer(view);
+  return view.servers.flatMap((server) => {
+    const { name, volume } = server;
+    if (server === kept || volume?.kind === 'empty') return [];
+    const position = dataPositionOf(server);
+    if (position === null) return `the data on ${name} could not be examined`;
+    if (server === newest) return `${name} has the newest data`;
+    return position.wasPrimary || !sharesHistory(server, kept, view)
+      ? `${name} may have commits that ${kept.name} lacks`
+      : [];
+  });
+}
+
+/** Whether both servers are known to be on the same side of the rollback. */
+function sharesHistory(server: ServerView, kept: ServerView, view: ClusterView): boolean {
+  const [own, other] = [storedLineage(server), storedLineage(kept)];
+  if (own === undefined || other === undefined) return false;
+  if (latestTerm(own).id !== latestTerm(other).id) return false;
+  if (view.state.rollback?.reason === 'StaleRecord') return true;
+  const bootId = ({ lastReport }: ServerView): string | undefined =>
+    lastReport?.ledger?.witnessed?.bootId;
+  return server !== view.primary && kept !== view.primary && bootId(server) === bootId(kept);
+}
+
+/**
+ * Lists the servers that must be recloned, reachable ones first. After a rollback, two servers can
+ * have different WAL at the same timeline and LSN. pg_rewind would then start too late.
+ */
+export function listServersToReclone(view: ClusterView, kept: ServerView): readonly string[] {
+  if (usesSharedStorage(view)) return [];
+  return view.servers
+    .filter((each) => each !== kept && each.volume?.kind !== 'empty')
+    .filter((each) => !sharesHistory(each, kept, view))
+    .toSorted((a, b) => Number(a.report === null) - Number(b.report === null))
+    .map(({ name }) => name);
+}
+
+/** Returns the state in which `kept` is the primary of a term that no server has seen. */
+export function resolveRollback(view: ClusterView, kept: ServerView, by: string): ClusterState {
+  const { state, spec, servers } = view;
+  if (state.rollback === undefined) throw new Error('there is no rollback to resolve');
+  const [primary, term, at] = [kept.name, nextTerm(view), view.situation.now];
+  const timelines = servers.map((each) => dataPositionOf(each)?.timeline ?? 0);
+  const request = { id: `resolve ${at}`, by, isRequired: true as const };
+  const move = { from: state.primary ?? primary, to: primary, at };
+  const override = { ...move, number: 1, declared: spec.primary, reason: `${by} kept its data` };
+  return {
+    ...cancelPendingWork(state),
+    term,
+    primary,
+    timeline: null,
+    // The record may have missed a password rotation.
+    inheritedPasswords: 'pending',
+    lineage: resolvedLineage(view, kept, term),
+    rollback: { ...state.rollback, forkAbove: Math.max(state.timeline ?? 0, ...timelines) },
+    volumes: reportedVolumes(usesSharedStorage(view) ? [kept] : servers, view),
+    contract: initialLeaseContract(view, primary),
+    sync: syncStateForNewPrimary(view, primary),
+    override: primary === spec.primary ? null : override,
+    fenced: state.fenced.filter((name) => name !== primary),
+    reclones: Object.fromEntries(listServersToReclone(view, kept).map((name) => [name, request])),
+    lastChange: { kind: 'adopted', from: null, to: primary, at, writeGapMs: null, lostBytes: 0 },
+  };
+}
+
+function resolvedLineage(view: ClusterView, kept: ServerView, term: number): StoredLineage {
+  const record = lineageOfRecord(view.state);
+  const all = [record, ...view.servers.flatMap((each) => storedLineage(each) ?? [])];
+  const base = storedLineage(kept) ?? record;
+  const abandoned = all.flatMap(({ terms }) => terms.filter((each) => !containsTerm(base, each)));
+  const ids = [...all.flatMap(({ discarded = [] }) => discarded), ...abandoned.map(({ id }) => id)];
+  // The user's choice also covers the revisions that the kept lineage missed.
+  const earlier = base.terms.map(({ afterRevision: _, ...entry }) => entry);
+  return {
+    revision: Math.max(...all.map(({ revision }) => revision)) + 1,
+    terms: appendTerm(earlier, { term, primary: kept.name }, { at: view.situation.now }),
+    discarded: [...new Set(ids)].slice(-MAX_DISCARDED_TERMS),
+  };
+}
+
+/** The record may have missed a reclone, so its volume IDs are replaced. */
+const reportedVolumes = (
+  servers: readonly ServerView[],
+  view: ClusterView,
+): ClusterState['volumes'] =>
+  Object.fromEntries(
+    servers.flatMap((server) => {
+      const tag = hasClusterData(server, view) ? serverVolumeTag(server) : null;
+      return tag === null ? [] : [[server.name, { volumeId: tag.volumeId }]];
+    }),
+  );

@@ -1,0 +1,50 @@
+/** Determines which server has the newest data when the state record cannot tell. */
+import { compareLsn, type Lsn } from '../postgres/lsn';
+import { type ServerView } from '../situation';
+
+/**
+ * A server's last WAL position before a primary is chosen. Positions are compared by timeline, then
+ * by LSN.
+ */
+export interface DataPosition {
+  readonly timeline: number;
+  readonly lsn: Lsn;
+  /**
+   * Whether the server was the primary and did not shut down cleanly. If so, its WAL may extend
+   * past `lsn`, and no standby on this timeline can be ahead of it.
+   */
+  readonly isOpen: boolean;
+  readonly wasPrimary: boolean;
+  /** The term in which a stopped primary last wrote WAL, if known. */
+  readonly term?: number | undefined;
+}
+
+export function dataPositionOf({ report }: ServerView): DataPosition | null {
+  const postgres = report?.postgres;
+  if (postgres?.state === 'stopped' && postgres.control !== null) {
+    const { timeline, endLsn, clusterState } = postgres.control;
+    const isOpen = !postgres.standbySignal && !clusterState.startsWith('shut down');
+    const wasPrimary = !postgres.standbySignal;
+    const term = wasPrimary ? report?.ledger?.written.at(-1)?.term : undefined;
+    return { timeline, lsn: endLsn, isOpen, wasPrimary, term };
+  }
+  if (postgres?.state === 'standby') {
+    const { timeline, replayedLsn, receivedLsn } = postgres;
+    return { timeline, lsn: furthest(replayedLsn, receivedLsn), isOpen: false, wasPrimary: false };
+  }
+  return postgres?.state === 'primary'
+    ? { timeline: postgres.timeline, lsn: postgres.lsn, isOpen: false, wasPrimary: true }
+    : null;
+}
+
+const furthest = (a: Lsn, b: Lsn | null): Lsn => (b !== null && compareLsn(b, a) > 0 ? b : a);
+
+export function isAhead(a: DataPosition, b: DataPosition): boolean {
+  if (a.timeline !== b.timeline) return a.timeline > b.timeline;
+  // Two primaries can pick the same timeline ID if the first one failed right after its promotion.
+  if (a.term !== undefined && b.term !== undefined && a.term !== b.term) return a.term > b.term;
+  return !b.isOpen && (a.isOpen || compareLsn(a.lsn, b.lsn) > 0);
+}
+
+export const describeDataPosition = ({ timeline, lsn, isOpen }: DataPosition): string =>
+  `timeline ${timeline}, ${lsn}${isOpen ? ' or later' : ''}`;

@@ -1,0 +1,160 @@
+/** Maintains the volume's ledger, and refuses assignments and actions that contradict it. */
+import { type Log } from '../../adapters/log';
+import { errorMessage } from '../../core/errors';
+import { type Lsn } from '../../core/postgres/lsn';
+import { type HeartbeatResponse, type PostgresReport, type Report } from '../../core/protocol';
+import {
+  appendMark,
+  isMarkForgotten,
+  type ProgressMark,
+  type VolumeLedger,
+} from '../../core/rollback/ledger';
+import { judgeRecord, latestTerm } from '../../core/rollback/lineage';
+import { type InstanceAction } from '../next-action/action';
+
+export interface LedgerStorage {
+  readonly initial: VolumeLedger | null;
+  /** Resolves once the ledger is durable. */
+  readonly write: (ledger: VolumeLedger) => Promise<void>;
+}
+
+export interface LedgerKeeperPorts {
+  readonly storage: LedgerStorage | undefined;
+  readonly bootId: string;
+  readonly log: Pick<Log, 'warn'>;
+  /** Called when `blockedActions` has changed. */
+  readonly onChange: () => void;
+}
+
+type ActionKinds = readonly InstanceAction['kind'][];
+
+/** A rollback of the primary's volume by less than this time can go unnoticed. */
+const MARK_INTERVAL_MS = 5000;
+const RETRY_MS = 5000;
+/** How long a restarted standby waits for the primary's marks before it starts without them. */
+const FIRST_RESPONSE_MS = 2000;
+const NONE: ActionKinds = [];
+const PRIMARY_START: ActionKinds = ['start-primary'];
+/** Streaming is included because the WAL receiver overwrites the standby's current segment. */
+const OVERWRITING: ActionKinds = ['start-standby', 'follow', 'rewind', 'reclone', 'settle'];
+const TASKS_WITH_DATA: readonly string[] = ['primary', 'standby', 'restored'];
+
+export class LedgerKeeper {
+  readonly #ports: LedgerKeeperPorts;
+  #ledger: VolumeLedger | null;
+  #stored: VolumeLedger | null;
+  #writing: Promise<void> | null = null;
+  #retryAtMs = -Infinity;
+  #marked: { readonly term: number; readonly lsn: Lsn; readonly atMs: number } | null = null;
+  #rolledBackInTerm: number | null = null;
+  #blocked = NONE;
+  #startTimer: NodeJS.Timeout | undefined;
+
+  constructor(ports: LedgerKeeperPorts) {
+    this.#ports = ports;
+    this.#stored = ports.storage?.initial ?? null;
+    this.#ledger = this.#stored;
+    if (this.#ledger?.witnessed === undefined) return;
+    this.#blocked = OVERWRITING;
+    this.#startTimer = setTimeout(() => this.#block(NONE), FIRST_RESPONSE_MS);
+  }
+
+  get blockedActions(): ActionKinds {
+    return this.#blocked;
+  }
+
+  /** Only durable marks are reported. Otherwise, a crash would look like a rollback. */
+  report(): Pick<Report, 'ledger' | 'rolledBackInTerm'> {
+    const written = this.#stored?.written ?? [];
+    return {
+      ...(this.#ledger === null ? {} : { ledger: { ...this.#ledger, written } }),
+      ...(this.#rolledBackInTerm === null ? {} : { rolledBackInTerm: this.#rolledBackInTerm }),
+    };
+  }
+
+  /** Returns why the assignment must be ignored, or null if it is consistent with the ledger. */
+  check({ assignment: { lineage, task, term }, marks }: HeartbeatResponse): string | null {
+    if (lineage === undefined) return null;
+    const own = this.#ledger;
+    if (own !== null && judgeRecord(lineage, own.lineage) !== 'current') {
+      return `the cluster state is older than this volume, which has seen revision ${own.lineage.revision} in term ${latestTerm(own.lineage).term}`;
+    }
+    if (task.kind !== 'primary') return null;
+    if (marks?.witnessed?.some((mark) => isMarkForgotten(own?.written ?? [], mark)) === true) {
+      this.#rolledBackInTerm = term;
+    }
+    return this.#rolledBackInTerm === term ? 'this data volume was rolled back' : null;
+  }
+
+  /** Updates the ledger from an accepted response. The write does not delay the assignment. */
+  accept(response: HeartbeatResponse, postgres: PostgresReport, hasData: boolean): void {
+    const { lineage, task, term } = response.assignment;
+    if (lineage === undefined || !hasData || !TASKS_WITH_DATA.includes(task.kind)) {
+      this.#block(NONE);
+      return;
+    }
+    const { written: relayed, isIncomplete = false } = response.marks ?? {};
+    const before = this.#witnessedIn(lineage);
+    const isSuspect =
+      before !== undefined && relayed !== undefined && isMarkForgotten(relayed, before);
+    const latest = relayed?.at(-1);
+    const witnessed = !isSuspect && latest?.term === term ? latest : before;
+    const written = this.#countProgress(response, postgres);
+    this.#ledger = { lineage, written, ...(witnessed === undefined ? {} : { witnessed }) };
+    this.#store(this.#ledger);
+    this.#block(isSuspect ? OVERWRITING : isIncomplete ? PRIMARY_START : NONE);
+  }
+
+  /** Must be awaited before the volume's data is deleted. */
+  async forget(): Promise<void> {
+    await this.#writing;
+    this.#ledger = null;
+    this.#stored = null;
+  }
+
+  #witnessedIn(lineage: VolumeLedger['lineage']): ProgressMark | undefined {
+    if (this.#ledger === null) return undefined;
+    const [own, current] = [latestTerm(this.#ledger.lineage), latestTerm(lineage)];
+    return own.id === current.id && own.term === current.term ? this.#ledger.witnessed : undefined;
+  }
+
+  #countProgress(
+    { assignment: { task, term } }: HeartbeatResponse,
+    postgres: PostgresReport,
+  ): readonly ProgressMark[] {
+    const written = this.#ledger?.written ?? [];
+    if (task.kind !== 'primary' || postgres.state !== 'primary') return written;
+    const [last, atMs] = [this.#marked, performance.now()];
+    const isDue =
+      last?.term !== term || (last.lsn !== postgres.lsn && atMs - last.atMs >= MARK_INTERVAL_MS);
+    if (!isDue) return written;
+    this.#marked = { term, lsn: postgres.lsn, atMs };
+    return appendMark(written, { term, bootId: this.#ports.bootId });
+  }
+
+  /** A write that is skipped or fails is repeated after a later response. */
+  #store(ledger: VolumeLedger): void {
+    const { storage, log } = this.#ports;
+    if (storage === undefined || this.#writing !== null) return;
+    if (performance.now() < this.#retryAtMs) return;
+    if (JSON.stringify(ledger) === JSON.stringify(this.#stored)) return;
+    this.#writing = storage
+      .write(ledger)
+      .then(() => void (this.#stored = ledger))
+      .catch((error: unknown) => {
+        this.#retryAtMs = performance.now() + RETRY_MS;
+        log.warn('Could not record the current term on the data volume; retrying', {
+          error: errorMessage(error),
+        });
+      })
+      .finally(() => (this.#writing = null));
+  }
+
+  #block(actions: ActionKinds): void {
+    clearTimeout(this.#startTimer);
+    this.#startTimer = undefined;
+    if (actions === this.#blocked) return;
+    this.#blocked = actions;
+    this.#ports.onChange();
+  }
+}

@@ -1,0 +1,249 @@
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { createLogger } from 'winston';
+import { runCli } from '../../src/cli/main';
+import { findAssignment } from '../../src/core/assignment';
+import { decide } from '../../src/core/decide';
+import { stateRecordName } from '../../src/core/names';
+import { timelineHistoryDirectory } from '../../src/core/postgres/settings';
+import {
+  appendMark,
+  isMarkForgotten,
+  type ProgressMark,
+  type VolumeLedger,
+} from '../../src/core/rollback/ledger';
+import { judgeRecord, lineageOfRecord, type RecordLineage } from '../../src/core/rollback/lineage';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { createInitialClusterState, type ClusterState } from '../../src/core/state';
+import { TimelineHistoryCache } from '../../src/instance/archive/histories';
+import { moveArchiveAside } from '../../src/instance/rollback/discarded-archive';
+import { portsOf, recordingOutput, world } from '../support/cli-ports';
+import {
+  afterRecord,
+  running,
+  stoppedReport,
+  switchover,
+  withReport,
+  withState,
+} from '../support/world';
+
+/** Each letter is the ID of one term. The first term uses the record's ID. */
+const lineage = (ids: string, changes: Partial<RecordLineage> = {}): RecordLineage => ({
+  recordId: ids.charAt(0),
+  revision: 0,
+  terms: ids.split('').map((id, index) => ({ term: index + 1, id, afterRevision: 5 })),
+  ...changes,
+});
+
+describe('a state record compared with a volume', () => {
+  const cases = [
+    ['current', 'the volume missed several terms', lineage('abcd'), lineage('ab')],
+    ['current', 'an earlier release restarted the term count', lineage('x'), lineage('abc')],
+    ['current', 'a user discarded the term', lineage('axy', { discarded: ['b'] }), lineage('ab')],
+    [
+      'current',
+      'the term has left the list',
+      lineage('a', { terms: [{ term: 40, id: 'z' }] }),
+      lineage('ab'),
+    ],
+    ['behind', 'it missed a revision', lineage('ab'), lineage('ab', { revision: 1 })],
+    ['stale', 'it missed a term', lineage('a'), lineage('ab')],
+    ['stale', 'it reused a term', lineage('ax'), lineage('ab')],
+    ['stale', 'it overtook the volume', lineage('axyz'), lineage('ab')],
+    ['stale', 'it failed over from an old revision', lineage('ab'), lineage('a', { revision: 6 })],
+    ['stale', 'it predates delete and apply', lineage('a'), lineage('ab', { recordId: 'n' })],
+  ] as const;
+  for (const [verdict, when, record, volume] of cases) {
+    it(`is ${verdict} if ${when}`, () => expect(judgeRecord(record, volume)).to.equal(verdict));
+  }
+});
+
+describe("a primary's marks", () => {
+  const after = (boots: string): readonly ProgressMark[] =>
+    boots
+      .split('')
+      .reduce<readonly ProgressMark[]>((all, bootId) => appendMark(all, { term: 1, bootId }), []);
+  const witnessed = after('aab').at(-1)!;
+
+  it('survive any number of restarts', () => {
+    for (const boots of ['aab', 'aabbc', 'aabcdefghijklm']) {
+      expect(isMarkForgotten(after(boots), witnessed), boots).to.equal(false);
+    }
+  });
+
+  it('reveal a snapshot even after the counter has passed its former value', () => {
+    expect(isMarkForgotten(after('axxxxx'), witnessed)).to.equal(true);
+    expect(isMarkForgotten(after('axxxxx'), after('aa').at(-1)!)).to.equal(true);
+  });
+});
+
+function stopped(
+  situation: ClusterSnapshot,
+  server: string,
+  ledger: VolumeLedger,
+): ClusterSnapshot {
+  const obeys = { leaderEpoch: 1, term: 0, task: 'stop', contract: null, rollCall: null } as const;
+  return withReport(situation, server, { ledger, obeys, postgres: stoppedReport('shut down') });
+}
+
+/** The record missed the promotion of pg2, and both servers are stopped. */
+function held(): ClusterSnapshot {
+  const { pair, promoting } = switchover();
+  const old = stopped(pair, 'pg1', { lineage: lineageOfRecord(pair.state!), written: [] });
+  return afterRecord(
+    stopped(old, 'pg2', { lineage: lineageOfRecord(promoting.state!), written: [] }),
+  );
+}
+
+describe('a rolled-back record', () => {
+  it('names the server with the newest data', () => {
+    const [finding] = decide(held()).findings;
+    expect(finding?.condition).to.deep.equal({ type: 'Ready', reason: 'StaleRecord' });
+    expect(finding?.because).to.contain('The newest data is on pg2');
+  });
+
+  it('stops a running server of an earlier release in a term that it accepts', () => {
+    const obeys = {
+      leaderEpoch: 1,
+      term: 3,
+      task: 'primary',
+      contract: null,
+      rollCall: null,
+    } as const;
+    const after = afterRecord(withReport(running(), 'pg2', { obeys }));
+    const assignment = findAssignment(buildClusterView(after, after.state!), 'pg2');
+    expect([assignment?.term, assignment?.task.kind]).to.deep.equal([3, 'stop']);
+  });
+
+  it('drops an outdated guarantee and switchover without stopping the cluster', () => {
+    const set = { number: 1, names: ['pg2'] };
+    const old = withState(switchover().stopping, {
+      sync: { wanted: set, guaranteed: set, barrier: null },
+    });
+    const ledger = { lineage: { ...lineageOfRecord(old.state!), revision: 50 }, written: [] };
+    const { sync, change, contract, rollback } = afterRecord(
+      withReport(old, 'pg2', { ledger }),
+    ).state!;
+    expect(sync).to.deep.equal({ wanted: set, guaranteed: null, barrier: null });
+    expect([change, contract, rollback]).to.deep.equal([null, null, undefined]);
+  });
+});
+
+describe('adoption of volumes with a ledger', () => {
+  function adopt(first: VolumeLedger, second: VolumeLedger): ClusterState {
+    const before = running();
+    const blank = {
+      ...before.state!,
+      ...createInitialClusterState('orders', before.state!.uid, 1),
+    };
+    return afterRecord(stopped(stopped({ ...before, state: blank }, 'pg1', first), 'pg2', second))
+      .state!;
+  }
+  const ledger = (ids: string): VolumeLedger => ({ lineage: lineage(ids), written: [] });
+
+  it('continues after the highest term, even if its promotion never happened', () => {
+    const { term, rollback } = adopt(ledger('ab'), ledger('abc'));
+    expect([term, rollback]).to.deep.equal([4, undefined]);
+  });
+
+  it('starts no server if the volumes have different histories', () => {
+    expect(adopt(ledger('axy'), ledger('ab')).rollback?.reason).to.equal('StaleRecord');
+  });
+
+  it('starts no server if the primary came from a snapshot', () => {
+    const mark = { term: 1, bootId: 'a', tick: 1 };
+    const state = adopt(
+      { ...ledger('a'), written: [mark] },
+      { ...ledger('a'), witnessed: { ...mark, tick: 2 } },
+    );
+    expect(state.rollback?.reason).to.equal('PrimaryRolledBack');
+  });
+});
+
+describe('pgswarm resolve', () => {
+  async function resolve(
+    situation: ClusterSnapshot,
+    ...words: readonly string[]
+  ): Promise<{ text: string; state: ClusterState }> {
+    const [place, output] = [await world(situation), recordingOutput()];
+    await runCli(['resolve', 'orders', ...words], portsOf(place, output));
+    const record = await place.store.read<ClusterState>(stateRecordName('orders'));
+    return { text: output.text(), state: record!.value };
+  }
+  const KEEP = ['--keep', 'pg2', '--accept-data-loss', '--yes', '--wait', '1'];
+
+  const refusals = [
+    ['no server is named', held, [], '--keep pg2'],
+    ['data loss is not accepted', held, ['--keep', 'pg1', '--yes'], 'pg2 has the newest data'],
+    ['the choice is not confirmed', held, KEEP.slice(0, 3), 'Use --yes'],
+    ['the server is down', () => withReport(held(), 'pg2', null), KEEP, 'pg2 is not responding'],
+    ['the cluster is healthy', running, KEEP, 'No rollback'],
+  ] as const;
+  for (const [when, create, words, expected] of refusals) {
+    it(`changes nothing if ${when}`, async () => {
+      const situation = create();
+      const { text, state } = await resolve(situation, ...words);
+      expect(text).to.contain(expected);
+      expect(state).to.deep.equal(situation.state);
+    });
+  }
+
+  it('keeps the other servers stopped during the promotion, which can be cancelled', async () => {
+    const tasks = (state: ClusterState): unknown =>
+      ['pg1', 'pg2'].map(
+        (name) => findAssignment(buildClusterView(held(), state), name)?.task.kind,
+      );
+    const { state } = await resolve(held(), ...KEEP);
+    expect([state.term, Object.keys(state.reclones!)]).to.deep.equal([3, ['pg1']]);
+    expect(tasks(state)).to.deep.equal(['stop', 'primary']);
+    expect(tasks((await resolve({ ...held(), state }, '--cancel')).state)).to.deep.equal([
+      'stop',
+      'stop',
+    ]);
+  });
+});
+
+describe('an archive with a discarded history', () => {
+  let root: string;
+  beforeEach(() => (root = mkdtempSync(join(tmpdir(), 'pgswarm-rollback-'))));
+  afterEach(() => rmSync(root, { recursive: true }));
+
+  it("hides timelines above the primary's, except during a promotion", async () => {
+    const socket = join(root, 'wal');
+    const directory = timelineHistoryDirectory(socket);
+    mkdirSync(directory);
+    writeFileSync(join(root, 'history'), '1\t0/3000100\tno recovery target specified\n');
+    const log = createLogger({ silent: true });
+    const cache = new TimelineHistoryCache({
+      socket,
+      spoolDirectory: root,
+      peers: { holdings: [] },
+      log,
+    });
+    await cache.load({ kind: 'history', timeline: 2 }, join(root, 'history'));
+    cache.limitTimeline(1);
+    await cache.publish();
+    expect(readdirSync(directory)).to.deep.equal([]);
+    const mayReplay = (timeline: number): boolean =>
+      cache.mayReplay(
+        { kind: 'segment', timeline, segment: `0000000${timeline}0000000000000005` },
+        2 ** 24,
+      );
+    expect([1, 2].map(mayReplay)).to.deep.equal([true, false]);
+    await cache.whileUnlimited(() => {
+      expect(readdirSync(directory)).to.deep.equal(['00000002.history']);
+      return Promise.resolve();
+    });
+  });
+
+  it('is set aside only once if the reclone is retried', async () => {
+    for (const name of ['old', 'new']) {
+      mkdirSync(join(root, '7', name), { recursive: true });
+      await moveArchiveAside(root, '7', 'resolve 2026');
+    }
+    expect(readdirSync(join(root, 'discarded-2026/7'))).to.deep.equal(['old']);
+    expect(readdirSync(join(root, '7'))).to.deep.equal(['new']);
+  });
+});
