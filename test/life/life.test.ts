@@ -10,6 +10,8 @@ const ALL: readonly (readonly [name: string, options: readonly string[], turn?: 
   ['a rolling update of two servers', ['--steps', 'scale.1 roll.1']],
   ['a bucket that refuses uploads', ['--steps', 'refuse-put.1']],
   ['a bucket that refuses uploads for over a minute', ['--steps', 'alarm.1'], 1],
+  ['a state record that missed a failover', ['--steps', 'stale-record.1'], 2],
+  ['a primary restored from a snapshot', ['--steps', 'stale-primary.1'], 4],
   ['a key change followed by expired objects', ['--steps', 'rekey.1 expire.1'], 3],
   [
     'a new password, a failover that loses a commit, and delete followed by apply',

@@ -30,6 +30,7 @@ import { installDiffCache, installProbe, observeDecisions } from './probe';
 import { installExchange } from './world/exchange';
 import { onSharedStorage, World, type Tracer } from './world/world';
 import { ReportedLoss } from './checkers/reported-loss';
+import { NoFalseRollback } from './checkers/rollbacks';
 
 export interface RunOptions {
   /** The number of servers; null lets the seed choose. */
@@ -150,6 +151,7 @@ export const checkersOf = (world: World, isOnlyBusy: boolean): readonly Checker[
   ...(isOnlyBusy ? [new Steadiness(world)] : []),
   new SinglePrimary(world),
   new Terms(),
+  new NoFalseRollback(),
   new Durability(world),
   new LastCopy(world),
   new ReportedLoss(),
@@ -215,7 +217,7 @@ async function injectFaults(
   if (!world.scheduler.isStopped) for (const heal of [...open]) heal();
 }
 
-function specFor(random: Random, options: RunOptions): Spec {
+export function specFor(random: Random, options: RunOptions): Spec {
   const { servers, ttlMs: length, synchronous: given, storage } = options;
   const count = servers ?? random.pick([2, 3] as const);
   const chosen = random.pick(SYNCHRONOUS);

@@ -17,8 +17,8 @@ import { Client, DatabaseError } from 'pg';
 import { runCli } from '../../../src/cli/main';
 import { type CliPorts } from '../../../src/cli/ports';
 import { errorMessage } from '../../../src/core/errors';
-import { LEADER_RECORD_NAME } from '../../../src/core/names';
 import { type Store, type StoredRecord } from '../../../src/core/ports';
+import { LEADER_RECORD_NAME, stateRecordName } from '../../../src/core/names';
 import { type Report } from '../../../src/core/protocol';
 import { type ClusterStatus } from '../../../src/core/status';
 import { recordingOutput } from '../../support/cli-ports';
@@ -31,6 +31,7 @@ import { createRoot } from './root';
 import { CONTROL_KEY } from './secrets';
 import { Sessions } from './sessions';
 import { LocalSwarm, type SwarmObjects } from './swarm';
+import { type ClusterState } from '../../../src/core/state';
 
 export const CLUSTER = 'life';
 /** All servers that a run may use. Their ports are reserved in advance. */
@@ -187,6 +188,18 @@ export class Place {
     } catch {
       return null;
     }
+  }
+
+  /** Saves the state record, and returns a function that rolls the record back. */
+  async snapshotRecord(): Promise<() => Promise<void>> {
+    const { store, operator } = this.#local;
+    const name = stateRecordName(CLUSTER);
+    const { value } = (await store.read<ClusterState>(name))!;
+    return async () => {
+      operator.lose();
+      await store.update((await store.read(name))!, value);
+      await operator.lead(value.leaderEpoch, false);
+    };
   }
 
   /** Triggers an immediate report from every connected server. */

@@ -10,6 +10,7 @@ import { RESTORING } from './restores';
 import { SERVING } from './servers';
 import { type Verb } from './verb';
 import { WRITING } from './writes';
+import { ROLLBACKS } from './rollbacks';
 
 export const VERBS: Readonly<Record<string, Verb>> = {
   ...WRITING,
@@ -20,6 +21,7 @@ export const VERBS: Readonly<Record<string, Verb>> = {
   ...FAILOVERS,
   ...OFF_SITE,
   ...PASSWORDS,
+  ...ROLLBACKS,
 };
 
 /** A step, written as `restore.4711` on the command line. */
