@@ -8,6 +8,7 @@
 set -eu
 
 data=${PGSWARM_DATA_DIR:-/var/lib/pgswarm/data}
+archive=${PGSWARM_ARCHIVE_DIR:-/var/lib/pgswarm/archive}
 lock=$data/.lock
 
 # Writes one JSON line to standard output, in pgswarm's log format.
@@ -24,6 +25,25 @@ report() {
   log error "$1"
 }
 
+# Succeeds if the host directory that is mounted at $1 is at the top level of its file system or
+# Btrfs subvolume. A directory below an unmounted mount point is nested more deeply, because it
+# belongs to the parent file system. See proc_pid_mountinfo(5) for the fields.
+is_on_mounted_disk() {
+  local root target rest result=1
+  while read -r _ _ _ root target rest; do
+    [ "$target" = "$1" ] || continue
+    result=1
+    if [[ -z ${root%/*} || $rest, == *",subvol=${root%/*},"* ]]; then result=0; fi
+  done < /proc/self/mountinfo
+  return $result
+}
+
+# Redirects both volumes to a path that cannot be created, so that nothing is written to them.
+refuse_disk() {
+  report "No disk is mounted at $2 (storage.$1.path). Mount the disk on the node, or set the path to its mount point."
+  export PGSWARM_DATA_DIR=/unmounted/data PGSWARM_ARCHIVE_DIR=/unmounted/archive
+}
+
 unset PGSWARM_VOLUME_PROBLEM
 
 if [ "${1:-}" = instance ]; then
@@ -32,7 +52,11 @@ if [ "${1:-}" = instance ]; then
   export UV_THREADPOOL_SIZE=${UV_THREADPOOL_SIZE:-32}
   # On shared storage, each server has its own directory.
   [ -z "${PGSWARM_SHARED_DIR:-}" ] || (umask 077 && mkdir -p "$data") 2> /dev/null || true
-  if [ ! -d "$data" ]; then
+  if [ -n "${PGSWARM_DATA_DISK:-}" ] && ! is_on_mounted_disk "$data"; then
+    refuse_disk data "$PGSWARM_DATA_DISK"
+  elif [ -n "${PGSWARM_ARCHIVE_DISK:-}" ] && ! is_on_mounted_disk "$archive"; then
+    refuse_disk archive "$PGSWARM_ARCHIVE_DISK"
+  elif [ ! -d "$data" ]; then
     report "No data volume is mounted at $data. Mount a volume at that path."
   elif ! (: >> "$lock") 2> /dev/null; then
     owner=$(stat -c '%U (%u:%g), mode %a' "$data" 2> /dev/null || echo unknown)

@@ -151,7 +151,7 @@ const addInstallOptions = (install: Command): Command =>
     )
     .option(
       '--allow-sources <PATTERNS>',
-      'volumes allowed as restore sources in cluster files from Git or the watched directory',
+      'restore source volumes and volume drivers (driver:NAME) allowed in cluster files from Git or the watched directory',
     )
     .option(
       '--allow-secrets <PATTERNS>',

@@ -224,6 +224,7 @@ const BLOCKING_REASONS: ReadonlySet<string> = new Set([
   'ParameterRefused',
   'Paused',
   'PortShared',
+  'RecloneRequired',
   'SettingsRolledBack',
   'SpecRefused',
   'StatementRefused',

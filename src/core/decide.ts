@@ -33,6 +33,7 @@ import { diskSpaceRules } from './rules/disk-space';
 import { safetyRules } from './rules/safety';
 import { serverRules } from './rules/servers';
 import { sharedStorageRules } from './rules/shared-storage';
+import { storageRules } from './rules/storage';
 import { imageRules } from './rules/image';
 import { drillScheduleRules } from './rules/drill-schedule';
 import { scratchRestoreRules } from './rules/scratch-restores';
@@ -60,6 +61,7 @@ export const RULES: readonly Rule[] = [
   ...synchronousReplicationRules,
   ...dataLossRules,
   ...imageRules,
+  ...storageRules,
   ...swarmObjectRules,
   ...recoveryRules,
   ...keyRotationRules,

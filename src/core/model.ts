@@ -48,6 +48,15 @@ export function simulateStep(situation: ClusterSnapshot, step: Step): ClusterSna
     case 'create-service':
       if (step.service.isEndpoint === true) return after;
       return withReport(after, step.service.server, initialReport(situation, step.service.server));
+    case 'update-service': {
+      const { server } = step.service;
+      if (step.service.isEndpoint === true || situation.state?.storageMove?.server !== server)
+        return after;
+      return withReport(after, server, {
+        ...initialReport(situation, server),
+        volume: { kind: 'empty' },
+      });
+    }
     case 'remove-service':
       return withoutReport(after, step.name);
     case 'remove-volumes': {

@@ -25,6 +25,7 @@ import {
 import { serviceName, type KeyFingerprints } from './names';
 import { type NodeSelector, type ServerSpec, type Spec, type SpecRecord } from './spec/spec';
 import { type ClusterState } from './state';
+import { withActiveStorage } from './storage/active';
 
 /** All inputs of `decide`, including the time, ids and key fingerprints. */
 export interface ClusterSnapshot {
@@ -49,6 +50,7 @@ export interface ClusterSnapshot {
 
 export interface ClusterView {
   readonly situation: ClusterSnapshot;
+  /** The spec with the storage locations in use. `situation.record` has the declared ones. */
   readonly spec: Spec;
   readonly generation: number;
   readonly state: ClusterState;
@@ -106,11 +108,12 @@ export function buildClusterView(situation: ClusterSnapshot, state: ClusterState
   const observed = observation.swarm;
   const swarm =
     observed !== null && nowMs - observed.seenAtMs <= SWARM_STATE_MAX_AGE_MS ? observed : null;
-  const servers = record.spec.servers.map((server) => serverView(situation, server, swarm));
+  const spec = withActiveStorage(record.spec, state);
+  const servers = spec.servers.map((server) => serverView(situation, server, swarm));
   let desired: DesiredSwarmState | null | undefined;
   return {
     situation,
-    spec: record.spec,
+    spec,
     generation: record.generation,
     state,
     swarm,
@@ -135,7 +138,7 @@ function desiredFor(
   const isKnown =
     state.key === undefined || [fingerprints?.control, fingerprints?.next].includes(state.key);
   if (fingerprints === null || !isKnown) return null;
-  const { spec } = situation.record;
+  const spec = withActiveStorage(situation.record.spec, state);
   const inputs = {
     uid: state.uid,
     image: getRecordedImage(state, situation.observation.swarm?.services ?? [], situation.image),

@@ -10,6 +10,7 @@ import type { LeaseContract, WalDivergence, SyncStandbySet } from './protocol';
 import { type ClusterIdentity } from './recovery/identity';
 import { type Rollback } from './rollback/evidence';
 import { type StoredLineage } from './rollback/lineage';
+import { type ServerStorage, type ServerWithStorage } from './storage/location';
 
 /**
  * The cluster's state record. It holds everything that must survive an operator restart and cannot
@@ -54,6 +55,10 @@ export interface ClusterState {
    * been initialized.
    */
   readonly volumes: Readonly<Record<string, RegisteredVolume>>;
+  /** The locations in use by servers that do not use ordinary Docker volumes. */
+  readonly storage?: readonly ServerWithStorage[];
+  /** A move that was requested with `pgswarm reclone`. It is cleared when cloning starts. */
+  readonly storageMove?: StorageMove;
   /** The timeline of this term's primary; null until it has been reported. */
   readonly timeline: number | null;
   /**
@@ -162,6 +167,11 @@ export interface ClusterState {
 export interface PrimaryPosition {
   readonly term: number;
   readonly lsn: Lsn;
+}
+
+export interface StorageMove {
+  readonly server: string;
+  readonly to: ServerStorage;
 }
 
 export interface RegisteredVolume {

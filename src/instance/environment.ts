@@ -21,6 +21,8 @@ export interface InstanceEnvironment {
    */
   readonly sharedFolder: string | null;
   readonly archiveVolume: string;
+  /** Whether the data or the archive is on a disk that the node mounts. */
+  readonly usesHostPath: boolean;
   /** Mount point of another cluster's archive, used as a restore source. It may not exist. */
   readonly sourceVolume: string;
   /** Mount point of the volume for off-site copies. */
@@ -89,6 +91,7 @@ export function parseInstanceEnvironment(variables: NodeJS.ProcessEnv): Instance
     dataVolume: text('PGSWARM_DATA_DIR', '/var/lib/pgswarm/data'),
     sharedFolder: variables['PGSWARM_SHARED_DIR'] ?? null,
     archiveVolume: text('PGSWARM_ARCHIVE_DIR', '/var/lib/pgswarm/archive'),
+    usesHostPath: 'PGSWARM_DATA_DISK' in variables || 'PGSWARM_ARCHIVE_DISK' in variables,
     sourceVolume: text('PGSWARM_SOURCE_DIR', '/var/lib/pgswarm/source'),
     remoteVolume: text('PGSWARM_REMOTE_DIR', '/var/lib/pgswarm/remote'),
     remoteListMs: number('PGSWARM_REMOTE_LIST_MS', REMOTE_LIST_MS),

@@ -11,6 +11,7 @@ import { CLUSTER_LABEL, specRecordName, stateRecordName } from '../core/names';
 import { type Spec, type SpecRecord, type SpecSource } from '../core/spec/spec';
 import { type ClusterState } from '../core/state';
 import { type Store, type StoredRecord } from '../core/ports';
+import { withActiveStorage } from '../core/storage/active';
 
 export interface SpecSubmission {
   readonly spec: Spec;
@@ -116,7 +117,9 @@ export async function listExistingClusters(store: Store): Promise<readonly Exist
     const state = valueOf(stateRecordName(spec.cluster)) as ClusterState | null | undefined;
     const hasData = (state?.systemIdentifier ?? null) !== null;
     const data = hasData ? { dataVersion: spec.postgres.version } : {};
-    return [{ ...spec, subnet: spec.network.subnet, ...data }];
+    const active =
+      state?.storage === undefined ? {} : { activeServers: withActiveStorage(spec, state).servers };
+    return [{ ...spec, subnet: spec.network.subnet, ...data, ...active }];
   });
 }
 

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { load } from 'js-yaml';
 import { validateDocument } from '../../src/adapters/files/documents';
 import { recordFolder } from '../contract/recorded';
+import { document as pair, server } from './documents';
 import { RELEASES } from './releases';
 
 interface Schema {
@@ -28,6 +29,11 @@ const FOLDER = recordFolder(RELEASES.at(-1)!.version);
 const DOCUMENTS = readdirSync(FOLDER)
   .filter((name) => name.endsWith('.yaml'))
   .map((name) => load(readFileSync(join(FOLDER, name), 'utf8')));
+// The files of the last release have no storage locations.
+const VOLUME = { driver: 'plugin', options: { size: '10' } };
+DOCUMENTS.push(
+  pair({ servers: [{ ...server('pg1', 'n1'), storage: { data: VOLUME, archive: VOLUME } }] }),
+);
 
 /** Tried after the schema's own examples. */
 const SAMPLES: Readonly<Record<string, readonly unknown[]>> = {

@@ -21,6 +21,7 @@ import {
 } from '../proposal';
 import { waitUntilReady } from '../wait';
 import { storeNewClusterSpec } from '../subnet-claim';
+import { assertStorageSupported } from '../storage-support';
 
 export interface ApplyOptions {
   readonly file: readonly string[];
@@ -140,6 +141,7 @@ async function apply(
   if (outcome !== 'unchanged' && spec.image !== null) {
     await assertImagePostgresVersion(ports, spec.image, spec);
   }
+  if (outcome !== 'unchanged') await assertStorageSupported(ports, spec);
   const offer = { spec, document, source, digest: null, now: appliedAt, ...expected };
   const acceptance =
     outcome === 'created'

@@ -2,12 +2,17 @@
 import { dirname } from 'node:path';
 import { OperatingError } from '../../core/errors';
 import { describeSpecSource } from '../../core/history';
-import { applicationNetworkName, archiveVolumeName, specRecordName } from '../../core/names';
+import { applicationNetworkName, specRecordName } from '../../core/names';
 import { type SpecRecord } from '../../core/spec/spec';
-import { serverDataLocation, serverVolumeNames as namesOfVolumes } from '../../core/spec/volumes';
+import {
+  serverArchiveLocation,
+  serverDataLocation,
+  serverVolumeNames as namesOfVolumes,
+} from '../../core/spec/volumes';
+import { VOLUME_KINDS, volumeSource } from '../../core/storage/location';
 import { type Store, type StoredRecord } from '../../core/ports';
 import { listClusterNames, loadCluster, readSpec, type LoadedCluster } from '../cluster';
-import { type ServerView } from '../../core/situation';
+import { type ClusterView, type ServerView } from '../../core/situation';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { queryLeaderWithRetry } from '../operator/leader';
@@ -76,7 +81,7 @@ async function assertArchivesNotMounted(
   store: Store,
   { view: { spec } }: LoadedCluster,
 ): Promise<void> {
-  const archives = spec.servers.map(({ name }) => archiveVolumeName(spec.cluster, name));
+  const archives = spec.servers.map(({ name }) => serverArchiveLocation(spec, name));
   for (const name of await listClusterNames(store)) {
     const volume = (await readSpec(store, name)).value.spec.bootstrap?.restore.volume;
     if (name === spec.cluster || volume === undefined || !archives.includes(volume)) continue;
@@ -94,7 +99,11 @@ function deletionWarning({ view, status }: LoadedCluster, removeVolumes: boolean
       ? "The cluster's archive will be permanently deleted. The data on shared storage will be kept."
       : "All of the cluster's data, including its archive, will be permanently deleted."
     : "The cluster's volumes will be kept.";
-  return `The cluster ${view.spec.cluster} (${status.phase}; servers ${servers}) will be stopped and deleted. ${dataWarning}`;
+  const hasExternalFiles = removeVolumes && listExternalFiles(view).length > 0;
+  const warning = hasExternalFiles
+    ? "The cluster's Docker volumes will be permanently deleted. Files on host paths and on devices that the local driver mounts will be kept."
+    : dataWarning;
+  return `The cluster ${view.spec.cluster} (${status.phase}; servers ${servers}) will be stopped and deleted. ${warning}`;
 }
 
 async function markForDeletion(
@@ -164,10 +173,12 @@ function formatVolumeSummary({ view }: LoadedCluster, areRemoved: boolean): stri
   const isGone = ({ nodeName }: ServerView): boolean => areRemoved && nodeName !== null;
   const volumesOf = ({ name }: ServerView): string => namesOfVolumes(view.spec, name).join(' ');
   const directory = dirname(serverDataLocation(view.spec, 'x'));
-  const gone = view.servers
+  const servers = view.servers.filter((server) => volumesOf(server) !== '');
+  const external = listExternalFiles(view);
+  const gone = servers
     .filter(isGone)
     .map((server) => `  ${server.nodeName ?? ''}: ${volumesOf(server)}`);
-  const kept = view.servers
+  const kept = servers
     .filter((server) => !isGone(server))
     .map(
       (server) => `  on ${server.nodeName ?? 'its node'}: docker volume rm ${volumesOf(server)}`,
@@ -181,8 +192,24 @@ function formatVolumeSummary({ view }: LoadedCluster, areRemoved: boolean): stri
           ...kept,
           RETAINED_VOLUMES_HINT,
         ]),
+    ...(external.length === 0
+      ? []
+      : ['Files remain in these locations until you delete them:', ...external]),
     ...(sharedStorage === undefined ? [] : [`The data remains on shared storage in ${directory}`]),
   ].join('\n');
+}
+
+/** Lists the locations whose files are not deleted when a Docker volume is removed. */
+function listExternalFiles({ spec, servers }: ClusterView): readonly string[] {
+  return servers.flatMap(({ spec: server, nodeName }) =>
+    VOLUME_KINDS.flatMap((kind) => {
+      const location = server.storage?.[kind];
+      if (location === undefined) return [];
+      const prefix = `  on ${nodeName ?? 'its node'}: `;
+      if ('path' in location) return [prefix + volumeSource(spec.cluster, server, kind)];
+      return location.driver === 'local' ? [prefix + (location.options['device'] ?? '')] : [];
+    }),
+  );
 }
 
 const RETAINED_VOLUMES_HINT =

@@ -5,12 +5,14 @@ import { type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { clearRecloneRequest, recordRecloneRequest } from '../../core/transitions/maintenance';
 import { unregisterVolume } from '../../core/transitions/roles';
+import { clearStorageMove } from '../../core/transitions/storage';
 import { loadCluster, readSpec, readState, type LoadedCluster } from '../cluster';
 import { requireConfirmation } from '../confirm';
 import { EXIT_SUCCESS, createCommandError, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { submitRequest, type UserRequest } from '../submit-request';
 import { requireServer, explainBlockedCommits } from '../servers';
+import { moveStorage } from './move-storage';
 
 export interface RecloneOptions {
   readonly yes?: boolean;
@@ -27,13 +29,27 @@ export async function run(
 ): Promise<ExitCode> {
   const { store } = ports.connect();
   const { spec } = (await readSpec(store, cluster)).value;
-  requireServer(spec, server);
+  const declared = requireServer(spec, server);
+  const state = (await readState(store, cluster))?.value ?? null;
+  if (state !== null && options.cancel !== true) {
+    const isMoving = await moveStorage(ports, { ...options, spec, state, server: declared });
+    if (isMoving) return EXIT_SUCCESS;
+  }
+  return await recloneInPlace(ports, { spec, state }, server, options);
+}
+
+async function recloneInPlace(
+  ports: CliPorts,
+  { spec, state }: { readonly spec: Spec; readonly state: ClusterState | null },
+  server: string,
+  options: RecloneOptions,
+): Promise<ExitCode> {
+  const { cluster } = spec;
   if (spec.sharedStorage !== undefined) {
     const text = `Cannot reclone ${server}: all servers in ${cluster} use the same data directory on shared storage.`;
     throw createCommandError('SharedStorage', text);
   }
   if (options.cancel === true) return await cancel(ports, cluster, server);
-  const state = (await readState(store, cluster))?.value ?? null;
   assertCanReclone(state, server);
   const isReplacing = options.replaceData === true;
   if (isReplacing) assertRecloneSupported(await loadCluster(ports, cluster), server);
@@ -87,7 +103,7 @@ async function cancel(ports: CliPorts, cluster: string, server: string): Promise
   const { before, after } = await submitRequest(ports, cluster, {
     verb: 'reclone',
     message: `${ports.user} cancelled the reclone of ${server}`,
-    grant: (state) => clearRecloneRequest(state, server),
+    grant: (state) => clearStorageMove(clearRecloneRequest(state, server), server),
   });
   ports.output.print(
     before === after

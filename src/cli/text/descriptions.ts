@@ -208,7 +208,7 @@ export const COMMAND_DESCRIPTIONS = {
     examples: ['pgswarm resolve orders', 'pgswarm resolve orders --keep pg2 --accept-data-loss'],
   },
   reclone: {
-    does: 'Rebuilds a standby from the primary. Its data volume must be empty unless you specify --replace-data. The old data is kept until the standby is streaming again, so the volume needs space for both copies.',
+    does: 'Rebuilds a standby from the primary. Its data volume must be empty unless you specify --replace-data. The old data is kept until the standby is streaming again, so the volume needs space for both copies. If the storage in the cluster file has changed, moves the standby to the new location and keeps the old files.',
     summary: 'rebuild a standby from the primary',
     examples: ['pgswarm reclone orders pg2', 'pgswarm reclone orders pg2 --replace-data'],
   },

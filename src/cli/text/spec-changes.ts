@@ -48,11 +48,12 @@ function flattenSpec(spec: Spec): Field[] {
   const { postgres, switchover } = spec;
   return [
     ['spec.primary', spec.primary],
-    ...spec.servers.flatMap(({ name, node, port, late, upstream }): Field[] => [
+    ...spec.servers.flatMap(({ name, node, port, late, upstream, storage }): Field[] => [
       [`spec.servers.${name}.node`, selectorText(node)],
       [`spec.servers.${name}.port`, String(port)],
       ...(late === undefined ? [] : delayedStandbyFields(`spec.servers.${name}`, late)),
       ...(upstream === undefined ? [] : [[`spec.servers.${name}.upstream`, upstream] as const]),
+      ...flattenFields(`spec.servers.${name}.storage`, storage ?? {}),
     ]),
     ...bootstrapFields(spec),
     ['spec.image', spec.image ?? "the operator's image"],

@@ -41,6 +41,9 @@ export function findSwitchoverObstacle(
     const because = `${target.name} was fenced with \`pgswarm fence\``;
     return { reason: 'TargetFenced', because };
   }
+  if (state.storageMove?.server === target.name) {
+    return { reason: 'TargetNotStandby', because: `${target.name} is moving to new storage` };
+  }
   if (target.report === null) {
     return { reason: 'TargetUnknown', because: `${target.name} is not responding` };
   }

@@ -20,6 +20,8 @@ export interface BootstrapRestore {
    * set.
    */
   readonly volume: string;
+  /** If set, `volume` is a directory below this mount point instead of a Docker volume. */
+  readonly path?: string;
   /** The name of the source cluster, if restoring from its off-site copy instead of a volume. */
   readonly remoteOf?: string;
   readonly target: RestoreTarget;
@@ -33,18 +35,26 @@ export interface BootstrapRestore {
  */
 export function buildBootstrapRestore(source: RestoreSource): BootstrapRestore {
   const parsed = parseRecoveryTarget(withPromoteAction(source.target));
-  const { from, remote, backup = null } = source;
+  const { from, remote, path, backup = null } = source;
   const volume = remote === true ? '' : volumeOf(source);
   if (parsed.kind === 'findings' || volume === undefined) {
     throw new Error('spec.bootstrap.restore was not validated before use');
   }
   const { target } = parsed;
-  return { volume, target, backup, ...(remote === true ? { remoteOf: from ?? '' } : {}) };
+  return {
+    volume,
+    target,
+    backup,
+    ...(path === undefined ? {} : { path }),
+    ...(remote === true ? { remoteOf: from ?? '' } : {}),
+  };
 }
 
 /** Describes the source archive for use in messages. */
-export const describeRestoreSource = ({ volume, remoteOf }: BootstrapRestore): string =>
-  remoteOf === undefined ? volume : `the off-site copy of ${remoteOf}`;
+export const describeRestoreSource = ({ volume, path, remoteOf }: BootstrapRestore): string =>
+  remoteOf === undefined
+    ? [path ?? [], volume].flat().join('/')
+    : `the off-site copy of ${remoteOf}`;
 
 /** Describes the source and the recovery target. In messages, this text follows "restored from". */
 export const describeBootstrapRestore = (order: BootstrapRestore): string => {

@@ -50,7 +50,9 @@ function volumesLeft(view: ClusterView): ServerView | null {
   return (
     view.servers.find(
       ({ name, nodeId }) =>
-        nodeId !== null && !view.situation.observation.volumesRemoved.includes(name),
+        nodeId !== null &&
+        serverVolumeNames(view.spec, name).length > 0 &&
+        !view.situation.observation.volumesRemoved.includes(name),
     ) ?? null
   );
 }

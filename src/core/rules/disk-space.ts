@@ -1,11 +1,10 @@
 /** Rules that warn about low disk space and report how pgswarm has responded. */
 import { describeVolumeSpace, type VolumeSpace } from '../disk-space';
 import { type LogicalSlot } from '../postgres/contents';
-import { archiveVolumeName } from '../names';
 import { isSlotCreatedOnPrimary } from '../replication/subscribers';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { formatSize } from '../spec/quantities';
-import { serverDataLocation } from '../spec/volumes';
+import { serverArchiveLocation, serverDataLocation } from '../spec/volumes';
 import { type ServerView, type ClusterView } from '../situation';
 import { rule, type ConditionType, type Rule } from './rule';
 import { serversWithAbandonedSlots } from '../replication/abandoned-slots';
@@ -39,7 +38,7 @@ export const diskSpaceRules: readonly Rule[] = [
     type: 'ArchiveVolume',
     roomOf: ({ report }) => report?.archive?.room ?? null,
     words: ({ server, room }, { spec }) =>
-      `archive volume ${archiveVolumeName(spec.cluster, server.name)} on ${server.nodeName ?? 'its node'}: ${describeVolumeSpace(room)}`,
+      `archive volume ${serverArchiveLocation(spec, server.name)} on ${server.nodeName ?? 'its node'}: ${describeVolumeSpace(room)}`,
   }),
   rule<readonly LeftoverSlot[]>({
     id: 'slot-left',

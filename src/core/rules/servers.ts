@@ -52,6 +52,7 @@ export const serverRules: readonly Rule[] = [
     when: (view) => {
       if (!isInitialised(view)) return null;
       for (const server of view.servers) {
+        if (view.state.storageMove?.server === server.name) continue;
         const because = findDataVolumeProblem(server, view);
         if (because !== null) return { server, because };
       }

@@ -44,6 +44,11 @@ const ADVICE: readonly (readonly [RegExp, (server: ServerView) => string])[] = [
     (s) =>
       `port ${String(s.spec.port)} is already in use on ${s.nodeName ?? 'the node'}; free the port or assign a different port to the server`,
   ],
+  [
+    /bind source path does not exist/i,
+    (s) =>
+      `mount the disk on ${s.nodeName ?? 'the node'}; if the disk is new, create this directory on it with owner 999:999`,
+  ],
   [/no space left/i, (s) => `free up disk space on ${s.nodeName ?? 'the node'}`],
   [/no suitable node/i, () => 'run `docker node ls` to check that the node is ready and active'],
 ];

@@ -10,6 +10,7 @@
 import { type AssignedTask } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ClusterState } from '../state';
+import { volumeIdSuffix } from '../storage/active';
 
 export const usesSharedStorage = ({ spec }: Pick<ClusterView, 'spec'>): boolean =>
   spec.sharedStorage !== undefined;
@@ -22,10 +23,10 @@ export const sharedDataOwner = ({ volumes }: ClusterState): string | null =>
  * Derives a volume ID from the cluster, server and term. The ID is unique because a server
  * initializes its volume at most once per term.
  */
-export const volumeIdForTerm = (
-  { uid, incarnation = uid, term }: ClusterState,
-  server: string,
-): string => `${incarnation.slice(0, 8)}-${server}-${String(term)}`;
+export function volumeIdForTerm(state: ClusterState, server: string): string {
+  const { uid, incarnation = uid, term } = state;
+  return `${incarnation.slice(0, 8)}-${server}-${String(term)}${volumeIdSuffix(state, server)}`;
+}
 
 /**
  * Whether the primary has copied the data into its own directory, but the state record is not yet

@@ -7,6 +7,7 @@
 import { type SpecDraft } from './draft';
 import { createFieldError, quoteForMessage, type ValidationFinding } from './findings';
 import { archiveVolumeName } from '../names';
+import { listDeclaredVolumes } from '../storage/checks';
 
 /** Allowlists of patterns, with `*` as a wildcard. Null allows everything. */
 export interface SpecAllowlists {
@@ -80,6 +81,7 @@ export function checkAllowlists(
       patterns: sources,
       option: '--allow-sources',
     }),
+    ...checkDrivers(servers, sources),
     ...checkSecret('spec.archive.remote.secret', archive?.remote?.secret, secrets),
     ...checkSecret('spec.tls.secret', tls?.secret, secrets),
     ...roles.flatMap((role, index) =>
@@ -96,6 +98,22 @@ export function checkAllowlists(
     ...taken('spec.endpoint.port', endpoint?.port),
     ...taken('spec.endpoint.readOnlyPort', endpoint?.readOnlyPort),
   ];
+}
+
+/**
+ * A volume driver can mount any device on the node, so it needs an explicit `driver:` pattern. A
+ * `path` needs none, because it reaches only a directory that was created for this server.
+ */
+function checkDrivers(
+  servers: SpecDraft['servers'],
+  sources: SpecAllowlists['sources'],
+): ValidationFinding[] {
+  const patterns = sources?.filter((pattern) => pattern.startsWith('driver:')) ?? null;
+  return listDeclaredVolumes(servers).flatMap(({ at, location: { driver } }) =>
+    driver === undefined
+      ? []
+      : checkAllowlist(`${at}.driver`, `driver:${driver}`, { patterns, option: '--allow-sources' }),
+  );
 }
 
 /**

@@ -35,6 +35,7 @@ import { checkParameters } from './parameters';
 import { checkResources } from './resource-checks';
 import { checkOffSiteSpec } from '../remote/checks';
 import { checkBootstrapSpec } from '../restore/bootstrap';
+import { checkStorage } from '../storage/checks';
 import { checkSharedStorage } from './shared-checks';
 import { type NodeSelector } from './spec';
 import { type ExistingCluster } from './existing-clusters';
@@ -68,6 +69,7 @@ export function checkSpec(
     ...checkPostgres(spec),
     ...checkVersion(spec, own?.dataVersion),
     ...checkSharedStorage(spec, own),
+    ...checkStorage(spec, cluster, others, context.nodes),
     ...checkSpecValueRanges(spec),
     ...checkResources(spec),
     ...checkHighAvailabilitySpec(spec),

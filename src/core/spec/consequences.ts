@@ -1,8 +1,9 @@
 /** Describes consequences of a spec change that are not evident from the planned steps. */
 import { listSpecDifferences } from './compare';
 import { formatDuration } from './quantities';
-import { serverVolumeNames } from './volumes';
+import { serverVolumeSources } from './volumes';
 import { type RetentionSpec, type ServerSpec, type Spec } from './spec';
+import { changedVolumeKinds } from '../storage/location';
 
 export interface SpecChangeConsequence {
   /** The change is irreversible: reapplying the old file does not undo it. */
@@ -20,6 +21,7 @@ export function listChangeConsequences(
     ...protectionReduced(before, after),
     ...storageChanged(before, after),
     ...before.servers.flatMap((server) => serverChanged(server, after)),
+    ...before.servers.flatMap((server) => locationChanged(server, after)),
   ];
   return [...all.filter(({ isFinal }) => isFinal), ...all.filter(({ isFinal }) => !isFinal)];
 }
@@ -76,10 +78,23 @@ function storageChanged(before: Spec, after: Spec): readonly SpecChangeConsequen
   ];
 }
 
+function locationChanged(
+  { name, storage }: ServerSpec,
+  { cluster, servers }: Spec,
+): readonly SpecChangeConsequence[] {
+  const now = servers.find((each) => each.name === name);
+  if (now === undefined || changedVolumeKinds(storage, now.storage).length === 0) return [];
+  return [
+    reversibleConsequence(
+      `existing files on ${name} are not moved automatically. To move the server while it is a standby, run: pgswarm reclone ${cluster} ${name}`,
+    ),
+  ];
+}
+
 function serverChanged(server: ServerSpec, after: Spec): readonly SpecChangeConsequence[] {
   const { servers } = after;
   const { name } = server;
-  const volumes = serverVolumeNames(after, name).join(' and ');
+  const volumes = serverVolumeSources({ ...after, servers: [server] }, name).join(' and ');
   const now = servers.find((each) => each.name === name);
   if (now === undefined) {
     return [

@@ -63,6 +63,7 @@ export function applySpecDefaults(
         node: nodeSelector(server.node),
         port: server.port ?? DEFAULTS.servers.port,
         ...delaySettings(server),
+        ...storageOf(server),
         ...(server.upstream === undefined ? {} : { upstream: server.upstream }),
       }))
       .sort((a, b) => compare(a.name, b.name)),
@@ -117,6 +118,16 @@ function sharedStorageOf(
   if (storage === undefined) return {};
   const { path, driver = 'local', options = {} } = storage;
   return { sharedStorage: path === undefined ? { driver, options: { ...options } } : { path } };
+}
+
+function storageOf({
+  storage = {},
+}: PostgresCluster['spec']['servers'][number]): Pick<ServerSpec, 'storage'> {
+  const entries = Object.entries(storage).map(
+    ([kind, { path, driver = 'local', options }]) =>
+      [kind, path === undefined ? { driver, options: { ...options } } : { path }] as const,
+  );
+  return entries.length === 0 ? {} : { storage: Object.fromEntries(entries) };
 }
 
 function updateOf({ primary, window }: PostgresCluster['spec']['update'] = {}): UpdateSpec {

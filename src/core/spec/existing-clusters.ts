@@ -1,6 +1,7 @@
 /** The existing clusters against which a document is validated. */
 import { type Draft } from './draft';
 import { type NodeChoice } from './generated';
+import { type ServerSpec } from './spec';
 
 /** The resources that an existing cluster uses. */
 export interface ExistingCluster {
@@ -14,7 +15,10 @@ export interface ExistingCluster {
     readonly name: string;
     readonly node: Draft<NodeChoice>;
     readonly port?: number;
+    readonly storage?: ServerSpec['storage'];
   }[];
+  /** The servers with the storage locations in use, which may differ from the declared ones. */
+  readonly activeServers?: readonly ServerSpec[];
   /** Endpoints run on `nodes` if given, and otherwise on each server's node. */
   readonly endpoint?: {
     readonly port: number;

@@ -610,6 +610,55 @@ export interface Server {
    */
   applyDelay?: string;
   /**
+   * Places this server's volumes on specific disks. For an existing server, a change takes effect only when you run `pgswarm reclone`.
+   */
+  storage?: {
+    /**
+     * Location of the data volume. Specify either `path`, or `driver` with its `options`. Defaults to an ordinary Docker volume.
+     */
+    data?: {
+      /**
+       * Mount point of a disk on the server's node. The disk must contain the directory `pgswarm.CLUSTER.SERVER.data`, owned by UID 999.
+       */
+      path?: string;
+      /**
+       * Docker volume driver that provides the volume.
+       */
+      driver?: string;
+      /**
+       * Volume driver options, as for `docker volume create --opt`. They must not contain credentials.
+       */
+      options?: {
+        /**
+         * Value of the driver option.
+         */
+        [k: string]: string;
+      };
+    };
+    /**
+     * Location of the archive volume. Specify either `path`, or `driver` with its `options`. Defaults to an ordinary Docker volume.
+     */
+    archive?: {
+      /**
+       * Mount point of a disk on the server's node. The disk must contain the directory `pgswarm.CLUSTER.SERVER.archive`, owned by UID 999.
+       */
+      path?: string;
+      /**
+       * Docker volume driver that provides the volume.
+       */
+      driver?: string;
+      /**
+       * Volume driver options, as for `docker volume create --opt`. They must not contain credentials.
+       */
+      options?: {
+        /**
+         * Value of the driver option.
+         */
+        [k: string]: string;
+      };
+    };
+  };
+  /**
    * Name of a standby to stream from instead of the primary (cascading replication). The upstream must be a streaming standby without `applyDelay`. If the upstream cannot forward WAL, this server temporarily streams from the next server up the chain, or from the primary as a last resort. A cascaded standby is never synchronous.
    */
   upstream?: string;
@@ -652,6 +701,10 @@ export interface RestoreSource {
    * Name of the Docker volume that contains the archive, such as a volume copied to the primary's node. Use instead of `from` and `server`.
    */
   volume?: string;
+  /**
+   * Mount point of the disk that holds the source archive, as in the source server's `storage.archive.path`.
+   */
+  path?: string;
   /**
    * Whether to restore from the off-site store configured in this file's `archive.remote`. Set `from` to the source cluster, and omit `server`.
    */

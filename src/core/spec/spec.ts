@@ -1,6 +1,7 @@
 import { type Commit, type AppliedGitRevision } from '../git/source';
 import { type RemoteArchiveSpec } from '../remote/spec';
 import { type BootstrapRestore } from '../restore/bootstrap';
+import { type ServerStorage } from '../storage/location';
 
 /**
  * The desired cluster configuration, with defaults applied, durations in milliseconds and sizes in
@@ -315,6 +316,8 @@ export interface ServerSpec {
    * The upstream for cascading replication while this server is a standby. Defaults to the primary.
    */
   readonly upstream?: string;
+  /** If absent, the server uses ordinary Docker volumes. */
+  readonly storage?: ServerStorage;
 }
 
 /** A delayed standby, which is never promoted automatically and is never synchronous. */

@@ -4,11 +4,9 @@
  * replication role, so a role change never replaces a container.
  */
 import {
-  archiveVolumeName,
   CERTIFICATE_FILE,
   CLUSTER_LABEL,
   CONTROL_NETWORK,
-  dataVolumeName,
   networkName,
   OPERATOR_SERVICE,
   rolePasswordFileName,
@@ -27,6 +25,7 @@ import { type ResourceAmounts, type NetworkSpec, type ServerSpec, type Spec } fr
 import { MANAGED_SETTINGS_LABEL } from './user-settings';
 import { type ObservedNode } from '../observation';
 import { type DesiredNetwork, type DesiredSecret, type DesiredService } from '../steps';
+import { buildMountPointEnv, buildVolumeMount } from '../storage/mounts';
 
 export { resolveNode } from './nodes';
 
@@ -262,6 +261,7 @@ function containerOf(
       `PGSWARM_SERVER=${server.name}`,
       `PGSWARM_STOP_GRACE_MS=${STOP_GRACE_PERIOD_MS}`,
       ...sharedStorageEnv(spec, server),
+      ...buildMountPointEnv(server),
       // Docker expands this template to the task ID, which Swarm uses when it reports the
       // container's exit.
       'PGSWARM_TASK={{.Task.ID}}',
@@ -275,7 +275,11 @@ function containerOf(
     ...ulimitsOf(spec),
     Mounts: [
       dataMount(spec, server, identity),
-      volume(archiveVolumeName(cluster, server.name), ARCHIVE_MOUNT_PATH, identity),
+      buildVolumeMount(cluster, server, {
+        kind: 'archive',
+        target: ARCHIVE_MOUNT_PATH,
+        labels: identity,
+      }),
       ...bootstrapSourceMounts(spec, server, inputs),
       ...remoteVolume(spec),
       {
@@ -323,18 +327,13 @@ const remoteVolume = ({ archive: { remote } }: Spec): readonly unknown[] =>
 export const userCertificateMounts = ({ tls }: Spec): readonly unknown[] =>
   tls?.secret === undefined ? [] : [buildSecretMount(CERTIFICATE_FILE, tls.secret)];
 
-/** Mounts a named volume. Docker creates it with these labels if it does not exist on the node. */
-function volume(source: string, target: string, labels: Readonly<Record<string, string>>): unknown {
-  return { Type: 'volume', Source: source, Target: target, VolumeOptions: { Labels: labels } };
-}
-
 function dataMount(
   { cluster, sharedStorage }: Spec,
-  { name }: ServerSpec,
+  server: ServerSpec,
   labels: Readonly<Record<string, string>>,
 ): unknown {
   if (sharedStorage === undefined) {
-    return volume(dataVolumeName(cluster, name), DATA_MOUNT_PATH, labels);
+    return buildVolumeMount(cluster, server, { kind: 'data', target: DATA_MOUNT_PATH, labels });
   }
   if ('path' in sharedStorage) {
     return { Type: 'bind', Source: sharedStorage.path, Target: SHARED_STORAGE_MOUNT_PATH };
@@ -368,7 +367,11 @@ function bootstrapSourceMounts(
   { first }: DesiredSwarmObjectInputs,
 ): unknown[] {
   if (bootstrap === undefined || name !== first) return [];
-  const { volume: Source, remoteOf } = bootstrap.restore;
+  const { volume, path, remoteOf } = bootstrap.restore;
   if (remoteOf !== undefined) return [];
-  return [{ Type: 'volume', Source, Target: RESTORE_SOURCE_MOUNT_PATH, ReadOnly: true }];
+  const source =
+    path === undefined
+      ? { Type: 'volume', Source: volume }
+      : { Type: 'bind', Source: `${path}/${volume}` };
+  return [{ ...source, Target: RESTORE_SOURCE_MOUNT_PATH, ReadOnly: true }];
 }

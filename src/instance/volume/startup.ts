@@ -25,8 +25,8 @@ export interface InitialVolumeState {
 
 const RECHECK_EVERY_MS = 3000;
 /**
- * How long to wait for unusable shared storage before exiting. A file system that is mounted on the
- * node after the container starts is visible only to a new container.
+ * How long to wait for unusable shared storage or a host path before exiting. A file system that is
+ * mounted on the node after the container starts is visible only to a new container.
  */
 const REMOUNT_MS = 30_000;
 const NOTHING: PersistedVolumeState = { marks: EMPTY_VOLUME_MARKERS, divergence: null };
@@ -70,7 +70,7 @@ export function createVolumeCheckWorker(
   log: Log,
   exit: () => void,
 ): Worker {
-  const { dataVolume, sharedFolder } = environment;
+  const { dataVolume, sharedFolder, usesHostPath } = environment;
   const startedAtMs = performance.now();
   return {
     name: 'volume-check',
@@ -80,8 +80,8 @@ export function createVolumeCheckWorker(
     // before the container exits.
     isDue: () => performance.now() - startedAtMs >= RECHECK_EVERY_MS / 2,
     run: async () => {
-      if (sharedFolder !== null && performance.now() - startedAtMs > REMOUNT_MS) {
-        log.info('The shared storage is unusable; exiting so that a new container can remount it');
+      if ((sharedFolder !== null || usesHostPath) && performance.now() - startedAtMs > REMOUNT_MS) {
+        log.info('The storage is unusable; exiting so that a new container can remount it');
         exit();
         return;
       }

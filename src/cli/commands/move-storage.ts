@@ -1,0 +1,97 @@
+/** The part of `pgswarm reclone` that moves a standby to the storage that its spec declares. */
+import { type ServerSpec, type Spec } from '../../core/spec/spec';
+import { type ClusterState } from '../../core/state';
+import { moveDestination, recordedStorage } from '../../core/storage/active';
+import {
+  changedVolumeKinds,
+  describeStorageChange,
+  volumeSource,
+} from '../../core/storage/location';
+import { beginStorageMove } from '../../core/transitions/storage';
+import { requireConfirmation } from '../confirm';
+import { createCommandError } from '../exit';
+import { loadClusterWithReports } from '../operator/leader';
+import { type CliPorts } from '../ports';
+import { explainBlockedCommits } from '../servers';
+import { assertStorageSupported } from '../storage-support';
+import { submitRequest } from '../submit-request';
+
+interface MoveOptions {
+  readonly spec: Spec;
+  readonly state: ClusterState;
+  readonly server: ServerSpec;
+  readonly yes?: boolean;
+  readonly replaceData?: boolean;
+}
+
+/** Requests the move. Returns false if the server already uses its declared storage. */
+export async function moveStorage(ports: CliPorts, options: MoveOptions): Promise<boolean> {
+  const { spec, state, server } = options;
+  const { cluster } = spec;
+  const { name, storage: to = {} } = server;
+  const before = { name, storage: recordedStorage(state, name) };
+  const change = describeStorageChange(cluster, before, server);
+  if (change === null) {
+    if (moveDestination(state, name) !== null) throw movePendingError(cluster, name);
+    return false;
+  }
+  const kinds = changedVolumeKinds(before.storage, to);
+  if (options.replaceData === true && !kinds.includes('data')) {
+    const text = `Could not replace the data on ${name}: its archive must be moved first. Run the command without --replace-data, and then repeat it.`;
+    throw createCommandError('MovePending', text);
+  }
+  assertCanMove(state, name);
+  await assertStorageSupported(ports, spec);
+  await assertServersReady(ports, cluster, name);
+  if (options.yes !== true) {
+    const blocked = explainBlockedCommits(state, spec, name);
+    const warning = `${name} will be stopped to move ${change}. The contents will be copied from the other servers.${blocked === null ? '' : ` ${blocked} until ${name} is streaming again.`}`;
+    await requireConfirmation(ports, { warning, word: name });
+  }
+  await submitRequest(ports, cluster, {
+    verb: 'reclone',
+    message: `${ports.user} requested a reclone of ${name}, moving ${change}`,
+    grant: (current) => {
+      assertCanMove(current, name);
+      return beginStorageMove(current, { server: name, to });
+    },
+  });
+  const kept = kinds.map((kind) => volumeSource(cluster, before, kind)).join(' and ');
+  ports.output.print(`Moving ${change}. Check progress with: pgswarm status ${cluster}`);
+  ports.output.print(`The old files remain in ${kept} until you remove them.`);
+  return true;
+}
+
+const movePendingError = (cluster: string, server: string): Error =>
+  createCommandError(
+    'MovePending',
+    `Could not start the reclone: ${server} is moving to new storage. Wait for the move, or run: pgswarm reclone ${cluster} ${server} --cancel`,
+  );
+
+function assertCanMove(state: ClusterState, name: string): void {
+  const { cluster, primary, change, restore, storageMove } = state;
+  if (primary === name) {
+    const text = `Could not move ${name}: it is the primary. Switch over to another server first. If it is the only server, add a second one.`;
+    throw createCommandError('IsPrimary', text);
+  }
+  if (change !== null || restore !== null) {
+    const text = `Could not move ${name}: a ${change?.kind ?? 'restore'} is in progress. Retry when it has finished.`;
+    throw createCommandError('ClusterBusy', text);
+  }
+  if (storageMove !== undefined && storageMove.server !== name) {
+    throw movePendingError(cluster, storageMove.server);
+  }
+}
+
+async function assertServersReady(ports: CliPorts, cluster: string, name: string): Promise<void> {
+  const { view } = await loadClusterWithReports(ports, cluster);
+  if (view.primary?.asPrimary == null) {
+    const text = `Could not move ${name}: the primary is not running, so ${name} may have the only copy of the data. Recover the primary first.`;
+    throw createCommandError('NoPrimary', text);
+  }
+  const report = view.servers.find((each) => each.name === name)?.report;
+  if (report != null && report.workers === undefined) {
+    const text = `Could not move ${name}: it runs an earlier version of pgswarm that does not verify mount points. To upgrade, run: pgswarm upgrade ${cluster}`;
+    throw createCommandError('VersionTooOld', text);
+  }
+}

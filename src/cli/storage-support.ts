@@ -1,0 +1,28 @@
+/** Prevents storage locations from being submitted to an operator that would ignore them. */
+import { OperatingError } from '../core/errors';
+import { type Spec } from '../core/spec/spec';
+import { isLaterVersion } from '../core/versions';
+import { createCommandError } from './exit';
+import { queryLeaderWithRetry } from './operator/leader';
+import { type CliPorts } from './ports';
+
+export async function assertStorageSupported(
+  ports: CliPorts,
+  { servers, bootstrap }: Spec,
+): Promise<void> {
+  const isUsed =
+    servers.some(({ storage }) => storage !== undefined) || bootstrap?.restore.path !== undefined;
+  if (!isUsed || (await ports.connect().operatorImage()) === null) return;
+  try {
+    const version = await queryLeaderWithRetry(ports, () => ports.connect().operator.version());
+    if (isLaterVersion(version ?? '', '0.2') === true) return;
+  } catch (error) {
+    // A cluster file can be applied while no operator is running.
+    if (error instanceof OperatingError && error.code === 'OperatorMissing') return;
+    throw error;
+  }
+  throw createCommandError(
+    'VersionTooOld',
+    'Could not use the storage locations in the cluster file: the operator is older than 0.3.0 and would ignore them. To upgrade, run: pgswarm upgrade',
+  );
+}

@@ -1,0 +1,158 @@
+/** Rules that record and change the locations of the servers' volumes. */
+import { describeUnresponsiveServer } from '../servers/unresponsive';
+import { type ClusterView, type ServerView } from '../situation';
+import { serverDataLocation } from '../spec/volumes';
+import { type StorageMove } from '../state';
+import {
+  describeStorageChange,
+  volumeSource,
+  VOLUME_KINDS,
+  type ServerWithStorage,
+} from '../storage/location';
+import { hasServiceDrifted, isContainerBeingReplaced } from '../swarm/drift';
+import { clearStorageMove, commitStorageMove, recordStorage } from '../transitions/storage';
+import { buildStateUpdateSteps, rule, type Rule } from './rule';
+
+interface StorageChange {
+  readonly server: ServerView;
+  readonly declared: ServerWithStorage;
+  readonly text: string;
+}
+
+/** Lists the servers whose declared locations differ from those in use. */
+function listChanges({ servers, situation }: ClusterView): readonly StorageChange[] {
+  const { spec } = situation.record;
+  return servers.flatMap((server) => {
+    const declared = spec.servers.find(({ name }) => name === server.name) ?? server.spec;
+    if (declared === server.spec) return [];
+    const text = describeStorageChange(spec.cluster, server.spec, declared);
+    return text === null ? [] : [{ server, declared, text }];
+  });
+}
+
+/** Whether the server has no data that the cluster depends on. */
+function isNewServer(
+  { name, service, volume }: ServerView,
+  { state, swarm }: ClusterView,
+): boolean {
+  if (state.systemIdentifier === null)
+    return state.initialising !== name || volume?.kind === 'empty';
+  const isInUse = [
+    state.primary,
+    state.storageMove?.server,
+    ...Object.keys(state.volumes),
+  ].includes(name);
+  return !isInUse && swarm !== null && service === null;
+}
+
+function describeLocations({ declared }: StorageChange, { spec }: ClusterView): string {
+  return VOLUME_KINDS.filter((kind) => kind === 'archive' || spec.sharedStorage === undefined)
+    .map((kind) => `${kind} in ${volumeSource(spec.cluster, declared, kind)}`)
+    .join(', ');
+}
+
+const findMovingServer = ({ servers, state }: ClusterView): ServerView | null =>
+  servers.find(({ name }) => name === state.storageMove?.server && name !== state.primary) ?? null;
+
+/**
+ * Why the server cannot be cloned to its new location yet; null if it can. Existing data is never
+ * accepted there, because it may lack commits that this server has acknowledged.
+ */
+function findMoveObstacle(server: ServerView, view: ClusterView): string | null {
+  if (view.primary?.asPrimary == null || view.state.change !== null) {
+    return 'the primary is not available for cloning';
+  }
+  if (!hasCurrentContainer(server, view)) return 'its container has not been replaced yet';
+  const { volume } = server;
+  if (volume === null) return describeUnresponsiveServer(server, view);
+  if (volume.kind === 'empty') return null;
+  return volume.kind === 'tagged'
+    ? 'the new location must be empty, but the server reports existing data'
+    : volume.detail;
+}
+
+const hasCurrentContainer = (server: ServerView, view: ClusterView): boolean =>
+  view.desired !== null &&
+  server.nodeId !== null &&
+  server.service !== null &&
+  !hasServiceDrifted(server, view) &&
+  !isContainerBeingReplaced(server, view);
+
+function describeRequiredReclone(
+  { server: { name }, text }: StorageChange,
+  { spec, state }: ClusterView,
+): string {
+  const switchover =
+    spec.servers.length === 1
+      ? 'add a second server, switch over to it, and '
+      : 'switch over to another server and ';
+  return `${name} still uses its previous storage. To move ${text}, ${name === state.primary ? switchover : ''}run: pgswarm reclone ${spec.cluster} ${name}`;
+}
+
+export const storageRules: readonly Rule[] = [
+  rule<StorageChange>({
+    id: 'storage-record',
+    section: 'objects',
+    about: "Records the declared locations of a new server's volumes.",
+    when: (view) => listChanges(view).find(({ server }) => isNewServer(server, view)) ?? null,
+    because: ({ server }) => `the storage for the new server ${server.name} is not recorded yet`,
+    steps: (change, view) => {
+      const { name, storage } = change.declared;
+      const locations = describeLocations(change, view);
+      return buildStateUpdateSteps(recordStorage(view.state, name, storage), {
+        summary: `register the storage for ${name}: ${locations}`,
+        message: `registered the storage for ${name}: ${locations}`,
+      });
+    },
+  }),
+  rule<StorageMove>({
+    id: 'storage-move-cancel',
+    section: 'objects',
+    about: 'Cancels a move to new storage if the server has been promoted or removed.',
+    when: (view) => (findMovingServer(view) === null ? (view.state.storageMove ?? null) : null),
+    because: ({ server }) => `${server} is no longer a standby`,
+    steps: ({ server }, { state }) =>
+      buildStateUpdateSteps(clearStorageMove(state, server), {
+        summary: `cancel the move of ${server}`,
+        message: `the move of ${server} was cancelled because it is no longer a standby`,
+      }),
+  }),
+  rule<StorageMove>({
+    id: 'storage-move-commit',
+    section: 'objects',
+    about: 'Starts cloning a standby once its new data location is mounted and empty.',
+    when: (view) => {
+      const server = findMovingServer(view);
+      const isReady = server !== null && findMoveObstacle(server, view) === null;
+      return isReady ? (view.state.storageMove ?? null) : null;
+    },
+    because: ({ server }) => `the new data location for ${server} is empty`,
+    steps: (move, { state, spec }) =>
+      buildStateUpdateSteps(commitStorageMove(state, move), {
+        summary: `register the new storage for ${move.server}`,
+        message: `cloning ${move.server} to ${serverDataLocation(spec, move.server)}; its old data is kept`,
+      }),
+  }),
+  rule<ServerView>({
+    id: 'storage-move-waiting',
+    section: 'objects',
+    about: 'A standby is moving to new storage, but cannot be cloned yet.',
+    when: findMovingServer,
+    because: (server, view) =>
+      `${server.name} is waiting to move to ${serverDataLocation(view.spec, server.name)}: ${findMoveObstacle(server, view) ?? 'the clone has not started yet'}`,
+    condition: { type: 'ServersReady', reason: 'StorageMoving' },
+  }),
+  rule<readonly StorageChange[]>({
+    id: 'storage-differs',
+    section: 'objects',
+    about:
+      "The declared location of an existing server's volume has changed. The server keeps its storage until a user reclones it.",
+    when: (view) => {
+      const changes = listChanges(view).filter(({ server }) => !isNewServer(server, view));
+      return changes.length === 0 ? null : changes;
+    },
+    because: (changes, view) =>
+      changes.map((each) => describeRequiredReclone(each, view)).join('; '),
+    condition: { type: 'UpToDate', reason: 'RecloneRequired' },
+  }),
+];

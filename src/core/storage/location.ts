@@ -1,0 +1,77 @@
+/** Resolves the location of a server's data or archive to a host directory or a Docker volume. */
+import { archiveVolumeName, dataVolumeName } from '../names';
+
+export const VOLUME_KINDS = ['data', 'archive'] as const;
+export type VolumeKind = (typeof VOLUME_KINDS)[number];
+
+export type StorageLocation =
+  /** The mount point of a disk on the server's node. */
+  | { readonly path: string }
+  | { readonly driver: string; readonly options: Readonly<Record<string, string>> };
+
+/** A volume without an entry is an ordinary Docker volume. */
+export type ServerStorage = Readonly<Partial<Record<VolumeKind, StorageLocation>>>;
+
+export interface ServerWithStorage {
+  readonly name: string;
+  readonly storage?: ServerStorage | undefined;
+}
+
+/**
+ * Returns the host directory or the name of the Docker volume.
+ *
+ * A host directory is below the mount point. It does not exist while the disk is unmounted, so
+ * Docker refuses to start the container. Its name is unique, so servers can share a disk.
+ *
+ * The name of a driver's volume depends on the options, because Docker ignores the options if a
+ * volume with the same name exists.
+ */
+export function volumeSource(
+  cluster: string,
+  { name, storage }: ServerWithStorage,
+  kind: VolumeKind,
+): string {
+  const volumeName = kind === 'data' ? dataVolumeName : archiveVolumeName;
+  const location = storage?.[kind];
+  if (location === undefined) return volumeName(cluster, name);
+  return 'path' in location
+    ? `${location.path}/${volumeName(cluster, name)}`
+    : volumeName(cluster, `${name}.${locationDigest(location)}`);
+}
+
+export const isHostDirectory = (source: string): boolean => source.startsWith('/');
+
+export const changedVolumeKinds = (
+  before: ServerStorage | undefined,
+  after: ServerStorage | undefined,
+): readonly VolumeKind[] =>
+  VOLUME_KINDS.filter((kind) => canonicalText(before?.[kind]) !== canonicalText(after?.[kind]));
+
+/** Returns text such as "the data from A to B", or null if the locations are the same. */
+export function describeStorageChange(
+  cluster: string,
+  before: ServerWithStorage,
+  after: ServerWithStorage,
+): string | null {
+  const changes = changedVolumeKinds(before.storage, after.storage).map(
+    (kind) =>
+      `the ${kind} from ${volumeSource(cluster, before, kind)} to ${volumeSource(cluster, after, kind)}`,
+  );
+  return changes.length === 0 ? null : changes.join(' and ');
+}
+
+/** A 32-bit FNV-1a hash. It is part of volume names, so the algorithm must never change. */
+export function locationDigest(location: StorageLocation): string {
+  let hash = 0x811c9dc5;
+  for (const character of canonicalText(location)) {
+    hash = Math.imul(hash ^ (character.codePointAt(0) ?? 0), 0x01000193);
+  }
+  return (hash >>> 0).toString(16).padStart(8, '0');
+}
+
+function canonicalText(location: StorageLocation | undefined): string {
+  if (location === undefined) return '';
+  if ('path' in location) return location.path;
+  const options = Object.entries(location.options).toSorted(([a], [b]) => (a < b ? -1 : 1));
+  return JSON.stringify([location.driver, options]);
+}

@@ -1,0 +1,33 @@
+/** Builds the parts of a service definition that depend on the locations of the volumes. */
+import { VOLUME_KINDS, volumeSource, type ServerWithStorage, type VolumeKind } from './location';
+
+interface MountOptions {
+  readonly kind: VolumeKind;
+  readonly target: string;
+  readonly labels: Readonly<Record<string, string>>;
+}
+
+/** Docker creates a missing volume with these labels. It never creates a host directory. */
+export function buildVolumeMount(
+  cluster: string,
+  server: ServerWithStorage,
+  { kind, target, labels }: MountOptions,
+): unknown {
+  const location = server.storage?.[kind];
+  const mount = { Source: volumeSource(cluster, server, kind), Target: target };
+  if (location !== undefined && 'path' in location) return { Type: 'bind', ...mount };
+  const driver =
+    location === undefined
+      ? {}
+      : { DriverConfig: { Name: location.driver, Options: location.options } };
+  return { Type: 'volume', ...mount, VolumeOptions: { Labels: labels, ...driver } };
+}
+
+/** Lists the mount points that the image's entrypoint must verify. */
+export const buildMountPointEnv = ({ storage }: ServerWithStorage): readonly string[] =>
+  VOLUME_KINDS.flatMap((kind) => {
+    const location = storage?.[kind];
+    return location !== undefined && 'path' in location
+      ? [`PGSWARM_${kind.toUpperCase()}_DISK=${location.path}`]
+      : [];
+  });

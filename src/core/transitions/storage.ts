@@ -1,0 +1,36 @@
+/** State transitions for the locations of the servers' volumes. */
+import { type ClusterState, type StorageMove } from '../state';
+import { recordedStorage } from '../storage/active';
+import { changedVolumeKinds, type ServerStorage } from '../storage/location';
+import { clearRecloneRequest } from './maintenance';
+import { unregisterVolume } from './roles';
+
+export function recordStorage(
+  { storage: before = [], ...state }: ClusterState,
+  name: string,
+  storage: ServerStorage = {},
+): ClusterState {
+  const others = before.filter((each) => each.name !== name);
+  const after = Object.keys(storage).length === 0 ? others : [...others, { name, storage }];
+  return after.length === 0 ? state : { ...state, storage: after };
+}
+
+/**
+ * Starts a move. The old data volume stays registered, so that the move can be cancelled. If only
+ * the archive moves, there is nothing to clone, and the location is recorded immediately.
+ */
+export function beginStorageMove(state: ClusterState, move: StorageMove): ClusterState {
+  const { server, to } = move;
+  return changedVolumeKinds(recordedStorage(state, server), to).includes('data')
+    ? { ...clearRecloneRequest(state, server), storageMove: move }
+    : recordStorage(clearStorageMove(state, server), server, to);
+}
+
+export function clearStorageMove(state: ClusterState, server: string): ClusterState {
+  const { storageMove, ...rest } = state;
+  return storageMove?.server === server ? rest : state;
+}
+
+/** Records the new location and unregisters the old data volume, which starts the clone. */
+export const commitStorageMove = (state: ClusterState, { server, to }: StorageMove): ClusterState =>
+  recordStorage(unregisterVolume(clearStorageMove(state, server), server), server, to);
