@@ -120,6 +120,11 @@ function printPlan(ports: CliPorts, proposal: SpecProposal, plan: Reconciliation
   }
   output.print('');
   for (const line of stepLines(ports, plan.lines)) output.print(line);
+  if (plan.lines.some(({ rule }) => rule === 'initialise')) {
+    output.print(
+      '\nThis plan assumes empty volumes. Existing data is reused, never reinitialized.',
+    );
+  }
   if (plan.lines.length === 0 && isSteady(plan)) {
     const hasChanged = proposal.changes.length > 0;
     output.print(
