@@ -17,3 +17,7 @@ export const describeInTurn = (
   title: string,
   tests: (this: Mocha.Suite) => void,
 ): void => void (isNow(turn) ? describe : describe.skip)(title, tests);
+
+/** Defines a suite that is too slow for any single turn. */
+export const describeInFullRun = (title: string, tests: (this: Mocha.Suite) => void): void =>
+  void (TURN === 'all' ? describe : describe.skip)(title, tests);
