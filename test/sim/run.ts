@@ -13,6 +13,7 @@ import { LastCopy } from './checkers/last-copy';
 import { MaxLag } from './checkers/max-lag';
 import { Paused } from './checkers/pause';
 import { missing } from './checkers/recovery';
+import { SavedWal } from './checkers/saved-wal';
 import { SharedData } from './checkers/shared-data';
 import { SinglePrimary } from './checkers/single-primary';
 import { Steadiness } from './checkers/steadiness';
@@ -160,7 +161,7 @@ export const checkersOf = (world: World, isOnlyBusy: boolean): readonly Checker[
   new Subscribers(world),
   new Paused(),
   new Freshness(),
-  ...(world.spec.sharedStorage === undefined ? [] : [new SharedData(world)]),
+  ...(world.spec.sharedStorage === undefined ? [] : [new SharedData(world), new SavedWal(world)]),
 ];
 
 async function waitForConvergence(

@@ -4,7 +4,7 @@
  * report.
  */
 import { compareLsn, type Lsn } from '../postgres/lsn';
-import { usesSharedStorage } from '../shared-storage/shared-storage';
+import { sharedDataOwner, usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ClusterView } from '../situation';
 import { hasUnflushedCommits, listUnprotectedSessions } from '../spec/unprotected-commits';
 import { type DataLoss } from '../state';
@@ -21,13 +21,7 @@ export function proveLosslessPromotion(
   receivedLsn: Lsn,
 ): NoDataLossProof | null {
   const { request, sync } = view.state;
-  if (usesSharedStorage(view)) {
-    // A primary that a user declared dead may in fact be running, and could write to its directory
-    // after the data has been copied.
-    return request?.primaryIsDead === true || hasUnflushedCommits(view.spec)
-      ? null
-      : 'shared-storage';
-  }
+  if (usesSharedStorage(view)) return isSharedDataFinal(view) ? 'shared-storage' : null;
   // If the user accepts data loss, the failover skips the quorum and timeline checks, so comparing
   // LSNs cannot rule out data loss.
   if (request?.acceptsLoss === true) return null;
@@ -36,6 +30,18 @@ export function proveLosslessPromotion(
   return sync.guaranteed !== null && listUnprotectedSessions(view.spec).length === 0
     ? 'synchronous'
     : null;
+}
+
+/**
+ * Whether the old primary can add no commits to the data that is about to be copied. An expired
+ * lease is no proof, because a paused virtual machine does not notice that time has passed.
+ */
+function isSharedDataFinal({ state, primary, spec }: ClusterView): boolean {
+  // A primary accepts no writes before it owns the data.
+  if (sharedDataOwner(state) !== state.primary) return true;
+  const report = primary?.report;
+  if (report?.postgres.state !== 'stopped' || state.change === null) return false;
+  return report.obeys?.rollCall === state.change.id && !hasUnflushedCommits(spec);
 }
 
 /**

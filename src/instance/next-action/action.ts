@@ -10,7 +10,7 @@ export type InstanceAction =
   /** Copy the data from another server's directory on shared storage. */
   | { readonly kind: 'take-over'; readonly from: string; readonly volumeId: string }
   /** Delete the local copy of data that another server has taken over. */
-  | { readonly kind: 'discard-data' }
+  | { readonly kind: 'discard-data'; readonly holder: string }
   | { readonly kind: 'start-primary' }
   /** Start as a standby. If `upstream` is null, the previously configured upstream is kept. */
   | {

@@ -105,12 +105,12 @@ function planActions(facts: LocalServerFacts): readonly InstanceAction[] {
     case 'restored':
       return planRestoreActions(facts, task.order);
     case 'idle':
-      return planIdleActions(facts, task.isOutdated === true);
+      return planIdleActions(facts, task.holder, task.isOutdated === true);
     case 'take-over': {
       const { from, volumeId } = task;
       if (volume.kind === 'empty') return [{ kind: 'take-over', from, volumeId }];
       const isDone = volume.kind === 'tagged' && volume.tag.volumeId === volumeId;
-      return isDone ? [] : planIdleActions(facts, true);
+      return isDone ? [] : planIdleActions(facts, from, true);
     }
     case 'stop':
       return planStopActions(facts, task.isHeld === true);
@@ -130,11 +130,12 @@ function planStopActions(
 /** With shared storage, a server is idle while another server owns the data. */
 function planIdleActions(
   { postgres, volume }: LocalServerFacts,
+  holder: string,
   isOutdated: boolean,
 ): readonly InstanceAction[] {
   if (isPostgresRunning(postgres)) return [{ kind: 'stop' }];
   const isDataPresent = volume.kind === 'tagged' && postgres.state === 'stopped';
-  return isDataPresent && isOutdated ? [{ kind: 'discard-data' }] : [];
+  return isDataPresent && isOutdated ? [{ kind: 'discard-data', holder }] : [];
 }
 
 /**

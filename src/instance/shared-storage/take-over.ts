@@ -18,6 +18,7 @@ import {
   readVolumeMarkers,
 } from '../volume/volume';
 import { copyIdleDataDirectory } from './copy-idle-directory';
+import { preserveOutdatedWal } from './outdated-wal';
 
 /**
  * Copies the former primary's data directory. The copy is started as a standby and then promoted to
@@ -56,13 +57,15 @@ async function offerToArchive(folder: string): Promise<void> {
   await syncDirectory(folder);
 }
 
-export async function discardOutdatedData({
-  environment,
-  postgres,
-  state,
-  log,
-}: ActionDependencies<'environment' | 'log' | 'postgres' | 'state'>): Promise<void> {
+export async function discardOutdatedData(
+  context: ActionDependencies<'environment' | 'log' | 'postgres' | 'state'>,
+  { holder }: Extract<InstanceAction, { kind: 'discard-data' }>,
+  signal: AbortSignal,
+): Promise<void> {
+  const { environment, postgres, state, log } = context;
   const { dataVolume } = environment;
+  await preserveOutdatedWal(context, holder, signal);
+  signal.throwIfAborted();
   await discardDataDirectory(dataVolume);
   log.info('Removed the outdated data directory because another server has taken over');
   await postgres.inspect();

@@ -32,6 +32,8 @@ export type WorldEvent =
       readonly server: string;
       readonly had: Position;
       readonly has: Position | null;
+      /** On shared storage, the LSN from which the WAL was saved in `diverged/`. */
+      readonly savedFromLsn?: string;
     }
   | {
       readonly kind: 'state';

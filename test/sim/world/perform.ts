@@ -17,6 +17,7 @@ import { type VolumeMarkers } from '../../../src/instance/volume/volume';
 import { type Random } from '../kernel/random';
 import { type Volume } from './container';
 import { type SimLocalPostgres } from './local-postgres';
+import { preserveOutdatedWal } from './outdated-wal';
 import { type Data, type Postgres, type PostgresWorld } from './postgres';
 import { commonAncestor, lineageOf, lsnText } from './wal';
 import { findTermForDataLossCheck } from '../../../src/instance/rejoin/lossless';
@@ -63,14 +64,16 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     await pause(NOTE_MS);
     state.set({ isReadyToChange: isAboutToChange });
   },
-  'discard-data': async ({ model, postgres, state, volume, world }) => {
+  'discard-data': async (performer, { holder }) => {
+    const { model, postgres, state, volume, world } = performer;
     await pause(NOTE_MS);
-    world.happen({ kind: 'discarded', server: model.server, had: model.end, has: null });
+    const saved = preserveOutdatedWal(performer, holder);
+    world.happen({ kind: 'discarded', server: model.server, had: model.end, has: null, ...saved });
     model.data = null;
     volume.tag = null;
     volume.ledger = null;
     await postgres.inspect();
-    state.set({ volume: { kind: 'empty' } });
+    state.set({ volume: { kind: 'empty' }, marks: volume.marks, divergence: volume.divergence });
   },
   compare: async (performer, { upstream, suspicion }, signal) => {
     const standing = await standingTo(performer, upstream, signal);

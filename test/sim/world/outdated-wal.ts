@@ -1,0 +1,35 @@
+/** Mirrors `instance/shared-storage/outdated-wal`. */
+import { OperatingError } from '../../../src/core/errors';
+import { lagBytes, type Lsn } from '../../../src/core/postgres/lsn';
+import { chooseWalToKeep } from '../../../src/core/shared-storage/outdated-copy';
+import { findTermForDataLossCheck } from '../../../src/instance/rejoin/lossless';
+import { type Performer } from './perform';
+import { lineageOf, lsnText, RECORD_BYTES } from './wal';
+
+export function preserveOutdatedWal(
+  { model, postgres, state, volume, world }: Performer,
+  holder: string,
+): { readonly savedFromLsn?: Lsn } {
+  const current = world.find(holder)?.data;
+  if (current == null || model.data === null) {
+    throw new OperatingError('transient', 'ProgramFailed', 'could not read pg_control');
+  }
+  const { end, isStandby: standbySignal } = model.data;
+  const keep = chooseWalToKeep({ ...lineageOf(end), standbySignal }, lineageOf(current.end));
+  const term = findTermForDataLossCheck(postgres.report, volume.marks);
+  volume.marks = { ...volume.marks, primaryTerm: null };
+  if (keep.kind !== 'after-fork') return keep.kind === 'all' ? { savedFromLsn: '0/0' } : {};
+  const { timeline, endLsn: fromLsn } = keep.fork;
+  const toLsn = lsnText(end.lsn);
+  const bytes = lagBytes(toLsn, fromLsn);
+  if (bytes <= 0) {
+    if (term !== null) volume.marks = { ...volume.marks, losslessTerm: term };
+    return {};
+  }
+  volume.divergence = {
+    term: term ?? (state.values.assignment?.term ?? 1) - 1,
+    ...{ timeline, fromLsn, toLsn, bytes, transactions: bytes / RECORD_BYTES },
+    ...{ firstCommitAt: null, lastCommitAt: null, keptIn: 'diverged' },
+  };
+  return { savedFromLsn: fromLsn };
+}
