@@ -141,7 +141,9 @@ export function addStillRunningHint(error: unknown, cluster: string): unknown {
 
 function printReady({ output }: CliPorts, { cluster, primary, servers }: ClusterStatus): ExitCode {
   const count = servers.length - 1;
-  const standbys = count === 1 ? '1 standby streaming' : `${count} standbys streaming`;
+  // On shared storage, standbys do not run PostgreSQL.
+  const idle = servers.find(({ state }) => state === 'ready to take over');
+  const standbys = `${count} ${count === 1 ? 'standby' : 'standbys'} ${idle?.state ?? 'streaming'}`;
   const others = count === 0 ? '' : `, ${standbys}`;
   output.print(`${cluster} is ${output.paint('good', 'ready')}: primary ${primary ?? ''}${others}`);
   return EXIT_SUCCESS;

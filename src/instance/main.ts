@@ -40,6 +40,7 @@ import { LogicalReplicationReconciler } from './postgres/logical-reconciler';
 import { ServerCertificate } from './server-certificate';
 import { DiskSpaceMonitor } from './volume/disk-space-monitor';
 import { RestoreMonitor } from './restore/restore-monitor';
+import { createIdleArchiveWorker } from './shared-storage/idle-archive';
 import { SharedStorageMonitor } from './shared-storage/shared-storage-monitor';
 import { LocalAddressResolver } from './local-address';
 import { ParameterLimitsMonitor } from './postgres/limits-monitor';
@@ -325,6 +326,9 @@ function assemble(
     strays,
     restoring,
     createRolesWorker({ machine, secrets, state, postgres, loadingDatabase }),
+    ...(environment.sharedFolder === null
+      ? []
+      : [createIdleArchiveWorker({ ...dependencies, state })]),
     new DatabaseInspector({ state, postgres, address: machine }),
     new ParameterLimitsMonitor({ state, machine, directory, binDirectory }),
     new DeclaredObjectsReconciler({
