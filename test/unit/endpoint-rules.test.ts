@@ -143,3 +143,40 @@ describe('endpoints', () => {
     expect(decide(strange).rule).to.equal('endpoint-update');
   });
 });
+
+describe('an endpoint that lists only an unavailable server', () => {
+  const name = 'pgswarm-orders-pg1_rw';
+  const outdated = edited(name, (text) => text.replace('SERVERS=pg1,pg2', 'SERVERS=pg2'));
+  const MINUTE_MS = 60_000;
+  const ago = (minutes: number): string =>
+    new Date(Date.parse(with_.now) - minutes * MINUTE_MS).toISOString();
+
+  /** Returns the updated server lists. The node of pg2 failed five minutes ago. */
+  function updates(situation: ClusterSnapshot, startedMinutesAgo: number): readonly string[] {
+    const serverTask = { ...tasks[0]!, id: 'pg2', service: 'pgswarm-orders-pg2' };
+    const changed = [...tasks, serverTask].map((task) => {
+      if (task.service === name) return { ...task, createdAt: ago(startedMinutesAgo) };
+      const pending = { ...task, state: 'pending', nodeId: null, createdAt: ago(5) };
+      return task.service.includes('pg2') ? pending : task;
+    });
+    const { steps } = decide(withSwarm(situation, { tasks: changed }));
+    return JSON.stringify(steps).match(/PGSWARM_SERVERS=[^"]*/g) ?? [];
+  }
+
+  const { observation, nowMs } = outdated;
+  const pg2 = { ...observation.reports['pg2']!, seenAtMs: nowMs - 5 * MINUTE_MS };
+  const reports = { ...observation.reports, pg2 };
+  for (const [leader, situation] of [
+    ['the same operator leader', { ...outdated, observation: { ...observation, reports } }],
+    ['a new operator leader', withReport(outdated, 'pg2', null)],
+  ] as const) {
+    it(`is updated by ${leader} only if it started after the failure`, () => {
+      expect(updates(situation, 1)).to.deep.equal(['PGSWARM_SERVERS=pg1,pg2']);
+      expect(updates(situation, 10)).to.deep.equal([]);
+    });
+  }
+
+  it('is not updated once the server reports again', () => {
+    expect(updates(outdated, 1)).to.deep.equal([]);
+  });
+});

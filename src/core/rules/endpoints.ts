@@ -1,11 +1,12 @@
 /** Rules that manage endpoints, which give clients a stable address for the current primary. */
+import { isEndpointStranded } from '../endpoint/discovery';
 import { type ObservedService, type ObservedTask } from '../observation';
 import { MIN_PROTOCOL_FOR_ENDPOINTS } from '../protocol';
 import { type ServerView, type ClusterView } from '../situation';
 import { type DesiredService } from '../steps';
 import { diffServiceSpec } from '../swarm/diff';
 import { resolveNode } from '../swarm/nodes';
-import { preserveEndpointServerList } from '../swarm/endpoints';
+import { listEndpointServers, preserveEndpointServerList } from '../swarm/endpoints';
 import { rule, type RaisedCondition, type Rule } from './rule';
 
 const notReady = (reason: string): RaisedCondition => ({ type: 'EndpointReady', reason });
@@ -44,6 +45,8 @@ interface Drift {
   readonly desired: DesiredService;
   readonly seen: ObservedService;
   readonly paths: readonly string[];
+  /** The endpoint cannot discover the cluster with its current server list. */
+  readonly isStranded: boolean;
 }
 
 const drift = (view: ClusterView): Drift | null => drifts(view)[0] ?? null;
@@ -65,10 +68,13 @@ export const hasEndpointWithOldKey = (view: ClusterView): boolean =>
  * Updates one endpoint at a time, so that the others keep serving clients. An endpoint on a node
  * that is down does not block the rest.
  */
-const nextUpdate = (view: ClusterView): Drift | null =>
-  (endpointsOf(view)?.services ?? []).some((each) => isStarting(view, taskOf(view, each)))
-    ? null
-    : drift(view);
+function nextUpdate(view: ClusterView): Drift | null {
+  // A stranded endpoint serves no clients, so it does not have to wait for the others.
+  const stranded = drifts(view).find(({ isStranded }) => isStranded);
+  if (stranded !== undefined) return stranded;
+  const services = endpointsOf(view)?.services ?? [];
+  return services.some((each) => isStarting(view, taskOf(view, each))) ? null : drift(view);
+}
 
 const isStarting = ({ swarm }: ClusterView, task: ObservedTask | undefined): boolean =>
   !isRunning(task) && swarm?.nodes.find(({ id }) => id === task?.nodeId)?.state !== 'down';
@@ -79,9 +85,13 @@ function drifts(view: ClusterView): readonly Drift[] {
   return services.flatMap((service) => {
     const seen = findService(view, service);
     if (seen === undefined) return [];
-    const desired = preserveEndpointServerList(service, seen.spec);
-    const paths = diffServiceSpec(desired.spec, seen.spec, ids);
-    return paths.length === 0 ? [] : [{ desired, seen, paths }];
+    const task = taskOf(view, service);
+    const isStranded =
+      task?.state === 'running' && isEndpointStranded(view, listEndpointServers(seen.spec), task);
+    const required = isStranded ? service : preserveEndpointServerList(service, seen.spec);
+    const paths = diffServiceSpec(required.spec, seen.spec, ids);
+    // Any update restarts the endpoint, so it also refreshes the server list.
+    return paths.length === 0 ? [] : [{ desired: service, seen, paths, isStranded }];
   });
 }
 

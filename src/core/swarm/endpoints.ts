@@ -202,6 +202,10 @@ export function preserveEndpointServerList(
   };
 }
 
+/** Returns the servers that an existing endpoint service contacts when it starts. */
+export const listEndpointServers = (actual: unknown): readonly string[] =>
+  namesIn(listIn(environmentOf((actual as DesiredService['spec']).TaskTemplate.ContainerSpec)));
+
 const environmentOf = (container: Readonly<Record<string, unknown>>): readonly string[] =>
   (container['Env'] ?? []) as readonly string[];
 const listIn = (environment: readonly string[]): string | undefined =>
