@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { type Server } from 'node:http';
 import { join } from 'node:path';
+import { chooseSpawnMethod } from '../adapters/child-process/spawn';
 import { ControlClient } from '../adapters/control/client';
 import { PeerClient } from '../adapters/control/peer-client';
 import { createPeerServer } from '../adapters/control/peer-server';
@@ -62,6 +63,7 @@ export async function runInstance(variables: NodeJS.ProcessEnv): Promise<number>
   const { cluster, server } = environment;
   const log = createLog({ component: 'instance', cluster, server });
   const supervisor = new WorkerSupervisor(log);
+  await chooseSpawnMethod();
   await preloadS3Client(environment.secretsDirectory, log);
   const keys = await readClusterKeys(environment.secretsDirectory);
   const certificate = new ServerCertificate(environment, keys, log);

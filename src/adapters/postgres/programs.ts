@@ -1,7 +1,7 @@
 /** Runs PostgreSQL's own programs: initdb, pg_basebackup, pg_controldata. */
-import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { OperatingError } from '../../core/errors';
+import { spawnChild } from '../child-process/spawn';
 
 export interface ProgramOptions {
   /** Directory of the PostgreSQL binaries. If empty, PATH is searched. */
@@ -52,7 +52,7 @@ export async function runProgram(
   options.signal?.throwIfAborted();
   const path = programPath(options.binDirectory, name);
   const [program, ...rest] = options.isNice === true ? lowPriorityCommand(path) : [path];
-  const child = spawn(program, [...rest, ...programArguments], {
+  const child = spawnChild(program, [...rest, ...programArguments], {
     stdio: ['ignore', 'pipe', 'pipe'],
     env: { ...programEnvironment(), ...options.variables },
     detached: true,
@@ -60,7 +60,8 @@ export async function runProgram(
   // Kill the process group, because pg_basebackup forks a WAL streamer and initdb runs postgres.
   const end = (): void => {
     try {
-      if (child.pid !== undefined) process.kill(-child.pid, 'SIGKILL');
+      if (child.pid === undefined) child.once('spawn', end);
+      else process.kill(-child.pid, 'SIGKILL');
     } catch (error) {
       // ESRCH means that the processes have already exited.
       if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;

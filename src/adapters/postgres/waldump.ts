@@ -1,9 +1,9 @@
 /** Runs pg_waldump and distinguishes the end of the WAL from a failure to read it. */
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { OperatingError } from '../../core/errors';
+import { spawnChild } from '../child-process/spawn';
 import { programEnvironment, programPath } from './programs';
 
 /** pg_waldump exits with status 1 and one of these messages when there are no more records. */
@@ -16,7 +16,7 @@ export async function dumpWal(
   onLine: (line: string) => void,
 ): Promise<void> {
   signal?.throwIfAborted();
-  const child = spawn(programPath(binDirectory, 'pg_waldump'), options, {
+  const child = spawnChild(programPath(binDirectory, 'pg_waldump'), options, {
     stdio: ['ignore', 'pipe', 'pipe'],
     env: programEnvironment(),
     signal,

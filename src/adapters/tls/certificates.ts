@@ -4,13 +4,10 @@
  * distributed.
  */
 import { createECDH, createHmac, createPrivateKey, generateKeyPairSync } from 'node:crypto';
-import { execFile } from 'node:child_process';
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
-
-const run = promisify(execFile);
+import { runProgram } from '../postgres/programs';
 
 export interface TlsFiles {
   readonly certificate: string;
@@ -142,5 +139,5 @@ async function writeSecret(path: string, text: string | Buffer): Promise<void> {
 }
 
 async function openssl(...args: readonly string[]): Promise<void> {
-  await run('openssl', args);
+  await runProgram('openssl', args, { binDirectory: '' });
 }

@@ -1,10 +1,10 @@
 /** Verifies the checksum of an archived file without writing to any volume. */
-import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { pipeline } from 'node:stream/promises';
+import { spawnChild } from '../../adapters/child-process/spawn';
 import { truncateFileHash, type StoredWalFile } from '../../core/archive/stored-files';
 import { OperatingError } from '../../core/errors';
 import { assertDecompressorInstalled } from './extract';
@@ -42,7 +42,7 @@ async function decompress(
   [program, ...options]: FilterCommand,
   onData: (chunk: Buffer) => void,
 ): Promise<boolean> {
-  const child = spawn(program, options, { stdio: ['pipe', 'pipe', 'ignore'] });
+  const child = spawnChild(program, options, { stdio: ['pipe', 'pipe', 'ignore'] });
   await once(child, 'spawn');
   child.stdout.on('data', onData);
   const feeding = pipeline(createReadStream(path, READ_OPTIONS), child.stdin).catch(

@@ -2,10 +2,10 @@
  * Compression and decompression of archived files. Both run in child processes, so that they use
  * another core and the instance manager stays responsive.
  */
-import { spawn, type ChildProcessByStdio } from 'node:child_process';
 import { once } from 'node:events';
 import { type FileHandle } from 'node:fs/promises';
-import { type Readable, type Writable } from 'node:stream';
+import { type Child } from '../../adapters/child-process/child';
+import { spawnChild } from '../../adapters/child-process/spawn';
 import { type Compression } from '../../core/archive/stored-files';
 import { OperatingError } from '../../core/errors';
 
@@ -43,14 +43,12 @@ export async function listAvailableCompressionMethods(): Promise<readonly Compre
   return await available;
 }
 
-type FilterChildProcess = ChildProcessByStdio<Writable, null, Readable>;
-
 /** Number of trailing stderr characters kept for the error message. */
 const STDERR_MAX_LENGTH = 500;
 
 /** A compression or decompression process whose output goes directly to a file. */
 export class FilterProcess {
-  readonly #child: FilterChildProcess;
+  readonly #child: Child;
   readonly #ended: Promise<number | NodeJS.Signals | Error>;
   readonly #name: string;
   #stderr = '';
@@ -58,7 +56,7 @@ export class FilterProcess {
   constructor([program, ...programArguments]: FilterCommand, to: FileHandle) {
     this.#name = program;
     const stdio = ['pipe', to.fd, 'pipe'] as const;
-    const child = spawn(program, programArguments, { stdio: [...stdio] }) as FilterChildProcess;
+    const child = spawnChild(program, programArguments, { stdio: [...stdio] });
     this.#child = child;
     this.#ended = new Promise((resolve) => {
       child.once('error', resolve);
@@ -117,7 +115,7 @@ async function findAvailable(): Promise<readonly Compression[]> {
 
 async function isAvailable(filter: FilterCommand | null): Promise<boolean> {
   if (filter === null) return true;
-  const child = spawn(filter[0], ['--version'], { stdio: 'ignore' });
+  const child = spawnChild(filter[0], ['--version'], { stdio: ['ignore', 'ignore', 'ignore'] });
   // `once` rejects on an `error` event, e.g. if the program is not installed.
   return await once(child, 'close').then(
     ([code]) => code === 0,

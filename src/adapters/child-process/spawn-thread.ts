@@ -1,0 +1,36 @@
+/** The thread that starts programs and relays their streams. See `spawn.ts` for its purpose. */
+import { spawn } from 'node:child_process';
+import { parentPort } from 'node:worker_threads';
+import { type ChildCommand, type ChildEvent, type SpawnRequest } from './child';
+
+function start({ program, args, options, port }: SpawnRequest): void {
+  const send = (event: ChildEvent): void => port.postMessage(event);
+  const fail = ({ message, code }: NodeJS.ErrnoException): void =>
+    send({ kind: 'error', message, code });
+  try {
+    const child = spawn(program, args, options);
+    child.on('error', fail);
+    child.on('spawn', () => send({ kind: 'spawn', pid: child.pid }));
+    child.on('close', (code, signal) => send({ kind: 'close', code, signal }));
+    // The callback of `write` reports the error.
+    child.stdin?.on('error', () => undefined);
+    for (const name of ['stdout', 'stderr'] as const) {
+      child[name]?.on('data', (chunk: Buffer) => {
+        child[name]?.pause();
+        send({ kind: 'data', name, chunk });
+      });
+    }
+    port.on('message', (command: ChildCommand) => {
+      if (command.kind === 'read') child[command.name]?.resume();
+      if (command.kind === 'end') child.stdin?.end();
+      if (command.kind === 'write') {
+        child.stdin?.write(command.chunk, (error = null) => send({ kind: 'written', error }));
+      }
+    });
+  } catch (error) {
+    fail(error as NodeJS.ErrnoException);
+    send({ kind: 'close', code: -1, signal: null });
+  }
+}
+
+parentPort?.on('message', start);

@@ -1,0 +1,121 @@
+/** A child process that is started by a separate thread. See `spawn.ts` for its purpose. */
+import { EventEmitter } from 'node:events';
+import { extname, join } from 'node:path';
+import { Readable, Writable } from 'node:stream';
+import { MessageChannel, Worker, type MessagePort } from 'node:worker_threads';
+import {
+  type Child,
+  type ChildCommand,
+  type ChildEvent,
+  type ChildOptions,
+  type SpawnRequest,
+} from './child';
+
+const PROGRAM = join(__dirname, `spawn-thread${extname(__filename)}`);
+/** When running from TypeScript sources, the thread inherits a loader or needs its own. */
+const NEEDS_LOADER = PROGRAM.endsWith('.ts') && process.execArgv.length === 0;
+
+let thread: Worker | null = null;
+
+/** An uncaught error in the thread is fatal, as it is in the main thread. */
+function getThread(): Worker {
+  thread ??= new Worker(
+    PROGRAM,
+    NEEDS_LOADER ? { execArgv: ['--require', 'ts-node/register/transpile-only'] } : {},
+  );
+  thread.unref();
+  return thread;
+}
+
+export class ThreadedChild extends EventEmitter implements Child {
+  pid: number | undefined;
+  exitCode: number | null = null;
+  signalCode: NodeJS.Signals | null = null;
+  readonly stdout = new Readable({ read: () => this.#send({ kind: 'read', name: 'stdout' }) });
+  readonly stderr = new Readable({ read: () => this.#send({ kind: 'read', name: 'stderr' }) });
+  readonly stdin = new Writable({
+    write: (chunk: Buffer, _, done) => {
+      this.#onWritten = done;
+      // Copy the chunk, because a message would include the whole underlying buffer.
+      this.#send({ kind: 'write', chunk: new Uint8Array(chunk) });
+    },
+    destroy: (error, done) => {
+      this.#send({ kind: 'end' });
+      done(error);
+    },
+  });
+  readonly #port: MessagePort;
+  readonly #pendingCommands: ChildCommand[] = [];
+  #pendingSignal: NodeJS.Signals | null = null;
+  #onWritten: ((error: Error | null) => void) | null = null;
+
+  constructor(program: string, args: readonly string[], { signal, ...rest }: ChildOptions) {
+    super();
+    const { port1, port2: port } = new MessageChannel();
+    this.#port = port1.on('message', (event: ChildEvent) => this.#handle(event));
+    const options = { env: { ...process.env }, ...rest };
+    getThread().postMessage({ program, args, options, port } satisfies SpawnRequest, [port]);
+    const abort = (): void => {
+      this.kill('SIGTERM');
+      if (this.listenerCount('error') > 0) this.emit('error', signal?.reason);
+    };
+    signal?.addEventListener('abort', abort, { once: true });
+    this.once('close', () => signal?.removeEventListener('abort', abort));
+  }
+
+  /** Sends the signal directly, because the thread may be blocked by a different program. */
+  kill(signal: NodeJS.Signals): void {
+    if (this.exitCode !== null || this.signalCode !== null) return;
+    try {
+      if (this.pid === undefined) this.#pendingSignal = signal;
+      else process.kill(this.pid, signal);
+    } catch (error) {
+      // ESRCH means that the process has already exited.
+      if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
+    }
+  }
+
+  /**
+   * Holds commands until the program has started. A program that was killed before then must get
+   * no input, because the caller may have closed its output file, whose descriptor can be reused.
+   */
+  #send(command: ChildCommand): void {
+    if (this.pid === undefined) this.#pendingCommands.push(command);
+    else this.#port.postMessage(command);
+  }
+
+  #handle(event: ChildEvent): void {
+    switch (event.kind) {
+      case 'spawn':
+        this.pid = event.pid;
+        if (this.#pendingSignal !== null) this.kill(this.#pendingSignal);
+        for (const command of this.#pendingCommands.splice(0)) this.#send(command);
+        this.emit('spawn');
+        return;
+      case 'error':
+        // The caller stops listening after an abort.
+        if (this.#pendingSignal !== null && this.listenerCount('error') === 0) return;
+        this.emit('error', Object.assign(new Error(event.message), { code: event.code }));
+        return;
+      case 'written':
+        this.#onWritten?.(event.error);
+        return;
+      case 'data':
+        this[event.name].push(event.chunk);
+        return;
+      case 'close':
+        this.#close(event.code, event.signal);
+    }
+  }
+
+  #close(code: number | null, signal: NodeJS.Signals | null): void {
+    this.exitCode = code;
+    this.signalCode = signal;
+    this.stdin.destroy();
+    this.stdout.push(null);
+    this.stderr.push(null);
+    this.#port.close();
+    // Let flowing streams deliver their remaining data first.
+    setImmediate(() => this.emit('close', code, signal));
+  }
+}
