@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -34,7 +35,9 @@ describeInTurn(3, 'a former primary on shared storage', () => {
   async function promote(name: PairName): Promise<void> {
     leader.assign(name, primaryWith());
     await leader.until(name, isPrimary);
-    await eventually(() => expect(readdirSync(servers[name].volume)).to.include('primary-term'));
+    await eventually(async () =>
+      expect(await readdir(servers[name].volume)).to.include('primary-term'),
+    );
   }
   async function discard(name: PairName, holder: PairName): Promise<Report> {
     leader.assign(name, { kind: 'idle', holder, isOutdated: true });

@@ -175,6 +175,8 @@ export const WAL_SUMMARIZER_STATE_SQL = `
 select
   current_setting('summarize_wal') = 'on' as "isOn",
   summarizer_pid as pid,
+  exists (select from pg_stat_activity
+           where pid = summarizer_pid and wait_event = 'WalSummarizerError') as "hasFailed",
   pending_lsn::text as "readLsn",
   case when pg_is_in_recovery() then pg_last_wal_replay_lsn()
        else pg_current_wal_flush_lsn() end::text as "walLsn",

@@ -12,6 +12,8 @@ import { lagBytes, type Lsn } from './lsn';
 export interface WalSummarizerState {
   readonly isOn: boolean;
   readonly pid: number | null;
+  /** The summarizer is waiting 10 s after an error. It ignores signals during that time. */
+  readonly hasFailed: boolean;
   readonly readLsn: Lsn | null;
   /** The replay LSN on a standby, or the write LSN on a primary. */
   readonly walLsn: Lsn;
@@ -29,11 +31,17 @@ const LAG_TOLERANCE_BYTES = 64 * 1024;
 /**
  * Whether the summarizer is close enough to the end of the WAL that it will not delay a promotion.
  */
-export function isSummarizerCaughtUp({ pid, readLsn, walLsn }: WalSummarizerState): boolean {
+export function isSummarizerCaughtUp({
+  pid,
+  hasFailed,
+  readLsn,
+  walLsn,
+}: WalSummarizerState): boolean {
+  if (hasFailed) return false;
   return pid !== null && readLsn !== null && lagBytes(walLsn, readLsn) <= LAG_TOLERANCE_BYTES;
 }
 
-/** Whether a lagging summarizer made no progress between two wakeups. */
+/** Whether a lagging or failing summarizer made no progress between two wakeups. */
 export function isSummarizerStuck(before: WalSummarizerState, now: WalSummarizerState): boolean {
   return (
     before.isOn &&

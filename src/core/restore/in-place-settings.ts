@@ -60,6 +60,9 @@ export function renderRestoreConfig(settings: RestoreSettings): string {
     recovery_end_command: '',
     recovery_min_apply_delay: '0',
     restore_command: buildRestoreCommand(machine, 'recover'),
+    // The WAL summarizer needs the corrected history file, which is written when the restore is
+    // accepted. The summarizer then catches up from the retained WAL.
+    ...(machine.majorVersion >= 17 ? { summarize_wal: 'off' } : {}),
     // Retain the WAL written while archiving is off, so that it can be archived once the user
     // accepts the restore.
     wal_keep_size: '1TB',

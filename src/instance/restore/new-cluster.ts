@@ -29,6 +29,7 @@ import { downloadOffSiteArchive, addDamageDetails } from '../remote/fetch-archiv
 import { spoolDirectoryPath } from '../volume/volume';
 import { removeDownload } from './download';
 import { TablespaceWalRewriter } from './tablespace-wal-rewriter';
+import { correctTimelineHistory } from './timeline-history';
 import { planRestore, type RestorePlan } from './plan';
 import { createRestoreSourceError, SourceArchive } from './source-archive';
 import { ScratchServer, type RecoveryRequest, type RecoveryProgress } from './scratch-server';
@@ -131,6 +132,7 @@ async function restoreDirectory(
   try {
     const recovery = await tryEachBackup(plan, { archive, order, options });
     log.info('Restore completed', { ...recovery.restoredTo, words: recovery.message });
+    await correctTimelineHistory(directory, binDirectory);
     for (const name of STALE_FILES) await rm(join(directory, name), { force: true });
     await runProgram('initdb', ['--sync-only', '-D', directory], { binDirectory, signal });
   } finally {

@@ -36,6 +36,7 @@ import {
   restoreInPlace,
   listUnarchivedWal,
 } from './in-place';
+import { correctTimelineHistory } from './timeline-history';
 
 const RECOVERY_POLL_MS = 100;
 const TARGET_NOT_REACHED = /recovery ended before configured recovery target was reached/;
@@ -180,6 +181,7 @@ export async function prepareRestoredPrimary({
   environment,
 }: ActionDependencies<'archive' | 'environment'>): Promise<void> {
   const directory = dataDirectory(environment.dataVolume);
+  await correctTimelineHistory(directory, environment.binDirectory);
   const { checkpointLsn, timeline } = await readControlData(directory, environment.binDirectory);
   const segmentBytes = archive.database?.segmentBytes ?? 0;
   // The files after the open segment are recycled segments.
