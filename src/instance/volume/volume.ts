@@ -305,12 +305,13 @@ export async function commitReclone(volume: string, requestId: string | null): P
 
 /** Deletes the local data after another server has taken over. PostgreSQL must be stopped. */
 export async function discardDataDirectory(volume: string): Promise<void> {
-  for (const name of [UNFINISHED, OLD, REWINDING, STRAY]) await remove(volume, name);
+  for (const name of [UNFINISHED, OLD]) await remove(volume, name);
   // Keep the evidence about data loss: the diverged WAL, or the proof that there is none.
   await clearPrimaryTerm(volume);
   // After this rename, a crash looks like an interrupted initialization, which `openDataVolume` cleans
   // up.
   await renameDurably(volume, DATA, UNFINISHED);
+  for (const name of [REWINDING, STRAY]) await remove(volume, name);
   await clearUnfinished(volume);
 }
 
