@@ -88,7 +88,7 @@ export async function runProgram(
   });
   const status = await new Promise<number | string>((resolve, reject) => {
     child.on('error', reject);
-    child.on('close', (code, signal) => resolve(code ?? signal ?? 'unknown'));
+    child.on('close', () => resolve(child.exitCode ?? child.signalCode ?? 'unknown'));
   }).finally(() => options.signal?.removeEventListener('abort', end));
   handleLine(partialLine);
   options.signal?.throwIfAborted();

@@ -60,7 +60,7 @@ export class FilterProcess {
     this.#child = child;
     this.#ended = new Promise((resolve) => {
       child.once('error', resolve);
-      child.once('close', (code, signal) => resolve(code ?? signal ?? 'SIGKILL'));
+      child.once('close', () => resolve(child.exitCode ?? child.signalCode ?? 'SIGKILL'));
     });
     child.stderr.setEncoding('utf8').on('data', (part: string) => {
       this.#stderr = `${this.#stderr}${part}`.slice(-STDERR_MAX_LENGTH);
