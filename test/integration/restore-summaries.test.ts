@@ -15,7 +15,9 @@ import { isPrimary } from './support/reports';
 
 const SETTINGS = settingsWith({ parameters: { shared_buffers: '32MB', summarize_wal: 'on' } });
 
-describeInTurn(4, 'an in-place restore to a point before the last promotion', () => {
+describeInTurn(4, 'an in-place restore to a point before the last promotion', function () {
+  // Backups are unpacked at the lowest CPU priority, which is slow on a busy machine.
+  this.timeout(300_000);
   const leader = new FakeLeader('orders', randomBytes(32), SETTINGS);
   let root: string | undefined;
   let pg1: InstanceProcess;
@@ -73,7 +75,7 @@ describeInTurn(4, 'an in-place restore to a point before the last promotion', ()
       { kind: 'restored', order },
       { settings: { ...SETTINGS, isIsolated: true } },
     );
-    await leader.until('pg1', ({ restored }) => restored?.state === 'reached');
+    await leader.until('pg1', ({ restored }) => restored?.state === 'reached', 240_000);
     leader.nextTerm();
     leader.assign('pg1', primaryWith({ accepted: order.id }));
     await leader.until('pg1', (report) => isPrimary(report) && report.restored === null);
