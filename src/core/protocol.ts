@@ -140,6 +140,8 @@ export interface Report {
    * after starting up.
    */
   readonly promiseLeftMs: number | null;
+  /** The primary was told to stop, and any lease that it renewed itself has expired. */
+  readonly isSelfRenewalOver?: true;
   /** Swarm is stopping the container. A primary requests a switchover before it stops. */
   readonly isLeaving: boolean;
   /** The id of the last completed restart request. */
@@ -765,6 +767,11 @@ export interface LeaseContract {
    * How many peers may be unreachable when the primary asks for a lease extension; absent means 0.
    */
   readonly maySkip?: number;
+  /**
+   * The primary renews its own lease while this is `active`. In every stage, the operator assumes
+   * that it does. See `failover/self-renewal.ts`.
+   */
+  readonly selfRenewal?: 'announced' | 'active' | 'revoked';
 }
 
 /**
@@ -896,7 +903,13 @@ export interface PromiseRequest {
 }
 
 export type PromiseResponse =
-  { readonly promised: true } | { readonly promised: false; readonly because: string };
+  | { readonly promised: true }
+  | {
+      readonly promised: false;
+      readonly because: string;
+      /** The peer knows of a later term. Versions before 0.3.0 omit this field. */
+      readonly isSuperseded?: true;
+    };
 
 /** The response from an operator that is not the leader. */
 export interface NotLeaderResponse {

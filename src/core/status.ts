@@ -166,6 +166,8 @@ export interface PrimaryLeaseStatus {
    * How many peers may be unreachable when the primary asks for a lease extension; absent means 0.
    */
   readonly maySkip?: number;
+  /** `active` if the primary may renew its own lease; the other values are transitional. */
+  readonly selfRenewal?: 'announced' | 'active' | 'revoked';
 }
 
 export interface ServerStatus {

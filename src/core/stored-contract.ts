@@ -4,7 +4,8 @@
  * Older operators ignore `maySkip`, so they could promote a standby after one roll call response
  * when two are required. A contract with `maySkip` is therefore stored in a separate field, and
  * `contract` is set to null. An older operator then assumes that the primary may have no lease, and
- * waits for the primary to confirm a new contract.
+ * waits for the primary to confirm a new contract. The same applies to `selfRenewal`, which needs
+ * a field of its own because 0.2.0 reads `contractSkipping`.
  */
 import { skippablePeerCount } from './failover/contract';
 import { type LeaseContract } from './protocol';
@@ -16,10 +17,14 @@ interface StoredClusterState extends ClusterState {
    * that ignores this field has been the leader in the meantime.
    */
   readonly contractSkipping?: LeaseContract & { readonly leaderEpoch: number };
+  readonly contractSelfRenewing?: LeaseContract & { readonly leaderEpoch: number };
 }
 
 export function encodeStoredLeaseContract(state: ClusterState): StoredClusterState {
   const { contract, leaderEpoch } = state;
+  if (contract?.selfRenewal !== undefined) {
+    return { ...state, contract: null, contractSelfRenewing: { leaderEpoch, ...contract } };
+  }
   return contract === null || skippablePeerCount(contract) === 0
     ? state
     : { ...state, contract: null, contractSkipping: { leaderEpoch, ...contract } };
@@ -27,9 +32,11 @@ export function encodeStoredLeaseContract(state: ClusterState): StoredClusterSta
 
 export function decodeStoredLeaseContract({
   contractSkipping,
+  contractSelfRenewing,
   ...state
 }: StoredClusterState): ClusterState {
-  if (contractSkipping === undefined || state.contract !== null) return state;
-  const { leaderEpoch, ...contract } = contractSkipping;
+  const stored = contractSkipping ?? contractSelfRenewing;
+  if (stored === undefined || state.contract !== null) return state;
+  const { leaderEpoch, ...contract } = stored;
   return leaderEpoch === state.leaderEpoch ? { ...state, contract } : state;
 }

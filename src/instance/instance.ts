@@ -103,6 +103,7 @@ export class Instance {
       ...(options.onInterruption === undefined ? {} : { onInterruption: options.onInterruption }),
       parts: () => this.#runtime.others,
       promiseLeftMs: () => this.#promiseLeftMs,
+      isSelfRenewalOver: () => this.#lease.isSelfRenewalOver,
       hasSeenReload: () => this.#runtime.postgres.hasSeenReload,
       ownAddress: options.ownAddress,
     });

@@ -42,7 +42,11 @@ export interface PeersPort {
     maySkip: number,
   ): Promise<{
     readonly isPromised: boolean;
-    readonly refusals: readonly { readonly peer: string; readonly because: string }[];
+    readonly refusals: readonly {
+      readonly peer: string;
+      readonly because: string;
+      readonly isSuperseded?: true;
+    }[];
   }>;
 }
 

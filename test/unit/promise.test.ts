@@ -82,7 +82,8 @@ describe('a promise', () => {
   for (const { because, self, asked } of refused) {
     it(`is refused: ${because}`, () => {
       const answer = answerPromiseRequest({ ...request, ...asked }, { ...standby, ...self });
-      expect(answer).to.deep.equal({ promised: false, because });
+      const superseded = because.includes('already in term') ? { isSuperseded: true } : {};
+      expect(answer).to.deep.equal({ promised: false, because, ...superseded });
     });
   }
 

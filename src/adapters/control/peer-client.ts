@@ -34,6 +34,7 @@ import { type SigningKeys } from './signing';
 export interface PeerPromiseRefusal {
   readonly peer: string;
   readonly because: string;
+  readonly isSuperseded?: true;
 }
 
 export interface PromiseRoundResult {
@@ -118,7 +119,10 @@ export class PeerClient {
       const ask = async (peer: string): Promise<void> => {
         const answer = await this.#ask({ ...request, to: peer });
         if (answer.promised) promised += 1;
-        else refusals.push({ peer, because: answer.because });
+        else {
+          const { promised: _, ...refusal } = answer;
+          refusals.push({ peer, ...refusal });
+        }
         const isPromised = promised >= needed;
         if (isPromised || refusals.length > maySkip) {
           resolve({ isPromised, refusals: [...refusals] });

@@ -21,7 +21,8 @@ export const skippablePeerCount = (contract: LeaseContract | null): number =>
 /** Returns the lease contract that the spec requires, or null if the primary needs no lease. */
 export function desiredLeaseContract(view: ClusterView): LeaseContract | null {
   const peers = view.servers.filter((server) => isPeer(server, view)).map(({ name }) => name);
-  return buildContract(view, peers, canSkip(view.primary, view));
+  const wanted = buildContract(view, peers, canSkip(view.primary, view));
+  return wanted === null ? null : withSelfRenewal(view.state.contract?.selfRenewal, wanted);
 }
 
 /**
@@ -50,10 +51,11 @@ export function assignedLeaseContract(view: ClusterView): LeaseContract | null {
   // The primary is allowed to run without a lease only after the contract has been removed from the
   // state record.
   if (wanted === null || recorded === null) return wanted ?? recorded;
-  return withMaySkip(Math.min(skippablePeerCount(recorded), skippablePeerCount(wanted)), {
+  const assigned = withMaySkip(Math.min(skippablePeerCount(recorded), skippablePeerCount(wanted)), {
     ttlMs: Math.min(recorded.ttlMs, wanted.ttlMs),
     peers: union(recorded.peers, wanted.peers),
   });
+  return withSelfRenewal(recorded.selfRenewal, assigned);
 }
 
 /**
@@ -68,9 +70,10 @@ export function narrowLeaseContract(view: ClusterView): LeaseContract | null {
   const [skipped, toSkip] = [skippablePeerCount(recorded), skippablePeerCount(wanted)];
   // Keep all peers until the primary has acknowledged the lower `maySkip`. Otherwise, a failover
   // might not have enough peers left to confirm that the primary's lease has expired.
-  if (toSkip < skipped) return withMaySkip(skipped, { ttlMs, peers: recorded.peers });
+  if (toSkip < skipped) return { ...recorded, ttlMs };
   const peers = recorded.peers.filter((name) => wanted.peers.includes(name));
-  return withMaySkip(peers.length > toSkip ? toSkip : skipped, { ttlMs, peers });
+  const narrowed = withMaySkip(peers.length > toSkip ? toSkip : skipped, { ttlMs, peers });
+  return withSelfRenewal(recorded.selfRenewal, narrowed);
 }
 
 /** Whether the primary has acknowledged the assigned contract in the current term. */
@@ -92,10 +95,17 @@ function buildContract(
 ): LeaseContract | null {
   const { mode, ttlMs } = spec.failover;
   if (mode === 'manual') return null;
-  // The primary may skip an unreachable peer only if at least one other peer remains to extend its
-  // lease.
-  return withMaySkip(isSkipping && peers.length > 1 ? 1 : 0, { ttlMs, peers: peers.toSorted() });
+  return withMaySkip(isSkipping ? peersToSkip(peers) : 0, { ttlMs, peers: peers.toSorted() });
 }
+
+/** The primary may skip an unreachable peer only if another peer remains to extend its lease. */
+export const peersToSkip = (peers: readonly string[]): number => (peers.length > 1 ? 1 : 0);
+
+/** Sets the stage of self-renewal. It is the last field, because contracts are compared as JSON. */
+export const withSelfRenewal = (
+  selfRenewal: LeaseContract['selfRenewal'],
+  { selfRenewal: _, ...contract }: LeaseContract,
+): LeaseContract => (selfRenewal === undefined ? contract : { ...contract, selfRenewal });
 
 const withMaySkip = (maySkip: number, contract: LeaseContract): LeaseContract =>
   maySkip === 0 ? contract : { ...contract, maySkip };

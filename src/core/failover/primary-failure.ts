@@ -15,6 +15,7 @@ import { isTaskTerminated } from '../swarm/tasks';
 import { LEADER_DISCOVERY_TIMEOUT_MS } from './timing';
 import { describeDiskFault, findDiskFault } from '../servers/disk-health';
 import { findDiskFailoverObstacle } from './disk-failure';
+import { hasEndedSelfRenewal, maySelfRenew } from './self-renewal';
 
 /**
  * A primary that keeps reporting but cannot accept writes is replaced after this long, provided
@@ -31,10 +32,16 @@ const ACCEPTABLE_RECOVERY_MS = 3_000;
 
 /**
  * Whether all leases have expired. A lease never expires earlier on the operator than it does on
- * the primary.
+ * the primary. A primary that may renew its own lease must also be known to have stopped doing so.
  */
-export const isLeaseExpired = ({ situation, nowMs }: ClusterView): boolean =>
-  situation.observation.grants.every(({ endsAtMs }) => nowMs >= endsAtMs);
+export const isLeaseExpired = (view: ClusterView): boolean =>
+  view.situation.observation.grants.every(({ endsAtMs }) => view.nowMs >= endsAtMs) &&
+  isSelfRenewalRuledOut(view);
+
+export const isSelfRenewalRuledOut = (view: ClusterView): boolean =>
+  !maySelfRenew(view.state.contract) ||
+  hasEndedSelfRenewal(view) ||
+  haveAllLeaseHoldersExited(view);
 
 /**
  * Whether at least one lease is still valid and Swarm reports that every container with a valid
@@ -48,19 +55,22 @@ export function haveActiveLeaseHoldersExited(view: ClusterView): boolean {
   const areGone = running.every(
     ({ taskId, isConnected }) => isConnected !== true && isTaskTerminated(swarm, taskId),
   );
-  return running.length > 0 && areGone && !hasDirectStandby(view);
+  return running.length > 0 && areGone && !hasDirectStandby(view) && isSelfRenewalRuledOut(view);
 }
 
 /**
  * Whether every container that held a lease in this term has exited, including those whose lease
  * has expired. If so, the primary has stopped even if its peers extended its lease. A late exit
  * does not count if the primary may skip a peer, because an unreachable peer may have any number of
- * later commits, or may still be extending the lease.
+ * later commits, or may still be extending the lease. The same applies to an asynchronous primary
+ * that may have renewed its own lease.
  */
 export function haveAllLeaseHoldersExited(view: ClusterView): boolean {
   const { grants } = view.situation.observation;
-  const maySkip = skippablePeerCount(view.state.contract) > 0;
-  if (maySkip && grants.some(({ isExitLate }) => isExitLate === true)) return false;
+  const { contract, sync } = view.state;
+  const mayBeAhead =
+    skippablePeerCount(contract) > 0 || (maySelfRenew(contract) && sync.guaranteed === null);
+  if (mayBeAhead && grants.some(({ isExitLate }) => isExitLate === true)) return false;
   const isGone = ({ taskId, isConnected }: LeaseGrant): boolean =>
     isConnected !== true && isTaskTerminated(view.swarm, taskId);
   return grants.length > 0 && grants.every(isGone) && !hasDirectStandby(view);

@@ -36,7 +36,9 @@ export function answerPromiseRequest(
   self: PromiseResponderState,
 ): PromiseResponse {
   const because = reasonToRefuse(request, self);
-  return because === null ? { promised: true } : { promised: false, because };
+  if (because === null) return { promised: true };
+  const isSuperseded = request.cluster === self.cluster && self.term > request.term;
+  return { promised: false, because, ...(isSuperseded ? { isSuperseded } : {}) };
 }
 
 function reasonToRefuse(request: PromiseRequest, self: PromiseResponderState): string | null {

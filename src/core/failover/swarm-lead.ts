@@ -28,6 +28,10 @@ const MOVED = 'moved';
 export const formatLeaderMoveStartedLabel = (now: string): string => `${MOVING} ${now}`;
 export const formatLeaderMoveFinishedLabel = (now: string): string => `${MOVED} ${now}`;
 
+/** Whether the node is a worker only for the duration of a leadership transfer. */
+export const isTemporarilyDemoted = ({ isManager, labels }: ObservedNode): boolean =>
+  !isManager && labels[SWARM_LEADER_LABEL]?.startsWith(MOVING) === true;
+
 export interface SwarmLeaderMove {
   /** `begin` starts a leadership transfer, and `finish` completes an interrupted one. */
   readonly kind: 'begin' | 'finish';
@@ -59,10 +63,7 @@ export function planSwarmLeaderMove(
   primaryNodes: ReadonlySet<string>,
   { mayBegin, now }: { readonly mayBegin: boolean; readonly now: string },
 ): SwarmLeaderMove | null {
-  const demoted = nodes.find(
-    ({ isManager, labels }) =>
-      !isManager && labels[SWARM_LEADER_LABEL]?.startsWith(MOVING) === true,
-  );
+  const demoted = nodes.find(isTemporarilyDemoted);
   if (demoted !== undefined) return { kind: 'finish', node: demoted };
   if (!mayBegin) return null;
   const isRecent = nodes.some(({ labels }) => {

@@ -11,12 +11,14 @@ import {
   narrowLeaseContract,
   skippablePeerCount,
   desiredLeaseContract,
+  withSelfRenewal,
 } from '../failover/contract';
 import { type LeaseContract } from '../protocol';
 import { type ClusterView } from '../situation';
 import { type PromotionRequest } from '../state';
 import { recordLeaseContract, clearPromotionForceFlags } from '../transitions/roles';
 import { buildStateUpdateSteps, rule, type Rule } from './rule';
+import { nextSelfRenewalStage } from '../failover/self-renewal';
 
 function describeContract(contract: LeaseContract | null): string {
   if (contract === null) return 'no lease';
@@ -27,6 +29,14 @@ function describeContract(contract: LeaseContract | null): string {
       : `; lease extensions tolerate ${skipped} unreachable ${skipped === 1 ? 'standby' : 'standbys'}`;
   return `${contract.ttlMs / 1000} s lease; failover candidates: ${contract.peers.join(', ') || 'none'}${without}`;
 }
+
+const SELF_RENEWAL_STEPS = {
+  announced:
+    'require proof that the primary has stopped before a failover (the Swarm has two managers)',
+  active: 'allow the primary to renew its own lease',
+  revoked: 'tell the primary to stop renewing its own lease',
+  absent: 'allow a failover when the lease expires',
+};
 
 const isSettled = ({ state }: ClusterView): boolean =>
   state.primary !== null && state.change === null;
@@ -107,5 +117,29 @@ export const leaseContractRules: readonly Rule[] = [
         summary: `enable automatic failover (${describeContract(next)})`,
         message: `${view.state.primary ?? ''} confirmed the failover settings (${describeContract(next)})`,
       }),
+  }),
+  rule<LeaseContract>({
+    id: 'contract-self-renewal',
+    section: 'contract',
+    about:
+      "Allows the primary to renew its own lease if losing a standby's node would otherwise stop it on a Swarm with two managers. Revokes the permission when it is no longer needed.",
+    when: (view) => {
+      const { contract } = view.state;
+      if (!isSettled(view) || contract === null) return null;
+      const stage = nextSelfRenewalStage(view, contract);
+      const isDue = stage !== contract.selfRenewal && isLeaseContractAcknowledged(view, contract);
+      return isDue ? withSelfRenewal(stage, contract) : null;
+    },
+    because: ({ selfRenewal }, { state }) =>
+      selfRenewal === 'announced' || selfRenewal === 'active'
+        ? `the Swarm has two managers, and losing the other one would stop ${state.primary ?? ''}`
+        : `${state.primary ?? ''} no longer needs to renew its own lease`,
+    steps: (next, view) => {
+      const summary = SELF_RENEWAL_STEPS[next.selfRenewal ?? 'absent'];
+      return buildStateUpdateSteps(recordLeaseContract(view.state, next), {
+        summary,
+        message: `failover settings updated: ${summary}`,
+      });
+    },
   }),
 ];

@@ -15,7 +15,7 @@ import { describeSplitBrainRisk, rollCallFencingQuorum } from '../failover/fenci
 import { compareLsn, type Lsn } from '../postgres/lsn';
 import { formatMissingSlotsSuffix } from '../replication/subscribers';
 import { type RoleChange } from '../state';
-import { type ClusterView } from '../situation';
+import { hasReportGracePeriodElapsed, type ClusterView } from '../situation';
 import { beginFailover, restartRollCall, abortFailover } from '../transitions/roles';
 import {
   findRoleChangeInPhase,
@@ -29,6 +29,7 @@ import {
   haveAllLeaseHoldersExited,
   haveActiveLeaseHoldersExited,
   isLeaseExpired,
+  isSelfRenewalRuledOut,
   detectPrimaryFailure,
   type PrimaryFailure,
 } from '../failover/primary-failure';
@@ -36,6 +37,7 @@ import { SLOW_CANDIDATE_TIMEOUT_MS } from '../failover/timing';
 import { recordDataLossAssessment } from '../transitions/losses';
 import { proveLosslessPromotion, type NoDataLossProof } from '../failover/loss-proof';
 import { findSubscriptionsAtRisk } from '../replication/lost-changes';
+import { describeSelfRenewalRisk } from '../failover/self-renewal';
 
 /** The evidence that the old primary can no longer acknowledge commits; null if there is none. */
 function fencingEvidence(view: ClusterView, found: ActiveRoleChange | null): string | null {
@@ -254,6 +256,7 @@ export const failoverRules: readonly Rule[] = [
     because: (found, view) => {
       const { change, judgement } = found;
       if (change.harmless === null) {
+        if (isSelfRenewingOutOfReach(view)) return describeSelfRenewalRisk(view);
         return `${change.from} may still be accepting writes: its lease has not expired, and its shutdown has not been confirmed`;
       }
       const missing = judgement.fit.length === 0 ? '' : describeMissingPeers(found, view);
@@ -296,7 +299,21 @@ export const failoverRules: readonly Rule[] = [
     because: (missing, view) => describeSplitBrainRisk(view, missing),
     condition: { type: 'Ready', reason: 'PrimaryUnknown' },
   }),
+  rule<true>({
+    id: 'failover-needs-proof',
+    section: 'failover',
+    about:
+      'The primary is unreachable and may be renewing its own lease. Failover waits until its container exits or a user confirms that it is down.',
+    when: (view) => (view.state.change === null && isSelfRenewingOutOfReach(view) ? true : null),
+    because: (_, view) => describeSelfRenewalRisk(view),
+    condition: { type: 'Ready', reason: 'PrimaryUnknown' },
+  }),
 ];
+
+const isSelfRenewingOutOfReach = (view: ClusterView): boolean =>
+  view.primary?.report === null &&
+  hasReportGracePeriodElapsed(view) &&
+  !isSelfRenewalRuledOut(view);
 
 const describeOldPrimary = (found: Election, view: ClusterView): string =>
   isOldPrimaryFenced(found, view)

@@ -50,6 +50,9 @@ const WATCHDOG_GRACE_MS = 2000;
 /** A start or promotion is allowed only if at least this much time remains before fencing. */
 const START_MARGIN_MS = 500;
 
+/** How often a primary renews its own lease once the operator has stopped responding. */
+const SELF_RENEWAL_INTERVAL_MS = 500;
+
 type LeaseStatus = 'unlimited' | 'granted' | 'over';
 
 export class LeaseKeeper {
@@ -67,8 +70,12 @@ export class LeaseKeeper {
   #timer: NodeJS.Timeout | null = null;
   #nextRequestAtMs = 0;
   #isRequestingPromises = false;
-  /** Whether the lease was last extended by the peers rather than by the operator. */
+  /** Whether the lease was last extended without the operator. */
   #isFailsafe = false;
+  #selfRenewAtMs = 0;
+  #selfRenewedUntilMs = -Infinity;
+  /** The last term that a peer reported to be over. */
+  #supersededTerm: number | null = null;
   #watchdogLostAtMs: number | null = null;
   #isFencing = false;
   #leaseStatus: LeaseStatus = 'over';
@@ -105,6 +112,12 @@ export class LeaseKeeper {
     return this.#contract === null ? null : Math.max(0, this.#deadlineMs - elapsedMs());
   }
 
+  /** Whether this former lease holder no longer relies on a lease that it renewed itself. */
+  get isSelfRenewalOver(): boolean {
+    if (this.#isPrimary || this.#contract?.selfRenewal === undefined) return false;
+    return this.#grantedUntilMs > -Infinity && elapsedMs() >= this.#selfRenewedUntilMs;
+  }
+
   /**
    * Re-evaluates the lease deadline and timers. Must be called whenever `postgres.mayWrite`
    * changes.
@@ -114,12 +127,17 @@ export class LeaseKeeper {
     this.#timer = null;
     const contract = this.#contract;
     const { postgres, watchdog } = this.#ports;
-    if (contract === null || !postgres.mayWrite) watchdog.release();
-    else this.#watch(contract);
+    const renewAtMs = contract === null ? Infinity : this.#selfRenew(contract);
+    if (contract === null || !postgres.mayWrite) {
+      watchdog.release();
+      // Keep renewing, so that PostgreSQL can restart after a crash.
+      if (renewAtMs < Infinity) this.#refreshIn(renewAtMs - elapsedMs());
+    } else this.#watch(contract, renewAtMs);
     this.#updateLeaseStatus();
   }
 
   close(): void {
+    this.#isPrimary = false;
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#ports.watchdog.close();
   }
@@ -154,9 +172,33 @@ export class LeaseKeeper {
       askedAtMs + SILENCE_MS,
       this.#fenceAtMs(contract) - ASK_BEFORE_MS,
     );
+    this.#selfRenewAtMs = this.#nextRequestAtMs;
   }
 
-  #watch(contract: LeaseContract): void {
+  /**
+   * Renews the lease if the contract allows it, and returns the time of the next renewal. A lease
+   * that has run out is never revived, because a user may have replaced this server while it was
+   * frozen.
+   */
+  #selfRenew(contract: LeaseContract): number {
+    if (contract.selfRenewal !== 'active' || !this.#isPrimary) return Infinity;
+    const nowMs = elapsedMs();
+    const isSuperseded = this.#supersededTerm === this.#primaryAssignment?.term;
+    if (isSuperseded || nowMs >= this.#fenceAtMs(contract)) return Infinity;
+    if (nowMs < this.#selfRenewAtMs) return this.#selfRenewAtMs;
+    if (!this.#isFailsafe) {
+      this.#ports.log.warn(
+        'The leading operator is unreachable; this server renews its own lease and remains the primary',
+      );
+    }
+    this.#isFailsafe = true;
+    this.#selfRenewedUntilMs = nowMs + contract.ttlMs;
+    this.#deadlineMs = Math.max(this.#deadlineMs, this.#selfRenewedUntilMs);
+    this.#selfRenewAtMs = nowMs + SELF_RENEWAL_INTERVAL_MS;
+    return this.#selfRenewAtMs;
+  }
+
+  #watch(contract: LeaseContract, renewAtMs: number): void {
     const { watchdog } = this.#ports;
     const { killAtMs } = this.#times(contract);
     const nowMs = elapsedMs();
@@ -174,10 +216,11 @@ export class LeaseKeeper {
     if (this.#isPrimary && nowMs >= this.#nextRequestAtMs) void this.#requestPromises(contract);
     const nextMs =
       this.#isPrimary && !this.#isRequestingPromises ? this.#nextRequestAtMs : Infinity;
-    this.#timer = setTimeout(
-      () => runAfterPendingIo(() => this.refresh()),
-      Math.max(1, Math.min(nextMs, fenceAtMs) - nowMs),
-    );
+    this.#refreshIn(Math.min(nextMs, renewAtMs, fenceAtMs) - nowMs);
+  }
+
+  #refreshIn(delayMs: number): void {
+    this.#timer = setTimeout(() => runAfterPendingIo(() => this.refresh()), Math.max(1, delayMs));
   }
 
   /** Computes the deadline for each fencing step, using the `elapsedMs` clock. */
@@ -246,6 +289,7 @@ export class LeaseKeeper {
         contract.peers,
         skipped,
       );
+      if (refusals.some(({ isSuperseded }) => isSuperseded === true)) this.#supersededTerm = term;
       const isSame =
         this.#primaryAssignment.term === term && !invalidatesPromises(contract, this.#contract);
       if (isPromised && this.#isPrimary && isSame) {
@@ -261,7 +305,7 @@ export class LeaseKeeper {
           );
         }
         this.#isFailsafe = true;
-      } else {
+      } else if (contract.selfRenewal !== 'active' || this.#supersededTerm === term) {
         log.warn(
           'The leading operator is unreachable, and too few standbys agreed to extend the lease',
           { refusals },
