@@ -11,6 +11,7 @@ import { validateClusterFile, printFindings } from './documents';
 import { wrapText, type TextStyler } from './text/output';
 import { type CliPorts } from './ports';
 import { listSpecChanges, type SpecChange } from './text/spec-changes';
+import { type ObservedNode } from '../core/observation';
 
 export interface SpecProposal {
   readonly outcome: 'created' | 'changed' | 'unchanged';
@@ -22,6 +23,7 @@ export interface SpecProposal {
   readonly present: Spec | null;
   /** The spec record as it would be stored. */
   readonly record: SpecRecord;
+  readonly nodes: readonly ObservedNode[];
 }
 
 /**
@@ -43,9 +45,10 @@ export async function buildSpecProposal(
   const { spec, document, findings } = checked;
   if (spec === null || hasErrors(findings)) return null;
   const present = await store.read<SpecRecord>(specRecordName(spec.cluster));
-  if (present === null) return compare(null, buildSpecRecord(spec, document, ports));
+  const { nodes } = swarm;
+  if (present === null) return { ...compare(null, buildSpecRecord(spec, document, ports)), nodes };
   const record = present.value;
-  const proposal = compare(record, buildSpecRecord(spec, document, ports));
+  const proposal = { ...compare(record, buildSpecRecord(spec, document, ports)), nodes };
   const consequences = [...staleFileWarnings(file, record), ...proposal.consequences];
   return proposal.outcome === 'changed' ? { ...proposal, consequences } : proposal;
 }
@@ -76,7 +79,7 @@ const buildSpecRecord = (spec: Spec, document: unknown, { now, user }: CliPorts)
   deletion: null,
 });
 
-function compare(present: SpecRecord | null, proposed: SpecRecord): SpecProposal {
+function compare(present: SpecRecord | null, proposed: SpecRecord): Omit<SpecProposal, 'nodes'> {
   if (present === null) {
     const nothing = { changes: [], consequences: [] };
     return { outcome: 'created', before: null, present: null, ...nothing, record: proposed };

@@ -168,7 +168,8 @@ export function portsOf(world: World, output: CliOutput): CliPorts {
     observe: (cluster) => {
       const seen = situation?.observation.swarm ?? EMPTY_SWARM;
       const isOwn = situation?.record.spec.cluster === cluster;
-      return Promise.resolve(isOwn ? seen : { ...EMPTY_SWARM, networks: seen.networks });
+      const { nodes, networks } = seen;
+      return Promise.resolve(isOwn ? seen : { ...EMPTY_SWARM, nodes, networks });
     },
     operatorImage: () => Promise.resolve('pgswarm:test'),
     serviceLog: (service) => framed(world.logs?.[service]) ?? silent(),

@@ -194,6 +194,18 @@ const CASES: readonly Case[] = [
     rule: 'failover-begin',
   },
   {
+    name: 'expired lease, but the primary may renew it',
+    situation: withState(lost, { contract: { ...trio.state!.contract!, selfRenewal: 'active' } }),
+    rule: 'failover-needs-proof',
+  },
+  {
+    name: 'the primary renews its own lease although there are three managers',
+    situation: withState(confirming(trio, { ...trio.state!.contract!, selfRenewal: 'active' }), {
+      contract: { ...trio.state!.contract!, selfRenewal: 'active' },
+    }),
+    rule: 'contract-self-renewal',
+  },
+  {
     name: 'expired lease and an unreachable peer',
     situation: withReport(lost, 'pg3', null),
     rule: 'failover-in-doubt',

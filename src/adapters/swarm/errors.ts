@@ -45,7 +45,8 @@ const RULES: readonly ErrorRule[] = [
     code: 'DockerTimeout',
     kind: 'transient',
     errno: ['ABORT_ERR', 'AbortError', 'TimeoutError'],
-    remedy: 'Swarm can be unresponsive for up to 20 s while its managers elect a leader.',
+    remedy:
+      'Swarm can be unresponsive for up to 20 s while its managers elect a leader. If the problem persists, the managers may have lost quorum, and failover is unavailable until more than half of them are online. Check with: pgswarm doctor',
   },
   {
     code: 'SwarmInactive',

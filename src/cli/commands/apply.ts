@@ -6,11 +6,11 @@ import {
   assertExpectedGeneration,
   type AcceptSpecResult,
 } from '../../operator/accept-spec';
-import { computeClusterEstimates } from '../../core/spec/expectations';
+import { computeClusterEstimates, type ClusterEstimates } from '../../core/spec/expectations';
 import { hasErrors } from '../../core/spec/findings';
 import { validateClusterFile, printFindings } from '../documents';
 import { EXIT_SUCCESS, EXIT_FAILURE, createCommandError, type ExitCode } from '../exit';
-import { formatClusterEstimates } from '../text/expectations-text';
+import { formatClusterEstimates, formatQuorumWarning } from '../text/expectations-text';
 import { type CliPorts } from '../ports';
 import { assertImagePostgresVersion } from '../image-version';
 import {
@@ -22,6 +22,8 @@ import {
 import { waitUntilReady } from '../wait';
 import { storeNewClusterSpec } from '../subnet-claim';
 import { assertStorageSupported } from '../storage-support';
+import { isSmallSwarm, layoutAfterApply, plannedLayout } from '../../core/what-if/quorum-loss';
+import { loadClusterWithSpec } from '../cluster';
 
 export interface ApplyOptions {
   readonly file: readonly string[];
@@ -128,8 +130,9 @@ async function apply(
   const { ifGeneration } = options;
   const expected = ifGeneration === undefined ? {} : { replaces: ifGeneration };
   assertExpectedGeneration({ spec: proposal.record.spec, ...expected }, proposal.before ?? 0);
+  const estimates = await estimate(ports, proposal);
   if (options.dryRun === true) {
-    printResult(ports, proposal, {
+    printResult(ports, proposal, estimates, {
       outcome: proposal.outcome,
       generation: proposal.record.generation,
     });
@@ -147,7 +150,7 @@ async function apply(
     outcome === 'created'
       ? await storeNewClusterSpec(ports, offer)
       : await acceptSpec(ports.connect().store, offer);
-  printResult(ports, proposal, acceptance);
+  printResult(ports, proposal, estimates, acceptance);
   const hasNewSettings = proposal.changes.some(({ path }) =>
     /^spec\.(?:postgres|roles|databases)\./u.test(path),
   );
@@ -171,9 +174,22 @@ async function waitIfRequested(
   return waitUntilReady(ports, { ...applied, seconds: wait === true ? WAIT_SECONDS : wait });
 }
 
+/** The state of an existing cluster is loaded only if a quorum warning can depend on it. */
+async function estimate(
+  ports: CliPorts,
+  { record, present, nodes }: SpecProposal,
+): Promise<ClusterEstimates> {
+  const layout =
+    present !== null && nodes.length > 1 && isSmallSwarm(nodes)
+      ? layoutAfterApply((await loadClusterWithSpec(ports, record)).view)
+      : plannedLayout(record.spec, nodes);
+  return computeClusterEstimates(record.spec, null, layout);
+}
+
 function printResult(
   { output }: CliPorts,
   proposal: SpecProposal,
+  estimates: ClusterEstimates,
   { outcome, generation }: AcceptSpecResult,
 ): void {
   const { cluster } = proposal.record.spec;
@@ -184,8 +200,6 @@ function printResult(
   }
   // Print the estimates only when a cluster is created. For an existing cluster, the user can see
   // them with `pgswarm plan`.
-  if (outcome !== 'created') return;
-  output.print(
-    `\n${formatClusterEstimates(computeClusterEstimates(proposal.record.spec), output.paint)}`,
-  );
+  if (outcome === 'created') output.print(`\n${formatClusterEstimates(estimates, output.paint)}`);
+  else for (const line of formatQuorumWarning(estimates, output.paint)) output.print(line);
 }

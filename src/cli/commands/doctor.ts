@@ -1,15 +1,10 @@
 /** `pgswarm doctor`: checks the Swarm against pgswarm's requirements and suggests fixes. */
 import { version } from '../../adapters/version';
 import { runDoctorChecks } from '../../core/doctor/diagnose';
-import {
-  type DiagnosticResult,
-  type DiagnosticResults,
-  type OperatorDiagnostics,
-} from '../../core/doctor/diagnostics';
+import { type DiagnosticResults, type OperatorDiagnostics } from '../../core/doctor/diagnostics';
 import { type DoctorFinding, type Severity } from '../../core/doctor/finding';
 import { errorMessage, OperatingError } from '../../core/errors';
-import { type Spec } from '../../core/spec/spec';
-import { listClusterNames, readSpec } from '../cluster';
+import { listClusterNames, readSpec, readState } from '../cluster';
 import { EXIT_SUCCESS, EXIT_FAILURE, type ExitCode } from '../exit';
 import {
   wrapText,
@@ -43,13 +38,14 @@ async function collectDiagnostics(access: SwarmAccess): Promise<DiagnosticResult
   return { ...swarm, clusters, operator: { value: operator } };
 }
 
-async function readClusterSpecs({
-  store,
-}: SwarmAccess): Promise<DiagnosticResult<readonly Spec[]>> {
+async function readClusterSpecs({ store }: SwarmAccess): Promise<DiagnosticResults['clusters']> {
   try {
     const names = await listClusterNames(store);
-    const records = await Promise.all(names.map((name) => readSpec(store, name)));
-    return { value: records.map(({ value }) => value.spec) };
+    const clusters = names.map(async (name) => {
+      const [record, state] = await Promise.all([readSpec(store, name), readState(store, name)]);
+      return { ...record.value.spec, ...(state === null ? {} : { state: state.value }) };
+    });
+    return { value: await Promise.all(clusters) };
   } catch (error) {
     return { unknown: errorMessage(error) };
   }

@@ -21,6 +21,7 @@ import {
   buildSpecProposal,
   type SpecProposal,
 } from '../proposal';
+import { layoutAfterApply } from '../../core/what-if/quorum-loss';
 
 export interface PlanOptions {
   readonly file: readonly string[];
@@ -74,6 +75,7 @@ async function planFile(ports: CliPorts, file: string): Promise<FilePlan | null>
   const expected = computeClusterEstimates(
     proposal.record.spec,
     smallestDataVolumeBytes(known.view),
+    layoutAfterApply(known.view),
   );
   return { proposal, known, plan, expected };
 }

@@ -10,6 +10,8 @@ import { EXIT_SUCCESS, EXIT_FAILURE, type ExitCode } from '../exit';
 import { serializeOutput, type OutputFormat } from '../text/output';
 import { type CliPorts } from '../ports';
 import { errorMessage, OperatingError } from '../../core/errors';
+import { type ObservedNode } from '../../core/observation';
+import { plannedLayout } from '../../core/what-if/quorum-loss';
 
 export interface ValidateOptions {
   readonly file: readonly string[];
@@ -17,10 +19,16 @@ export interface ValidateOptions {
 }
 
 export async function run(ports: CliPorts, options: ValidateOptions): Promise<ExitCode> {
-  const { others, around } = await loadValidationContext(ports);
+  const { others, around, nodes } = await loadValidationContext(ports);
   const checked = options.file.map((file) => validateClusterFile(file, others, around));
   const { output: format } = options;
-  if (format !== undefined) ports.output.print(serializeOutput(checked.map(asJson), format));
+  if (format !== undefined)
+    ports.output.print(
+      serializeOutput(
+        checked.map((each) => asJson(each, nodes)),
+        format,
+      ),
+    );
   else for (const each of checked) show(ports, each);
   return checked.some(({ findings }) => hasErrors(findings)) ? EXIT_FAILURE : EXIT_SUCCESS;
 }
@@ -28,6 +36,8 @@ export async function run(ports: CliPorts, options: ValidateOptions): Promise<Ex
 interface ValidationInputs {
   readonly others: readonly ExistingCluster[];
   readonly around: ValidationContext;
+  /** Absent if Docker is unavailable. */
+  readonly nodes?: readonly ObservedNode[];
 }
 
 /**
@@ -42,7 +52,7 @@ async function loadValidationContext(ports: CliPorts): Promise<ValidationInputs>
       access.observe(NO_CLUSTER_LABEL_VALUE),
     ] as const;
     const [others, around] = await Promise.all(queries);
-    return { others, around };
+    return { others, around, nodes: around.nodes };
   } catch (error) {
     if (!(error instanceof OperatingError) || error.code !== 'DockerUnreachable') {
       ports.output.note(
@@ -62,10 +72,20 @@ function show({ output }: CliPorts, checked: FileValidationResult): void {
   output.print(`${file}: ${valid} (cluster ${spec.cluster}, ${servers}, primary ${spec.primary})`);
 }
 
-const asJson = ({ file, spec, findings }: FileValidationResult) => ({
+const asJson = (
+  { file, spec, findings }: FileValidationResult,
+  nodes: ValidationInputs['nodes'],
+) => ({
   file,
   valid: spec !== null,
   cluster: spec?.cluster ?? null,
   findings,
-  expectations: spec === null ? null : computeClusterEstimates(spec),
+  expectations:
+    spec === null
+      ? null
+      : computeClusterEstimates(
+          spec,
+          null,
+          nodes === undefined ? null : plannedLayout(spec, nodes),
+        ),
 });

@@ -103,6 +103,11 @@ function leaseLines({ view, status: { lease, cluster } }: LoadedCluster): readon
         ]
       : [`Automatic failover is not available yet: ${primary} has not acknowledged its lease.`];
   }
+  if (lease.selfRenewal !== undefined) {
+    return [
+      `${primary} may renew its own lease, so it keeps running without an operator or a standby. Failover requires proof that ${primary} has stopped.`,
+    ];
+  }
   const left = `${((lease.leftMs ?? 0) / 1000).toFixed(1)} s`;
   if (view.primary?.asPrimary == null) {
     const hasExpired = lease.leftMs === null || lease.leftMs === 0;

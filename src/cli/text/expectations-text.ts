@@ -29,8 +29,17 @@ export function formatClusterEstimates(expected: ClusterEstimates, paint: TextSt
       `WAL on each data volume: ${wal.because}`,
       `disk usage per archive volume: ${archive.because}`,
     ].map((line) => `  ${wrapText(line, 4).trimStart()}`),
+    ...formatQuorumWarning(expected, paint),
   ].join('\n');
 }
+
+export const formatQuorumWarning = (
+  { quorum }: ClusterEstimates,
+  paint: TextStyler,
+): readonly string[] =>
+  quorum === undefined
+    ? []
+    : ['', wrapText(`${paint('warn', 'Warning')}: ${quorum.message}`, 2).trimStart()];
 
 const indented = (text: string): string => text.replaceAll(/^/gm, '  ');
 

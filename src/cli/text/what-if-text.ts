@@ -99,12 +99,13 @@ function facts(
     ...(loss === null ? [] : [`data loss: ${loss.because}`]),
     `remaining standbys: ${left.join(', ') || 'none'}`,
     ...(gone ? [`Swarm: ${describeManagerQuorum(managers)}`] : []),
-    ...(isSwarmLeaderLost
+    ...(managers.haveQuorum ? [] : ['no operator can manage the cluster until quorum is restored']),
+    ...(isSwarmLeaderLost && managers.haveQuorum
       ? [
           'also affected: the Swarm leader (the cluster state cannot change until a new leader is elected)',
         ]
       : []),
-    ...(isLeadingOperatorLost
+    ...(isLeadingOperatorLost && managers.haveQuorum
       ? ['also affected: the leading operator (another operator would take over within 7 s)']
       : []),
     ...neighbours.map(({ cluster, server, isPrimary }) => {

@@ -2,6 +2,8 @@
 import { type ClusterView } from '../situation';
 import { checkBackupListStaleness, checkRunningServers } from './evidence';
 import { usableBackups } from './recovery';
+import { currentLayout } from '../what-if/quorum-loss';
+import { buildQuorumWarning } from '../what-if/quorum-warning';
 
 export interface ClusterWarning {
   readonly reason: string;
@@ -11,6 +13,15 @@ export interface ClusterWarning {
 export function collectWarnings(view: ClusterView): readonly ClusterWarning[] {
   const { state, situation, spec } = view;
   if (state.systemIdentifier === null || situation.record.deletion !== null) return [];
+  const quorum = buildQuorumWarning(currentLayout(spec, state, view.swarm?.nodes ?? []));
+  return [
+    ...checkBackups(view),
+    ...(quorum === null ? [] : [{ reason: 'TooFewManagers', message: quorum.message }]),
+  ];
+}
+
+function checkBackups(view: ClusterView): readonly ClusterWarning[] {
+  const { spec } = view;
   if (usableBackups(view).length > 0) return [];
   const doubt = checkRunningServers(view, checkBackupListStaleness);
   if (doubt !== null) {

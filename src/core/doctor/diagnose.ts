@@ -12,6 +12,7 @@ import { checkNetworkMtu } from './mtu';
 import {
   checkManagerAvailability,
   checkManagerCount,
+  checkCriticalNodes,
   checkSwarmLeaderPlacement,
   checkManagerReachability,
 } from './managers';
@@ -72,6 +73,7 @@ const CHECKS: readonly DoctorCheck[] = [
   defineCheck('node status', ['nodes'], checkNodeReadiness),
   defineCheck('duplicate host names', ['nodes'], checkDuplicateHostnames),
   defineCheck('server placement', ['nodes', 'clusters'], checkServerPlacement),
+  defineCheck('single points of failure', ['nodes', 'clusters'], checkCriticalNodes),
   defineCheck('subnet overlaps', ['nodes', 'networks', 'clusters'], checkSubnetOverlaps),
   defineCheck(
     'port conflicts',

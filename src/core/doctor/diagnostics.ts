@@ -4,6 +4,7 @@
 import { type VolumeMeasurement } from '../disk-space';
 import { type ObservedNetwork, type ObservedNode } from '../observation';
 import { type Spec } from '../spec/spec';
+import { type ClusterState } from '../state';
 
 /**
  * The result of a query, or its error message. The message is null if the query was skipped because
@@ -21,8 +22,8 @@ export interface DiagnosticData {
   readonly networks: readonly NetworkDiagnostics[];
   readonly services: readonly ServiceDiagnostics[];
   readonly tasks: readonly TaskDiagnostics[];
-  /** The specs of all applied clusters. */
-  readonly clusters: readonly Spec[];
+  /** The specs of all applied clusters, each with its state record if one exists. */
+  readonly clusters: readonly (Spec & { readonly state?: ClusterState })[];
   /** All running containers on the connected node, including those not managed by Swarm. */
   readonly containers: readonly ContainerDiagnostics[];
   readonly operator: OperatorDiagnostics;

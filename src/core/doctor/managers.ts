@@ -2,8 +2,10 @@
 import { findSwarmLeaderOnPrimaryNode } from '../failover/swarm-lead';
 import { type Spec } from '../spec/spec';
 import { resolveNode } from '../swarm/nodes';
-import { type EngineDiagnostics, type NodeDiagnostics } from './diagnostics';
+import { type DiagnosticData, type EngineDiagnostics, type NodeDiagnostics } from './diagnostics';
 import { singularOrPlural, joinWithAnd, type DoctorFinding } from './finding';
+import { currentLayout } from '../what-if/quorum-loss';
+import { buildQuorumWarning } from '../what-if/quorum-warning';
 
 interface Nodes {
   readonly nodes: readonly NodeDiagnostics[];
@@ -29,7 +31,7 @@ export function checkManagerCount(inputs: Nodes): DoctorFinding[] {
         code: 'TwoManagers',
         what: `The Swarm has two managers, ${joinWithAnd(managers)}, and will lose quorum if either fails.`,
         why: 'Quorum requires more than half of the managers, so two managers are less reliable than one. Failover is not possible without quorum.',
-        remedy: `Add a third manager${promotionHint(inputs, 1)}, or demote one of the two: \`docker node demote ${managers[1] ?? 'NODE'}\`.`,
+        remedy: `Add a third manager${promotionHint(inputs, 1)}. It can be a small witness node without a server.`,
       },
     ];
   }
@@ -58,6 +60,20 @@ function promotionHint({ nodes }: Nodes, wanted: number): string {
   return readyWorkers.length < wanted
     ? ' (`docker swarm join-token manager` prints the join command)'
     : `: \`docker node promote ${namesOf(readyWorkers.slice(0, wanted)).join(' ')}\``;
+}
+
+/** Names the nodes whose failure stops a cluster's writes because the Swarm loses quorum. */
+export function checkCriticalNodes({
+  nodes,
+  clusters,
+}: Pick<DiagnosticData, 'nodes' | 'clusters'>): DoctorFinding[] {
+  return clusters.flatMap((spec): DoctorFinding[] => {
+    const warning = buildQuorumWarning(currentLayout(spec, spec.state ?? null, nodes));
+    if (warning === null) return [];
+    const what = `Cluster ${spec.cluster} stops accepting writes if ${warning.nodes.join(' or ')} fails.`;
+    const { consequences: why, remedies: remedy } = warning;
+    return [{ severity: 'warning', code: 'TooFewManagers', what, why, remedy }];
+  });
 }
 
 export function checkManagerReachability(inputs: Nodes): DoctorFinding[] {

@@ -6,6 +6,8 @@ import { DEFAULTS } from '../spec/generated';
 import { type Spec } from '../spec/spec';
 import { DEFAULT_POSTGRES_VERSION, stripImageDigest } from '../swarm/image-name';
 import { resolveNode } from '../swarm/nodes';
+import { isSmallSwarm, plannedLayout } from '../what-if/quorum-loss';
+import { buildQuorumWarning } from '../what-if/quorum-warning';
 
 export interface SwarmInventory {
   readonly nodes: readonly NodeDiagnostics[];
@@ -151,7 +153,7 @@ function listRedundancyWarnings(
   chosen: readonly NodeDiagnostics[],
   all: readonly NodeDiagnostics[],
 ): readonly string[] {
-  if (chosen.length === RECOMMENDED_SERVER_COUNT) return listQuorumWarnings(all);
+  if (chosen.length === RECOMMENDED_SERVER_COUNT) return listQuorumWarnings(chosen, all);
   const skipped = all
     .filter((node) => !chosen.includes(node))
     .map((node) => {
@@ -164,14 +166,26 @@ function listRedundancyWarnings(
   return [
     ...skipped,
     'Only two nodes are usable, so replication is asynchronous and a failover can lose recent commits.',
-    ...listQuorumWarnings(all),
+    ...listQuorumWarnings(chosen, all),
   ];
 }
 
-const listQuorumWarnings = (nodes: readonly NodeDiagnostics[]): readonly string[] =>
-  nodes.filter(({ isManager }) => isManager).length < 3
+function listQuorumWarnings(
+  chosen: readonly NodeDiagnostics[],
+  all: readonly NodeDiagnostics[],
+): readonly string[] {
+  const spec = {
+    primary: 'pg1',
+    servers: chosen.map(({ id }, index) => ({ name: `pg${index + 1}`, node: { id }, port: 0 })),
+    failover: DEFAULTS.failover,
+    replication: { synchronous: chosen.length === RECOMMENDED_SERVER_COUNT ? { number: 1 } : null },
+  };
+  const warning = buildQuorumWarning(plannedLayout(spec, all));
+  if (warning !== null) return [warning.message];
+  return isSmallSwarm(all)
     ? ['The Swarm has fewer than three managers, so failover is impossible if a manager fails.']
     : [];
+}
 
 /** A cluster's ports count as used even if its services have not been created yet. */
 const listDeclaredPorts = ({ servers, endpoint }: Spec): readonly number[] =>

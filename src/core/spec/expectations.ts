@@ -18,6 +18,13 @@ import {
 } from '../postgres/settings';
 import { type ServerSpec, type Spec } from './spec';
 import { describeUnprotectedCommits, hasUnflushedCommits } from './unprotected-commits';
+import {
+  findPrimaryNode,
+  isNeededForQuorum,
+  isSmallSwarm,
+  type ClusterLayout,
+} from '../what-if/quorum-loss';
+import { buildQuorumWarning, type QuorumWarning } from '../what-if/quorum-warning';
 
 export interface ClusterEstimates {
   /**
@@ -27,6 +34,8 @@ export interface ClusterEstimates {
   readonly outages: readonly DowntimeEstimate[];
   /** Why automatic failover does not cover some or all faults, or null if it covers them all. */
   readonly caveat: string | null;
+  /** Present if the loss of one node stops writes because the Swarm has too few managers. */
+  readonly quorum?: QuorumWarning;
   readonly loss: DataLossEstimate;
   /** The estimated disk space that WAL uses on each data volume. */
   readonly wal: DiskSpaceEstimate;
@@ -84,19 +93,26 @@ const DAY_MS = 86_400_000;
 /** The WAL segment size that `initdb` uses by default. */
 const SEGMENT_BYTES = 16 * MEGABYTE;
 
-/** `dataVolumeBytes` is the size of the smallest data volume, or null if none exists yet. */
+/**
+ * `dataVolumeBytes` is the size of the smallest data volume, or null if none exists yet. Without a
+ * `layout`, the Swarm is assumed to retain quorum.
+ */
 export function computeClusterEstimates(
   spec: Spec,
   dataVolumeBytes: number | null = null,
+  layout: ClusterLayout | null = null,
 ): ClusterEstimates {
   const successors = successorsOf(spec);
   const isAutomatic = spec.failover.mode === 'automatic' && successors.length > 0;
   const hasCandidateOnOtherNode = successors.some(
     ({ node }) => !isSameNode(node, primaryOf(spec)?.node),
   );
+  const outages = isAutomatic ? outagesOf(spec, hasCandidateOnOtherNode) : [];
+  const quorum = layout === null ? null : buildQuorumWarning(layout);
   return {
-    outages: isAutomatic ? outagesOf(spec, hasCandidateOnOtherNode) : [],
-    caveat: caveatOf(spec, successors, hasCandidateOnOtherNode),
+    outages: outages.filter(({ fault }) => canFailOver(fault, layout)),
+    caveat: caveatOf(spec, successors, hasCandidateOnOtherNode) ?? quorumCaveat(layout),
+    ...(quorum === null ? {} : { quorum }),
     loss: estimateLoss(spec, isAutomatic),
     wal: estimateWalSpace(spec, dataVolumeBytes),
     archive: estimateArchiveSpace(spec),
@@ -104,6 +120,19 @@ export function computeClusterEstimates(
 }
 
 // ── time ─────────────────────────────────────────────────────────────────────────────────────
+
+function canFailOver(fault: FailureScenario, layout: ClusterLayout | null): boolean {
+  if (fault === 'container' || layout === null) return true;
+  return quorumCaveat(layout) === null && (fault === 'node' || !isSmallSwarm(layout.nodes));
+}
+
+function quorumCaveat(layout: ClusterLayout | null): string | null {
+  if (layout === null) return null;
+  const node = findPrimaryNode(layout);
+  return node !== undefined && isNeededForQuorum(node, layout.nodes)
+    ? `not possible if node ${node.hostname} fails, because the Swarm would lose quorum`
+    : null;
+}
 
 const primaryOf = ({ servers, primary }: Spec): ServerSpec | undefined =>
   servers.find(({ name }) => name === primary);

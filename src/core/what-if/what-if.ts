@@ -9,7 +9,6 @@ import {
   type FailureScenario,
   type DowntimeEstimate,
 } from '../spec/expectations';
-import { skippablePeerCount } from '../failover/contract';
 import { computeLeaseTimes } from '../failover/lease';
 import { describeUnprotectedCommits } from '../spec/unprotected-commits';
 import { formatDuration, formatSize } from '../spec/quantities';
@@ -20,6 +19,7 @@ import { type FailureTargets } from './failure-targets';
 import { describeManagerQuorum, computeManagerQuorum, type ManagerQuorum } from './managers';
 import { estimateLeaderLossDowntime } from './leader-loss';
 import { simulateFailure, type SimulatedDecision, type FailureSimulation } from './simulate';
+import { findMissingPeers, predictWritesWithoutQuorum } from './quorum-loss';
 
 /** Where the leading operator runs. This information is not part of `ClusterSnapshot`. */
 export interface OperatorPlacement {
@@ -232,14 +232,14 @@ function predictSurvivingPrimary(
   { state, managers, lost, fault }: Survivor,
 ): Verdict {
   const primary = state.primary ?? '';
-  if (end === null) return withoutOperator(state, managers, lost);
+  if (end === null) return withoutOperator(state, managers, lost.servers);
   const awaited = describeBlockingSyncSet(end);
   if (awaited !== null) {
     const because = `commits block until enough synchronous standbys are available (${awaited})`;
     return { outcome: 'commits-wait', because, ...NO_CHANGE };
   }
-  const missing = missingPeers(state, lost);
-  if (missing !== null && (fault === 'swarmLeader' || fault === 'operatorLeader')) {
+  const missing = findMissingPeers(state.contract, lost.servers).join(' and ');
+  if (missing !== '' && (fault === 'swarmLeader' || fault === 'operatorLeader')) {
     const because = `${primary} can neither renew its lease nor reach ${missing}, so it fences itself until a new leading operator is elected`;
     const outage = estimateLeaderLossDowntime(fault, end.spec);
     return { ...NO_CHANGE, outcome: 'pauses', because, outage };
@@ -247,49 +247,37 @@ function predictSurvivingPrimary(
   return { outcome: 'goes-on', because: `${primary} remains the primary`, ...NO_CHANGE };
 }
 
-/**
- * Lists the failed peers that the primary would need in order to extend its lease. Returns null if
- * enough peers remain or the primary needs no lease.
- */
-function missingPeers(
-  { contract }: Pick<ClusterState, 'contract'>,
-  lost: FailureTargets,
-): string | null {
-  const missing = (contract?.peers ?? []).filter((peer) => lost.servers.includes(peer));
-  return missing.length <= skippablePeerCount(contract) ? null : missing.join(' and ');
-}
-
-/**
- * Without an operator, a primary that needs a lease can keep running only if its peers extend the
- * lease.
- */
+/** Without quorum, neither the lease contract nor the synchronous standbys can be changed. */
 function withoutOperator(
-  { primary, contract }: ClusterState,
+  { primary, contract, sync: { wanted: sync } }: ClusterState,
   managers: ManagerQuorum,
-  lost: FailureTargets,
+  lost: readonly string[],
 ): Verdict {
-  const quorumText = describeManagerQuorum(managers);
-  const name = primary ?? '';
-  if (contract === null) {
-    return {
-      outcome: 'goes-on',
-      because: `${quorumText}; ${name} does not require a lease`,
-      ...NO_CHANGE,
-    };
+  const verdict = (outcome: FailureOutcome, text: string): Verdict => ({
+    outcome,
+    because: `${describeManagerQuorum(managers)}; ${primary ?? ''} ${text}`,
+    ...NO_CHANGE,
+  });
+  const obstacles = predictWritesWithoutQuorum({ primary, contract, sync }, lost);
+  if (obstacles.includes('lease')) {
+    const missing = findMissingPeers(contract, lost).join(' and ');
+    return verdict(
+      'stops',
+      `can neither renew its lease nor reach ${missing}, so it fences itself before the lease expires`,
+    );
   }
-  const missing = missingPeers({ contract }, lost);
-  if (missing === null) {
-    const left = contract.peers.filter((peer) => !lost.servers.includes(peer));
-    const who =
-      contract.peers.length === 0
-        ? 'no standby is eligible for promotion'
-        : `it can still reach ${left.join(' and ')}`;
-    return {
-      outcome: 'goes-on',
-      because: `${quorumText}; ${name} keeps accepting writes because ${who}`,
-      ...NO_CHANGE,
-    };
+  if (obstacles.includes('synchronous')) {
+    return verdict(
+      'commits-wait',
+      'waits for a synchronous standby, because replication cannot become asynchronous without quorum',
+    );
   }
-  const because = `${quorumText}; ${name} can neither renew its lease nor reach ${missing}, so it fences itself before the lease expires`;
-  return { outcome: 'stops', because, ...NO_CHANGE };
+  if (contract === null) return verdict('goes-on', 'does not require a lease');
+  if (contract.selfRenewal === 'active') return verdict('goes-on', 'renews its own lease');
+  const left = contract.peers.filter((peer) => !lost.includes(peer));
+  const cause =
+    left.length === 0
+      ? 'no standby is eligible for promotion'
+      : `it can still reach ${left.join(' and ')}`;
+  return verdict('goes-on', `keeps accepting writes because ${cause}`);
 }

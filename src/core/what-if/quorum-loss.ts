@@ -1,0 +1,150 @@
+/**
+ * Predicts what happens to writes when a node failure costs the Swarm its quorum. `plan`, `apply`,
+ * `status`, `doctor`, `init` and `simulate` all rely on `predictWritesWithoutQuorum`, and a test
+ * compares the manual with it.
+ */
+import { peersToSkip, skippablePeerCount } from '../failover/contract';
+import {
+  listManagers,
+  needsSelfRenewal,
+  supportsSelfRenewal,
+  type ServerPlacement,
+} from '../failover/self-renewal';
+import { type ObservedNode } from '../observation';
+import { type LeaseContract, type SyncStandbySet } from '../protocol';
+import { hasDelayedReplay } from '../replication/delayed';
+import { type ClusterView } from '../situation';
+import { type Spec } from '../spec/spec';
+import { type ClusterState } from '../state';
+import { resolveNode } from '../swarm/nodes';
+import { computeManagerQuorum } from './managers';
+
+/** What the primary needs in order to commit. None of it can change without quorum. */
+export interface WriteRequirements {
+  readonly primary: string | null;
+  readonly contract: LeaseContract | null;
+  readonly sync: SyncStandbySet | null;
+}
+
+export type ClusterLayout = ServerPlacement & WriteRequirements;
+export type WriteObstacle = 'no-failover' | 'lease' | 'synchronous';
+
+/** Lists everything that prevents writes after the `lost` servers have failed. */
+export function predictWritesWithoutQuorum(
+  { primary, contract, sync }: WriteRequirements,
+  lost: readonly string[],
+): readonly WriteObstacle[] {
+  if (primary === null || lost.includes(primary)) return ['no-failover'];
+  const isBlocked =
+    sync !== null && sync.names.filter((name) => !lost.includes(name)).length < sync.number;
+  return [
+    ...(findMissingPeers(contract, lost).length > 0 ? (['lease'] as const) : []),
+    ...(isBlocked ? (['synchronous'] as const) : []),
+  ];
+}
+
+/** Lists the lost peers if the primary cannot keep its lease without them and an operator. */
+export function findMissingPeers(
+  contract: LeaseContract | null,
+  lost: readonly string[],
+): readonly string[] {
+  if (contract === null || contract.selfRenewal === 'active') return [];
+  const missing = contract.peers.filter((peer) => lost.includes(peer));
+  return missing.length > skippablePeerCount(contract) ? missing : [];
+}
+
+/** Whether the Swarm has too few managers to tolerate the loss of one. */
+export const isSmallSwarm = (nodes: readonly ObservedNode[]): boolean =>
+  listManagers(nodes).length < 3;
+
+export const findPrimaryNode = ({
+  nodes,
+  servers,
+  primary,
+}: ServerPlacement): ObservedNode | undefined =>
+  nodes.find(({ id }) => servers.some(({ name, nodeId }) => name === primary && nodeId === id));
+
+export const isNeededForQuorum = (node: ObservedNode, nodes: readonly ObservedNode[]): boolean =>
+  node.isManager && !computeManagerQuorum(nodes, [node.id]).haveQuorum;
+
+export interface CriticalNode {
+  readonly hostname: string;
+  readonly obstacles: readonly WriteObstacle[];
+}
+
+/**
+ * Lists the managers of a small Swarm whose loss stops writes. A cluster on a single node is
+ * skipped, because more managers would not help it.
+ */
+export function findCriticalNodes(layout: ClusterLayout): readonly CriticalNode[] {
+  const { nodes, servers } = layout;
+  const usedNodes = new Set(servers.flatMap(({ nodeId }) => nodeId ?? []));
+  if (!isSmallSwarm(nodes) || usedNodes.size < 2) return [];
+  return listManagers(nodes)
+    .map(({ id, hostname }) => {
+      const lost = servers.filter(({ nodeId }) => nodeId === id).map(({ name }) => name);
+      return { hostname, obstacles: predictWritesWithoutQuorum(layout, lost) };
+    })
+    .filter(({ obstacles }) => obstacles.length > 0)
+    .toSorted((a, b) => a.hostname.localeCompare(b.hostname));
+}
+
+// ── layouts ──────────────────────────────────────────────────────────────────────────────────
+
+type LayoutSpec = Pick<Spec, 'primary' | 'servers'> & {
+  readonly failover: Pick<Spec['failover'], 'mode'>;
+  readonly replication: { readonly synchronous: { readonly number: number } | null };
+};
+
+const placeServers = ({ servers }: LayoutSpec, nodes: readonly ObservedNode[]) =>
+  servers.map(({ name, node }) => {
+    const resolved = resolveNode(node, nodes);
+    return { name, nodeId: 'nodeId' in resolved ? resolved.nodeId : null };
+  });
+
+/** Returns the layout that a cluster has once it matches its spec. */
+export function plannedLayout(
+  spec: LayoutSpec,
+  nodes: readonly ObservedNode[],
+  canSelfRenew = true,
+): ClusterLayout {
+  const { primary, failover, replication } = spec;
+  const placement = { nodes, servers: placeServers(spec, nodes), primary };
+  const standbys = spec.servers.filter((each) => each.name !== primary && !hasDelayedReplay(each));
+  const peers = standbys.map(({ name }) => name);
+  // The duration of the lease does not affect the prediction.
+  const lease = { ttlMs: 0, peers, maySkip: peersToSkip(peers) };
+  const contract: LeaseContract =
+    canSelfRenew && needsSelfRenewal(placement, lease)
+      ? { ...lease, selfRenewal: 'active' }
+      : lease;
+  const number = replication.synchronous?.number ?? 0;
+  // Cascading standbys become synchronous only if there are too few direct standbys.
+  const direct = standbys.filter(({ upstream = primary }) => upstream === primary);
+  const names = direct.length < number ? peers : direct.map(({ name }) => name);
+  return {
+    ...placement,
+    contract: failover.mode === 'manual' ? null : contract,
+    sync: number === 0 ? null : { number, names },
+  };
+}
+
+/** Like `plannedLayout`, but allows for an earlier failover and for the servers' version. */
+export function layoutAfterApply({ spec, state, swarm, servers }: ClusterView): ClusterLayout {
+  const isOverridden = state.override?.declared === spec.primary;
+  const primary = (isOverridden ? state.primary : null) ?? spec.primary;
+  const report = servers.find(({ name }) => name === primary)?.lastReport ?? null;
+  const canSelfRenew = report === null || supportsSelfRenewal(report);
+  return plannedLayout({ ...spec, primary }, swarm?.nodes ?? [], canSelfRenew);
+}
+
+/** Returns the recorded layout, or the planned one if the cluster has no primary yet. */
+export function currentLayout(
+  spec: Spec,
+  state: ClusterState | null,
+  nodes: readonly ObservedNode[],
+): ClusterLayout {
+  if (state?.primary == null) return plannedLayout(spec, nodes);
+  const { primary, contract, sync } = state;
+  return { nodes, servers: placeServers(spec, nodes), primary, contract, sync: sync.wanted };
+}

@@ -1,0 +1,201 @@
+/** Swarms with one or two managers. The primary pg1 runs on n1, and pg2 on n2. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { runCli } from '../../src/cli/main';
+import { decide } from '../../src/core/decide';
+import { type NodeDiagnostics } from '../../src/core/doctor/diagnostics';
+import { checkCriticalNodes } from '../../src/core/doctor/managers';
+import { isLeaseExpired } from '../../src/core/failover/primary-failure';
+import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
+import { computeClusterEstimates } from '../../src/core/spec/expectations';
+import {
+  decodeStoredLeaseContract,
+  encodeStoredLeaseContract,
+} from '../../src/core/stored-contract';
+import { beginFailover } from '../../src/core/transitions/roles';
+import { findCriticalNodes, plannedLayout } from '../../src/core/what-if/quorum-loss';
+import { buildQuorumWarning } from '../../src/core/what-if/quorum-warning';
+import { portsOf, recordingOutput, world } from '../support/cli-ports';
+import { running, settle, spec, withReport, withSwarm } from '../support/world';
+
+const servers = [1, 2, 3].map((n) => ({ name: `pg${n}`, node: { hostname: `n${n}` }, port: 5432 }));
+const failover = { ...spec().failover, mode: 'automatic' } as const;
+const pair = running({ failover, servers: servers.slice(0, 2) });
+const pairSpec = pair.record.spec;
+const PREFERRED = { synchronous: { mode: 'any', number: 1, durability: 'preferred' } } as const;
+
+const nodesWith = (managers: string) =>
+  pair.observation.swarm!.nodes.map((node) => ({
+    ...node,
+    isManager: managers.includes(node.hostname),
+  }));
+const settledWith = (managers: string, cluster = pair): ClusterSnapshot =>
+  settle(withReport(withSwarm(cluster, { nodes: nodesWith(managers) }), 'pg1', { workers: [] }))
+    .situation;
+const stageOf = ({ state }: ClusterSnapshot) => state?.contract?.selfRenewal;
+
+async function cli(cluster: ClusterSnapshot, ...args: string[]): Promise<string> {
+  const output = recordingOutput();
+  await runCli(args, portsOf(await world(cluster), output));
+  return output.text().replaceAll(/\s+/g, ' ');
+}
+
+describe('self-renewal of the lease', () => {
+  it('is used only if both servers of a pair run on the two managers', () => {
+    const layouts = ['n1', 'n2', 'n3', 'n1 n2', 'n1 n3', 'n2 n3', 'n1 n2 n3'];
+    expect(layouts.filter((each) => stageOf(settledWith(each)) === 'active')).to.deep.equal([
+      'n1 n2',
+    ]);
+    expect(stageOf(settledWith('n1 n2', running({ failover, servers })))).to.equal(undefined);
+  });
+
+  it('is not offered to an older server', async () => {
+    const older = settle(withSwarm(pair, { nodes: nodesWith('n1 n2') })).situation;
+    expect(stageOf(older)).to.equal(undefined);
+    expect(await cli(older, 'status'))
+      .to.include('If n2 fails, writes stop')
+      .and.include('0.3.0');
+  });
+
+  it('is stored so that an older operator does not rely on the lease', () => {
+    const state = settledWith('n1 n2').state!;
+    const stored = encodeStoredLeaseContract(state);
+    expect(stored).to.include({ contract: null }).and.not.have.property('contractSkipping');
+    expect(decodeStoredLeaseContract(stored)).to.deep.equal(state);
+    expect(decodeStoredLeaseContract({ ...stored, leaderEpoch: 9 }).contract).to.equal(null);
+  });
+
+  it('leaves the replacement of an unreachable primary to the user', () => {
+    const cluster = settledWith('n1 n2');
+    const { pg1: _, ...reports } = cluster.observation.reports;
+    const decision = decide({ ...cluster, observation: { ...cluster.observation, reports } });
+    expect(decision.rule).to.equal('failover-needs-proof');
+    expect(decision.because).to.include('--primary-is-dead');
+  });
+
+  it('lets the lease expire only after a confirmation during the current failover', () => {
+    const cluster = settledWith('n1 n2');
+    const state = beginFailover(cluster.state!, {
+      generation: 1,
+      at: cluster.now,
+      reason: 'test',
+      harmless: null,
+      knownLsn: null,
+    });
+    const isExpired = (rollCall: string, fields: { isSelfRenewalOver?: true }): boolean => {
+      const obeys = {
+        leaderEpoch: 1,
+        term: state.term,
+        task: 'stop',
+        contract: null,
+        rollCall,
+      } as const;
+      return isLeaseExpired(
+        buildClusterView(withReport(cluster, 'pg1', { obeys, ...fields }), state),
+      );
+    };
+    expect(isExpired(state.change!.id, {})).to.equal(false);
+    expect(isExpired('earlier', { isSelfRenewalOver: true })).to.equal(false);
+    expect(isExpired(state.change!.id, { isSelfRenewalOver: true })).to.equal(true);
+  });
+});
+
+describe('the predictions for a small Swarm', () => {
+  it('include only the failover times that the Swarm can deliver', () => {
+    const faults = (managers: string) =>
+      computeClusterEstimates(pairSpec, null, plannedLayout(pairSpec, nodesWith(managers)))
+        .outages.map(({ fault }) => fault)
+        .join();
+    expect(['n1', 'n1 n2', 'n2', 'n1 n2 n3'].map(faults)).to.deep.equal([
+      'container',
+      'container',
+      'container,node',
+      'container,node,swarmLeader',
+    ]);
+  });
+
+  it('are the same in plan, apply, status, doctor and simulate', async () => {
+    const cluster = settledWith('n2');
+    const directory = mkdtempSync(join(tmpdir(), 'pgswarm-'));
+    const file = join(directory, 'orders.yaml');
+    const document = {
+      apiVersion: 'pgswarm.dev/v1',
+      kind: 'PostgresCluster',
+      metadata: { name: 'orders' },
+      spec: { postgres: { version: 17 }, primary: 'pg1', servers: pairSpec.servers },
+    };
+    writeFileSync(file, JSON.stringify(document));
+    const texts = await Promise.all([
+      cli(cluster, 'plan', '-f', file),
+      cli(cluster, 'apply', '-f', file),
+      cli(cluster, 'status'),
+    ]).finally(() => rmSync(directory, { recursive: true }));
+    const nodes = nodesWith('n2') as NodeDiagnostics[];
+    const findings = checkCriticalNodes({
+      nodes,
+      clusters: [{ ...pairSpec, state: cluster.state! }],
+    });
+    for (const text of [...texts, JSON.stringify(findings)]) {
+      expect(text)
+        .to.include('If n2 fails, writes stop because the primary pg1 cannot renew')
+        .and.include('witness')
+        .and.include('failover.mode: manual');
+    }
+    expect(await cli(cluster, 'simulate', 'orders', '--lose', 'n2'))
+      .to.include('pg1 stops accepting writes')
+      .and.include('no operator can manage');
+    expect(await cli(settledWith('n1 n2'), 'simulate', 'orders', '--lose', 'n2')).to.include(
+      'pg1 keeps accepting writes',
+    );
+  });
+
+  it('do not offer manual mode alone if commits would still wait', async () => {
+    const synchronous = { ...pairSpec, replication: PREFERRED };
+    expect(buildQuorumWarning(plannedLayout(synchronous, nodesWith('n2')))?.remedies).to.include(
+      'manual` and remove `replication.synchronous`',
+    );
+    expect(
+      await cli(settledWith('n1 n2', running(synchronous)), 'simulate', 'orders', '--lose', 'n2'),
+    ).to.include('commits block');
+  });
+
+  it('match the table in the manual', () => {
+    const managers: Record<string, string> = {
+      'both nodes': 'n1 n2',
+      "primary's node": 'n1',
+      "standby's node": 'n2',
+    };
+    const effects = {
+      'no-failover': 'no failover',
+      lease: 'the primary stops',
+      synchronous: 'commits wait',
+    };
+    const rows = readFileSync(join(__dirname, '../../docs/manual/replication.md'), 'utf8')
+      .split('\n')
+      .map((line) =>
+        line
+          .split('|')
+          .slice(1, -1)
+          .map((cell) => cell.trim()),
+      )
+      .filter(([first = '']) => first in managers);
+    expect(rows).to.have.length(6);
+    for (const [where = '', mode = '', replication, ...documented] of rows) {
+      const declared = {
+        ...pairSpec,
+        failover: { mode: mode as 'automatic' | 'manual' },
+        ...(replication === 'synchronous' ? { replication: PREFERRED } : {}),
+      };
+      const critical = findCriticalNodes(plannedLayout(declared, nodesWith(managers[where]!)));
+      const effectOf = (node: string, otherwise: string): string => {
+        const obstacle = critical.find(({ hostname }) => hostname === node)?.obstacles[0];
+        return obstacle === undefined ? otherwise : effects[obstacle];
+      };
+      expect([effectOf('n1', `${mode} failover`), effectOf('n2', 'writes continue')]).to.deep.equal(
+        documented,
+      );
+    }
+  });
+});
