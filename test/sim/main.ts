@@ -20,6 +20,7 @@ async function main(): Promise<number> {
         servers,
         trace: values.trace ? print : null,
         storage: 'some',
+        managers: 'some',
       });
 }
 

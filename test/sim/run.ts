@@ -49,6 +49,8 @@ export interface RunOptions {
   readonly faultsMs?: number;
   /** Runs once the cluster has started, before any random faults. */
   readonly prelude?: (world: World) => Promise<void>;
+  /** The nodes that are managers; `some` gives some seeds a small Swarm. By default, all are. */
+  readonly managers?: readonly string[] | 'some';
   /** Restricts checking to this invariant. */
   readonly invariant?: string;
 }
@@ -78,6 +80,7 @@ const LATE_SHARE = 0.4;
 /** About three seconds of simulated writes. No run writes enough to exceed the default limit. */
 export const SMALL_MAX_LAG_BYTES = 4096;
 const SMALL_MAX_LAG_SHARE = 0.3;
+const SMALL_SWARM_SHARE = 0.15;
 const SHARED_SHARE = 0.15;
 /** The replication topologies to choose from. Most have no cascading standbys. */
 const TREES: readonly Readonly<Record<string, Pick<ServerSpec, 'upstream'>>>[] = [
@@ -105,7 +108,12 @@ export async function runSeed(seed: number, options: RunOptions): Promise<Outcom
   const random = new Random(seed).fork('plan');
   // Capturing stack traces for the many expected errors would dominate the run time.
   Error.stackTraceLimit = options.trace === null ? 0 : 20;
-  const world = new World({ seed, spec: specFor(random, options), trace: options.trace });
+  const world = new World({
+    seed,
+    spec: specFor(random, options),
+    managers: managersFor(seed, options),
+    trace: options.trace,
+  });
   observeDecisions((node, situation, decision) =>
     world.happen({ kind: 'decided', node, situation, decision }),
   );
@@ -216,6 +224,13 @@ async function injectFaults(
   }
   await world.scheduler.runUntil(beganMs + allMs);
   if (!world.scheduler.isStopped) for (const heal of [...open]) heal();
+}
+
+function managersFor(seed: number, { managers }: RunOptions): readonly string[] | undefined {
+  if (managers !== 'some') return managers;
+  const random = new Random(seed).fork('managers');
+  if (!random.chance(SMALL_SWARM_SHARE)) return undefined;
+  return random.chance(0.7) ? ['n1', 'n2'] : [random.pick(['n1', 'n2', 'n3'])];
 }
 
 export function specFor(random: Random, options: RunOptions): Spec {

@@ -10,6 +10,7 @@ async function main([from = 1, to = 2, step = 1, servers = 0]: readonly number[]
       servers: servers === 2 || servers === 3 ? servers : null,
       trace: null,
       storage: 'some',
+      managers: 'some',
     } as const;
     const { violation, events, simulatedMs } = await runSeed(seed, options);
     console.log(JSON.stringify({ violation, events, simulatedMs }));

@@ -213,6 +213,7 @@ export class Container {
       postgres,
       watchdog: this.#watchdog,
       others: [
+        { report: () => ({ workers: [] }) },
         sharedData(model, world, state),
         model.disk.createMonitor({
           postgres: () => postgres.report,

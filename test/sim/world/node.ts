@@ -1,4 +1,4 @@
-/** Simulates a Swarm manager that runs an operator and at most one server. */
+/** Simulates a Swarm node that runs at most one server, and an operator if it is a manager. */
 import { type ObservedTask } from '../../../src/core/observation';
 import { type DesiredService } from '../../../src/core/steps';
 import { EMPTY_VOLUME_MARKERS } from '../../../src/instance/volume/volume';
@@ -189,7 +189,14 @@ export class SimNode {
 
   // ── the operator ─────────────────────────────────────────────────────────────────────────
 
+  /** Starts or stops the operator after a promotion or demotion. */
+  applyRole(): void {
+    this.#operatorProcess?.kill();
+    if (this.#isUp) this.#startOperator();
+  }
+
   #startOperator(): void {
+    if (!this.#world.isManager(this.name)) return;
     const { scheduler, random } = this.#world;
     const process = this.#newProcess(`operator@${this.name}`, true);
     this.#operatorProcess = process;

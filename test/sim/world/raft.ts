@@ -9,10 +9,11 @@ import { type SimProcess } from '../kernel/process';
 import { type Random } from '../kernel/random';
 import { type Scheduler } from '../kernel/scheduler';
 
-/** A manager node. */
+/** A node that is or can become a manager. */
 export interface Manager {
   readonly name: string;
   readonly isUp: () => boolean;
+  readonly isMember: () => boolean;
 }
 
 export interface RaftOptions {
@@ -40,7 +41,7 @@ export class Raft {
 
   constructor(options: RaftOptions) {
     this.#options = options;
-    this.#leader = options.random.pick(options.managers).name;
+    this.#leader = options.random.pick(options.managers.filter(({ isMember }) => isMember())).name;
   }
 
   get leader(): string | null {
@@ -128,8 +129,9 @@ export class Raft {
   }
 
   #hasMajority(node: string): boolean {
-    const { managers, network } = this.#options;
-    if (!this.#isUp(node)) return false;
+    const { network } = this.#options;
+    const managers = this.#options.managers.filter(({ isMember }) => isMember());
+    if (!this.#isUp(node) || managers.every(({ name }) => name !== node)) return false;
     const heard = managers.filter(
       ({ name, isUp }) => isUp() && (name === node || network.isOpenBothWays('raft', node, name)),
     );

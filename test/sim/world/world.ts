@@ -22,6 +22,8 @@ export type Tracer = (atMs: number, who: string, text: string) => void;
 export interface WorldOptions {
   readonly seed: number;
   readonly spec: Spec;
+  /** The nodes that start as managers. By default, all do. */
+  readonly managers?: readonly string[] | undefined;
   readonly trace: Tracer | null;
 }
 
@@ -39,9 +41,11 @@ export class World {
   readonly #listeners: Listener[] = [];
   readonly #thawedAtMs = new Map<string, number>();
   #lastState: ClusterState | null = null;
+  #managers: readonly string[];
   #ids = 0;
 
-  constructor({ seed, spec, trace }: WorldOptions) {
+  constructor({ seed, spec, trace, managers = NODES }: WorldOptions) {
+    this.#managers = managers;
     this.random = new Random(seed);
     this.#trace = trace;
     this.cluster = spec.cluster;
@@ -54,7 +58,11 @@ export class World {
       scheduler: this.scheduler,
       network: this.network,
       random: this.random.fork('raft'),
-      managers: this.nodes.map((node) => ({ name: node.name, isUp: () => node.isUp })),
+      managers: this.nodes.map((node) => ({
+        name: node.name,
+        isUp: () => node.isUp,
+        isMember: () => this.isManager(node.name),
+      })),
       onChange: (name) => this.#recordChanged(name),
     });
     this.swarm = new SimSwarm(this.raft, (service) => {
@@ -68,7 +76,7 @@ export class World {
         labels: {},
         state: 'ready',
         availability: 'active',
-        isManager: true,
+        isManager: this.isManager(hostname),
         address: operatorAddress(index),
       })),
     );
@@ -90,6 +98,10 @@ export class World {
     const node = this.nodes.find((each) => each.name === name);
     if (node === undefined) throw new Error(`node ${name} does not exist`);
     return node;
+  }
+
+  isManager(node: string): boolean {
+    return this.#managers.includes(node);
   }
 
   /** Returns null if the server has never been scheduled. */
@@ -145,6 +157,19 @@ export class World {
   }
 
   // ── changing ─────────────────────────────────────────────────────────────────────────────
+
+  /** Promotes and demotes nodes. Without quorum, this simulates `--force-new-cluster`. */
+  setManagers(managers: readonly string[]): void {
+    const changed = this.nodes.filter(
+      ({ name }) => managers.includes(name) !== this.isManager(name),
+    );
+    this.#managers = managers;
+    for (const node of changed) {
+      this.swarm.setNode(node.name, { isManager: this.isManager(node.name) });
+      node.applyRole();
+    }
+    this.raft.reconsider();
+  }
 
   /** Simulates a user applying a changed spec. */
   changeSpec(change: (spec: Spec) => Spec): void {
