@@ -120,14 +120,16 @@ async function run(scenario: Scenario, seed: number): Promise<readonly string[]>
     world.listen((event, atMs) => {
       downtimeMs = Math.max(downtimeMs, atMs - committedAtMs);
       if (event.kind === 'acknowledged') committedAtMs = atMs;
-      if (event.kind === 'not-writable' && scenario.primary === KEPT.primary)
+      if (event.kind === 'not-writable' && scenario.primary === KEPT.primary) {
         problems.push('primary stopped');
+      }
     });
     const endSeconds = Math.max(...Object.values(scenario.faults).map(([, , to]) => to));
     await world.scheduler.runFor((endSeconds + 10) * 1000);
     if (!scenario.primary.includes(world.state?.primary ?? '')) problems.push('wrong primary');
-    if (downtimeMs > (scenario.maxDowntimeMs ?? Infinity))
+    if (downtimeMs > (scenario.maxDowntimeMs ?? Infinity)) {
       problems.push(`downtime of ${Math.round(downtimeMs)} ms`);
+    }
   };
   const defaults = { servers: 3, synchronous: REQUIRED, ttlMs: 5000, trace: null } as const;
   const { violation } = await runSeed(seed, {
