@@ -704,6 +704,17 @@ const CASES: readonly Case[] = [
     because: /pgswarm\.orders\.pg2\.data on n2 is empty.*pgswarm reclone orders pg2/,
   },
   {
+    name: "the primary's disk hangs in manual failover mode",
+    situation: withReport(pair, 'pg1', { dataDisk: { state: 'stalled', stateAgeMs: 60_000 } }),
+    rule: 'primary-disk-fault',
+    because: /pg1 on n1 is not completing writes; automatic failover is disabled/,
+  },
+  {
+    name: "a standby's disk hangs",
+    situation: withReport(pair, 'pg2', { dataDisk: { state: 'stalled', stateAgeMs: 60_000 } }),
+    rule: 'data-disk-fault',
+  },
+  {
     name: 'the primary is not reporting',
     situation: withReport(pair, 'pg1', null),
     rule: 'primary-silent',
