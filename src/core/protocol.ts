@@ -187,6 +187,8 @@ export interface Report {
   readonly ledger?: VolumeLedger;
   /** The term in which this primary found that its volume had been rolled back. */
   readonly rolledBackInTerm?: number;
+  /** The end of a stopped server's WAL, measured only after a rollback or before adoption. */
+  readonly walEndLsn?: Lsn;
   readonly postgres: PostgresReport;
   /** The assigned settings that are not in effect; absent in earlier versions. */
   readonly settings?: SettingsReport;

@@ -106,8 +106,8 @@ interface LocalStateValues {
   /** ID of a restore that reached the end of WAL before its recovery target. */
   readonly missed: string | null;
   readonly isLeaving: boolean;
-  /** The archive has been opened for the peers after a rollback. */
-  readonly isArchiveShared: boolean;
+  /** The end of the stopped server's WAL; null unless it was measured for the current task. */
+  readonly walEndLsn: Lsn | null;
   readonly divergence: WalDivergence | null;
   readonly busy: string | null;
   readonly problem: Problem | null;
@@ -208,7 +208,7 @@ export class LocalState {
       awaited: null,
       missed: null,
       isLeaving: false,
-      isArchiveShared: false,
+      walEndLsn: null,
       divergence: options.remembered?.divergence ?? null,
       busy: null,
       problem: null,
@@ -251,7 +251,9 @@ export class LocalState {
     const settings = isSame(before, received.settings)
       ? (before ?? received.settings)
       : received.settings;
-    this.#values = { ...this.#values, assignment: { ...received, settings }, positions };
+    const isSameTask = received.task.kind === this.#values.assignment?.task.kind;
+    const walEndLsn = isSameTask ? this.#values.walEndLsn : null;
+    this.#values = { ...this.#values, assignment: { ...received, settings }, positions, walEndLsn };
   }
 
   /**
@@ -296,7 +298,7 @@ export class LocalState {
       isSecluded: observation.isSecluded ?? false,
       isUnreadable: observation.isUnreadable ?? false,
       missed: this.#values.missed,
-      isArchiveShared: this.#values.isArchiveShared,
+      walEndLsn: this.#values.walEndLsn,
       ...permissions,
       syncApplied: this.#values.syncApplied,
       restartedFor: this.#values.restartedFor,
@@ -442,6 +444,8 @@ export class LocalState {
   /** The current report, with the next sequence number. */
   report(postgres: PostgresReport): Report {
     this.#sequence += 1;
-    return { ...this.snapshot(postgres), sequence: this.#sequence };
+    const { walEndLsn } = this.#values;
+    const measured = walEndLsn === null ? {} : { walEndLsn };
+    return { ...this.snapshot(postgres), ...measured, sequence: this.#sequence };
   }
 }

@@ -51,6 +51,7 @@ import { configureUpstream, detachFromUpstream } from './postgres/upstream';
 import { dataDirectory, recordPrimaryTerm, readVolumeMarkers } from './volume/volume';
 import { collectTimelineHistories, isForkAssigned, shareArchive } from './rollback/timeline-fork';
 import { setAsideDiscardedArchive } from './rollback/discarded-archive';
+import { measureWalEnd } from './rollback/measure-wal';
 
 /** Timeouts for escalating a shutdown. A switchover is abandoned long before they expire. */
 const STOP_LIMITS = { fastMs: 30_000, immediateMs: 5000 };
@@ -80,14 +81,14 @@ const ACTION_HANDLERS: { readonly [Kind in InstanceAction['kind']]: ActionHandle
   compare: runUpstreamComparison,
   rewind: rewindToUpstream,
   reclone: async (context, action, signal) => {
-await setAsideDiscardedArchive(context);
+    await setAsideDiscardedArchive(context);
     await recloneDataDirectory(
       context,
       action,
       signal,
       async (copying) => await cloneFromUpstream(context, copying, signal),
     );
-},
+  },
   settle: completeRejoin,
   'start-primary': async (context, _, signal) => {
     if (context.state.values.marks.restored !== null) {
@@ -103,7 +104,10 @@ await setAsideDiscardedArchive(context);
     }
     await startStandby(context, action, signal);
   },
-  'share-archive': shareArchive,
+  'measure-wal': async (context, { sharesArchive }, signal) => {
+    if (sharesArchive) await shareArchive(context);
+    context.state.set({ walEndLsn: await measureWalEnd(context, signal) });
+  },
   promote: async ({ environment, postgres, archive, summaries, state, log }, _, signal) => {
     if (isForkAssigned(state.values.assignment)) {
       await collectTimelineHistories({ archive, log }, signal);

@@ -85,7 +85,12 @@ function stopped(
   ledger: VolumeLedger,
 ): ClusterSnapshot {
   const obeys = { leaderEpoch: 1, term: 0, task: 'stop', contract: null, rollCall: null } as const;
-  return withReport(situation, server, { ledger, obeys, postgres: stoppedReport('shut down') });
+  return withReport(situation, server, {
+    ledger,
+    obeys,
+    walEndLsn: '0/3000000',
+    postgres: stoppedReport('shut down'),
+  });
 }
 
 /** The record missed the promotion of pg2, and both servers are stopped. */
@@ -146,6 +151,23 @@ describe('adoption of volumes with a ledger', () => {
   it('continues after the highest term, even if its promotion never happened', () => {
     const { term, rollback } = adopt(ledger('ab'), ledger('abc'));
     expect([term, rollback]).to.deep.equal([4, undefined]);
+  });
+
+  it("waits for the end of a crashed standby's WAL, which its control data understates", () => {
+    const before = running();
+    const state = {
+      ...before.state!,
+      ...createInitialClusterState('orders', before.state!.uid, 1),
+    };
+    const postgres = { ...stoppedReport('in archive recovery', '0/2000000'), standbySignal: true };
+    const found = withReport(stopped({ ...before, state }, 'pg1', ledger('a')), 'pg2', {
+      postgres,
+      ledger: ledger('a'),
+    });
+    expect(decide(found).because).to.contain('pg2 is still reading its WAL');
+    expect(decide(withReport(found, 'pg2', { walEndLsn: '0/4000000' })).because).to.contain(
+      'pg2 has newer data',
+    );
   });
 
   it('starts no server if the volumes have different histories', () => {

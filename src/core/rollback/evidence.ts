@@ -1,5 +1,10 @@
 /** Compares the servers' reports with the state record to find evidence of a rollback. */
-import { dataPositionOf, describeDataPosition, isAhead } from '../servers/data-position';
+import {
+  dataPositionOf,
+  describeDataPosition,
+  isAhead,
+  isMeasuringWal,
+} from '../servers/data-position';
 import { serverVolumeTag, type ClusterView, type ServerView } from '../situation';
 import {
   judgeRecord,
@@ -70,7 +75,7 @@ export function findNewestServer(view: ClusterView): ServerView | null {
     const isEligible = position !== null && hasClusterData(server, view) && isWitness(server);
     return isEligible ? [{ server, position }] : [];
   });
-  if (first === undefined) return null;
+  if (first === undefined || view.servers.some(isMeasuringWal)) return null;
   return rest.reduce((best, each) => (isAhead(each.position, best.position) ? each : best), first)
     .server;
 }

@@ -1,7 +1,7 @@
 /** Decides how a cluster continues after a rollback, based on the server that the user keeps. */
 import { initialLeaseContract } from '../failover/contract';
 import { syncStateForNewPrimary } from '../replication/sync-candidates';
-import { dataPositionOf } from '../servers/data-position';
+import { dataPositionOf, isAhead, isMeasuringWal } from '../servers/data-position';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { serverVolumeTag, type ClusterView, type ServerView } from '../situation';
 import { type ClusterState } from '../state';
@@ -29,19 +29,24 @@ export function findResolutionObstacle(view: ClusterView, kept: ServerView): str
       (each.report.obeys?.task !== 'stop' ||
         !['stopped', 'unknown'].includes(each.report.postgres.state)),
   );
-  return active === undefined ? null : `PostgreSQL on ${active.name} has not stopped yet`;
+  if (active !== undefined) return `PostgreSQL on ${active.name} has not stopped yet`;
+  const reading = view.servers.find(isMeasuringWal);
+  return reading === undefined ? null : `${reading.name} is still reading its WAL`;
 }
 
 /** Lists the reasons why keeping this server may discard acknowledged commits. */
 export function listDataLossRisks(view: ClusterView, kept: ServerView): readonly string[] {
   const newest = findNewestServer(view);
+  const own = dataPositionOf(kept);
   return view.servers.flatMap((server) => {
     const { name, volume } = server;
     if (server === kept || volume?.kind === 'empty') return [];
     const position = dataPositionOf(server);
     if (position === null) return `the data on ${name} could not be examined`;
     if (server === newest) return `${name} has the newest data`;
-    return position.wasPrimary || !sharesHistory(server, kept, view)
+    const mayBeAhead =
+      own === null || server.report?.walEndLsn === undefined || isAhead(position, own);
+    return position.wasPrimary || mayBeAhead || !sharesHistory(server, kept, view)
       ? `${name} may have commits that ${kept.name} lacks`
       : [];
   });

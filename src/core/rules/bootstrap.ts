@@ -18,7 +18,12 @@ import { type ClusterState } from '../state';
 import { beginInitialization, recordFirstPrimary } from '../transitions/roles';
 import { buildStateUpdateSteps, rule, type RaisedCondition, type Rule } from './rule';
 import { describeUnresponsiveServer } from '../servers/unresponsive';
-import { dataPositionOf, describeDataPosition, isAhead } from '../servers/data-position';
+import {
+  dataPositionOf,
+  describeDataPosition,
+  isAhead,
+  isMeasuringWal,
+} from '../servers/data-position';
 import { inheritLineage } from '../rollback/adoption';
 
 const notReady = (reason: string): RaisedCondition => ({ type: 'Ready', reason });
@@ -41,6 +46,9 @@ function whyUnknown(server: ServerView, view: ClusterView): string | null {
   if (report === null) return describeUnresponsiveServer(server, view);
   if (isRevertingRestore(report)) {
     return `${name} is reverting to its original data because an earlier in-place restore was not accepted`;
+  }
+  if (isMeasuringWal(server) && dataPositionOf(server)?.wasPrimary === false) {
+    return `${name} is still reading its WAL`;
   }
   // Until the standby has read all its local WAL, its reported LSN may be too low.
   const isReading = asStandby !== null && highestReceivedLsn(server) === null;

@@ -26,7 +26,7 @@ export function dataPositionOf({ report }: ServerView): DataPosition | null {
     const isOpen = !postgres.standbySignal && !clusterState.startsWith('shut down');
     const wasPrimary = !postgres.standbySignal;
     const term = wasPrimary ? report?.ledger?.written.at(-1)?.term : undefined;
-    return { timeline, lsn: endLsn, isOpen, wasPrimary, term };
+    return { timeline, lsn: report?.walEndLsn ?? endLsn, isOpen, wasPrimary, term };
   }
   if (postgres?.state === 'standby') {
     const { timeline, replayedLsn, receivedLsn } = postgres;
@@ -36,6 +36,13 @@ export function dataPositionOf({ report }: ServerView): DataPosition | null {
     ? { timeline: postgres.timeline, lsn: postgres.lsn, isOpen: false, wasPrimary: true }
     : null;
 }
+
+/** Whether a stopped server is still expected to report the end of its WAL. */
+export const isMeasuringWal = ({ report }: ServerView): boolean =>
+  report?.ledger !== undefined &&
+  report.postgres.state === 'stopped' &&
+  report.walEndLsn === undefined &&
+  report.problem === null;
 
 const furthest = (a: Lsn, b: Lsn | null): Lsn => (b !== null && compareLsn(b, a) > 0 ? b : a);
 

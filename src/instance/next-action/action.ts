@@ -47,8 +47,8 @@ export type InstanceAction =
   | { readonly kind: 'inspect' }
   | { readonly kind: 'note-term'; readonly term: number }
   | { readonly kind: 'stop' }
-  /** Offer the archive to the peers while PostgreSQL is stopped after a rollback. */
-  | { readonly kind: 'share-archive' }
+  /** Find the end of a stopped server's WAL. After a rollback, also open its archive to the peers. */
+  | { readonly kind: 'measure-wal'; readonly sharesArchive: boolean }
   /**
    * Replicate from `upstream`. If set, `misledBy` is an address at which the upstream was
    * unreachable.
@@ -110,6 +110,8 @@ export function isActionSuperseded(action: InstanceAction, task: AssignedTask): 
       return !follows(task, action.upstream);
     case 'reclone':
       return !follows(task, action.upstream) || isWithdrawn(action.requestId, task);
+    case 'measure-wal':
+      return task.kind !== 'stop';
     case 'settle':
       return task.kind !== 'standby';
     case 'restore':

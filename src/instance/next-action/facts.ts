@@ -79,8 +79,8 @@ export interface LocalServerFacts extends LeasePermissions {
   readonly isOutOfReach: boolean;
   /** An upstream address that turned out to be unreachable. */
   readonly misledBy: string | null;
-  /** The archive has been opened for the peers after a rollback. */
-  readonly isArchiveShared?: boolean;
+  /** The end of the stopped server's WAL; null unless it was measured for the current task. */
+  readonly walEndLsn?: Lsn | null;
 }
 
 export const isPostgresRunning = ({ state }: PostgresReport): boolean =>

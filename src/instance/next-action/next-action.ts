@@ -91,7 +91,7 @@ function planActions(facts: LocalServerFacts): readonly InstanceAction[] {
   if (hasUnwantedRestore(facts)) return planRestoreRollback(facts);
   switch (task.kind) {
     case 'wait':
-      return [];
+      return planWaitActions(facts);
     case 'initialise':
       return volume.kind === 'empty' ? [task] : [];
     case 'clone':
@@ -117,15 +117,22 @@ function planActions(facts: LocalServerFacts): readonly InstanceAction[] {
   }
 }
 
-function planStopActions(
-  { postgres, volume, isArchiveShared }: LocalServerFacts,
-  isHeld: boolean,
-): readonly InstanceAction[] {
-  if (isPostgresRunning(postgres)) return [{ kind: 'stop' }];
-  return isHeld && volume.kind === 'tagged' && isArchiveShared !== true
-    ? [{ kind: 'share-archive' }]
-    : [];
+function planStopActions(facts: LocalServerFacts, isHeld: boolean): readonly InstanceAction[] {
+  if (isPostgresRunning(facts.postgres)) return [{ kind: 'stop' }];
+  return isHeld && isUnmeasured(facts) ? [{ kind: 'measure-wal', sharesArchive: true }] : [];
 }
+
+/** Before existing volumes are adopted, the operator must know which of them has the most WAL. */
+const planWaitActions = (facts: LocalServerFacts): readonly InstanceAction[] =>
+  facts.term === 0 &&
+  isUnmeasured(facts) &&
+  facts.postgres.state === 'stopped' &&
+  facts.postgres.standbySignal
+    ? [{ kind: 'measure-wal', sharesArchive: false }]
+    : [];
+
+const isUnmeasured = ({ postgres, volume, walEndLsn }: LocalServerFacts): boolean =>
+  volume.kind === 'tagged' && postgres.state === 'stopped' && walEndLsn === null;
 
 /** With shared storage, a server is idle while another server owns the data. */
 function planIdleActions(

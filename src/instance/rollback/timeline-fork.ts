@@ -17,9 +17,9 @@ export const isForkAssigned = (assignment: Assignment | null): boolean =>
 
 /** Offers a stopped server's archive to its peers, including history files that were not archived. */
 export async function shareArchive(
-  context: ActionDependencies<'archive' | 'backups' | 'environment' | 'postgres' | 'state'>,
+  context: ActionDependencies<'archive' | 'backups' | 'environment' | 'postgres'>,
 ): Promise<void> {
-  const { archive, environment, state } = context;
+  const { archive, environment } = context;
   await openArchive(context);
   const reader = await archive.stored();
   const directory = join(dataDirectory(environment.dataVolume), 'pg_wal');
@@ -29,7 +29,6 @@ export async function shareArchive(
     await archive.put(file, join(directory, name));
   }
   await archive.prepare();
-  state.set({ isArchiveShared: true });
 }
 
 /** Copies the peers' history files. The user has accepted that some peers may be unreachable. */

@@ -115,7 +115,7 @@ async function resolve(
     life,
     'all servers to stop',
     wanted.servers,
-    ({ obeys, postgres }) => obeys?.task === 'stop' && postgres.state === 'stopped',
+    ({ postgres, walEndLsn }) => postgres.state === 'stopped' && walEndLsn !== undefined,
   );
   life.say(await life.statusText());
   life.say(await life.type('resolve', CLUSTER));

@@ -99,9 +99,9 @@ const PERFORM: { readonly [Kind in InstanceAction['kind']]: Perform<Kind> } = {
     volume.marks = marks;
     mark(volume, state, { primaryTerm: term });
   },
-  'share-archive': async ({ state }) => {
+  'measure-wal': async ({ model, state }) => {
     await pause(NOTE_MS);
-    state.set({ isArchiveShared: true });
+    state.set({ walEndLsn: lsnText(model.end.lsn) });
   },
   'start-primary': start,
   'start-standby': startStandby,

@@ -1,0 +1,20 @@
+/** Finds the end of a stopped server's WAL, for which the control data has only a lower bound. */
+import { summarizeDivergedWal } from '../../adapters/postgres/diverged-wal';
+import { compareLsn, type Lsn } from '../../core/postgres/lsn';
+import { type ActionDependencies } from '../action-context';
+import { createWalDumpSource, readLocalWalState } from '../rejoin/compare';
+
+const later = (a: Lsn, b: Lsn = a): Lsn => (compareLsn(b, a) > 0 ? b : a);
+
+export async function measureWalEnd(
+  context: ActionDependencies<'environment' | 'postgres'>,
+  signal: AbortSignal,
+): Promise<Lsn> {
+  const own = await readLocalWalState(context);
+  const { timeline, history, control } = own;
+  if (control.clusterState === 'shut down') return control.endLsn;
+  const fromLsn = later(control.checkpointLsn, history.at(-1)?.endLsn);
+  const source = await createWalDumpSource(context, own, signal);
+  const { ends } = await summarizeDivergedWal([{ timeline, fromLsn, endLsn: null }], source);
+  return later(control.endLsn, ends.at(-1)?.endLsn);
+}
