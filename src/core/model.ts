@@ -48,15 +48,8 @@ export function simulateStep(situation: ClusterSnapshot, step: Step): ClusterSna
     case 'create-service':
       if (step.service.isEndpoint === true) return after;
       return withReport(after, step.service.server, initialReport(situation, step.service.server));
-    case 'update-service': {
-      const { server } = step.service;
-      if (step.service.isEndpoint === true || situation.state?.storageMove?.server !== server)
-        return after;
-      return withReport(after, server, {
-        ...initialReport(situation, server),
-        volume: { kind: 'empty' },
-      });
-    }
+    case 'update-service':
+      return step.service.isEndpoint === true ? after : simulateMove(after, step.service.server);
     case 'remove-service':
       return withoutReport(after, step.name);
     case 'remove-volumes': {
@@ -66,6 +59,15 @@ export function simulateStep(situation: ClusterSnapshot, step: Step): ClusterSna
     default:
       return after;
   }
+}
+
+/** A server that is moving to new storage restarts with an empty data volume. */
+function simulateMove(situation: ClusterSnapshot, server: string): ClusterSnapshot {
+  if (situation.state?.storageMove?.server !== server) return situation;
+  return withReport(situation, server, {
+    ...initialReport(situation, server),
+    volume: { kind: 'empty' },
+  });
 }
 
 /** Placeholder fingerprints for keys that have not been derived yet. */

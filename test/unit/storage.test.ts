@@ -13,6 +13,7 @@ import { EMPTY_VALIDATION_CONTEXT } from '../../src/core/spec/free-subnet';
 import { type Spec } from '../../src/core/spec/spec';
 import { type ClusterState } from '../../src/core/state';
 import { type DesiredServiceSpec } from '../../src/core/steps';
+import { withRecordedStorage } from '../../src/core/storage/active';
 import { volumeSource, type ServerStorage } from '../../src/core/storage/location';
 import { mergeUserSettings } from '../../src/core/swarm/user-settings';
 import { listExistingClusters } from '../../src/operator/accept-spec';
@@ -181,9 +182,11 @@ describe('storage locations', () => {
       settle(
         { ...before, record: { ...before.record, deletion: { removeVolumes: true } } },
         (_, { steps }) => {
-          for (const step of steps)
-            if (step.kind === 'remove-volumes' && step.server === 'pg2')
+          for (const step of steps) {
+            if (step.kind === 'remove-volumes' && step.server === 'pg2') {
               removed.push(...step.volumes);
+            }
+          }
         },
       );
       expect(removed).to.deep.equal([DEFAULT[1]]);
@@ -210,6 +213,14 @@ describe('storage locations', () => {
       expect(decide(edited)).to.deep.include({ rule: 'storage-differs', steps: [] });
       expect(sourcesOf(settled(withSwarm(edited, { services: [] })))).to.deep.equal(DEFAULT);
       expect(sourcesOf(settled(withSpec(running(placed(BOTH)), spec())))).to.deep.equal(ON_DISK);
+    });
+
+    it('exports the locations that hold the data for disaster recovery', () => {
+      const pinned = document({
+        servers: [server('pg1', 'n1'), { ...server('pg2', 'n2'), storage: BOTH }],
+      });
+      expect(withRecordedStorage(pinned, pair.state!)).to.deep.equal(document());
+      expect(withRecordedStorage(document(), running(placed(BOTH)).state!)).to.deep.equal(pinned);
     });
 
     it('clones to the new location with a new volume ID', async () => {

@@ -18,6 +18,7 @@ import {
 import { type PostgresCluster } from '../../core/spec/generated';
 import { type SpecRecord } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
+import { withRecordedStorage } from '../../core/storage/active';
 import { stripImageDigest } from '../../core/swarm/image-name';
 import { createCommandError } from '../exit';
 import { type CliPorts } from '../ports';
@@ -88,12 +89,13 @@ async function collectCluster(store: Store, name: string): Promise<SavedCluster>
   }
   const primary = state?.value.primary ?? null;
   if (record === null) return { name, identity, primary, document: null, requiredSecrets: [] };
-  const { spec, document } = record.value;
+  const { spec } = record.value;
+  const document = record.value.document as PostgresCluster;
   return {
     name,
     identity: { recovery: { formerBootstrap: spec.bootstrap ?? null }, ...identity },
     primary,
-    document: document as PostgresCluster,
+    document: state === null ? document : withRecordedStorage(document, state.value),
     requiredSecrets: listRequiredSecrets(spec),
   };
 }

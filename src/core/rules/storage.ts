@@ -35,8 +35,9 @@ function isNewServer(
   { name, service, volume }: ServerView,
   { state, swarm }: ClusterView,
 ): boolean {
-  if (state.systemIdentifier === null)
+  if (state.systemIdentifier === null) {
     return state.initialising !== name || volume?.kind === 'empty';
+  }
   const isInUse = [
     state.primary,
     state.storageMove?.server,

@@ -2,6 +2,7 @@
  * Determines the locations that the servers use. They come from the state record, so that editing
  * the cluster file never detaches a server from its data.
  */
+import { type PostgresCluster } from '../spec/generated';
 import { type Spec } from '../spec/spec';
 import { type ClusterState } from '../state';
 import { locationDigest, type ServerStorage } from './location';
@@ -27,6 +28,19 @@ export function withActiveStorage(spec: Spec, state: ClusterState): Spec {
     return storage === undefined ? server : { ...server, storage };
   });
   return { ...spec, servers };
+}
+
+/** Replaces the locations in a cluster file with those that hold the data. */
+export function withRecordedStorage(
+  document: PostgresCluster,
+  state: ClusterState,
+): PostgresCluster {
+  if (state.systemIdentifier === null) return document;
+  const servers = document.spec.servers.map(({ storage: _, ...server }) => {
+    const storage = recordedStorage(state, server.name);
+    return storage === undefined ? server : { ...server, storage };
+  });
+  return { ...document, spec: { ...document.spec, servers } };
 }
 
 /** Distinguishes a moved data volume from the old copy, which may date from the same term. */
