@@ -42,6 +42,7 @@ const SECTIONS: Readonly<Record<RuleSection, string>> = {
   configuration: 'These rules roll out settings and images to running servers.',
   maintenance: 'These rules carry out maintenance requests for individual servers.',
   servers: 'These rules monitor the servers of a running cluster.',
+  storage: 'These rules place volumes on host paths and volume drivers.',
   endpoints: 'These rules manage the endpoint services, if the spec declares an endpoint.',
   keys: 'These rules replace keys and passwords during a root key rotation.',
   archive: 'These rules monitor WAL archiving, off-site copies and disk space.',

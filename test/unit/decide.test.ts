@@ -1496,6 +1496,7 @@ const ELSEWHERE: readonly RuleSection[] = [
   'configuration',
   'endpoints',
   'keys',
+  'storage',
 ];
 
 describe('decide', () => {

@@ -21,6 +21,7 @@ export type RuleSection =
   | 'objects'
   | 'bootstrap'
   | 'servers'
+  | 'storage'
   | 'endpoints'
   | 'keys'
   | 'archive'

@@ -93,7 +93,7 @@ function describeRequiredReclone(
 export const storageRules: readonly Rule[] = [
   rule<StorageChange>({
     id: 'storage-record',
-    section: 'objects',
+    section: 'storage',
     about: "Records the declared locations of a new server's volumes.",
     when: (view) => listChanges(view).find(({ server }) => isNewServer(server, view)) ?? null,
     because: ({ server }) => `the storage for the new server ${server.name} is not recorded yet`,
@@ -108,7 +108,7 @@ export const storageRules: readonly Rule[] = [
   }),
   rule<StorageMove>({
     id: 'storage-move-cancel',
-    section: 'objects',
+    section: 'storage',
     about: 'Cancels a move to new storage if the server has been promoted or removed.',
     when: (view) => (findMovingServer(view) === null ? (view.state.storageMove ?? null) : null),
     because: ({ server }) => `${server} is no longer a standby`,
@@ -120,7 +120,7 @@ export const storageRules: readonly Rule[] = [
   }),
   rule<StorageMove>({
     id: 'storage-move-commit',
-    section: 'objects',
+    section: 'storage',
     about: 'Starts cloning a standby once its new data location is mounted and empty.',
     when: (view) => {
       const server = findMovingServer(view);
@@ -136,7 +136,7 @@ export const storageRules: readonly Rule[] = [
   }),
   rule<ServerView>({
     id: 'storage-move-waiting',
-    section: 'objects',
+    section: 'storage',
     about: 'A standby is moving to new storage, but cannot be cloned yet.',
     when: findMovingServer,
     because: (server, view) =>
@@ -145,7 +145,7 @@ export const storageRules: readonly Rule[] = [
   }),
   rule<readonly StorageChange[]>({
     id: 'storage-differs',
-    section: 'objects',
+    section: 'storage',
     about:
       "The declared location of an existing server's volume has changed. The server keeps its storage until a user reclones it.",
     when: (view) => {
