@@ -22,13 +22,8 @@ export async function run(ports: CliPorts, options: ValidateOptions): Promise<Ex
   const { others, around, nodes } = await loadValidationContext(ports);
   const checked = options.file.map((file) => validateClusterFile(file, others, around));
   const { output: format } = options;
-  if (format !== undefined)
-    ports.output.print(
-      serializeOutput(
-        checked.map((each) => asJson(each, nodes)),
-        format,
-      ),
-    );
+  const toJson = (each: FileValidationResult) => asJson(each, nodes);
+  if (format !== undefined) ports.output.print(serializeOutput(checked.map(toJson), format));
   else for (const each of checked) show(ports, each);
   return checked.some(({ findings }) => hasErrors(findings)) ? EXIT_FAILURE : EXIT_SUCCESS;
 }
