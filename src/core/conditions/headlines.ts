@@ -105,6 +105,7 @@ const HEADLINES: Readonly<Record<ConditionType, Headlines>> = {
       FarBehind: 'off-site copy is lagging',
       HistoryConflict: 'off-site copy has a conflicting timeline history',
       HistoryMissing: 'off-site copy is missing a timeline history file',
+      RestoreSource: 'off-site uploads are suspended',
       ListingStale: 'off-site copy has not been verified recently',
       NoBackup: 'off-site copy has no backup',
       NotVerified: 'off-site copy has not been verified yet',

@@ -3,7 +3,6 @@ import { selectBestRecoveryWindow, type RecoveryWindowReport } from '../archive/
 import { SCHEDULE_OVERDUE_THRESHOLD_MS } from '../backup/health';
 import { type BackupSummary } from '../backup/task';
 import { type Report } from '../protocol';
-import { restoresOwnOffSiteCopy } from '../recovery/identity';
 import { findOffSiteProblem } from '../remote/status';
 import { type ClusterView } from '../situation';
 import {
@@ -158,12 +157,6 @@ export const checkRestoreDrill: ConditionCheck = ({
 export const checkOffSiteCopy: ConditionCheck = (view) => {
   if (view.spec.archive.remote === undefined) {
     return notConfiguredVerdict('no off-site copy is configured');
-  }
-  if (restoresOwnOffSiteCopy(view.spec)) {
-    return failedVerdict(
-      'RestoreSource',
-      'uploads are suspended to protect the off-site copy that this cluster restores from; remove `bootstrap` from the cluster file, and set a new prefix or volume in archive.remote',
-    );
   }
   const problem = findOffSiteProblem(view);
   if (problem === null) return passedVerdict('the off-site copy is restorable and up to date');

@@ -6,6 +6,7 @@ import { hasServiceDrifted } from '../swarm/drift';
 import { chooseOffSiteUploader } from './uploader';
 import { unresolvedDrillFinding } from './drill-finding';
 import { type OffSiteStoreReport } from './report';
+import { restoresOwnOffSiteCopy } from '../recovery/identity';
 
 /** The optional fields are absent if the operator is older than 0.3.0. */
 export interface OffSiteStatus {
@@ -102,6 +103,11 @@ function contentsOf(
  */
 export function findOffSiteProblem(view: ClusterView): OffSiteProblem | null {
   if (view.spec.archive.remote === undefined || view.state.systemIdentifier === null) return null;
+  if (restoresOwnOffSiteCopy(view.spec)) {
+    const because =
+      'uploads are suspended to protect the off-site copy that this cluster restores from; remove `bootstrap` from the cluster file, and set a new prefix or volume in archive.remote';
+    return { reason: 'RestoreSource', because };
+  }
   return findDrillProblem(view) ?? findUploaderProblem(view);
 }
 
