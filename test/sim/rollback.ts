@@ -121,8 +121,9 @@ class Run {
     await this.until('L3', () => missing(world));
     const now = this.endOf(world.state!.primary!);
     if (!contains(now, end)) throw new Violated('L3: the kept data was lost');
-    if (now.branch.timeline <= highest)
+    if (now.branch.timeline <= highest) {
       throw new Violated('L3: a discarded timeline is the latest');
+    }
   }
 }
 

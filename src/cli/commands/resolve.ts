@@ -105,8 +105,9 @@ async function keep(
     verb: 'resolve',
     message: `${ports.user} chose to keep the data on ${kept.name}${acceptDataLoss === true ? ' and accepted data loss' : ''}`,
     grant: (state) => {
-      if (state.term === view.state.term)
+      if (state.term === view.state.term) {
         return resolveRollback({ ...view, state }, kept, ports.user);
+      }
       throw createCommandError('CannotResolve', 'Another user has already chosen a server.');
     },
   });

@@ -30,8 +30,9 @@ export function planPrimaryActions(
   if (facts.isSecluded && isPostgresRunning(postgres)) return [{ kind: 'stop' }];
   switch (postgres.state) {
     case 'stopped':
-      if (needsPromotion(postgres, task.forkAbove))
+      if (needsPromotion(postgres, task.forkAbove)) {
         return [{ kind: 'start-standby', upstream: null }];
+      }
       return facts.mayBegin ? [{ kind: 'start-primary' }] : [];
     case 'standby':
       // A warm standby accepts no connections, so it can be neither promoted nor observed. Restart
