@@ -212,6 +212,15 @@ describe('pgswarm resolve', () => {
     });
   }
 
+  it('requests reclones that cannot be cancelled, even after they are requested again', async () => {
+    const { state } = await resolve(held(), ...KEEP);
+    const output = recordingOutput();
+    const ports = portsOf(await world({ ...held(), state }), output);
+    await runCli(['reclone', 'orders', 'pg1', '--replace-data', '--yes'], ports);
+    await runCli(['reclone', 'orders', 'pg1', '--cancel'], ports);
+    expect(output.text()).to.contain('Recloning pg1').and.to.contain('Cannot cancel the reclone');
+  });
+
   it('keeps the other servers stopped during the promotion, which can be cancelled', async () => {
     const tasks = (state: ClusterState): unknown =>
       ['pg1', 'pg2'].map(

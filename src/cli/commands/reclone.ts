@@ -103,7 +103,13 @@ async function cancel(ports: CliPorts, cluster: string, server: string): Promise
   const { before, after } = await submitRequest(ports, cluster, {
     verb: 'reclone',
     message: `${ports.user} cancelled the reclone of ${server}`,
-    grant: (state) => clearStorageMove(clearRecloneRequest(state, server), server),
+    grant: (state) => {
+      if (state.reclones?.[server]?.isRequired !== true) {
+        return clearStorageMove(clearRecloneRequest(state, server), server);
+      }
+      const text = `Cannot cancel the reclone of ${server} because its data was discarded with pgswarm resolve. To keep its volume unchanged, remove the server from spec.servers.`;
+      throw createCommandError('RecloneRequired', text);
+    },
   });
   ports.output.print(
     before === after

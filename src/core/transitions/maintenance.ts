@@ -80,7 +80,9 @@ export function recordRecloneRequest(
   server: string,
   reclone: RecloneRequest,
 ): ClusterState {
-  return { ...state, reclones: { ...state.reclones, [server]: reclone } };
+  const isRequired = state.reclones?.[server]?.isRequired;
+  const request = isRequired === true ? { ...reclone, isRequired } : reclone;
+  return { ...state, reclones: { ...state.reclones, [server]: request } };
 }
 
 /**
