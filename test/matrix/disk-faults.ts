@@ -10,6 +10,9 @@ const WAIT = ['--wait', '180'];
 /** How much a program must have written before the power is cut. */
 const WRITTEN_BYTES_MIN = 2 ** 20;
 
+/** Swarm restarts a standby. A fault that returns null is expected to restart the primary. */
+const noRepair = (): Promise<void> => Promise.resolve();
+
 const diskFault =
   (kind: 'hang' | 'fail', volumeOf: (scene: Scene) => string): Fault =>
   async (scene) => {
@@ -46,16 +49,15 @@ export const powerLossDuringBackup: Fault = async (scene) => {
     // The backup may either fail or be retried.
     deployment.pgswarm('backup', ...options),
   ]);
-  return async () => {
-    await scene.cluster.settled();
-    await deployment.mustPgswarm('restore', ...options, '--preview', '--latest');
-    const query = checksumQuery(SAMPLE_TABLE);
-    const rows = await deployment.mustPgswarm('psql', CLUSTER, '--preview', '--', '-qAtc', query);
-    await deployment.mustPgswarm('restore', CLUSTER, '--end-preview');
-    if (rows.trim() !== (await deployment.sql(CLUSTER, query))) {
-      throw new Error(`the rows restored on ${target.server} differ from the primary's: ${rows}`);
-    }
-  };
+  await scene.cluster.settled();
+  await deployment.mustPgswarm('restore', ...options, '--preview', '--latest');
+  const query = checksumQuery(SAMPLE_TABLE);
+  const rows = await deployment.mustPgswarm('psql', CLUSTER, '--preview', '--', '-qAtc', query);
+  await deployment.mustPgswarm('restore', CLUSTER, '--end-preview');
+  if (rows.trim() !== (await deployment.sql(CLUSTER, query))) {
+    throw new Error(`the rows restored on ${target.server} differ from the primary's: ${rows}`);
+  }
+  return noRepair;
 };
 
 /** The target is the end of WAL, so every acknowledged write must survive the restore. */
@@ -86,8 +88,7 @@ export const powerLossDuringClone: Fault = async (scene) => {
     cutPowerDuring(scene, target, 'pg_basebackup .*/pgdata.new'),
     deployment.mustPgswarm('reclone', CLUSTER, target.server, '--replace-data', '--yes'),
   ]);
-  // Swarm restarts the server. Returning null would mean that the primary must restart.
-  return () => Promise.resolve();
+  return noRepair;
 };
 
 /**
