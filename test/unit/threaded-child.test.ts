@@ -47,6 +47,14 @@ describe('a program that is started from a separate thread', () => {
     expect(await once(child, 'close')).to.deep.equal([null, 'SIGTERM']);
   });
 
+  it('closes after it exits, even if its output is no longer read', async () => {
+    const child = shell('echo ready; read -r _; head -c 150000 /dev/zero');
+    await once(child.stdout, 'data');
+    child.stdout.destroy();
+    child.stdin.end('\n');
+    await once(child, 'close');
+  });
+
   it('reports a missing executable', async () => {
     const child = new ThreadedChild('/missing', [], { stdio: ['ignore', 'pipe', 'pipe'] });
     expect((await once(child, 'error'))[0]).to.include({ code: 'ENOENT' });

@@ -36,7 +36,7 @@ export type OutputName = 'stdout' | 'stderr';
 export type ChildCommand =
   | { readonly kind: 'write'; readonly chunk: Uint8Array }
   | { readonly kind: 'end' }
-  | { readonly kind: 'read'; readonly name: OutputName };
+  | { readonly kind: 'read' | 'destroy'; readonly name: OutputName };
 
 export type ChildEvent =
   | { readonly kind: 'spawn'; readonly pid: number | undefined }

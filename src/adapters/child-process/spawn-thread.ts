@@ -16,12 +16,14 @@ function start({ program, args, options, port }: SpawnRequest): void {
     child.stdin?.on('error', () => undefined);
     for (const name of ['stdout', 'stderr'] as const) {
       child[name]?.on('data', (chunk: Buffer) => {
-        child[name]?.pause();
+        // After the exit, the rest must be drained. Otherwise, `close` would never be emitted.
+        if (child.exitCode === null && child.signalCode === null) child[name]?.pause();
         send({ kind: 'data', name, chunk });
       });
     }
     port.on('message', (command: ChildCommand) => {
       if (command.kind === 'read') child[command.name]?.resume();
+      if (command.kind === 'destroy') child[command.name]?.destroy();
       if (command.kind === 'end') child.stdin?.end();
       if (command.kind === 'write') {
         child.stdin?.write(command.chunk, (error = null) => send({ kind: 'written', error }));

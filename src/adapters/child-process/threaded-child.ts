@@ -8,6 +8,7 @@ import {
   type ChildCommand,
   type ChildEvent,
   type ChildOptions,
+  type OutputName,
   type SpawnRequest,
 } from './child';
 
@@ -31,8 +32,8 @@ export class ThreadedChild extends EventEmitter implements Child {
   pid: number | undefined;
   exitCode: number | null = null;
   signalCode: NodeJS.Signals | null = null;
-  readonly stdout = new Readable({ read: () => this.#send({ kind: 'read', name: 'stdout' }) });
-  readonly stderr = new Readable({ read: () => this.#send({ kind: 'read', name: 'stderr' }) });
+  readonly stdout = this.#createOutput('stdout');
+  readonly stderr = this.#createOutput('stderr');
   readonly stdin = new Writable({
     write: (chunk: Buffer, _, done) => {
       this.#onWritten = done;
@@ -73,6 +74,16 @@ export class ThreadedChild extends EventEmitter implements Child {
       // ESRCH means that the process has already exited.
       if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
     }
+  }
+
+  #createOutput(name: OutputName): Readable {
+    return new Readable({
+      read: () => this.#send({ kind: 'read', name }),
+      destroy: (error, done) => {
+        this.#send({ kind: 'destroy', name });
+        done(error);
+      },
+    });
   }
 
   /**
