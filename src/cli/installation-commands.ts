@@ -151,7 +151,7 @@ const addInstallOptions = (install: Command): Command =>
     )
     .option(
       '--allow-sources <PATTERNS>',
-      'restore source volumes and volume drivers (driver:NAME) allowed in cluster files from Git or the watched directory',
+      'restore source volumes, volume drivers (driver:NAME) and shared storage paths (path:DIR) allowed in cluster files from Git or the watched directory',
     )
     .option(
       '--allow-secrets <PATTERNS>',

@@ -19,6 +19,29 @@ describe('allowlists for cluster files from a repository', () => {
     expect(messages(restoredFrom('copies.1'), '', 'copies.*, x')).to.deep.equal([]);
   });
 
+  it('apply to an archive that is named by its cluster and server', () => {
+    const spec = { bootstrap: { restore: { from: 'billing', server: 'pg1' } } };
+    expect(messages(spec)).to.deep.equal([]);
+    expect(messages(spec, '', 'pgswarm.billing.*')).to.deep.equal([]);
+    expect(messages(spec, '', 'pgswarm.orders.*')).to.deep.equal([
+      'spec.bootstrap.restore.from → use a name that matches pgswarm.orders.*, or allow this name with: pgswarm install --allow-sources',
+    ]);
+  });
+
+  it('restrict shared storage only if --allow-sources is set', () => {
+    for (const [sharedStorage, pattern] of [
+      [{ path: '/mnt/nfs/pg' }, 'path:/mnt/nfs/*'],
+      [{ driver: 'rexray' }, 'driver:rexray'],
+      [{ options: { type: 'nfs' } }, 'driver:local'],
+    ] as const) {
+      expect(messages({ sharedStorage })).to.deep.equal([]);
+      expect(messages({ sharedStorage }, '', pattern)).to.deep.equal([]);
+      expect(messages({ sharedStorage }, '', 'pgswarm.*.*.archive')).to.have.length(1);
+    }
+    const sharedStorage = { path: '/mnt/nfs/../other' };
+    expect(messages({ sharedStorage }, '', 'path:/mnt/nfs/*')).to.have.length(1);
+  });
+
   it("reject secrets by default, and always reject pgswarm's own secrets", () => {
     const ask = (secret: string, secrets?: string): number =>
       checkAllowlists(

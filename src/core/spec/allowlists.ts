@@ -14,6 +14,8 @@ export interface SpecAllowlists {
   readonly images: readonly string[] | null;
   /** Volumes that may be used as a bootstrap source or off-site destination. */
   readonly sources: readonly string[] | null;
+  /** The `path:` and `driver:` patterns for `sharedStorage`, which is unrestricted by default. */
+  readonly sharedStorage: readonly string[] | null;
   /**
    * Docker secrets that may be used for certificates and passwords. Anyone who controls both the
    * cluster file and the image can read these secrets.
@@ -42,6 +44,7 @@ export function parseAllowlists(
   return {
     images: listIn(images),
     sources: listIn(sources) ?? [ARCHIVES],
+    sharedStorage: listIn(sources),
     secrets: listIn(secrets) ?? [],
     ports,
   };
@@ -55,12 +58,12 @@ export function checkAllowlists(
     endpoint,
     tls,
     archive,
+    sharedStorage,
     roles = [],
     subscriptions = [],
   }: SpecDraft,
-  { images, sources, secrets, ports }: SpecAllowlists,
+  { images, sources, secrets, ports, sharedStorage: sharedPatterns }: SpecAllowlists,
 ): ValidationFinding[] {
-  const volume = bootstrap?.restore?.volume;
   const taken = (at: string, port: number | undefined): ValidationFinding[] =>
     port === undefined || !ports.includes(port)
       ? []
@@ -73,10 +76,8 @@ export function checkAllowlists(
         ];
   return [
     ...checkAllowlist('spec.image', image, { patterns: images, option: '--allow-images' }),
-    ...checkAllowlist('spec.bootstrap.restore.volume', volume, {
-      patterns: sources,
-      option: '--allow-sources',
-    }),
+    ...checkRestoreSource(bootstrap, sources),
+    ...checkSharedStorage(sharedStorage, sharedPatterns),
     ...checkAllowlist('spec.archive.remote.volume', archive?.remote?.volume, {
       patterns: sources,
       option: '--allow-sources',
@@ -98,6 +99,37 @@ export function checkAllowlists(
     ...taken('spec.endpoint.port', endpoint?.port),
     ...taken('spec.endpoint.readOnlyPort', endpoint?.readOnlyPort),
   ];
+}
+
+function checkRestoreSource(
+  bootstrap: SpecDraft['bootstrap'],
+  patterns: SpecAllowlists['sources'],
+): ValidationFinding[] {
+  const { volume, from, server } = bootstrap?.restore ?? {};
+  const archive =
+    from === undefined || server === undefined ? undefined : archiveVolumeName(from, server);
+  const limit = { patterns, option: '--allow-sources' };
+  return [
+    ...checkAllowlist('spec.bootstrap.restore.volume', volume, limit),
+    ...checkAllowlist('spec.bootstrap.restore.from', archive, limit),
+  ];
+}
+
+function checkSharedStorage(
+  storage: SpecDraft['sharedStorage'],
+  allowed: SpecAllowlists['sharedStorage'],
+): ValidationFinding[] {
+  if (storage === undefined || allowed === null) return [];
+  const { path, driver = 'local' } = storage;
+  const kind = path === undefined ? 'driver' : 'path';
+  const at = `spec.sharedStorage.${kind}`;
+  if (path?.split('/').includes('..') === true) {
+    return [
+      createFieldError(at, 'the path must not contain ".."', 'specify the directory directly'),
+    ];
+  }
+  const patterns = allowed.filter((pattern) => pattern.startsWith(`${kind}:`));
+  return checkAllowlist(at, `${kind}:${path ?? driver}`, { patterns, option: '--allow-sources' });
 }
 
 /**
