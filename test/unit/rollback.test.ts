@@ -8,17 +8,26 @@ import { findAssignment } from '../../src/core/assignment';
 import { decide } from '../../src/core/decide';
 import { stateRecordName } from '../../src/core/names';
 import { timelineHistoryDirectory } from '../../src/core/postgres/settings';
+import { type HeartbeatResponse } from '../../src/core/protocol';
 import {
   appendMark,
   isMarkForgotten,
   type ProgressMark,
   type VolumeLedger,
 } from '../../src/core/rollback/ledger';
-import { judgeRecord, lineageOfRecord, type RecordLineage } from '../../src/core/rollback/lineage';
+import {
+  advanceLineage,
+  judgeRecord,
+  lineageOfRecord,
+  type RecordLineage,
+} from '../../src/core/rollback/lineage';
+import { listDataLossRisks, resolveRollback } from '../../src/core/rollback/resolution';
 import { buildClusterView, type ClusterSnapshot } from '../../src/core/situation';
 import { createInitialClusterState, type ClusterState } from '../../src/core/state';
+import { beginStorageMove, commitStorageMove } from '../../src/core/transitions/storage';
 import { TimelineHistoryCache } from '../../src/instance/archive/histories';
 import { moveArchiveAside } from '../../src/instance/rollback/discarded-archive';
+import { LedgerKeeper } from '../../src/instance/rollback/ledger-keeper';
 import { portsOf, recordingOutput, world } from '../support/cli-ports';
 import {
   afterRecord,
@@ -233,6 +242,90 @@ describe('pgswarm resolve', () => {
       'stop',
       'stop',
     ]);
+  });
+});
+
+function keepPg2(situation: ClusterSnapshot): ClusterState {
+  const view = buildClusterView(situation, situation.state!);
+  return resolveRollback(view, view.servers[1]!, 'alice');
+}
+
+describe('a rollback combined with a move to new storage', () => {
+  const to = { data: { path: '/mnt/new' } };
+  const moving = (server: string): ClusterSnapshot =>
+    withState(held(), { storageMove: { server, to } });
+
+  it('keeps the chosen server on the disk that was examined', () => {
+    const state = keepPg2(withState(moving('pg2'), { volumes: { pg2: { volumeId: 'old' } } }));
+    expect(buildClusterView(held(), state).primary?.spec.storage).to.deep.equal(to);
+    expect(state.storageMove).to.equal(undefined);
+  });
+
+  it('does not treat a server as empty while its old disk is unmounted', () => {
+    const situation = withReport(withState(running(), moving('pg1').state!), 'pg1', {
+      volume: { kind: 'empty' },
+      postgres: { state: 'stopped', control: null, standbySignal: false },
+    });
+    const view = buildClusterView(situation, situation.state!);
+    expect(listDataLossRisks(view, view.servers[1]!)).to.deep.equal([
+      'the data on pg1 could not be examined',
+    ]);
+    expect(keepPg2(situation).reclones).to.have.keys('pg1');
+  });
+
+  it('still reclones discarded data after a move is cancelled', async () => {
+    const state = beginStorageMove(keepPg2(held()), { server: 'pg1', to });
+    const place = await world({ ...held(), state });
+    await runCli(['reclone', 'orders', 'pg1', '--cancel'], portsOf(place, recordingOutput()));
+    const { value } = (await place.store.read<ClusterState>(stateRecordName('orders')))!;
+    expect([value.storageMove, value.reclones?.['pg1']?.isRequired]).to.deep.equal([
+      undefined,
+      true,
+    ]);
+  });
+
+  it('detects a record that missed the move', () => {
+    const before = running().state!;
+    const after = advanceLineage(before, commitStorageMove(before, { server: 'pg2', to }), '');
+    expect(judgeRecord(lineageOfRecord(before), lineageOfRecord(after))).to.equal('behind');
+  });
+});
+
+describe("an instance manager's ledger", () => {
+  const createKeeper = (initial: VolumeLedger | null): LedgerKeeper =>
+    new LedgerKeeper({
+      storage: { initial, write: () => Promise.resolve() },
+      bootId: 'a',
+      log: createLogger({ silent: true }),
+      onChange: () => undefined,
+    });
+  function responseFor(server: string): HeartbeatResponse {
+    const assignment = findAssignment(buildClusterView(running(), running().state!), server)!;
+    return { assignment, leaseMs: null, positions: {}, archivePauseMs: null };
+  }
+
+  it('keeps the lineage of discarded data until the reclone has finished', () => {
+    const keeper = createKeeper({ lineage: lineage('ab'), written: [] });
+    const response = responseFor('pg2');
+    const assignment = { ...response.assignment, isDataDiscarded: true as const };
+    keeper.accept({ ...response, assignment }, stoppedReport('shut down'), true);
+    expect(keeper.report().ledger?.lineage).to.deep.equal(lineage('ab'));
+    keeper.accept(response, stoppedReport('shut down'), true);
+    expect(keeper.report().ledger?.lineage).to.deep.equal(assignment.lineage);
+  });
+
+  it("waits for the standbys' marks only before the primary's first start", () => {
+    const keeper = createKeeper(null);
+    const response = { ...responseFor('pg1'), marks: { isIncomplete: true as const } };
+    keeper.accept(response, stoppedReport('shut down'), true);
+    expect(keeper.blockedActions).to.deep.equal(['start-primary']);
+    keeper.accept(
+      response,
+      buildClusterView(running(), running().state!).primary!.asPrimary!,
+      true,
+    );
+    keeper.accept(response, stoppedReport('in production'), true);
+    expect(keeper.blockedActions).to.deep.equal([]);
   });
 });
 

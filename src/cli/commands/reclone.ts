@@ -107,10 +107,15 @@ async function cancel(ports: CliPorts, cluster: string, server: string): Promise
       if (state.reclones?.[server]?.isRequired !== true) {
         return clearStorageMove(clearRecloneRequest(state, server), server);
       }
+      if (state.storageMove?.server === server) return clearStorageMove(state, server);
       const text = `Cannot cancel the reclone of ${server} because its data was discarded with pgswarm resolve. To keep its volume unchanged, remove the server from spec.servers.`;
       throw createCommandError('RecloneRequired', text);
     },
   });
+  if (after.reclones?.[server] !== undefined) {
+    ports.output.print(`Move cancelled. ${server} will be recloned on its old storage.`);
+    return EXIT_SUCCESS;
+  }
   ports.output.print(
     before === after
       ? `No reclone of ${server} is pending.`

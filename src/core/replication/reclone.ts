@@ -64,7 +64,8 @@ export function describeRecloneOutcome(
     return `${name} has become the primary, so the reclone was cancelled`;
   }
   const { report, volume } = server;
-  if (report === null) return null;
+  // During a move, the report does not describe the volume that must be replaced.
+  if (report === null || view.state.storageMove?.server === name) return null;
   if (volume?.kind === 'empty') {
     return `${name} has an empty data volume and will be cloned from the primary`;
   }

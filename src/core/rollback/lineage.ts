@@ -97,7 +97,7 @@ export function advanceLineage(before: ClusterState, next: ClusterState, at: str
 }
 
 function isUnsafeToForget(before: ClusterState, next: ClusterState): boolean {
-  const summarize = ({ sync, contract, restore, load, reclones }: ClusterState): string =>
-    JSON.stringify([sync.wanted, sync.guaranteed, contract, restore, load, reclones]);
+  const summarize = ({ sync, contract, restore, load, reclones, storage }: ClusterState): string =>
+    JSON.stringify([sync.wanted, sync.guaranteed, contract, restore, load, reclones, storage]);
   return (before.change !== null && next.change === null) || summarize(before) !== summarize(next);
 }

@@ -6,6 +6,7 @@ import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { serverVolumeTag, type ClusterView, type ServerView } from '../situation';
 import { type ClusterState } from '../state';
 import { cancelPendingWork } from '../transitions/rollback';
+import { commitStorageMove } from '../transitions/storage';
 import { findNewestServer, hasClusterData, nextTerm, storedLineage } from './evidence';
 import {
   appendTerm,
@@ -39,8 +40,8 @@ export function listDataLossRisks(view: ClusterView, kept: ServerView): readonly
   const newest = findNewestServer(view);
   const own = dataPositionOf(kept);
   return view.servers.flatMap((server) => {
-    const { name, volume } = server;
-    if (server === kept || volume?.kind === 'empty') return [];
+    const { name } = server;
+    if (server === kept || hasNoData(server, view)) return [];
     const position = dataPositionOf(server);
     if (position === null) return `the data on ${name} could not be examined`;
     if (server === newest) return `${name} has the newest data`;
@@ -50,6 +51,25 @@ export function listDataLossRisks(view: ClusterView, kept: ServerView): readonly
       ? `${name} may have commits that ${kept.name} lacks`
       : [];
   });
+}
+
+/** A server that is moving to new storage still has data on its old volume. */
+const hasNoData = ({ name, volume }: ServerView, { state }: ClusterView): boolean =>
+  volume?.kind === 'empty' && state.storageMove?.server !== name;
+
+/**
+ * Records a move whose completion the record missed. Otherwise, the server would return to its old
+ * volume if it became the primary.
+ */
+function withCompletedMove(view: ClusterView): ClusterState {
+  const { state, servers } = view;
+  const { storageMove, volumes } = state;
+  const server = servers.find(({ name }) => name === storageMove?.server);
+  if (storageMove === undefined || server === undefined || !hasClusterData(server, view)) {
+    return state;
+  }
+  const isOldVolume = serverVolumeTag(server)?.volumeId === volumes[server.name]?.volumeId;
+  return isOldVolume ? state : commitStorageMove(state, storageMove);
 }
 
 /** Whether both servers are known to be on the same side of the rollback. */
@@ -70,7 +90,7 @@ function sharesHistory(server: ServerView, kept: ServerView, view: ClusterView):
 export function listServersToReclone(view: ClusterView, kept: ServerView): readonly string[] {
   if (usesSharedStorage(view)) return [];
   return view.servers
-    .filter((each) => each !== kept && each.volume?.kind !== 'empty')
+    .filter((each) => each !== kept && !hasNoData(each, view))
     .filter((each) => !sharesHistory(each, kept, view))
     .toSorted((a, b) => Number(a.report === null) - Number(b.report === null))
     .map(({ name }) => name);
@@ -86,7 +106,7 @@ export function resolveRollback(view: ClusterView, kept: ServerView, by: string)
   const move = { from: state.primary ?? primary, to: primary, at };
   const override = { ...move, number: 1, declared: spec.primary, reason: `${by} kept its data` };
   return {
-    ...cancelPendingWork(state),
+    ...cancelPendingWork(withCompletedMove(view)),
     term,
     primary,
     timeline: null,

@@ -21,8 +21,10 @@ export function recordStorage(
  */
 export function beginStorageMove(state: ClusterState, move: StorageMove): ClusterState {
   const { server, to } = move;
+  // Data that was discarded after a rollback must still be replaced if the move is cancelled.
+  const isRequired = state.reclones?.[server]?.isRequired === true;
   return changedVolumeKinds(recordedStorage(state, server), to).includes('data')
-    ? { ...clearRecloneRequest(state, server), storageMove: move }
+    ? { ...(isRequired ? state : clearRecloneRequest(state, server)), storageMove: move }
     : recordStorage(clearStorageMove(state, server), server, to);
 }
 

@@ -2,7 +2,12 @@
 import { type Log } from '../../adapters/log';
 import { errorMessage } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
-import { type HeartbeatResponse, type PostgresReport, type Report } from '../../core/protocol';
+import {
+  type Assignment,
+  type HeartbeatResponse,
+  type PostgresReport,
+  type Report,
+} from '../../core/protocol';
 import {
   appendMark,
   isMarkForgotten,
@@ -38,6 +43,10 @@ const PRIMARY_START: ActionKinds = ['start-primary'];
 /** Streaming is included because the WAL receiver overwrites the standby's current segment. */
 const OVERWRITING: ActionKinds = ['start-standby', 'follow', 'rewind', 'reclone', 'settle'];
 const TASKS_WITH_DATA: readonly string[] = ['primary', 'standby', 'restored'];
+
+/** Discarded data keeps its lineage, so that it is never mistaken for the history that was kept. */
+const continuesWithData = ({ task, isDataDiscarded }: Assignment, hasData: boolean): boolean =>
+  hasData && TASKS_WITH_DATA.includes(task.kind) && isDataDiscarded !== true;
 
 export class LedgerKeeper {
   readonly #ports: LedgerKeeperPorts;
@@ -88,12 +97,12 @@ export class LedgerKeeper {
 
   /** Updates the ledger from an accepted response. The write does not delay the assignment. */
   accept(response: HeartbeatResponse, postgres: PostgresReport, hasData: boolean): void {
-    const { lineage, task, term } = response.assignment;
-    if (lineage === undefined || !hasData || !TASKS_WITH_DATA.includes(task.kind)) {
+    const { lineage, term } = response.assignment;
+    if (lineage === undefined || !continuesWithData(response.assignment, hasData)) {
       this.#block(NONE);
       return;
     }
-    const { written: relayed, isIncomplete = false } = response.marks ?? {};
+    const { written: relayed } = response.marks ?? {};
     const before = this.#witnessedIn(lineage);
     const isSuspect =
       before !== undefined && relayed !== undefined && isMarkForgotten(relayed, before);
@@ -102,7 +111,7 @@ export class LedgerKeeper {
     const written = this.#countProgress(response, postgres);
     this.#ledger = { lineage, written, ...(witnessed === undefined ? {} : { witnessed }) };
     this.#store(this.#ledger);
-    this.#block(isSuspect ? OVERWRITING : isIncomplete ? PRIMARY_START : NONE);
+    this.#block(isSuspect ? OVERWRITING : this.#actionsAwaitingMarks(response));
   }
 
   /** Must be awaited before the volume's data is deleted. */
@@ -110,6 +119,13 @@ export class LedgerKeeper {
     await this.#writing;
     this.#ledger = null;
     this.#stored = null;
+  }
+
+  /** A primary that has already run must be able to restart even if no further response arrives. */
+  #actionsAwaitingMarks({ assignment, marks }: HeartbeatResponse): ActionKinds {
+    return marks?.isIncomplete === true && this.#marked?.term !== assignment.term
+      ? PRIMARY_START
+      : NONE;
   }
 
   #witnessedIn(lineage: VolumeLedger['lineage']): ProgressMark | undefined {
