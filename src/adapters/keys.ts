@@ -51,7 +51,7 @@ export const deriveRolePassword = (control: Buffer, role: string, number = 0): s
     .digest('hex')
     .slice(0, 2 * PASSWORD_BYTES);
 
-/** Derives the password of the temporary superuser login with the given id. */
+/** Derives the password for the temporary superuser login with the given ID. */
 export const deriveSuperuserPassword = (control: Buffer, id: string): string =>
   createHmac('sha256', control)
     .update(`pgswarm/superuser/${id}`)

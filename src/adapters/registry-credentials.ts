@@ -24,7 +24,10 @@ export interface RegistryCredentials {
 
 export interface DockerConfig {
   readonly auths?: Readonly<Record<string, StoredCredentials>>;
-  /** The default helper, `docker-credential-NAME`. `credHelpers` takes precedence. */
+  /**
+   * The name of the default credential helper, which is run as `docker-credential-NAME`. Entries in
+   * `credHelpers` take precedence.
+   */
   readonly credsStore?: string;
   readonly credHelpers?: Readonly<Record<string, string>>;
 }
@@ -36,7 +39,9 @@ interface StoredCredentials {
   readonly registrytoken?: string;
 }
 
-/** Allows time for a keychain to prompt the user. */
+/**
+ * The timeout for a credential helper. It is long enough for the user to answer a keychain prompt.
+ */
 const HELPER_TIMEOUT_MS = 20_000;
 /** Time allowed for reading the remaining output after a helper exits. */
 const OUTPUT_LEFT_MS = 500;
@@ -175,7 +180,7 @@ function run(program: string, input: string, env: Environment): Promise<HelperRe
   });
   let output = '';
   child.stdout.setEncoding('utf8').on('data', (part: string) => (output += part));
-  // The helper may exit without reading its input.
+  // Ignore write errors, because the helper may exit without reading its input.
   child.stdin.on('error', () => undefined);
   child.stdin.end(input);
   return new Promise((resolve) => {
@@ -186,7 +191,8 @@ function run(program: string, input: string, env: Environment): Promise<HelperRe
     const timeoutMessage = `timed out after ${HELPER_TIMEOUT_MS / 1000} s`;
     child.once('error', (error) => end(errorMessage(error)));
     child.once('close', (code) => end(code ?? timeoutMessage));
-    // A background process started by the helper may keep the output pipe open.
+    // Do not wait indefinitely for the output pipe to close. A background process started by the
+    // helper may keep it open.
     child.once('exit', (code) =>
       setTimeout(() => end(code ?? timeoutMessage), OUTPUT_LEFT_MS).unref(),
     );

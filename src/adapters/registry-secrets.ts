@@ -89,8 +89,8 @@ function listSecretFiles(directory: string): readonly string[] {
 }
 
 /**
- * Returns null if the file has no credentials, as happens when `docker login` uses a credential
- * helper.
+ * Reads a Docker config file. Returns null if it is invalid or has no credentials, as happens when
+ * `docker login` uses a credential helper.
  */
 function read(file: string): DockerConfig | null {
   try {

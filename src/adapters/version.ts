@@ -2,7 +2,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** The relative path works from both `src/adapters` and `dist/adapters`. */
+/**
+ * The package's root directory. The relative path works from both `src/adapters` and
+ * `dist/adapters`.
+ */
 export const PACKAGE_DIRECTORY = join(__dirname, '../..');
 
 export const version = (): string =>

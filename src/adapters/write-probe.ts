@@ -1,11 +1,15 @@
 /**
- * Tests a disk by overwriting and flushing one block. The calls run on a dedicated thread, because
- * a different hung volume can exhaust libuv's thread pool and make this disk appear to hang.
+ * Tests a disk by overwriting and flushing one block. The I/O runs on a dedicated thread.
+ * Otherwise, a hang on another volume could exhaust libuv's thread pool and make this disk appear
+ * unresponsive.
  */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 
-/** The file is never truncated, so the probe needs no new disk space on most file systems. */
+/**
+ * The source code of the probe thread. It overwrites the probe file in place, so on most file
+ * systems it needs no additional disk space.
+ */
 const THREAD_SOURCE = `
   const fs = require('node:fs');
   const { errno } = require('node:os').constants;
@@ -36,7 +40,10 @@ export interface ProbeError {
   readonly message: string;
 }
 
-/** Resolves to null on success. Calls must not overlap. */
+/**
+ * Performs one test write. Resolves to null on success, or to the error on failure. Calls must not
+ * overlap.
+ */
 export type WriteProbe = () => Promise<ProbeError | null>;
 
 export function createWriteProbe(path: string): WriteProbe {

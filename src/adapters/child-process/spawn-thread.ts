@@ -1,4 +1,7 @@
-/** The thread that starts programs and relays their streams. See `spawn.ts` for its purpose. */
+/**
+ * The worker thread that spawns child processes and relays their streams. `spawn.ts` explains why a
+ * separate thread is needed.
+ */
 import { spawn } from 'node:child_process';
 import { parentPort } from 'node:worker_threads';
 import { type ChildCommand, type ChildEvent, type SpawnRequest } from './child';
@@ -12,7 +15,7 @@ function start({ program, args, options, port }: SpawnRequest): void {
     child.on('error', fail);
     child.on('spawn', () => send({ kind: 'spawn', pid: child.pid }));
     child.on('close', (code, signal) => send({ kind: 'close', code, signal }));
-    // The callback of `write` reports the error.
+    // Ignore this event, because the same error is passed to the `write` callback.
     child.stdin?.on('error', () => undefined);
     for (const name of ['stdout', 'stderr'] as const) {
       child[name]?.on('data', (chunk: Buffer) => {

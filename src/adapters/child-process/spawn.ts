@@ -15,10 +15,13 @@ const NETWORK_MOUNT = /^\S+ \S+ (nfs4?|cifs|smb3|fuse(blk|\.\S+)?|virtiofs|9p|ce
 
 let usesThread = false;
 
-/** `mounts` has the format of `/proc/self/mounts`. */
+/** Whether a network file system is mounted. `mounts` is the content of `/proc/self/mounts`. */
 export const hasNetworkMount = (mounts: string): boolean => NETWORK_MOUNT.test(mounts);
 
-/** Call this once at startup. The mounts of a container do not change. */
+/**
+ * Decides whether to spawn child processes from a separate thread. One call at startup is enough,
+ * because a container's mounts never change.
+ */
 export async function chooseSpawnMethod(): Promise<void> {
   usesThread = hasNetworkMount(await readFile('/proc/self/mounts', 'utf8'));
 }

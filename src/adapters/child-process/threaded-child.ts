@@ -1,4 +1,7 @@
-/** A child process that is started by a separate thread. See `spawn.ts` for its purpose. */
+/**
+ * A child process that is spawned from a worker thread. `spawn.ts` explains why a separate thread
+ * is needed.
+ */
 import { EventEmitter } from 'node:events';
 import { extname, join } from 'node:path';
 import { Readable, Writable } from 'node:stream';
@@ -13,12 +16,18 @@ import {
 } from './child';
 
 const PROGRAM = join(__dirname, `spawn-thread${extname(__filename)}`);
-/** When running from TypeScript sources, the thread inherits a loader or needs its own. */
+/**
+ * Whether the worker thread needs its own TypeScript loader. This is the case when running from
+ * source with no loader to inherit.
+ */
 const NEEDS_LOADER = PROGRAM.endsWith('.ts') && process.execArgv.length === 0;
 
 let thread: Worker | null = null;
 
-/** An uncaught error in the thread is fatal, as it is in the main thread. */
+/**
+ * Returns the worker thread, starting it on first use. An uncaught error in that thread terminates
+ * the process.
+ */
 function getThread(): Worker {
   thread ??= new Worker(
     PROGRAM,
@@ -37,7 +46,7 @@ export class ThreadedChild extends EventEmitter implements Child {
   readonly stdin = new Writable({
     write: (chunk: Buffer, _, done) => {
       this.#onWritten = done;
-      // Copy the chunk, because a message would include the whole underlying buffer.
+      // Copy the chunk. Otherwise, its entire underlying buffer would be sent to the worker thread.
       this.#send({ kind: 'write', chunk: new Uint8Array(chunk) });
     },
     destroy: (error, done) => {
@@ -64,7 +73,10 @@ export class ThreadedChild extends EventEmitter implements Child {
     this.once('close', () => signal?.removeEventListener('abort', abort));
   }
 
-  /** Sends the signal directly, because the thread may be blocked by a different program. */
+  /**
+   * Signals the child process directly, because the worker thread may be blocked while spawning
+   * another process.
+   */
   kill(signal: NodeJS.Signals): void {
     if (this.exitCode !== null || this.signalCode !== null) return;
     try {
@@ -87,8 +99,9 @@ export class ThreadedChild extends EventEmitter implements Child {
   }
 
   /**
-   * Holds commands until the program has started. A program that was killed before then must get
-   * no input, because the caller may have closed its output file, whose descriptor can be reused.
+   * Sends a command to the worker thread, or queues it until the child has started. If the child
+   * was killed before it started, it must not receive any input: the caller may have closed the
+   * output file, and the file descriptor may have been reused.
    */
   #send(command: ChildCommand): void {
     if (this.pid === undefined) this.#pendingCommands.push(command);
@@ -104,7 +117,7 @@ export class ThreadedChild extends EventEmitter implements Child {
         this.emit('spawn');
         return;
       case 'error':
-        // The caller stops listening after an abort.
+        // Do not emit the error if the caller has already aborted and removed its listener.
         if (this.#pendingSignal !== null && this.listenerCount('error') === 0) return;
         this.emit('error', Object.assign(new Error(event.message), { code: event.code }));
         return;

@@ -73,7 +73,9 @@ const DEFAULT_TIMEOUTS: LeaderRequestTimeouts = {
 };
 const OK = 200;
 const NOT_LEADER = 421;
-/** Extra time for the response to arrive after the leader ends a watch at ASSIGNMENT_POLL_TIMEOUT_MS. */
+/**
+ * Extra time to wait for a watch response, in addition to the leader's ASSIGNMENT_POLL_TIMEOUT_MS.
+ */
 const WATCH_MARGIN_MS = 3000;
 
 export class ControlClient implements ControlClientPort {

@@ -11,8 +11,8 @@ import { createSecureContext, TLSSocket } from 'node:tls';
 import { toKeyList, type SigningKeys } from './signing';
 
 /**
- * The first entry is the TLS 1.3 cipher suite. Node uses pre-shared keys only if a PSK cipher is
- * listed too.
+ * The allowed ciphers. The first is the TLS 1.3 cipher suite. The second is required because Node
+ * uses pre-shared keys only if the list includes a PSK cipher.
  */
 const CIPHERS = 'TLS_AES_128_GCM_SHA256:PSK-AES128-GCM-SHA256';
 /** The first byte of a TLS handshake; no HTTP request begins with it. */
@@ -84,7 +84,7 @@ export const pskAgentOptions = (name: string, key: Buffer): AgentOptions => ({
   ciphers: CIPHERS,
   minVersion: 'TLSv1.3',
   pskCallback: () => ({ psk: sessionKey(key), identity: pskIdentity(name, key) }),
-  // The pre-shared key authenticates the server.
+  // Skip the host name check, because the pre-shared key already authenticates the server.
   checkServerIdentity: () => undefined,
   keepAlive: true,
 });

@@ -129,7 +129,7 @@ export function sendJson(
   { status, body }: JsonResponse,
   headers: Readonly<Record<string, string>> = {},
 ): void {
-  // The client has disconnected, for example after cancelling a watch.
+  // Send nothing if the client has disconnected, for example after cancelling a watch request.
   if (response.destroyed) return;
   response.writeHead(status, {
     'content-type': 'application/json',

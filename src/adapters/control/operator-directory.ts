@@ -8,7 +8,10 @@ export interface HostPort {
   readonly port: number;
 }
 
-/** Cache lifetime for addresses. The set of operators changes as nodes join and leave. */
+/**
+ * How long addresses are cached. The time is short because the set of operators changes as nodes
+ * join and leave.
+ */
 const CACHE_TTL_MS = 3000;
 const RESOLVE_TIMEOUT_MS = 1000;
 /** The DNS lookup timeout, which prevents a hung lookup from blocking subsequent lookups. */
@@ -55,7 +58,10 @@ export class OperatorDirectory {
   }
 }
 
-/** Tries DNS first. The system resolver blocks a thread and is only a fallback for /etc/hosts. */
+/**
+ * Resolves a host name by querying DNS directly. The system resolver blocks a thread, so it is used
+ * only as a fallback for names in /etc/hosts.
+ */
 async function resolveName(host: string): Promise<readonly string[]> {
   return queryDns(host, RESOLVE_TIMEOUT_MS).catch(async () => {
     // The name does not resolve if no operator is running. Return an empty list, which the control

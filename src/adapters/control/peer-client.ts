@@ -28,8 +28,8 @@ import { SignedHttpClient, type SignedResponse } from './signed-client';
 import { type SigningKeys } from './signing';
 
 /**
- * Describes why a peer did not promise to defer its promotion: either the peer refused or the
- * request failed.
+ * Describes why a peer did not grant a lease extension: either the peer refused or the request
+ * failed.
  */
 export interface PeerPromiseRefusal {
   readonly peer: string;
@@ -38,9 +38,9 @@ export interface PeerPromiseRefusal {
 }
 
 export interface PromiseRoundResult {
-  /** Whether enough peers promised not to be promoted. */
+  /** Whether enough peers granted the lease extension. */
   readonly isPromised: boolean;
-  /** The refusals that had been received when the outcome was determined. */
+  /** The refusals received before the outcome was decided. */
   readonly refusals: readonly PeerPromiseRefusal[];
 }
 
@@ -63,9 +63,15 @@ const ADDRESS_REFRESH_MS = 10_000;
 const DNS_CACHE_TTL_MS = 1000;
 const OK = 200;
 const NOT_FOUND = 404;
-/** The timeout allows for transferring a 16 MB segment over a slow link. */
+/**
+ * The timeout for downloading an archived file. It is long enough to transfer a 16 MB segment over
+ * a slow link.
+ */
 const FILE_TIMEOUT_MS = 60_000;
-/** The timeout allows for transferring a 1 TB compressed backup over a slow link. */
+/**
+ * The timeout for downloading a backup file. It is long enough to transfer a 1 TB compressed backup
+ * over a slow link.
+ */
 const BACKUP_FILE_TIMEOUT_MS = 24 * 60 * 60_000;
 /**
  * The size limit for list responses. Peers older than version 0.3.0 return a backup's entire file
@@ -102,9 +108,8 @@ export class PeerClient {
   }
 
   /**
-   * Asks every peer to promise not to be promoted. `maySkip` is the number of peers that are
-   * allowed to refuse or fail. Resolves as soon as the outcome is certain, without cancelling
-   * outstanding requests. Never rejects.
+   * Requests a lease extension from every peer. Up to `maySkip` peers may refuse or fail. Resolves
+   * as soon as the outcome is certain, without cancelling outstanding requests. Never rejects.
    */
   async requestPromises(
     request: Omit<PromiseRequest, 'to'>,

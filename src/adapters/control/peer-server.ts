@@ -50,8 +50,8 @@ export interface PeerServerPorts {
   /** The cluster's control key. */
   readonly key: SigningKeys;
   /**
-   * Handles a promise request. The handler must make and record its decision synchronously, so that
-   * the server cannot be promoted between the two steps.
+   * Handles a lease extension request. The handler must make and record its decision synchronously,
+   * so that the server cannot be promoted between the two steps.
    */
   readonly onPromise: (request: PromiseRequest) => PromiseResponse;
   readonly archive: ArchiveReaderPort;
@@ -66,14 +66,17 @@ export interface PeerServerPorts {
   readonly log: Log;
 }
 
-/** Endpoints use a separate key that only gives access to routing information. */
+/**
+ * Serves routing information to endpoints. They authenticate with a separate key that grants no
+ * other access.
+ */
 export interface EndpointRoutingPort {
   readonly key: SigningKeys;
   answer(payload: EndpointRouteRequest, signal: AbortSignal): Promise<EndpointRouteResponse>;
 }
 
 export interface EndpointRouteRequest {
-  /** Unique id of the endpoint. */
+  /** The endpoint's unique ID. */
   readonly endpoint: string;
   /**
    * The `digest` from the last response that the endpoint received. The server holds the request
@@ -94,7 +97,10 @@ export const endpointIdentity = (cluster: string): string => `${cluster}/endpoin
 
 /** Gives peers read access to local backups. Accessing an unknown backup throws an error. */
 export interface BackupReaderPort {
-  /** Backup ids, oldest first. Empty if the backups have a different system identifier. */
+  /**
+   * Returns the backup IDs, oldest first. The list is empty if the backups have a different system
+   * identifier.
+   */
   ids(systemIdentifier: string): readonly string[];
   files(id: string, scope: FileListScope): Promise<BackupFileList>;
   openFile(
@@ -110,7 +116,10 @@ export interface ArchiveReaderPort {
    * not exist yet or the volume is unusable.
    */
   holdings(): ArchivedWalInventory | null;
-  /** Returns null if the archive has no such file for the given system identifier. */
+  /**
+   * Opens an archived file. Returns null if the archive has no such file for the given system
+   * identifier.
+   */
   open(file: string, systemIdentifier: string): Promise<ArchivedFile | null>;
 }
 
@@ -246,7 +255,10 @@ async function serveBackupFile(
   return { ...jsonResponse({ path }), content };
 }
 
-/** Peers older than version 0.3.0 omit `scope` and expect the complete file list. */
+/**
+ * Parses the scope of a file list request. Peers older than version 0.3.0 omit `scope` and expect
+ * the complete list.
+ */
 const parseScope = ({ scope }: Readonly<Record<string, unknown>>): FileListScope =>
   scope === 'metadata' ? scope : 'all';
 

@@ -16,7 +16,10 @@ export interface ApiRoute {
   readonly answer: (params: Readonly<Record<string, string>>, body: unknown) => unknown;
 }
 
-/** Never rejects. Errors are passed to `failed` for logging and converted to responses. */
+/**
+ * Dispatches a request to the matching route. Never rejects: errors are passed to `failed` for
+ * logging and converted to responses.
+ */
 export async function dispatchRequest(
   routes: readonly ApiRoute[],
   request: ApiRequest,

@@ -39,7 +39,7 @@ const NOT_LEADER = 421;
 export interface WatchRequest {
   readonly server: string;
   readonly digest: string;
-  /** Boot id of the requesting instance manager, if it sent one. */
+  /** The boot ID of the instance manager, if the request includes it. */
   readonly bootId?: string;
 }
 

@@ -99,7 +99,10 @@ export class SignedHttpClient {
     );
   }
 
-  /** Rejects on a timeout, a connection error or an invalid response signature. */
+  /**
+   * Sends a signed request. Rejects on a timeout, a connection error or an invalid response
+   * signature.
+   */
   async ask(endpoint: HostPort, options: SignedRequestOptions): Promise<SignedResponse> {
     const read: ResponseReader<SignedResponse> = async (response, nonce, key) => {
       const body = await readBody(response, options.answerBytesMax);

@@ -62,7 +62,10 @@ const UNAUTHORIZED = 401;
  * their connections.
  */
 const KEEP_ALIVE_MS = 60_000;
-/** These limits allow for hundreds of clusters, with two or three connections per server. */
+/**
+ * The connection limits are sized for hundreds of clusters, with two or three connections per
+ * server.
+ */
 const LIMITS: ConnectionLimits = { all: 10_000, fromOne: 128 };
 
 /** Creates the server. The caller must call `listen`. */

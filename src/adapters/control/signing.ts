@@ -10,7 +10,8 @@ export const CLUSTER_HEADER = 'x-pgswarm-cluster';
 export const NONCE_HEADER = 'x-pgswarm-nonce';
 export const SIGNATURE_HEADER = 'x-pgswarm-signature';
 /**
- * Carries the signed metadata of a file response. A hash in the metadata authenticates the file.
+ * The HTTP header for the signed metadata of a file response. The metadata includes a hash that
+ * authenticates the file's content.
  */
 export const FILE_METADATA_HEADER = 'x-pgswarm-answer';
 
@@ -41,7 +42,8 @@ export const signResponse = (key: Buffer, nonce: string, status: number, body: s
 /** Compares two signatures in constant time. */
 export function signatureMatches(expected: string, received: string | undefined): boolean {
   if (received === undefined) return false;
-  // `timingSafeEqual` throws unless the byte lengths match, and a character can take several bytes.
+  // Compare lengths in bytes rather than characters, because `timingSafeEqual` throws if the byte
+  // lengths differ.
   if (Buffer.byteLength(received) !== Buffer.byteLength(expected)) return false;
   return timingSafeEqual(Buffer.from(expected), Buffer.from(received));
 }

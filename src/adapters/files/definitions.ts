@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type ParameterDefinitions } from '../../core/spec/parameter-definitions';
 
-/** The relative path works from both `src` and `dist`. */
+/** Reads a definition file from `crds/`. The relative path works from both `src` and `dist`. */
 const read = (name: string): unknown =>
   JSON.parse(readFileSync(join(__dirname, '../../../crds', name), 'utf8'));
 

@@ -30,7 +30,7 @@ import { schemaErrorsToFindings, type SchemaFinding } from './schema-errors';
 import { MAX_YAML_FILE_BYTES, parseYaml, fileTooLargeResult, type YamlParseResult } from './yaml';
 
 const KIND = 'PostgresCluster';
-/** Maps unsupported values of `kind` that users are likely to try to a suggested alternative. */
+/** Hints for common but unsupported values of `kind`. Each hint suggests an alternative. */
 const UNSUPPORTED_KIND_HINTS: Readonly<Record<string, string>> = {
   Backup: 'run `pgswarm backup`',
   ScheduledBackup: `define the schedule under spec.backup.schedules in the ${KIND} document`,
@@ -98,7 +98,10 @@ function decode(bytes: Buffer, encoding: Encoding): string | null {
   }
 }
 
-/** UTF-16 is supported because PowerShell writes files in that encoding. */
+/**
+ * The supported file encodings. UTF-16 is included because PowerShell writes files in that
+ * encoding.
+ */
 type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be';
 
 /** Detects UTF-16 from the byte order mark, or from the zero byte of a leading ASCII character. */
@@ -140,7 +143,9 @@ function readErrorFinding(path: string, error: unknown): ValidationFinding {
   return createFieldError(path, message, hint);
 }
 
-/** Validates a document and returns all findings. `others` lists the existing clusters. */
+/**
+ * Validates a document and returns all errors and warnings. `others` lists the existing clusters.
+ */
 export function validateDocument(
   document: unknown,
   others: readonly ExistingCluster[] = [],

@@ -11,7 +11,10 @@ const KEY_BYTES = 32;
 const SALT_BYTES = 16;
 const HEADER_BYTES = SALT_BYTES + 12;
 const TAG_BYTES = 16;
-/** The version fixes the cost, so that a file cannot request an arbitrary amount of memory. */
+/**
+ * The scrypt parameters. They are determined by the format version and are not read from the file,
+ * so a crafted file cannot cause excessive memory use.
+ */
 const SCRYPT = { N: 2 ** 17, r: 8, p: 1, maxmem: 256 * 1024 ** 2 };
 
 const deriveKey = (passphrase: string, header: Buffer): Buffer =>
@@ -34,7 +37,10 @@ export function encryptRecoveryFile(contents: RecoveryContents, passphrase: stri
   return `${JSON.stringify(envelope, null, 2)}\n`;
 }
 
-/** Checks the format and the checksum, which needs no passphrase. Returns the encrypted data. */
+/**
+ * Verifies the file's format and checksum, and returns the encrypted data. No passphrase is
+ * required.
+ */
 export function parseRecoveryFile(text: string): Buffer {
   const { format, formatVersion, sha256, data } = parseEnvelope(text);
   if (format !== FORMAT) throw damaged();

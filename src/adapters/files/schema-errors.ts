@@ -1,5 +1,5 @@
 /**
- * Converts JSON Schema validation errors to user-facing findings that explain how to fix each
+ * Converts JSON Schema validation errors to user-facing messages that explain how to fix each
  * invalid field.
  */
 import { type ErrorObject } from 'ajv';
@@ -21,7 +21,7 @@ interface Schema {
   readonly 'x-form'?: string;
 }
 
-/** A finding, together with the key path of the invalid value. */
+/** A validation error, together with the key path of the invalid value. */
 export interface SchemaFinding {
   readonly finding: ValidationFinding;
   readonly place: readonly string[];
@@ -85,7 +85,10 @@ const FORMAT_ERRORS: Readonly<Record<string, (text: string) => Explanation | nul
 const problemOf = (parsed: ParsedQuantity): Explanation | null =>
   parsed.kind === 'problem' ? parsed : null;
 
-/** Returns at most one finding per path, in the validator's order. */
+/**
+ * Converts schema errors to validation findings, preserving their order. At most one error is
+ * reported per path.
+ */
 export function schemaErrorsToFindings(errors: readonly ErrorObject[]): SchemaFinding[] {
   const seen = new Set<string>();
   return errors

@@ -55,7 +55,10 @@ const checkQuoting: LineCheck = (line) => {
   return { column: before.length, message, hint };
 };
 
-/** Returns null if no known cause matches. `at` is the zero-based line of the parser error. */
+/**
+ * Explains a YAML syntax error, or returns null if the cause is not recognized. `at` is the
+ * zero-based line number reported by the parser.
+ */
 export function diagnoseYamlError(lines: readonly string[], at: number): YamlDiagnosis | null {
   const before = lines.findLastIndex((line, index) => index < at && /^\s*[^\s#]/.test(line));
   const checks: readonly (readonly [number, LineCheck])[] = [

@@ -11,7 +11,10 @@ import { diagnoseYamlError } from './yaml-errors';
 /** The maximum size of a cluster file. Larger files would not fit in the Swarm store. */
 export const MAX_YAML_FILE_BYTES = 1024 * 1024;
 const DEPTH_MAX = 50;
-/** Aliases are limited because each can add up to DEPTH_MAX further levels of nesting. */
+/**
+ * The maximum number of YAML aliases. A limit is needed because each alias can add up to DEPTH_MAX
+ * levels of nesting.
+ */
 const ALIASES_MAX = 100;
 /**
  * The maximum document size after alias expansion. Each value and each character counts as one
@@ -20,7 +23,7 @@ const ALIASES_MAX = 100;
 const EXPANDED_MAX = 1_000_000;
 
 const BOUNDS = { maxDepth: DEPTH_MAX, maxAliases: ALIASES_MAX };
-/** Supports merge keys (`<<: *other`), as Compose files do. */
+/** The YAML core schema, extended with merge keys (`<<: *other`) as used in Compose files. */
 const SCHEMA = new Schema([...CORE_SCHEMA.tags, mergeTag]);
 
 export interface YamlParseResult {
@@ -41,7 +44,10 @@ export const fileTooLargeResult = (sourceName: string): YamlParseResult =>
     'check that this is the right file; cluster files are usually much smaller',
   );
 
-/** Parses exactly one document. `sourceName`, a file name or `stdin`, appears in findings. */
+/**
+ * Parses exactly one YAML document. `sourceName` is the file name (or `stdin`) to show in error
+ * messages.
+ */
 export function parseYaml(text: string, sourceName: string): YamlParseResult {
   if (text.length > MAX_YAML_FILE_BYTES) return fileTooLargeResult(sourceName);
   let documents: unknown[];
@@ -102,7 +108,8 @@ function syntaxErrorResult(error: unknown, text: string, sourceName: string): Ya
 }
 
 /**
- * Measures the document with aliases expanded. Stops at the limit, because aliases can be cyclic.
+ * Whether the document exceeds the size limit after alias expansion. Counting stops at the limit,
+ * because aliases can be cyclic.
  */
 function isTooLarge(document: unknown): boolean {
   const open: unknown[] = [document];

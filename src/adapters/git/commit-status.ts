@@ -35,7 +35,7 @@ export async function postCommitStatus(
       ...(headerFile === null ? {} : parseHeader(await readGitSecretFile(headerFile), headerFile)),
     },
     body: JSON.stringify({ context: 'pgswarm', ...commitStatus }),
-    // Following a redirect could leak the token to a different server.
+    // Reject redirects, because following one could leak the token to a different server.
     redirect: 'error',
     signal: AbortSignal.timeout(TIMEOUT_MS),
   }).catch((error: unknown) => {

@@ -7,7 +7,10 @@ interface KnownGitError {
   readonly hint: string;
 }
 
-/** Order matters: when a server denies access, git often prints a connection error as well. */
+/**
+ * Known git errors, in order of precedence. The order matters because git often also prints a
+ * connection error when the server denies access.
+ */
 const KNOWN_ERRORS: readonly KnownGitError[] = [
   {
     pattern: /host key verification failed|remote host identification has changed/i,

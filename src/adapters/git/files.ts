@@ -25,13 +25,13 @@ const MARKERS = ['pgswarm.dev/', 'PostgresCluster'];
  * the leading operator can keep granting leases.
  */
 const FILES_PER_YIELD = 25;
-/** The maximum combined size of all pgswarm files. It allows for thousands of clusters. */
+/** The maximum combined size of all pgswarm files, which is enough for thousands of clusters. */
 const TEXT_BYTES_MAX = 16 * 1024 ** 2;
 
 /** Caches parsed files, which is safe because blobs are immutable. */
 export class GitFileCache {
   readonly #repository: GitRepository;
-  /** Files that are unrelated to pgswarm are cached as null. */
+  /** The cached file contents. A null entry means that the file is unrelated to pgswarm. */
   #cache = new Map<string, Content | null>();
 
   constructor(repository: GitRepository) {

@@ -28,14 +28,20 @@ interface GitResult {
   readonly complaint: string;
 }
 
-/** Returns standard output. On failure, throws an OperatingError with git's message. */
+/**
+ * Runs git and returns its standard output. On failure, throws an OperatingError with git's error
+ * message.
+ */
 export async function runGit(args: readonly string[], options: GitOptions): Promise<string> {
   const ended = await run(args, options);
   if (ended.status !== 0) throw failure(args, ended);
   return ended.output;
 }
 
-/** Returns true for exit status 0 and false for 1. Otherwise throws, like `runGit`. */
+/**
+ * Runs git and returns true for exit status 0 or false for exit status 1. Throws on any other
+ * status.
+ */
 export async function runGitPredicate(
   args: readonly string[],
   options: GitOptions,
@@ -55,7 +61,7 @@ const findSubcommand = (args: readonly string[]): string =>
   args.find((each) => !each.startsWith('-')) ?? '';
 
 async function run(args: readonly string[], options: GitOptions): Promise<GitResult> {
-  // An already aborted signal fires no event, so the command would never be killed.
+  // Check the signal first. If it is already aborted, no abort event will fire to kill the command.
   options.signal.throwIfAborted();
   const timeout = AbortSignal.timeout(options.timeoutMs ?? TIMEOUT_MS);
   const child = spawn('git', [...args], {
@@ -78,7 +84,7 @@ async function run(args: readonly string[], options: GitOptions): Promise<GitRes
   child.stderr.setEncoding('utf8').on('data', (part: string) => {
     complaint = `${complaint}${part}`.slice(-ERROR_BYTES_MAX);
   });
-  // git may exit before reading all its input.
+  // Ignore write errors, because git may exit before reading all its input.
   child.stdin.on('error', () => undefined);
   child.stdin.end(options.input ?? '');
   raiseOomScore(child.pid);

@@ -209,7 +209,8 @@ export class GitRepository {
     const config = join(run, 'gitconfig');
     await writeFile(config, `[safe]\n\tdirectory = ${JSON.stringify(repository)}\n`);
     const settings = {
-      // A redirect could leak the token to a different server and would hide a moved repository.
+      // Disable redirects. They could leak the token to a different server, and would hide the fact
+      // that the repository has moved.
       'http.followRedirects': 'false',
       'http.lowSpeedLimit': '100',
       'http.lowSpeedTime': '20',

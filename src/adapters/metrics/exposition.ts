@@ -94,7 +94,8 @@ function refresh({ families, read }: MetricSource, metrics: ReadonlyMap<string, 
   const samples = read();
   for (const [name, metric] of metrics) {
     metric.reset();
-    // Resetting an unlabelled gauge sets it to 0, which would look like a real measurement.
+    // Remove the sample of an unlabelled gauge. A reset only sets it to 0, which would look like a
+    // real measurement.
     if (metric instanceof Gauge && families[name]?.labels.length === 0) metric.remove();
   }
   for (const { name, labels, value } of samples) {

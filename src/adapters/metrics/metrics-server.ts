@@ -17,7 +17,9 @@ export const METRICS_PATH = '/metrics';
  */
 export const METRICS_CONNECTION_LIMITS: ConnectionLimits = { all: 256, fromOne: 256 };
 
-/** Resolves once the server is listening. The caller must close it. */
+/**
+ * Starts the metrics server and resolves once it is listening. The caller must close the server.
+ */
 export async function serveMetrics(
   at: { readonly port: number; readonly host: string },
   exposition: MetricsRegistry,

@@ -31,7 +31,7 @@ export function locateInstalledProgram(folder = PACKAGE_DIRECTORY): InstalledPro
   return { folder, compiled, packages: listInstalledPackages(folder) };
 }
 
-/** `source` is a file, or a directory that is included recursively. */
+/** An entry in the build context. If `source` is a directory, it is included recursively. */
 export type BuildContextEntry =
   | { readonly path: string; readonly text: string }
   | { readonly path: string; readonly source: string };
@@ -65,7 +65,8 @@ async function* generateTarEntries(parts: readonly BuildContextEntry[]): AsyncGe
   for (const part of parts) {
     const files = 'text' in part ? [part] : walkFiles(part.path, part.source);
     for await (const file of files) {
-      // List parent directories explicitly, or Docker would choose their permissions.
+      // Add explicit entries for parent directories, so that their permissions do not depend on
+      // Docker's defaults.
       for (const path of parentDirectories(file.path).filter((each) => !directories.has(each))) {
         directories.add(path);
         yield { path, content: null, mode: 0o755, modifiedAt: FIXED_MTIME };

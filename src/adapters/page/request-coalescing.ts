@@ -33,7 +33,7 @@ export function coalesceRequests(
       entry.freshUntilMs =
         nowMs() + Math.min(Math.max(CACHE_MIN_MS, CACHE_FACTOR * tookMs), CACHE_MAX_MS);
     };
-    // Callers receive any error through `answer`.
+    // The error can be ignored here, because callers receive it when they await `answer`.
     answer.then(end, end);
     cache.set(key, entry);
     return entry;

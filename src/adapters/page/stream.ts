@@ -1,6 +1,6 @@
 /**
- * Streams changes to one browser as server-sent events (HTML standard, section 9.2). The leading
- * operator, whether local or remote, is polled while the browser is connected.
+ * Streams changes to one browser as server-sent events (HTML standard, section 9.2). Changes are
+ * detected by polling the operator leader for as long as the browser is connected.
  */
 import { type ServerResponse } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';

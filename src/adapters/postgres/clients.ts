@@ -6,7 +6,7 @@ import { runProgram, type ProgramOptions } from './programs';
 export interface ClientProgramOptions extends ProgramOptions {
   /** Session parameters, by name. */
   readonly settings?: Readonly<Record<string, string>>;
-  /** Use `user` if the program does not connect as a superuser. */
+  /** The kind of session. Set this to `user` if the program connects as a non-superuser role. */
   readonly kind?: 'program' | 'user';
   readonly password?: string;
 }

@@ -8,7 +8,9 @@ import { type CustomTypesConfig } from 'pg';
 
 type Parse = (text: string) => unknown;
 
-/** Keyed by type OID (pg_type.dat). All other types are returned as strings. */
+/**
+ * Maps type OIDs (see pg_type.dat) to parsers. Values of all other types are returned as strings.
+ */
 const PARSERS: Readonly<Record<number, Parse>> = {
   16: (text) => text === 't',
   20: parseSafeInteger,

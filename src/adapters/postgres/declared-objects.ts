@@ -25,7 +25,7 @@ export interface DeclaredDatabaseObjects {
   readonly databases: readonly DatabaseSpec[];
   /** Returns the password that pgswarm assigns to a role. */
   readonly passwordOf: (role: string) => string;
-  /** Keeps an existing password even if it was generated with other keys. */
+  /** If true, an existing password is kept even if it was derived from different keys. */
   readonly keepsPasswords?: boolean;
 }
 
@@ -44,7 +44,7 @@ export interface ObjectReconciliationResult {
 /** Role setting that stores a digest of the password verifier set by pgswarm. */
 const VERIFIER_SETTING = 'pgswarm.verifier';
 const SOURCE_SETTING = 'pgswarm.password_source';
-/** Marks a role whose password has come from a secret, and is therefore not an inherited one. */
+/** A role setting that indicates that the password was set from a secret rather than inherited. */
 const SECRET_MARKER = `${SOURCE_SETTING}=secret`;
 const DIGEST_DIGITS = 32;
 
@@ -97,7 +97,10 @@ export async function reconcileDeclaredObjects(
 const isInherited = ({ passwordSecret }: RoleSpec, { verifier, settings }: RoleRow): boolean =>
   passwordSecret === undefined && verifier !== null && !settings.includes(SECRET_MARKER);
 
-/** The marker ensures that removing `passwordSecret` from the spec revokes that password. */
+/**
+ * Returns the statements that set or clear SECRET_MARKER on a role. The marker allows the password
+ * to be revoked when `passwordSecret` is removed from the spec.
+ */
 function markSecretStatements(
   { name, passwordSecret }: RoleSpec,
   { settings }: RoleRow,
@@ -122,8 +125,8 @@ async function ensureExtensions(
   const connection = new LocalConnection({ ...address, database: database.name });
   try {
     const present = await queryRows<InstalledExtension>(connection, LIST_EXTENSIONS_SQL);
-    // Extensions that specify no schema should go into `public`. pgswarm's sessions normally search
-    // only `pg_catalog`.
+    // Set the search path so that extensions without an explicit schema are installed in `public`.
+    // pgswarm's sessions normally search only `pg_catalog`.
     await queryRows(connection, 'set search_path = public');
     await changes.on(connection).runEach(buildExtensionStatements(database, present));
   } catch (error) {

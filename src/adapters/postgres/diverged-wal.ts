@@ -65,7 +65,10 @@ const EMPTY_SUMMARY: DivergedWalSummary = {
  * rmgr: Heap len (rec/tot): 59/ 259, tx: 735, lsn: 0/01500110, prev …, desc: INSERT …
  */
 const RECORD = /^rmgr: (\w+)\s+len \(rec\/tot\):\s*\d+\/\s*(\d+), .*? lsn: ([0-9A-F]+\/[0-9A-F]+),/;
-/** Timestamps are in UTC because `programEnvironment` sets TZ. */
+/**
+ * Matches a commit record and captures its timestamp, which is in UTC because `programEnvironment`
+ * sets TZ.
+ */
 const COMMIT =
   /desc: COMMIT(?:_PREPARED)? (?:\d+: )?(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d(?:\.\d+)?) UTC/;
 const PREPARE = /desc: PREPARE /;
@@ -168,7 +171,10 @@ async function firstPageAddress(path: string): Promise<bigint> {
   }
 }
 
-/** Returns the first readable LSN, or null. A checkpoint may have removed older segments. */
+/**
+ * Returns the first LSN that can still be read, or null if there is none. Earlier segments may have
+ * been removed by a checkpoint.
+ */
 function firstReadable(
   { fromLsn }: TimelineRange,
   [first]: readonly number[],

@@ -3,7 +3,10 @@ import { mkdir, open, readdir, readFile, rename, unlink } from 'node:fs/promises
 import { dirname, join } from 'node:path';
 import { fallbackIfFileMissing } from '../files/missing';
 
-/** Files that may be visible under their final name although their directory is not synced yet. */
+/**
+ * Files that may already have been renamed into place, but whose parent directory has not been
+ * synced yet.
+ */
 const unsyncedPaths = new Set<string>();
 
 /**
@@ -27,7 +30,10 @@ export async function writeFileDurably(path: string, text: string, mode = 0o600)
   return true;
 }
 
-/** Deletes a file, if it exists, so that it cannot reappear after a power loss. */
+/**
+ * Deletes a file if it exists, and syncs its directory so that the file cannot reappear after a
+ * power loss.
+ */
 export async function removeFileDurably(path: string): Promise<void> {
   const wasRemoved = await unlink(path).then(() => true, fallbackIfFileMissing(false));
   if (wasRemoved) await syncDirectory(dirname(path));

@@ -8,7 +8,10 @@ interface KnownFailure {
   readonly advice: string;
 }
 
-/** The first match wins. Messages are in English because programs run with `LC_ALL=C.UTF-8`. */
+/**
+ * Known error patterns, in order of precedence. Matching English text is safe because programs run
+ * with `LC_ALL=C.UTF-8`.
+ */
 const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     pattern: /(^|; )directory "[^"]*" does not exist/,

@@ -19,8 +19,9 @@ const BYTES = 52;
 const SHUT_DOWN = 1;
 
 /**
- * Returns null until the shutdown checkpoint is written. Throws if the file layout is unknown or
- * the WAL is missing; the caller must then use pg_controldata after PostgreSQL exits.
+ * Reads the shutdown checkpoint, or returns null if it has not been written yet. Throws if the file
+ * layout is unknown or the WAL is missing. In that case, the caller must use pg_controldata after
+ * PostgreSQL exits.
  */
 export async function readLastCheckpoint(
   dataDirectory: string,

@@ -8,9 +8,14 @@ import { connectWithFallback, connectToDatabase, type SessionTarget } from './se
 export interface LocalPostgresAddress {
   readonly socketDirectory: string;
   readonly port: number;
-  /** Defaults to `postgres`, or to a different database if `postgres` is unavailable. */
+  /**
+   * The database to connect to. The default is `postgres`, with a fallback to another database if
+   * it is unavailable.
+   */
   readonly database?: string;
-  /** Connects to a WAL sender, which also accepts replication commands. */
+  /**
+   * Whether to open a replication connection, which accepts replication commands as well as SQL.
+   */
   readonly isReplication?: boolean;
 }
 
@@ -26,7 +31,10 @@ interface Session {
   idle: Promise<unknown>;
 }
 
-/** Connects on first use and reconnects after a failure. Statements are serialized. */
+/**
+ * A connection that is opened on first use and reopened after a failure. Statements run one at a
+ * time.
+ */
 export class LocalConnection {
   readonly #address: LocalPostgresAddress;
   #session: Session | null = null;

@@ -26,8 +26,8 @@ export type LogLine =
 
 const PREFIX = /^\[\d+\.\d+\|(\d+)\|(\w{5})\|([^\]]*)\] (?:<([^>]*)> )?/;
 /**
- * Until it has read its configuration, PostgreSQL uses the default prefix: timestamp, time zone and
- * process ID.
+ * Matches the default log prefix (timestamp, time zone and process ID), which PostgreSQL uses until
+ * it has read its configuration.
  */
 const EARLY_PREFIX = /^(?:[\d-]+ [\d:.]+ \S+ \[(\d+)\] |postgres: )?/;
 const PART = /^(DETAIL|HINT|QUERY|CONTEXT|LOCATION|STATEMENT): {1,2}(.*)$/s;

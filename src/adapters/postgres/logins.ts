@@ -15,13 +15,16 @@ import { LIST_ROLES_SQL } from './sql';
 
 export interface EnsureLoginRolesResult {
   readonly problem: string | null;
-  /** Roles whose login password is not confirmed to be the generated one. */
+  /** Roles whose current password could not be verified as the one that pgswarm generated. */
   readonly passwordsChanged: readonly string[];
 }
 
 const TIMEOUT_MS = 30_000;
 
-/** Removes outdated markers. Returns the rotations in the data if the operator is waiting for them. */
+/**
+ * Removes outdated password rotation markers. Returns the rotations recorded in the database while
+ * `inheritedPasswords` is `pending`, and null otherwise.
+ */
 export async function reconcileRotationMarkers(
   connection: LocalConnection,
   { logins = {}, inheritedPasswords }: Pick<InstanceSettings, 'logins' | 'inheritedPasswords'>,
@@ -64,7 +67,7 @@ export async function ensureLoginRoles(
       if (verifierMatchesPassword(verifier, password)) unconfirmed.delete(role);
     }
   } catch (error) {
-    // Closing the connection rolls back any open transaction.
+    // No explicit rollback is needed, because closing the connection aborts any open transaction.
     problem ??= `could not update a login role: ${errorMessage(error)}`;
   } finally {
     connection.close();

@@ -28,7 +28,7 @@ export interface ServerDetails {
   readonly logicalSlots: readonly LogicalSlotReport[];
   /** PID of the slot sync worker, set only while a slot's initial synchronization is incomplete. */
   readonly slotCopier?: number | null;
-  /** Slot synchronization is enabled, but no slot sync worker is running. */
+  /** True if slot synchronization is enabled but no slot sync worker is running. */
   readonly lacksSlotCopier?: boolean;
   /** Whether the spec's database and owner role exist. Absent if their names are not known. */
   readonly isProvided?: boolean;
@@ -43,13 +43,18 @@ export interface InitialDatabase {
 export interface PhysicalSlotInfo {
   readonly name: string;
   readonly active: boolean;
-  /** The slot is unusable because its WAL was removed (`max_slot_wal_keep_size`). */
+  /**
+   * Whether the slot was invalidated because its WAL was removed (see `max_slot_wal_keep_size`).
+   */
   readonly lost: boolean;
   /** The oldest LSN that the slot retains, or null if it retains no WAL. */
   readonly restartLsn: Lsn | null;
-  /** The slot prevents VACUUM from removing rows that are no longer needed. */
+  /** Whether the slot prevents VACUUM from removing rows that are no longer needed. */
   readonly keepsRows: boolean;
-  /** The slot is inactive and still has an `xmin` from its standby's last feedback. */
+  /**
+   * Whether the slot is inactive but still holds the `xmin` from its standby's last feedback
+   * message.
+   */
   readonly hasRows?: boolean;
 }
 

@@ -28,7 +28,10 @@ export interface PostmasterExit {
   readonly signal: NodeJS.Signals | null;
 }
 
-/** Readiness polling starts fast and backs off during a long startup, such as crash recovery. */
+/**
+ * The initial interval between readiness checks. The interval grows during a long startup, such as
+ * crash recovery.
+ */
 const READY_POLL_MS = 3;
 const READY_POLL_MAX_MS = 100;
 const READY_POLL_GROWTH = 1.02;
@@ -42,10 +45,11 @@ const STATUS_LINE = 8;
 const CONSISTENT = /^consistent recovery state reached/;
 
 /**
- * Enters the data directory, prints its resolved path, and waits for a line of input before it
- * executes PostgreSQL. Fencing can therefore find the postmaster from its first instruction, and
- * PostgreSQL does not start if the instance manager has died in the meantime. The `cwd` option of
- * `spawn` is not suitable, because it blocks the calling thread while the volume hangs.
+ * A shell script that changes to the data directory, prints the resolved path, and waits for a line
+ * of input before executing PostgreSQL. This ensures that fencing can find the postmaster as soon
+ * as it starts, and that PostgreSQL does not start if the instance manager has died in the
+ * meantime. The `cwd` option of `spawn` is avoided because it blocks the calling thread if the
+ * volume hangs.
  */
 const LAUNCH_SCRIPT = 'cd -P "$1" && shift && pwd -P && read -r _ && exec "$@" < /dev/null >&2';
 
@@ -63,7 +67,8 @@ export class Postmaster {
     const path = programPath(binDirectory, 'postgres');
     const command = [...(isNice ? lowPriorityCommand(path) : [path]), '-D', directory];
     this.#child = spawn('/bin/sh', ['-c', LAUNCH_SCRIPT, 'sh', directory, ...command], {
-      // Ctrl-C must reach only the instance manager, which then shuts down PostgreSQL.
+      // Use a separate process group so that Ctrl-C reaches only the instance manager, which then
+      // shuts down PostgreSQL.
       detached: true,
       stdio: ['pipe', 'pipe', 'pipe'],
       env: programEnvironment(),
@@ -73,7 +78,8 @@ export class Postmaster {
       options.onMessage?.(entry);
     });
     const { stdin, stdout, stderr } = this.#child;
-    // A broken pipe means that the process has exited, which `exited` reports.
+    // Ignore a broken pipe. It means that the process has exited, and the `exited` promise already
+    // reports that.
     stdin.on('error', () => undefined);
     createInterface(stdout).once('line', (resolvedPath) => {
       recordResolvedPath(directory, resolvedPath);
@@ -118,7 +124,7 @@ export class Postmaster {
     this.signal('SIGHUP');
   }
 
-  /** Returns false if the postmaster is still running after the timeout. */
+  /** Waits for the postmaster to exit. Returns false if it is still running after the timeout. */
   async exitsWithin(milliseconds: number): Promise<boolean> {
     const timer = new AbortController();
     const late = sleep(milliseconds, false, { signal: timer.signal }).catch(() => false);
@@ -150,7 +156,7 @@ export class Postmaster {
       this.#child.on('error', () => resolve({ code: null, signal: null }));
       this.#child.on('exit', (code, signal) => resolve({ code, signal }));
     });
-    // Backends can outlive the postmaster unless it shut down cleanly.
+    // Kill any remaining backends, which can outlive the postmaster after an unclean exit.
     if (exit.code !== 0) await killServerProcesses(this.#directory);
     reader.flush();
     this.#exit = exit;

@@ -27,7 +27,9 @@ const ROUND_GROWTH = 1.1;
 const TERMINAL = /^\/dev\/(pts\/|tty|console)/;
 const STANDARD_STREAMS = [0, 1, 2];
 
-/** The process title, with an optional `cluster_name` prefix (ps_status.c). */
+/**
+ * Matches a WAL receiver's process title, with an optional `cluster_name` prefix (see ps_status.c).
+ */
 const WALRECEIVER = /^postgres: (\S+: )?walreceiver\b/;
 
 /** Returns the PIDs of all PostgreSQL processes running in the given data directory. */
@@ -47,7 +49,7 @@ export async function findWalReceivers(dataDirectory: string): Promise<readonly 
   return receivers;
 }
 
-/** Returns an empty string if the process has exited. */
+/** Returns the process title, or an empty string if the process has exited. */
 async function readProcessTitle(pid: number): Promise<string> {
   try {
     return await readFile(`/proc/${String(pid)}/cmdline`, 'utf8');
@@ -76,8 +78,8 @@ function* scanProcesses(path: string): Generator<number> {
  */
 export async function killServerProcesses(dataDirectory: string): Promise<void> {
   const path = getResolvedPath(dataDirectory);
-  // No timeout: a surviving process could acknowledge commits, so the server must not be reported
-  // as stopped.
+  // This loop has no timeout. The server must not be reported as stopped while a surviving process
+  // could still acknowledge commits.
   for (let roundMs = ROUND_MS; ; roundMs = Math.min(roundMs * ROUND_GROWTH, ROUND_MAX_MS)) {
     let found = 0;
     for (const pid of scanProcesses(path)) {
@@ -90,8 +92,8 @@ export async function killServerProcesses(dataDirectory: string): Promise<void> 
 }
 
 /**
- * Kills processes that an earlier instance manager or a user may have started. This function
- * resolves the path on the volume, so fencing must not use it.
+ * Kills leftover processes started by a previous instance manager or by a user. Do not use this
+ * function for fencing, because it accesses the volume to resolve the path.
  */
 export async function killLeftoverProcesses(dataDirectory: string): Promise<void> {
   const path = await realpath(dataDirectory).catch(fallbackIfFileMissing(null));
@@ -106,12 +108,16 @@ export async function killLeftoverProcesses(dataDirectory: string): Promise<void
 function isServerProcess(pid: number, path: string): boolean {
   const entry = `/proc/${String(pid)}`;
   const directory = tryReadLink(`${entry}/cwd`);
-  // The kernel also adds this suffix if a network file system reports the directory as stale.
+  // The kernel appends "(deleted)" if the directory was removed, or if a network file system
+  // reports it as stale.
   if (directory !== path && directory !== `${path} (deleted)`) return false;
   return isPostgres(entry) || !hasTerminal(entry);
 }
 
-/** Whether a standard stream is a terminal. This is never true if pgswarm started the process. */
+/**
+ * Whether any of the process's standard streams is a terminal. This is never the case for processes
+ * started by pgswarm.
+ */
 function hasTerminal(entry: string): boolean {
   return STANDARD_STREAMS.some((fd) => TERMINAL.test(tryReadLink(`${entry}/fd/${fd}`) ?? ''));
 }
@@ -124,7 +130,10 @@ function isPostgres(entry: string): boolean {
   return basename(tryReadLink(`${entry}/exe`) ?? '').startsWith('postgres');
 }
 
-/** Returns null if the process has exited, is a zombie, or belongs to a different user. */
+/**
+ * Reads a symbolic link in `/proc`. Returns null if the process has exited, is a zombie, or belongs
+ * to a different user.
+ */
 function tryReadLink(link: string): string | null {
   try {
     return readlinkSync(link);

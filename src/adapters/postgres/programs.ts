@@ -29,13 +29,19 @@ const DIAGNOSIS = /\bERROR: |^HINT: /;
 export const programPath = (binDirectory: string, name: string): string =>
   binDirectory === '' ? name : join(binDirectory, name);
 
-/** nice(1) execs the program, so signals and exit codes are unaffected. */
+/**
+ * Returns a command that runs the program at low CPU priority. Signals and exit codes are
+ * unaffected, because nice(1) replaces itself with the program.
+ */
 export const lowPriorityCommand = (program: string): readonly [string, ...string[]] => [
   ...(['nice', '-n', '19'] as const),
   program,
 ];
 
-/** Forces English messages so that they can be parsed, and drops inherited libpq variables. */
+/**
+ * Returns the environment for PostgreSQL programs. It omits inherited libpq variables, and selects
+ * English messages so that the output can be parsed.
+ */
 export function programEnvironment(): NodeJS.ProcessEnv {
   const inherited = Object.entries(process.env).filter(
     ([name]) => !/^(PG[A-Z]|LC_|LANG)/.test(name),
@@ -43,7 +49,10 @@ export function programEnvironment(): NodeJS.ProcessEnv {
   return { ...Object.fromEntries(inherited), LC_ALL: 'C.UTF-8', TZ: 'UTC' };
 }
 
-/** Returns standard output. On failure, throws `ProgramFailed` with the last lines of output. */
+/**
+ * Runs a program and returns its standard output. On failure, throws `ProgramFailed` with the last
+ * lines of output.
+ */
 export async function runProgram(
   name: string,
   programArguments: readonly string[],
@@ -94,7 +103,7 @@ export async function runProgram(
   options.signal?.throwIfAborted();
   const text = Buffer.concat(output).toString('utf8');
   if (status !== 0) {
-    // pg_amcheck reports its findings on standard output.
+    // Fall back to standard output, which is where pg_amcheck reports corruption.
     const lastLines = lines.length > 0 ? lines : text.trimEnd().split('\n').slice(-LINES_KEPT);
     throw new OperatingError(
       'transient',

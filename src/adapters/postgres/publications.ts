@@ -91,7 +91,10 @@ export async function ensurePublications(
   return { problems: changes.problems, done: changes.done, withoutIdentity };
 }
 
-/** Returns the published tables that lack a replica identity. */
+/**
+ * Reconciles the publications in one database. Returns the published tables that lack a replica
+ * identity.
+ */
 async function reconcileDatabase(
   address: LocalPostgresAddress & { readonly database: string },
   all: StatementRunner,

@@ -1,13 +1,14 @@
 /**
- * Remembers where the symbolic links in the path of a data directory lead. `/proc` shows resolved
- * paths, but fencing cannot resolve a path itself, because the volume might not respond.
+ * Caches the real path of each data directory, with symbolic links resolved. Fencing needs the real
+ * path to find processes in `/proc`, but cannot resolve it on demand because the volume may be
+ * unresponsive.
  */
 import { resolve } from 'node:path';
 
 const resolvedPaths = new Map<string, string>();
 const listeners = new Set<(directory: string) => void>();
 
-/** Returns the last recorded location of the directory, without accessing the file system. */
+/** Returns the directory's cached real path without accessing the file system. */
 export const getResolvedPath = (directory: string): string =>
   resolvedPaths.get(directory) ?? resolve(directory);
 
@@ -17,7 +18,10 @@ export function recordResolvedPath(directory: string, path: string): void {
   for (const listener of listeners) listener(directory);
 }
 
-/** Calls `listener` synchronously when a location changes. Returns a function to unsubscribe. */
+/**
+ * Calls `listener` synchronously whenever a directory's resolved path changes. Returns an
+ * unsubscribe function.
+ */
 export function onResolvedPathChange(listener: (directory: string) => void): () => void {
   listeners.add(listener);
   return () => void listeners.delete(listener);

@@ -109,7 +109,7 @@ export function parseRewindProgress(line: string): string | null {
   return `${String(doneMegabytes)} of ${String(totalMegabytes)} MB`;
 }
 
-/** Builds an error from only the error, detail and hint lines of pg_rewind's output. */
+/** Builds an error from pg_rewind's output, keeping only the error, detail and hint lines. */
 function explained(outputLines: readonly string[], error: unknown, to: Upstream): OperatingError {
   const attempted = `could not run pg_rewind against ${to.server} (${to.host}:${to.port})`;
   const errorLines = outputLines

@@ -33,11 +33,11 @@ export interface DesiredRoles {
      */
     readonly owner: string | null;
   };
-  /** Keeps an existing password even if it was generated with other keys. */
+  /** If true, an existing password is kept even if it was derived from different keys. */
   readonly keepsPasswords?: boolean;
   /** The login roles used by endpoints. If omitted, existing endpoint roles are left unchanged. */
   readonly endpoints?: readonly EndpointLogin[];
-  /** Whether a dump is being loaded into the database, in which case pg_restore must create it. */
+  /** Whether a dump is being loaded. If so, creating the database is left to pg_restore. */
   readonly isLoading?: () => boolean;
 }
 
@@ -50,7 +50,7 @@ interface RoleRow {
   readonly rolpassword: string | null;
   readonly rolcanlogin: boolean;
   readonly rolreplication: boolean;
-  /** The role has no connection limit and no expiry. */
+  /** True if the role has neither a connection limit nor an expiry date. */
   readonly is_unlimited: boolean;
   /** The role's settings, each in the form `name=value`. */
   readonly settings: readonly string[];
@@ -209,8 +209,8 @@ async function ensureDatabase(
 }
 
 /**
- * Endpoint roles read all password verifiers from `pg_authid`, so `pg_hba.conf` restricts them to
- * one database and to the cluster's network.
+ * Reconciles the endpoints' login roles. These roles can read all password verifiers in
+ * `pg_authid`, so `pg_hba.conf` restricts them to one database and to the cluster's network.
  */
 async function ensureEndpointRoles(
   connection: LocalConnection,

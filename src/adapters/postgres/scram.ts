@@ -27,7 +27,10 @@ export function buildScramVerifier(
   return `SCRAM-SHA-256$${String(iterations)}:${salt.toString('base64')}$${storedKey}:${serverKey}`;
 }
 
-/** Limits CPU time, because a role can store a verifier with an arbitrary iteration count. */
+/**
+ * The highest iteration count that is checked. The limit bounds CPU time, because a user can store
+ * a verifier with an arbitrary count.
+ */
 const ITERATIONS_MAX = 100_000;
 
 /**

@@ -15,8 +15,8 @@ import {
 
 const TIMEOUT_MS = 10_000;
 /**
- * The timeout for disconnecting subscribers. It is short because it delays the shutdown while
- * clients are waiting.
+ * The timeout for disconnecting subscribers. It is kept short because this step delays the shutdown
+ * while clients are waiting.
  */
 const END_TIMEOUT_MS = 500;
 /**

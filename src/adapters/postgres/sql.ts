@@ -170,7 +170,7 @@ export interface WalSwitchRow {
 export const CURRENT_SETTING_SQL = 'select current_setting($1) as value';
 export const HAS_SETTING_SQL = 'select from pg_settings where name = $1';
 
-/** Progress of the WAL summarizer (PostgreSQL 17+). */
+/** Queries the WAL summarizer's progress (PostgreSQL 17+). */
 export const WAL_SUMMARIZER_STATE_SQL = `
 select
   current_setting('summarize_wal') = 'on' as "isOn",
@@ -359,8 +359,8 @@ select translate(
 export const IS_INVALID_DATABASE_SQL = `
 select from pg_database where datname = $1 and datconnlimit = -2`;
 /**
- * Detects the read-only mode used when disk space for WAL runs out. It reads the configuration
- * files because pgswarm's sessions override the setting.
+ * Checks whether the server was made read-only because it ran out of disk space for WAL. The query
+ * reads the configuration files, because pgswarm's own sessions override the setting.
  */
 export const IS_READ_ONLY_SQL = `
 select from pg_file_settings

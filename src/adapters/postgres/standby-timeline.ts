@@ -1,7 +1,8 @@
 /**
- * Determines a standby's timeline. The control file is not sufficient, because it records a timeline
- * switch only at the next restartpoint or when a modified page is flushed. A history file is not
- * sufficient either, because a standby fetches it before it has the WAL that leads to the switch.
+ * Determines a standby's timeline. The control file is not sufficient, because it records a
+ * timeline switch only at the next restartpoint or when a modified page is flushed. History files
+ * are not sufficient either, because a standby can fetch one before it has received the WAL up to
+ * the switch point.
  */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -14,14 +15,20 @@ import { readRecordEndLsn } from './wal-record';
 import { dumpTimelineRange } from './diverged-wal';
 
 const QUERY_TIMEOUT_MS = 2000;
-/** OVERWRITE_CONTRECORD and FPW_CHANGE records can precede the switch record (xlog.c). */
+/**
+ * How many WAL records to read when searching for a timeline switch. The switch record can be
+ * preceded by OVERWRITE_CONTRECORD and FPW_CHANGE records (see xlog.c).
+ */
 const SWITCH_RECORDS_MAX = 3;
 const HISTORY_FILE = /^[0-9A-F]{8}\.history$/;
-/** The two kinds of records that can start a timeline, as printed by pg_waldump. */
+/** Matches pg_waldump's output for the two record types that can start a timeline. */
 const SWITCH_RECORD =
   /lsn: ([0-9A-F]+\/[0-9A-F]+), .*desc: (?:END_OF_RECOVERY|CHECKPOINT_SHUTDOWN) .*?tli (\d+); prev tli/;
 
-/** Returns the timeline that a running standby is replaying. No SQL function provides it. */
+/**
+ * Returns the timeline that a running standby is replaying. PostgreSQL has no SQL function for
+ * this.
+ */
 export async function queryReplayTimeline(address: LocalPostgresAddress): Promise<number> {
   const connection = new LocalConnection({ ...address, isReplication: true });
   try {
@@ -80,9 +87,9 @@ async function listLaterSwitches(
 }
 
 /**
- * Returns the end of the record that starts the timeline, or null if the standby lacks it. The
- * record must name the timeline, because a recycled segment can contain valid records of an older
- * one.
+ * Returns the end LSN of the timeline's switch record, or null if the standby does not have that
+ * record. The record's timeline ID is checked, because a recycled segment can contain valid records
+ * from an older timeline.
  */
 async function findSwitchRecordEnd(
   { timeline, lsn }: TimelineSwitch,

@@ -5,8 +5,8 @@ import { type LocalConnection } from './local-connection';
 const TIMEOUT_MS = 60_000;
 
 /**
- * Records failed statements in `problems` instead of throwing, so that unrelated statements still
- * run.
+ * Runs SQL statements. Failures are collected in `problems` rather than thrown, so that unrelated
+ * statements still run.
  */
 export class StatementRunner {
   readonly #connection: LocalConnection;

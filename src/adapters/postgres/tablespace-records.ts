@@ -28,7 +28,7 @@ const RECORD = { bytes: 24, infoAt: 16, managerAt: 17, checksumAt: 20 };
 const SWITCH = { manager: 0, info: 0x40 };
 /** Identifies a CREATE TABLESPACE record (`RM_TBLSPC_ID`, `XLOG_TBLSPC_CREATE`). */
 const CREATE = { manager: 5, info: 0 };
-/** The high four bits of `xl_info` are specific to the resource manager. */
+/** Selects the high four bits of `xl_info`, whose meaning depends on the resource manager. */
 const INFO_MASK = 0xf0;
 /**
  * The reserved block IDs (`XLR_BLOCK_ID_*`). In a WAL record, the optional replication origin and
@@ -115,8 +115,9 @@ interface RecordExtent {
   readonly pieces: readonly Piece[];
   readonly end: number;
   /**
-   * `continued`: the record continues in the next segment. `aborted`: a crash truncated it, and the
-   * next page starts with a new record.
+   * Whether the record is complete (`whole`), continues in the next segment (`continued`), or was
+   * truncated by a crash (`aborted`). After an aborted record, the next page starts with a new
+   * record.
    */
   readonly state: 'whole' | 'continued' | 'aborted';
 }
@@ -140,7 +141,10 @@ function collect(
   }
 }
 
-/** Returns a record as one buffer, without copying in the common case of a single piece. */
+/**
+ * Joins the pieces of a record into one buffer. Most records have only one piece, which is returned
+ * without copying.
+ */
 function joinPieces(segment: Buffer, pieces: readonly Piece[], before?: Buffer): Buffer {
   const parts = pieces.map(({ at, bytes }) => segment.subarray(at, at + bytes));
   const [only] = parts;

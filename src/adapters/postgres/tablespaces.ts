@@ -20,7 +20,10 @@ import {
 import { errorMessage, OperatingError } from '../../core/errors';
 
 const LINKS = 'pg_tblspc';
-/** Records the original locations of the tablespaces stored inside a data directory. */
+/**
+ * The name of the file that records the original tablespace locations while the tablespaces are
+ * stored inside the data directory.
+ */
 export const TABLESPACE_LOCATIONS_FILE = 'pgswarm-tablespaces.json';
 export const TABLESPACE_MAP_FILE = 'tablespace_map';
 /** Staging directory inside a data directory that is being cloned. */
@@ -245,8 +248,8 @@ async function moveOut(dataDirectory: string, { oid, location }: Tablespace): Pr
 }
 
 /**
- * Moves a tablespace's files. Any existing target directory is an unused leftover, but is renamed
- * rather than deleted as a precaution.
+ * Moves a tablespace's files. If the target directory already exists, it is an unused leftover. As
+ * a precaution, it is renamed rather than deleted.
  */
 async function moveFiles(from: string, to: string): Promise<void> {
   const names = (await readdir(from).catch(fallbackIfFileMissing([]))).filter(

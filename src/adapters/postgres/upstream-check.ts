@@ -238,7 +238,8 @@ async function checkpointTimeline(client: Client): Promise<number> {
 }
 
 /**
- * Uses the clone application name so that the upstream does not count the connection as a standby.
+ * Returns the settings for a replication connection. It uses the same `application_name` as a
+ * clone, so that the upstream does not count it as a standby.
  */
 function replicationConfig(upstream: Upstream, password: string): ClientConfig {
   const replication = { replication: 'true' };

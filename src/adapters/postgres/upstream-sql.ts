@@ -21,9 +21,10 @@ select
      from pg_ls_dir('pg_wal', true, false) name where length(name) = 24)::text as wal_bytes`;
 
 /**
- * The first 8 digits of a segment name are the timeline and the last 16 the position. A WAL sender
- * can substitute the segment from a later timeline, but never from an earlier one (walsender.c,
- * `WalSndSegmentOpen`).
+ * Checks whether a WAL segment exists on the given timeline or a later one. A WAL sender can
+ * substitute a segment from a later timeline, but never from an earlier one (walsender.c,
+ * `WalSndSegmentOpen`). In a segment name, the first 8 digits are the timeline and the last 16 are
+ * the position.
  */
 export const HAS_WAL_SEGMENT_SQL = `
 select exists (select from pg_ls_dir('pg_wal', true, false) name

@@ -58,7 +58,10 @@ async function listSegments(walDirectory: string): Promise<Segments | null> {
   return { bytes, paths };
 }
 
-/** Returns the first page of the first missing segment, the upper bound for the search. */
+/**
+ * Returns the page at which the first missing segment would start. This is the upper bound for the
+ * binary search.
+ */
 function firstMissingPage({ bytes, paths }: Segments, start: bigint): bigint {
   let segment = start / bytes;
   while (paths.has(segment)) segment += 1n;

@@ -142,7 +142,7 @@ async function clearSegment(
     await file.sync();
     return false;
   });
-  // PostgreSQL recreates the segment when needed.
+  // Delete a segment that contains only stale pages. PostgreSQL recreates it when needed.
   if (isWhollyLeftOver === true) await rm(join(wal.path, name));
   return isWhollyLeftOver !== null;
 }

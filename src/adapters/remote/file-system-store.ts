@@ -77,7 +77,8 @@ export class FileSystemStore implements ObjectStore {
           await createFile(this.#path(name), content);
           break;
         } catch (error) {
-          // A concurrent `remove` can prune the directory while it is still empty.
+          // Retry on ENOENT, because a concurrent `remove` may have deleted the directory while it
+          // was still empty.
           if (errorCode(error) !== 'ENOENT' || attempt === WRITE_ATTEMPTS) throw error;
         }
       }
@@ -181,8 +182,8 @@ export class FileSystemStore implements ObjectStore {
 }
 
 /**
- * Errors from `rmdir` that simply stop the pruning: the directory is not empty, is a mount point or
- * symbolic link, or is protected by its permissions.
+ * Expected errors from `rmdir` when removing empty parent directories. They mean that the directory
+ * is not empty, is a mount point or symbolic link, or is protected by its permissions.
  */
 const NOT_PRUNABLE = ['ENOTEMPTY', 'EEXIST', 'EBUSY', 'ENOTDIR', 'EACCES', 'EPERM'];
 

@@ -37,8 +37,8 @@ export interface OffSiteRepositoryOptions {
 }
 
 /**
- * The number of digits from the encryption key's ID that are used as the prefix of an upload's run
- * ID. The rest of the run ID is the same number of random digits.
+ * An upload's run ID starts with this many digits of the encryption key ID, followed by the same
+ * number of random digits.
  */
 const KEY_TAG_DIGITS = 8;
 

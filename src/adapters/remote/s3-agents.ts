@@ -60,7 +60,8 @@ class TunnelAgent extends HttpsProxyAgent<string> {
       return await super.connect(request, verified);
     });
     if (status === 200) return socket;
-    // The base class would present the proxy's response as if it came from the store.
+    // Close the socket. Otherwise, the base class would pass on the proxy's response as if it came
+    // from the object store.
     socket.destroy();
     throw new Error(`the proxy rejected the connection with HTTP ${status}`);
   }

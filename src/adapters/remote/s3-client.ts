@@ -6,8 +6,8 @@ import { s3Endpoint, type S3Location } from '../../core/remote/spec';
 import { InvalidResponseError, HttpStatusError } from './s3-errors';
 import { S3Transport, type S3Timeouts } from './s3-transport';
 
-// The SDK is pinned to a version that supports Node 20. Suppress its warning that future versions
-// will not, which would appear as plain text in the JSON log.
+// Suppress the SDK's warning about the end of Node 20 support, because it would appear as plain
+// text in the JSON log. The SDK is pinned to a version that still supports Node 20.
 process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
 
 export function createS3Client(
@@ -31,7 +31,8 @@ export function createS3Client(
     useDualstackEndpoint: false,
     useArnRegion: false,
     disableS3ExpressSessionAuth: true,
-    // Many compatible stores reject the default CRC checksums. Uploads carry Content-MD5 instead.
+    // Disable the default CRC checksums, which many S3-compatible stores reject. Uploads use
+    // Content-MD5 instead.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
     expectContinueHeader: false,

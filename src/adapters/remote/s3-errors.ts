@@ -1,7 +1,7 @@
 /** Translates failed S3 requests into condition reasons and hints. */
 import { errorMessage, OperatingError, type ErrorKind } from '../../core/errors';
 
-/** The store returned a status other than 2xx. */
+/** Thrown when the object store responds with a non-2xx status. */
 export class HttpStatusError extends Error {
   readonly status: number;
   /** The S3 error code; empty if the response was not an S3 error document. */
@@ -18,7 +18,7 @@ export class HttpStatusError extends Error {
 /** Thrown when a response has a success status but is not a valid S3 response. */
 export class InvalidResponseError extends Error {}
 
-/** No data was transferred for the duration of the idle timeout. */
+/** Thrown when the idle timeout expires without any data being transferred. */
 export class TransferStalledError extends Error {}
 
 type Diagnosis = readonly [kind: ErrorKind, reason: string, hint: string];
@@ -67,7 +67,7 @@ const UNTRUSTED: Diagnosis = [
   "Check the store's TLS certificate. If a private CA issued it, append the CA's PEM certificate to the `archive.remote` secret",
 ];
 
-/** See "Error responses" in the Amazon S3 API reference. */
+/** Maps S3 error codes to diagnoses. See "Error responses" in the Amazon S3 API reference. */
 const BY_CODE: Readonly<Record<string, Diagnosis>> = {
   NoSuchBucket: ['refused', 'RemoteMissing', 'Create the bucket or correct its name'],
   NoSuchKey: [
@@ -128,7 +128,8 @@ export const isRetryableS3Error = (error: unknown): boolean =>
 
 export function toS3RequestError(action: string, error: unknown): OperatingError {
   const [kind, reason, hint] = diagnose(error);
-  // If every address of a host fails, Node throws an AggregateError with an empty message.
+  // Unwrap AggregateErrors. Node throws one with an empty message when it cannot connect to any of
+  // a host's addresses.
   const causes: unknown[] = error instanceof AggregateError ? error.errors : [error];
   const message = `could not ${action}: ${causes.map(errorMessage).join(', ')}. ${hint}`;
   return new OperatingError(kind, reason, message, error);

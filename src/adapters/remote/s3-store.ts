@@ -176,7 +176,7 @@ export class S3Store implements ObjectStore {
 const hasStatus = (error: unknown, status: number): boolean =>
   error instanceof HttpStatusError && error.status === status;
 
-/** Copies a substring, which would otherwise keep the whole XML page in memory. */
+/** Copies a string. Without the copy, a substring would keep the entire XML response in memory. */
 const detach = (text: string): string => Buffer.from(text).toString();
 
 /**

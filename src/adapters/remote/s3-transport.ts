@@ -24,7 +24,10 @@ type Request = Parameters<Handle>[0];
 type Response = Awaited<ReturnType<Handle>>['response'];
 
 const CHUNK_BYTES = 64 * 1024;
-/** Limits memory use if the endpoint is misconfigured. Valid responses are much smaller. */
+/**
+ * The maximum response size, which bounds memory use if the endpoint is misconfigured. Valid
+ * responses are much smaller.
+ */
 const RESPONSE_MAX_BYTES = 32 * 1024 * 1024;
 
 export class S3Transport extends NodeHttpHandler {
@@ -43,7 +46,7 @@ export class S3Transport extends NodeHttpHandler {
   override async handle(...[request, options]: Parameters<Handle>): ReturnType<Handle> {
     const caller = options?.abortSignal as AbortSignal | undefined;
     caller?.throwIfAborted();
-    // On Node 20, AbortSignal.any leaks memory for as long as the caller's signal lives.
+    // Avoid AbortSignal.any. On Node 20, it leaks memory for the lifetime of the caller's signal.
     const controller = new AbortController();
     const abort = (): void => controller.abort(caller?.reason);
     caller?.addEventListener('abort', abort);

@@ -110,7 +110,8 @@ async function updateService(
   const path = `/services/${id}`;
   const { Spec: current } = (await docker.get(path)) as { readonly Spec: DesiredServiceSpec };
   const wanted = await withIds(docker, spec);
-  // An update replaces the whole service spec, so omitted fields would be lost.
+  // Merge in the user's settings. An update replaces the whole service spec, so any omitted field
+  // would be lost.
   const next = mergeUserSettings(wanted, current);
   const isReplaced = diffServiceSpec(wanted, current).some(replacesContainer);
   const body = isReplaced ? await withRotation(docker, next) : next;
@@ -128,8 +129,8 @@ const fallbackAuth = (before: string, after: string): string | null =>
   imageRegistry(before) === imageRegistry(after) ? null : ANONYMOUS_REGISTRY_AUTH;
 
 /**
- * Whether a difference in the service spec requires a new container. Changes to service labels do
- * not, except for MANAGED_SETTINGS_LABEL.
+ * Whether a service spec change requires a new container. Changing a service label does not require
+ * one, unless the label is MANAGED_SETTINGS_LABEL.
  */
 const replacesContainer = (difference: string): boolean =>
   !difference.startsWith('label ') || difference.includes(MANAGED_SETTINGS_LABEL);
@@ -170,7 +171,10 @@ interface SecretReference {
   readonly SecretName: string;
 }
 
-/** Resolves names to ids. Network names can be ambiguous, and Docker requires ids for secrets. */
+/**
+ * Resolves network and secret names to IDs, because network names can be ambiguous and Docker
+ * requires IDs for secrets.
+ */
 async function withIds(docker: Docker, spec: DesiredServiceSpec): Promise<DesiredServiceSpec> {
   const { TaskTemplate: template } = spec;
   const references = (template.ContainerSpec['Secrets'] ?? []) as readonly SecretReference[];

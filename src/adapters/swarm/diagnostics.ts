@@ -33,10 +33,13 @@ import {
  */
 export type SwarmDiagnostics = Omit<DiagnosticResults, 'clusters' | 'operator'>;
 
-/** Restricts this module to read-only calls. */
+/** The read-only subset of the Docker client that this module is allowed to use. */
 export type DockerReader = Pick<Docker, 'get'>;
 
-/** A manager takes 20 s to report that it has no Raft leader. */
+/**
+ * The timeout for Docker's `/info` request. It must exceed the 20 seconds that a manager takes to
+ * report that there is no Raft leader.
+ */
 const INFO_TIMEOUT_MS = 25_000;
 
 /** Returns the result, or the error message if the query fails or its response is malformed. */
@@ -174,7 +177,7 @@ async function queryContainers(docker: DockerReader): Promise<readonly Container
       return {
         name: names[0]?.replace(/^\//, '') ?? id,
         service,
-        // Docker lists each port twice, for IPv4 and IPv6.
+        // Remove duplicates, because Docker lists each port once for IPv4 and once for IPv6.
         ports: [...new Set(published)],
         log: isOurs ? await queryLogConfig(docker, id) : null,
       };
@@ -222,7 +225,7 @@ function toNodeDiagnostics(node: NodeDetails): NodeDiagnostics {
   const kind = [platform?.OS, platform?.Architecture].filter(Boolean).join('/');
   return {
     ...observed,
-    // A node has no hostname until it has reported to a manager.
+    // Fall back to the node ID, because a node has no hostname until it has reported to a manager.
     hostname: emptyToNull(observed.hostname) ?? observed.id,
     reachability: observed.isManager ? (node.ManagerStatus?.Reachability ?? 'unknown') : null,
     engineVersion: emptyToNull(engine?.EngineVersion),

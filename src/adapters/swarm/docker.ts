@@ -12,7 +12,10 @@ import { findDockerEndpoint, type DockerEndpoint } from './endpoint';
 import { classifyDockerError } from './errors';
 import { SshHttpAgent } from './ssh';
 
-/** A healthy manager responds in milliseconds, but requests hang while there is no Raft leader. */
+/**
+ * The default request timeout. A healthy manager responds in milliseconds, but requests hang while
+ * there is no Raft leader.
+ */
 const CALL_TIMEOUT_MS = 5_000;
 
 /**
@@ -156,7 +159,9 @@ export async function requireSwarmManager(docker: Docker): Promise<void> {
   throw new OperatingError('refused', 'SwarmInactive', text);
 }
 
-/** docker-modem accepts an agent, although its type definitions omit it. */
+/**
+ * Dockerode's options plus `agent`, which docker-modem supports but does not declare in its types.
+ */
 type Connection = Dockerode.DockerOptions & { readonly agent?: Agent };
 
 /** Converts a Docker endpoint to dockerode options. */

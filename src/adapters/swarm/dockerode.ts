@@ -34,7 +34,10 @@ function withoutUnused<T>(load: () => T): T {
   }
 }
 
-/** Returns null if the installed version of the library does not have this dependency. */
+/**
+ * Resolves the file path of an unused dependency. Returns null if the installed version of the
+ * parent package does not have that dependency.
+ */
 function fileOf([parent, name]: (typeof UNUSED)[number]): string | null {
   try {
     const dockerode = createRequire(require.resolve('dockerode'));

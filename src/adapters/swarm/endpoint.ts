@@ -73,8 +73,8 @@ function readJson(file: string): unknown {
 }
 
 /**
- * Prefers a socket in the user's home directory, where Docker Desktop and rootless Docker may place
- * it.
+ * Returns the default Docker socket. A socket in the user's home directory takes precedence,
+ * because Docker Desktop and rootless Docker may create it there.
  */
 function defaultSocket(): string {
   const own = join(homedir(), '.docker', 'run', 'docker.sock');

@@ -119,7 +119,10 @@ interface ErrorDetails {
   readonly message: string;
 }
 
-/** docker-modem stores the HTTP status in `statusCode` and Docker's message in `json.message`. */
+/**
+ * Extracts the HTTP status (`statusCode`) and Docker's message (`json.message`) from a docker-modem
+ * error.
+ */
 function extractErrorDetails(error: unknown): ErrorDetails {
   const fields = (typeof error === 'object' && error !== null ? error : {}) as {
     statusCode?: number;

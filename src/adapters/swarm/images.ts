@@ -44,7 +44,7 @@ export class ImageClient {
     return this.#docker.address;
   }
 
-  /** Returns null if the image does not exist. */
+  /** Looks up an image by name. Returns null if it does not exist. */
   async find(name: string): Promise<ImageInfo | null> {
     try {
       const response = (await this.#docker.get(`/images/${name}/json`)) as ImageResponse;
@@ -70,7 +70,7 @@ export class ImageClient {
   async *push(name: string, registryAuth: string | null): DockerProgressStream {
     const tag = /:([^:/]+)$/.exec(name)?.[1] ?? 'latest';
     const path = `/images/${name.replace(/:[^:/]+$/, '')}/push`;
-    // Docker requires the header even for an anonymous push.
+    // Docker requires the X-Registry-Auth header even for an anonymous push.
     const auth = registryAuth ?? ANONYMOUS_REGISTRY_AUTH;
     yield* this.#postWithProgress(path, { query: { tag }, registryAuth: auth });
   }
@@ -93,7 +93,7 @@ export class ImageClient {
     }
   }
 
-  /** Returns the Swarm's nodes and this daemon's node id. Throws unless the daemon is a manager. */
+  /** Returns the Swarm's nodes and this daemon's node ID. Throws if the daemon is not a manager. */
   async nodes(): Promise<{ readonly own: string; readonly all: readonly SwarmNodeRef[] }> {
     const [info, nodes] = await Promise.all([
       this.#docker.get('/info') as Promise<{ readonly Swarm?: { readonly NodeID?: string } }>,

@@ -62,9 +62,9 @@ export class InstallationClient {
   }
 
   /**
-   * Returns the id of the root key secret, creating it if necessary. The key is never sent over an
-   * unprotected connection. In that case the result is undefined, and the leading operator creates
-   * the key through its local socket.
+   * Returns the ID of the root key secret, creating the secret if necessary. The key is never sent
+   * over an insecure connection. Instead, the method returns undefined, and the operator leader
+   * later creates the key through its local socket.
    */
   async rootKey(secrets: SecretIdsByName): Promise<string | undefined> {
     const existing = secrets[ROOT_KEY_SECRET];
@@ -103,8 +103,8 @@ export class InstallationClient {
   }
 
   /**
-   * Stores registry credentials and returns the secret's id. `docker stack rm pgswarm` removes the
-   * secret.
+   * Stores registry credentials in a secret and returns its ID. The secret is removed by `docker
+   * stack rm pgswarm`.
    */
   async createRegistrySecret({ name, text }: RegistrySecret): Promise<string> {
     const body = { Name: name, Labels: STACK_LABELS, Data: Buffer.from(text).toString('base64') };
@@ -126,7 +126,8 @@ export class InstallationClient {
   }
 
   /**
-   * Creates the control network. Throws if it exists with a different MTU, which cannot be changed.
+   * Creates the control network. Throws if it already exists with a different MTU, because a
+   * network's MTU cannot be changed.
    */
   async ensureNetwork(mtu?: number): Promise<void> {
     const network = await this.#findNetwork();
@@ -144,7 +145,7 @@ export class InstallationClient {
   async #findNetwork(): Promise<NetworkResponse | undefined> {
     const query = { filters: { name: [CONTROL_NETWORK], scope: ['swarm'] } };
     const found = (await this.#docker.get('/networks', { query })) as readonly NetworkResponse[];
-    // Docker's name filter also matches substrings.
+    // Look for an exact match, because Docker's name filter also matches substrings.
     return found.find(({ Name: name }) => name === CONTROL_NETWORK);
   }
 
@@ -153,7 +154,10 @@ export class InstallationClient {
     await this.#docker.post('/services/create', options);
   }
 
-  /** Throws a `stale` error if the service has changed since it was read. */
+  /**
+   * Updates the operator service. Throws a `stale` error if the service has changed since it was
+   * read.
+   */
   async update(
     { id, version }: OperatorServiceState,
     spec: ServiceSpec,

@@ -19,7 +19,10 @@ interface NodeResponse {
 }
 
 const RETRY_MS = 200;
-/** The retry period must be longer than a Raft election, during which all writes fail. */
+/**
+ * How long to keep trying to promote the node back to manager. This must be longer than a Raft
+ * election, during which all writes fail.
+ */
 const FINISH_MAX_MS = 120_000;
 
 /**

@@ -74,7 +74,10 @@ interface SwarmResponses extends Pick<ObservedSwarm, 'seenAtMs' | 'nodes' | 'net
   readonly tasks: readonly TaskResponse[];
 }
 
-/** Requests run in parallel so that one slow response does not delay the others. */
+/**
+ * Queries Docker for the Swarm state. The requests run in parallel so that one slow response does
+ * not delay the others.
+ */
 async function querySwarm(
   docker: Docker,
   label: string,
@@ -177,8 +180,8 @@ export function parseDockerNode(node: DockerNodeResponse): ObservedNode {
 }
 
 /**
- * A manager that joined without an explicit address reports 0.0.0.0. Its real address is in
- * ManagerStatus.
+ * Returns a node's address. A manager that joined without an explicit address reports 0.0.0.0, in
+ * which case the address is taken from ManagerStatus.
  */
 function nodeAddress({
   Status: { Addr: address = '' },

@@ -130,7 +130,7 @@ async function ownService(docker: Docker, containerId: string): Promise<string> 
   throw new OperatingError('refused', 'NotInService', text);
 }
 
-/** Returns the id of the root key secret, creating it if necessary. */
+/** Returns the ID of the root key secret, creating the secret if necessary. */
 export const ensureRootKey = async (docker: Docker): Promise<string> =>
   await ensureSecret(docker, ROOT_KEY_SECRET);
 
@@ -152,11 +152,14 @@ export async function ensureNextRootKey(docker: Docker): Promise<string> {
   throw new OperatingError('transient', 'KeyNotSettled', text);
 }
 
-/** Stores a key from a recovery file. Throws if the Swarm already has a root key. */
+/** Imports the root key from a recovery file. Throws if the Swarm already has a root key. */
 export const importRootKey = async (docker: Docker, key: string): Promise<string> =>
   await createSecret(docker, ROOT_KEY_SECRET, key);
 
-/** Returns null if there is no root key, or if an older version stored it without a fingerprint. */
+/**
+ * Returns the root key's fingerprint, or null if there is no root key or an older version stored
+ * the key without a fingerprint.
+ */
 export const findRootKeyFingerprint = async (docker: Docker): Promise<string | null> =>
   (await findSecret(docker, ROOT_KEY_SECRET))?.mark ?? null;
 
@@ -193,7 +196,7 @@ async function findSecret(docker: Docker, wanted: string): Promise<SecretInfo | 
     ID: string;
     Spec: { Name: string; Labels?: Readonly<Record<string, string>> | null };
   }[];
-  // Docker's name filter also matches prefixes.
+  // Look for an exact match, because Docker's name filter also matches prefixes.
   const secret = found.find(({ Spec: { Name: name } }) => name === wanted);
   if (secret === undefined) return null;
   const mark = secret.Spec.Labels?.[FINGERPRINT_LABEL];

@@ -8,7 +8,7 @@ import { Agent } from 'node:http';
 import { Duplex, type Readable, type Writable } from 'node:stream';
 import { OperatingError, type ErrorKind } from '../../core/errors';
 
-/** Starts a new `ssh` process for each request. */
+/** An HTTP agent that starts a new `ssh` process for each request. */
 export class SshHttpAgent extends Agent {
   readonly #address: string;
   readonly #options: readonly string[];
@@ -77,11 +77,12 @@ function dial(address: string, options: readonly string[]): Duplex {
   program.stderr.on('data', (chunk: Buffer) => {
     stderr = (stderr + chunk.toString()).slice(-STDERR_LENGTH_MAX);
   });
-  // ssh may exit before reading all its input. The `close` handler reports the cause.
+  // Ignore write errors, which occur if ssh exits before reading all its input. The `close` handler
+  // reports the cause.
   program.stdin.on('error', () => undefined);
   program.once('error', (error) => connection.destroy(sshError(address, error.message)));
-  // With ControlPersist, older ssh versions leave a process that keeps stderr open and so blocks
-  // `close`.
+  // Close stderr shortly after ssh exits. With ControlPersist, older ssh versions leave a
+  // background process that holds stderr open, which would prevent the `close` event from firing.
   program.once('exit', () => setTimeout(() => program.stderr.destroy(), STDERR_DRAIN_MS).unref());
   program.once('close', (code) => {
     if (code === 0) connection.push(null);

@@ -56,7 +56,10 @@ export function createSwarmStore(docker: Docker): Store {
     return config === null ? null : parseRecord<T>(config);
   }
 
-  /** Docker also accepts id prefixes here, but record names contain dots and cannot match an id. */
+  /**
+   * Looks up a config by name. Docker also matches ID prefixes, but a record name cannot be
+   * mistaken for an ID because it contains a dot.
+   */
   async function find(name: string): Promise<ConfigResponse | null> {
     try {
       return (await docker.get(`/configs/${encodeURIComponent(name)}`)) as ConfigResponse;
@@ -146,8 +149,8 @@ function parseRecord<T>(config: ConfigResponse): LabelledRecord<T> {
 }
 
 /**
- * Throws for an unreadable record. Treating it as absent would imply that the cluster does not
- * exist.
+ * Parses a record's JSON payload. Throws if it is unreadable, because treating the record as absent
+ * would wrongly imply that the cluster does not exist.
  */
 function parsePayload(name: string, json: string | undefined): unknown {
   const record = stripFormatVersion(parseJson(name, json), `Could not read the record ${name}`);

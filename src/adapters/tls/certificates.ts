@@ -76,8 +76,8 @@ export async function generateCaCertificate(
 }
 
 /**
- * Each call produces a different CA certificate, but all have the same subject and key and are
- * interchangeable.
+ * Writes the CA certificate. Each call produces a different certificate, but they are
+ * interchangeable because they share the same subject and key.
  */
 async function writeAuthority({
   cluster,

@@ -11,7 +11,10 @@ export interface CustomCertificate extends TlsFiles {
   readonly expiresAt: string;
 }
 
-/** Returns null if the file does not exist. Throws if its content is unusable. */
+/**
+ * Loads the user-supplied certificate. Returns null if the file does not exist, and throws if its
+ * content is invalid.
+ */
 export async function loadCustomCertificate(
   file: string,
   directory: string,

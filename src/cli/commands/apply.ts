@@ -27,7 +27,7 @@ import { loadClusterWithSpec } from '../cluster';
 
 export interface ApplyOptions {
   readonly file: readonly string[];
-  /** Timeout in seconds, or true for the default. */
+  /** How many seconds to wait, or true to use the default timeout. */
   readonly wait?: number | true;
   readonly dryRun?: boolean;
   /**
@@ -174,7 +174,10 @@ async function waitIfRequested(
   return waitUntilReady(ports, { ...applied, seconds: wait === true ? WAIT_SECONDS : wait });
 }
 
-/** The state of an existing cluster is loaded only if a quorum warning can depend on it. */
+/**
+ * Computes the estimates for a spec. An existing cluster's state is loaded only if it could affect
+ * a quorum warning.
+ */
 async function estimate(
   ports: CliPorts,
   { record, present, nodes }: SpecProposal,

@@ -1,6 +1,6 @@
 /**
- * `pgswarm archive pause` and `runArchiveResume`. A pause has a maximum duration, because WAL accumulates on
- * the data volumes while archiving is paused.
+ * `pgswarm archive pause` and `pgswarm archive resume`. Archiving can be paused only for a limited
+ * time, because WAL accumulates on the data volumes in the meantime.
  */
 import { MAX_ARCHIVE_PAUSE_MS } from '../../core/archive/pause';
 import { formatDuration } from '../../core/spec/quantities';

@@ -76,7 +76,7 @@ export async function run(
 }
 
 interface Login extends Pick<Credentials, 'owner' | 'database'> {
-  /** Null unless the password was requested. */
+  /** The password, or null if the user did not request it. */
   readonly password: string | null;
 }
 
@@ -119,8 +119,8 @@ async function storeUriInSecret(
 }
 
 /**
- * Returns one endpoint address per node, in the order in which the servers are listed unless
- * `endpoint.nodes` is set. Returns an empty list if the spec has no endpoint port for `role`.
+ * Returns one endpoint address per node. The order follows `endpoint.nodes` if it is set, and the
+ * server list otherwise. Returns an empty list if the spec has no endpoint port for `role`.
  */
 function listEndpointAddresses(
   { spec: { endpoint, servers }, swarm }: ClusterView,
@@ -139,7 +139,10 @@ function listEndpointAddresses(
   return [...new Set(addresses)];
 }
 
-/** The login name and the password come from one response, because a rotation changes both. */
+/**
+ * Resolves the login name and password. Both must come from the same operator response, because a
+ * password rotation changes both.
+ */
 async function resolveLogin(
   ports: CliPorts,
   { spec, state }: ClusterView,

@@ -199,7 +199,7 @@ function formatVolumeSummary({ view }: LoadedCluster, areRemoved: boolean): stri
   ].join('\n');
 }
 
-/** Lists the locations whose files are not deleted when a Docker volume is removed. */
+/** Lists the storage locations where files remain after the Docker volumes are removed. */
 function listExternalFiles({ spec, servers }: ClusterView): readonly string[] {
   return servers.flatMap(({ spec: server, nodeName }) =>
     VOLUME_KINDS.flatMap((kind) => {

@@ -33,7 +33,8 @@ export async function run(
   let entries = await fetchEntries(ports, cluster, since);
   if (entries.length === 0) output.note(noEventsMessage(cluster, options.since !== undefined));
   printEntries(ports, selectRecentEntries(entries, options), options);
-  // Include the entries that `--number` omitted, so that `--watch` does not report them as new.
+  // Mark all entries as seen, including those cut off by `--number`, so that `--watch` does not
+  // report them as new.
   const seenKeys = new Set(entries.map(historyEntryKey));
   while (options.watch === true && (await clock.pause(WATCH_EVERY_MS))) {
     since = entries.at(-1)?.at ?? since;

@@ -118,7 +118,10 @@ async function pullImage(ports: CliPorts, images: ImageClient, name: string): Pr
 
 const PROXIES = ['http_proxy', 'https_proxy', 'no_proxy'];
 
-/** A build on the host network inherits the proxy settings of the local environment. */
+/**
+ * Returns the proxy settings for a build. They are inherited from the local environment only if the
+ * build uses the host network.
+ */
 const proxies = (network: string | undefined): Readonly<Record<string, string>> =>
   Object.fromEntries(
     (network === 'host' ? PROXIES : [])

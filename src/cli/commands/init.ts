@@ -16,7 +16,7 @@ import { EXIT_SUCCESS, type ExitCode } from '../exit';
 import { type CliPorts } from '../ports';
 import { wrapText } from '../text/output';
 
-/** The relative path works from both `src` and `dist`. */
+/** The path to the cluster schema. It resolves correctly from both `src` and `dist`. */
 const SCHEMA_PATH = join(__dirname, '../../../crds/postgrescluster.schema.json');
 
 export async function run(ports: CliPorts, cluster: string): Promise<ExitCode> {

@@ -1,4 +1,7 @@
-/** The part of `pgswarm reclone` that moves a standby to the storage that its spec declares. */
+/**
+ * Implements storage moves for `pgswarm reclone`, which relocate a standby to the storage declared
+ * in the spec.
+ */
 import { type ServerSpec, type Spec } from '../../core/spec/spec';
 import { type ClusterState } from '../../core/state';
 import { moveDestination, recordedStorage } from '../../core/storage/active';
@@ -24,7 +27,10 @@ interface MoveOptions {
   readonly replaceData?: boolean;
 }
 
-/** Requests the move. Returns false if the server already uses its declared storage. */
+/**
+ * Requests a storage move for a server. Returns false if the server already uses the storage
+ * declared in the spec.
+ */
 export async function moveStorage(ports: CliPorts, options: MoveOptions): Promise<boolean> {
   const { spec, state, server } = options;
   const { cluster } = spec;

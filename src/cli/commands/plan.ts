@@ -170,7 +170,10 @@ function headline({ paint }: CliOutput, { outcome, before, record }: SpecProposa
   }
 }
 
-/** Numbers the steps. With `--verbose`, the first step of each rule shows the rule ID. */
+/**
+ * Formats the steps as a numbered list. With `--verbose`, each rule's ID is shown with its first
+ * step.
+ */
 function stepLines(ports: CliPorts, lines: readonly ForecastLine[]): readonly string[] {
   const numberWidth = String(lines.length).length;
   return lines.map(({ rule, text }, index) => {
