@@ -2,7 +2,10 @@
 import { createCommandError } from './exit';
 import { type CliPorts } from './ports';
 
-/** Throws unless the user types `word`. Without a terminal, the command requires `--yes`. */
+/**
+ * Prompts the user to type `word`, and throws if the input does not match. If there is no terminal,
+ * the user must pass `--yes` instead.
+ */
 export async function requireConfirmation(
   { output }: CliPorts,
   { warning, word }: { readonly warning: string; readonly word: string },

@@ -1,4 +1,4 @@
-/** Reads and validates cluster files, and prints the findings. */
+/** Reads and validates cluster files, and prints any errors and warnings. */
 import { type ExistingCluster } from '../core/spec/existing-clusters';
 import { type ValidationContext } from '../core/spec/free-subnet';
 import { formatFindings, type ValidationFinding } from '../core/spec/findings';

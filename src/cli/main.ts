@@ -65,8 +65,8 @@ function createDefaultPorts(): CliPorts {
 }
 
 /**
- * Returns the name of the invoking user, even under `sudo`. `userInfo` throws if the UID has no
- * passwd entry.
+ * Returns the name of the invoking user, even under `sudo`. Uses a fallback if the UID has no
+ * passwd entry, because `userInfo` throws in that case.
  */
 function userName(): string {
   try {

@@ -46,8 +46,8 @@ export interface SwarmAccess {
   /** Returns a service's log as a multiplexed Docker stream (see `operator/frames.ts`). */
   serviceLog(service: string, options: LogOptions): Promise<NodeJS.ReadableStream>;
   /**
-   * Returns the Docker queries that collect information about the daemon and the cluster's services
-   * for a support bundle.
+   * Returns the Docker queries for a support bundle. They cover the daemon and the cluster's
+   * services.
    */
   facts(cluster: string): Promise<readonly SupportBundleQuery[]>;
   /** Inspects the whole Swarm, including its nodes and unrelated services. */

@@ -27,8 +27,8 @@ export interface SpecProposal {
 }
 
 /**
- * Validates a file and compares it with the current spec. Prints the findings, and returns null if
- * any of them is an error.
+ * Validates a file and compares it with the current spec. Prints any errors and warnings, and
+ * returns null if validation fails.
  */
 export async function buildSpecProposal(
   ports: CliPorts,

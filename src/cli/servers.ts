@@ -4,7 +4,10 @@ import { type ServerSpec, type Spec } from '../core/spec/spec';
 import { type ClusterState } from '../core/state';
 import { createCommandError } from './exit';
 
-/** Returns the named server. If it does not exist, the error lists the cluster's servers. */
+/**
+ * Returns the server with the given name. If there is none, throws an error that lists the
+ * cluster's servers.
+ */
 export function requireServer({ cluster, servers }: Spec, name: string): ServerSpec {
   const server = servers.find((each) => each.name === name);
   if (server !== undefined) return server;

@@ -1,4 +1,7 @@
-/** Prevents storage locations from being submitted to an operator that would ignore them. */
+/**
+ * Rejects specs with custom storage locations if the operator is too old to support them and would
+ * ignore them.
+ */
 import { OperatingError } from '../core/errors';
 import { type Spec } from '../core/spec/spec';
 import { isLaterVersion } from '../core/versions';
@@ -17,7 +20,8 @@ export async function assertStorageSupported(
     const version = await queryLeaderWithRetry(ports, () => ports.connect().operator.version());
     if (isLaterVersion(version ?? '', '0.2') === true) return;
   } catch (error) {
-    // A cluster file can be applied while no operator is running.
+    // Skip the check if no operator is running, because applying a cluster file does not require
+    // one.
     if (error instanceof OperatingError && error.code === 'OperatorMissing') return;
     throw error;
   }

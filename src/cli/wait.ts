@@ -179,8 +179,8 @@ function createStabilityCheck({ clock }: CliPorts, ms: number): (isTrue: boolean
 }
 
 /**
- * Returns a filter that suppresses a blocking problem until both its reason and the accompanying
- * `state` string have remained unchanged for the grace period.
+ * Returns a filter that delays reporting a blocking problem. The problem is reported once its
+ * reason and the `state` argument have stayed the same for the whole grace period.
  */
 export function createGracePeriodFilter({
   clock,
@@ -198,7 +198,7 @@ export function createGracePeriodFilter({
 export const getServerState = ({ servers }: ClusterStatus, server: string): string =>
   servers.find(({ name }) => name === server)?.state ?? 'unknown';
 
-/** Reasons that indicate that `PrimaryAsDeclared` is only temporarily false. */
+/** Condition reasons for which `PrimaryAsDeclared` is expected to be false only temporarily. */
 const TRANSIENT_REASONS: readonly string[] = [
   'SwitchoverUnderWay',
   'SwitchoverPending',

@@ -105,9 +105,10 @@ function assignmentFromRecord(view: ClusterView, server: ServerView): Assignment
 }
 
 /**
- * The id of the backup that needs a checkpoint on the primary, or null. A standby starts a backup
- * at the last checkpoint it has replayed. For an incremental backup, that checkpoint must not be
- * older than the parent backup, so the primary creates a new one first.
+ * Returns the ID of the backup that needs a checkpoint on the primary, or null if there is none. A
+ * standby starts a backup at the last checkpoint it has replayed. For an incremental backup, that
+ * checkpoint must not be older than the parent backup, so the primary first performs a new
+ * checkpoint.
  */
 function checkpointForBackup({ state, servers }: ClusterView): string | null {
   const begun = state.backup?.begun ?? null;
@@ -136,8 +137,9 @@ function backupOrder(
 }
 
 /**
- * A restore drill or preview starts only on a running server. The instruction is withdrawn if the
- * server is changing role, the server is fenced, or an in-place restore is in progress.
+ * Returns the instruction for a restore drill or preview, which can start only on a running server.
+ * The instruction is withdrawn if the server is fenced or changing role, or during an in-place
+ * restore.
  */
 function scratchRestoreOrder(
   { state }: ClusterView,
@@ -156,8 +158,8 @@ const hasHigherPriorityWork = (
 ): boolean => restore !== null || [change?.from, change?.to, ...fenced].includes(server);
 
 /**
- * The instruction to load a dump is withdrawn if the instance manager restarts, so that the same
- * dump is never loaded twice.
+ * Returns the instruction to load a dump. It is withdrawn if the instance manager restarts, so that
+ * the same dump is never loaded twice.
  */
 function loadOrder(
   { state: { load, primary } }: ClusterView,
@@ -204,8 +206,8 @@ export function collectFlushLsns(view: ClusterView): Readonly<Record<string, Lsn
 }
 
 /**
- * `late` holds the settings of a delayed standby. Callers must omit it for the primary, because a
- * delayed standby that has been promoted must accept connections.
+ * Builds a server's settings from the spec. `late` holds the delayed standby settings. Callers must
+ * omit it for the primary, because a promoted delayed standby must accept connections.
  */
 function buildInstanceSettings(spec: Spec, late: DelayedStandbySpec | undefined): InstanceSettings {
   const { version, parameters, hba, database, owner } = spec.postgres;
@@ -250,15 +252,16 @@ function buildLogicalSettings(
 const usesArchiveReplication = ({ late }: ServerSpec): boolean => late?.replication === 'archive';
 
 /**
- * While the old primary is being replaced, every server must report its WAL position (the roll
- * call) and must stop extending the old primary's lease.
+ * Returns the ID of the active roll call, or null if there is none. A roll call runs while the old
+ * primary is being replaced: every server must report its WAL position and stop extending the old
+ * primary's lease.
  */
 const activeRollCall = ({ change }: ClusterState): string | null =>
   change?.phase === 'electing' || change?.phase === 'stopping' ? change.id : null;
 
 /**
- * Standbys disconnect from the old primary only after it can no longer accept writes. Until then,
- * they keep streaming so that its final writes are not lost.
+ * Whether standbys must now disconnect from the old primary. They keep streaming for as long as it
+ * can accept writes, so that its final writes are not lost.
  */
 const isFinalRollCall = ({ change }: ClusterState): boolean =>
   change?.phase === 'electing' && change.harmless !== null;
@@ -290,8 +293,8 @@ const taskInRole = (view: ClusterView, server: ServerView): AssignedTask =>
   server.name === view.state.primary ? primaryTask(view, server) : standbyTask(view, server);
 
 /**
- * During an in-place restore, the other servers stay stopped with their data untouched until the
- * restore is accepted or abandoned.
+ * Returns a server's task during an in-place restore. Servers other than the one being restored
+ * stay stopped, with their data untouched, until the restore is accepted or abandoned.
  */
 function restoreTask({ restore }: ClusterState, server: string): AssignedTask | null {
   if (restore?.current == null) return null;
@@ -305,7 +308,10 @@ function restoreTask({ restore }: ClusterState, server: string): AssignedTask | 
 const runsRestoredCopy = (state: ClusterState, server: string): boolean =>
   restoreTask(state, server)?.kind === 'restored';
 
-/** During bootstrap, one server initialises its volume while the others wait. */
+/**
+ * Returns a server's task during bootstrap. One server initialises its volume while the others
+ * wait.
+ */
 function bootstrapTask({ state, spec }: ClusterView, { name, volume }: ServerView): AssignedTask {
   if (state.initialising !== name) return wait('the cluster has no primary yet');
   if (lacksRecoverySource(spec, state)) return wait('the cluster file names no backup to restore');
@@ -400,7 +406,10 @@ function standbyTask(view: ClusterView, server: ServerView): AssignedTask {
       };
 }
 
-/** Standbys are notified of a role change only after the new primary has been chosen. */
+/**
+ * Whether to notify standbys of a role change. They are notified only after the new primary has
+ * been chosen.
+ */
 const isRoleChanging = ({ change, lastChange }: ClusterState): boolean =>
   change === null ? lastChange?.areCommitsWaiting === true : change.phase !== 'electing';
 

@@ -24,7 +24,10 @@ export interface PsqlOptions {
   readonly superuser?: boolean;
 }
 
-/** Writes one line of input to an in-memory file with mode 0600, and prints the file's path. */
+/**
+ * A shell script that writes one line of input to an in-memory file with mode 0600 and prints the
+ * file's path.
+ */
 const WRITE_PASSWORD_SCRIPT =
   'umask 077; IFS= read -r line && file=$(mktemp /dev/shm/pgpass.XXXXXX) && printf "%s\\n" "$line" > "$file" && printf "%s" "$file"';
 /**
@@ -71,7 +74,7 @@ export async function run(
     ...server,
     `PGUSER=${credentials.owner}`,
     `PGPASSFILE=${passFile}`,
-    // Older versions of libpq ignore this variable.
+    // Require SCRAM authentication. Older versions of libpq ignore this variable.
     'PGREQUIREAUTH=scram-sha-256',
     // Disable the psql history, because statements may contain secrets and other users share the
     // container.

@@ -1,4 +1,7 @@
-/** `pgswarm resolve`: chooses which data to keep after a rollback has stopped the cluster. */
+/**
+ * `pgswarm resolve`: lets the user choose which data to keep when the cluster has stopped because
+ * its state record or the primary's volume was rolled back.
+ */
 import { describeServerData, findNewestServer } from '../../core/rollback/evidence';
 import {
   findResolutionObstacle,

@@ -1,7 +1,7 @@
 /**
  * `pgswarm root-key`: rotates the root key, from which all keys and passwords are derived. The
- * previous key stays valid until the user has given all clients their new passwords and runs
- * `--finish`.
+ * previous key stays valid until the user runs `--finish`, which leaves time to update the clients'
+ * passwords.
  */
 import { errorMessage, OperatingError } from '../../core/errors';
 import { NEXT_ROOT_KEY_SECRET, stateRecordName } from '../../core/names';
@@ -74,7 +74,10 @@ async function startRotation(ports: CliPorts, seconds: number): Promise<void> {
   );
 }
 
-/** A server holds at most two keys, so rotations must not overlap. */
+/**
+ * Throws if the previous key rotation is still in progress. Rotations must not overlap, because a
+ * server holds at most two keys.
+ */
 async function assertPreviousRotationComplete(ports: CliPorts): Promise<void> {
   const [cluster] = await listClustersWithRetiredKey(ports);
   if (cluster === undefined) return;

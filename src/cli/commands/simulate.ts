@@ -58,10 +58,7 @@ async function findLeadingOperatorNode(store: Store): Promise<string | null> {
   return record === null || record.value.released ? null : record.value.holder.slice(0, -37);
 }
 
-/**
- * Returns the servers that belong to other clusters and run on the nodes whose failure is being
- * simulated.
- */
+/** Returns other clusters' servers that would also be lost in the simulated node failure. */
 async function findColocatedServers(
   store: Store,
   cluster: string,

@@ -31,7 +31,7 @@ export async function run(ports: CliPorts, options: ValidateOptions): Promise<Ex
 interface ValidationInputs {
   readonly others: readonly ExistingCluster[];
   readonly around: ValidationContext;
-  /** Absent if Docker is unavailable. */
+  /** The Swarm's nodes, or undefined if Docker is unavailable. */
   readonly nodes?: readonly ObservedNode[];
 }
 

@@ -129,8 +129,8 @@ function leaseLines({ view, status: { lease, cluster } }: LoadedCluster): readon
 }
 
 /**
- * Describes the operator's current decision by running its rules locally on the cluster state that
- * it last observed.
+ * Describes the operator's current decision. The CLI reproduces the decision by running the same
+ * rules on the operator's latest view of the cluster.
  */
 function decisionLines(
   { situation, status }: LoadedCluster,

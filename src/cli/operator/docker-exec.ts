@@ -55,7 +55,7 @@ export class DockerExec {
 
   /**
    * Returns a stream connected to a program's standard input and output. If the program writes to
-   * standard error, the stream ends with that text as its error.
+   * standard error, the stream fails with an error that contains the output.
    */
   async tunnel(command: readonly string[]): Promise<Duplex> {
     const { stream } = await this.#start({ Cmd: [...command] });

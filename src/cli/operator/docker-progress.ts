@@ -15,8 +15,8 @@ const MAX_OUTPUT_LINES = 15;
 const NO_LAYERS: LayerProgress = new Map();
 
 /**
- * Prints Docker's progress. `attempt` names the operation, such as `build pgswarm`, and follows
- * "Could not" in the error message.
+ * Prints Docker's progress messages. `attempt` describes the operation for error messages, as in
+ * "Could not build pgswarm".
  */
 export async function showDockerProgress(
   ports: CliPorts,

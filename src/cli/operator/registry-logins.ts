@@ -51,7 +51,10 @@ export async function findRegistryLogins(ports: CliPorts, image: string): Promis
   };
 }
 
-/** A failed lookup is not fatal, because the image may be public or already on the nodes. */
+/**
+ * Looks up the credentials for a registry. A failure is not fatal, because the image may be public
+ * or already present on the nodes.
+ */
 async function find({ output }: CliPorts, registry: string): Promise<RegistryCredentials | null> {
   try {
     return await findRegistryCredentials(registry);

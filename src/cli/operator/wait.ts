@@ -82,7 +82,8 @@ async function pollRollout(
     const isRollingBack = service.update?.state === 'rollback_started';
     return { progress, trouble: isRollingBack ? null : findUnresolvedTaskError(tasks, known) };
   } catch (error) {
-    // Swarm can briefly lose its leader, especially while the managers are busy.
+    // Ignore transient errors. Swarm can briefly lose its leader, especially while the managers are
+    // busy.
     if (!(error instanceof OperatingError) || error.kind !== 'transient') throw error;
     return { progress: { kind: 'waiting', sentence: errorMessage(error) }, trouble: null };
   }

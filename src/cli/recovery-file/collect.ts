@@ -25,7 +25,10 @@ import { type CliPorts } from '../ports';
 import { readOperatorFile, readOperatorRootKey } from './key-access';
 import { readLocalFile } from './local-files';
 
-/** Each entry of `included` has the form NAME=FILE. */
+/**
+ * Collects the data to store in a recovery file. `included` lists additional secrets, each in the
+ * form NAME=FILE.
+ */
 export async function collectRecoveryContents(
   ports: CliPorts,
   included: readonly string[],
@@ -39,7 +42,7 @@ export async function collectRecoveryContents(
   const { spec } = service;
   const rootKey = await readOperatorRootKey(ports);
   const clusters = await collectClusters(access.store);
-  // Check for a rotation last, to detect one that started while the records were being read.
+  // Check for a root key rotation last, in case one started while the records were being read.
   const names = Object.keys(await installation.secrets());
   const stored = await installation.rootKeyFingerprint();
   if (
@@ -100,7 +103,10 @@ async function collectCluster(store: Store, name: string): Promise<SavedCluster>
   };
 }
 
-/** The secrets are saved under their default names, which `pgswarm install` mounts. */
+/**
+ * Reads the operator's Git secrets. They are saved under their default names, because `pgswarm
+ * install` mounts them by those names.
+ */
 async function readGitSecrets(
   ports: CliPorts,
   spec: ServiceSpec,
@@ -113,7 +119,7 @@ async function readGitSecrets(
   return secrets;
 }
 
-/** Docker rejects secrets that are empty or reach this size. */
+/** Docker requires a secret to be non-empty and smaller than this size. */
 const SECRET_BYTES_LIMIT = 500 * 1024;
 
 async function readIncluded(

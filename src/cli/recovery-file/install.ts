@@ -1,6 +1,7 @@
 /**
- * `pgswarm install --recovery-file`. Every step can be repeated. The identities are stored first and
- * the operators start last, so that an operator never mistakes a lost cluster for a new one.
+ * Implements `pgswarm install --recovery-file`. Every step is idempotent. The cluster identities
+ * are stored before the operators start, so that an operator never mistakes a cluster that is being
+ * recovered for a new one.
  */
 import { randomUUID } from 'node:crypto';
 import { fingerprint } from '../../adapters/keys';
@@ -66,19 +67,24 @@ async function requireSameRootKey(
   throw createCommandError('RootKeyDiffers', sentence);
 }
 
-/** Options on the command line override the saved ones. */
+/**
+ * Merges the installation options from the recovery file with the command-line options, which take
+ * precedence.
+ */
 async function withSavedOptions(
   ports: CliPorts,
   { installation }: RecoveryContents,
   options: InstallOptions,
 ): Promise<InstallOptions> {
-  // The saved version may be older than the data, or may not support cluster identities.
+  // Use the image for the CLI's version. The version in the recovery file may be too old to read
+  // the data or to support cluster identities.
   const image = imageForVersion(installation.image, version());
   if (options.image === undefined) await requireBuilt(ports, image);
   const saved = Object.entries(installation).filter(
     ([name]) => options.git !== false || !name.startsWith('git'),
   );
-  // With the old root key and salt, revoked links to the web UI would become valid again.
+  // Generate a new salt. Reusing the old salt with the restored root key would make revoked web UI
+  // links valid again.
   return { ...Object.fromEntries(saved), image, pageSalt: randomUUID(), ...options };
 }
 
@@ -95,7 +101,8 @@ async function importIdentity(
     return;
   }
   const stored = await store.read<ClusterIdentity>(identityRecordName(name));
-  // An identity that `pgswarm delete` stored under this root key is newer than the file.
+  // If `pgswarm delete` has stored a cluster identity under this root key, prefer it, because it is
+  // newer than the one in the recovery file.
   const newest =
     hasKey && stored !== null && stored.value.recovery === undefined ? stored.value : identity;
   const value = { ...newest, recovery: identity.recovery ?? { formerBootstrap: null } };

@@ -1,4 +1,7 @@
-/** Reads the user's files and passphrase. A passphrase is never accepted as an argument. */
+/**
+ * Handles local files and passphrase input for recovery files. The passphrase is never accepted as
+ * a command-line argument.
+ */
 import { open, readFile, rm } from 'node:fs/promises';
 import { decryptRecoveryFile, parseRecoveryFile } from '../../adapters/files/recovery-file';
 import { errorMessage } from '../../core/errors';

@@ -68,7 +68,10 @@ function serializeEntry(path: string, value: unknown): string {
     : `${formatJson(value)}\n`;
 }
 
-/** Fetches secrets only so that they can be redacted wherever they appear. */
+/**
+ * Fetches the cluster's secret values so that they can be redacted wherever they appear in the
+ * support bundle.
+ */
 async function knownSecrets(ports: CliPorts, cluster: string): Promise<readonly string[]> {
   try {
     return [(await ports.connect().operator.credentials(cluster)).password];

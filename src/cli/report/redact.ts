@@ -29,11 +29,12 @@ const VALUES = [
 
 /** Patterns and replacements for free text. `$1` preserves the text before the secret. */
 const SECRET_TEXT: readonly (readonly [RegExp, string])[] = [
-  // libpq, LDAP, environment: password=x, PGPASSWORD: "x", ldapbindpasswd='x', AWS_SECRET_ACCESS_KEY=x
+  // Matches secrets in libpq settings, LDAP options and environment variables, such as password=x,
+  // PGPASSWORD: "x", ldapbindpasswd='x' and AWS_SECRET_ACCESS_KEY=x.
   [new RegExp(`(\\b\\w*(?:${NAMES})${EQUALS})(?:${VALUES})`, 'gi'), `$1${REDACTION_PLACEHOLDER}`],
-  // SQL: PASSWORD 'x', PASSWORD $$x$$
+  // Matches passwords in SQL statements, such as PASSWORD 'x' and PASSWORD $$x$$.
   [/(\bpassword\s+)(?:E?'(?:[^']|'')*'|\$(\w*)\$[\s\S]*?\$\2\$)/gi, `$1${REDACTION_PLACEHOLDER}`],
-  // Bind parameters in the PostgreSQL log: parameters: $1 = 'x', $2 = '7'
+  // Matches bind parameters in the PostgreSQL log, such as `parameters: $1 = 'x', $2 = '7'`.
   [
     /(\bparameters: )\$1 = (?:'(?:[^']|'')*'|NULL)(?:, \$\d+ = (?:'(?:[^']|'')*'|NULL))*/gi,
     `$1${REDACTION_PLACEHOLDER}`,
@@ -74,8 +75,8 @@ export function redactValue(value: unknown, known: readonly string[]): unknown {
 }
 
 /**
- * Only string values are treated as secrets. Numeric fields hold counts, and nested objects are
- * redacted recursively by the caller.
+ * Whether a field holds a secret. Only strings qualify, because numeric fields hold counts and the
+ * caller redacts nested objects recursively.
  */
 const isSecret = (name: string, value: unknown): boolean =>
   typeof value === 'string' && SECRET_NAME.test(name);

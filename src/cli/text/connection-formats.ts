@@ -7,8 +7,8 @@ import {
 } from './uri';
 
 /**
- * `isOneAddress` is true when connecting through an endpoint, which routes the client to the right
- * server.
+ * The connection settings to format. `isOneAddress` is true when connecting through an endpoint,
+ * which routes the client to the right server.
  */
 export type ConnectionParameters = ConnectionUriParts & { readonly isOneAddress: boolean };
 
@@ -22,7 +22,9 @@ export const CONNECTION_FORMATS = {
 } as const;
 export type ConnectionFormat = keyof typeof CONNECTION_FORMATS;
 
-/** libpq environment variables (PostgreSQL manual, "Environment Variables"). */
+/**
+ * Formats the settings as libpq environment variables (PostgreSQL manual, "Environment Variables").
+ */
 function env(parts: ConnectionParameters): string {
   const { owner, password, database, role, isOneAddress } = parts;
   const { hosts, ports } = splitHostsAndPorts(parts);
@@ -38,7 +40,10 @@ function env(parts: ConnectionParameters): string {
   ].join('\n');
 }
 
-/** PgJDBC expects the user name and password as query parameters. */
+/**
+ * Formats the settings as a JDBC URL. PgJDBC expects the user name and password as query
+ * parameters.
+ */
 function jdbc(parts: ConnectionParameters): string {
   const { owner, password, role, isOneAddress } = parts;
   const target = role === 'rw' ? 'primary' : 'preferSecondary';

@@ -1,6 +1,6 @@
 /**
- * Builds the hints shown when a user passes a local file to a command that runs in a container and
- * cannot read that file.
+ * Builds hints for users who pass a local file to a command such as psql. The command runs in a
+ * container, so it cannot read local files.
  */
 
 const STANDARD_INPUT: readonly string[] = ['-', '/dev/stdin'];

@@ -48,7 +48,7 @@ export function createStandardOutput(environment = process.env): CliOutput {
   const isTerminal = stdout.isTTY;
   if (isTerminal) setTerminalWidth(stdout.columns);
   stdout.on('error', (error: NodeJS.ErrnoException) => {
-    // The reader has closed the pipe, as in `pgswarm why orders | head`.
+    // Exit quietly if the reader has closed the pipe, as in `pgswarm why orders | head`.
     if (error.code === 'EPIPE') process.exit(0);
     stderr.write(`pgswarm: could not write to standard output: ${error.message}\n`);
     process.exit(1);
@@ -78,7 +78,8 @@ export const escapeControlCharacters = (text: string): string =>
 
 /** Prompts the user on the terminal. Returns an empty string on Ctrl-C or Ctrl-D. */
 async function askTerminal(question: string, isSecret: boolean): Promise<string> {
-  // In terminal mode, readline echoes the input itself. Discarding its output hides the input.
+  // To hide secret input, discard readline's output. In terminal mode, it is readline that echoes
+  // the typed characters.
   const echo = isSecret
     ? { output: new Writable({ write: (_chunk, _encoding, done) => done() }), terminal: true }
     : { output: process.stderr };

@@ -21,7 +21,10 @@ export function createProgressPrinter({ output, clock }: CliPorts): (sentence: s
   };
 }
 
-/** Masks the numbers in a message for comparison. */
+/**
+ * Replaces the numbers in a message with a placeholder, so that messages that differ only in their
+ * numbers compare equal.
+ */
 const maskNumbers = (sentence: string): string => sentence.replaceAll(/\b\d+\b/g, '#');
 
 const formatElapsed = (ms: number): string => `${(ms / 1000).toFixed(1).padStart(5)} s`;

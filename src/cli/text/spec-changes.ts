@@ -12,7 +12,7 @@ import {
 import { DEFAULT_DISK_TIMEOUT_MS } from '../../core/servers/disk-health';
 
 export interface SpecChange extends SpecDifference {
-  /** For a PostgreSQL parameter, how the change takes effect. */
+  /** How the change takes effect. Set only for PostgreSQL parameters. */
   readonly effect?: string;
 }
 

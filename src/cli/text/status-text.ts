@@ -52,7 +52,7 @@ export function formatClusterStatus(
   ].join('\n');
 }
 
-/** Wraps the lines and, if there are any, adds a blank line before them. */
+/** Wraps the lines and prepends a blank line. Returns an empty list if there are no lines. */
 const paragraph = (lines: readonly string[]): readonly string[] =>
   lines.length === 0 ? [] : ['', ...lines.map((line) => wrapText(line, 2).trimStart())];
 
@@ -184,7 +184,7 @@ function archivesText({ servers }: ClusterStatus): readonly string[] {
   if (known.length === 0) return [];
   const lagging = known.filter(({ behindMs }) => behindMs > ARCHIVE_LAG_THRESHOLD_MS);
   const current = `less than ${seconds(ARCHIVE_LAG_THRESHOLD_MS)} behind`;
-  // An idle server on shared storage has no WAL to archive.
+  // Skip idle servers on shared storage, because they have no WAL to archive.
   const unknown = servers.filter(
     ({ archive, state }) => archive?.behindMs == null && state !== 'ready to take over',
   );

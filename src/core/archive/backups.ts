@@ -122,7 +122,8 @@ export function resolveBackupChain(
   const chain = [backup];
   for (let parent = backup.parent; parent !== null;) {
     const next = backups.find(({ id }) => id === parent);
-    // A corrupt catalogue may contain a cycle, which must not cause an infinite loop.
+    // Stop at a missing parent or a cycle. A corrupt catalogue could otherwise cause an infinite
+    // loop.
     if (next === undefined || chain.includes(next)) return { chain, isWhole: false };
     chain.push(next);
     parent = next.parent;
@@ -151,9 +152,10 @@ function brokenChainReason(backup: BaseBackup, backups: readonly BaseBackup[]): 
 }
 
 /**
- * Returns why a backup is not part of a lineage, or null if it is. Regardless of the available WAL,
- * PostgreSQL rejects such a backup with "requested timeline … is not a child of this server's
- * history" or "does not contain minimum recovery point" (xlogrecovery.c, `InitWalRecovery`).
+ * Explains why a backup does not belong to a timeline history, or returns null if it does belong.
+ * PostgreSQL rejects such a backup regardless of the available WAL, with "requested timeline … is
+ * not a child of this server's history" or "does not contain minimum recovery point"
+ * (xlogrecovery.c, `InitWalRecovery`).
  */
 export function describeTimelineMismatch(
   { id, timeline, stopLsn }: BaseBackup,

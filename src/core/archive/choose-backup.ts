@@ -223,7 +223,8 @@ function checkReachability(
     case 'latest':
       return reachable(hole === null ? null : end);
     case 'lsn':
-      // The WAL up to `untilLsn` is contiguous.
+      // A target at or before `untilLsn` is reachable, because the WAL has no gaps up to that
+      // point.
       return compareLsn(point.lsn, untilLsn) <= 0 ? reachable() : unreachable;
     case 'time':
       if (hadPassedLsn(Date.parse(point.time), untilLsn, context)) return unreachable;
@@ -245,8 +246,8 @@ const hadPassedLsn = (atMs: number, lsn: Lsn, context: ArchiveContext): boolean 
   collectMilestones(context).some((each) => each.atMs <= atMs && compareLsn(each.lsn, lsn) > 0);
 
 /**
- * Whether the WAL appears not to have advanced beyond `lsn` by time `atMs`. This is only an
- * estimate, because a position that was recorded late or on a lagging standby is too low.
+ * Estimates whether the WAL was still at or before `lsn` at time `atMs`. The result can be wrong,
+ * because positions recorded late or on a lagging standby are too low.
  */
 const hadNotPassedLsn = (atMs: number, lsn: Lsn, context: ArchiveContext): boolean =>
   collectMilestones(context).some((each) => each.atMs >= atMs && compareLsn(each.lsn, lsn) <= 0);

@@ -44,8 +44,8 @@ export interface TrackedArchiveGap extends ArchiveGap {
 }
 
 /**
- * A gap counts as persistent after this time, which exceeds two repair passes plus the timeout for
- * fetching one file.
+ * How long a gap must last to count as persistent. This is longer than two repair passes plus the
+ * timeout for fetching one file.
  */
 const PERSISTENT_AFTER_MS = 90_000;
 

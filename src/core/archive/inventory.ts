@@ -31,7 +31,7 @@ export function createSegmentInventory(segments: Iterable<WalSegment>): SegmentI
     .flatMap((timeline) => groupIntoRanges(timeline, numbers.get(timeline) ?? []));
 }
 
-/** Set union. The input ranges may be unordered and may overlap. */
+/** Returns the union of the inventories. The input ranges may be unordered and may overlap. */
 export function mergeSegmentInventories(
   ...inventories: readonly (readonly SegmentRange[])[]
 ): SegmentInventory {

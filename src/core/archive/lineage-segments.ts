@@ -24,7 +24,7 @@ export function segmentsInLineage(
         ? maxSegmentNumber(segmentBytes)
         : segmentNumberAtLsn(endLsn, segmentBytes) - 1,
   }));
-  // A timeline that starts and ends within one segment has no segment of its own.
+  // Drop empty ranges. They occur when a timeline starts and ends within the same segment.
   return mergeSegmentInventories(ranges.filter(({ from, to }) => from <= to));
 }
 

@@ -30,7 +30,7 @@ const FORM = /^([0-9A-Za-z.]+)-([0-9a-f]{32})(|\.[a-z0-9]+)$/;
 export const truncateFileHash = (sha256: string): string =>
   sha256.slice(0, HASH_DIGITS).toLowerCase();
 
-/** Returns null if `name` is not a valid archive file name. */
+/** Parses an archive file name. Returns null if the name is invalid. */
 export function parseStoredWalFileName(name: string): StoredWalFile | null {
   const [, fileName = '', hash, ending] = FORM.exec(name) ?? [];
   const compression = COMPRESSIONS.find((each) => EXTENSIONS[each] === ending);

@@ -75,7 +75,7 @@ export function formatWalFileName(file: WalFile): string {
   }
 }
 
-/** Returns null if `name` is not a valid segment name for this segment size. */
+/** Parses a WAL segment name. Returns null if the name is invalid for this segment size. */
 export function parseWalSegmentName(name: string, segmentBytes: number): WalSegment | null {
   const file = parseWalFileName(name);
   if (file?.kind !== 'segment') return null;

@@ -60,7 +60,8 @@ export function buildRecoveryWindowReport(
     timeline,
     points: {
       earliest: { lsn: earliest.lsn, at: timeText(earliest.atMs) },
-      // A backup or WAL file can be written long after its last commit, so its time is not used.
+      // Leave the time unknown. The timestamp of a backup or WAL file would be misleading, because
+      // the file may have been written long after the last commit that it contains.
       latest: { lsn: latestLsn, at: null },
     },
     because,
@@ -78,7 +79,8 @@ export interface ArchivedSegmentLookup {
 /**
  * Extends the recovery window to include the archived part of the open segment. The report may
  * predate that segment, so the window is extended only if all intervening segments are in the
- * archive. If the window already includes the `copied` position, only its time is taken.
+ * archive. If the window already includes the `copied` position, only the window's end time is
+ * updated.
  */
 export function extendRecoveryWindowToOpenSegment(
   report: RecoveryWindowReport | null,

@@ -30,7 +30,7 @@ export interface BackupInstruction {
   readonly compression: Compression;
   /** Read rate limit, or null for unlimited. */
   readonly bytesPerSecondMax: number | null;
-  /** The reason for the backup, from the user or schedule that requested it. */
+  /** The reason for the backup, as given by the user or schedule that requested it. */
   readonly because: string;
   /** The cluster definition, to be stored with the backup. */
   readonly spec?: unknown;

@@ -65,9 +65,9 @@ export function parseBaseBackupProgress(line: string): BackupProgress | null {
   return { percent: Math.min(Number(percent), 100), bytes: Number(kilobytesDone) * KILOBYTE };
 }
 
-/** Allowance for the WAL segments streamed during the backup. */
+/** Extra disk space to allow for the WAL segments streamed during the backup. */
 const WAL_MARGIN_BYTES = 64 * MEGABYTE;
-/** Allowance for database growth since the last comparable backup. */
+/** A multiplier that accounts for database growth since the last comparable backup. */
 const GROWTH_FACTOR = 1.2;
 /**
  * The assumed ratios of backup size to database size when there is no comparable backup. The values
@@ -101,7 +101,10 @@ export function estimateBackupBytes(
   return Math.ceil((last === undefined ? guess : last.bytes * GROWTH_FACTOR) + WAL_MARGIN_BYTES);
 }
 
-/** A physical backup in plain format is never compressed, even if compression was requested. */
+/**
+ * Returns the compression method that is actually used. A physical backup in plain format is never
+ * compressed, even if compression was requested.
+ */
 export const getEffectiveBackupCompression = ({
   method,
   format,

@@ -30,7 +30,10 @@ const SESSION = [
   'role=none',
 ];
 
-/** Uses a connection string so that special characters in the database name are taken literally. */
+/**
+ * Builds the argument that selects the database. It uses a connection string so that special
+ * characters in the database name are treated literally.
+ */
 const connectionArgument = (database: string): string =>
   `--dbname=dbname=${quote(database)} options=${quote(SESSION.map((each) => `-c ${each}`).join(' '))}`;
 

@@ -45,7 +45,10 @@ export const hasBackupFailure = ({
     ? null
     : isManualBackupFailure(lastBackup) || schedules.some(({ failure }) => failure !== undefined);
 
-/** Failures of scheduled backups are tracked separately, by `updateScheduleFailures`. */
+/**
+ * Whether the result is a failed manual backup. Scheduled backup failures are tracked separately by
+ * `updateScheduleFailures`.
+ */
 const isManualBackupFailure = ({ problem, isCalledOff, schedule }: BackupResult): boolean =>
   problem !== null && isCalledOff !== true && schedule === undefined;
 

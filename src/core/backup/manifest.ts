@@ -8,7 +8,10 @@ import { type BackupFileEntry } from './file-list';
 
 export interface BackupManifest {
   readonly wal: BackupWalRange;
-  /** Paths are relative to the data directory. WAL files and the manifest itself are not listed. */
+  /**
+   * The files in the backup, with paths relative to the data directory. WAL files and the manifest
+   * itself are not listed.
+   */
   readonly files: readonly BackupFileEntry[];
 }
 
@@ -16,7 +19,7 @@ export interface BackupManifest {
 export interface BackupManifestContent {
   readonly majorVersion: number;
   readonly systemIdentifier: string;
-  /** Paths are relative to the data directory. */
+  /** The files in the backup, with paths relative to the data directory. */
   readonly files: readonly (BackupFileEntry & { readonly modifiedAt: Date })[];
   readonly wal: readonly BackupWalRange[];
 }
@@ -26,7 +29,7 @@ const MIN_VERSION_WITH_SYSTEM_IDENTIFIER = 17;
 
 interface RawManifest {
   readonly Files?: readonly {
-    /** Absent if the name is not valid UTF-8. */
+    /** The file's path. Absent if the path is not valid UTF-8. */
     readonly Path?: string;
     readonly Size: number;
     readonly 'Checksum-Algorithm'?: string;
@@ -44,7 +47,8 @@ export function parseBackupManifest(text: string): BackupManifest {
   const { Files: files = [], 'WAL-Ranges': ranges = [] } = JSON.parse(text) as RawManifest;
   const [first, ...others] = ranges;
   if (first === undefined) throw new Error('the backup manifest contains no WAL range');
-  // There are several ranges if a standby switched timelines during the backup.
+  // Merge the WAL ranges. A manifest has more than one if a standby switched timelines during the
+  // backup.
   const wal = others.reduce<BackupWalRange>((all, range) => join(all, walOf(range)), walOf(first));
   return {
     wal,

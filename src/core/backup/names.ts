@@ -1,6 +1,8 @@
 /** Backup IDs and file paths. They may come from other machines and are treated as untrusted. */
 
-/** An ID is a single directory name, which rules out path traversal. */
+/**
+ * Matches a valid backup ID. An ID must be a single path component, which prevents path traversal.
+ */
 const ID = /^[0-9A-Za-z][0-9A-Za-z-]{0,62}$/;
 
 export const isBackupId = (text: string): boolean => ID.test(text);

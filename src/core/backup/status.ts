@@ -7,8 +7,8 @@ export interface BackupStatus extends Omit<BackupSummary, 'verification'> {
   /** The servers whose archive volumes hold the backup, sorted by name. */
   readonly on: readonly string[];
   /**
-   * The servers whose copy of this backup is unconfirmed because their reported backup list is
-   * stale. Absent if there are none.
+   * The servers that reported a copy of this backup, but whose backup list is now out of date.
+   * Absent if there are none.
    */
   readonly unconfirmedOn?: readonly string[];
   /**
@@ -38,7 +38,7 @@ export interface ScheduleStatus {
    */
   readonly lastDueAt: string | null;
   readonly lastBegunAt: string | null;
-  /** Absent unless the schedule has an unresolved failure. */
+  /** The schedule's unresolved failure, if any. */
   readonly failure?: ScheduleFailure;
 }
 
@@ -54,7 +54,8 @@ export function buildBackupStatuses({ servers }: ClusterView): readonly BackupSt
     const [first] = backupCopies;
     if (first === undefined) return [];
     const { verification: _, ...summary } = first.backup;
-    // A server that has not yet processed a later dump still reports this dump as the newest.
+    // Check for a newer dump. A server that has not processed the newer dump yet still reports this
+    // one as the newest.
     const hasLaterDump = copies.some(
       ({ backup }) => backup.retention === NEWEST_DUMP && backup.stoppedAt > summary.stoppedAt,
     );

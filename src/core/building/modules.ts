@@ -42,7 +42,10 @@ export function planNodeModulesLayout(
 
 const MODULES = 'node_modules/';
 
-/** Node searches `node_modules` in every ancestor directory. */
+/**
+ * Finds the package that an import would resolve to. Like Node, it searches `node_modules` in every
+ * ancestor directory.
+ */
 function findVisiblePackage(
   at: string,
   name: string,

@@ -5,7 +5,7 @@ import { type PostgresVersion } from '../spec/spec';
 /** The major versions that a cluster file may specify. */
 export const POSTGRES_VERSIONS: readonly PostgresVersion[] = [15, 16, 17, 18];
 
-/** PostgreSQL is either installed from packages on Debian or provided by a base image. */
+/** Describes how an image gets PostgreSQL: either from Debian packages or from a base image. */
 export type ImageRecipe =
   | { readonly kind: 'packages'; readonly postgres: number }
   | { readonly kind: 'image'; readonly postgres: number; readonly from: string };
@@ -19,7 +19,7 @@ export const listDockerfileFragments = ({ kind }: Pick<ImageRecipe, 'kind'>): re
   'program.Dockerfile',
 ];
 
-/** Values for the `ARG`s of the Dockerfile. */
+/** Returns the values for the Dockerfile's `ARG` instructions. */
 export const getDockerBuildArguments = (recipe: ImageRecipe): Readonly<Record<string, string>> => ({
   PG_MAJOR: String(recipe.postgres),
   ...(recipe.kind === 'image' ? { BASE: recipe.from } : {}),

@@ -37,7 +37,10 @@ export const checkObjectsReady: ConditionCheck = ({ swarm, desired, spec }) => {
   );
 };
 
-/** Endpoints without a running task are already reported by the `endpoint-waits` rule. */
+/**
+ * Checks that the endpoints are ready. Endpoints without a running task are reported separately by
+ * the `endpoint-waits` rule.
+ */
 export const checkEndpointReady: ConditionCheck = ({ spec, swarm, desired }) => {
   if (spec.endpoint === undefined) return notConfiguredVerdict('no endpoint is configured');
   const services = desired?.endpoints?.services ?? [];
@@ -106,7 +109,8 @@ export const checkUpToDate: ConditionCheck = (view) => {
 };
 
 /**
- * Specs are validated before they are stored, so a stored spec does not need to be checked again.
+ * Reports whether the spec was rejected. Validation is not repeated here, because specs are
+ * validated before they are stored.
  */
 export const checkSpecValid: ConditionCheck = (_, { specRefusal, objection }) =>
   specRefusal === null

@@ -34,7 +34,10 @@ export const ARCHIVE_LAG_MEASUREMENT: MeasurementDefinition = {
   worker: 'open-segment',
   maxAgeMs: 15_000,
 };
-/** The maximum age is generous because the worker's interval grows with the number of databases. */
+/**
+ * The measurement of collation versions. It has a long maximum age because the worker runs less
+ * often as the number of databases grows.
+ */
 export const COLLATION_VERSION_MEASUREMENT: MeasurementDefinition = {
   what: 'its collation versions',
   worker: 'database-contents',
@@ -57,9 +60,9 @@ export const NO_PRIMARY_VERDICT = unknownVerdict(
 );
 
 /**
- * Returns the verdict for a measurement that a server did not report. Versions before 0.3.0 do not
- * report every measurement, so a value missing from such a server must not make the condition
- * false.
+ * Returns the condition result to use when a server did not report a measurement. Servers older
+ * than version 0.3.0 do not report every measurement, so their missing values must not make the
+ * condition false.
  */
 export const missingEvidenceVerdict = ({ server, workers }: Report, what: string): Verdict =>
   workers === undefined
@@ -77,8 +80,8 @@ export function checkWorkerFailure({ server, workers }: Report, worker: string):
 }
 
 /**
- * Returns a verdict if the measurement is stale. Returns null if it is recent, or if the server's
- * version is too old to report on its workers.
+ * Checks whether a measurement is stale, and returns a condition result if it is. Returns null if
+ * the measurement is recent, or if the server's version is too old to report worker status.
  */
 export function checkMeasurementStaleness(
   report: Report,
@@ -102,12 +105,14 @@ export const isMeasurementFresh = (
   measurement: MeasurementDefinition,
 ): boolean => report !== null && checkMeasurementStaleness(report, measurement) === null;
 
-/** Returns a verdict if the server's reported backup list is stale, and null otherwise. */
+/**
+ * Checks that the server's reported backup list is up to date. Returns null if the check passes.
+ */
 export const checkBackupListStaleness = (report: Report): Verdict | null =>
   checkMeasurementStaleness(report, ARCHIVE_CONTENTS_MEASUREMENT) ??
   checkWorkerFailure(report, 'backup-catalogue');
 
-/** Returns a verdict if the measured value is missing or stale, and null otherwise. */
+/** Checks that a measurement is present and up to date. Returns null if the check passes. */
 export const requireFreshMeasurement = (
   report: Report,
   measurement: MeasurementDefinition,
@@ -118,7 +123,10 @@ export const requireFreshMeasurement = (
 
 type ServerCheck = (report: Report, server: ServerView) => Verdict | null;
 
-/** Returns the worst verdict, or null if every server is reporting and passes the check. */
+/**
+ * Runs the check on each server and returns the worst result, or null if every server is reporting
+ * and passes.
+ */
 export const checkServers = (servers: readonly ServerView[], check: ServerCheck): Verdict | null =>
   worstVerdict(
     servers.map((server) =>
@@ -132,8 +140,8 @@ const isRunning = ({ asPrimary, asStandby }: ServerView): boolean =>
   (asPrimary ?? asStandby) !== null;
 
 /**
- * Checks only the servers on which PostgreSQL is running. The verdict is unknown if any server is
- * not reporting or no server is running.
+ * Runs the check only on servers where PostgreSQL is running. The result is unknown if any server
+ * is not reporting or no server is running.
  */
 export const checkRunningServers = ({ servers }: ClusterView, check: ServerCheck): Verdict | null =>
   checkServers(servers, (report, server) => (isRunning(server) ? check(report, server) : null)) ??

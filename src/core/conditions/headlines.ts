@@ -1,4 +1,4 @@
-/** Short descriptions of false conditions, shown by the CLI and the web page. */
+/** Short headlines that the CLI and the web UI show for failed conditions. */
 import { type ConditionType } from '../rules/rule';
 
 interface Headlines {
@@ -232,7 +232,10 @@ const UNCHECKED_REASONS = [
   'ServerUnavailable',
 ];
 
-/** Describes a false condition in a short phrase that starts in lowercase and has no period. */
+/**
+ * Returns the headline for a failed condition: a short phrase that starts in lowercase and has no
+ * trailing period.
+ */
 export function getConditionHeadline({
   type,
   reason,
