@@ -90,7 +90,7 @@ export interface Decision {
   readonly because: string;
   /** The steps to apply, in order; empty if the decision is to wait. */
   readonly steps: readonly Step[];
-  /** The findings of the evaluated rules that matched but took no action, in table order. */
+  /** The results of rules that matched but took no action, in evaluation order. */
   readonly findings: readonly RuleFinding[];
 }
 
@@ -108,7 +108,7 @@ export function decide(situation: ClusterSnapshot): Decision {
   return state === null ? registerCluster(situation) : decideOn(buildClusterView(situation, state));
 }
 
-/** The first decision for a new cluster, which creates its state record. */
+/** Returns the decision to create the state record of a new cluster. */
 function registerCluster(situation: ClusterSnapshot): Decision {
   const { record, newUid, leaderEpoch } = situation;
   const { image } = situation;
@@ -151,7 +151,10 @@ function applicableRules({ situation, state }: ClusterView): readonly Rule[] {
   return RULES.filter(({ id }) => isRollbackRule(id) || RULES_DURING_ROLLBACK.includes(id));
 }
 
-/** For a paused cluster, reports findings but returns steps only to handle a rollback. */
+/**
+ * Evaluates the rules. If the cluster is paused, problems are still reported, but the only steps
+ * returned are those that handle a rollback.
+ */
 function evaluate(view: ClusterView): Decision {
   const rules = applicableRules(view);
   const findings: RuleFinding[] = [];

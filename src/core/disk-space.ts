@@ -31,7 +31,7 @@ export interface VolumeMeasurement {
 
 const MEGABYTE = 1024 * 1024;
 const GIGABYTE = 1024 * MEGABYTE;
-/** The stages are ordered from most to least severe. */
+/** The stages of low disk space, from most to least severe. */
 const STAGES = ['full', 'short', 'tight'] as const;
 /**
  * Each stage remains in effect until free space exceeds its threshold by this factor. This prevents
@@ -43,8 +43,8 @@ const REACTION_MS = 5000;
 /** Warn if the volume is forecast to fill up within this time. */
 const FORECAST_WARNING_MS = 60 * 60_000;
 /**
- * The time until the volume is full is not estimated while more than this fraction is free, because
- * a new server's disk usage grows quickly at first and then levels off.
+ * No forecast is made while more than this fraction of the volume is free, because a new server's
+ * disk usage grows quickly at first and then levels off.
  */
 const NEARLY_EMPTY_FRACTION = 0.75;
 

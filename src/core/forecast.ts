@@ -29,8 +29,8 @@ export interface ForecastLine {
 const ROUNDS_MAX = 200;
 
 /**
- * The switchover downtime from benchmarks, used if the cluster has no measurement from its latest
- * role change.
+ * The typical switchover downtime, taken from benchmarks. It is shown if no downtime was measured
+ * during the cluster's latest role change.
  */
 const SWITCHOVER_GAP = 'about 0.4 s (measured: 0.3 to 1.8 s; no transaction is lost)';
 const IN_PLACE_GAP = 'the duration of a PostgreSQL restart';

@@ -15,7 +15,10 @@ export const withFormatVersion = <T extends object>(value: T): T => ({
   ...value,
 });
 
-/** Data from the first release has no version field and counts as version 1. */
+/**
+ * Returns the format version of a stored value. Data from the first release has no version field
+ * and is treated as version 1.
+ */
 export function readFormatVersion(value: unknown): number {
   const version = (value as Readonly<Record<string, unknown>> | null)?.[FIELD];
   return typeof version === 'number' ? version : 1;

@@ -61,7 +61,7 @@ export function simulateStep(situation: ClusterSnapshot, step: Step): ClusterSna
   }
 }
 
-/** A server that is moving to new storage restarts with an empty data volume. */
+/** Simulates moving a server to new storage, which restarts it with an empty data volume. */
 function simulateMove(situation: ClusterSnapshot, server: string): ClusterSnapshot {
   if (situation.state?.storageMove?.server !== server) return situation;
   return withReport(situation, server, {
@@ -126,7 +126,7 @@ function swarmAfter(swarm: ObservedSwarm, step: Exclude<Step, { kind: 'record' }
   }
 }
 
-/** A task that starts running immediately. */
+/** Builds a simulated Swarm task that is already running. */
 const runningTask = (service: string): ObservedTask => ({
   id: service,
   service,
@@ -231,7 +231,10 @@ interface AssignmentResult {
   readonly text: string | null;
 }
 
-/** Returns null if the instance already matches its assignment. */
+/**
+ * Simulates an instance manager carrying out its assignment. Returns null if there is nothing to
+ * do.
+ */
 function simulateAssignment(
   view: ClusterView,
   server: ServerView,

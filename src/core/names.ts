@@ -87,8 +87,8 @@ export const NEXT_ROOT_KEY_FILE = `${ROOT_KEY_FILE}.next`;
  */
 export const REGISTRY_CREDENTIALS_FILE = 'pgswarm.registry';
 /**
- * Swarm secrets are immutable, so the name includes a fingerprint that changes with the
- * credentials.
+ * Returns the secret name for registry credentials. Swarm secrets are immutable, so the name
+ * includes a fingerprint that changes with the credentials.
  */
 export const registrySecretName = (fingerprint: string): string =>
   `${REGISTRY_CREDENTIALS_FILE}.${fingerprint}`;
@@ -96,9 +96,15 @@ export const registrySecretName = (fingerprint: string): string =>
 export type KeyPurpose = 'control' | 'replication' | 'owner' | 'endpoint';
 /** What a secret is used for. During a key rotation, the `next` secret holds all the new keys. */
 export type SecretPurpose = KeyPurpose | 'next';
-/** `next` is the fingerprint of the replacement control key; absent if there is none. */
+/**
+ * The fingerprint of each key. During a key rotation, `next` holds the fingerprint of the new
+ * control key.
+ */
 export type KeyFingerprints = Readonly<Record<KeyPurpose, string>> & { readonly next?: string };
-/** Swarm secrets are immutable, so the fingerprint gives each new key a new name. */
+/**
+ * Returns the secret name for a key. Swarm secrets are immutable, so the name includes the key's
+ * fingerprint.
+ */
 export const secretName = (cluster: string, purpose: SecretPurpose, fingerprint: string): string =>
   `pgswarm.${cluster}.${purpose}.${fingerprint}`;
 /** The secret file that holds the user-supplied TLS certificate. */
@@ -126,7 +132,7 @@ export const hasClusterPrefix = (cluster: string, name: string): boolean =>
 export const REPLICATION_ROLE = 'pgswarm_replication';
 /** Database role that endpoints use to look up clients' passwords. */
 export const ENDPOINT_ROLE = 'pgswarm_endpoint';
-/** Database role that users log in as for superuser access. */
+/** Database role that gives users superuser access. */
 export const SUPERUSER_ROLE = 'pgswarm_superuser';
 /** Temporary database role that inserts the rows while a dump is loaded. */
 export const DUMP_LOADER_ROLE = 'pgswarm_rows';

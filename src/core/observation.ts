@@ -6,11 +6,11 @@ import type { UpstreamConnections } from './memory/upstream-connections';
 import type { Report } from './protocol';
 import type { PrimaryPosition } from './state';
 
-/** Times are in milliseconds on the observer's monotonic clock. */
+/** The observed state of a cluster. Times are in milliseconds on the observer's monotonic clock. */
 export interface Observation {
   /** The latest report from each instance manager, keyed by server name. */
   readonly reports: Readonly<Record<string, ReceivedReport>>;
-  /** Null until the first response from Swarm. */
+  /** The observed Swarm state, or null until Swarm first responds. */
   readonly swarm: ObservedSwarm | null;
   /** When this leader first saw the current phase of the role change. */
   readonly phaseSinceMs: number | null;
@@ -20,7 +20,7 @@ export interface Observation {
    * time at which the new primary became writable is used as the end.
    */
   readonly writeGapMs: number | null;
-  /** The primary's highest LSN that this operator has observed; absent if there is none. */
+  /** The highest primary LSN that this operator has observed, if any. */
   readonly primaryPosition?: PrimaryPosition;
   /** The leases that this term's primary may hold. Expired leases may be omitted. */
   readonly grants: readonly LeaseGrant[];
@@ -109,9 +109,9 @@ export interface ObservedNode {
   readonly id: string;
   readonly hostname: string;
   readonly labels: Readonly<Record<string, string>>;
-  /** `ready`, `down`, `disconnected`, `unknown`. */
+  /** The node's state: `ready`, `down`, `disconnected` or `unknown`. */
   readonly state: string;
-  /** `active`, `pause`, `drain`. */
+  /** The node's availability: `active`, `pause` or `drain`. */
   readonly availability: string;
   /** Whether the node is a Swarm manager and can therefore run an operator. */
   readonly isManager: boolean;
@@ -152,7 +152,7 @@ export interface ObservedTask {
   readonly id: string;
   readonly service: string;
   readonly nodeId: string | null;
-  /** `pending`, `preparing`, `running`, `failed`, `rejected`, `shutdown`, … */
+  /** The task's state, such as `pending`, `running`, `failed` or `shutdown`. */
   readonly state: string;
   readonly desiredState: string;
   /** Docker's message, e.g. `No such image: …`, `port is already allocated`. */

@@ -47,7 +47,7 @@ export interface ClusterDetail extends ClusterStatus {
   readonly findings: readonly Pick<RuleFinding, 'rule' | 'because'>[];
 }
 
-/** `status` is null until the cluster has been observed for the first time. */
+/** Builds a cluster's summary. `status` is null if the cluster has not been observed yet. */
 export function buildClusterSummary(name: string, status: ClusterStatus | null): ClusterSummary {
   if (status === null) return { name, phase: 'Creating', primary: null, servers: [], troubles: [] };
   const failed = status.conditions.filter((each) => each.status === 'False');

@@ -140,7 +140,7 @@ export interface Report {
    * after starting up.
    */
   readonly promiseLeftMs: number | null;
-  /** The primary was told to stop, and any lease that it renewed itself has expired. */
+  /** Set once the primary has been told to stop and its last self-renewed lease has expired. */
   readonly isSelfRenewalOver?: true;
   /** Swarm is stopping the container. A primary requests a switchover before it stops. */
   readonly isLeaving: boolean;
@@ -150,7 +150,10 @@ export interface Report {
   readonly reclonedFor?: string;
   /** Primary only: whether a user has changed the owner's password; absent until checked. */
   readonly isPasswordChanged?: boolean;
-  /** Primary only: the password rotations in the data, while `inheritedPasswords` is pending. */
+  /**
+   * The password rotations found in the database. Reported only by the primary, and only while
+   * `inheritedPasswords` is pending.
+   */
   readonly loginsInData?: LoginRotations;
   /**
    * The status of the declared roles and databases, reported only by the primary. Absent if none
@@ -168,8 +171,8 @@ export interface Report {
    */
   readonly divergence: WalDivergence | null;
   /**
-   * A past term of this former primary for which it has verified that every commit reached the new
-   * primary.
+   * The term in which this server was the primary, if it has since verified that all of its commits
+   * reached the new primary.
    */
   readonly losslessTerm?: number;
   /**
@@ -183,7 +186,10 @@ export interface Report {
    */
   readonly follows?: string;
   readonly volume: VolumeReport;
-  /** Absent before 0.3.0, and until the volume has been used under a 0.3.0 operator. */
+  /**
+   * The metadata that the volume stores for rollback detection. Absent before version 0.3.0, and
+   * until the volume has been used with an operator of that version or later.
+   */
   readonly ledger?: VolumeLedger;
   /** The term in which this primary found that its volume had been rolled back. */
   readonly rolledBackInTerm?: number;
@@ -201,7 +207,8 @@ export interface Report {
   /** The server's address on the cluster network; absent while unknown. */
   readonly address?: string;
   /**
-   * PostgreSQL accepts TLS connections. Absent in earlier versions and in images without OpenSSL.
+   * Set if PostgreSQL accepts TLS connections. Absent in earlier versions and in images without
+   * OpenSSL.
    */
   readonly isEncrypted?: true;
   /**
@@ -218,11 +225,11 @@ export interface Report {
   readonly workers?: readonly WorkerReport[];
   /** Disk space on the data volume, reported even if PostgreSQL is stopped; null until measured. */
   readonly dataVolume: VolumeSpace | null;
-  /** Whether the data disk completes writes. Absent if unknown, and in versions before 0.3.0. */
+  /** The health of the data disk. Absent if unknown. Versions before 0.3.0 omit this field. */
   readonly dataDisk?: DiskHealth;
   /** The status of off-site uploads. Reported only by the server that performs them. */
   readonly remote?: OffSiteReport;
-  /** Null until there is something to archive. */
+  /** The WAL archiving status. Null until there is something to archive. */
   readonly archive: ArchiveReport | null;
   /** The progress of the current or most recent backup. */
   readonly backup: BackupTaskProgress | null;
@@ -292,7 +299,7 @@ export type InterruptionReason =
   | 'NotShutDown';
 
 export interface DeclaredObjectsReport {
-  /** All roles and databases in the current spec have been applied or rejected. */
+  /** Whether all roles and databases in the current spec have been applied or rejected. */
   readonly isDone: boolean;
   /** PostgreSQL's error message; null if everything matches the spec. */
   readonly problem: string | null;
@@ -306,7 +313,9 @@ export interface DeclaredObjectsReport {
 }
 
 export interface LogicalReplicationReport {
-  /** All publications and subscriptions in the current spec have been applied or rejected. */
+  /**
+   * Whether all publications and subscriptions in the current spec have been applied or rejected.
+   */
   readonly isDone: boolean;
   /**
    * An error from reconciling a publication or from dropping an object that was removed from the
@@ -349,7 +358,10 @@ export interface SettingsReport {
    * apply the new values first, and the standby must then restart.
    */
   readonly heldBack: readonly string[];
-  /** PostgreSQL failed to start with the new settings and is running with the previous ones. */
+  /**
+   * The error that prevented PostgreSQL from starting with the new settings. If set, PostgreSQL is
+   * running with the previous settings.
+   */
   readonly refused: Problem | null;
   /**
    * The generation of the spec whose settings have been applied to PostgreSQL. Null while they are
@@ -385,7 +397,9 @@ export interface ArchiveReport {
 export interface SharedStorageReport {
   /** The volume id of the data; null if there is no data. */
   readonly volumeId: string | null;
-  /** The file system can share blocks between copies, so copying is almost instant. */
+  /**
+   * Whether the file system can share blocks between copies, which makes copying almost instant.
+   */
   readonly canClone: boolean;
   readonly bytes: number;
   /** Why the data cannot be copied; absent if it can. */
@@ -439,7 +453,7 @@ export interface VolumeTag {
 export interface ControlData {
   readonly systemIdentifier: string;
   readonly timeline: number;
-  /** `shut down`, `shut down in recovery`, `in production`, `in archive recovery`, … */
+  /** The database cluster state, such as `shut down`, `in production` or `in archive recovery`. */
   readonly clusterState: string;
   /**
    * The REDO LSN of the latest checkpoint. After a clean shutdown of a primary, this is the LSN of
@@ -453,7 +467,7 @@ export interface ControlData {
 export type PostgresReport =
   | {
       readonly state: 'stopped';
-      /** null when there is no data directory. */
+      /** The output of `pg_controldata`, or null if there is no data directory. */
       readonly control: ControlData | null;
       /** Whether `standby.signal` exists, so that PostgreSQL would start as a standby. */
       readonly standbySignal: boolean;
@@ -513,7 +527,7 @@ export interface StreamingStandby {
   readonly sentLsn: Lsn | null;
   readonly flushedLsn: Lsn | null;
   readonly replayedLsn: Lsn | null;
-  /** This field and the following ones are absent in earlier versions. */
+  /** The standby's write LSN. Older versions omit this field and the ones below. */
   readonly writtenLsn?: Lsn | null;
   /** The standby's write, flush and replay lag; null if not measured recently. */
   readonly writeDelayMs?: number | null;
@@ -529,8 +543,8 @@ export interface StandbyReport {
   readonly systemIdentifier: string;
   readonly timeline: number;
   /**
-   * Null until the standby has read all its local WAL after startup, because its final LSN is
-   * unknown until then. Earlier versions report the replay LSN during that time.
+   * The highest LSN that the standby has received. After startup, it is null until the standby has
+   * read all of its local WAL. Earlier versions report the replay LSN during that time.
    */
   readonly receivedLsn: Lsn | null;
   readonly replayedLsn: Lsn;
@@ -592,11 +606,17 @@ export interface Assignment {
   /** An instance ignores an assignment whose epoch or term is older than the last it accepted. */
   readonly leaderEpoch: number;
   readonly term: number;
-  /** An instance ignores the assignment if its volume proves that this lineage is outdated. */
+  /**
+   * Identifies the history of the state record. An instance ignores the assignment if the metadata
+   * on its volume shows that the record is outdated.
+   */
   readonly lineage?: RecordLineage;
-  /** For a standby, the primary's timeline if known. Later timelines must not be followed. */
+  /** The primary's timeline, if known. A standby must not follow any later timeline. */
   readonly primaryTimeline?: number;
-  /** The requested reclone follows `pgswarm resolve`, so the archive must be set aside too. */
+  /**
+   * Set if the reclone was requested by `pgswarm resolve`. In that case, the server must also move
+   * its existing archive aside.
+   */
   readonly isDataDiscarded?: true;
   readonly task: AssignedTask;
   readonly settings: InstanceSettings;
@@ -689,7 +709,10 @@ export type AssignedTask =
        * directory, and any other restore is rolled back.
        */
       readonly accepted?: string;
-      /** After a rollback, the server must start a timeline above this one. */
+      /**
+       * Set after a rollback. The server must start a new timeline with an ID greater than this
+       * value.
+       */
       readonly forkAbove?: number;
     }
   /** Run as a standby of the upstream. */
@@ -752,7 +775,7 @@ export type AssignedTask =
   | {
       readonly kind: 'stop';
       readonly because: string;
-      /** The whole cluster is stopped after a rollback. */
+      /** Set if the whole cluster is being kept stopped because a rollback was detected. */
       readonly isHeld?: true;
     };
 
@@ -770,8 +793,8 @@ export interface LeaseContract {
    */
   readonly maySkip?: number;
   /**
-   * The primary renews its own lease while this is `active`. In every stage, the operator assumes
-   * that it does. See `failover/self-renewal.ts`.
+   * The stage of lease self-renewal. The primary renews its own lease only in the `active` stage,
+   * but the operator assumes that it may do so in any stage. See `failover/self-renewal.ts`.
    */
   readonly selfRenewal?: 'announced' | 'active' | 'revoked';
 }
@@ -799,7 +822,10 @@ export interface HeartbeatResponse {
   readonly positions: Readonly<Record<string, Lsn>>;
   /** How long archiving must stay paused; null if it is not paused. */
   readonly archivePauseMs: number | null;
-  /** Sent only to the server that uploads the off-site copy, since 0.3.0. */
+  /**
+   * Information needed for off-site uploads, sent only to the uploading server. Added in version
+   * 0.3.0.
+   */
   readonly offSite?: UploadContext;
   /** The leading operator's wall-clock time (ISO 8601); absent in earlier versions. */
   readonly now?: string;
@@ -857,11 +883,17 @@ export interface InstanceSettings {
   /** The declared roles and databases other than the owner and its database; absent if none. */
   readonly roles?: readonly RoleSpec[];
   readonly databases?: readonly DatabaseSpec[];
-  /** Older operators omit this field, in which case no publication or subscription is dropped. */
+  /**
+   * The declared publications and subscriptions. Older operators omit this field, in which case
+   * none are dropped.
+   */
   readonly logical?: LogicalReplicationSettings;
   /** Roles whose password was changed by `pgswarm password`; absent if none. */
   readonly logins?: LoginRotations;
-  /** If present, existing passwords are kept. While pending, `logins` must not be applied. */
+  /**
+   * If set, the server keeps the passwords that are already in the database. It must not apply
+   * `logins` while the value is `pending`.
+   */
   readonly inheritedPasswords?: 'pending' | 'recorded';
   /**
    * Tells the server to use the new keys during a key rotation. Set once every server has received
@@ -873,9 +905,9 @@ export interface InstanceSettings {
    * `usesNextKey`, which is ambiguous if a server still has the keys of the previous rotation.
    */
   readonly activeKey?: string;
-  /** If absent, TLS is optional. */
+  /** Set if clients must use TLS. */
   readonly isTlsRequired?: true;
-  /** Absent if clients connect directly. */
+  /** The endpoint settings. Absent if clients connect directly to the servers. */
   readonly endpoint?: EndpointSettings;
 }
 

@@ -22,7 +22,10 @@ export const dataVolumeForDisplay = (report: Report | null): VolumeSpace | null 
     isMeasurementFresh(report, DATA_VOLUME_SPACE_MEASUREMENT),
   );
 
-/** The lag is relative to the server's own WAL, so it stays at zero while no WAL arrives. */
+/**
+ * Whether the reported lag is meaningful. Lag is measured against the WAL that the server has
+ * received, so it stays at zero while no WAL arrives.
+ */
 const isLagKnown = (report: Report | null): boolean =>
   report !== null &&
   getReportedWalEndPosition(report.postgres) !== null &&

@@ -130,7 +130,10 @@ function withoutBaseBackup({ spec, state }: ClusterView): Verdict {
     : AWAITING_BACKUP;
 }
 
-/** A failed drill is reported by the `drill-failed` rule, so this check does not handle it. */
+/**
+ * Checks the restore drill condition. Failed drills are not handled here, because the
+ * `drill-failed` rule reports them.
+ */
 export const checkRestoreDrill: ConditionCheck = ({
   spec,
   state: { lastDrill, drillSchedule },

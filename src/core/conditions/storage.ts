@@ -16,7 +16,8 @@ import {
 import { failedVerdict, passedVerdict, type ConditionCheck } from './verdict';
 
 /**
- * A hung archive volume produces no error, so archive lag above this limit is treated as a failure.
+ * Archive lag above this limit is treated as a failure. This detects a hung archive volume, which
+ * produces no error.
  */
 const MAX_ARCHIVE_LAG_MS = 60_000;
 
@@ -43,8 +44,8 @@ export const checkArchiveVolume: ConditionCheck = (view) =>
   ) ?? passedVerdict('all archive volumes in use have enough free space');
 
 /**
- * Warm standbys are skipped. They accept no connections, so a collation mismatch cannot affect any
- * query.
+ * Checks for collation mismatches. Warm standbys are skipped, because they accept no connections
+ * and so run no queries.
  */
 export const checkCollations: ConditionCheck = (view) =>
   checkRunningServers(view, (report, { asStandby }) =>

@@ -1,4 +1,7 @@
-/** Turns verdicts into conditions: applies the grace period and records when each status changed. */
+/**
+ * Converts check results to conditions, applying the grace period and recording when each status
+ * changed.
+ */
 import { type ConditionType } from '../rules/rule';
 import { type ClusterSnapshot } from '../situation';
 import { type ConditionVerdict } from './verdicts';
@@ -47,8 +50,8 @@ export const verdictToCondition = ({
 });
 
 /**
- * Updates the conditions from new verdicts. If evidence is missing, a True condition stays True for
- * a grace period, and a False condition stays False.
+ * Updates the conditions from new check results. If a result is unknown, a True condition stays
+ * True for a grace period, and a False condition stays False.
  */
 export function trackConditions(
   before: readonly TrackedCondition[],
@@ -78,8 +81,8 @@ const unknownSince = (
 ): number | null => (kind === 'unknown' ? Math.min(earlierMs, nowMs - forMs) : null);
 
 /**
- * The grace period also applies to a newly created cluster, which needs time to take its first
- * measurements.
+ * Whether the grace period applies to a condition. It also applies in a newly created cluster,
+ * which needs time to take its first measurements.
  */
 const allowsGracePeriod = (previous: Condition | undefined): boolean =>
   previous?.status === 'True' || previous?.reason === 'Creating';

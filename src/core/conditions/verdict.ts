@@ -4,15 +4,15 @@ import { type ClusterView } from '../situation';
 
 export interface Verdict {
   /**
-   * - `met`: recent evidence shows that the condition holds.
-   * - `failed`: evidence shows that it does not.
-   * - `unknown`: evidence is missing or stale.
-   * - `inactive`: there is nothing to verify, so the condition is True but claims nothing.
+   * - `met`: recent observations show that the condition holds.
+   * - `failed`: observations show that it does not.
+   * - `unknown`: observations are missing or stale.
+   * - `inactive`: there is nothing to check, so the condition is True without being verified.
    */
   readonly kind: 'met' | 'failed' | 'unknown' | 'inactive';
   readonly reason: string;
   readonly message: string;
-  /** For an `unknown` verdict, a lower bound on how long the evidence has been missing. */
+  /** If the result is `unknown`, a lower bound on how long observations have been missing. */
   readonly forMs?: number;
 }
 
@@ -69,8 +69,8 @@ export const notConfiguredVerdict = (message: string): Verdict =>
 export const SERVER_UNAVAILABLE_REASON = 'ServerUnavailable';
 
 /**
- * Alerts ignore `ServerUnavailable`. It therefore ranks below other unknown verdicts, so that it
- * cannot mask a problem on a different server.
+ * Ranks a check result by severity. Alerts ignore `ServerUnavailable`, so it ranks below other
+ * unknown results to avoid masking a problem on a different server.
  */
 const severity = ({ kind, reason }: Verdict): number =>
   ({ met: 0, inactive: 1, unknown: reason === SERVER_UNAVAILABLE_REASON ? 2 : 3, failed: 4 })[kind];

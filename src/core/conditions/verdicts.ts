@@ -38,10 +38,14 @@ import { checkWorkersHealthy } from './workers';
 
 interface Definition {
   readonly check: ConditionCheck;
-  /** The verdict to use, instead of running the check, until the cluster has been initialized. */
+  /**
+   * The result to report until the cluster has been initialized. The check is skipped during that
+   * time.
+   */
   readonly whileCreating?: Verdict;
   /**
-   * Runs the check even if a rule reports a failure. By default, that failure becomes the verdict.
+   * If set, the check runs even if a rule reports a failure. By default, the rule's failure is used
+   * as the result.
    */
   readonly overridesRules?: true;
   /**

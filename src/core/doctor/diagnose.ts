@@ -118,8 +118,8 @@ export function runDoctorChecks(examined: DiagnosticResults): readonly DoctorFin
 }
 
 /**
- * Skipped checks are reported as an error, because the operators and the CLI rely on the same
- * Docker requests that failed here.
+ * Reports checks that had to be skipped. This counts as an error, because the operators and the CLI
+ * also rely on the Docker requests that failed.
  */
 const skippedChecksFinding = (because: string, subjects: readonly string[]): DoctorFinding => ({
   severity: 'error',

@@ -27,7 +27,7 @@ export interface DiagnosticData {
   /** All running containers on the connected node, including those not managed by Swarm. */
   readonly containers: readonly ContainerDiagnostics[];
   readonly operator: OperatorDiagnostics;
-  /** Null if the CLI does not run on the connected node. */
+  /** Information about the host. Null if the CLI is not running on the connected node. */
   readonly machine: HostDiagnostics | null;
 }
 
@@ -46,7 +46,7 @@ export interface EngineDiagnostics {
   readonly securityOptions: readonly string[];
   readonly loggingDriver: string;
   /**
-   * How far the daemon's clock is ahead of the local clock, as a conservative estimate. Null if
+   * A conservative estimate of how far the daemon's clock is ahead of the local clock. Null if
    * unknown.
    */
   readonly clockAheadMs: number | null;
@@ -63,7 +63,7 @@ export interface NodeDiagnostics extends ObservedNode {
 }
 
 export interface NetworkDiagnostics extends ObservedNetwork {
-  /** The network exists only on the connected node. */
+  /** Whether the network exists only on the connected node. */
   readonly isLocal: boolean;
   /** The configured MTU, or null for Docker's default of 1500. */
   readonly mtu: number | null;
@@ -79,14 +79,17 @@ export interface ServiceDiagnostics {
   readonly image: string;
   /** Whether the service runs pgswarm operators, regardless of its name. */
   readonly isOperator: boolean;
-  /** Swarm is replacing the service's containers. */
+  /** Whether Swarm is replacing the service's containers. */
   readonly isUpdating: boolean;
   /** Whether the service has the root key that all operators share. */
   readonly hasRootKey: boolean;
   readonly ports: readonly PublishedPort[];
 }
 
-/** A published TCP port. Other protocols cannot conflict with PostgreSQL. */
+/**
+ * A published TCP port. Ports that use other protocols are ignored, because they cannot conflict
+ * with PostgreSQL.
+ */
 export interface PublishedPort {
   readonly port: number;
   /** `host` publishes only on the nodes that run a task; `ingress` publishes on every node. */

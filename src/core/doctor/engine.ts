@@ -5,7 +5,7 @@ import { joinWithAnd, type DoctorFinding } from './finding';
 /** The first release that supports Docker API 1.41. */
 export const MIN_DOCKER_VERSION = '20.10';
 
-/** If the initial request to Docker fails, this is the only finding that is reported. */
+/** Reports that the initial request to Docker failed. In that case, nothing else is reported. */
 export const dockerUnreachableFinding = (because: string): DoctorFinding => ({
   severity: 'error',
   code: 'DockerSilent',
@@ -108,9 +108,9 @@ interface SecurityCheckInputs {
 const SOCKET = '/var/run/docker.sock';
 
 /**
- * Checks for Docker security options that prevent pgswarm from running. If the operator on this
- * node responds, it can evidently access the Docker socket, so SELinux and user namespace remapping
- * are not reported.
+ * Checks for Docker security options that prevent pgswarm from running. SELinux and user namespace
+ * remapping are not reported if the operator on this node responds, because that shows it can
+ * access the Docker socket.
  */
 export function checkSecurityOptions({ engine, operator }: SecurityCheckInputs): DoctorFinding[] {
   const { hostname } = engine;

@@ -1,4 +1,4 @@
-/** A finding of `pgswarm doctor`: an observation, its impact and a remedy. */
+/** An issue reported by `pgswarm doctor`, with its impact and a suggested fix. */
 
 /**
  * An error prevents pgswarm or a cluster from working, a warning is a risk, and a note is

@@ -62,7 +62,10 @@ function promotionHint({ nodes }: Nodes, wanted: number): string {
     : `: \`docker node promote ${namesOf(readyWorkers.slice(0, wanted)).join(' ')}\``;
 }
 
-/** Names the nodes whose failure stops a cluster's writes because the Swarm loses quorum. */
+/**
+ * Reports nodes whose failure would cause the Swarm to lose quorum and a cluster to stop accepting
+ * writes.
+ */
 export function checkCriticalNodes({
   nodes,
   clusters,
@@ -99,7 +102,7 @@ export function checkManagerReachability(inputs: Nodes): DoctorFinding[] {
 }
 
 /**
- * Reports if the Swarm leader's node also hosts a cluster's primary. The check uses the primary
+ * Checks whether the Swarm leader's node also hosts a cluster's primary. The check uses the primary
  * named in the spec, which may not be the current one.
  */
 export function checkSwarmLeaderPlacement({
@@ -130,7 +133,10 @@ export function checkSwarmLeaderPlacement({
 
 const IDLE: Readonly<Record<string, string>> = { drain: 'drained', pause: 'paused' };
 
-/** Swarm schedules new tasks only on active nodes, even for global services. */
+/**
+ * Reports managers that are paused or drained. Swarm schedules new tasks only on active nodes, even
+ * for global services.
+ */
 export function checkManagerAvailability(
   inputs: Nodes & { readonly engine: EngineDiagnostics },
 ): DoctorFinding[] {

@@ -185,7 +185,8 @@ export function checkServerStartup({
 // ── operator responses ───────────────────────────────────────────────────────────────────────
 
 /**
- * Operators restart once to receive the root key, and cannot authenticate each other until then.
+ * Whether the operator service is still starting. Operators restart once to receive the root key,
+ * and cannot authenticate each other until then.
  */
 const isStarting = ({ isUpdating, hasRootKey }: ServiceDiagnostics): boolean =>
   isUpdating || !hasRootKey;

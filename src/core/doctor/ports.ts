@@ -25,10 +25,12 @@ interface PortCheckInputs {
 interface PortOwner {
   /** A display name, such as `the service web`. */
   readonly name: string;
-  /** Null for a standalone container. */
+  /** The name of the service, or null for a standalone container. */
   readonly service: string | null;
   readonly port: number;
-  /** Null if the ingress routing mesh publishes the port on every node. */
+  /**
+   * The nodes that publish the port. Null if the ingress routing mesh publishes it on every node.
+   */
   readonly nodeIds: readonly string[] | null;
 }
 

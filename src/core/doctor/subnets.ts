@@ -20,7 +20,7 @@ interface SubnetCheckInputs {
 
 interface ManagedNetwork {
   readonly name: string;
-  /** Null for the operators' network. */
+  /** The cluster that owns the network, or null for the operators' network. */
   readonly cluster: string | null;
   /** The actual subnet, or the declared one if the network does not exist yet. */
   readonly subnet: string;
@@ -80,7 +80,7 @@ const listOccupiedSubnets = (
     around,
   );
 
-/** Uses the same wording as the error from `pgswarm apply`. */
+/** Reports overlapping subnets, using the same wording as the error from `pgswarm apply`. */
 const overlap = (own: ManagedNetwork, rival: UsedSubnet, free: string): DoctorFinding => ({
   severity: 'error',
   code: 'SubnetsOverlap',

@@ -1,12 +1,15 @@
 /**
- * Detects an endpoint that cannot discover the cluster. An endpoint learns the current servers from
- * any server in its initial list, and keeps them in memory. It therefore depends on that list only
- * when it starts.
+ * Detects an endpoint that cannot discover the cluster. At startup, an endpoint must reach one of
+ * the servers in its initial list to learn the current membership. It then keeps the membership in
+ * memory and no longer needs the initial list.
  */
 import { type ObservedTask } from '../observation';
 import { type ClusterView, type ServerView } from '../situation';
 
-/** Allows for the endpoint's startup, clock skew, and Swarm's delay in detecting a failed node. */
+/**
+ * A safety margin that allows for endpoint startup, clock skew, and Swarm's delay in detecting a
+ * failed node.
+ */
 const MARGIN_MS = 60_000;
 
 /** Whether all listed servers have been unavailable since about the time the endpoint started. */
@@ -23,13 +26,17 @@ export function isEndpointStranded(
   );
 }
 
-/** Returns a wall-clock time, or infinity if the server is not known to be unavailable. */
+/**
+ * Returns the wall-clock time at which the server became unavailable, or infinity if it is not
+ * known to be unavailable.
+ */
 function unavailableSinceMs(
   { report, lastSeenMs, task }: ServerView,
   { situation }: ClusterView,
 ): number {
   if (report !== null) return Infinity;
   if (lastSeenMs !== null) return Date.parse(situation.now) - (situation.nowMs - lastSeenMs);
-  // A new operator leader has no reports. Swarm creates a replacement task when a server fails.
+  // A new operator leader has no reports, so fall back to the task's creation time. This
+  // approximates the time of failure, because Swarm creates a replacement task when a server fails.
   return task === null || task.state === 'running' ? Infinity : Date.parse(task.createdAt);
 }

@@ -4,7 +4,10 @@
  * never matches.
  */
 
-/** Accepts `ADDRESS/PREFIX`, or an address and a netmask. Returns null for anything else. */
+/**
+ * Normalizes a range given either as `ADDRESS/PREFIX` or as an address and a netmask. Returns null
+ * for any other input.
+ */
 export function normalizeAddressRange(range: string, netmask = ''): string | null {
   const [text = '', prefix] = range.split('/');
   const address = groupsOf(text);

@@ -19,7 +19,9 @@ export interface HbaTranslation {
 
 interface Token {
   readonly text: string;
-  /** A token that starts with a quotation mark is never a keyword. */
+  /**
+   * Whether the token starts with a quotation mark. A quoted token is never treated as a keyword.
+   */
   readonly isQuoted: boolean;
 }
 
@@ -54,7 +56,9 @@ export function translateHbaForPgBouncer(line: string): HbaTranslation {
   return { rules: method === PASSWORD ? [] : rulesWith('reject'), unsupported };
 }
 
-/** Whitespace separates fields; a comma directly after a token continues the field. */
+/**
+ * Splits a line into whitespace-separated fields. Each field is a comma-separated list of tokens.
+ */
 function parseFields(line: string): readonly (readonly Token[])[] {
   const fields: Token[][] = [];
   let isContinued = false;
@@ -84,7 +88,10 @@ const userColumn = (tokens: readonly Token[]): Column =>
     ? unsupportedColumn('role membership (+)')
     : nameColumn(tokens, ['all']);
 
-/** Quotes every name, because PgBouncer recognizes database keywords in the user column, too. */
+/**
+ * Translates the database or user column. Every name is quoted, because PgBouncer recognizes
+ * database keywords even in the user column.
+ */
 function nameColumn(tokens: readonly Token[], keywords: readonly string[]): Column {
   if (tokens.some(({ text }) => text.startsWith('/'))) {
     return unsupportedColumn('regular expressions');

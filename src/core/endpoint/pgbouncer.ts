@@ -6,7 +6,7 @@ export interface PoolerFiles {
   readonly directory: string;
   readonly users: string;
   readonly hba: string;
-  /** Null if there is no certificate. */
+  /** The TLS certificate and key files, or null if there is no certificate. */
   readonly tls: { readonly certificate: string; readonly key: string } | null;
 }
 
@@ -20,9 +20,9 @@ export interface PoolerEnvironment {
 }
 
 /**
- * Runs at each login, so new roles and changed passwords take effect immediately. Names are
- * schema-qualified because a client can set the search path. pgswarm's internal roles may not log
- * in as clients.
+ * The query that looks up a client's password. It runs at each login, so new roles and changed
+ * passwords take effect immediately. Names are schema-qualified because a client can set the search
+ * path. pgswarm's internal roles may not log in as clients.
  */
 const PASSWORD_QUERY =
   'SELECT rolname, CASE WHEN rolvaliduntil OPERATOR(pg_catalog.<) pg_catalog.now() THEN NULL ELSE rolpassword END ' +
@@ -61,7 +61,8 @@ export function renderPgBouncerConfig(
     max_db_connections: connections,
     ...(major > 1 || minor >= PREPARED_SINCE ? { max_prepared_statements: PREPARED_MAX } : {}),
     ...tlsSettings(files, settings?.isTlsRequired === true),
-    // JDBC always sends this parameter, and PostgreSQL's default is equivalent.
+    // JDBC always sends this parameter. It is safe to ignore, because PostgreSQL's default has the
+    // same effect.
     ignore_startup_parameters: 'extra_float_digits',
     // Retry almost immediately, since failed servers are removed from the configuration.
     server_login_retry: 0.05,

@@ -13,7 +13,7 @@ export interface EndpointSettings {
   readonly clientsMax: number;
   /** The maximum number of server connections per endpoint and database. */
   readonly connectionsMax: number;
-  /** Absent if TLS is optional. */
+  /** Set if clients must use TLS. */
   readonly isTlsRequired?: true;
   /** The `pg_hba.conf` lines applied to clients. Absent if clients may log in from any address. */
   readonly hba?: readonly string[];

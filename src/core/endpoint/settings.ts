@@ -34,8 +34,9 @@ const maxEndpointCount = ({ servers, endpoint }: Spec): number =>
 const ALLOW_ALL_RULES = translateHbaForPgBouncer('host all all all scram-sha-256').rules.join('\n');
 
 /**
- * The endpoint must enforce the HBA rules, because PostgreSQL sees the endpoint's address instead
- * of the client's. Returns null if any client may log in with a password.
+ * Returns the HBA rules for the endpoint to enforce, or null if any client may log in with a
+ * password. PostgreSQL cannot enforce them, because it sees the endpoint's address instead of the
+ * client's.
  */
 function clientHbaRules(lines: readonly string[]): readonly string[] | null {
   const rules = lines.flatMap((line) => translateHbaForPgBouncer(line).rules);

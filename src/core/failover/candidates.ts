@@ -77,8 +77,9 @@ export function evaluateFailoverCandidates(view: ClusterView): CandidateEvaluati
 }
 
 /**
- * With shared storage, every server that can read the data is equally up to date. The server whose
- * directory already holds the data ranks first, because it does not need to copy anything.
+ * Evaluates the candidates on shared storage, where every server that can read the data is equally
+ * up to date. The server whose directory already holds the data ranks first, because it does not
+ * need to copy anything.
  */
 function evaluateOnSharedStorage(view: ClusterView, knownLsn: Lsn | null): CandidateEvaluation {
   const fit: FailoverCandidate[] = [];
@@ -113,8 +114,8 @@ const byRank =
     a.server.name.localeCompare(b.server.name);
 
 /**
- * Returns the highest LSN that the primary is known to have written, based on its reports in this
- * term, those of its standbys, and the state record.
+ * Returns the highest LSN that the primary is known to have written. It is derived from the
+ * primary's reports in this term, the standbys' reports and the state record.
  */
 export function lastKnownPrimaryLsn(view: ClusterView): Lsn | null {
   const { state, primary } = view;
@@ -130,7 +131,7 @@ export function lastKnownPrimaryLsn(view: ClusterView): Lsn | null {
     observedPrimaryLsn(view),
     ...upstreamLsns,
   ]);
-  // The stored position can be arbitrarily old, so it cannot replace an unknown position.
+  // If no LSN was observed, do not fall back to the stored LSN, because it can be arbitrarily old.
   return lsn === null ? null : maxLsn([lsn, storedPrimaryLsn(view)]);
 }
 
@@ -165,8 +166,8 @@ export function highestReceivedLsn({ asStandby, spec }: ServerView): Lsn | null 
 }
 
 /**
- * A standby that still streams from the old primary may receive and acknowledge more WAL, so its
- * LSN is not final.
+ * Whether the standby is still streaming from the old primary. If so, it may receive and
+ * acknowledge more WAL, so its LSN is not final.
  */
 const isStillStreaming = ({ asStandby }: ServerView, { change }: ClusterState): boolean =>
   change !== null && change.harmless !== null && asStandby?.receiver?.status === 'streaming';
@@ -197,9 +198,9 @@ function checkAvailability(server: ServerView, view: ClusterView): PromotionBloc
 }
 
 /**
- * When no operator is reachable, the primary asks only the peers in its lease contract to extend
- * its lease. Promoting any other server could cause split-brain, because the primary might keep
- * running.
+ * Rejects a candidate that is not one of the primary's lease peers. When no operator is reachable,
+ * the primary asks only those peers to extend its lease. If any other server were promoted, the
+ * primary might keep running and cause split-brain.
  */
 function checkPeerEligibility(name: string, view: ClusterView): string | null {
   const { contract, request, primary } = view.state;
@@ -280,8 +281,8 @@ function checkStandbyData(
 }
 
 /**
- * If a standby has replayed WAL that its primary never wrote, its LSN cannot be compared with those
- * of other standbys.
+ * Rejects a standby that has replayed WAL that its primary never wrote, because its LSN is not
+ * comparable with those of other standbys.
  */
 const checkStrayWal = (strayLsn: Lsn | undefined): string | null =>
   strayLsn === undefined

@@ -11,7 +11,7 @@ import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ServerView, type ClusterView } from '../situation';
 import { type ServerSpec } from '../spec/spec';
 
-/** A peer that has not reported for this long is removed from the contract. */
+/** A peer that has not reported for this long is removed from the primary's list of lease peers. */
 const PEER_REPORT_TIMEOUT_MS = 60_000;
 
 /** Returns how many peers may be unreachable when the primary asks them to extend its lease. */
@@ -44,7 +44,7 @@ export function initialLeaseContract(view: ClusterView, primary: string): LeaseC
   return buildContract(view, peers, canSkip(successor, view));
 }
 
-/** The contract sent to the primary in its assignment. */
+/** Returns the lease contract to include in the primary's assignment. */
 export function assignedLeaseContract(view: ClusterView): LeaseContract | null {
   const recorded = view.state.contract;
   const wanted = desiredLeaseContract(view);
@@ -98,10 +98,16 @@ function buildContract(
   return withMaySkip(isSkipping ? peersToSkip(peers) : 0, { ttlMs, peers: peers.toSorted() });
 }
 
-/** The primary may skip an unreachable peer only if another peer remains to extend its lease. */
+/**
+ * Returns how many unreachable peers the primary may skip. A peer can be skipped only if another
+ * one remains to extend the lease.
+ */
 export const peersToSkip = (peers: readonly string[]): number => (peers.length > 1 ? 1 : 0);
 
-/** Sets the stage of self-renewal. It is the last field, because contracts are compared as JSON. */
+/**
+ * Returns the lease contract with `selfRenewal` set to the given stage. That field must come last,
+ * because contracts are compared as JSON strings.
+ */
 export const withSelfRenewal = (
   selfRenewal: LeaseContract['selfRenewal'],
   { selfRenewal: _, ...contract }: LeaseContract,
@@ -121,9 +127,10 @@ function canSkip(primary: ServerView | null, { state }: ClusterView): boolean {
 }
 
 /**
- * A server becomes a peer by replicating from this primary, directly or through another standby. A
- * peer that has not reported for a long time is removed, because it cannot extend the lease. Peers
- * are removed only while the primary is running, since they could not be added back otherwise.
+ * Whether the server should be a lease peer. A server qualifies by replicating from this primary,
+ * directly or through another standby. A peer that has not reported for a long time is removed,
+ * because it cannot extend the lease. Peers are removed only while the primary is running, since
+ * they could not be added back otherwise.
  */
 function isPeer(server: ServerView, view: ClusterView): boolean {
   const { name, spec, lastSeenMs } = server;

@@ -2,8 +2,8 @@
 import { type LastRoleChange, type DataLoss, type DataLossVerdict } from '../state';
 
 /**
- * Returns the data loss verdict, inferring it if necessary. Versions before 0.3.0 omit the verdict
- * and report an unknown loss as zero bytes.
+ * Returns the data loss classification of a role change. It has to be inferred for records written
+ * before version 0.3.0, which omit it and store an unknown loss as zero bytes.
  */
 export const getDataLossVerdict = ({ kind, loss }: LastRoleChange): DataLossVerdict =>
   loss ?? (kind === 'failover' || kind === 'restore' ? 'unknown' : 'none');

@@ -1,4 +1,4 @@
-/** Decides whether a primary is replaced because its data disk hangs or returns errors. */
+/** Decides whether to fail over when the primary's data disk hangs or returns errors. */
 import { DEFAULT_DISK_TIMEOUT_MS, type DiskHealth } from '../servers/disk-health';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { type ClusterView, type ServerView } from '../situation';
@@ -8,11 +8,15 @@ import { evaluateFailoverCandidates } from './candidates';
 /** If a failover could lose commits, a failing disk is given this long to recover. */
 const ASYNC_ERROR_TIMEOUT_MS = 10_000;
 
-/** Explains why the primary is not replaced despite its disk fault; null if a failover is due. */
+/**
+ * Returns the reason for not failing over despite the primary's disk fault, or null if the failover
+ * should proceed.
+ */
 export function findDiskFailoverObstacle(view: ClusterView, fault: DiskHealth): string | null {
   const { spec, state, servers } = view;
   if (servers.length === 1) return 'the cluster has no standby';
-  // Blocked processes cannot exit, so only an expired lease proves that they have been fenced.
+  // Processes that are blocked on disk I/O cannot exit, so lease expiry is the only proof that the
+  // primary has been fenced.
   if (spec.failover.mode === 'manual' || state.contract === null) {
     return 'automatic failover is disabled';
   }
@@ -27,14 +31,17 @@ export function findDiskFailoverObstacle(view: ClusterView, fault: DiskHealth): 
   if (fault.stateAgeMs < waitMs) {
     return `a failover starts if the fault lasts for ${formatDuration(waitMs)}`;
   }
-  // After a stall on all servers, the disks do not return at exactly the same time. The primary
-  // therefore gets the full timeout again, counted from the recovery of a standby's disk.
+  // If the disks of all servers stall, they may not recover at the same time. To avoid an
+  // unnecessary failover, restart the primary's timeout when a standby's disk recovers.
   return fault.state === 'stalled' && !fit.some(({ server }) => hasDiskWorkedFor(server, timeoutMs))
     ? `a failover requires a standby whose disk has worked for ${formatDuration(timeoutMs)}`
     : null;
 }
 
-/** Returns null if this kind of fault never causes a failover. */
+/**
+ * Returns how long a disk fault is tolerated before a failover, or null if this kind of fault never
+ * causes one.
+ */
 function faultTimeoutMs(view: ClusterView, fault: DiskHealth): number | null {
   if (fault.state === 'failing') {
     const isLossless = view.state.sync.guaranteed !== null || usesSharedStorage(view);

@@ -22,8 +22,8 @@ export const currentFencingQuorum = (view: ClusterView): FencingQuorum =>
   countFencingQuorum(view, (server) => hasNoActivePromise(server, view));
 
 /**
- * Counts the peers that have answered this roll call. They will not extend the primary's lease
- * while the roll call lasts.
+ * Counts the peers that have answered the given failover roll call. They will not extend the
+ * primary's lease until the roll call ends.
  */
 export const rollCallFencingQuorum = (rollCall: string, view: ClusterView): FencingQuorum =>
   countFencingQuorum(view, (server) => {

@@ -54,9 +54,9 @@ export interface LeadershipTiming {
 }
 
 /**
- * These timings tolerate two consecutive failed renewals. A primary's lease must not outlast the
- * operator's leader lease, so the leader lease is renewed every second to leave room for a full
- * primary lease of the default duration.
+ * The leader election timings, chosen to tolerate two consecutive failed renewals. A primary's
+ * lease must not outlast the leader lease. The leader therefore renews every second, so that it has
+ * enough time left to grant a primary lease of the default duration.
  */
 export const LEADERSHIP_TIMING: LeadershipTiming = {
   renewEveryMs: 1_000,
@@ -77,8 +77,8 @@ export interface LeadershipView {
   /** This operator's current period of leadership; null if it is not the leader. */
   readonly reign: LeadershipPeriod | null;
   /**
-   * The time by which all leases that this operator granted as leader will have expired. They can
-   * still be valid if the operator stepped down early.
+   * The time by which all primary leases granted by this operator will have expired. If the
+   * operator steps down early, those leases can outlast its leadership.
    */
   readonly ownLeasesEndMs: number;
   readonly nowMs: number;
@@ -166,8 +166,9 @@ export const renewLeaderRecord = (record: LeaderRecord): LeaderRecord => ({
 });
 
 /**
- * The highest leader epoch in the clusters' records, used if the leader record is missing. A leader
- * with a lower epoch could not write those records, and servers would reject its assignments.
+ * Returns the highest leader epoch in the clusters' records, for use when the leader record is
+ * missing. A leader with a lower epoch could not write those records, and servers would reject its
+ * assignments.
  */
 export const highestLeaderEpoch = (records: readonly unknown[]): number =>
   Math.max(

@@ -25,7 +25,7 @@ import { formatDuration } from '../spec/quantities';
 
 /** The number of heartbeats that may go unanswered without stopping a healthy primary. */
 export const MAX_MISSED_HEARTBEATS = 2;
-/** Time allowed for the last heartbeat before fencing to receive a response. */
+/** How long to wait for a response to the final heartbeat before fencing the primary. */
 export const HEARTBEAT_LATENCY_ALLOWANCE_MS = 600;
 /**
  * Time allowed for a fast shutdown, which refuses new connections and rolls back open transactions.
@@ -45,9 +45,12 @@ export const CLOCK_DRIFT_PPM = 2000;
 /** The maximum lease duration. A longer lease would only delay failover. */
 export const MAX_LEASE_TTL_MS = 5 * 60_000;
 
-/** Offsets from the time the heartbeat was sent, on the instance manager's monotonic clock. */
+/**
+ * The deadlines of a lease, as offsets from the time the heartbeat was sent. They are measured on
+ * the instance manager's monotonic clock.
+ */
 export interface LeaseTimes {
-  /** Refuse connections and begin a fast shutdown unless the lease has been renewed. */
+  /** When to refuse connections and begin a fast shutdown if the lease has not been renewed. */
   readonly stopAtMs: number;
   readonly quitAtMs: number;
   readonly killAtMs: number;
@@ -83,7 +86,10 @@ export function requiredLeaseTtlMs(ttlMs: number, heartbeatMs = HEARTBEAT_INTERV
   return silence + FENCING_SHUTDOWN_BUDGET_MS + kill + clockDriftAllowanceMs(ttlMs);
 }
 
-/** Validates a lease duration. If it is too short, the finding lists the required margins. */
+/**
+ * Validates a lease duration. If it is too short, the error message lists the required safety
+ * margins.
+ */
 export function checkLeaseTtl(path: string, ttlMs: number): ValidationFinding[] {
   const neededMs = requiredLeaseTtlMs(ttlMs);
   if (ttlMs < neededMs) return [leaseTooShortError(path, ttlMs, neededMs)];

@@ -33,11 +33,12 @@ export function proveLosslessPromotion(
 }
 
 /**
- * Whether the old primary can add no commits to the data that is about to be copied. An expired
- * lease is no proof, because a paused virtual machine does not notice that time has passed.
+ * Whether the old primary can no longer commit to the shared data that is about to be copied. Lease
+ * expiry does not guarantee this, because a paused virtual machine does not notice that time has
+ * passed.
  */
 function isSharedDataFinal({ state, primary, spec }: ClusterView): boolean {
-  // A primary accepts no writes before it owns the data.
+  // A primary does not accept writes until it has taken ownership of the shared data.
   if (sharedDataOwner(state) !== state.primary) return true;
   const report = primary?.report;
   if (report?.postgres.state !== 'stopped' || state.change === null) return false;
@@ -54,6 +55,7 @@ export function findRuledOutDataLoss({ state, servers, spec }: ClusterView): Dat
     return measured === null && report?.losslessTerm === term && (report.obeys?.term ?? 0) > term;
   };
   const loss = state.losses.find((each) => each.isGivenUp !== true && isDisproven(each));
-  // A commit that was acknowledged but never flushed leaves no trace in the old primary's WAL.
+  // If commits can be acknowledged before they are flushed, the old primary's WAL cannot prove that
+  // none were lost.
   return loss === undefined || hasUnflushedCommits(spec) ? null : loss;
 }

@@ -12,9 +12,9 @@ const MAX_RETRY_DELAY_MS = 60 * 60_000;
 
 /**
  * Returns a key that changes whenever the cluster's replication topology changes. Returns null if
- * the cluster needs an operator leader right now: during a role change or an outage, or while a
- * standby that should extend the primary's lease is disconnected. A standby that stays down does
- * not prevent a transfer, because it would otherwise slow down the failovers of all other clusters.
+ * operator leadership must not be transferred now: during a role change or an outage, or while one
+ * of the primary's lease peers is disconnected. A standby that stays down is ignored, because
+ * blocking the transfer indefinitely would slow down failovers in all other clusters.
  */
 export function topologyKey(view: ClusterView): string | null {
   const { primary, state, servers } = view;
@@ -36,9 +36,9 @@ export interface HandoverAttempts {
 }
 
 /**
- * Updates the attempts when this operator becomes the leader. If leadership returns immediately,
- * the transfer has failed, for example because no operator runs on the target node. Otherwise, it
- * succeeded and the backoff is reset.
+ * Updates the record of leadership transfer attempts when this operator is elected. If it is
+ * re-elected immediately, the transfer failed, for example because no operator runs on the target
+ * node. Otherwise, the transfer succeeded and the backoff is reset.
  */
 export const attemptsAfterElection = (
   attempts: HandoverAttempts | null,
@@ -46,7 +46,10 @@ export const attemptsAfterElection = (
 ): HandoverAttempts | null =>
   attempts !== null && nowMs - attempts.lastMs < QUIET_PERIOD_MS ? attempts : null;
 
-/** Failed transfers are retried with exponential backoff. */
+/**
+ * Whether it is time to attempt a leadership transfer. Failed transfers are retried with
+ * exponential backoff.
+ */
 export const isHandoverDue = (attempts: HandoverAttempts | null, nowMs: number): boolean =>
   attempts === null ||
   nowMs - attempts.lastMs >= Math.min(QUIET_PERIOD_MS * 2 ** attempts.count, MAX_RETRY_DELAY_MS);

@@ -25,8 +25,8 @@ const UNUSABLE_MAX_MS = 10_000;
 /** A conservative crash recovery rate. Measured rates were 60 MB/s and higher. */
 const RECOVERY_BYTES_PER_MS = 50 * 1024;
 /**
- * If crash recovery is expected to finish within this time, pgswarm waits for it. A failover would
- * require rewinding the old primary.
+ * If crash recovery is expected to finish within this time, pgswarm waits instead of failing over,
+ * which avoids having to rewind the old primary.
  */
 const ACCEPTABLE_RECOVERY_MS = 3_000;
 
@@ -60,10 +60,12 @@ export function haveActiveLeaseHoldersExited(view: ClusterView): boolean {
 
 /**
  * Whether every container that held a lease in this term has exited, including those whose lease
- * has expired. If so, the primary has stopped even if its peers extended its lease. A late exit
- * does not count if the primary may skip a peer, because an unreachable peer may have any number of
- * later commits, or may still be extending the lease. The same applies to an asynchronous primary
- * that may have renewed its own lease.
+ * has expired. If so, the primary has stopped even if its peers extended its lease.
+ *
+ * An exit that Swarm reported late (see `isExitLate`) is not sufficient in two cases. If the
+ * primary may skip a peer, an unreachable peer could have later commits or still be extending the
+ * lease. If an asynchronous primary may renew its own lease, it could have kept committing while it
+ * was unreachable.
  */
 export function haveAllLeaseHoldersExited(view: ClusterView): boolean {
   const { grants } = view.situation.observation;
@@ -117,14 +119,15 @@ function detectBrokenPrimary(view: ClusterView, primary: ServerView): PrimaryFai
   const fault = findDiskFault(primary);
   if (fault !== null && findDiskFailoverObstacle(view, fault) === null) {
     const reason = describeDiskFault(primary) ?? '';
-    // A primary whose stall ends during the failover may keep its role if it has the most WAL.
+    // Do not mark a stalled primary as unusable. If its disk recovers during the failover, it may
+    // remain primary, provided that it has the most WAL.
     return fault.state === 'failing' ? { reason, cause: 'unusable' } : { reason };
   }
   return isWaitingForDisk(primary) ? null : detectUnusablePrimary(view, primary);
 }
 
 /**
- * Whether a current or recent stall explains why PostgreSQL does not respond. In that case,
+ * Whether PostgreSQL is unresponsive because of a current or recent disk stall. In that case,
  * `failover.diskTimeout` applies instead of the shorter timeout for an unresponsive server.
  */
 function isWaitingForDisk({ report }: ServerView): boolean {
@@ -151,8 +154,8 @@ function detectFailedTakeover(view: ClusterView, { report }: ServerView): Primar
 }
 
 /**
- * During an in-place restore, a failover starts only if the user declares the primary dead. Doing
- * so also abandons the restored copy.
+ * Whether the user has declared the primary dead. During an in-place restore, this is the only way
+ * to start a failover, and it abandons the restored copy.
  */
 const isDeclaredDead = ({ request, change }: ClusterState): boolean =>
   request?.primaryIsDead === true && request.acceptsLoss && change?.kind !== 'failover';
@@ -244,7 +247,7 @@ function detectUnusablePrimary(
   const isFull = problem?.reason === 'DataVolumeFull' && state.sync.guaranteed !== null;
   if (downMs(view) < (isFull ? 0 : UNUSABLE_MAX_MS)) return null;
   const detail = problem?.message ?? `PostgreSQL is ${postgres.state}`;
-  // Earlier operators parse this prefix in the stored reason, so its wording must not change.
+  // Older operator versions parse the prefix of this message, so its wording must not change.
   return { reason: `it cannot run: ${detail}`, cause: 'unusable' };
 }
 

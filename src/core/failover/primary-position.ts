@@ -1,19 +1,22 @@
 /**
  * Decides when to store the primary's WAL position, so that the next operator leader can enforce
- * `failover.maxLag`. Storing a position instead of a list of lagging standbys means that a standby
- * becomes eligible as soon as it catches up, without another write.
+ * `failover.maxLag`. The position is stored instead of a list of lagging standbys. This way, a
+ * standby becomes eligible as soon as it catches up, without another write to the state record.
  */
 import { compareLsn, lagBytes, maxLsn, type Lsn } from '../postgres/lsn';
 import { hasDelayedReplay } from '../replication/delayed';
 import { usesSharedStorage } from '../shared-storage/shared-storage';
 import { hasReportGracePeriodElapsed, type ClusterView, type ServerView } from '../situation';
 
-/** The minimum interval between writes. The manual derives the data loss bound from it. */
+/**
+ * The minimum interval between updates of the stored WAL position. The maximum data loss stated in
+ * the manual depends on this value.
+ */
 const POSITION_WRITE_INTERVAL_MS = 30_000;
-/** The ID of the rule that stores the position. */
+/** The ID of the rule that stores the primary's WAL position. */
 export const STORE_POSITION_RULE = 'primary-position-store';
 
-/** The primary's highest LSN that this operator leader has observed in the current term. */
+/** Returns the highest primary LSN that this operator leader has observed in the current term. */
 export function observedPrimaryLsn({ situation, state }: ClusterView): Lsn | null {
   const position = situation.observation.primaryPosition;
   return position?.term === state.term ? position.lsn : null;
@@ -44,7 +47,8 @@ function mayExceedMaxLag(server: ServerView, lsn: Lsn, view: ClusterView): boole
   const { state, spec } = view;
   if (server.name === state.primary || state.volumes[server.name] === undefined) return false;
   if (hasDelayedReplay(server.spec)) return false;
-  // Prefer the primary's view of the standby, because it samples both positions at the same time.
+  // Prefer the standby LSN that the primary reports, because it is sampled at the same time as the
+  // primary's own LSN.
   const primary = view.primary?.asPrimary;
   const row = primary?.standbys.find((each) => each.server === server.name);
   const standbyLsn = maxLsn([row?.flushedLsn, lastReportedLsn(server)]);

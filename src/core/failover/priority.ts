@@ -4,7 +4,7 @@ import { type ClusterView } from '../situation';
 /** The priority of a server that is not listed in `failover.priorities`. */
 export const DEFAULT_FAILOVER_PRIORITY = 100;
 
-/** A delayed standby always has priority 0. */
+/** Returns a server's failover priority. A delayed standby always has priority 0. */
 export function failoverPriority(server: string, { spec }: ClusterView): number {
   const isDelayedStandby = spec.servers.some(
     (each) => each.name === server && hasDelayedReplay(each),

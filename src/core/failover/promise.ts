@@ -1,10 +1,10 @@
 /**
- * A promise is a peer's commitment not to be promoted for a given time. A primary that cannot reach
- * a leading operator may keep accepting writes while it holds enough promises, because it cannot be
- * replaced during that time.
+ * A peer extends the primary's lease by promising not to be promoted for a given time. A primary
+ * that cannot reach the operator leader may keep accepting writes while it holds enough lease
+ * extensions, because it cannot be replaced during that time.
  *
- * Promises are not persisted. An instance manager therefore behaves as if it had given a promise at
- * startup, lasting one lease.
+ * Extensions are not persisted. At startup, an instance manager therefore assumes that it has just
+ * granted one for the full lease duration.
  */
 import { isSameLeaseContract } from './contract';
 import { MAX_LEASE_TTL_MS } from './lease';
@@ -23,13 +23,13 @@ export interface PromiseResponderState {
   readonly term: number;
   /** The assigned task; null before the first assignment. */
   readonly task: AssignedTask['kind'] | null;
-  /** The id of the active roll call; null if there is none. */
+  /** The ID of the failover roll call in progress, or null if there is none. */
   readonly rollCall: string | null;
 }
 
 /**
  * Decides whether to extend the primary's lease. If the request is granted, the caller must record
- * the promise before doing anything else.
+ * the extension before doing anything else.
  */
 export function answerPromiseRequest(
   request: PromiseRequest,
@@ -81,8 +81,8 @@ export const invalidatesPromises = (
 ): boolean => !isSameLeaseContract(contract, next);
 
 /**
- * Returns the time, on the same clock as `nowMs`, at which all of this server's promises will have
- * expired. A new promise never shortens an earlier one.
+ * Returns the time at which all lease extensions granted by this server will have expired, on the
+ * same clock as `nowMs`. A new extension never shortens an earlier one.
  */
 export const extendPromiseDeadline = (
   before: number | null,
@@ -91,9 +91,9 @@ export const extendPromiseDeadline = (
 ): number => Math.max(before ?? -Infinity, nowMs + forMs);
 
 /**
- * Returns how long this server must wait before it can be promoted, or null if it need not wait. It
- * must wait until its promises expire, and for `ttlMs` after startup in case the previous process
- * made a promise. All times are on the same monotonic clock.
+ * Returns how long this server must wait before it can be promoted, or null if it need not wait.
+ * The lease extensions that it granted must expire first. It also waits for `ttlMs` after startup,
+ * in case the previous process granted an extension. All times are on the same monotonic clock.
  */
 export function remainingPromiseMs(
   untilMs: number | null,

@@ -1,9 +1,11 @@
 /**
- * Decides when a primary may renew its own lease. With two managers, the loss of the primary's node
- * leaves no quorum for a failover, so stopping an isolated primary gains nothing. Safety depends
- * only on the recorded stage, never on the list of managers. See docs/development/decisions/019.
+ * Decides when a primary may renew its own lease. In a Swarm with two managers, losing the
+ * primary's node also means losing quorum. No failover is possible then, so there is no benefit in
+ * stopping an isolated primary.
  *
- *   (absent) → announced → active → revoked → (absent)
+ * Self-renewal goes through these stages: (absent) → announced → active → revoked → (absent).
+ * Safety depends only on the stage in the state record, never on the list of managers. See
+ * docs/development/decisions/019.
  */
 import { type ObservedNode } from '../observation';
 import { type LeaseContract, type Report } from '../protocol';
@@ -16,13 +18,17 @@ export interface ServerPlacement {
   readonly primary: string | null;
 }
 
-/** Includes managers that are down, because they still count toward the size of the quorum. */
+/**
+ * Returns all Swarm managers, including those that are down, because they still affect the quorum
+ * size.
+ */
 export const listManagers = (nodes: readonly ObservedNode[]): readonly ObservedNode[] =>
   nodes.filter((node) => node.isManager || isTemporarilyDemoted(node));
 
 /**
- * Whether the primary runs on one of two managers, and losing the other would leave it with neither
- * an operator nor enough peers.
+ * Whether the primary needs to renew its own lease. This is the case if it runs on one of two
+ * managers, and losing the other manager would leave no operator leader and too few peers to extend
+ * the lease.
  */
 export function needsSelfRenewal(
   { nodes, servers, primary }: ServerPlacement,
@@ -35,7 +41,10 @@ export function needsSelfRenewal(
   return peers.filter((peer) => nodeOf(peer) === others[0]?.id).length > maySkip;
 }
 
-/** Instance managers older than 0.3.0 ignore `selfRenewal`. */
+/**
+ * Whether the instance manager supports lease self-renewal. Versions before 0.3.0 ignore
+ * `selfRenewal`.
+ */
 export const supportsSelfRenewal = (report: Report): boolean => report.workers !== undefined;
 
 /** Whether the operator must assume that the primary renews its own lease. */
@@ -43,15 +52,15 @@ export const maySelfRenew = (contract: LeaseContract | null): boolean =>
   contract?.selfRenewal !== undefined;
 
 /**
- * Returns the stage that follows the recorded one. The caller must check that the primary has
- * acknowledged the recorded stage, so that an old report is never mistaken for a confirmation.
+ * Returns the next self-renewal stage. The caller must first check that the primary has
+ * acknowledged the current stage, so that a stale report is never mistaken for a confirmation.
  */
 export function nextSelfRenewalStage(
   { state, swarm, servers, primary }: ClusterView,
   recorded: LeaseContract,
 ): LeaseContract['selfRenewal'] {
   const stage = recorded.selfRenewal;
-  // Only the container that runs PostgreSQL can confirm a stage.
+  // Only the container that is running the primary can acknowledge a self-renewal stage.
   if (swarm === null || primary?.report == null || primary.asPrimary === null) return stage;
   if (stage === 'revoked') return undefined;
   const isWanted =
@@ -68,10 +77,13 @@ export function nextSelfRenewalStage(
 export function hasEndedSelfRenewal({ state: { change, term }, primary }: ClusterView): boolean {
   const { obeys, isSelfRenewalOver } = primary?.lastReport ?? {};
   if (change?.phase !== 'electing' || isSelfRenewalOver !== true) return false;
-  // The roll call gets a new ID once the primary is known to be unable to write.
+  // The roll call ID changes once the old primary is confirmed unable to write, so the IDs need not
+  // match after that point.
   return obeys?.term === term && (obeys.rollCall === change.id || change.harmless !== null);
 }
 
-/** Explains why an unreachable primary that may renew its own lease is not replaced. */
+/**
+ * Explains that failover is blocked because the unreachable primary may be renewing its own lease.
+ */
 export const describeSelfRenewalRisk = ({ state, spec }: ClusterView): string =>
   `${state.primary ?? ''} may still be accepting writes, because it was allowed to renew its own lease on a Swarm with two managers. If it does not return, make sure that it is down, then run: pgswarm promote ${spec.cluster} SERVER --primary-is-dead`;

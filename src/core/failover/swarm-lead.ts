@@ -28,7 +28,9 @@ const MOVED = 'moved';
 export const formatLeaderMoveStartedLabel = (now: string): string => `${MOVING} ${now}`;
 export const formatLeaderMoveFinishedLabel = (now: string): string => `${MOVED} ${now}`;
 
-/** Whether the node is a worker only for the duration of a leadership transfer. */
+/**
+ * Whether the node has been temporarily demoted to a worker in order to transfer Swarm leadership.
+ */
 export const isTemporarilyDemoted = ({ isManager, labels }: ObservedNode): boolean =>
   !isManager && labels[SWARM_LEADER_LABEL]?.startsWith(MOVING) === true;
 

@@ -10,7 +10,10 @@ export interface PrimaryAdoption {
   readonly message: string;
 }
 
-/** Returns null if the file is up to date or pgswarm should not change it. */
+/**
+ * Plans a commit that declares the current primary in the cluster file. Returns null if the file is
+ * up to date or pgswarm should not change it.
+ */
 export function planPrimaryAdoption(
   record: SpecRecord,
   state: ClusterState | null,

@@ -23,13 +23,13 @@ export interface BranchHead {
   /** Only files under this path are read. Empty for the whole repository. */
   readonly path: string;
   readonly commit: Commit;
-  /** Sorted by path. */
+  /** The resource files in this commit, sorted by path. */
   readonly files: readonly GitFile[];
 }
 
 export interface ClusterGitState {
   readonly cluster: string;
-  /** Null if the cluster is not managed through Git. */
+  /** The last applied Git revision, or null if the cluster is not managed through Git. */
   readonly followed: AppliedGitRevision | null;
   /** Whether the branch head is the last applied commit or one of its descendants. */
   readonly isDescendant: boolean;
@@ -82,8 +82,8 @@ const isAlreadyApplied = (
 const SETTLED: GitSyncAction = { kind: 'settled' };
 
 /**
- * Distinguishes rewritten history from a stale copy of the repository: only a rewrite produces a
- * commit that is newer than the one last applied.
+ * Whether the branch head is newer than the last applied commit. This distinguishes rewritten
+ * history from a stale copy of the repository, which cannot contain a newer commit.
  */
 const isNewer = ({ commit }: BranchHead, { head }: AppliedGitRevision): boolean =>
   Date.parse(commit.at) > Date.parse(head.at);
@@ -135,7 +135,10 @@ function handleMissingFile(head: BranchHead, known: ClusterGitState | null): Git
   return { kind: 'hold', reason: 'Orphaned', because };
 }
 
-/** Changing the configured repository, branch or path must not count as removing the file. */
+/**
+ * Whether the last applied file is still within the configured repository, branch and path. A
+ * change to these settings must not be mistaken for removal of the file.
+ */
 const isInTrackedPath = (
   head: BranchHead,
   { repository, branch, path }: AppliedGitRevision,

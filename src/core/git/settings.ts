@@ -101,7 +101,7 @@ function repositoryProblem(repository: string): string | null {
   return `PGSWARM_GIT_REPOSITORY: ${shown} is not a valid repository address; use https://…, ssh://…, git://…, git@host:path, or an absolute path`;
 }
 
-/** An HTTP user name without a password is probably a token, as in `https://ghp_…@github.com/…`. */
+/** Rejects an HTTP user name that is probably a token, as in `https://ghp_…@github.com/…`. */
 const userProblem = ({ repository, tokenFile }: GitSettings): string | null =>
   tokenFile === null && /^https?:\/\/[^/]*@/.test(repository)
     ? 'PGSWARM_GIT_REPOSITORY contains a user name, but PGSWARM_GIT_TOKEN_FILE is not set. If the user name is a token, move it to a secret, because the URL is visible to anyone who can inspect the service or a cluster'
@@ -110,7 +110,8 @@ const userProblem = ({ repository, tokenFile }: GitSettings): string | null =>
 const LOOPBACK = /^http:\/\/(?:[^/@]*@)?(?:localhost|127(?:\.\d+){3}|\[::1\])(?::\d+)?\//;
 
 /**
- * The token is sent in a header of every request, so plain HTTP would expose it to eavesdroppers.
+ * Rejects the use of a token over plain HTTP, because every request would expose it to
+ * eavesdroppers.
  */
 const plaintextTokenProblem = ({ repository, tokenFile }: GitSettings): string | null =>
   tokenFile !== null && repository.startsWith('http:') && !LOOPBACK.test(repository)

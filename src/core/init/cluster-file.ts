@@ -1,7 +1,10 @@
 /** Renders the commented cluster file that `pgswarm init` prints. */
 import { type NewClusterPlan, type PlannedNode } from './plan';
 
-/** `schemaUrl` tells editors where to find the schema for completion and validation. */
+/**
+ * Renders the cluster file. `schemaUrl` tells editors where to find the schema for completion and
+ * validation.
+ */
 export function renderClusterFile(plan: NewClusterPlan, schemaUrl: string): string {
   const { cluster, postgresVersion, nodes, serverPort, endpointPort } = plan;
   return [
@@ -73,6 +76,6 @@ const formatSelector = (node: PlannedNode): string =>
 /** Matches names that a YAML 1.1 or 1.2 parser might read as a number, date, Boolean or null. */
 const AMBIGUOUS_NAME_PATTERN = /^(\d.*|e-?\d+|y|n|yes|no|on|off|true|false|null)$/i;
 
-/** Valid names contain no characters that need escaping. */
+/** Quotes a name if YAML could misinterpret it. Valid names never need escaping. */
 const formatYamlName = (name: string): string =>
   AMBIGUOUS_NAME_PATTERN.test(name) ? `'${name}'` : name;

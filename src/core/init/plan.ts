@@ -14,7 +14,7 @@ export interface SwarmInventory {
   /** All TCP ports published by services or containers on any node. */
   readonly publishedPorts: readonly number[];
   readonly clusters: readonly Spec[];
-  /** Null if pgswarm is not installed. */
+  /** The operators' image, or null if pgswarm is not installed. */
   readonly image: InstalledImage | null;
 }
 
@@ -32,14 +32,17 @@ export interface NewClusterPlan {
   readonly serverPort: number;
   readonly endpointPort: number;
   readonly isSynchronous: boolean;
-  /** Null if a node has too little memory for a useful limit, or has not reported its memory. */
+  /**
+   * The memory limit per server. Null if a node has too little memory for a useful limit, or has
+   * not reported its memory.
+   */
   readonly memoryLimitMb: number | null;
   readonly warnings: readonly string[];
 }
 
 export type PlannedNode = { readonly hostname: string } | { readonly id: string };
 
-/** With two standbys, synchronous commits continue when either standby fails. */
+/** Three servers are recommended, so that synchronous commits can continue if one standby fails. */
 const RECOMMENDED_SERVER_COUNT = 3;
 const MEMORY_STEP_MB = 256;
 /** Below this limit, `shared_buffers` would be smaller than PostgreSQL's default of 128MB. */
@@ -61,7 +64,10 @@ export function assertValidClusterName(name: string): void {
   );
 }
 
-/** Throws if the name is in use, no node is usable or the PostgreSQL version is unknown. */
+/**
+ * Plans a new cluster. Throws if the name is in use, no node is usable or the PostgreSQL version is
+ * unknown.
+ */
 export function planNewCluster(cluster: string, swarm: SwarmInventory): NewClusterPlan {
   if (swarm.clusters.some((spec) => spec.cluster === cluster)) {
     const cause = `cluster ${cluster} already exists. Choose a different name.`;
@@ -114,7 +120,8 @@ function findExclusionReason({ state, availability, platform }: NodeDiagnostics)
  * will host the primary.
  */
 function chooseNodes(swarm: SwarmInventory): readonly NodeDiagnostics[] {
-  // Failover is slower if the failed node was also the Swarm leader.
+  // Avoid placing the primary on the Swarm leader, because failover is slower if both fail
+  // together.
   const leaderLast = (a: NodeDiagnostics, b: NodeDiagnostics): number =>
     Number(a.isSwarmLeader === true) - Number(b.isSwarmLeader === true);
   const candidates = swarm.nodes
@@ -187,7 +194,10 @@ function listQuorumWarnings(
     : [];
 }
 
-/** A cluster's ports count as used even if its services have not been created yet. */
+/**
+ * Lists the ports that a cluster declares. They are treated as in use even if its services do not
+ * exist yet.
+ */
 const listDeclaredPorts = ({ servers, endpoint }: Spec): readonly number[] =>
   [...servers.map(({ port }) => port), endpoint?.port, endpoint?.readOnlyPort].flatMap(
     (port) => port ?? [],
@@ -216,7 +226,7 @@ function memoryBudgetMb(node: NodeDiagnostics, { clusters, nodes }: SwarmInvento
   return Math.floor(halfMb / MEMORY_STEP_MB) * MEMORY_STEP_MB;
 }
 
-/** All servers have the same limit, so the node with the least memory determines it. */
+/** Chooses one memory limit for all servers, based on the node with the least available memory. */
 function planMemory(
   nodes: readonly NodeDiagnostics[],
   swarm: SwarmInventory,

@@ -37,7 +37,7 @@ import {
 export interface InstallationOptions extends GitInstallationOptions {
   readonly image?: ResolvedImage;
   readonly page?: number | boolean;
-  /** A new value revokes all links to the web UI. */
+  /** The salt for web UI links. Changing it revokes all existing links. */
   readonly pageSalt?: string;
   readonly watch?: string | false;
   readonly metricsPort?: string;

@@ -12,8 +12,8 @@ export const resolvePortOption = (
 ): number | null => (chosen === true ? (before ?? defaultPort) : chosen === false ? null : chosen);
 
 /**
- * The published port equals the container port, because the links that pgswarm prints use the
- * container port.
+ * Updates a published port. It must equal the container port, because pgswarm uses that port in the
+ * links it prints.
  */
 export function setPublishedPort(
   name: string,

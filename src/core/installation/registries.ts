@@ -48,7 +48,7 @@ export function withRegistryLogins(
   return withSecrets(spec, [...left, ...added.map(([file, login]) => mountedAt(file, login))]);
 }
 
-/** Like the root key, the credentials are readable only by root. */
+/** Builds the secret mount for registry credentials, which are readable only by root. */
 const mountedAt = (file: string, { name, id }: RegistryLoginSecret): SecretReference => ({
   SecretID: id,
   SecretName: name,

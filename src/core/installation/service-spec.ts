@@ -89,11 +89,11 @@ export const getServiceEnvironment = (spec: ServiceSpec): readonly (readonly [st
     return [name, value.join('=')];
   });
 
-/** Returns null if the variable is unset. */
+/** Returns the value of an environment variable, or null if it is unset. */
 export const getEnvVariable = (spec: ServiceSpec, name: string): string | null =>
   getServiceEnvironment(spec).find(([each]) => each === name)?.[1] ?? null;
 
-/** Reads the variable of each option. Options whose variable is unset or empty are omitted. */
+/** Reads options from their environment variables, omitting those that are unset or empty. */
 export const readEnvOptions = <Option extends string>(
   spec: ServiceSpec,
   variables: Readonly<Record<Option, string>>,
@@ -146,7 +146,8 @@ export function withRootKey(spec: ServiceSpec, id: string | undefined): ServiceS
 }
 
 /**
- * Only root needs to read the key, because the operator runs as root to access the Docker socket.
+ * The file mode of the root key. Only root needs read access, because the operator runs as root to
+ * use the Docker socket.
  */
 const ROOT_ONLY = 0o400;
 

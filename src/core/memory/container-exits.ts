@@ -67,7 +67,10 @@ export function mayContainerBeRunning(
   return !hasHungUp && nowMs - Math.max(ending.endedAtMs, reportedAtMs) < SILENT_MS;
 }
 
-/** Whether the container had been unreachable for more than a lease when its exit was reported. */
+/**
+ * Whether the container had been unreachable for longer than the lease duration when Swarm reported
+ * its exit.
+ */
 export function isExitLate(
   endings: ContainerExits,
   { taskId, endsAtMs }: { readonly taskId: string; readonly endsAtMs: number },

@@ -8,8 +8,8 @@ import { type LeaseGrant } from '../observation';
 export type Leases = readonly LeaseGrant[];
 
 /**
- * At the start of a term or after an operator takeover, assumes that an unknown container holds a
- * lease for `forMs`.
+ * Creates a placeholder lease with an unknown holder, valid for `forMs`. Used at the start of a
+ * term and when the operator leader changes.
  */
 export const assumeOutstandingLease = (forMs: number, nowMs: number): Leases => [
   { taskId: null, endsAtMs: nowMs + forMs },

@@ -59,7 +59,7 @@ export interface ClusterMemoryState {
   readonly phase: { readonly id: string; readonly sinceMs: number } | null;
   readonly swarm: ObservedSwarm | null;
   readonly reports: TrackedReports;
-  /** Absent in decision recordings made by earlier versions. */
+  /** The primary's highest observed LSN. Absent in recordings made by earlier versions. */
   readonly primaryPosition?: PrimaryPosition | null;
   readonly gap: WriteDowntime;
   readonly streams: StreamingStartTimes;
@@ -179,7 +179,7 @@ function applyRecords(memory: ClusterMemoryState, nowMs: number): ClusterMemoryS
 }
 
 /**
- * At the start of a term, the new primary is assumed to hold a lease. This keeps it from being
+ * Starts tracking a new term. The new primary is assumed to hold a lease, so that it is not
  * considered failed before it has had time to request one.
  */
 function newTerm(

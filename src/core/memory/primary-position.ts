@@ -17,7 +17,7 @@ export function advancePrimaryPosition(
   return isKnown ? before : { term: state.term, lsn };
 }
 
-/** An LSN that the current primary must have written, according to this report. */
+/** Derives a lower bound on the current primary's LSN from a server's report. */
 function provenLsn(
   { server, obeys, restored, strayLsn, postgres }: Report,
   state: ClusterState,

@@ -18,7 +18,10 @@ export interface TrackedReports {
 
 export const NO_REPORTS: TrackedReports = { newest: {}, sequences: {}, settled: {}, news: 0 };
 
-/** Returns `before` unchanged for a duplicate or out-of-order report. */
+/**
+ * Records a server's report. Returns `before` unchanged if the report is a duplicate or arrived out
+ * of order.
+ */
 export function recordServerReport(
   before: TrackedReports,
   report: Report,
@@ -38,9 +41,9 @@ export function recordServerReport(
 }
 
 /**
- * Sequence numbers are tracked per boot ID, because reports do not reveal which of two instance
- * manager processes is newer. A delayed report from an old process therefore counts as the latest
- * until the current process reports again.
+ * Records a report's sequence number. Numbers are tracked per boot ID, because reports do not
+ * reveal which of two instance manager processes is newer. A delayed report from an old process is
+ * therefore treated as the latest until the current process reports again.
  */
 export function recordReportSequence(
   before: TrackedReports,
@@ -68,8 +71,8 @@ const VOLATILE_FIELDS: readonly string[] = [
 ];
 
 /**
- * Omits fields that change constantly in a steady cluster, such as LSNs, free space, timers and
- * archiving progress.
+ * Serializes a report without the fields that change constantly, such as LSNs, free space, timers
+ * and archiving progress.
  */
 function serializeStableFields(report: Report): string {
   return JSON.stringify({ ...report, sequence: 0 }, (name, value: unknown) =>

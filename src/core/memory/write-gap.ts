@@ -43,8 +43,8 @@ export const NO_WRITE_DOWNTIME: WriteDowntime = {
 const UNKNOWN = { measuredMs: null, answeredMs: null };
 
 /**
- * The stop instruction is repeated in every heartbeat response, so only its first occurrence marks
- * the start of the downtime.
+ * Records the start of the write downtime. Only the first call has an effect, because the stop
+ * instruction is repeated in every heartbeat response.
  */
 export const startWriteDowntime = (gap: WriteDowntime, nowMs: number): WriteDowntime =>
   gap.stoppedAtMs === null ? { ...gap, stoppedAtMs: nowMs, ...UNKNOWN } : gap;
@@ -105,7 +105,10 @@ function resetForTerm(gap: WriteDowntime, term: number): WriteDowntime {
   };
 }
 
-/** A primary with a stalled disk keeps running, but has not committed since the stall began. */
+/**
+ * Returns how long the data disk has been stalled. The primary keeps running during a stall but
+ * cannot commit.
+ */
 const stalledMs = (disk: Report['dataDisk']): number =>
   disk?.state === 'stalled' ? disk.stateAgeMs : 0;
 

@@ -37,7 +37,9 @@ export const histogram = (help: string, buckets: readonly number[]): MetricFamil
   buckets,
 });
 
-/** Omits null values, because reporting them as 0 would be misleading. */
+/**
+ * Builds metric samples. Null values are omitted, because reporting them as 0 would be misleading.
+ */
 export function buildMetricSamples<Name extends string>(
   labels: Readonly<Record<string, string>>,
   values: Readonly<Partial<Record<Name, number | boolean | null>>>,

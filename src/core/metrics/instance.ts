@@ -12,11 +12,14 @@ import {
   type MetricSample,
 } from './family';
 
-/** Compressing and syncing a segment can take seconds on a slow volume. */
+/**
+ * Histogram buckets for WAL archiving time. Compressing and syncing a segment can take seconds on a
+ * slow volume.
+ */
 const ARCHIVE_SECONDS = [0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30];
 /**
- * The buckets extend beyond the heartbeat timeout, because a heartbeat that times out is retried on
- * the other operators and may still succeed.
+ * Histogram buckets for request duration. They extend beyond the heartbeat timeout, because a
+ * heartbeat that times out is retried on the other operators and may still succeed.
  */
 const REQUEST_SECONDS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.5, 3];
 

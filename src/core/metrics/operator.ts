@@ -2,8 +2,8 @@
 import { counter, gauge, histogram, type MetricFamilies } from './family';
 
 /**
- * A reconciliation round is normally short, as it queries Docker at most twice. The largest buckets
- * cover a Raft election, which can take 20 s.
+ * Histogram buckets for reconciliation time. A round is normally short, because it queries Docker
+ * at most twice. The largest buckets cover a Raft election, which can take 20 s.
  */
 const ROUND_SECONDS = [0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10, 30];
 

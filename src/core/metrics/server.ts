@@ -102,7 +102,10 @@ export const serverMetricFamilies = {
 
 type ServerSample = MetricSample<keyof typeof serverMetricFamilies>;
 
-/** Unknown values are omitted. `pgswarm_server_known` shows whether the server is reporting. */
+/**
+ * Collects the server metrics, omitting unknown values. `pgswarm_server_known` shows whether a
+ * server is reporting.
+ */
 export function collectServerSamples(
   cluster: string,
   server: ServerStatus,

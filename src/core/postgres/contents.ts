@@ -6,7 +6,10 @@
 export interface DatabaseContentsReport {
   /** The databases that have a collation version mismatch. */
   readonly collations: readonly CollationMismatch[];
-  /** Unlogged tables are empty after a crash or promotion (manual: "CREATE TABLE"). */
+  /**
+   * The unlogged tables, which are empty after a crash or promotion (PostgreSQL manual: "CREATE
+   * TABLE").
+   */
   readonly unlogged: TruncatedNameList;
   /** User-created logical replication slots that exist on only one server. */
   readonly slots: readonly LogicalSlot[];

@@ -132,7 +132,10 @@ interface Settings {
   readonly given: ManagedGrants;
 }
 
-/** `subject` is an SQL fragment such as `role "shop"` or `database "shop"`. */
+/**
+ * Returns the statements that reconcile the settings of `subject`, an SQL fragment such as `role
+ * "shop"` or `database "shop"`.
+ */
 function settingStatements(
   subject: string,
   { wanted, present, given }: Settings,
@@ -151,7 +154,10 @@ function settingStatements(
   ];
 }
 
-/** Lowercases the names, because PostgreSQL reports some in mixed case, such as `DateStyle`. */
+/**
+ * Parses `name=value` settings. Names are lowercased, because PostgreSQL reports some in mixed
+ * case, such as `DateStyle`.
+ */
 const parseObservedSettings = (
   observed: { readonly settings: readonly string[] } | undefined,
 ): ReadonlyMap<string, string> => new Map((observed?.settings ?? []).map(splitSetting));
@@ -215,7 +221,10 @@ export function describeLocaleMismatch(
   return `database ${name} has locale ${observed.locale} instead of ${locale}, and PostgreSQL cannot change the locale of an existing database. Dump and restore the data into a new database, or specify the existing locale in the cluster file`;
 }
 
-/** ICU spells `de_DE` as `de-DE`, and libc spells `C.UTF-8` as `C.utf8`. */
+/**
+ * Compares locales, ignoring spelling differences such as `de_DE` and `de-DE` (ICU), or `C.UTF-8`
+ * and `C.utf8` (libc).
+ */
 const isSameLocale = (one: string, other: string): boolean =>
   plainLocale(one) === plainLocale(other);
 const plainLocale = (locale: string): string => locale.toLowerCase().replaceAll(/[-_]/g, '');
@@ -299,7 +308,10 @@ function splitSetting(setting: string): readonly [string, string] {
 
 const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`;
 export const quoteSqlIdentifier = quoted;
-/** Quotes each part separately, because extension parameters have two-part names. */
+/**
+ * Quotes a parameter name. Extension parameters have dotted names, so each part is quoted
+ * separately.
+ */
 const parameter = (name: string): string => name.split('.').map(quoted).join('.');
 export const quoteSqlLiteral = (value: string): string =>
   `${value.includes('\\') ? ' E' : ''}'${value.replaceAll('\\', '\\\\').replaceAll("'", "''")}'`;

@@ -13,14 +13,14 @@ import { REPLICATION_ROLE } from '../names';
 const TYPES = ['local', 'host', 'hostssl', 'hostnossl', 'hostgssenc', 'hostnogssenc'];
 const STRONG = ['scram-sha-256', 'reject', 'peer', 'gss', 'ldap', 'radius', 'pam', 'ident', 'cert'];
 
-/** Methods that are never accepted, and why. */
+/** Authentication methods that are always rejected, each mapped to the reason. */
 const WEAK: Readonly<Record<string, string>> = {
   trust: 'allows anyone who can reach the port to log in without a password',
   password: 'sends the password in clear text',
   md5: 'uses hashes that an attacker can use in place of the password',
 };
 
-/** Methods that are unsafe without TLS, and why. */
+/** Authentication methods that are unsafe without TLS, each mapped to the reason. */
 const EXPOSED: Readonly<Record<string, string>> = {
   ident: 'trusts the client host, whose address can be spoofed without TLS',
   ldap: 'sends the password in clear text, which can be intercepted without TLS',

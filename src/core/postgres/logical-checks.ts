@@ -58,7 +58,8 @@ function checkNames(
       const message = `${quoteForMessage(name)} is declared more than once in the same database`;
       return [createFieldError(at, message, 'remove the duplicate')];
     }
-    // PostgreSQL would truncate the name, and pgswarm would then fail to find the object.
+    // Reject names that are too long. PostgreSQL would truncate them, and pgswarm would then fail
+    // to find the object.
     if (new TextEncoder().encode(name).length > NAME_BYTES_MAX) {
       return [
         createFieldError(
@@ -88,7 +89,7 @@ function checkTable(at: string, table: string): ValidationFinding[] {
   return [createFieldError(at, message, hint)];
 }
 
-/** Parameter names are case-insensitive. */
+/** Looks up a PostgreSQL parameter in the spec, ignoring the case of its name. */
 const parameterOf = ({ postgres }: SpecDraft, wanted: string): string | undefined => {
   const found = Object.entries(postgres?.parameters ?? {}).find(
     ([name]) => name.toLowerCase() === wanted,

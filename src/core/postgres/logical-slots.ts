@@ -11,16 +11,19 @@ export const FAILOVER_SLOTS_MIN_VERSION = 17;
 /** A row of `pg_replication_slots`. */
 export interface LogicalSlotReport {
   readonly name: string;
-  /** The slot should be synchronized to standbys. */
+  /** Whether the slot should be synchronized to standbys. */
   readonly failover: boolean;
-  /** The slot is a synchronized copy, or was one before this server was promoted. */
+  /**
+   * Whether the slot was synchronized from a primary. This remains true after the server is
+   * promoted.
+   */
   readonly synced: boolean;
   /**
    * True if a subscriber could resume from this slot after a promotion. The slot must be valid, and
    * a slot copied from the primary must be fully synchronized.
    */
   readonly usable: boolean;
-  /** A consumer is connected. */
+  /** Whether a consumer is connected to the slot. */
   readonly active: boolean;
   /** The LSN that the subscriber has confirmed, or null if unknown. */
   readonly confirmedLsn: Lsn | null;

@@ -13,7 +13,7 @@ import {
 export interface LoginRotation {
   /** The number of password rotations so far. */
   readonly number: number;
-  /** The previous login is still valid. */
+  /** Whether the previous login is still valid. */
   readonly isOverlapping: boolean;
 }
 
@@ -209,7 +209,10 @@ export interface RoleWithVerifier extends ObservedRole {
   readonly verifier: string | null;
 }
 
-/** Returns each rotated role with its second login. Unlike a setting, membership needs a grant. */
+/**
+ * Pairs each role whose password has been rotated with its second login. The login must be a member
+ * of the role. Its settings alone cannot be trusted, because any role can change its own settings.
+ */
 function findLoginPairs(
   roles: readonly RoleWithVerifier[],
 ): readonly (readonly [RoleWithVerifier, RoleWithVerifier])[] {
@@ -221,7 +224,9 @@ function findLoginPairs(
   });
 }
 
-/** Reconstructs the state of each role's password rotation from the markers on its logins. */
+/**
+ * Reconstructs each role's password rotation state from the rotation numbers stored on its logins.
+ */
 export function findRotationsInData(roles: readonly RoleWithVerifier[]): LoginRotations {
   const numberOf = (login: ObservedRole, parity: number): number => {
     const number = Number(valueOf(login, ROTATION_NUMBER_SETTING));
@@ -239,9 +244,9 @@ export function findRotationsInData(roles: readonly RoleWithVerifier[]): LoginRo
 }
 
 /**
- * Removes markers that would make a later rotation or revocation appear to be complete. A copy of
- * another cluster contains the markers of that cluster's rotations. In inherited data, an earlier
- * version may have set a password on a login that is marked as disabled.
+ * Returns statements that remove stale rotation markers, which would make a later rotation or
+ * revocation appear to be complete. A marker is stale if it was copied from another cluster, or if
+ * it marks a login as disabled although an earlier pgswarm version has since set a password on it.
  */
 export function planMarkerCleanup(
   roles: readonly RoleWithVerifier[],

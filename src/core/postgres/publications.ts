@@ -14,7 +14,10 @@ export interface TableName {
 export interface ObservedPublication {
   readonly name: string;
   readonly hasAllTables: boolean;
-  /** `isInherited` marks a table that was added implicitly as the child of a published table. */
+  /**
+   * The published tables. `isInherited` is true if a table is included only because its parent is
+   * published.
+   */
   readonly tables: readonly (TableName & { readonly isInherited: boolean })[];
   readonly schemas: readonly string[];
   readonly publish: readonly string[];
@@ -82,7 +85,9 @@ function alterStatements(
 
 const publishOf = ({ publish }: PublicationSpec): string => `publish = '${publish.join(', ')}'`;
 
-/** Returns null for a publication of all tables. */
+/**
+ * Returns the SQL list of the publication's tables and schemas, or null if it publishes all tables.
+ */
 function contentsOf({ tables, schemas }: PublicationSpec): string | null {
   const names = tables.map((table) => formatTableName(parseTable(table)));
   const parts = [
@@ -127,14 +132,14 @@ export function parseTableName(text: string): TableName | null {
   return { schema: bare(schema, plainSchema), table: bare(table, plainTable) };
 }
 
-/** Spec validation has already rejected invalid names. */
+/** Parses a table name that has already passed spec validation. */
 function parseTable(text: string): TableName {
   const name = parseTableName(text);
   if (name === null) throw new Error(`invalid table name ${text}`);
   return name;
 }
 
-/** Parses the setting defensively, because a user may have changed it. */
+/** Parses `MANAGED_PUBLICATIONS_SETTING` defensively, because a user may have changed it. */
 export function parseManagedPublications(note: string): readonly string[] {
   try {
     const names: unknown = JSON.parse(note);

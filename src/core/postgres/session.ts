@@ -28,7 +28,8 @@ const CONNECTION_SETTINGS: readonly SessionSetting[] = [
   { name: 'idle_in_transaction_session_timeout', value: '0' },
   { name: 'idle_session_timeout', value: '0' },
   { name: 'tcp_user_timeout', value: '0' },
-  // A standby rejects all queries in serializable transactions.
+  // Override the default isolation level, because a standby rejects all queries in serializable
+  // transactions.
   { name: 'default_transaction_isolation', value: 'read committed' },
 ];
 
@@ -55,8 +56,8 @@ const QUERY_SETTINGS: readonly SessionSetting[] = [
 ];
 
 /**
- * pgswarm's superuser sessions must commit without waiting for a synchronous standby, and their
- * statements must not be logged.
+ * Settings for pgswarm's superuser sessions, which must commit without waiting for a synchronous
+ * standby and must not have their statements logged.
  */
 const AS_SUPERUSER: readonly SessionSetting[] = [
   { name: 'synchronous_commit', value: 'local' },

@@ -34,7 +34,7 @@ export interface ServerEnvironment {
    * manager.
    */
   readonly wal: { readonly command: string; readonly socket: string };
-  /** Absent if TLS is disabled. */
+  /** The TLS certificate and key files. Absent if TLS is disabled. */
   readonly tls?: { readonly certificate: string; readonly key: string };
 }
 
@@ -160,7 +160,7 @@ export function managedParameters(
     wal_level: isWalLevelLogical(user) ? 'logical' : 'replica',
     // Required by pg_rewind if data checksums are off, as in an adopted cluster.
     wal_log_hints: 'on',
-    // A frozen standby must not delay shutdown for the default of 60 s.
+    // Use a short timeout. With the default, a frozen standby could delay shutdown by 60 s.
     wal_sender_timeout: '5s',
     ...(machine.tls === undefined
       ? {}
@@ -304,7 +304,10 @@ const limitsIn = (text: string): Parameters =>
     }),
   );
 
-/** Lowercases the names, which are case-insensitive in PostgreSQL. */
+/**
+ * Returns the user's parameters with lowercase names, because PostgreSQL treats names as
+ * case-insensitive.
+ */
 export const userParameters = <Value>({
   parameters,
 }: {
@@ -465,7 +468,8 @@ export interface RecoveryConfigOptions {
 }
 
 /**
- * Applied only to standbys, because on a primary these settings affect the user's subscriptions.
+ * Parameters that are set only on standbys. On a primary, they would affect the user's
+ * subscriptions.
  */
 const STANDBY_PARAMETERS: Parameters = {
   wal_receiver_timeout: '5s',

@@ -30,11 +30,11 @@ export interface ObservedSubscription {
   readonly name: string;
   readonly database: string;
   readonly publications: readonly string[];
-  /** Null if a user detached the slot (`slot_name = NONE`). */
+  /** The slot name, or null if a user detached the slot (`slot_name = NONE`). */
   readonly slot: string | null;
   readonly connection: string;
   readonly isEnabled: boolean;
-  /** An apply worker is running, although it may be failing. */
+  /** Whether an apply worker is running. A running worker may still be failing. */
   readonly hasWorker: boolean;
   readonly synchronousCommit: string;
   /** The error count since the last statistics reset. */
@@ -57,7 +57,7 @@ export interface ObservedPublisher {
   readonly restricted?: readonly TableName[];
   readonly slot: {
     readonly isActive: boolean;
-    /** The publisher removed WAL that the slot still needed. */
+    /** Whether the publisher has removed WAL that the slot still needed. */
     readonly isLost: boolean;
     readonly lagBytes: number;
   } | null;
@@ -311,8 +311,8 @@ export function describeSubscriptionDropFailure(
 }
 
 /**
- * Detaches the slot first, because DROP SUBSCRIPTION fails if it cannot drop the slot on the
- * publisher.
+ * Returns SQL that detaches the slot and then drops the subscription. With the slot attached, DROP
+ * SUBSCRIPTION fails if it cannot drop the slot on the publisher.
  */
 function withoutSlot(name: string): string {
   const alter = `ALTER SUBSCRIPTION ${quoteSqlIdentifier(name)}`;

@@ -12,7 +12,10 @@ import { lagBytes, type Lsn } from './lsn';
 export interface WalSummarizerState {
   readonly isOn: boolean;
   readonly pid: number | null;
-  /** The summarizer is waiting 10 s after an error. It ignores signals during that time. */
+  /**
+   * Whether the summarizer is sleeping after an error. It sleeps for 10 s and ignores signals
+   * during that time.
+   */
   readonly hasFailed: boolean;
   readonly readLsn: Lsn | null;
   /** The replay LSN on a standby, or the write LSN on a primary. */
@@ -53,7 +56,8 @@ export function isSummarizerStuck(before: WalSummarizerState, now: WalSummarizer
 }
 
 /**
- * A new summarizer starts on the oldest timeline in pg_wal and gets stuck if the segment it needs
- * has been removed. Start it only when a single timeline remains.
+ * Whether it is safe to start the summarizer, which requires that pg_wal contains only one
+ * timeline. A new summarizer starts on the oldest timeline and gets stuck if the segment it needs
+ * has been removed.
  */
 export const canStartSummarizer = ({ timelines }: WalSummarizerState): boolean => timelines === 1;
