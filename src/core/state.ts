@@ -26,7 +26,10 @@ export interface ClusterState {
   readonly uid: string;
   /** A unique ID for this record, present only if `uid` was reused from an earlier cluster. */
   readonly incarnation?: string;
-  /** The identity of that earlier cluster. Removed when the first primary is chosen. */
+  /**
+   * The identity of the earlier cluster whose `uid` was reused. Removed when the first primary is
+   * chosen.
+   */
   readonly predecessor?: ClusterIdentity;
   /**
    * Increases whenever a new operator becomes the leader, so that writes from the previous leader
@@ -35,9 +38,15 @@ export interface ClusterState {
   readonly leaderEpoch: number;
   /** Incremented at every change of primary; 0 until the first primary is chosen. */
   readonly term: number;
-  /** Allows servers to detect a rollback of this record. Read it with `lineageOfRecord`. */
+  /**
+   * The term history and revision, which servers use to detect a rollback of this record. Read it
+   * with `lineageOfRecord`.
+   */
   readonly lineage?: StoredLineage;
-  /** Set from the detection of a rollback until the chosen primary accepts writes. */
+  /**
+   * The detected rollback, if any. It is cleared once the primary chosen by the user accepts
+   * writes.
+   */
   readonly rollback?: Rollback;
   /** The only server that is allowed to accept writes in the current term. */
   readonly primary: string | null;
@@ -55,9 +64,11 @@ export interface ClusterState {
    * been initialized.
    */
   readonly volumes: Readonly<Record<string, RegisteredVolume>>;
-  /** The locations in use by servers that do not use ordinary Docker volumes. */
+  /** The current storage locations. Servers that use only ordinary Docker volumes have no entry. */
   readonly storage?: readonly ServerWithStorage[];
-  /** A move that was requested with `pgswarm reclone`. It is cleared when cloning starts. */
+  /**
+   * A pending storage move, requested with `pgswarm reclone`. It is cleared when cloning starts.
+   */
   readonly storageMove?: StorageMove;
   /** The timeline of this term's primary; null until it has been reported. */
   readonly timeline: number | null;
@@ -68,9 +79,15 @@ export interface ClusterState {
    */
   readonly contract: LeaseContract | null;
   readonly sync: SyncReplicationState;
-  /** The primary's position when a standby was last seen to exceed `failover.maxLag`. */
+  /**
+   * The primary's WAL position, recorded when a standby was last seen lagging by more than
+   * `failover.maxLag`.
+   */
   readonly primaryPosition?: PrimaryPosition & { readonly at: string };
-  /** The standbys' slots that logical subscribers are certain to wait for in the given term. */
+  /**
+   * The standby replication slots that are guaranteed to receive WAL before logical subscribers do.
+   * Valid only in the given term.
+   */
   readonly subscribersAwait?: { readonly term: number; readonly slots: readonly string[] };
   /**
    * The servers' image, unless the spec sets one. It changes on request or during the spec's update
@@ -150,7 +167,7 @@ export interface ClusterState {
   readonly synchronousTerms?: readonly number[];
   /** The recorded data losses, newest last and limited to `MAX_DATA_LOSS_RECORDS` entries. */
   readonly losses: readonly DataLoss[];
-  /** A counter that provides unique ids for role changes, rollouts and restores. */
+  /** A counter that provides unique IDs for role changes, rollouts and restores. */
   readonly changes: number;
   /** The role change in progress. */
   readonly change: RoleChange | null;
@@ -239,7 +256,10 @@ export interface RollingRestart {
 export interface RecloneRequest {
   readonly id: string;
   readonly by: string;
-  /** The data was discarded with `pgswarm resolve`, so PostgreSQL must not start on it. */
+  /**
+   * Set if the user discarded this server's data with `pgswarm resolve`. PostgreSQL must not start
+   * until the server has been recloned.
+   */
   readonly isRequired?: true;
 }
 
@@ -317,7 +337,7 @@ export type RoleChangeCause =
   | 'turn';
 
 export interface RoleChange {
-  /** A unique id of the form `<term>.<number>`. */
+  /** A unique ID of the form `<term>.<number>`. */
   readonly id: string;
   readonly kind: 'switchover' | 'failover' | 'restore';
   readonly from: string;
@@ -326,12 +346,12 @@ export interface RoleChange {
   readonly phase: RoleChangePhase;
   /** The reason as a clause, such as `its lease expired` or `declared in generation 4`. */
   readonly reason: string;
-  /** Absent if the cause does not affect any decision. */
+  /** Why the role change was started. Absent if the cause does not affect any decision. */
   readonly cause?: RoleChangeCause;
   /**
-   * In a failover, the evidence that the old primary can no longer write; null while it may still
-   * be writing. The evidence always predates the current roll call, so the LSNs reported in that
-   * roll call are final.
+   * In a failover, the reason why the old primary can no longer write, or null if it may still be
+   * writing. The standbys are asked for their LSNs after this is established, so the reported LSNs
+   * are final.
    */
   readonly harmless: string | null;
   /** The old primary's last known LSN. */
@@ -355,11 +375,14 @@ export interface RoleChange {
    * written before 0.3.0.
    */
   readonly assessedTerm?: number;
-  /** If this failover interrupted earlier promotions, the terms that those promotions ended. */
+  /** The terms ended by earlier promotions that were still unfinished when this failover began. */
   readonly earlierTerms?: readonly number[];
 }
 
-/** `none` is used only if the new primary is proven to have every acknowledged commit. */
+/**
+ * The result of a data loss assessment. It is `none` only if the new primary is proven to have
+ * every acknowledged commit.
+ */
 export type DataLossVerdict = 'none' | 'unknown' | 'measured';
 
 export interface AbortedSwitchover {
@@ -380,7 +403,10 @@ export interface LastRoleChange {
    * leading operator.
    */
   readonly writeGapMs: number | null;
-  /** The new primary accepts writes, but downtime continues because commits wait for a standby. */
+  /**
+   * Set if the new primary accepts writes but commits are still blocked waiting for a synchronous
+   * standby. This counts as downtime.
+   */
   readonly areCommitsWaiting?: true;
   /** The old primary's final LSN; set only if it shut down cleanly during a switchover. */
   readonly endsAt?: Lsn;

@@ -123,7 +123,7 @@ export interface ClusterStatus {
   readonly unsafeSlots?: readonly UnsynchronizedSlot[];
   /** The backup schedules, in spec order. */
   readonly schedules: readonly ScheduleStatus[];
-  /** The rule id and explanation of the current decision. */
+  /** The rule ID and explanation of the current decision. */
   readonly decision: { readonly rule: string; readonly because: string };
 }
 
@@ -166,7 +166,10 @@ export interface PrimaryLeaseStatus {
    * How many peers may be unreachable when the primary asks for a lease extension; absent means 0.
    */
   readonly maySkip?: number;
-  /** `active` if the primary may renew its own lease; the other values are transitional. */
+  /**
+   * The state of lease self-renewal. The primary may renew its own lease when this is `active`. The
+   * other values are transitional.
+   */
   readonly selfRenewal?: 'announced' | 'active' | 'revoked';
 }
 
@@ -207,7 +210,7 @@ export interface ServerStatus {
   readonly connections: ClientConnectionCounts | null;
   /** Disk space on the data volume; null if unknown. */
   readonly dataVolume: VolumeSpace | null;
-  /** Whether the data disk completes writes; absent if unknown. */
+  /** The health of the data disk; absent if unknown. */
   readonly dataDisk?: DiskHealth;
   /** The status of the WAL archive; null if unknown. */
   readonly archive: ArchiveStatus | null;

@@ -30,7 +30,10 @@ export type SwarmStep =
       readonly ifUnused?: true;
     }
   | {
-      /** Runs as a job on the node, because only the local Docker daemon can remove a volume. */
+      /**
+       * Removes volumes by running a job on their node, because only the local Docker daemon can
+       * remove a volume.
+       */
       readonly kind: 'remove-volumes';
       readonly server: string;
       readonly nodeId: string;

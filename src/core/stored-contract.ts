@@ -13,8 +13,9 @@ import { type ClusterState } from './state';
 
 interface StoredClusterState extends ClusterState {
   /**
-   * Valid only in the leader epoch in which it was written. If the epoch differs, an older operator
-   * that ignores this field has been the leader in the meantime.
+   * A lease contract that uses `maySkip`. It is valid only in the leader epoch in which it was
+   * written. A different epoch means that an older operator, which ignores this field, has since
+   * been the leader.
    */
   readonly contractSkipping?: LeaseContract & { readonly leaderEpoch: number };
   readonly contractSelfRenewing?: LeaseContract & { readonly leaderEpoch: number };

@@ -1,6 +1,9 @@
 /** Status reports for the instance manager's background workers. */
 
-/** Durations are measured on the instance's monotonic clock when the report is created. */
+/**
+ * The status of one background worker. Durations are measured on the instance manager's monotonic
+ * clock when the report is created.
+ */
 export interface WorkerReport {
   /** Stable name in kebab case, used as a metric label. */
   readonly name: string;

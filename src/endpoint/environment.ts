@@ -24,7 +24,10 @@ export interface EndpointEnvironment {
   readonly secretsDirectory: string;
 }
 
-/** Throws `EnvironmentIncomplete` if a required variable is not set. */
+/**
+ * Parses the endpoint's environment variables. Throws `EnvironmentIncomplete` if a required
+ * variable is not set.
+ */
 export function parseEndpointEnvironment(variables: NodeJS.ProcessEnv): EndpointEnvironment {
   const text = (name: string, fallback?: string): string => {
     const value = variables[name] ?? fallback;

@@ -14,14 +14,17 @@ export interface RouteWatcherOptions {
   readonly server: string;
   readonly exchange: SignedHttpClient;
   readonly peerPort: number;
-  /** Unique id of this endpoint. */
+  /** The unique ID of this endpoint. */
   readonly endpoint: string;
   /**
    * Whether the server is drained: this endpoint has no open transactions on it and will not start
    * any.
    */
   readonly hasLeft: () => boolean;
-  /** If the request failed, `report` is null and `because` gives the cause. */
+  /**
+   * Called with the result of a poll. If the request failed, `report` is null and `because` gives
+   * the cause.
+   */
   readonly onReport: (report: ServerRoutingReport | null, because: string) => void;
 }
 

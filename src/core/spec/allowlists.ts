@@ -133,8 +133,9 @@ function checkSharedStorage(
 }
 
 /**
- * A volume driver can mount any device on the node, so it needs an explicit `driver:` pattern. A
- * `path` needs none, because it reaches only a directory that was created for this server.
+ * Checks volume drivers against the allowlist. A driver can mount any device on the node, so it
+ * must match an explicit `driver:` pattern. A `path` needs no pattern, because it only gives access
+ * to a directory that was created for this server.
  */
 function checkDrivers(
   servers: SpecDraft['servers'],
@@ -149,8 +150,8 @@ function checkDrivers(
 }
 
 /**
- * Files may never reference pgswarm's own secrets, because the root key gives access to every
- * cluster.
+ * Matches pgswarm's own secrets. Cluster files must not reference them, because the root key gives
+ * access to every cluster.
  */
 const OWN_SECRET = /^pgswarm\b/;
 

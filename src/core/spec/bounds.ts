@@ -16,7 +16,10 @@ interface Range {
   readonly usual: string;
 }
 
-/** The minimum leaves time to stop and start PostgreSQL. The maximum bounds write downtime. */
+/**
+ * The valid timeout range. The minimum leaves time to stop and start PostgreSQL, and the maximum
+ * limits write downtime.
+ */
 const TIMEOUT: Range = {
   minMs: 1000,
   maxMs: 10 * 60_000,
@@ -42,7 +45,9 @@ const DISK_TIMEOUT: Range = {
   usual: '15s',
 };
 
-/** The minimum prevents failback before the former primary is stable. */
+/**
+ * The valid range of the failback delay. The minimum gives the former primary time to stabilize.
+ */
 const FAILBACK_AFTER: Range = {
   minMs: 10_000,
   maxMs: 7 * 24 * HOUR_MS,
@@ -62,7 +67,10 @@ const ARCHIVE_TIMEOUT: Range = {
   usual: '5m',
 };
 
-/** The minimum leaves time to notice a mistake and restore to a point before it. */
+/**
+ * The valid range of the retention period. The minimum leaves time to notice a mistake and restore
+ * to an earlier point.
+ */
 const RETENTION_AGE: Range = {
   minMs: HOUR_MS,
   maxMs: 100 * 365 * 24 * HOUR_MS,
@@ -71,7 +79,10 @@ const RETENTION_AGE: Range = {
   usual: 'to keep everything',
 };
 
-/** PostgreSQL's maximum is 2^31 - 1 ms (manual: "recovery_min_apply_delay"). */
+/**
+ * The valid range of the apply delay. PostgreSQL allows at most 2^31 - 1 ms (manual:
+ * "recovery_min_apply_delay").
+ */
 const APPLY_DELAY: Range = {
   minMs: 1000,
   maxMs: 24 * 24 * HOUR_MS,

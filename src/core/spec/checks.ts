@@ -147,8 +147,8 @@ function checkNameLength(
 }
 
 /**
- * Service names can collide: `pgswarm-a-b-c` is both server `b-c` of cluster `a` and server `c` of
- * cluster `a-b`.
+ * Detects service name collisions. For example, `pgswarm-a-b-c` could be server `b-c` of cluster
+ * `a` or server `c` of cluster `a-b`.
  */
 function checkServiceNames(
   spec: SpecDraft,

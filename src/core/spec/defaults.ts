@@ -28,7 +28,10 @@ export type ParameterValue = string | number | boolean;
 
 type BackupDocument = NonNullable<PostgresCluster['spec']['backup']>;
 
-/** Omits the default, so that an unchanged file still matches a spec stored by an earlier version. */
+/**
+ * Returns the `diskTimeoutMs` field. The field is omitted if it has the default value, so that an
+ * unchanged file still matches a spec stored by an earlier version.
+ */
 function diskTimeoutOf(text: string): Pick<Spec['failover'], 'diskTimeoutMs'> {
   const diskTimeoutMs = valueOf(parseDuration(text));
   return diskTimeoutMs === DEFAULT_DISK_TIMEOUT_MS ? {} : { diskTimeoutMs };

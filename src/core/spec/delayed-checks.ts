@@ -40,7 +40,10 @@ function delayFields({ replication, applyDelay }: ServerDraft): readonly string[
   ];
 }
 
-/** A streaming standby needs hot standby, because pgswarm monitors it with queries. */
+/**
+ * Checks that hot standby is enabled on a streaming standby, because pgswarm runs queries to
+ * monitor it.
+ */
 function checkHotStandby(
   at: string,
   { replication, hotStandby }: ServerDraft,

@@ -17,7 +17,10 @@ export interface ExistingCluster {
     readonly port?: number;
     readonly storage?: ServerSpec['storage'];
   }[];
-  /** The servers with the storage locations in use, which may differ from the declared ones. */
+  /**
+   * The server specs with their current storage locations, which may differ from the declared
+   * locations.
+   */
   readonly activeServers?: readonly ServerSpec[];
   /** Endpoints run on `nodes` if given, and otherwise on each server's node. */
   readonly endpoint?: {

@@ -94,8 +94,9 @@ const DAY_MS = 86_400_000;
 const SEGMENT_BYTES = 16 * MEGABYTE;
 
 /**
- * `dataVolumeBytes` is the size of the smallest data volume, or null if none exists yet. Without a
- * `layout`, the Swarm is assumed to retain quorum.
+ * Estimates a cluster's downtime, data loss and disk usage. `dataVolumeBytes` is the size of the
+ * smallest data volume, or null if none exists yet. Without a `layout`, the Swarm is assumed to
+ * retain quorum.
  */
 export function computeClusterEstimates(
   spec: Spec,
@@ -174,10 +175,12 @@ export const estimateDowntime = (spec: Spec, fault: FailureScenario): DowntimeEs
 });
 
 /**
- * Failover must wait for the primary's lease to expire. The lease was last renewed at most one
- * heartbeat before the failure. In the worst case, the operator also times out waiting for a
- * potentially better candidate. A lease from the operator never outlasts the operator's leadership,
- * so a longer `ttl` applies only if a standby has just extended the lease or restarted.
+ * Estimates the downtime when the primary's node fails. Failover must wait for the primary's lease
+ * to expire, and the lease was last renewed at most one heartbeat before the failure. In the worst
+ * case, the operator also times out waiting for a better candidate.
+ *
+ * A lease granted by the operator never outlasts the operator's leadership, so a longer `ttl`
+ * applies only if a standby has just extended the lease or restarted.
  */
 function nodeLost({ failover, sharedStorage }: Spec): DurationRange {
   const startMs = sharedStorage === undefined ? 0 : START_OF_COPY_MS;
@@ -191,7 +194,10 @@ function nodeLost({ failover, sharedStorage }: Spec): DurationRange {
   });
 }
 
-/** In the worst case, Swarm does not report the exit and failover waits for the lease to expire. */
+/**
+ * Estimates the downtime when the primary's container exits. In the worst case, Swarm does not
+ * report the exit and failover waits for the lease to expire.
+ */
 function containerEnded(spec: Spec): DurationRange {
   const { failover } = spec;
   const detectionMs = (ms: number): number => Math.max(ms, failover.delayMs);
@@ -203,8 +209,8 @@ function containerEnded(spec: Spec): DurationRange {
 }
 
 /**
- * Another operator takes over when the leadership lease expires, then waits for the primary to
- * report.
+ * Estimates the downtime when the operator leader fails together with the primary. Another operator
+ * takes over when the leadership lease expires, then waits for the primary to report.
  */
 function operatorLeaderLost({ failover }: Spec): DurationRange {
   const { leaseMs, driftMs, renewEveryMs, lookEveryMs } = LEADERSHIP_TIMING;
@@ -217,8 +223,9 @@ function operatorLeaderLost({ failover }: Spec): DurationRange {
 }
 
 /**
- * The store is unwritable until Raft elects a leader. All leases have expired by then, regardless
- * of `failover.ttl`, because a lease never outlasts the leadership of the operator that granted it.
+ * Estimates the downtime when the Swarm leader fails together with the primary. The store is
+ * unwritable until Raft elects a new leader. All leases have expired by then, regardless of
+ * `failover.ttl`, because a lease never outlasts the leadership of the operator that granted it.
  */
 function swarmLeaderLost({ failover }: Spec): DurationRange {
   const laterMs = LEADER_DISCOVERY_TIMEOUT_MS + failover.delayMs;

@@ -159,7 +159,10 @@ function checkValue(
   }
 }
 
-/** The length of each word's shortest unambiguous prefix (bool.c, `parse_bool`). */
+/**
+ * Maps each Boolean literal to the length of its shortest unambiguous prefix (bool.c,
+ * `parse_bool`).
+ */
 const BOOLEANS = { true: 1, false: 1, yes: 1, no: 1, on: 2, off: 2, 1: 1, 0: 1 };
 
 function isBoolean(text: string): boolean {

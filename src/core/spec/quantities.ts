@@ -47,8 +47,8 @@ export type ParsedQuantity =
   | { readonly kind: 'problem'; readonly message: string; readonly hint: string };
 
 /**
- * Allows up to three decimal places. The result must be an integer: `1.5s` is 1500 ms, but `0.5ms`
- * is invalid.
+ * Matches a number with up to three decimal places and its unit. The converted value must be an
+ * integer: `1.5s` is 1500 ms, but `0.5ms` is invalid.
  */
 const FORM = /^(\d{1,15})(?:\.(\d{1,3}))? ?([A-Za-z]*)$/;
 
@@ -67,7 +67,7 @@ export function formatDuration(ms: number): string {
   return ms >= 1000 && ms % 1000 !== 0 ? `${ms / 1000}s` : format(ms, DURATION_UNITS);
 }
 
-/** Uses the largest unit that divides the size exactly, as in `16MB` or `1025B`. */
+/** Formats a size in the largest unit that divides it exactly, such as `16MB` or `1025B`. */
 export const formatSize = (bytes: number): string => format(bytes, SIZE_UNITS);
 
 function parse(text: string, quantity: Quantity): ParsedQuantity {

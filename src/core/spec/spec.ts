@@ -40,7 +40,10 @@ export interface Spec {
     readonly lagBytesMax: number;
     /** How long to postpone failover after the primary is known to have failed. */
     readonly delayMs: number;
-    /** How long the primary's disk may hang; 0 means indefinitely. Absent for the default. */
+    /**
+     * How long the primary's disk may be unresponsive before a failover, or 0 for no limit. If
+     * absent, the default applies.
+     */
     readonly diskTimeoutMs?: number;
     /**
      * Failover priorities by server name. The higher priority wins between otherwise equal
@@ -316,7 +319,7 @@ export interface ServerSpec {
    * The upstream for cascading replication while this server is a standby. Defaults to the primary.
    */
   readonly upstream?: string;
-  /** If absent, the server uses ordinary Docker volumes. */
+  /** The server's storage locations. If absent, the server uses ordinary Docker volumes. */
   readonly storage?: ServerStorage;
 }
 

@@ -1,6 +1,9 @@
 /** Suggests corrections for misspelled names. */
 
-/** Longer words get no suggestions, because no field or parameter name exceeds this length. */
+/**
+ * The maximum length of a word for which a correction is suggested. No field or parameter name is
+ * longer.
+ */
 const WORD_LENGTH_MAX = 80;
 
 /**

@@ -4,7 +4,7 @@
  */
 import { type Spec } from './spec';
 
-/** PostgreSQL also accepts Boolean spellings (manual: "synchronous_commit"). */
+/** The spellings of `off` that PostgreSQL accepts (manual: "synchronous_commit"). */
 const OFF: readonly string[] = ['off', 'false', 'no', '0'];
 const LOCAL: readonly string[] = [...OFF, 'local'];
 

@@ -1,13 +1,16 @@
 /**
- * Determines the locations that the servers use. They come from the state record, so that editing
- * the cluster file never detaches a server from its data.
+ * Determines each server's active storage locations. The locations are read from the state record,
+ * so that editing the cluster file never detaches a server from its data.
  */
 import { type PostgresCluster } from '../spec/generated';
 import { type Spec } from '../spec/spec';
 import { type ClusterState } from '../state';
 import { locationDigest, type ServerStorage } from './location';
 
-/** The destination of the server's pending move, or null. The primary is never moved. */
+/**
+ * Returns the destination of the server's pending storage move, or null if there is none. The
+ * primary's storage is never moved.
+ */
 export const moveDestination = (
   { storageMove, primary }: ClusterState,
   server: string,
@@ -19,7 +22,10 @@ export const recordedStorage = (
   server: string,
 ): ServerStorage | undefined => storage.find(({ name }) => name === server)?.storage;
 
-/** Replaces the declared locations with those that the services must mount. */
+/**
+ * Returns the spec with its declared storage locations replaced by the active locations, which the
+ * services must mount.
+ */
 export function withActiveStorage(spec: Spec, state: ClusterState): Spec {
   const isDeclared = spec.servers.some(({ storage }) => storage !== undefined);
   if (!isDeclared && (state.storage ?? state.storageMove) === undefined) return spec;
@@ -30,7 +36,10 @@ export function withActiveStorage(spec: Spec, state: ClusterState): Spec {
   return { ...spec, servers };
 }
 
-/** Replaces the locations in a cluster file with those that hold the data. */
+/**
+ * Returns the cluster file with its storage locations replaced by the locations in the state
+ * record.
+ */
 export function withRecordedStorage(
   document: PostgresCluster,
   state: ClusterState,
@@ -43,7 +52,10 @@ export function withRecordedStorage(
   return { ...document, spec: { ...document.spec, servers } };
 }
 
-/** Distinguishes a moved data volume from the old copy, which may date from the same term. */
+/**
+ * Returns a volume ID suffix derived from the storage location. The suffix distinguishes a moved
+ * data volume from the old volume, which may have been created in the same term.
+ */
 export function volumeIdSuffix(state: ClusterState, server: string): string {
   const location = recordedStorage(state, server)?.data;
   return location === undefined ? '' : `-${locationDigest(location)}`;

@@ -1,4 +1,4 @@
-/** Validates `servers[].storage`, and restores from an archive that is not in its default volume. */
+/** Validates `servers[].storage` and the location of the source archive in `bootstrap.restore`. */
 import { type ObservedNode } from '../observation';
 import { type ServerDraft, type SpecDraft } from '../spec/draft';
 import { type ExistingCluster } from '../spec/existing-clusters';
@@ -77,7 +77,11 @@ function checkLocation(
   ];
 }
 
-/** Swarm expands `{{…}}` in mounts, and the entrypoint writes the path to a JSON log unescaped. */
+/**
+ * Matches unsupported path syntax. Templates are rejected because Swarm expands `{{…}}` in mounts.
+ * Quotes, backslashes and control characters are rejected because the entrypoint writes the path to
+ * a JSON log without escaping it.
+ */
 const UNSUPPORTED_IN_PATH = /\/\/|\/\.\.?(\/|$)|\{\{|["\\\p{Cc}]/u;
 
 function checkPath(at: string, path: string | undefined): ValidationFinding[] {
@@ -142,7 +146,10 @@ function checkLocalDriver(at: string, { options = {} }: LocationDraft): Validati
       ];
 }
 
-/** The local driver mounts the same files for the same device, regardless of the volume's name. */
+/**
+ * Rejects volumes whose devices overlap. With the local driver, such volumes would share files even
+ * if they have different names.
+ */
 function checkDeviceConflicts(
   volumes: readonly DeclaredVolume[],
   cluster: string | undefined,
@@ -174,7 +181,10 @@ function checkDeviceConflicts(
   });
 }
 
-/** Identifies a device. The key of a nested export starts with the key of its parent. */
+/**
+ * Returns a key that identifies the volume's device. If one NFS export is nested inside another,
+ * the outer export's key is a prefix of the inner export's key.
+ */
 function deviceKey(
   { server: { node = {} }, location }: DeclaredVolume,
   nodes: readonly ObservedNode[],
@@ -208,7 +218,10 @@ function checkRestorePath({ bootstrap }: SpecDraft): ValidationFinding[] {
     : checkPath(`${RESTORE}.path`, path);
 }
 
-/** After an archive has moved, its default volume may still exist, but lacks the recent WAL. */
+/**
+ * Rejects a restore from the default archive volume if the source archive is stored elsewhere. The
+ * default volume may still exist after a move, but it lacks the recent WAL.
+ */
 function checkRestoreSource(
   { bootstrap }: SpecDraft,
   existing: readonly ExistingCluster[],

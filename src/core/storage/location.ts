@@ -9,7 +9,9 @@ export type StorageLocation =
   | { readonly path: string }
   | { readonly driver: string; readonly options: Readonly<Record<string, string>> };
 
-/** A volume without an entry is an ordinary Docker volume. */
+/**
+ * The storage locations of a server's data and archive. Each defaults to an ordinary Docker volume.
+ */
 export type ServerStorage = Readonly<Partial<Record<VolumeKind, StorageLocation>>>;
 
 export interface ServerWithStorage {
@@ -18,13 +20,14 @@ export interface ServerWithStorage {
 }
 
 /**
- * Returns the host directory or the name of the Docker volume.
+ * Returns the mount source, which is either a host directory or a Docker volume name.
  *
- * A host directory is below the mount point. It does not exist while the disk is unmounted, so
- * Docker refuses to start the container. Its name is unique, so servers can share a disk.
+ * A host directory is a subdirectory of the disk's mount point. If the disk is not mounted, the
+ * directory is missing and Docker refuses to start the container. Directory names are unique, so
+ * servers can share a disk.
  *
- * The name of a driver's volume depends on the options, because Docker ignores the options if a
- * volume with the same name exists.
+ * If a volume driver is used, the volume name includes a hash of the driver options, because Docker
+ * ignores new options for an existing volume.
  */
 export function volumeSource(
   cluster: string,

@@ -1,4 +1,4 @@
-/** Builds the parts of a service definition that depend on the locations of the volumes. */
+/** Builds the mounts and environment variables for a server's storage locations. */
 import { VOLUME_KINDS, volumeSource, type ServerWithStorage, type VolumeKind } from './location';
 
 interface MountOptions {
@@ -7,7 +7,10 @@ interface MountOptions {
   readonly labels: Readonly<Record<string, string>>;
 }
 
-/** Docker creates a missing volume with these labels. It never creates a host directory. */
+/**
+ * Builds the mount for a data or archive volume. If a named volume is missing, Docker creates it
+ * with `labels`. Docker does not create a missing host directory.
+ */
 export function buildVolumeMount(
   cluster: string,
   server: ServerWithStorage,

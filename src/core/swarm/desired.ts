@@ -347,7 +347,10 @@ function dataMount(
   };
 }
 
-/** Paths include the cluster name, because several clusters may share the storage. */
+/**
+ * Builds the environment variables for shared storage. The paths include the cluster name, because
+ * several clusters may use the same storage.
+ */
 function sharedStorageEnv(
   { cluster, sharedStorage }: Spec,
   { name }: ServerSpec,

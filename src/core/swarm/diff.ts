@@ -217,7 +217,7 @@ function networkNameOf(target: string, networkIds: NetworkIds): string {
   return Object.entries(networkIds).find(([, id]) => id === target)?.[0] ?? target;
 }
 
-/** Docker omits zero values from its responses. */
+/** The zero values that Docker omits from its responses. */
 const ZEROS: ReadonlySet<string> = new Set(['', '0', 'false']);
 
 function isSame(wanted: Fact, found: Fact | undefined): boolean {

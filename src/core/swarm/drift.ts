@@ -12,7 +12,10 @@ export interface ServiceDrift {
   readonly paths: readonly string[];
 }
 
-/** A leftover bootstrap mount does not justify a restart. The next update removes it. */
+/**
+ * The difference reported for a leftover bootstrap mount. It is ignored to avoid a restart, and the
+ * mount is removed by the next service update.
+ */
 const LEFTOVER_SOURCE_MOUNT = describeUnexpectedMount(RESTORE_SOURCE_MOUNT_PATH);
 
 /** The services that differ from their desired spec, with standbys before the primary. */
@@ -26,7 +29,7 @@ export function findServiceDrifts(view: ClusterView): readonly ServiceDrift[] {
   return found;
 }
 
-/** Cached because several rules need the result. */
+/** Caches the service drift for each cluster view, because several rules need it. */
 const DRIFTS = new WeakMap<ClusterView, readonly ServiceDrift[]>();
 
 function driftOf(server: ServerView, view: ClusterView): ServiceDrift | null {
@@ -38,8 +41,8 @@ function driftOf(server: ServerView, view: ClusterView): ServiceDrift | null {
 }
 
 /**
- * The comparison is the most expensive part of a reconciliation round, and its inputs rarely
- * change. The result is cached for the lifetime of the Swarm observation.
+ * Compares a service with its desired definition. The result is cached per Swarm observation,
+ * because this is the most expensive part of reconciliation and the inputs rarely change.
  */
 function differencesOf(
   { spec }: DesiredService,
@@ -62,7 +65,10 @@ interface Comparison {
 
 const COMPARED = new WeakMap<ObservedService, Comparison>();
 
-/** Cached because the network list can be long and is shared by all clusters in an observation. */
+/**
+ * Maps network names to IDs. The result is cached, because the network list can be long and is
+ * shared by all clusters.
+ */
 function idsOf(networks: readonly ObservedNetwork[]): NetworkIds {
   const known = IDS.get(networks);
   if (known !== undefined) return known;

@@ -37,7 +37,10 @@ export function readServiceImage(service: ObservedService | undefined): string |
   return spec?.TaskTemplate?.ContainerSpec?.Image ?? null;
 }
 
-/** A name pinned to a digest matches the same name without the digest. */
+/**
+ * Whether two references name the same image. A reference with a digest matches the same reference
+ * without one.
+ */
 export const isSameImage = (a: string, b: string): boolean =>
   a === b || a.startsWith(`${b}@sha256:`) || b.startsWith(`${a}@sha256:`);
 

@@ -5,9 +5,10 @@ import { type NodeSelector } from '../spec/spec';
 export type NodeResolution = { readonly nodeId: string } | { readonly problem: string };
 
 /**
- * If several nodes match, ready nodes are preferred, because a machine that rejoins the Swarm
- * leaves behind an old entry that is permanently `down`. A single match is accepted in any state,
- * because a server remains pinned to its node even while the node is down.
+ * Resolves a selector to a single node. If several nodes match, ready nodes are preferred, because
+ * a machine that rejoins the Swarm leaves behind an entry that is permanently `down`. A single
+ * match is accepted in any state, because a server remains pinned to its node even while the node
+ * is down.
  */
 export function resolveNode(
   selector: NodeSelector,

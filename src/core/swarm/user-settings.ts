@@ -21,8 +21,9 @@ export const isManagedByPgswarm = (item: string): boolean =>
   );
 
 /**
- * An unused password secret for a role or publisher does not justify a restart, so it is not
- * reported as drift. It is removed at the next service update.
+ * Whether a service update removes this setting once it is no longer wanted. This includes unused
+ * password secrets for roles and publishers, which are not reported as drift because they do not
+ * justify a restart.
  */
 const isRemovedOnUpdate = (item: string): boolean =>
   isManagedByPgswarm(item) || /^secret (password|publisher)\./.test(item);

@@ -1,4 +1,4 @@
-/** Transitions that store the facts from which failover eligibility is determined. */
+/** State transitions that record the information used to determine failover eligibility. */
 import { type Lsn } from '../postgres/lsn';
 import { type ClusterState } from '../state';
 

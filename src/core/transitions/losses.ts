@@ -112,9 +112,9 @@ export function recordMeasuredDataLoss(
 }
 
 /**
- * Whether only unacknowledged commits from this term were lost. A synchronous failover at the end
- * of the term is not sufficient proof, because a later failover or restore can still discard the
- * term's commits.
+ * Whether all commits lost from this term were unacknowledged. A synchronous failover at the end of
+ * the term does not prove this, because a later failover or restore can still discard the term's
+ * commits.
  */
 export function lostOnlyUnacknowledgedCommits(
   { synchronousTerms = [], restoredTerms = [], losses }: ClusterState,

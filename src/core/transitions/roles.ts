@@ -101,7 +101,7 @@ export function unregisterVolume(state: ClusterState, server: string): ClusterSt
   return { ...state, volumes };
 }
 
-/** Creates a role change with a new id. The caller must increment `changes` when recording it. */
+/** Creates a role change with a new ID. The caller must increment `changes` when recording it. */
 export const createRoleChange = (
   { term, changes }: ClusterState,
   begun: Omit<RoleChange, 'id' | 'shutdownLsn' | 'harmless' | 'knownLsn'> & Partial<RoleChange>,
@@ -140,8 +140,7 @@ export function stopOldPrimary(state: ClusterState, change: RoleChange): Cluster
 }
 
 /**
- * Lists the terms that ended with the current promotion or with any earlier promotion that it
- * interrupted.
+ * Lists the terms ended by the current promotion and by any unfinished promotions that preceded it.
  */
 const endedTerms = ({ change, term }: ClusterState): readonly number[] => [
   ...(change?.earlierTerms ?? []),
@@ -176,7 +175,10 @@ export function beginFailover(
   return { ...state, changes: state.changes + 1, change, restore: null };
 }
 
-/** Starts a new roll call once the old primary can no longer write, to obtain final LSNs. */
+/**
+ * Asks the standbys for their LSNs again once the old primary can no longer write, so that the
+ * reported LSNs are final.
+ */
 export function restartRollCall(
   state: ClusterState,
   change: RoleChange,

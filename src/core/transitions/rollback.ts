@@ -1,12 +1,18 @@
-/** State transitions for a state record or a primary that was rolled back. */
+/** State transitions that handle a rollback of the state record or of the primary's data volume. */
 import { type Rollback } from '../rollback/evidence';
 import { lineageOfRecord } from '../rollback/lineage';
 import { type ClusterState } from '../state';
 
-/** Running servers remember request IDs that were issued in the lost part of the history. */
+/**
+ * How far the request ID counter is advanced after a rollback. This avoids reusing IDs that running
+ * servers have already seen.
+ */
 const SKIPPED_CHANGE_IDS = 1000;
 
-/** Cancels all requests, because they may already have been carried out or withdrawn. */
+/**
+ * Cancels pending requests after a rollback, because they may already have been completed or
+ * withdrawn. Required reclones are kept.
+ */
 export function cancelPendingWork(state: ClusterState): ClusterState {
   const required = Object.entries(state.reclones ?? {}).filter(([, each]) => each.isRequired);
   return {
@@ -29,7 +35,10 @@ export const holdAfterRollback = (state: ClusterState, rollback: Rollback): Clus
   rollback,
 });
 
-/** Stops the chosen primary again, so that the user can choose a different one. */
+/**
+ * Withdraws the user's choice of primary after a rollback. The chosen server is stopped, and the
+ * user can then choose a different one.
+ */
 export function withdrawResolution(state: ClusterState): ClusterState {
   if (state.rollback?.forkAbove === undefined) return state;
   const { forkAbove: _, ...rollback } = state.rollback;
@@ -44,9 +53,9 @@ export function finishResolution(
 }
 
 /**
- * Repairs a record that missed changes up to `revision` within its term. The lease contract and the
- * synchronous guarantee are withdrawn until the primary confirms them again. The promotion that
- * started the term remains valid.
+ * Repairs a state record that has the current term but is missing the changes up to `revision`. The
+ * lease contract and the synchronous replication guarantee are cleared until the primary confirms
+ * them again. The promotion that started the term remains valid.
  */
 export function catchUpRecord(state: ClusterState, revision: number): ClusterState {
   const { change, restore, sync } = state;

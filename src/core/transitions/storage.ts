@@ -1,4 +1,4 @@
-/** State transitions for the locations of the servers' volumes. */
+/** State transitions that record and change a server's storage locations. */
 import { type ClusterState, type StorageMove } from '../state';
 import { recordedStorage } from '../storage/active';
 import { changedVolumeKinds, type ServerStorage } from '../storage/location';
@@ -16,8 +16,9 @@ export function recordStorage(
 }
 
 /**
- * Starts a move. The old data volume stays registered, so that the move can be cancelled. If only
- * the archive moves, there is nothing to clone, and the location is recorded immediately.
+ * Starts moving a server to new storage. The old data volume stays registered, so that the move can
+ * be cancelled. If only the archive moves, no clone is needed and the new location is recorded
+ * immediately.
  */
 export function beginStorageMove(state: ClusterState, move: StorageMove): ClusterState {
   const { server, to } = move;
@@ -33,6 +34,9 @@ export function clearStorageMove(state: ClusterState, server: string): ClusterSt
   return storageMove?.server === server ? rest : state;
 }
 
-/** Records the new location and unregisters the old data volume, which starts the clone. */
+/**
+ * Records the new storage location and unregisters the old data volume, so that the server is
+ * recloned.
+ */
 export const commitStorageMove = (state: ClusterState, { server, to }: StorageMove): ClusterState =>
   recordStorage(unregisterVolume(clearStorageMove(state, server), server), server, to);

@@ -15,7 +15,10 @@ export type FailureTargetsResult =
   | { readonly kind: 'lost'; readonly lost: FailureTargets }
   | { readonly kind: 'problem'; readonly message: string };
 
-/** The prefixes `node:` and `server:` distinguish a node and a server that have the same name. */
+/**
+ * Matches a name with an optional `node:` or `server:` prefix. The prefix is needed if a node and a
+ * server have the same name.
+ */
 const FORM = /^(?:(node|server):)?(.+)$/;
 
 /** Resolves each name to a server or node. Fails at the first unknown or ambiguous name. */

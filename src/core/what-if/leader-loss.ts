@@ -52,7 +52,10 @@ function lastLeaseExpiry(ttlMs: number): TimeEstimate {
   );
 }
 
-/** The primary stops early enough for fencing to finish before its lease expires. */
+/**
+ * Estimates when the primary stops. It stops early enough for fencing to finish before its lease
+ * expires.
+ */
 function primaryStopTime(
   { bestMs, typicalMs, worstMs }: TimeEstimate,
   ttlMs: number,
@@ -68,8 +71,8 @@ const OPERATOR_TAKEOVER_TIME = timeEstimate(
 );
 
 /**
- * An operator that fails to renew its leadership lease keeps granting leases to primaries until its
- * own lease expires.
+ * The estimated time until an operator steps down if it cannot renew its leadership. It keeps
+ * granting leases to primaries until then.
  */
 const OPERATOR_STEP_DOWN_TIME = timeEstimate(
   leaseMs,

@@ -1,7 +1,7 @@
 /**
- * Predicts what happens to writes when a node failure costs the Swarm its quorum. `plan`, `apply`,
- * `status`, `doctor`, `init` and `simulate` all rely on `predictWritesWithoutQuorum`, and a test
- * compares the manual with it.
+ * Predicts whether writes continue when the Swarm loses quorum after a node failure. `plan`,
+ * `apply`, `status`, `doctor`, `init` and `simulate` all use `predictWritesWithoutQuorum`, and a
+ * test checks that the manual matches its predictions.
  */
 import { peersToSkip, skippablePeerCount } from '../failover/contract';
 import {
@@ -19,7 +19,10 @@ import { type ClusterState } from '../state';
 import { resolveNode } from '../swarm/nodes';
 import { computeManagerQuorum } from './managers';
 
-/** What the primary needs in order to commit. None of it can change without quorum. */
+/**
+ * The requirements that must be met for the primary to commit. They cannot be changed while the
+ * Swarm has no quorum.
+ */
 export interface WriteRequirements {
   readonly primary: string | null;
   readonly contract: LeaseContract | null;
@@ -43,7 +46,10 @@ export function predictWritesWithoutQuorum(
   ];
 }
 
-/** Lists the lost peers if the primary cannot keep its lease without them and an operator. */
+/**
+ * Returns the failed peers if the primary needs them to extend its lease while no operator is
+ * available.
+ */
 export function findMissingPeers(
   contract: LeaseContract | null,
   lost: readonly string[],
@@ -73,8 +79,8 @@ export interface CriticalNode {
 }
 
 /**
- * Lists the managers of a small Swarm whose loss stops writes. A cluster on a single node is
- * skipped, because more managers would not help it.
+ * Lists the manager nodes that are a single point of failure for writes in a small Swarm.
+ * Single-node clusters are skipped, because adding managers would not help them.
  */
 export function findCriticalNodes(layout: ClusterLayout): readonly CriticalNode[] {
   const { nodes, servers } = layout;
@@ -102,7 +108,7 @@ const placeServers = ({ servers }: LayoutSpec, nodes: readonly ObservedNode[]) =
     return { name, nodeId: 'nodeId' in resolved ? resolved.nodeId : null };
   });
 
-/** Returns the layout that a cluster has once it matches its spec. */
+/** Returns the layout that the cluster will have once the spec is fully applied. */
 export function plannedLayout(
   spec: LayoutSpec,
   nodes: readonly ObservedNode[],
@@ -129,7 +135,10 @@ export function plannedLayout(
   };
 }
 
-/** Like `plannedLayout`, but allows for an earlier failover and for the servers' version. */
+/**
+ * Like `plannedLayout`, but takes into account any earlier failover and the version that the
+ * servers run.
+ */
 export function layoutAfterApply({ spec, state, swarm, servers }: ClusterView): ClusterLayout {
   const isOverridden = state.override?.declared === spec.primary;
   const primary = (isOverridden ? state.primary : null) ?? spec.primary;

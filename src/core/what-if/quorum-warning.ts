@@ -12,7 +12,7 @@ export interface QuorumWarning {
   readonly nodes: readonly string[];
   readonly consequences: string;
   readonly remedies: string;
-  /** The consequences, followed by the remedies. */
+  /** The warning text, which describes the impact and how to avoid it. */
   readonly message: string;
 }
 
@@ -46,7 +46,10 @@ function describeEffect({ obstacles }: CriticalNode, primary: string): string {
     : `commits on ${primary} wait for a synchronous standby, regardless of the durability setting`;
 }
 
-/** No setting helps if the primary's own node fails. */
+/**
+ * Suggests settings that would keep the cluster writable. No setting can do so if the primary's own
+ * node fails.
+ */
 function describeAlternatives(
   { hostname, obstacles }: CriticalNode,
   layout: ClusterLayout,

@@ -247,7 +247,10 @@ function predictSurvivingPrimary(
   return { outcome: 'goes-on', because: `${primary} remains the primary`, ...NO_CHANGE };
 }
 
-/** Without quorum, neither the lease contract nor the synchronous standbys can be changed. */
+/**
+ * Predicts the outcome when the Swarm loses quorum. In that case, the operator cannot change the
+ * lease contract or the synchronous standbys.
+ */
 function withoutOperator(
   { primary, contract, sync: { wanted: sync } }: ClusterState,
   managers: ManagerQuorum,

@@ -45,7 +45,7 @@ export interface ArchiveStoreOptions {
   readonly segmentBytes: number;
   /** Compression for new files; must be one of `listAvailableCompressionMethods()`. */
   readonly compression: Compression;
-  /** Set for another server's archive, in which no file may be created, deleted or moved. */
+  /** Set when opening another server's archive. Files are then never created, deleted or moved. */
   readonly isReadOnly?: boolean;
   /**
    * Whether this file may validly have different contents on different servers. This is true of the

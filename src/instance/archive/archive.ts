@@ -85,7 +85,7 @@ export interface ArchiveOptions {
   readonly peers: Pick<PeerClient, 'listArchive' | 'openArchived'>;
   /** Returns the backups on this volume from which recovery can start. */
   readonly backups: () => readonly BaseBackup[];
-  /** If absent, no metrics are recorded. */
+  /** The recorder for archive metrics. If absent, no metrics are recorded. */
   readonly meter?: ArchiveMetricsRecorder;
   readonly log: Log;
 }
@@ -113,7 +113,10 @@ interface ArchiveComponents {
 
 /** Interval between checks of the volume and of the peers' archives. */
 const MAINTENANCE_INTERVAL_MS = 10_000;
-/** Interval between copies of the open segment. The server's LSN is polled once a second. */
+/**
+ * How often the open WAL segment is copied to the archive. The server's LSN is polled once a
+ * second.
+ */
 const OPEN_SEGMENT_INTERVAL_MS = 500;
 const OPEN_SEGMENT_STALL_MS = 30_000;
 /**

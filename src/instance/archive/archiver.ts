@@ -29,7 +29,7 @@ export interface ArchiverOptions {
   readonly walDirectory: string;
   readonly segmentBytes: number;
   readonly log: Pick<Log, 'info' | 'warn' | 'error'>;
-  /** If absent, no metrics are recorded. */
+  /** The recorder for archive metrics. If absent, no metrics are recorded. */
   readonly meter?: ArchiveMetricsRecorder | undefined;
   /** Called whenever `state` may have changed. */
   readonly onChange: () => void;
@@ -83,7 +83,10 @@ const SETTLING_MS = 1000;
  * accumulating.
  */
 const DEFERRAL_MAX_MS = 5000;
-/** Acknowledged files are remembered, because PostgreSQL marks them `.done` slightly later. */
+/**
+ * The number of acknowledged files to remember. They are tracked because PostgreSQL does not mark
+ * them `.done` immediately.
+ */
 const ACKNOWLEDGED_FILES_MAX = 2 * AHEAD_MAX;
 
 export class Archiver {
@@ -275,7 +278,7 @@ export class Archiver {
         if (!isHandled) this.#ahead.set(name, file);
       }
     } catch {
-      // PostgreSQL requests each file anyway, and any error is reported then.
+      // Ignore the error. It is reported later, when PostgreSQL requests the file.
     } finally {
       this.#isScanning = false;
     }

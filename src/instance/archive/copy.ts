@@ -88,15 +88,18 @@ async function copy({ from, to, filter }: FileCopyOptions, onRead: ChunkHandler)
 }
 
 /**
- * A filter's exit status does not reveal whether the volume is full, so attempt a write to obtain
- * the errno.
+ * Attempts a write and throws if it fails. This provides the errno, since a filter's exit status
+ * does not show whether the volume is full.
  */
 async function assertWritable(to: FileHandle): Promise<void> {
   const chunk = acquireBuffer();
   await writeWhole(to, chunk).finally(() => bufferPool.push(chunk));
 }
 
-/** Handles short writes, which are most likely on a nearly full volume. */
+/**
+ * Writes the entire chunk, continuing after short writes. Short writes are most likely on a nearly
+ * full volume.
+ */
 async function writeWhole(to: FileHandle, chunk: Buffer): Promise<void> {
   for (let offset = 0; offset < chunk.length;) {
     offset += (await to.write(chunk, offset)).bytesWritten;

@@ -19,7 +19,9 @@ export interface WalExtractionOptions {
   readonly segmentBytes: number;
 }
 
-/** Returns null on success, or a description of the corruption. */
+/**
+ * Extracts and verifies a WAL file. Returns null on success, or a description of the corruption.
+ */
 export async function extractWalFile(options: WalExtractionOptions): Promise<string | null> {
   const { path, stored, destination } = options;
   await assertDecompressorInstalled(options);
@@ -66,7 +68,10 @@ function describeCorruption(
   return isWhole ? null : `invalid WAL segment size: ${bytes} bytes, expected ${segmentBytes}`;
 }
 
-/** Without this check, a missing decompressor would make an intact file appear corrupt. */
+/**
+ * Throws if the required decompressor is not installed. Without this check, an intact file would
+ * appear corrupt.
+ */
 export async function assertDecompressorInstalled({
   stored,
   path,

@@ -70,7 +70,7 @@ export class FilterProcess {
     child.stdin.on('error', () => undefined);
   }
 
-  /** Resolves when the chunk's buffer can be reused. */
+  /** Writes a chunk to the process. Resolves when the chunk's buffer can be reused. */
   async write(chunk: Buffer): Promise<void> {
     const written = new Promise<void>((resolve) => {
       this.#child.stdin.write(chunk, () => resolve());

@@ -103,7 +103,10 @@ export class TimelineHistoryCache {
     });
   }
 
-  /** Lifts the limit for a promotion, so that PostgreSQL picks an unused timeline ID. */
+  /**
+   * Removes the timeline limit while `promote` runs, so that PostgreSQL picks an unused timeline
+   * ID.
+   */
   async whileUnlimited(promote: () => Promise<void>): Promise<void> {
     this.#isUnlimited = true;
     try {
@@ -114,7 +117,10 @@ export class TimelineHistoryCache {
     }
   }
 
-  /** Updates the history files that PostgreSQL can read to match the limit. */
+  /**
+   * Updates the history files that are visible to PostgreSQL according to the current timeline
+   * limit.
+   */
   async publish(): Promise<void> {
     await this.#serialize(async () => {
       for (const [timeline, text] of this.#texts) {
@@ -157,7 +163,7 @@ export class TimelineHistoryCache {
     if (this.#scannedRevision === revision) return;
     for (const { file } of store.files()) {
       if (file.kind !== 'history' || file.timeline in this.#own) continue;
-      // Several workers may read the same file at once.
+      // Use a unique temporary name, because several workers may read the same file concurrently.
       const name = `${formatWalFileName(file)}.${randomUUID()}.read`;
       const path = join(this.#options.spoolDirectory, name);
       try {

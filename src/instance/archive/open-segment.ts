@@ -120,7 +120,10 @@ export class OpenSegmentCopier {
     this.#lastCopy = { ...this.#copy, end };
   }
 
-  /** Checks the copy without writing to it, and forgets its position if it is missing or damaged. */
+  /**
+   * Checks the partial copy without modifying it. If the copy is missing or damaged, its WAL is no
+   * longer reported as archived.
+   */
   async verify(): Promise<void> {
     const copy = this.#lastCopy;
     if (copy === null) return;
@@ -135,8 +138,8 @@ export class OpenSegmentCopier {
   }
 
   /**
-   * Verifies the copy while the server receives no WAL, and rewrites a damaged copy from `pg_wal`.
-   * Throws if `pg_wal` no longer has the same contents.
+   * Verifies the partial copy when no new WAL is arriving, and rewrites it from `pg_wal` if it is
+   * damaged. Throws if `pg_wal` no longer contains the original data.
    */
   async repair(): Promise<void> {
     await this.verify();

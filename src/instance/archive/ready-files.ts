@@ -8,7 +8,8 @@ import { parseWalFileName, formatWalFileName, type WalFile } from '../../core/ar
 const READY = '.ready';
 
 /**
- * Uses PostgreSQL's archiving order: history files first, then the others from oldest to newest.
+ * Lists the `.ready` files in the order in which PostgreSQL archives them: history files first,
+ * then the others from oldest to newest.
  */
 export async function listWalFilesReadyToArchive(
   walDirectory: string,

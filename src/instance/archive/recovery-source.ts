@@ -34,7 +34,7 @@ export interface RecoverySourceOptions extends Pick<
   readonly command: string;
 }
 
-/** Serves requests until `close` is called. */
+/** Opens the recovery socket and serves WAL requests until `close` is called. */
 export async function openRecoverySource(options: RecoverySourceOptions): Promise<RecoverySource> {
   const { wal, socket, command, ...rest } = options;
   const restorer = new WalRestorer({

@@ -10,7 +10,10 @@ import { fallbackIfFileMissing } from '../../adapters/files/missing';
 import { errorMessage, OperatingError } from '../../core/errors';
 import { type ArchiveStore, type LocatedWalFile } from './archive-store';
 
-/** The detection times stated in the manual depend on these intervals and limits. */
+/**
+ * The interval between scrub runs. The detection times in the manual are derived from this value
+ * and the limits below.
+ */
 export const SCRUB_INTERVAL_MS = 10_000;
 const STAT_PASS_EVERY_MS = 30_000;
 const CHECKSUM_PASS_EVERY_MS = 24 * 3_600_000;
@@ -161,8 +164,8 @@ export class ArchiveScrubber {
   }
 
   /**
-   * Remembers an unreadable file for a retry. The list is kept short, so that the reported failure
-   * clears soon after a volume outage ends.
+   * Adds an unreadable file to the retry list. The list is kept short, so that the reported failure
+   * clears soon after the volume recovers.
    */
   #noteUnreadable(file: LocatedWalFile, error: unknown): void {
     if (this.#unreadable.size < SUSPECTS_PER_RUN) this.#unreadable.set(file.path, { file, error });

@@ -73,7 +73,7 @@ function serve(socket: Socket, answer: WalRequestHandler): void {
   const disconnected = new AbortController();
   let text = '';
   socket.setEncoding('utf8');
-  // The client may have been killed. A `close` event follows.
+  // Ignore socket errors, which occur if the client is killed. A `close` event always follows.
   socket.on('error', () => undefined);
   socket.once('close', () => disconnected.abort());
   socket.on('data', (part: string) => {
@@ -103,7 +103,7 @@ async function answerLine(
   }
 }
 
-/** Returns null if the line is malformed or does not name a valid WAL file. */
+/** Parses a request line. Returns null if it is malformed or does not name a valid WAL file. */
 export function parseWalRequest(line: string): WalRequest | null {
   const [, verb, name = '', path = ''] = REQUEST_PATTERN.exec(line) ?? [];
   const known = VERBS.find((each) => each === verb);

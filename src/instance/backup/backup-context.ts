@@ -10,7 +10,7 @@ import { type BackupCatalogue, type StoredBackup } from './catalogue';
 export interface BackupSource {
   readonly cluster: string;
   readonly machine: ServerEnvironment;
-  /** If empty, PostgreSQL's programs are looked up in PATH. */
+  /** The directory that contains the PostgreSQL binaries. If empty, they are looked up in PATH. */
   readonly binDirectory: string;
   readonly dataDirectory: string;
   /** A dedicated connection, because pg_database_size can be slow. */

@@ -16,7 +16,10 @@ import { OperatingError } from '../../core/errors';
 import { type Lsn } from '../../core/postgres/lsn';
 import { type ServerEnvironment } from '../../core/postgres/settings';
 
-/** A checkpoint can take a long time after heavy writes. */
+/**
+ * The timeout for starting a backup. It is long because the checkpoint can be slow after heavy
+ * writes.
+ */
 const BEGIN_TIMEOUT_MS = 60 * 60_000;
 const TIMEOUT_MS = 60_000;
 

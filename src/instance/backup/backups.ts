@@ -65,7 +65,10 @@ interface ActiveBackup {
   readonly abort: AbortController;
 }
 
-/** Reports list only the newest backups. Older ones remain on the volume. */
+/**
+ * The maximum number of backups in a report. Older backups are omitted from the report but remain
+ * on the volume.
+ */
 const REPORTED_BACKUPS_MAX = 50;
 const INTERVAL_MS = 15_000;
 /**
@@ -194,7 +197,7 @@ export class BackupManager {
     this.reopen();
   }
 
-  /** Reads the backups again after the archive directory has been replaced. */
+  /** Reloads the backup catalogue after the archive directory has been replaced. */
   reopen(): void {
     this.#opening = null;
     this.#listed = [];

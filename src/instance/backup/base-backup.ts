@@ -46,7 +46,10 @@ const CONFIGURATION_FILES = [
   AUTO_FILE,
 ];
 
-/** pg_basebackup streams both the WAL and the timeline history that replay needs. */
+/**
+ * Writes a base backup to `directory`. pg_basebackup also streams the WAL and timeline history that
+ * are needed for recovery.
+ */
 export async function writeBaseBackup(
   directory: string,
   context: BackupContext,

@@ -160,8 +160,8 @@ export class BackupCatalogue {
   }
 
   /**
-   * Returns null if the backup's directory does not exist. Throws `BackupBroken` if the backup is
-   * invalid.
+   * Looks up a backup by ID. Returns null if its directory does not exist, and throws
+   * `BackupBroken` if the backup is invalid.
    */
   async find(id: string): Promise<CataloguedBackup | null> {
     if (!(await this.#has(id))) return null;
@@ -258,7 +258,8 @@ export class BackupCatalogue {
       await mkdir(directory, { mode: 0o700 });
       return await work(directory);
     } finally {
-      // Leftovers are removed at the next start, and are never mistaken for a complete backup.
+      // Ignore cleanup errors. Leftover files are removed at the next start and are never mistaken
+      // for a complete backup.
       await rm(directory, { recursive: true, force: true }).catch(() => undefined);
       this.#working.delete(name);
     }
@@ -355,7 +356,10 @@ export class BackupCatalogue {
     return served.paths.get(path) ?? null;
   }
 
-  /** Restores removed subdirectories. An archive directory that has disappeared is not recreated. */
+  /**
+   * Creates any missing subdirectories. The archive directory itself is not recreated if it has
+   * disappeared.
+   */
   async #createDirectories(): Promise<void> {
     for (const name of [BACKUPS, INCOMING]) {
       await mkdir(join(this.#directory, name), { mode: 0o700 }).catch((error: unknown) => {
@@ -461,7 +465,10 @@ export class BackupCatalogue {
   }
 }
 
-/** The `backups` directory may not exist in an archive that has never held a backup. */
+/**
+ * Treats a missing directory as empty. The `backups` directory may not exist if the archive has
+ * never held a backup.
+ */
 function emptyIfMissing(error: unknown): readonly string[] {
   if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
   throw error;

@@ -15,7 +15,10 @@ interface KnownFailure {
   readonly advice: string;
 }
 
-/** The first match wins. Messages are in English, because programs run with `LC_ALL=C.UTF-8`. */
+/**
+ * Known error patterns, which are tried in order. Only English messages need to be matched, because
+ * programs run with `LC_ALL=C.UTF-8`.
+ */
 const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     pattern: /out of shared memory/,
@@ -96,8 +99,8 @@ const KNOWN_FAILURES: readonly KnownFailure[] = [
     advice: 'a dump can be loaded only on the primary',
   },
   {
-    // The backup starts at the standby's last restartpoint, which precedes the end of the parent
-    // backup.
+    // This error occurs if the standby's last restartpoint, where the backup starts, precedes the
+    // end of the parent backup.
     pattern: /manifest requires WAL from final timeline/,
     kind: 'refused',
     reason: 'NothingReplayed',

@@ -20,7 +20,7 @@ import { findChecksumMismatch } from './checksums';
 
 /** A marker file in the backup's directory that lets a pending check survive a restart. */
 const SUSPECT = 'suspect';
-/** An empty file whose modification time is that of the last successful check. */
+/** An empty marker file. Its modification time records the last successful check. */
 const CHECKED = 'checked';
 /**
  * Damaged copies are rechecked periodically, because an I/O error may have been temporary or the
@@ -37,8 +37,8 @@ export class BackupIntegrityChecker {
   readonly #unsavedChecks = new Map<string, number>();
   readonly #damagedAtMs = new Map<string, number>();
   /**
-   * When each backup was first found to have expired. It can be deleted only if the backup that
-   * supersedes it has been verified since then.
+   * When each backup was first seen as expired. An expired backup is deleted only if its successor
+   * was verified after this time.
    */
   #expiredAtMs = new Map<string, number>();
 
@@ -85,8 +85,8 @@ export class BackupIntegrityChecker {
   }
 
   /**
-   * Expired backups can be deleted only after the backups that supersede them have been verified.
-   * Verifies the next such backup, or returns false if none remain.
+   * Verifies the next backup that supersedes an expired backup, or returns false if none remain.
+   * Expired backups can be deleted only after their successors have been verified.
    */
   async checkNextSuccessor(expired: readonly string[], run: WorkerRunContext): Promise<boolean> {
     const nowMs = performance.now();
@@ -172,8 +172,8 @@ export class BackupIntegrityChecker {
   }
 
   /**
-   * A failed write is only logged, because the volume may be full or read-only and the status is
-   * also kept in memory.
+   * Logs a failure to save a backup's status. The failure is not fatal, because the volume may be
+   * full or read-only and the status is also kept in memory.
    */
   #warn(id: string, error: unknown): void {
     this.#log.warn('Could not save the verification status of a backup', {

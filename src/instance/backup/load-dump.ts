@@ -224,7 +224,10 @@ async function replace(
   });
 }
 
-/** Clears the template flag first, because PostgreSQL refuses to drop a template. */
+/**
+ * Drops a database. Its template flag is cleared first, because PostgreSQL refuses to drop a
+ * template.
+ */
 async function drop(connection: LocalConnection, database: string): Promise<void> {
   const timeoutMs = TIMEOUT_MS;
   const name = quotePgIdentifier(database);

@@ -7,10 +7,13 @@ import {
 } from '../../core/backup/file-list';
 
 const SLICE_LENGTH = 256 * 1024;
-/** Separates two entries. It cannot occur inside a JSON string, where quotes are escaped. */
+/**
+ * The text that separates two entries. It cannot occur inside a JSON string, because its quotes
+ * would be escaped there.
+ */
 const BOUNDARY = ',{"path":';
 
-/** Returns the list, or the reason why it is invalid. */
+/** Parses a backup's file list. Returns an error message if the list is invalid. */
 export async function parseFileList(text: string): Promise<BackupFileList | string> {
   const first = text.indexOf(BOUNDARY);
   const last = text.lastIndexOf(BOUNDARY);

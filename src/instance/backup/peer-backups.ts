@@ -74,8 +74,9 @@ export class PeerBackups {
   }
 
   /**
-   * Copies the oldest backup first, because an incremental backup needs its parent. Retries come
-   * last, so that a copy that always hangs cannot starve the others.
+   * Copies missing backups from peers, oldest first, because an incremental backup needs its
+   * parent. Failed copies are retried last, so that a copy that always hangs cannot starve the
+   * others.
    */
   async copy(
     isWanted: (id: string) => boolean,

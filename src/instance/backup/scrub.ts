@@ -10,7 +10,10 @@ import { type WorkerRunContext } from '../workers/worker';
 import { type BackupCatalogue } from './catalogue';
 import { type BackupIntegrityChecker } from './integrity';
 
-/** The detection times stated in the manual depend on these intervals. */
+/**
+ * The delay between scrub passes, per file checked. The detection times in the manual are derived
+ * from the intervals defined here.
+ */
 const PAUSE_PER_FILE_MS = 10;
 const VERIFY_EVERY_MS = 30 * 24 * 3_600_000;
 

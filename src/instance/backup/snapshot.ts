@@ -35,7 +35,8 @@ const STATUS = 'archive_status';
 const LABEL = 'backup_label';
 
 /**
- * Includes the WAL needed for consistency, so that the backup can be restored without an archive.
+ * Writes a snapshot backup. It includes the WAL needed to reach consistency, so it can be restored
+ * without an archive.
  */
 export async function writeSnapshot(
   directory: string,

@@ -26,7 +26,7 @@ import { writeSnapshot } from './snapshot';
 import { type BackupOutput, type TakeBackupOptions, type BackupContext } from './backup-context';
 
 const FACTS_TIMEOUT_MS = 60_000;
-/** Used to probe for reflink support, because it is small and always exists. */
+/** The file that is cloned to test for reflink support. It is small and always exists. */
 const VERSION_FILE = 'PG_VERSION';
 
 type BackupWriter = (directory: string, context: BackupContext) => Promise<BackupOutput>;
@@ -134,7 +134,10 @@ async function prepare(options: TakeBackupOptions): Promise<Facts> {
   return facts;
 }
 
-/** A reflink copy needs no space until the original data changes. */
+/**
+ * Estimates the disk space that the backup needs. A reflink copy uses no space until the original
+ * data changes.
+ */
 async function bytesNeeded(
   { order, source, catalogue }: TakeBackupOptions,
   databaseBytes: number,

@@ -11,7 +11,7 @@ import { BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE, type StoredBackup } from '
 import { requireDiskSpace } from './disk-space';
 
 export interface UnpackBackupOptions {
-  /** If empty, PostgreSQL's programs are looked up in PATH. */
+  /** The directory that contains the PostgreSQL binaries. If empty, they are looked up in PATH. */
   readonly binDirectory: string;
   readonly signal: AbortSignal;
   /** An empty temporary directory for extracting the tar backups of an incremental chain. */
@@ -139,7 +139,8 @@ export async function unpackFiles(
 /** Estimates the unpacked size. The WAL is never compressed and is not listed in the manifest. */
 export async function estimateUnpackedBytes({ backup, directory }: StoredBackup): Promise<number> {
   if (backup.format === 'plain') return backup.bytes;
-  // PostgreSQL writes one line per file. Parsing the whole manifest would block the event loop.
+  // Read the manifest line by line, because parsing it all at once would block the event loop.
+  // PostgreSQL writes one line per file.
   const manifest = await open(join(directory, BACKUP_DATA_DIRECTORY, BACKUP_MANIFEST_FILE));
   let { bytes } = backup;
   for await (const line of manifest.readLines()) {
@@ -166,7 +167,10 @@ function tarArguments(archive: string, into: string): readonly string[] {
   ];
 }
 
-/** pg_combinebackup reads only plain directories, and syncs its output (see its manual page). */
+/**
+ * Combines a backup chain with pg_combinebackup, which accepts only plain-format backups and syncs
+ * its own output (see its manual page).
+ */
 async function combine(
   chain: BackupChain,
   directory: string,
@@ -183,7 +187,7 @@ async function combine(
   });
 }
 
-/** `inputs` must be ordered oldest first. */
+/** Builds the arguments for pg_combinebackup. `inputs` must be ordered oldest first. */
 export const buildCombineBackupArguments = (
   inputs: readonly string[],
   output: string,

@@ -32,7 +32,10 @@ export interface VerifyDumpOptions {
   readonly signal: AbortSignal;
 }
 
-/** Any port works, because the socket directory is private. */
+/**
+ * The temporary server's port. It cannot conflict with another server, because the socket directory
+ * is private.
+ */
 const PORT = 5432;
 const TIMEOUT_MS = 60_000;
 /** Space for the temporary server's WAL and template databases. */
